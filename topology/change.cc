@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "topology/format.h"
 #include "topology/places.h"
 #include "topology/region_placement.h"
 #include "topology/ring.h"
@@ -47,8 +48,7 @@ class Comparison {
   }
 
   void compare_cluster() {
-    if (from_.digest != to_.digest)
-      refuse("name, seed and partitions of [cluster] stay for the cluster's life");
+    if (from_.digest != to_.digest) refuse(why_another_cluster(from_, to_));
     const auto durability = [](const Topology& t) {
       return t.durability == Durability::strict ? "strict" : "periodic";
     };

@@ -8,6 +8,7 @@
 #include "crdt/base/ensure.h"
 #include "crdt/base/printable.h"
 #include "topology/places.h"
+#include "topology/wording.h"
 
 namespace atolldb::topology {
 namespace {
@@ -16,8 +17,7 @@ void write_head(std::ostream& out, const Topology& t) {
   out << "[cluster]\n"
       << "name = \"" << t.cluster << "\"\n"
       << "seed = \"" << hex_word(t.placement.seed.k0) << hex_word(t.placement.seed.k1) << "\"\n"
-      << "partitions = " << t.placement.partitions << "\n"
-      << "strict_disks = " << (t.strict_disks ? "true" : "false") << "\n\n"
+      << format_placement(t.placement) << "strict_disks = " << (t.strict_disks ? "true" : "false") << "\n\n"
       << "[defaults]\n"
       << "durability = \"" << (t.durability == Durability::strict ? "strict" : "periodic") << "\"\n"
       << "outbox_bytes_max = " << t.outbox_bytes_max << "\n"
@@ -73,6 +73,45 @@ std::string write(const Topology& topology, bool defaults) {
 }
 
 }  // namespace
+
+std::vector<uint32_t> whole_databases_in(const Placement& placement) {
+  std::vector<uint32_t> whole;
+  for (uint8_t database = 0; database < kDatabases; ++database)
+    if (placement.is_whole(database)) whole.push_back(database);
+  return whole;
+}
+
+std::string format_placement(const Placement& placement) {
+  std::string text = "partitions = " + std::to_string(placement.partitions) + "\n";
+  if (!placement.by_slots) return text;
+  return text + "placement = \"slots\"\nwhole_databases = [" +
+         joined(whole_databases_in(placement), [](uint32_t one) { return std::to_string(one); }) + "]\n";
+}
+
+std::string describe_placement(const Placement& placement) {
+  const std::string text = counted(placement.partitions, "partition") + ", placement by ";
+  if (!placement.by_slots) return text + "hash";
+  std::vector<std::string> ranges;
+  for (uint8_t last = 0; last < kDatabases; ++last) {
+    if (!placement.is_whole(last)) continue;
+    const uint8_t first = last;
+    while (last + 1 < kDatabases && placement.is_whole(last + 1)) ++last;
+    ranges.push_back(std::to_string(first) + (last > first ? "-" + std::to_string(last) : ""));
+  }
+  return text + "slots, " +
+         (ranges.empty() ? "no whole databases" : "whole databases " + joined(ranges, {}, ","));
+}
+
+std::string why_another_cluster(const Topology& cluster, const Topology& file) {
+  const Placement &has = cluster.placement, &found = file.placement;
+  const std::string remedy =
+      " of [cluster] stay for the cluster's life: undo the edit, or copy the data into a new cluster "
+      "(docs/operations/backup.md#changing-the-placement)";
+  if (has.by_slots == found.by_slots && has.whole_databases == found.whole_databases)
+    return "name, seed and partitions" + remedy;
+  return "found " + describe_placement(found) + "; expected " + describe_placement(has) +
+         ". The keys placement and whole_databases" + remedy;
+}
 
 std::string format(const Topology& topology) { return write(topology, true); }
 

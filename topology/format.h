@@ -3,6 +3,7 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "topology/topology.h"
 
@@ -13,6 +14,15 @@ namespace atolldb::topology {
 std::string format(const Topology& topology);
 // Like format(), but omits n, r and w where they have their defaults, so that r and w follow an edited n.
 std::string format_to_edit(const Topology& topology);
+
+std::vector<uint32_t> whole_databases_in(const Placement& placement);
+// Returns the placement's lines of [cluster], without the seed. Placement by hash gets no line, because older
+// programs refuse unknown keys.
+std::string format_placement(const Placement& placement);
+// Returns a text such as "256 partitions, placement by slots, whole databases 1-15".
+std::string describe_placement(const Placement& placement);
+// Says why a file with another digest cannot be applied to the cluster, and what to do.
+std::string why_another_cluster(const Topology& cluster, const Topology& file);
 
 // Returns the section of one node, preceded by an empty line.
 std::string format(const Region& region, const Node& node);

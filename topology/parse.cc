@@ -67,11 +67,9 @@ class Parser {
   void read_cluster() {
     const auto section = document_.section("cluster");
     if (!section) document_.fail(document_.at(), "no [cluster]", "a [cluster] section with name and seed");
-    section->allow({"name", "seed", "partitions", "strict_disks"});
+    section->allow({"name", "seed", "partitions", "placement", "whole_databases", "strict_disks"});
     topology_.cluster = name_of(*section);
-    topology_.placement.seed = seed_of(*section);
-    topology_.placement.partitions = static_cast<uint32_t>(
-        section->number("partitions", kPartitions).value_or(topology_.placement.partitions));
+    topology_.placement = placement_in(*section);
     topology_.strict_disks = section->flag("strict_disks").value_or(false);
   }
 
@@ -294,6 +292,46 @@ class Parser {
                  known.empty() ? "a region of this file, which has none" : "one of " + known);
   }
 
+  static Placement placement_in(const Section& section) {
+    Placement placement{seed_of(section)};
+    placement.partitions =
+        static_cast<uint32_t>(section.number("partitions", kPartitions).value_or(placement.partitions));
+    constexpr std::string_view kForm = R"("slots" or "hash")";
+    const std::string kind = section.text("placement", kForm).value_or("hash");
+    if (kind != "slots" && kind != "hash") section.fail_value("placement", kForm);
+    placement.by_slots = kind == "slots";
+    if (placement.by_slots && placement.partitions > kSlots)
+      section.fail_value("partitions",
+                         "at most " + std::to_string(kSlots) +
+                             " with placement = \"slots\", because each partition needs a slot");
+    if (placement.by_slots)
+      placement.whole_databases = whole_databases_of(section);
+    else if (section.has("whole_databases"))
+      section.fail(section.at("whole_databases"),
+                   "whole_databases without placement = \"slots\" in [cluster]",
+                   "both keys for a cluster with slots, or neither");
+    return placement;
+  }
+
+  static uint16_t whole_databases_of(const Section& section) {
+    const Value* list = section.find("whole_databases");
+    if (list == nullptr) return kUsualWholeDatabases;
+    if (list->kind != Value::Kind::array)
+      section.fail_value("whole_databases", "an array of database numbers, such as [1, 2]");
+    uint16_t whole = 0;
+    for (const Value& item : list->items) {
+      if (item.kind != Value::Kind::integer || item.integer < 0 || item.integer >= kDatabases)
+        section.fail(item.place, describe(item) + " in whole_databases",
+                     "a database number from 0 to " + std::to_string(kDatabases - 1));
+      const auto bit = static_cast<uint16_t>(1U << item.integer);
+      if ((whole & bit) != 0)
+        section.fail(item.place, describe(item) + " for a second time in whole_databases",
+                     "each database once");
+      whole |= bit;
+    }
+    return whole;
+  }
+
   static SipKey seed_of(const Section& section) {
     constexpr std::string_view kForm = "32 hexadecimal digits in quotes, the same on every node for ever";
     const std::string text = section.required_text("seed", kForm);
@@ -321,6 +359,7 @@ class Parser {
     std::string hashed = topology_.cluster;
     for (int shift = 0; shift < 32; shift += 8)
       hashed += static_cast<char>(topology_.placement.partitions >> shift);
+    if (topology_.placement.by_slots) hashed += "slots" + hex_word(topology_.placement.whole_databases);
     const SipKey& seed = topology_.placement.seed;
     return hex_word(siphash24(seed, hashed + '\1')) + hex_word(siphash24(seed, hashed + '\2'));
   }

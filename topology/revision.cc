@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "topology/format.h"
 #include "topology/known_nodes.h"
 #include "topology/region_placement.h"
 #include "topology/region_steps.h"
@@ -151,10 +152,7 @@ Result<Revision> next_revision(const Revision& now, const Topology& file, bool e
 
 Result<Revision> next_revision_with(const Revision& now, const Topology& file, const OutNodes& out,
                                     bool ended, const std::vector<RegionId>& dead) {
-  if (file.digest != now.file.digest)
-    return refuse(
-        "name, seed and partitions of [cluster] stay for the cluster's life: copy the data into a new "
-        "cluster instead (docs/operations/nodes.md)");
+  if (file.digest != now.file.digest) return refuse(why_another_cluster(now.file, file));
   auto placed = in_places_of(now.file, file);
   if (!placed) return placed.error();
   Revision next = now;

@@ -51,7 +51,7 @@ struct Link {
 
 struct Topology {
   std::string cluster;
-  Placement placement;  // seed and partitions
+  Placement placement;
   Durability durability = Durability::strict;
   bool strict_disks = false;
   uint64_t outbox_bytes_max = uint64_t{1} << 30;
@@ -59,8 +59,8 @@ struct Topology {
   std::vector<Region> regions;                   // index = RegionId
   std::vector<Node> nodes;                       // sorted by number
   std::vector<Link> links;
-  std::string digest;  // a hexadecimal hash of the immutable settings: name, seed and partitions
-  // No further fields: programs that were built with an earlier libatoll.so.0 have a topology of this size.
+  std::string digest;  // a hexadecimal hash of the immutable settings: the name and the placement
+  // A further field here or in Placement needs a new ABI version of libatoll (client/meson.build).
 
   const Node* find(std::string_view node_name) const;
   const Node* find(NodeNumber number) const;

@@ -4,6 +4,7 @@
 // every region, and is fixed for the cluster's life.
 
 #include <cstdint>
+#include <optional>
 
 #include "crdt/base/ids.h"
 #include "crdt/base/int128.h"
@@ -15,6 +16,8 @@ namespace atolldb {
 
 inline constexpr uint32_t kTreeLeaves =
     256;  // leaves of a partition's hash tree: fan-out 16, two levels below the root
+
+inline constexpr uint16_t kUsualWholeDatabases = 0xfffe;  // These are all databases but 0.
 
 struct KeyPlace {
   PartitionId partition{};
@@ -39,12 +42,30 @@ struct Placement {
   KeyPlace place(KeyView key) const {
     const uint64_t hash = siphash24(seed, key.bytes());
     if (!by_slots) return {partition_of(hash), hash};
-    const uint32_t partition =
-        is_whole(key.database()) ? key.database() % partitions : slot_of(key.bytes()) * partitions / kSlots;
-    // The hash is scaled into the partition's range, so that a large group spreads over all leaves.
-    const uint64_t width = UINT64_MAX / partitions;
-    return {PartitionId{static_cast<uint16_t>(partition)},
-            first_hash(partition) + static_cast<uint64_t>((static_cast<Uint128>(hash) * width) >> 64)};
+    const PartitionId partition = is_whole(key.database()) ? partition_of_whole(key.database())
+                                                           : partition_of_slot(slot_of(key.bytes()));
+    return {partition, scale_into(partition, hash)};
+  }
+  // Equals place(key), and is faster. Requires: the key belongs to the partition.
+  KeyPlace place_in(PartitionId partition, KeyView key) const {
+    const uint64_t hash = siphash24(seed, key.bytes());
+    return {partition, by_slots ? scale_into(partition, hash) : hash};
+  }
+  PartitionId partition_of_slot(uint32_t slot) const {
+    return PartitionId{static_cast<uint16_t>(slot * partitions / kSlots)};
+  }
+  PartitionId partition_of_whole(uint8_t database) const {
+    return PartitionId{static_cast<uint16_t>(database % partitions)};
+  }
+  bool may_hold(PartitionId partition, uint8_t database) const {
+    return !is_whole(database) || partition_of_whole(database) == partition;
+  }
+  // Returns the lowest database whose keys the partition may hold. If all databases are whole, the partitions
+  // from kDatabases on have no such database, and stay empty.
+  std::optional<uint8_t> first_database_in(PartitionId partition) const {
+    for (uint8_t database = 0; database < kDatabases; ++database)
+      if (may_hold(partition, database)) return database;
+    return std::nullopt;
   }
   // Partitions and tree leaves are ranges of the hash, so that row order is tree order.
   PartitionId partition_of(uint64_t hash) const {
@@ -59,6 +80,15 @@ struct Placement {
     return static_cast<uint32_t>((static_cast<Uint128>(within) * kTreeLeaves) >> 64);
   }
   friend bool operator==(const Placement&, const Placement&) = default;
+
+ private:
+  // Maps a hash into the partition's range, so that a large group spreads over all leaves. The first term
+  // exceeds first_hash() by less than kSlots, and needs no division of 128 bits.
+  uint64_t scale_into(PartitionId partition, uint64_t hash) const {
+    const uint64_t width = UINT64_MAX / partitions;
+    return raw(partition) * (width + 1) +
+           static_cast<uint64_t>((static_cast<Uint128>(hash) * (width - kSlots)) >> 64);
+  }
 };
 
 }  // namespace atolldb

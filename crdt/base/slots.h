@@ -19,21 +19,30 @@ constexpr BytesView tag_of(BytesView key) {
   return close == BytesView::npos || close == open + 1 ? key : key.substr(open + 1, close - open - 1);
 }
 
-// The CRC-16/XMODEM of each byte.
-inline constexpr std::array<uint16_t, 256> kCrc16OfByte = [] {
-  std::array<uint16_t, 256> table{};
-  for (uint32_t byte = 0; byte < table.size(); ++byte) {
+// Table n holds the CRC-16/XMODEM of each byte followed by n zero bytes, so that one step can take four
+// bytes.
+inline constexpr auto kCrc16Tables = [] {
+  std::array<std::array<uint16_t, 256>, 4> tables{};
+  for (uint32_t byte = 0; byte < 256; ++byte) {
     uint32_t crc = byte << 8;
-    for (int bit = 0; bit < 8; ++bit) crc = (crc << 1) ^ ((crc & 0x8000) != 0 ? 0x1021 : 0);
-    table[byte] = static_cast<uint16_t>(crc);
+    for (auto& table : tables) {
+      for (int bit = 0; bit < 8; ++bit) crc = (crc << 1) ^ ((crc & 0x8000) != 0 ? 0x1021 : 0);
+      table[byte] = static_cast<uint16_t>(crc);
+    }
   }
-  return table;
+  return tables;
 }();
 
 constexpr uint32_t slot_of(BytesView key) {
-  uint16_t crc = 0;
-  for (const char byte : tag_of(key))
-    crc = static_cast<uint16_t>(crc << 8) ^ kCrc16OfByte[(crc >> 8) ^ static_cast<uint8_t>(byte)];
+  const BytesView tag = tag_of(key);
+  const char *at = tag.data(), *const end = at + tag.size();
+  const auto look_up = [](size_t zeros, uint32_t crc_byte, char byte) -> uint32_t {
+    return kCrc16Tables[zeros][static_cast<uint8_t>(crc_byte ^ static_cast<uint8_t>(byte))];
+  };
+  uint32_t crc = 0;  // Only the lower 16 bits count.
+  for (; end - at >= 4; at += 4)
+    crc = look_up(3, crc >> 8, at[0]) ^ look_up(2, crc, at[1]) ^ look_up(1, 0, at[2]) ^ look_up(0, 0, at[3]);
+  for (; at != end; ++at) crc = (crc << 8) ^ look_up(0, crc >> 8, *at);
   return crc % kSlots;
 }
 

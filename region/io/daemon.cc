@@ -306,7 +306,7 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.n = region.n;
   out.r = region.r;
   out.w = region.w;
-  out.partitions = daemon.topology.placement.partitions;
+  out.placement = daemon.topology.placement;
   out.region_id = daemon.self->region;
   out.make_token = [&tokens = *daemon.tokens](const Seen& seen) { return tokens.make(seen); };
   out.open_token = [&tokens = *daemon.tokens](BytesView token) { return tokens.open(token); };
@@ -462,7 +462,8 @@ Refusal start(const DaemonOptions& options, Signals& signals, EventLog& log, Dae
   begin_inquiry(options, daemon);  // The peers reply while the store opens, which is slow.
   if (auto refusal = open_store(options, daemon)) return refusal;
   if (auto refusal = ask_others(options, daemon)) return refusal;
-  daemon.interpreter = std::make_shared<script::LuaInterpreter>(daemon.settings.script_steps_max);
+  daemon.interpreter =
+      std::make_shared<script::LuaInterpreter>(daemon.settings.script_steps_max, daemon.topology.placement);
   if (auto refusal = open_ports(options, signals, log, daemon)) return refusal;
   if (auto refusal = start_engine(options, log, daemon)) return refusal;
   warn_of_loopback(daemon.settings.listen, daemon.topology, *daemon.self, log);

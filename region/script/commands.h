@@ -17,6 +17,8 @@ class Commands {
   Commands(const Commands&) = delete;
   Commands& operator=(const Commands&) = delete;
 
+  void set_placement(const Placement& placement) { node_.placement = placement; }
+  const Placement& placement() const { return node_.placement; }
   void set_audience(pubsub::Audience audience) { node_.audience = std::move(audience); }
   const pubsub::Audience& audience() const { return node_.audience; }
   void begin(const Run& run);

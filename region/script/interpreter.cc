@@ -234,8 +234,9 @@ class LuaInterpreter::Execution final : public Running {
   Outcome outcome_;
 };
 
-LuaInterpreter::LuaInterpreter(uint64_t steps_max)
+LuaInterpreter::LuaInterpreter(uint64_t steps_max, const Placement& placement)
     : steps_max_(steps_max), commands_(std::make_unique<Commands>()) {
+  commands_->set_placement(placement);
   idle_.push_back(take_machine());
 }
 
@@ -250,8 +251,11 @@ size_t LuaInterpreter::state_bytes() const {
 }
 
 std::unique_ptr<LuaInterpreter::Machine> LuaInterpreter::take_machine() {
-  if (idle_.empty())
-    idle_.emplace_back(std::make_unique<Machine>())->commands.set_audience(std::cref(commands_->audience()));
+  if (idle_.empty()) {
+    Commands& commands = idle_.emplace_back(std::make_unique<Machine>())->commands;
+    commands.set_audience(std::cref(commands_->audience()));
+    commands.set_placement(commands_->placement());
+  }
   std::unique_ptr<Machine> machine = std::move(idle_.back());
   idle_.pop_back();
   return machine;

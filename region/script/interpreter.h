@@ -5,6 +5,7 @@
 #include <memory>
 #include <vector>
 
+#include "crdt/base/placement.h"
 #include "region/pubsub/script_messages.h"
 #include "region/request/request_script.h"
 
@@ -18,7 +19,7 @@ class LuaInterpreter final : public region::Interpreter {
   // to region::kScriptBytesMax bytes.
   static constexpr uint64_t kCompileSteps = 1'000'000;
 
-  explicit LuaInterpreter(uint64_t steps_max = region::kScriptStepsDefault);
+  explicit LuaInterpreter(uint64_t steps_max = region::kScriptStepsDefault, const Placement& placement = {});
   ~LuaInterpreter() override;
 
   std::unique_ptr<Running> begin_script(const region::Request& script, const Context& context) override;

@@ -166,8 +166,9 @@ Status Directory::check(const std::string& text, const DirectoryIdentity& identi
   if (cluster != identity.cluster)
     return {Errc::refused, "the data directory " + path_ + " belongs to cluster " + cluster + ", expected " +
                                identity.cluster +
-                               ": cluster name, seed or partitions differ, which stay as they are for ever; "
-                               "check --data and --topology"};
+                               ": cluster name, seed or partitions differ, or placement or whole_databases, "
+                               "and none of them can change. Check --data and --topology, or copy the data "
+                               "into a new cluster (docs/operations/backup.md#changing-the-placement)"};
   if (node != std::to_string(raw(identity.node)))
     return {Errc::refused, "the data directory " + path_ + " belongs to node number " + node + ", expected " +
                                std::to_string(raw(identity.node)) + "; check --data and --node"};

@@ -13,7 +13,7 @@ inline resp::Node redis_node() {
   node.name = "eu-1";
   node.region = "eu";
   node.n = node.r = node.w = 3;
-  node.partitions = 4;
+  node.placement.partitions = 4;
   node.figures = [] { return resp::NodeFigures{}; };
   node.region_name = [](RegionId) { return std::string("eu"); };
   node.region_of = [](NodeNumber) { return std::string("eu"); };

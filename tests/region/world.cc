@@ -18,6 +18,8 @@ sim::WorldOptions options_of(const WorldOptions& options) {
   out.r = options.r;
   out.w = options.w;
   out.partitions = options.partitions;
+  out.by_slots = options.by_slots;
+  out.whole_databases = options.whole_databases;
   out.clears = options.clears;
   out.disk.memtable_bytes = options.memtable_bytes;
   out.disk.log_bytes_max = options.log_bytes_max;

@@ -18,6 +18,8 @@ struct WorldOptions {
   uint32_t spares = 0;  // of the nodes, the last ones: see add_spares()
   uint32_t n = 3, r = 2, w = 2;
   uint32_t partitions = 4;
+  bool by_slots = false;
+  uint16_t whole_databases = kUsualWholeDatabases;  // This counts only with `by_slots`.
   uint64_t seed = 1;
   size_t memtable_bytes = 1u << 20;
   uint64_t log_bytes_max = uint64_t{1} << 30;

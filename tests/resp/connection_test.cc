@@ -312,7 +312,7 @@ TEST_CASE("RESP connection: ZADD has one key, so it may have more arguments than
 
 TEST_CASE("RESP connection: a command about all keys begins when those before it are answered", "[resp]") {
   Fixture f;
-  f.node.partitions = 1;
+  f.node.placement.partitions = 1;
   f.send({"SETNX", "a", "1"});
   f.send({"SET", "b", "2"});
   f.send({"DBSIZE"});

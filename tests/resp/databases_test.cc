@@ -26,7 +26,7 @@ TEST_CASE("databases: SELECT chooses one for all that follows, RESET goes back t
 TEST_CASE("databases: FLUSHDB deletes in its own, FLUSHALL wherever there are keys", "[resp]") {
   for (const bool all : {false, true}) {
     Fixture at;
-    at.node.partitions = 1;
+    at.node.placement.partitions = 1;
     at.send({"SELECT", "3"});
     at.send({all ? "FLUSHALL" : "FLUSHDB"});
     std::vector<uint8_t> walked, deleted;

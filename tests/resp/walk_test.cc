@@ -17,18 +17,19 @@ using region::Response;
 
 // Answers as region/core/operations/read_keys.cc and map_operations.cc do, with pages of `page` items.
 struct Store : Fixture {
-  explicit Store(uint32_t partitions) { node.partitions = partitions; }
+  explicit Store(uint32_t partitions) { node.placement.partitions = partitions; }
 
   uint64_t first_hash(uint64_t partition) const {
-    return static_cast<uint64_t>(((Uint128{partition} << 64) + node.partitions - 1) / node.partitions);
+    return static_cast<uint64_t>(((Uint128{partition} << 64) + node.placement.partitions - 1) /
+                                 node.placement.partitions);
   }
 
   Response keys(const Request& request) const {
     Response out;
     uint64_t from = request.args.empty() ? 0 : read_big_endian(request.args[0]);
-    const auto partition = static_cast<uint64_t>((Uint128{from} * node.partitions) >> 64);
+    const auto partition = static_cast<uint64_t>((Uint128{from} * node.placement.partitions) >> 64);
     if (from - first_hash(partition) < 1u << 16) from = first_hash(partition);
-    const bool last = partition + 1 == node.partitions;
+    const bool last = partition + 1 == node.placement.partitions;
     const uint64_t end = last ? 0 : first_hash(partition + 1);
     for (auto at = items.lower_bound(from); at != items.end() && (last || at->first < end); ++at) {
       if (out.values.size() == 2 * page) {

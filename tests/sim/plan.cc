@@ -51,6 +51,8 @@ WorldOptions draw_world(const Scenario& scenario, Prng& dice) {
   out.w = quorum.w;
   out.zones = 1 + static_cast<uint32_t>(dice.below(out.nodes));
   out.partitions = static_cast<uint32_t>(scenario.partitions.draw(dice));
+  out.by_slots = scenario.by_slots;
+  out.whole_databases = scenario.whole_databases;
   out.strict_disks = dice.chance(1, 4);
   // Small ones make checkpoints and cut outboxes common.
   out.disk.memtable_bytes = (dice.chance(1, 2) ? scenario.memtable_kib.least : scenario.memtable_kib.most)

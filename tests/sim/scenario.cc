@@ -114,7 +114,7 @@ Load read_load(const Section& section) {
 void read_cluster(const Section& section, Scenario& out) {
   section.allow({"regions", "nodes", "partitions", "spares", "spare_regions", "quorums", "memtable_kib",
                  "log_kib", "walked_max", "link_bytes_per_second", "out_after_s", "backlog_sync_bytes",
-                 "fast_folds"});
+                 "fast_folds", "slots", "all_whole"});
   span(section, "regions", 1, 7, out.regions);
   span(section, "nodes", 1, 9, out.nodes);
   span(section, "spares", 0, 8, out.spares);
@@ -127,6 +127,9 @@ void read_cluster(const Section& section, Scenario& out) {
   out.backlog_sync_bytes = section.number("backlog_sync_bytes", {1, 1 << 30});
   span(section, "out_after_s", 1, 3'600, out.out_after_s);
   out.fast_folds = section.flag("fast_folds").value_or(out.fast_folds);
+  const bool all_whole = section.flag("all_whole").value_or(false);
+  out.by_slots = all_whole || section.flag("slots").value_or(false);
+  if (all_whole) out.whole_databases = UINT16_MAX;
   read_quorums(section, out);
 }
 

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "crdt/base/placement.h"
 #include "crdt/base/prng.h"
 #include "crdt/base/result.h"
 #include "region/core/state/clear_steps.h"
@@ -64,8 +65,10 @@ struct Scenario {
   std::vector<Load> first_loads;  // beside the chosen ones
   // [cluster]
   Span regions{1, 4}, nodes{1, 6}, partitions{1, 8};
-  Span spare_regions{0, 0};  // of the regions: the fault "add region" brings them
-  Span spares{0, 0};         // of the nodes: they come with later topology files, which are applied then
+  bool by_slots = false;
+  uint16_t whole_databases = kUsualWholeDatabases;  // This counts only with `by_slots`.
+  Span spare_regions{0, 0};                         // of the regions: the fault "add region" brings them
+  Span spares{0, 0};  // of the nodes: they come with later topology files, which are applied then
   std::vector<Quorum> quorums{{3, 2, 2}, {3, 2, 2}, {3, 2, 2}, {3, 1, 3}, {3, 3, 1},
                               {5, 3, 3}, {4, 2, 3}, {1, 1, 1}, {2, 1, 2}};
   Span memtable_kib{128, 1024}, log_kib{64, 4096};

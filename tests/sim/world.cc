@@ -47,7 +47,8 @@ class CpuClock {
 topology::Topology make_topology(const WorldOptions& options) {
   topology::Topology out;
   out.cluster = "sim";
-  out.placement = {{7, options.seed}, options.partitions};
+  out.placement = {{7, options.seed}, options.partitions, options.by_slots};
+  if (options.by_slots) out.placement.whole_databases = options.whole_databases;
   out.digest = "sim";
   out.strict_disks = options.strict_disks;
   const uint32_t stride = options.nodes < 10 ? 10 : 100;
@@ -109,7 +110,8 @@ World::World(const WorldOptions& options)
       topology_(make_topology(options)),
       region_of_(regions_of(topology_, options.clones)),
       prng_(options.seed),
-      interpreter_(std::make_shared<script::LuaInterpreter>(region::kScriptStepsDefault / 100)),
+      interpreter_(
+          std::make_shared<script::LuaInterpreter>(region::kScriptStepsDefault / 100, topology_.placement)),
       facts_(topology_, options.keep_facts ? region_of_ : std::vector<uint32_t>(), probes_),
       network_(with_distances(options), region_of_, queue_, options.seed ^ 0x6e657477,
                [this](uint32_t from, uint32_t to, bool up) { link_news(from, to, up); }),

@@ -48,6 +48,8 @@ struct WorldOptions {
   uint32_t n = 3, r = 2, w = 2;
   uint32_t zones = 3;
   uint32_t partitions = 4;
+  bool by_slots = false;
+  uint16_t whole_databases = kUsualWholeDatabases;  // This counts only with `by_slots`.
   bool strict_disks = false;
   DiskOptions disk;
   NetworkOptions network;  // distances are drawn from the seed where there are none

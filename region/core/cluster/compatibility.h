@@ -27,8 +27,8 @@ struct Compatibility {
   // Until the first agreement, these are the nodes that have not reported their format.
   std::vector<NodeNumber> awaited;
 
-  // A new cluster has no agreed format until each of its nodes has started once. The cluster refuses TTLs
-  // until then, because they need Feature::safe_expiry.
+  // A new cluster without slots has no agreed format until each of its nodes has started once. The cluster
+  // refuses TTLs until then, because they need Feature::safe_expiry.
   bool has_agreed() const { return agreed > 0; }
   // Returns whether all nodes have reported that they have the feature. That suffices to accept a request.
   bool has_agreed_on(Feature feature) const { return agreed >= format_of(feature); }

@@ -7,6 +7,7 @@
 #include "crdt/base/ensure.h"
 #include "crdt/causality/hlc.h"
 #include "region/core/cluster/compatibility.h"
+#include "region/core/formats/forms.h"
 
 namespace atolldb::region {
 
@@ -39,6 +40,7 @@ void Peers::adopt(const topology::Topology& topology, NodeNumber self) {
     peer.node = node.number;
     peer.region = node.region;
     peer.local = node.region == home;
+    if (topology.placement.by_slots) peer.forms = std::max(peer.forms, format_of(Feature::groups));
   }
   by_number_.clear();
   for (auto& [number, peer] : peers_) {

@@ -15,9 +15,10 @@ namespace {
 
 // A fold compacts a version vector: one entry, a floor, replaces a node's finished incarnations (rule 38). A
 // fold changes no key, but every update needs a key of its partition. This function returns such a key.
-Key key_of_fold(const Placement& placement, PartitionId partition) {
+Key key_of_fold(const Placement& placement, PartitionId partition, uint8_t database) {
   for (uint64_t number = 0;; ++number)
-    if (Key key = "atoll:fold:" + std::to_string(number); placement.place(key).partition == partition)
+    if (Key key("atoll:fold:" + std::to_string(number), database);
+        placement.place(key).partition == partition)
       return key;
 }
 
@@ -168,8 +169,10 @@ bool Folding::write_fold(const Partition& partition, const crdt::DotSet& floors)
   crdt::Fold fold{floors, crdt::beneath(partition.data().clock(), floors)};
   if (!leads(partition) || !node_.region_serves() || !partition.commits.committed().covers(fold.issued))
     return false;
+  const auto database = node_.topology.placement.first_database_in(partition.id);
+  if (!database) return false;
   crdt::Delta delta;
-  delta.key = key_of_fold(node_.topology.placement, partition.id);
+  delta.key = key_of_fold(node_.topology.placement, partition.id, *database);
   delta.dots.insert({node_.actor(), partition.last_of(node_.actor()) + 1});
   delta.fold = std::make_shared<const crdt::Fold>(std::move(fold));
   const Bytes bytes = crdt::encode(delta);

@@ -52,7 +52,7 @@ Routine scan(Conversation& c, const Node& node) {
   const auto wanted = std::min<size_t>(options->count, kScanShownMax);
   std::vector<Bytes> shown;
   size_t weight = 0;  // of the keys that were examined
-  KeyWalk walk(options->cursor & kKeyCursorMax, node.partitions, true);
+  KeyWalk walk(options->cursor & kKeyCursorMax, {node.placement, c.database}, true);
   do {
     std::vector<Response> pages = co_await c.ask_all(walk.ask(wanted - shown.size()));
     if (c.any_failed(pages)) co_return;
@@ -73,7 +73,7 @@ constexpr size_t kKeysBytesMax = 64u << 20;
 Routine keys(Conversation& c, const Node& node) {
   std::vector<Bytes> shown;
   size_t bytes = 0;
-  WholeWalk walk(node.partitions);
+  WholeWalk walk({node.placement, c.database});
   do {
     std::vector<Response> pages = co_await c.ask_all(walk.ask());
     if (c.any_failed(pages)) co_return;
@@ -97,9 +97,10 @@ constexpr size_t kPickedAmong = 1000;
 // Picks among all keys of a small store. In a large store, it picks among consecutive keys from a random
 // position, and reads enough keys to even out the gaps between their hashes.
 Routine randomkey(Conversation& c, const Node& node) {
-  const uint64_t begin = c.random.next() >> 16;
+  const WalkedPartitions partitions(node.placement, c.database);
+  const uint64_t begin = partitions.cursor_at(c.random.next());
   std::vector<Bytes> names;
-  KeyWalk walk(begin, node.partitions, false);
+  KeyWalk walk(begin, partitions, false);
   size_t weight = 0;
   for (bool round = false; names.size() < kPickedAmong && weight < kScanShownMax;) {
     std::vector<Response> pages = co_await c.ask_all(walk.ask(kPickedAmong - names.size()));
@@ -109,7 +110,7 @@ Routine randomkey(Conversation& c, const Node& node) {
       weight += key_weight(names.emplace_back(std::move(keys[i])));
     if (round && (walk.cursor() == 0 || walk.cursor() > begin)) break;
     if (walk.cursor() != 0) continue;
-    walk = KeyWalk(0, node.partitions, true);
+    walk = KeyWalk(0, partitions, true);
     round = true;
   }
   // After wrapping around, the last pages may repeat keys of the first pages.
@@ -122,7 +123,7 @@ Routine randomkey(Conversation& c, const Node& node) {
 }
 
 Routine dbsize(Conversation& c, const Node& node) {
-  WholeWalk walk(node.partitions);
+  WholeWalk walk({node.placement, c.database});
   do {
     std::vector<Response> pages = co_await c.ask_all(walk.ask());
     if (c.any_failed(pages)) co_return;
@@ -144,12 +145,12 @@ Routine flush(Conversation& c, const Node& node) {
     co_return;
   }
   const bool all = c.names_databases = equals(c.words.front(), "flushall");
-  WholeWalk first(node.partitions);
+  WholeWalk first(all ? WalkedPartitions(node.placement) : WalkedPartitions(node.placement, c.database));
   bool some_gone = false;
   const uint8_t end = all ? kDatabases : 1;
   for (uint8_t database = 0; database < end; ++database) {
     if (database > 0 && !first.has_met(database)) continue;
-    WholeWalk others(node.partitions);
+    WholeWalk others({node.placement, database});
     WholeWalk& walk = database == 0 ? first : others;
     do {
       std::vector<Response> pages = co_await c.ask_all(in_database(walk.ask(), database));

@@ -43,10 +43,23 @@ bool is_flush(std::span<const Bytes> words) {
   return words.size() == 1 || (words.size() == 2 && (equals(words[1], "sync") || equals(words[1], "async")));
 }
 
-KeyWalk::KeyWalk(uint64_t cursor, uint32_t partitions, bool goes_on)
-    : partitions_(std::max<uint32_t>(1, partitions)),
-      cursor_(cursor),
-      several_pages_(goes_on && cursor != first_cursor(partition_at(cursor, partitions_), partitions_)) {}
+WalkedPartitions::WalkedPartitions(const Placement& placement, uint8_t database)
+    : WalkedPartitions(placement) {
+  if (!placement.is_whole(database)) return;
+  first = raw(placement.partition_of_whole(database));
+  end = first + 1;
+}
+
+uint64_t WalkedPartitions::cursor_at(uint64_t random) const {
+  const uint64_t begin = first_cursor(first, all);
+  return begin + static_cast<uint64_t>((Uint128{random} * (first_cursor(end, all) - begin)) >> 64);
+}
+
+KeyWalk::KeyWalk(uint64_t cursor, const WalkedPartitions& partitions, bool goes_on)
+    : partitions_(partitions.all),
+      end_(partitions.end),
+      cursor_(std::max(cursor, first_cursor(partitions.first, partitions_))),
+      several_pages_(goes_on && cursor_ != first_cursor(partition_at(cursor_, partitions_), partitions_)) {}
 
 std::vector<region::Request> KeyWalk::ask(size_t wanted) {
   // Four times as many as before where those had nothing.
@@ -58,7 +71,7 @@ std::vector<region::Request> KeyWalk::ask(size_t wanted) {
   for (uint64_t cursor = cursor_; requests.size() < count; cursor = first_cursor(partition, partitions_)) {
     cursors_.push_back(cursor);
     requests.push_back(page_from(cursor));
-    if (++partition >= partitions_) break;
+    if (++partition >= end_) break;
   }
   return requests;
 }
@@ -72,11 +85,13 @@ std::vector<Bytes> KeyWalk::take(std::vector<region::Response>&& pages) {
     if (is_inside(cursor_, partition_at(cursors_[i], partitions_), partitions_)) several_pages_ = true;
     append(keys, std::move(pages[i].values));
   }
+  if (partition_at(cursor_, partitions_) >= end_) cursor_ = 0;
   found_ += keys.size() / 2;
   return keys;
 }
 
-WholeWalk::WholeWalk(uint32_t partitions) : partitions_(std::max<uint32_t>(1, partitions)) {}
+WholeWalk::WholeWalk(const WalkedPartitions& partitions)
+    : partitions_(partitions.all), end_(partitions.end), next_(partitions.first) {}
 
 std::vector<region::Request> WholeWalk::ask() {
   size_t count = found_ == 0 ? 1 + 3 * pages_ : kKeysAtOnce * pages_ / found_;

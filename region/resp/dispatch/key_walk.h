@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "crdt/base/bytes.h"
+#include "crdt/base/placement.h"
 #include "region/request/request.h"
 
 namespace atolldb::resp {
@@ -15,11 +16,22 @@ namespace atolldb::resp {
 // Whether the words are those of a well-formed FLUSHDB or FLUSHALL.
 bool is_flush(std::span<const Bytes> words);
 
+// A walk visits the partitions from `first` to before `end`, out of `all`.
+struct WalkedPartitions {
+  explicit WalkedPartitions(const Placement& placement) : all(placement.partitions), end(all) {}
+  // Selects the partitions that may hold keys of the database.
+  WalkedPartitions(const Placement& placement, uint8_t database);
+  // Turns a random number into a cursor within these partitions.
+  uint64_t cursor_at(uint64_t random) const;
+
+  uint64_t all, first = 0, end;
+};
+
 // In the order of the hashes, from any place on.
 class KeyWalk {
  public:
   // `cursor`: 0 is the beginning. `goes_on`: an earlier walk stopped there.
-  KeyWalk(uint64_t cursor, uint32_t partitions, bool goes_on);
+  KeyWalk(uint64_t cursor, const WalkedPartitions& partitions, bool goes_on);
 
   // The next partitions, which have some `wanted` keys together as far as those before them tell.
   std::vector<region::Request> ask(size_t wanted);
@@ -31,7 +43,7 @@ class KeyWalk {
   size_t asked() const { return asked_; }      // pages
 
  private:
-  uint64_t partitions_;
+  uint64_t partitions_, end_;
   uint64_t cursor_;
   std::vector<uint64_t> cursors_;  // of the questions that are open
   // A partition had more than a page. What lies behind it would have to be asked for again, so that from then
@@ -43,20 +55,20 @@ class KeyWalk {
 // Over all of them, in no order: partitions of many pages are walked side by side.
 class WholeWalk {
  public:
-  explicit WholeWalk(uint32_t partitions);
+  explicit WholeWalk(const WalkedPartitions& partitions);
 
   std::vector<region::Request> ask();
   // As KeyWalk's.
   std::vector<Bytes> take(std::vector<region::Response>&& pages);
 
-  bool ended() const { return open_.empty() && next_ == partitions_; }
+  bool ended() const { return open_.empty() && next_ == end_; }
   size_t found() const { return found_; }  // keys
   // Whether keys of that database came by.
   bool has_met(uint8_t database) const { return (met_ >> database & 1) != 0; }
 
  private:
-  uint64_t partitions_;
-  uint64_t next_ = 0;            // partition that nothing was asked of yet
+  uint64_t partitions_, end_;
+  uint64_t next_;                // partition that nothing was asked of yet
   std::vector<uint64_t> open_;   // cursors inside partitions that have more
   std::vector<uint64_t> asked_;  // partitions, of the questions that are open
   size_t found_ = 0, pages_ = 0, passed_ = 0;

@@ -10,6 +10,7 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
+#include "crdt/base/placement.h"
 #include "crdt/base/result.h"
 #include "region/pubsub/script_messages.h"
 #include "region/request/known_scripts.h"
@@ -76,7 +77,8 @@ struct Node {
   std::string name, region, cluster, version, topology_file;
   uint16_t port = 0;
   uint64_t pid = 0;
-  uint32_t n = 0, r = 0, w = 0, partitions = 0;
+  uint32_t n = 0, r = 0, w = 0;
+  Placement placement{{}, 1};
   bool strict = true;      // an acknowledged write is synced
   std::string sockets_by;  // the system interface for socket I/O, such as "epoll"
   std::function<NodeFigures()> figures;

@@ -128,6 +128,7 @@ topology::Node make_node(const DevSpec& spec, size_t region, uint32_t j) {
 topology::Topology make_topology(const DevSpec& spec) {
   topology::Topology made;
   made.cluster = "dev";
+  made.placement = spec.placement;
   const uint32_t n = std::min<uint32_t>(3, spec.nodes);
   const uint32_t majority = n / 2 + 1;
   for (size_t i = 0; i < spec.regions.size(); ++i) {

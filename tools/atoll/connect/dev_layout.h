@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "crdt/base/result.h"
+#include "tools/atoll/base/placement_choice.h"
 #include "topology/topology.h"
 
 namespace atolldb::tools {
@@ -37,6 +38,8 @@ struct DevSpec {
   uint32_t base_port = 7000;
   uint32_t wan_delay_ms = 40;  // in each direction
   bool secure = false;         // with users and certificates
+  // This is the placement for a new cluster. An existing cluster keeps its placement in the topology file.
+  Placement placement = kPlacementOfNewClusters;
   friend bool operator==(const DevSpec&, const DevSpec&) = default;
 };
 

@@ -112,8 +112,11 @@ Result<topology::Topology> plan_cluster(const std::string& name, const ClusterSh
             "found the cluster name \"" + name + "\", expected letters, digits, '-', '_' and '.'"};
   const auto seed = random_hex(sizeof(SipKey));
   if (!seed) return seed.error();
+  const auto placement = shape.placement.applied_to();
+  if (!placement) return placement.error();
   topology::Topology cluster;
   cluster.cluster = name;
+  cluster.placement = *placement;
   cluster.placement.seed = {std::stoull(seed->substr(0, 16), nullptr, 16),
                             std::stoull(seed->substr(16), nullptr, 16)};
   return reshape(std::move(cluster), shape, naming, NodeNumber{0});

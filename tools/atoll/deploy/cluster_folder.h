@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "crdt/base/result.h"
+#include "tools/atoll/base/placement_choice.h"
 #include "topology/topology.h"
 
 namespace atolldb::tools {
@@ -25,6 +26,7 @@ std::string replace_all(std::string text, const std::string& from, const std::st
 struct ClusterShape {
   std::vector<std::string> regions;
   uint32_t nodes = 0;  // in each region
+  PlacementChoice placement;
 
   // Errc::invalid names the wrong option.
   Status check() const;

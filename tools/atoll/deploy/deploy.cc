@@ -34,7 +34,10 @@ Result<std::optional<topology::Topology>> load_requested(const ClusterFolder& fo
                                                          const DeployRequest& request) {
   if (const Status valid = request.shape.check(); !valid) return valid.error();
   auto known = folder.load();
-  if (!known || !*known || request.cluster.empty() || request.cluster == (*known)->cluster) return known;
+  if (!known || !*known) return known;
+  if (const Status same = request.shape.placement.check_same((*known)->placement, folder.dir()); !same)
+    return same.error();
+  if (request.cluster.empty() || request.cluster == (*known)->cluster) return known;
   return {Errc::refused, folder.dir() + " holds the cluster " + (*known)->cluster +
                              ", whose name cannot change; choose another folder for a new cluster"};
 }

@@ -27,6 +27,7 @@ DeployRequest& add_deploy_options(CLI::App& command, const std::string& name, De
       "Names of all regions, separated by commas (default: eu,us,ap)");
   command.add_option("--nodes", request->shape.nodes, "Nodes in each region (default: 3)")
       ->check(CLI::Range(uint32_t{1}, kDevNodesMax));
+  request->shape.placement.add_options(command);
   command.callback([&globals, request, name, action] {
     const auto text = action(*request);
     if (text) std::cout << *text;

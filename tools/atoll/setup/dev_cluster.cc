@@ -81,7 +81,8 @@ Result<DevCluster> DevCluster::open_or_create(const std::string& dir, const DevS
               paths.settings() + ": found settings, expected none: a secure cluster gets its own"};
     if (Status possible = check_new(spec); !possible) return possible.error();
   }
-  const DevSpec kept = *found ? **found : spec;
+  DevSpec kept = *found ? **found : spec;
+  kept.placement = spec.placement;
   std::error_code error;
   fs::create_directories(paths.dir(), error);
   if (error) return {Errc::io, "cannot create " + paths.dir() + ": " + error.message()};

@@ -28,6 +28,7 @@ struct DevOptions {
   uint32_t nodes = 3;
   uint32_t base_port = 7000;
   std::string wan_delay = "40ms";
+  PlacementChoice placement;
   std::string target;
   std::vector<std::string> pair;
   bool wipe = false, secure = false, link_only = false, dead = false;
@@ -50,7 +51,10 @@ void say(const Globals& globals, const nlohmann::json& machine, const std::strin
 Result<DevSpec> spec_from(const DevOptions& options) {
   const auto delay = parse_delay(options.wan_delay);
   if (!delay) return delay.error();
-  DevSpec spec{split_names(options.regions), options.nodes, options.base_port, *delay, options.secure};
+  const auto placement = options.placement.applied_to();
+  if (!placement) return placement.error();
+  DevSpec spec{
+      split_names(options.regions), options.nodes, options.base_port, *delay, options.secure, *placement};
   if (Status valid = check(spec); !valid) return valid.error();
   return spec;
 }
@@ -66,7 +70,7 @@ Status check_same(const DevOptions& options, const DevSpec& asked, const DevClus
     return {Errc::refused, cluster.paths().dir() +
                                " holds a cluster that was made without --secure; choose another "
                                "--dir, or remove it: atoll dev down --wipe"};
-  if (!differs) return ok();
+  if (!differs) return options.placement.check_same(cluster.topology().placement, cluster.paths().dir());
   return {Errc::refused,
           cluster.paths().dir() + " holds a cluster of " + describe(made) +
               "; leave the options out, choose another --dir, or remove it: atoll dev down --wipe"};
@@ -312,6 +316,7 @@ void add_up(CLI::App& dev, Globals& globals, const Options& options) {
   options->wan_delay_given =
       command.add_option("--wan-delay", options->wan_delay, "The simulated one-way delay between regions")
           ->capture_default_str();
+  options->placement.add_options(command);
   command.add_flag("--secure", options->secure, "Also create a user, a password and TLS certificates");
   command.callback([options, &globals] {
     if (const Status done = up(*options, globals); !done) globals.exit_status = report("dev", done.error());

@@ -19,6 +19,7 @@
 #include "region/io/os/descriptor.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/new_secret.h"
+#include "tools/atoll/base/placement_choice.h"
 #include "tools/atoll/base/ports_in_use.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/base/words.h"
@@ -44,6 +45,7 @@ struct InitOptions {
   std::string topology = kTopology, data = kData;
   uint16_t base_port = 7000;
   uint16_t number = 0;  // 0: the command chooses the node's number
+  PlacementChoice placement;
   bool section = false, no_start = false;
 
   NodeFiles files() const { return {topology, data + "/" + name}; }
@@ -185,7 +187,7 @@ int print_section(const InitOptions& options, const topology::Topology* known) {
   node.public_key = std::string(topology::kPublicKeyBytes, '0');
   const std::string others =
       known != nullptr ? read_whole(options.topology) + "\n" + region_text + topology::format(region, node)
-                       : cluster_of_one(options.cluster, region.name, kAnySeed, node);
+                       : cluster_of_one(options.cluster, region.name, kAnySeed, {}, node);
   if (const auto valid = topology::parse(others, "the topology with this section"); !valid)
     return report("node init", valid.error());
   auto key = keep_node_key(options.files());
@@ -248,10 +250,12 @@ int make_cluster(const InitOptions& options) {
     return refuse("found the address " + node.resp.host +
                   ", expected an address of this machine. Behind NAT, first set the listen addresses in "
                   "atolld.toml");
+  const auto placement = options.placement.applied_to();
+  if (!placement) return report("node init", placement.error());
   const auto seed = random_hex(sizeof(SipKey));
   if (!seed) return report("node init", seed.error());
   const std::string region = options.region.empty() ? "main" : options.region;
-  const auto text = [&] { return cluster_of_one(options.cluster, region, *seed, node); };
+  const auto text = [&] { return cluster_of_one(options.cluster, region, *seed, *placement, node); };
   // Names and addresses are validated before the first file is created.
   node.public_key = std::string(topology::kPublicKeyBytes, '0');
   if (const auto valid = topology::parse(text(), "the new topology"); !valid)
@@ -280,6 +284,8 @@ int init(const InitOptions& options) {
     return options.section ? print_section(options, nullptr) : make_cluster(options);
   const auto known = topology::load(options.topology);
   if (!known) return report("node init", known.error());
+  if (const Status same = options.placement.check_same(known->placement, options.topology); !same)
+    return report("node init", same.error());
   const topology::Node* node = known->find(options.name);
   return node == nullptr ? print_section(options, &*known) : start_known(options, *node);
 }
@@ -313,9 +319,12 @@ void register_node(CLI::App& app, Globals& globals) {
                    "4000 higher")
       ->check(CLI::Range(1024, UINT16_MAX - kHighestOffset))
       ->capture_default_str();
-  command->add_flag(
-      "--section", options->section,
-      "Create no cluster, but the node's key, and print the text to append to the cluster's topology file");
+  options->placement.add_options(*command);
+  command
+      ->add_flag("--section", options->section,
+                 "Create no cluster, but the node's key, and print the text to append to the cluster's "
+                 "topology file")
+      ->excludes("--placement", "--whole", "--partitions");
   command->add_flag("--no-start", options->no_start, "Create the files without starting the node");
   command->add_option("-t,--topology", options->topology, "Path of the topology file")->capture_default_str();
   command->add_option("--data", options->data, "Parent directory of the nodes' data directories")
