@@ -399,7 +399,7 @@ Bytes Core::take_frame(Instant now, LinkId id) {
   link.queue.erase(link.queue.begin(), link.queue.begin() + static_cast<std::ptrdiff_t>(taken));
   if (outgoing_.empty()) return {};
   watch(now, id.index);
-  return region::encode_requests(outgoing_);
+  return region::encode_client_requests(outgoing_, topology_->placement.by_slots);
 }
 
 // Gives the outgoing attempt its correlation number, the remaining timeout and, for an increment, an id.

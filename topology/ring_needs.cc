@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <set>
 #include <tuple>
 
 #include "topology/places.h"
@@ -20,6 +21,32 @@ std::map<NodeNumber, uint32_t> find_newcomers(const Topology& from, const Topolo
       if (std::ranges::count(before.replicas(partition), node) == 0) ++newcomers[node];
   }
   return newcomers;
+}
+
+std::map<NodeNumber, uint64_t> estimate_extra_bytes(const Topology& from, const Topology& to, RegionId region,
+                                                    const std::map<NodeNumber, uint64_t>& data_bytes,
+                                                    uint64_t usual_bytes) {
+  if (!from.placement.by_slots) return {};
+  const Ring before(from, region), after(to, region);
+  std::map<NodeNumber, uint64_t> surplus = data_bytes, extra;
+  for (uint32_t p = 0; p < from.placement.partitions; ++p)
+    for (const NodeNumber node : before.replicas(PartitionId{static_cast<uint16_t>(p)}))
+      if (const auto at = surplus.find(node); at != surplus.end())
+        at->second -= std::min(at->second, usual_bytes);
+  const auto surplus_of = [&](NodeNumber node) {
+    return std::pair(surplus.contains(node) ? surplus.at(node) : UINT64_MAX, node);
+  };
+  // All partitions that a newcomer gets from the same replica share that replica's surplus.
+  std::set<std::pair<NodeNumber, NodeNumber>> added;
+  for (uint32_t p = 0; p < from.placement.partitions; ++p) {
+    const PartitionId partition{static_cast<uint16_t>(p)};
+    const NodeNumber smallest = *std::ranges::min_element(before.replicas(partition), {}, surplus_of);
+    if (!surplus.contains(smallest)) continue;
+    for (const NodeNumber node : after.replicas(partition))
+      if (std::ranges::count(before.replicas(partition), node) == 0 && added.emplace(node, smallest).second)
+        extra[node] += surplus.at(smallest);
+  }
+  return extra;
 }
 
 MissingVoters find_missing_voters(const Topology& from, const Topology& to, RegionId region,

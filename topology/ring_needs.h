@@ -14,6 +14,13 @@ namespace atolldb::topology {
 // Returns the newcomers: the nodes that get partitions, each with the number of those partitions.
 std::map<NodeNumber, uint32_t> find_newcomers(const Topology& from, const Topology& to, RegionId region);
 
+// Estimates the bytes that each newcomer gets beyond `usual_bytes` for each partition, because a whole
+// database or a large hash tag moves to it. `data_bytes` has the data sizes of the nodes that are known. A
+// partition can be large only if all its replicas have more data than their number of partitions explains.
+std::map<NodeNumber, uint64_t> estimate_extra_bytes(const Topology& from, const Topology& to, RegionId region,
+                                                    const std::map<NodeNumber, uint64_t>& data_bytes,
+                                                    uint64_t usual_bytes);
+
 struct MissingVoters {
   std::vector<NodeNumber> nodes;  // of one partition; empty if every partition can leave its old ring
   bool hold_writes = false;       // They are W or more, so some writes may be on their disks alone.

@@ -367,6 +367,7 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
   }
   daemon.transport = std::move(*transport);
   ClientLimits client_limits;
+  client_limits.by_slots = daemon.topology.placement.by_slots;
   client_limits.sockets.descriptors_max = limits.descriptors_max;
   auto clients = ClientServer::open(*daemon.self, client_limits, log,
                                     listen_addresses(listen.client, daemon.self->client));

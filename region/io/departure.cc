@@ -129,7 +129,9 @@ void FileInquiry::connect(Question& question, const sockaddr_storage& address) {
   const std::string endpoint = topology::endpoint_of(address);
   if (endpoint.starts_with("tcp://[")) socket->set(ZMQ_IPV6, 1);
   if (retry([&] { return zmq_connect(socket->handle(), endpoint.c_str()); }) != 0) return;
-  const Bytes frame = encode_requests(std::vector<Request>{{.correlation = 1, .op = Op::file}});
+  const Request request{.correlation = 1, .op = Op::file};
+  const Bytes frame =
+      encode_client_requests(std::vector<const Request*>{&request}, topology_.placement.by_slots);
   if (retry([&] { return zmq_send(socket->handle(), frame.data(), frame.size(), ZMQ_DONTWAIT); }) >= 0)
     question.socket = std::move(*socket);
 }

@@ -223,7 +223,8 @@ class Engine::Impl {
   void answer_status(const region::Request& request, region::Response& response) {
     response.value = status();
     if (!request.args.empty())
-      for (const uint64_t count : keys()) response.values.push_back(std::to_string(count));
+      for (const uint64_t count : keys())
+        response.values.push_back(count == region::kUnknownKeyCount ? Bytes() : std::to_string(count));
   }
   void answer_digest(const region::Request& /*request*/, region::Response& response) {
     response.value = digest_json(node);

@@ -72,17 +72,25 @@ uint64_t latest_expiry_of(const crdt::Piece& piece) {
 
 }  // namespace
 
-// The 9 tells nodes that this program reads the long keys of format 9.
-std::vector<Key> routing_keys(const Placement& placement, uint64_t reader) {
-  std::vector<Key> keys(placement.partitions);
-  for (uint64_t number = reader, missing = placement.partitions; missing > 0; ++number) {
-    Key key = "atoll:dump9:" + std::to_string(number);
+std::vector<Key> keys_of_partitions(const Placement& placement, const Bytes& prefix, uint64_t first_number) {
+  uint8_t spread = 0;  // the first database that is not whole
+  while (spread < kDatabases && placement.is_whole(spread)) ++spread;
+  const bool all_whole = spread == kDatabases;
+  std::vector<Key> keys(all_whole ? std::min<uint32_t>(placement.partitions, kDatabases)
+                                  : placement.partitions);
+  for (uint64_t number = first_number, missing = keys.size(); missing > 0; ++number) {
+    Key key(prefix + std::to_string(number), all_whole ? static_cast<uint8_t>(number % kDatabases) : spread);
     Key& of_partition = keys[raw(placement.place(key).partition)];
     if (!of_partition.empty()) continue;
     of_partition = std::move(key);
     --missing;
   }
   return keys;
+}
+
+// The 9 tells nodes that this program reads the long keys of format 9.
+std::vector<Key> routing_keys(const Placement& placement, uint64_t reader) {
+  return keys_of_partitions(placement, "atoll:dump9:", reader);
 }
 
 // A cursor is a key's prefix in the store without the partition, followed by a position within the key.

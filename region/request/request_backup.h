@@ -41,7 +41,10 @@ struct DumpPage {
   bool ends_within_key() const;
 };
 
-// Returns a key for each partition. A dump carries such a key only to find its partition, so that clients
+// Returns a key for each partition, except for the last partitions if no database has keys there. Each key is
+// `prefix` followed by a number from `first_number` on. Requires: with slots, the prefix has no hash tag.
+std::vector<Key> keys_of_partitions(const Placement& placement, const Bytes& prefix, uint64_t first_number);
+// Returns keys_of_partitions(). A dump carries such a key only to find its partition, so that clients
 // and nodes of every version route it like any other request. Nodes also tell concurrent dumps apart by these
 // keys, so each dump should choose its own `reader`.
 std::vector<Key> routing_keys(const Placement& placement, uint64_t reader = 0);

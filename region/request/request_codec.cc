@@ -16,6 +16,7 @@ namespace {
 using crdt::Reader;
 using crdt::Writer;
 
+constexpr uint8_t kClientProtocolWithSlots = 2;
 constexpr uint64_t kKindRequest = 1;
 constexpr uint64_t kKindResponse = 2;
 constexpr size_t kFrameHeaderBytesMax = 16;
@@ -326,26 +327,35 @@ Response take_response(FrameReader& frame) {
   return response;
 }
 
-void put_header(Writer& out, uint64_t kind, size_t messages) {
+void put_header(Writer& out, uint8_t version, uint64_t kind, size_t messages) {
   ensure(messages <= kClientFrameMessagesMax, "a client frame holds more messages than its limit");
   out.array(2 + messages);
-  out.uint(kClientProtocolVersion);
+  out.uint(version);
   out.uint(kind);
 }
 
 const char* kind_name(uint64_t kind) { return kind == kKindRequest ? "requests" : "responses"; }
 
 // Past version and kind; returns the number of messages that follow.
-Result<size_t> take_header(FrameReader& frame, BytesView bytes, size_t bytes_max, uint64_t kind) {
+Result<size_t> take_header(FrameReader& frame, BytesView bytes, size_t bytes_max, uint64_t kind,
+                           uint8_t spoken) {
   if (bytes.size() > bytes_max)
     return {Errc::too_large, "client frame: " + std::to_string(bytes.size()) + " bytes, the limit is " +
                                  std::to_string(bytes_max)};
   const size_t elements = frame.in.array();
   const uint64_t version = frame.in.uint();
   if (!frame.in.ok()) return frame.in.error("client frame");
-  if (version != kClientProtocolVersion)
-    return {Errc::version, "client frame: it is of protocol version " + std::to_string(version) +
-                               ", this side speaks version " + std::to_string(kClientProtocolVersion)};
+  if (version == kClientProtocolVersion && spoken == kClientProtocolWithSlots)
+    return {Errc::version,
+            "the cluster has placement = \"slots\", and this client's topology file does not: use the "
+            "cluster's file, and a program or library of version 0.5 or later"};
+  if (version != spoken)
+    return {Errc::version,
+            "client frame: it is of protocol version " + std::to_string(version) +
+                ", this side speaks version " + std::to_string(spoken) +
+                (version == kClientProtocolWithSlots && kind == kKindRequest
+                     ? ": the client's topology file has placement = \"slots\", and the cluster's does not"
+                     : "")};
   const uint64_t found = frame.in.uint();
   if (elements < 2) frame.in.fail("an array too short for version and kind");
   if (!frame.in.ok()) return frame.in.error("client frame");
@@ -360,9 +370,10 @@ Result<size_t> take_header(FrameReader& frame, BytesView bytes, size_t bytes_max
 }
 
 template <typename Message, typename Take>
-Result<std::vector<Message>> decode(BytesView bytes, size_t bytes_max, uint64_t kind, Take take) {
+Result<std::vector<Message>> decode(BytesView bytes, size_t bytes_max, uint64_t kind, Take take,
+                                    uint8_t version = kClientProtocolVersion) {
   FrameReader frame(bytes);
-  const Result<size_t> count = take_header(frame, bytes, bytes_max, kind);
+  const Result<size_t> count = take_header(frame, bytes, bytes_max, kind, version);
   if (!count) return count.error();
   std::vector<Message> messages;
   messages.reserve(*count);
@@ -381,13 +392,14 @@ size_t items_bytes_max(const std::vector<Bytes>& items) {
 }
 
 template <typename Message, typename Put>
-Bytes encode(uint64_t kind, size_t count, const Message& message_at, Put put) {
+Bytes encode(uint64_t kind, size_t count, const Message& message_at, Put put,
+             uint8_t version = kClientProtocolVersion) {
   size_t bytes = kFrameHeaderBytesMax;
   for (size_t i = 0; i < count; ++i) bytes += encoded_bytes_max(message_at(i));
   Bytes frame;
   frame.reserve(bytes);
   Writer out(frame);
-  put_header(out, kind, count);
+  put_header(out, version, kind, count);
   for (size_t i = 0; i < count; ++i) put(out, message_at(i));
   return frame;
 }
@@ -411,8 +423,13 @@ Bytes encode_requests(const std::vector<Request>& requests) {
 }
 
 Bytes encode_requests(std::span<const Request* const> requests) {
+  return encode_client_requests(requests, false);
+}
+
+Bytes encode_client_requests(std::span<const Request* const> requests, bool by_slots) {
   return encode(
-      kKindRequest, requests.size(), [&](size_t i) -> const Request& { return *requests[i]; }, put_request);
+      kKindRequest, requests.size(), [&](size_t i) -> const Request& { return *requests[i]; }, put_request,
+      by_slots ? kClientProtocolWithSlots : kClientProtocolVersion);
 }
 
 Bytes encode_responses(const std::vector<Response>& responses) {
@@ -429,6 +446,11 @@ Bytes encode_responses(std::span<const Response* const> responses) {
 
 Result<std::vector<Request>> decode_requests(BytesView frame, size_t bytes_max) {
   return decode<Request>(frame, bytes_max, kKindRequest, take_request);
+}
+
+Result<std::vector<Request>> decode_client_requests(BytesView frame, bool by_slots) {
+  return decode<Request>(frame, kClientFrameBytesMax, kKindRequest, take_request,
+                         by_slots ? kClientProtocolWithSlots : kClientProtocolVersion);
 }
 
 Result<std::vector<Response>> decode_responses(BytesView frame, size_t bytes_max) {

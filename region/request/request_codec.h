@@ -25,6 +25,9 @@ inline constexpr size_t kClientFrameItemsMax = 1u << 18;  // args and values of 
 // kClientFrameBytesMax.
 Bytes encode_requests(const std::vector<Request>& requests);
 Bytes encode_requests(std::span<const Request* const> requests);
+// Clients of a cluster with slots mark their frames with a version of their own. A client that places keys
+// differently from the cluster, such as an older library with an edited topology file, is thus refused.
+Bytes encode_client_requests(std::span<const Request* const> requests, bool by_slots);
 Bytes encode_responses(const std::vector<Response>& responses);
 Bytes encode_responses(std::span<const Response* const> responses);
 // An upper bound of what the message adds to a frame, for filling frames up to their limit.
@@ -34,6 +37,7 @@ size_t encoded_bytes_max(const Response& response);
 // Errc::version: the frame names another version. Errc::corrupt: not a frame of this protocol.
 // Errc::too_large: over one of the three limits above.
 Result<std::vector<Request>> decode_requests(BytesView frame, size_t bytes_max = kClientFrameBytesMax);
+Result<std::vector<Request>> decode_client_requests(BytesView frame, bool by_slots);
 Result<std::vector<Response>> decode_responses(BytesView frame, size_t bytes_max = kClientFrameBytesMax);
 
 }  // namespace atolldb::region

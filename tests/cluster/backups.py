@@ -1,9 +1,6 @@
 """What the tests of backups share: running the commands, and reading a region through the Redis protocol."""
 
 import json
-import os
-import re
-import shutil
 import subprocess
 
 from cluster import ATOLL, Cluster, ClusterTest, wait_until
@@ -17,19 +14,7 @@ class OtherShape(Cluster):
 
     def __init__(self, partitions, **options):
         super().__init__(**options)
-        self.partitions = partitions
-
-    def _change_defaults(self):
-        self.dev("down")
-        with open(self.topology) as file:
-            text = re.sub("(?m)^partitions = .*$", "partitions = {}".format(self.partitions), file.read())
-        with open(self.topology, "w") as file:
-            file.write(text)
-        for node in self.names():
-            for entry in os.scandir(self.node_dir(node)):
-                if entry.name != "node.key":
-                    (shutil.rmtree if entry.is_dir() else os.remove)(entry.path)
-        self.dev("up")
+        self.placement += ["--partitions", str(partitions)]
 
 
 def pipeline(client, commands):

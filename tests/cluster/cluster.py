@@ -42,12 +42,16 @@ class Failed(AssertionError):
 
 class Cluster:
     def __init__(self, regions="eu,us,ap", nodes=3, wan_delay="5ms", environment=None, secure=False, program=ATOLL,
-                 partitions=None, room_for=ports.REGIONS_MAX, **defaults):
+                 partitions=None, room_for=ports.REGIONS_MAX, placement=None, whole=None, **defaults):
         """`environment`: what the nodes have in theirs on top. `secure`: with a user and certificates. `defaults`: what the topology's section of that name is
         to say instead. `program`: the `atoll` that runs commands, and starts the `atolld` beside it.
         `partitions`: how many the cluster has outside the suite long. A node moves at most four a second.
-        `room_for`: how many regions the cluster may have at a time."""
-        if partitions and not LONG_RUN:
+        `room_for`: how many regions the cluster may have at a time.
+        `placement`, `whole`: the options of `atoll dev up`. A released `program` always places keys by hash."""
+        self.placement = (["--placement", placement] if placement else []) + (["--whole", whole] if whole else [])
+        if partitions and not LONG_RUN and program == ATOLL:
+            self.placement += ["--partitions", str(partitions)]
+        elif partitions and not LONG_RUN:
             defaults["partitions"] = partitions
         self.program, self.room_for = program, room_for
         self.regions, self.nodes, self.wan_delay, self.defaults = regions.split(","), nodes, wan_delay, defaults
@@ -76,7 +80,7 @@ class Cluster:
         self.ports = ports.free_ports(self.room_for)
         self.base_port = self.ports.base
         self.dev("up", "--regions", ",".join(self.regions), "--nodes", str(self.nodes), "--base-port",
-                 str(self.base_port), "--wan-delay", self.wan_delay, *self.secure)
+                 str(self.base_port), "--wan-delay", self.wan_delay, *self.secure, *self.placement)
         self._change_defaults()
 
     def _change_defaults(self):
@@ -330,6 +334,7 @@ class SharedClusterTest(ClusterTest):
     link, a stopped node, or a leader election that is still going on, so the next test gets a new cluster."""
 
     regions, nodes = "eu", 3
+    placement, whole = "", ""
     cluster = None
     any_failed = False
 
@@ -349,7 +354,8 @@ class SharedClusterTest(ClusterTest):
 
     def setUp(self):
         if self.cluster is None:
-            type(self).cluster = Cluster(regions=self.regions, nodes=self.nodes).__enter__()
+            type(self).cluster = Cluster(regions=self.regions, nodes=self.nodes, placement=self.placement,
+                                         whole=self.whole).__enter__()
             self.prepare()
         self.began = time.time()
 

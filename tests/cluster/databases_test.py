@@ -18,7 +18,7 @@ class Databases(ClusterTest):
         return client
 
     def test_each_has_its_own_keys_in_every_region(self):
-        with Cluster(regions="eu,us", nodes=3) as self.cluster:
+        with Cluster(regions="eu,us", nodes=3, placement="hash") as self.cluster:
             with self.client(0, 1) as one, self.client(0, 0) as zero, self.client(1, 1) as far:
                 wait_until("all nodes know databases", lambda: one.call("SET", "k", "one") == "OK")
                 zero.call("SET", "k", "zero")

@@ -133,7 +133,7 @@ class Operators(Healing):
     @long_only
     def test_the_released_command_works_beside_a_node_that_is_out_and_changes_no_ring(self):
         old = released_atoll()
-        with Cluster(regions="eu", nodes=4) as self.cluster:
+        with Cluster(regions="eu", nodes=4, placement="hash") as self.cluster:
             def run_old(*args):
                 return subprocess.run([old, *args, "-t", self.cluster.topology], capture_output=True, text=True)
 

@@ -61,8 +61,8 @@ class Installation:
             self.write(name, text)
 
     def topology(self, file, *names):
-        text = '[cluster]\nname = "test"\nseed = "{}"\npartitions = 16\n[defaults]\nn = {}\n'.format(
-            "01" * 16, self.replicas)
+        text = '[cluster]\nname = "test"\nseed = "{}"\npartitions = 16\nplacement = "slots"\n'.format("01" * 16)
+        text += "[defaults]\nn = {}\n".format(self.replicas)
         for region in dict.fromkeys(name.split("-")[0] for name in names):
             text += '[[region]]\nname = "{}"\n'.format(region)
         for name in names:

@@ -185,6 +185,11 @@ backup_environment = {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_lo
                       'ATOLL_RELEASE_DIR': meson.project_build_root()}
 test('cluster backup', python, args: [files('backup_test.py'), '-k', 'bring_everything_back'],
   env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+# The class Releases builds both releases, as the upgrade test does.
+foreach name, suite : {'NewClusters': 'cluster', 'Releases': 'long'}
+  test('cluster placement ' + name, python, args: [files('placement_test.py'), name], env: backup_environment,
+    depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: suite != 'long', timeout: 1800)
+endforeach
 test('cluster restore', python, args: [files('restore_test.py'), 'Restores'],
   env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster restore into a rebuilt cluster', python, args: [files('restore_test.py'), 'Rebuilt'],

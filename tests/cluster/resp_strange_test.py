@@ -3,7 +3,6 @@
 then listen, ask for nothing without end, or send what is no command."""
 
 import contextlib
-import json
 import os
 import random
 import resource
@@ -129,18 +128,8 @@ class RespStrangeTest(SharedClusterTest):
                 client.raw(bytes([byte]))
             self.assertEqual(client.read(), b"a byte at a time")
 
-    def keys_of_one_partition(self, count):
-        found = {}
-        for i in range(1000):
-            inspected = json.loads(self.cluster.atoll("inspect", "together%d" % i, "--json", check=False))
-            keys = found.setdefault(inspected["partition"], [])
-            keys.append("together%d" % i)
-            if len(keys) == count:
-                return keys
-        raise AssertionError("no %d of 1000 keys are in one partition" % count)
-
     def test_keys_of_one_partition_are_set_at_once(self):
-        keys = self.keys_of_one_partition(3)
+        keys = ["together78", "together89", "together166"]  # These keys have different slots in one partition.
         done, found = threading.Event(), []
 
         def write():

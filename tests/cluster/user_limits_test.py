@@ -15,7 +15,7 @@ BINARY = b"shop:\xff\x1b[2J"
 class UserLimitsTest(ClusterTest):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(regions="eu", secure=True, partitions=8))
+        cls.cluster = cls.enterClassContext(Cluster(regions="eu", secure=True, partitions=8, whole="none"))
         cls.users = users = Users(cls.cluster)
         for name in ("shop", "slow", "few"):
             users.add(name, "--write", name + ":*")

@@ -63,10 +63,12 @@ TEST_CASE("refused topology: wrong cluster, place and remedy named", "[topology]
        "t.toml:3:8: found seed = 7 in [cluster], expected 32 hexadecimal digits in quotes, the same on every "
        "node for ever"},
       {"0e0f\"\n", "0e0f\"\npartitons = 16\n",
-       "t.toml:4:1: found unknown key \"partitons\" in [cluster], expected name, seed, partitions or "
+       "t.toml:4:1: found unknown key \"partitons\" in [cluster], expected name, seed, partitions, "
+       "placement, whole_databases or "
        "strict_disks; did you mean \"partitions\"?"},
       {"0e0f\"\n", "0e0f\"\nzzzz = 16\n",
-       "t.toml:4:1: found unknown key \"zzzz\" in [cluster], expected name, seed, partitions or "
+       "t.toml:4:1: found unknown key \"zzzz\" in [cluster], expected name, seed, partitions, placement, "
+       "whole_databases or "
        "strict_disks"},
       {"0e0f\"\n", "0e0f\"\npartitions = 0\n",
        "t.toml:4:14: found partitions = 0 in [cluster], expected an integer from 1 to 65536"},
@@ -369,9 +371,9 @@ TEST_CASE("refused topology: parts missing, the first one named", "[topology][G1
 }
 
 TEST_CASE("refused topology: two unknown keys, the first in the file's order named", "[topology][G10]") {
-  check_refused(
-      small_with("0e0f\"\n", "0e0f\"\nzz = 1\naa = 2\n"),
-      "t.toml:4:1: found unknown key \"zz\" in [cluster], expected name, seed, partitions or strict_disks");
+  check_refused(small_with("0e0f\"\n", "0e0f\"\nzz = 1\naa = 2\n"),
+                "t.toml:4:1: found unknown key \"zz\" in [cluster], expected name, seed, partitions, "
+                "placement, whole_databases or strict_disks");
 }
 
 TEST_CASE("refused topology: a key used by two nodes, the first one's line named", "[topology][G10]") {

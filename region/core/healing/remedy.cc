@@ -91,12 +91,19 @@ class Doctor {
     return least.value_or(0);
   }
 
-  std::optional<Obstacle> find_small_disk(const std::map<NodeNumber, uint32_t>& newcomers) const {
+  std::optional<Obstacle> find_small_disk(const std::map<NodeNumber, uint32_t>& newcomers,
+                                          const topology::Topology& to) const {
     if (canary(Canary::steward_fills_disks)) return std::nullopt;
+    std::map<NodeNumber, uint64_t> data_bytes;
+    for (const auto& [node, disk] : found_.able) data_bytes[node] = disk.data_bytes;
+    auto extra =
+        topology::estimate_extra_bytes(now_.ring_file(), to, home_.id, data_bytes, bytes_per_partition());
     for (const auto& [node, gets] : newcomers) {
       const Findings::Disk& disk = found_.able.at(node);
       const uint64_t then = (uint64_t{disk.partitions} + gets) * bytes_per_partition();
-      const uint64_t growth = then - std::min(then, disk.data_bytes);
+      // With slots, a larger data file may hold a large group instead of space that can be used again.
+      const uint64_t growth = to.placement.by_slots ? gets * bytes_per_partition() + extra[node]
+                                                    : then - std::min(then, disk.data_bytes);
       if (disk.free_bytes.value_or(UINT64_MAX) <
           growth + growth / 4 + kMemtablesOfReserve * now_.file.memtable_bytes)
         return Obstacle{"disk_space", name(node) + " has too little free disk space for " +
@@ -132,7 +139,7 @@ class Doctor {
     if (auto absent = find_absent(from, to); absent && !canary(Canary::steward_begins_what_cannot_end))
       return absent;
     std::erase_if(newcomers, [this](const auto& one) { return !is_able(one.first); });
-    return find_small_disk(newcomers);
+    return find_small_disk(newcomers, to);
   }
 
   // A failed zone usually returns as a whole, and the other zones are not sized for its data.

@@ -1,4 +1,6 @@
+#include <algorithm>
 #include <functional>
+#include <numeric>
 #include <utility>
 
 #include "crdt/base/big_endian.h"
@@ -145,9 +147,83 @@ Response page_of(const NodeState& node, Partition& partition, uint64_t from, uin
   return response;
 }
 
+// The estimated keys of one partition.
+struct KeySample {
+  Partition* partition = nullptr;
+  KeyCounts counts{};
+  size_t rows = 0;
+  bool is_exact = false, has_whole_database = false;
+
+  uint64_t total() const { return std::reduce(counts.begin(), counts.end()); }
+};
+
+KeySample sample_keys(const NodeState& node, Partition& partition, size_t rows_max) {
+  const Placement& placement = node.topology.placement;
+  KeySample sample{&partition};
+  const KeyPage::Visitor visit = [&](KeyView key, crdt::Type) {
+    ++sample.counts[key.database()];
+    if (placement.is_whole(key.database())) sample.has_whole_database = true;
+  };
+  if (partition.data().dated()) partition.tell_time();
+  const uint64_t from = placement.first_hash(raw(partition.id));
+  KeyPage page(node, partition, visit);
+  const auto next = page.walk(from, rows_max);
+  sample.rows = page.passed();
+  sample.is_exact = !next || next == behind(placement, partition.id);
+  if (next && !sample.is_exact)
+    for (uint64_t& count : sample.counts)
+      count = static_cast<uint64_t>(Uint128{count} * (UINT64_MAX / placement.partitions) / (*next - from));
+  return sample;
+}
+
+// Takes a small sample of each partition. The errors of equal partitions cancel out, so only those with a
+// whole database or a large hash tag get a second, larger sample.
+std::vector<KeySample> sample_partitions(const NodeState& node, const Partitions& partitions) {
+  constexpr size_t kRowsMin = 16, kRowsOfAllMin = 256 * kRowsMin, kLargeFactor = 4;
+  const size_t rows_max = std::max(node.host.walked_max, kRowsOfAllMin);
+  std::vector<KeySample> samples;
+  size_t rows = 0;
+  uint64_t keys = 0;
+  for (const auto& [id, partition] : partitions) {
+    if (!partition->is_member() || partition->data().is_half_merged()) continue;
+    samples.push_back(sample_keys(node, *partition, std::max(kRowsMin, kRowsOfAllMin / partitions.size())));
+    if (!samples.back().has_whole_database) keys += samples.back().total();
+    rows += samples.back().rows;
+    if (rows > rows_max) break;
+  }
+  std::vector<KeySample*> large;
+  for (KeySample& one : samples)
+    if (!one.is_exact &&
+        (one.has_whole_database || one.total() == 0 || one.total() * samples.size() > kLargeFactor * keys))
+      large.push_back(&one);
+  for (KeySample* one : large)
+    if (rows_max / large.size() > one->rows)
+      *one = sample_keys(node, *one->partition, rows_max / large.size());
+  return samples;
+}
+
+KeyCounts estimate_by_slots(const NodeState& node, const Partitions& partitions) {
+  const Placement& placement = node.topology.placement;
+  const std::vector<KeySample> samples = sample_partitions(node, partitions);
+  KeyCounts counts{};
+  for (uint8_t database = 0; database < kDatabases; ++database) {
+    uint64_t keys = 0, sampled = 0;
+    for (const KeySample& one : samples) {
+      keys += one.counts[database];
+      if (placement.may_hold(one.partition->id, database)) ++sampled;
+    }
+    if (placement.is_whole(database))
+      counts[database] = sampled > 0 ? keys : kUnknownKeyCount;
+    else if (sampled > 0)
+      counts[database] = (keys * placement.partitions + sampled / 2) / sampled;
+  }
+  return counts;
+}
+
 }  // namespace
 
 KeyCounts estimate_keys(const NodeState& node, const Partitions& partitions) {
+  if (node.topology.placement.by_slots) return estimate_by_slots(node, partitions);
   KeyCounts found{};
   uint64_t keys = 0;
   size_t rows_left = node.host.walked_max;

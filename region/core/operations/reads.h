@@ -39,7 +39,10 @@ Error wrong_arguments(const Request& request);
 // How many keys the region shows in each database, estimated from the first ones that this node holds: from
 // at least 512, or from all, where there are fewer. Hashes are even, so that as many lie in one part of them
 // as in another.
+// With slots, that holds only within a partition, so each partition gets a sample of its own. The count of a
+// whole database is kUnknownKeyCount if this node cannot read the database's partition.
 using KeyCounts = std::array<uint64_t, kDatabases>;
+inline constexpr uint64_t kUnknownKeyCount = UINT64_MAX;
 KeyCounts estimate_keys(const NodeState& node,
                         const std::map<PartitionId, std::unique_ptr<Partition>>& partitions);
 

@@ -17,9 +17,12 @@ constexpr int kKeyPagesMax = 256;
 // A node's page has up to 512 keys, so a call that stops here has passed no more than 10,000.
 constexpr size_t kKeysPassedEnough = 10'000 - 512;
 
-// Keys are spread evenly over the hashes, so a cursor tells which share of the keys lies before it.
-double share_before(BytesView cursor) {
-  return cursor.size() == sizeof(uint64_t) ? static_cast<double>(read_big_endian(cursor) >> 32) / 0x1p32 : 1;
+// Keys are spread evenly over the hashes, so a cursor tells which share of the keys lies before it. The keys
+// of a whole database lie in one of `parts` equal ranges.
+double share_before(BytesView cursor, uint64_t parts) {
+  return cursor.size() == sizeof(uint64_t)
+             ? static_cast<double>((read_big_endian(cursor) * parts) >> 32) / 0x1p32
+             : 1;
 }
 
 }  // namespace
@@ -37,6 +40,11 @@ Answer list_keys(const Exchange& exchange) {
     if (cursor.size() != sizeof(uint64_t))
       return invalid("found another cursor, expected the cursor of the previous page");
   }
+  const Placement placement = exchange.door.placement();
+  const uint8_t database = exchange.common.key.database();
+  const bool is_whole = placement.is_whole(database);
+  if (is_whole && cursor.empty())
+    append_big_endian(cursor, placement.first_hash(raw(placement.partition_of_whole(database))));
   json keys = json::array();
   region::Response reads;
   size_t passed = 0;
@@ -51,11 +59,13 @@ Answer list_keys(const Exchange& exchange) {
     passed += std::max(page.values.size() / 2, static_cast<size_t>(page.number >> kDatabases));
     reads.stale = reads.stale || page.stale;
     cursor = std::move(page.value);
+    if (!cursor.empty() && !placement.may_hold(placement.partition_of(read_big_endian(cursor)), database))
+      cursor.clear();
     if (cursor.empty() || passed >= kKeysPassedEnough || keys.size() >= static_cast<size_t>(*limit)) break;
   }
   return marked(json_answer({{"keys", keys},
                              {"cursor", cursor.empty() ? json() : json(base64(cursor))},
-                             {"searched", share_before(cursor)}}),
+                             {"searched", share_before(cursor, is_whole ? placement.partitions : 1)}}),
                 reads);
 }
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "crdt/base/bytes.h"
+#include "crdt/base/placement.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 
@@ -58,6 +59,7 @@ struct Door {
   const region::User* user = nullptr;  // who calls; nullptr if that is nobody, or if the node has no users
   bool has_users = false;
   bool has_console = true;
+  std::function<Placement()> placement = [] { return Placement(); };
 };
 
 // Never throws for what came from outside.

@@ -138,7 +138,7 @@ void ClientServer::take_frame(Instant now, const ZmtpServer::Message& message,
   if (!turned_away_.empty() && clients_[client].in_flight == 0)
     return refuse_frame(client, Errc::version, turned_away_);
   auto decoded = message.bytes
-                     ? decode_requests(*message.bytes)
+                     ? decode_client_requests(*message.bytes, limits_.by_slots)
                      : Result<std::vector<Request>>(
                            Errc::corrupt, "found a message of several parts, expected one frame in one part");
   if (decoded) {

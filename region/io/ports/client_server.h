@@ -44,6 +44,7 @@ struct ClientLimits {
   size_t waiting_bytes_max = 256u << 20;  // of one client: further responses to it are dropped
   size_t waiting_bytes_all_busy = 64u << 20;
   size_t waiting_bytes_all_max = 512u << 20;
+  bool by_slots = false;  // Clients must have the same Placement::by_slots as the cluster.
 };
 
 struct ClientStats {

@@ -329,7 +329,8 @@ http::Answer HttpServer::answer(Connection& connection) {
       [this](const std::function<http::Answer()>& make) { return cluster_answer_.get(make); },
       access->user_of(caller.who),
       !access->is_open(),
-      sites_.has_console};
+      sites_.has_console,
+      [this] { return latest_revision()->file.placement; }};
   http::Answer answer = http::answer(connection.call, door);
   const size_t size = answer.body.size();
   const size_t small = is_free ? kSmallNodeAnswer : kSmallAnswer;

@@ -4,6 +4,7 @@
 
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/info.h"
+#include "region/resp/dispatch/key_walk.h"
 #include "region/resp/dispatch/scan.h"
 #include "region/resp/dispatch/subcommands.h"
 
@@ -127,7 +128,7 @@ Routine info(Conversation& c, const Node& node) {
   const region::Who who = std::exchange(c.who, region::kNodeItself);
   Request wanted = request_of(Op::status, {});
   wanted.args.emplace_back("keys");
-  const Response status = co_await c.ask(std::move(wanted));
+  Response status = co_await c.ask(std::move(wanted));
   if (c.failed(status)) co_return;
   if (!node.access->may(who, region::Need::status)) {
     c.reply.verbatim(short_info(status, node.access->knows(who)));
@@ -135,6 +136,18 @@ Routine info(Conversation& c, const Node& node) {
   }
   std::vector<Bytes> sections;
   for (size_t i = 1; i < c.words.size(); ++i) sections.push_back(lower(c.words[i]));
+  // Other nodes are asked for the whole databases that this node lacks, but only for INFO KEYSPACE. Clients
+  // send a plain INFO when they connect, and that must work while other nodes are down.
+  c.names_databases = std::ranges::count(sections, Bytes("keyspace")) > 0;
+  for (size_t database = 0; c.names_databases && database < status.values.size(); ++database) {
+    if (!status.values[database].empty()) continue;
+    const WalkedPartitions partition(node.placement, static_cast<uint8_t>(database));
+    Request request = partition.first_page();
+    request.key.move_to(static_cast<uint8_t>(database));
+    const Response page = co_await c.ask(std::move(request));
+    if (c.failed(page)) co_return;
+    status.values[database] = std::to_string(partition.estimate_keys(page));
+  }
   c.reply.verbatim(info_text(node, status, sections));
 }
 

@@ -96,6 +96,11 @@ void write_atoll(Text& out, const Node& node, const json& status) {
   out.line("r", node.r);
   out.line("w", node.w);
   out.line("partitions", number(status, "partitions"));
+  out.line("placement", std::string(node.placement.by_slots ? "slots" : "hash"));
+  std::string whole;
+  for (uint8_t database = 0; database < kDatabases; ++database)
+    if (node.placement.is_whole(database)) whole += (whole.empty() ? "" : ",") + std::to_string(database);
+  out.line("whole_databases", whole);
   out.line("epochs_held", number(status, "epochs_held"));
   out.line("unsettled", number(status, "unsettled"));
   out.line("outbox_entries", number(status, "outbox_entries"));
@@ -201,7 +206,7 @@ std::string info_text(const Node& node, const region::Response& response,
   if (out.section("cluster", "Cluster")) out.line("cluster_enabled", uint64_t{0});
   if (out.section("keyspace", "Keyspace"))
     for (size_t i = 0; i < response.values.size(); ++i)
-      if (response.values[i] != "0")
+      if (!response.values[i].empty() && response.values[i] != "0")
         out.line("db" + std::to_string(i), "keys=" + response.values[i] + ",expires=0,avg_ttl=0");
   if (out.section("atoll", "Atoll")) write_atoll(out, node, status);
   return out.take();

@@ -55,6 +55,14 @@ uint64_t WalkedPartitions::cursor_at(uint64_t random) const {
   return begin + static_cast<uint64_t>((Uint128{random} * (first_cursor(end, all) - begin)) >> 64);
 }
 
+region::Request WalkedPartitions::first_page() const { return page_from(first_cursor(first, all)); }
+
+uint64_t WalkedPartitions::estimate_keys(const region::Response& page) const {
+  const uint64_t begin = first_cursor(first, all), next = key_cursor(page.value),
+                 keys = page.values.size() / 2;
+  return next <= begin ? keys : keys * (first_cursor(end, all) - begin) / (next - begin);
+}
+
 KeyWalk::KeyWalk(uint64_t cursor, const WalkedPartitions& partitions, bool goes_on)
     : partitions_(partitions.all),
       end_(partitions.end),

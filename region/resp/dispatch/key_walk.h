@@ -23,6 +23,9 @@ struct WalkedPartitions {
   WalkedPartitions(const Placement& placement, uint8_t database);
   // Turns a random number into a cursor within these partitions.
   uint64_t cursor_at(uint64_t random) const;
+  // Returns the request for the first page, and estimates from that page how many keys the partitions have.
+  region::Request first_page() const;
+  uint64_t estimate_keys(const region::Response& page) const;
 
   uint64_t all, first = 0, end;
 };

@@ -65,7 +65,8 @@ Result<Cluster> Cluster::connect(const topology::Topology& topology, client::Opt
   // If the local file had another seed or number of partitions than the cluster, a dump would miss keys.
   if (revision->file.digest != topology.digest)
     return {Errc::invalid,
-            "the nodes belong to a cluster with another name, seed or number of partitions than the topology "
+            "the nodes belong to a cluster with another name, seed or number of partitions, or other whole "
+            "databases, than the topology "
             "file describes; `atoll topology show` prints their file"};
   Cluster cluster;
   cluster.topology_ = topology::without_empty_places(revision->file);

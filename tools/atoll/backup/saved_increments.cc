@@ -7,6 +7,7 @@
 
 #include "crdt/causality/floors.h"
 #include "crdt/deltas/context_codec.h"
+#include "region/request/request_backup.h"
 #include "tools/atoll/backup/calls.h"
 #include "tools/atoll/base/clock.h"
 #include "topology/ring.h"
@@ -18,17 +19,6 @@ namespace {
 constexpr size_t kInspectionsMax = 128;
 constexpr uint32_t kInspectionMs = 3'000;
 constexpr Duration kInspectionPause = Duration::seconds(1);
-
-// Returns a key with the prefix for each partition. Inspecting a saved key instead would make all replicas
-// walk through the key's items at the same time.
-std::vector<Key> unused_keys(const Placement& placement, const Bytes& prefix) {
-  std::vector<Key> keys(placement.partitions);
-  for (uint64_t number = 0, missing = keys.size(); missing > 0; ++number) {
-    const Key key = prefix + "\xff" + std::to_string(number);
-    if (std::exchange(keys[raw(placement.place(key).partition)], key).empty()) --missing;
-  }
-  return keys;
-}
 
 // `clock` is a version vector as Op::inspect prints it. The entry "2.3.77": "1-9,12-14" has dots of one
 // actor, and the entry "2.1-3.*": "all" is a floor.
@@ -61,7 +51,15 @@ std::vector<topology::Ring> rings_of(const topology::Revision& revision, const s
 }  // namespace
 
 SavedIncrements::SavedIncrements(const Cluster& cluster, const Bytes& prefix)
-    : cluster_(cluster), unused_keys_(unused_keys(cluster.topology().placement, prefix)) {}
+    : cluster_(cluster), prefix_(prefix + "\xff") {}
+
+Key SavedIncrements::unused_key_beside(const Key& saved) {
+  const Placement& placement = cluster_.topology().placement;
+  // If the prefix has a hash tag, the search for keys of other partitions would never end.
+  if (Key key(prefix_, saved.database()); placement.are_in_one_group(key, saved)) return key;
+  if (unused_keys_.empty()) unused_keys_ = region::keys_of_partitions(placement, prefix_, 0);
+  return unused_keys_[raw(placement.place(saved).partition)];
+}
 
 void SavedIncrements::add(const crdt::Piece& piece) {
   for (const crdt::PieceItem& item : piece.items) {
@@ -70,9 +68,10 @@ void SavedIncrements::add(const crdt::Piece& piece) {
     if (!totals) continue;  // The node refuses such a piece.
     const PartitionId id = cluster_.topology().placement.place(piece.key).partition;
     Partition& partition = partitions_[id];
-    const Key& unused = unused_keys_[raw(id)];
-    if (partition.saved.empty())
-      partition.key = unused.bytes().size() <= kShortKeyBytesMax ? unused : piece.key;
+    if (partition.saved.empty()) {
+      const Key unused = unused_key_beside(piece.key);
+      partition.key = is_long(unused) ? piece.key : unused;
+    }
     for (const crdt::NamedContext::Named& total : totals->dots)
       partition.saved.insert(total.dot.actor, 1, total.dot.counter);
   }

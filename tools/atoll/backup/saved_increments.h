@@ -35,6 +35,9 @@ class SavedIncrements {
     std::map<NodeNumber, crdt::DotSet> own, others;  // the saved dots that each replica has reported
   };
 
+  // Returns a key in the partition of `saved`, which must have the prefix. Inspecting the saved key instead
+  // would make all replicas walk through the key's items at the same time.
+  Key unused_key_beside(const Key& saved);
   // Asks the region's replicas for their version vectors. Adds the nodes that report none to `silent`.
   Status inspect(const std::string& region, std::set<std::string>& silent);
   // Also forgets the partitions in which the own region has all saved dots.
@@ -45,7 +48,8 @@ class SavedIncrements {
   Status check_replicas(const Names& other_regions, const Names& lost_nodes);
 
   const Cluster& cluster_;
-  const std::vector<Key> unused_keys_;           // by partition
+  const Bytes prefix_;                           // of the unused keys
+  std::vector<Key> unused_keys_;                 // by partition
   std::map<PartitionId, Partition> partitions_;  // those whose increments the own region may lack
 };
 

@@ -13,7 +13,7 @@ class App;
 
 namespace atolldb::tools {
 
-// docs/reference/topology.md gives the reasons for the number of partitions.
+// docs/operations/sizing.md gives the reasons for the number of partitions.
 inline constexpr Placement kPlacementOfNewClusters{{}, 256, true, kUsualWholeDatabases};
 
 // An empty text or a 0 means that the option was not given.

@@ -22,6 +22,7 @@
 #include "tools/atoll/connect/node_calls.h"
 #include "tools/atoll/connect/topology_in_use.h"
 #include "tools/atoll/status/topology_remarks.h"
+#include "topology/format.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {
@@ -166,6 +167,8 @@ int run_status(const Globals& globals) {
   const diagnosis::Diagnosis found = diagnosis::diagnose(*topology, nodes, changes);
   if (globals.json) {
     std::cout << Json{{"cluster", topology->cluster},
+                      {"placement", topology->placement.by_slots ? "slots" : "hash"},
+                      {"whole_databases", topology::whole_databases_in(topology->placement)},
                       {"unserved", found.unserved},
                       {"differences", diagnosis::find_lasting_differences(nodes)},
                       {"nodes", nodes}}

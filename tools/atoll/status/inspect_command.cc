@@ -224,6 +224,10 @@ Json json_of(const Topology& topology, KeyView key, const std::vector<Replica>& 
   put_bytes(out, "key", key.bytes());
   if (key.database() > 0) out["database"] = key.database();
   out["partition"] = raw(topology.placement.place(key).partition);
+  if (topology.placement.is_whole(key.database()))
+    out["whole_database"] = true;
+  else if (topology.placement.by_slots)
+    out["slot"] = slot_of(key.bytes());
   out["equal"] = all_agree(replicas, groups);
   out["replicas"] = Json::array();
   for (const Replica& replica : replicas) {
@@ -232,6 +236,12 @@ Json json_of(const Topology& topology, KeyView key, const std::vector<Replica>& 
     out["replicas"].push_back(std::move(one));
   }
   return out;
+}
+
+std::string reason_for_partition(const Placement& placement, KeyView key) {
+  if (!placement.by_slots) return {};
+  return placement.is_whole(key.database()) ? " (whole database)"
+                                            : " (slot " + std::to_string(slot_of(key.bytes())) + ")";
 }
 
 int run_inspect(const Globals& globals, KeyView key) {
@@ -253,7 +263,8 @@ int run_inspect(const Globals& globals, KeyView key) {
   } else {
     std::cout << "key " << printable_name(key.bytes())
               << (key.database() > 0 ? ", database " + std::to_string(key.database()) : "") << ", partition "
-              << raw(topology->placement.place(key).partition) << "\n";
+              << raw(topology->placement.place(key).partition)
+              << reason_for_partition(topology->placement, key) << "\n";
     print_replicas(replicas, groups, *topology);
     if (groups.size() > 1) std::cout << "\nDIFFERENT: " << groups.size() << " versions\n";
     print_groups(groups);

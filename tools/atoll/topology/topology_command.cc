@@ -106,6 +106,8 @@ Json topology_json(const Topology& topology) {
               {"digest", topology.file_digest()},
               {"cluster_digest", topology.digest},
               {"partitions", topology.placement.partitions},
+              {"placement", topology.placement.by_slots ? "slots" : "hash"},
+              {"whole_databases", topology::whole_databases_in(topology.placement)},
               {"durability", topology.durability == topology::Durability::strict ? "strict" : "periodic"},
               {"strict_disks", topology.strict_disks},
               {"outbox_bytes_max", topology.outbox_bytes_max},
@@ -130,8 +132,8 @@ Json topology_json(const Topology& topology) {
 
 void print_topology(const Topology& topology) {
   std::cout << "cluster " << topology.cluster << ": " << topology.regions.size() << " regions, "
-            << topology.nodes.size() << " nodes, " << topology.placement.partitions
-            << " partitions, durability "
+            << topology.nodes.size() << " nodes, " << topology::describe_placement(topology.placement)
+            << ", durability "
             << (topology.durability == topology::Durability::strict ? "strict" : "periodic") << "\n"
             << "digest " << topology.file_digest() << "\n\n";
   std::vector<Table::Column> columns;

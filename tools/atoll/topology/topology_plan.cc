@@ -13,6 +13,7 @@
 #include "tools/atoll/topology/topology_out.h"
 #include "tools/atoll/topology/topology_regions.h"
 #include "topology/change.h"
+#include "topology/ring_needs.h"
 
 namespace atolldb::tools {
 namespace {
@@ -51,16 +52,20 @@ uint64_t bytes_per_partition(const Statuses& statuses) {
 void add_moves(const Revision& now, const Topology& to, const Statuses& statuses, Plan& plan) {
   const uint64_t each = bytes_per_partition(statuses);
   const Topology from = now.ring_file();
-  std::map<NodeNumber, uint64_t> sent;
+  std::map<NodeNumber, uint64_t> sent, data_bytes, extra;
+  for (const auto& [node, status] : statuses) data_bytes[node] = status.value("map_bytes", uint64_t{0});
+  for (const RegionId region : topology::regions_that_move(from, to))
+    extra.merge(topology::estimate_extra_bytes(from, to, region, data_bytes, each));
   for (const auto& [number, moves] : moves_between(from, to)) {
     const Node* node = to.find(number) != nullptr ? to.find(number) : from.find(number);
     Json one{
         {"node", node->name}, {"before", moves.before}, {"after", moves.after}, {"comes", moves.comes()}};
-    if (each > 0) one["comes_bytes"] = moves.comes() * each;
-    if (each > 0) one["holds_bytes"] = moves.after * each;
+    const uint64_t comes_bytes = moves.comes() * each + extra[number];
+    if (each > 0) one["comes_bytes"] = comes_bytes;
+    if (each > 0) one["holds_bytes"] = moves.after * each + extra[number];
     if (const auto status = statuses.find(number); status != statuses.end()) {
       const auto free = status->second.value("disk_free_bytes", uint64_t{0});
-      const uint64_t needed = moves.comes() * each + (moves.before == 0 ? kMemtables * to.memtable_bytes : 0);
+      const uint64_t needed = comes_bytes + (moves.before == 0 ? kMemtables * to.memtable_bytes : 0);
       one["disk_free_bytes"] = free;
       if (free > 0 && free < needed)
         plan.risks.push_back("node " + node->name + " needs about " + megabytes(needed) +
@@ -70,12 +75,14 @@ void add_moves(const Revision& now, const Topology& to, const Statuses& statuses
       one["from"][from.find(source)->name] = count;
       sent[source] += count * each;
     }
-    plan.bytes += moves.comes() * each;
+    plan.bytes += comes_bytes;
     plan.moves.push_back(std::move(one));
   }
   const uint64_t rate = now.moves() ? now.bytes_per_second : topology::kMoveBytesPerSecond;
   for (const auto& [source, sum] : sent)
     plan.seconds = std::max(plan.seconds, sum / std::max(rate, uint64_t{1}));
+  for (const auto& [node, bytes] : extra)
+    plan.seconds = std::max(plan.seconds, bytes / std::max(rate, uint64_t{1}));
   plan.seconds = std::max<uint64_t>(plan.seconds, seconds_of_steps(from, to));
 }
 

@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "crdt/base/printable.h"
+#include "crdt/base/slots.h"
 #include "tools/atoll/import/rdb/foreign.h"
-#include "tools/atoll/import/rdb/slots.h"
 #include "tools/atoll/import/rdb/value.h"
 
 namespace atolldb::tools::migration {

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "crdt/base/printable.h"
-#include "tools/atoll/import/rdb/slots.h"
+#include "crdt/base/slots.h"
 #include "tools/atoll/import/source/info.h"
 #include "topology/wording.h"
 

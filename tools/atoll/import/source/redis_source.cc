@@ -4,7 +4,7 @@
 #include <bitset>
 #include <utility>
 
-#include "tools/atoll/import/rdb/slots.h"
+#include "crdt/base/slots.h"
 #include "tools/atoll/import/source/replica_check.h"
 
 namespace atolldb::tools::migration {
