@@ -8,7 +8,10 @@ update is merged whole, so transfers then keep their sum. No state may be a perm
   writes are pending again. The receiving region is one set of updates. The stream's window holds one update, and any
   committed update may arrive at any time, which covers lost, repeated and reordered batches.
 - Receiving: three replicas with W = 2 get updates that their coordinator admits in order, among any number of lost
-  messages, elections and syncs.
+  messages, elections and syncs. The first update may be a fold, and the last may be a conditional write of the
+  receiving region that has read the others.
+
+Deposed coordinators make no updates here, because late writes are exempt. Disks never fill, and rings never change.
 
 Then each condition is left out in turn. --long adds a failover to the first half, and an update to the second.
 """
@@ -31,12 +34,15 @@ MUTATIONS = {
     "a batch does not name pending updates": "sending scripts",
     "writes pass inherited updates": "sending scripts",
     "wanted updates wait for their turn": "sending scripts",
+    "the oldest wanted update does not fit into the batch": "sending scripts",
     "a sync passes inherited updates": "sending scripts",
     "a follower serves another region's sync": "sending plain writes",
     "an update passes deferred updates of its group": "sending two groups",
     "an Append names no earlier updates": "receiving",
     "a Late names no earlier updates": "receiving",
     "the updates of a sync are not named": "receiving",
+    "the fillers of a fold are named": "receiving",
+    "a conditional write passes what it has read": "receiving",
     "later updates are named, too": "receiving",
 }
 
@@ -105,6 +111,8 @@ class Sending:
         if self.mutation != "wanted updates wait for their turn":
             for dot in due:
                 due.extend(self.missing(state, dot))
+            is_reversed = self.mutation == "the oldest wanted update does not fit into the batch"
+            due[1:] = sorted(due[1:], reverse=is_reversed)[:1]
         sendable = state.committed.intersection(state.backlog)
         for dot in sorted(sendable):
             missing = self.missing(state, dot)
@@ -153,6 +161,10 @@ class Receiving:
             before = {f"{message} names no earlier updates": NONE,
                       "the updates of a sync are not named": earlier,
                       "later updates are named, too": sender.clock - {dot}}.get(self.mutation, earlier | unlisted)
+            if self.mutation == "the fillers of a fold are named":
+                before |= sender.clock & {0}  # Fillers are in no backlog, and arrive only with their fold.
+            if self.mutation == "a conditional write passes what it has read" and dot == max(self.all):
+                before = NONE
             if dot not in receiver.clock and before - sender.committed <= receiver.clock:
                 yield f"{message} of {dot}", receiver.log(dot)
         if unlisted - receiver.clock:
