@@ -39,7 +39,11 @@ Status Moves::adopt(const topology::Revision& revision) {
   // An operator's file does not show the places of removed regions, so a new node may have the wrong id.
   work_.starts_again = !has_left && nodes.find(node_.self)->region != node_.region;
   if (work_.starts_again) return ok();
+  const uint64_t file_before = node_.configurations.own().file;
   adopt_(revision);
+  // A steward proposes nothing while a peer's last report names another file, so the next tick reports again.
+  if (node_.configurations.own().file != file_before)
+    for (auto& [node, peer] : peers_.all()) peer.told_configuration = Instant{INT64_MIN / 2};
   revised_ = true;
   if (has_left) {
     uint64_t kept = 0;
