@@ -212,6 +212,7 @@ namespace atolldb {
   X(empty_disks_vouch, "an empty disk joins on the word of another empty disk")                             \
   X(deposed_write_unexpected, "the conflict index overlooks a write that follows a later epoch's Progress") \
   X(who_has_left_remembers, "a replica that comes back goes on with what it had")                           \
+  X(lost_disk_after_an_undo, "a replica that loses its disk while its arrival is undone votes at once")     \
   X(lost_disk_of_a_newcomer, "a new replica that has lost its disk votes at once")                          \
   X(old_ring_forgets_out, "a node that comes back counts in the ring that it had left")                     \
   X(minority_counts_silence, "a node that reaches few others counts their silence")                         \

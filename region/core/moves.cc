@@ -74,7 +74,9 @@ void Moves::look(uint64_t seconds) {
   for (const auto& [id, partition] : partitions_.all()) {
     const RingMembers& target = node_.rings.target(id);
     if (target.has(node_.self)) continue;
-    if (!node_.rings.members(id, stage_of(partition->promised())).has(node_.self)) {
+    // A node that has lost its state learns the partition's stage only from its recovery (rule 16).
+    const bool recovers = node_.own.standing == Standing::lost && partition->may_count();
+    if (!recovers && !node_.rings.members(id, stage_of(partition->promised())).has(node_.self)) {
       leave(*partition);
       continue;
     }

@@ -217,6 +217,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::who_has_left_remembers, "ring: returning leaver", 1, 3},
       {Canary::empty_disks_vouch, "commit: two lost disks", 1, 3},
       {Canary::deposed_write_unexpected, "commit: deposed writer", 1, 3},
+      {Canary::lost_disk_after_an_undo, "ring: lost disk after an undo", 1, 5},
       {Canary::old_disk_of_leaver_stays, "ring: leaver's old disk", 1, 3},
       {Canary::lost_disk_of_a_newcomer, "newcomers", 1, 1000},
       {Canary::old_ring_forgets_out, "healing: undo", 1, 1},

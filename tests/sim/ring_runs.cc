@@ -229,6 +229,39 @@ void leaver_gets_old_disk(uint64_t seed) {
   s.expect_one_increment();
 }
 
+// Only x and the newcomer have an acknowledged write when the change is undone. The newcomer then loses its
+// disk. It is neither in the first ring nor in the last, but it counts in the ring between them.
+void newcomer_loses_disk_after_undo(uint64_t seed) {
+  MovingRing s(seed);
+  s.world.pause(s.z);
+  s.move_to({s.x, s.y, kFirstSpare});
+  expect(s.wait([&] { return s.world.has_arrived(); }), "the change does not end without the paused node");
+  s.world.kill(s.y, false);
+  s.world.run_for(Duration::seconds(3));
+  s.set(s.x, "key", "precious");
+  s.world.kill(s.x, false);
+  s.world.kill(kFirstSpare, true);
+  s.world.wipe(kFirstSpare);
+  // An election would tell the newcomer the partition's stage.
+  s.world.network().loses = [](uint32_t, uint32_t to, BytesView frame) {
+    return to == kFirstSpare && testing::has(frame, region::MessageType::prepare);
+  };
+  s.world.start(s.y);
+  s.world.resume(s.z);
+  s.move_to({s.x, s.y, s.z});
+  s.world.run_for(Duration::seconds(3));
+  s.world.start(kFirstSpare);
+  const auto votes = [&] {
+    return s.world.running(kFirstSpare) && s.status(kFirstSpare)["standing"] == "vote";
+  };
+  expect(!s.world.run_until(votes, kLongEnough, Duration::millis(20)),
+         "a replica votes without a write that it has acknowledged");
+  s.world.network().loses = {};
+  s.world.start(s.x);
+  s.converge();
+  expect(s.get(s.y, "key") == "precious", "the first ring lacks an acknowledged write");
+}
+
 // -- regions that come and go (rules 27 and 28)
 
 // Takes the steps of a change of the regions for a while, with the reports of all machines but the `silent`
@@ -317,6 +350,7 @@ const std::map<std::string, RingRun, std::less<>>& all_ring_runs() {
       {"ring: late leaver", leaver_sends_late},
       {"ring: returning leaver", leaver_comes_back},
       {"ring: leaver's old disk", leaver_gets_old_disk},
+      {"ring: lost disk after an undo", newcomer_loses_disk_after_undo},
       {"ring: sync with leaver", leaver_answers_sync},
       {"ring: arrival beside a deposed coordinator", arrival_beside_deposed_coordinator},
       {"ring: departure with a restart", departure_with_restart},

@@ -69,6 +69,13 @@ Members Rings::members(PartitionId partition, uint32_t stage) const {
   return Members({rest_of((change_ - change) % 2 == 0 ? target(partition) : other)});
 }
 
+// After an undo, the ring that is being left counts only in the stages between the first and the last.
+bool Rings::may_count(PartitionId partition, uint32_t stage, NodeNumber node) const {
+  if (target(partition).has(node)) return true;
+  if (canary(Canary::lost_disk_after_an_undo)) return members(partition, stage).has(node);
+  return moves(partition) && stage != 2 * change_ && other_[raw(partition)].has(node);
+}
+
 // Takes the vote from dead members. Elections still need as many promises as before, to find all commits.
 RingMembers Rings::rest_of(const RingMembers& ring) const {
   RingMembers out = ring;

@@ -38,6 +38,8 @@ class Rings {
   // -- of this region
   // Who counts in epochs of this stage.
   Members members(PartitionId partition, uint32_t stage) const;
+  // Returns whether the node is a member in this stage or in any later one.
+  bool may_count(PartitionId partition, uint32_t stage, NodeNumber node) const;
   // By the file's ring.
   const RingMembers& target(PartitionId partition) const { return target_[raw(partition)]; }
   // A change is under way that this partition takes part in.

@@ -36,7 +36,8 @@ const Members& Partition::members() const {
 }
 
 bool Partition::may_count() const {
-  return canary(Canary::lost_disk_of_a_newcomer) ? is_member() : listens_to(node_.self);
+  if (canary(Canary::lost_disk_of_a_newcomer)) return is_member();
+  return node_.rings.may_count(id, stage_of(highest()), node_.self);
 }
 
 Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delta& delta) {
