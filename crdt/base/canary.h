@@ -245,6 +245,9 @@ namespace atolldb {
   X(transaction_overtaken, "requests pass a large transaction of their key between its steps")              \
   X(transaction_on_unsettled_rows, "a transaction does not wait for its key's uncommitted writes")          \
   X(watch_on_unsettled_rows, "WATCH is answered at once, and not like a read")                              \
+  X(group_order_by_key, "a pipeline keeps its order only on each key of a group")                           \
+  X(entry_overtakes_job, "a pipelined push does not wait for earlier writes of other groups")               \
+  X(entry_follows_failure, "a pipelined push goes ahead after an earlier write has failed")                 \
   X(held_member_is_free, "requests do not wait for the move that holds their member")                       \
   X(open_draft_holds_nothing, "writes do not wait for the open draft of their key")                         \
   X(lost_draft_commits, "a transaction whose open draft has been lost is acknowledged")                     \

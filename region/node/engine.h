@@ -130,6 +130,8 @@ class Engine {
   bool takes_transactions() const;
   // Returns whether every node of this region can keep the draft of a transaction open.
   bool keeps_drafts_open() const;
+  // Returns whether all nodes know RENAME, COPY and SORT.
+  bool copies_keys() const;
   // Returns an error if the cluster has agreed on a format without long keys.
   std::optional<Error> refusal_of_long_key(size_t bytes) const;
   // Whether a session has seen a region before that region lost all of its disks.

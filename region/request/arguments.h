@@ -92,6 +92,11 @@ using OnlyCompile = ProgramFlag<kScriptCheck>;
 using PublishesAnywhere = ProgramFlag<256>;
 using PublishesWhereListed = ProgramFlag<512>;  // The last argument lists the channels.
 using ReadOnly = Flag<1024, Op::script_alone>;
+// The commands are independent requests of a pipeline (rule 50), so large replies make the request fail.
+using IsBundle = Flag<1 << 20, Op::transaction, Op::transaction_read>;
+// The transaction pops from the request's key for a client that may block, or that has been woken (rule 43).
+using MayBlock = Flag<1 << 21, Op::transaction>;
+using IsWoken = Flag<1 << 22, Op::transaction>;
 // This counts the earlier requests that have run commands on the open draft.
 using PartsBefore = Field<uint32_t, ~int64_t{UINT32_MAX}, Op::transaction, Op::transaction_read>;
 

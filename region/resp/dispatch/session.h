@@ -91,6 +91,8 @@ struct Node {
   std::function<bool()> takes_transactions = [] { return false; };
   // Returns false if some coordinator of the region may be too old for commands that combine keys.
   std::function<bool()> keeps_drafts_open = [] { return true; };
+  // Returns false while some node may be too old for RENAME, COPY and SORT.
+  std::function<bool()> copies_keys = [] { return true; };
   // Returns an error while the cluster uses a format without long keys.
   std::function<std::optional<Error>(size_t bytes)> refusal_of_long_key = [](size_t) { return std::nullopt; };
   std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
