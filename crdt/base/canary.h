@@ -249,6 +249,16 @@ namespace atolldb {
   X(entry_overtakes_job, "a pipelined push does not wait for earlier writes of other groups")               \
   X(entry_follows_failure, "a pipelined push goes ahead after an earlier write has failed")                 \
   X(held_member_is_free, "requests do not wait for the move that holds their member")                       \
+  X(draft_takes_pending_key, "a draft uses a further key whose conditional write is pending")               \
+  X(draft_takes_uncommitted_key, "a draft writes what it has read from an uncommitted further key")         \
+  X(undone_draft_has_no_places, "younger writes pass a request that waits for several keys")                \
+  X(places_without_tickets, "requests on several keys also wait for younger ones")                          \
+  X(paused_draft_has_one_key, "writes change the further keys of a paused draft")                           \
+  X(write_passes_pending_reader, "a write changes a key that a pending update has only read")               \
+  X(arrival_reserves_nothing, "scripts take turns on the keys of a deferred update")                        \
+  X(answer_awaits_one_key, "a read of several keys shows an uncommitted write")                             \
+  X(listing_takes_no_group, "keys are added while a paused draft lists the keys")                           \
+  X(further_key_never_expires, "a paused draft revives a further key that has expired")                     \
   X(open_draft_holds_nothing, "writes do not wait for the open draft of their key")                         \
   X(lost_draft_commits, "a transaction whose open draft has been lost is acknowledged")                     \
   X(move_removes_later_addition, "a move removes a member that was added again since the move read it")     \

@@ -97,6 +97,10 @@ using IsBundle = Flag<1 << 20, Op::transaction, Op::transaction_read>;
 // The transaction pops from the request's key for a client that may block, or that has been woken (rule 43).
 using MayBlock = Flag<1 << 21, Op::transaction>;
 using IsWoken = Flag<1 << 22, Op::transaction>;
+// The request may use all keys of its key's group, and has two further arguments (request_transaction.h).
+using UsesGroup = ProgramFlag<2048>;
+// A script begins in this database minus 1. With 0, the script begins in the database of the request's key.
+using FirstDatabasePlusOne = Field<uint8_t, 31 << 12, Op::script, Op::script_read>;
 // This counts the earlier requests that have run commands on the open draft.
 using PartsBefore = Field<uint32_t, ~int64_t{UINT32_MAX}, Op::transaction, Op::transaction_read>;
 

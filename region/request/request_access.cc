@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crdt/encoding/wire.h"
 #include "crdt/rows/row_key.h"
 #include "region/request/file_vote.h"
 #include "region/request/hot_report.h"
@@ -10,6 +11,7 @@
 #include "region/request/request_conflict.h"
 #include "region/request/request_own_keys.h"
 #include "region/request/request_revision.h"
+#include "region/request/request_transaction.h"
 
 namespace atolldb::region {
 
@@ -50,7 +52,7 @@ std::string why_not(Need need) {
   switch (need) {
     case Need::read:
     case Need::write:
-      return "this user has no permissions to access one of the keys used as arguments";
+      return kNoRightToKey;
     case Need::all_read:
     case Need::all_write:
       return "this user has no permissions to access every key";
@@ -203,8 +205,42 @@ Result<Admitted> Access::admit(Who who, Request& request) const {
     const KeyView key = *need == Need::prefix_read ? KeyView(request.value) : KeyView(request.key);
     if (who != kOtherNode && !may(who, *need, key))
       return {Errc::forbidden, why_not(knows(who) ? *need : Need::user)};
+    if (uses_group(request) && who != kNodeItself) {
+      for (const DeclaredKey& declared : declared_keys_of(request))
+        if (!may(who, info_of(request.op).need, declared.key)) return {Errc::forbidden, kNoRightToKey};
+      use_group(request, key_rights(who));
+    }
   }
   return Admitted(request);
+}
+
+// The encoding begins with the number of patterns, so it is not empty for a user without any rights.
+Bytes Access::key_rights(Who who) const {
+  Bytes encoded;
+  if (may(who, Need::all_write)) return encoded;
+  const User* user = user_of(who);
+  crdt::Writer writer(encoded);
+  writer.uint(user != nullptr ? user->write.size() + user->read.size() : 0);
+  if (user == nullptr) return encoded;
+  for (const bool writes : {true, false})
+    for (const KeyPattern& pattern : writes ? user->write : user->read) {
+      writer.bin(pattern.text);
+      writer.boolean(pattern.all_that_begin_so);
+      writer.boolean(writes);
+    }
+  return encoded;
+}
+
+// Without a key, a pattern has to match all keys.
+bool KeyRights::match(std::optional<BytesView> key, bool writes) const {
+  crdt::Reader reader(encoded_);
+  for (uint64_t left = reader.uint(); left > 0 && reader.ok(); --left) {
+    const BytesView text = reader.bin();
+    const bool is_prefix = reader.boolean(), may_write = reader.boolean();
+    const bool matches = is_prefix ? key.value_or(BytesView()).starts_with(text) : key == text;
+    if (reader.ok() && matches && (may_write || !writes)) return true;
+  }
+  return false;
 }
 
 // Removes the keys that the user may not read. Totals include other users' requests, so they need `status`.
@@ -245,6 +281,34 @@ void Access::hide(Who who, Op op, Response& response) const {
   if (may(who, Need::read, BytesView(response.value).substr(kConflictPlaceBytes))) return;
   response.value.resize(sizeof(uint64_t));
   response.value.push_back('\xff');
+}
+
+// -- The keys of scripts and transactions (request_transaction.h)
+
+void use_group(Request& request, Bytes rights) {
+  const size_t from = group_args_from(request);
+  ensure(request.args.size() >= from, "a transaction has its token and its name");
+  if (!uses_group(request))
+    request.args.insert(request.args.begin() + static_cast<ptrdiff_t>(from), kGroupArgs, Bytes());
+  arg::UsesGroup::set(request, true);
+  request.args[from] = std::move(rights);
+}
+
+void declare_key(Request& request, KeyView key, BytesView watch_token) {
+  ensure(uses_group(request), "only a request on a group declares keys");
+  crdt::Writer writer(request.args[group_args_from(request) + 1]);
+  writer.bin(key.bytes());
+  writer.bin(watch_token);
+}
+
+std::vector<DeclaredKey> declared_keys_of(const Request& request) {
+  std::vector<DeclaredKey> keys;
+  if (!uses_group(request)) return keys;
+  for (crdt::Reader reader(request.args[group_args_from(request) + 1]); reader.ok() && !reader.at_end();) {
+    const BytesView key = reader.bin(), token = reader.bin();
+    if (reader.ok()) keys.push_back({{key, request.key.database()}, token});
+  }
+  return keys;
 }
 
 // -- The cluster's own keys (request_own_keys.h)

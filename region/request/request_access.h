@@ -73,6 +73,21 @@ inline constexpr const char* kDefaultUser = "default";
 // The numbers that secrets have had. One for the process: a secret that comes back is the same again.
 using SecretNumbers = std::map<std::pair<std::string, std::string>, uint32_t>;  // by user and secret
 
+// The keys that a user may read and write, as they travel with a script or transaction to its coordinator.
+class KeyRights {
+ public:
+  // `encoded` comes from Access::key_rights(), and outlives this object. Empty bytes allow everything.
+  explicit KeyRights(BytesView encoded) : encoded_(encoded) {}
+  bool allow(BytesView key, bool writes) const { return encoded_.empty() || match(key, writes); }
+  bool allow_all(bool writes) const { return encoded_.empty() || match(std::nullopt, writes); }
+
+ private:
+  bool match(std::optional<BytesView> key, bool writes) const;
+  BytesView encoded_;
+};
+inline constexpr const char* kNoRightToKey =
+    "this user has no permissions to access one of the keys used as arguments";
+
 class Admitted;
 
 class Access {
@@ -107,7 +122,11 @@ class Access {
   // The figures of the users who have limits.
   std::vector<UserFigures> figures_of_limited() const;
 
-  // Errc::forbidden.
+  // Returns the encoded KeyRights of `who`.
+  Bytes key_rights(Who who) const;
+
+  // Fails with Errc::forbidden. Unless the node itself asks, any KeyRights in the request become those of
+  // `who`.
   Result<Admitted> admit(Who who, Request& request) const;
   // Removes what `who` may not read from a list of keys, hot keys or conflicts, and from its cursor.
   void hide(Who who, Op op, Response& response) const;

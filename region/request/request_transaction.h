@@ -9,6 +9,10 @@
 // - Response::found: the token was valid, and the commands ran.
 // - Response::values: their replies. Response::number: 1 if the commands have written.
 //
+// With arg::UsesGroup, a script or transaction may use all keys of its key's group. Two further arguments
+// then stand before a script's arguments, or behind a transaction's name: the user's KeyRights, and the
+// declared keys. Without that flag, only the request's key may be used.
+//
 // Scripts that may publish add a flag and an argument, and their replies may begin with their messages
 // (region/pubsub/script_messages.h).
 //
@@ -101,7 +105,41 @@ inline BytesView name_of_transaction(const Request& request) {
   return request.args.size() > 1 ? BytesView(request.args[1]) : BytesView();
 }
 
-// Turns the commands of a transaction request into requests on its key, one at a time. The caller may pause
+// -- Scripts and transactions on several keys (rule 49 of docs/internals/replication.md)
+
+inline constexpr size_t kGroupArgs = 2;
+inline constexpr size_t kDraftKeysMax = 250'000;  // One script or transaction may use this many keys.
+
+inline size_t group_args_from(const Request& request) {
+  return is_transaction(request.op) ? kTransactionTextsFrom : 0;
+}
+inline bool uses_group(const Request& request) {
+  return arg::UsesGroup::of(request) && request.args.size() >= group_args_from(request) + kGroupArgs;
+}
+// Lets the request use its whole group. `rights` comes from Access::key_rights(). Requires: the cluster is
+// placed by slots, and a transaction has its token and its name, which may be empty.
+void use_group(Request& request, Bytes rights);
+inline BytesView key_rights_of(const Request& request) {
+  return uses_group(request) ? BytesView(request.args[group_args_from(request)]) : BytesView();
+}
+
+// A request waits for its declared keys before it begins, and a hold covers all of them. A script gets them
+// as KEYS. They lie in the database of the request's key.
+struct DeclaredKey {
+  KeyView key;
+  BytesView watch_token;  // This token must still be valid, unless it is empty.
+};
+// Requires: uses_group(request).
+void declare_key(Request& request, KeyView key, BytesView watch_token = {});
+// The result borrows from the request.
+std::vector<DeclaredKey> declared_keys_of(const Request& request);
+// Requires: uses_group(transaction), or `key` is the transaction's key.
+inline void add_watch(Request& transaction, KeyView key, BytesView token) {
+  if (uses_group(transaction)) return declare_key(transaction, key, token);
+  transaction.args[0] = token;
+}
+
+// Turns the commands of a transaction request into requests on its keys, one at a time. The caller may pause
 // between any two requests, so a large transaction can span several iterations of the event loop.
 class TransactionCommands {
  public:
