@@ -29,7 +29,6 @@ CoreConfig core_config(const Options& options) {
   config.retry_unknown_writes = options.retry_unknown_writes;
   config.attempt_timeout = Duration::millis(options.attempt_timeout_ms);
   config.silence = Duration::millis(std::max<uint32_t>(10, options.silent_node_ms) / 2);
-  config.guards_writes = true;
   config.hedge_reads = options.hedge_reads;
   config.in_flight_max = options.in_flight_max;
   config.connections_per_node = options.connections_per_node;

@@ -62,7 +62,6 @@ struct CoreConfig {
   Duration backoff_max = Duration::millis(200);
   Duration silence = Duration::millis(150);  // then a node is asked for a sign of life
   bool hedge_reads = true;
-  bool guards_writes = false;
   uint32_t in_flight_max = 65'536;    // at most kSlotsMax
   uint32_t connections_per_node = 1;  // lanes; a request keeps to one
   uint64_t seed = 0;                  // of nonces and jitter; from the system's entropy
@@ -81,6 +80,9 @@ struct Completion {
 
 class Core {
  public:
+  // The core's own pings ask for a sign of life, or for the writes that a region guards.
+  static constexpr uint64_t kSignCorrelation = UINT64_MAX, kGuardingCorrelation = UINT64_MAX - 1;
+
   // `topology` outlives the core, or its next adopt().
   Core(const CoreConfig& config, const topology::Topology& topology);
 
@@ -250,8 +252,6 @@ class Core {
   bool may_wait_on(const Slot& slot) const;
   bool may_yet_answer(const Slot& slot) const;
   void leave_open(Slot& slot);
-
-  static constexpr uint64_t kSignCorrelation = UINT64_MAX, kGuardingCorrelation = UINT64_MAX - 1;
 
   CoreConfig config_;
   const topology::Topology* topology_;

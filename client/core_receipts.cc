@@ -15,8 +15,7 @@ bool Core::may_guard(const Slot& slot, Guarding guarding) const {
   const region::Request& request = slot.request;
   const bool may_be_weak = (request.w == 1 || region::is_sloppy(request)) &&
                            region::has_trait(request.op, region::op_table::kMayBeWeak);
-  return config_.guards_writes && region::should_guard(request, guarding) && !may_be_weak &&
-         !repeats_blindly(slot);
+  return region::should_guard(request, guarding) && !may_be_weak && !repeats_blindly(slot);
 }
 
 // Adds the question to the outgoing frame if it is due. Returns whether the write has to wait for the answer,
@@ -32,7 +31,7 @@ bool Core::ask_what_is_guarded(Instant now, Link& link, const Slot& slot) {
 }
 
 void Core::learn_guarding(Instant now, LinkId link, const region::Response& response) {
-  const topology::Node* node = config_.guards_writes ? topology_->find(node_of(link)) : nullptr;
+  const topology::Node* node = topology_->find(node_of(link));
   if (node == nullptr) return;
   Guards& guards = guards_[raw(node->region)];
   const bool has_refused_frame = response.correlation == 0 && !guards.guarding;

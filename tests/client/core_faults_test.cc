@@ -20,10 +20,11 @@ using region::Request;
 using region::Response;
 
 // A region as the client may rely on it: ids count once, a first attempt under another epoch is rejected, a
-// later one that is not found under its own epoch is unknown.
+// later one that is not found under its own epoch is unknown. A region that guards writes answers inquiries
+// instead.
 class RegionModel {
  public:
-  explicit RegionModel(RegionId id) : id_(id) {}
+  RegionModel(RegionId id, region::Guarding guarding) : id_(id), guarding_(guarding) {}
   void take_over(NodeNumber node) { epoch_ = {epoch_.number + 1, node, 1}; }
 
   Response handle(NodeNumber node, const Request& request, Prng& dice) {
@@ -32,12 +33,21 @@ class RegionModel {
     out.epoch = epoch_;
     out.coordinator = epoch_.node;
     out.stamp_ms = 1'000;
-    if (dice.chance(1, 10))
+    if (request.op == Op::ping)
+      out.number = static_cast<int64_t>(guarding_);
+    else if (dice.chance(1, 10))
       return end(out, Outcome::rejected, dice.chance(1, 2) ? Errc::busy : Errc::unavailable);
+    if (region::is_inquiry(request)) {
+      out.found = seen_.contains(*request.id);
+      out.value = region::encode_responses({Response{}});
+      if (!out.found) cancelled_.insert(*request.id);
+      return out;
+    }
     if (request.op != Op::add) return out;
     if (request.id->region != id_) return end(out, Outcome::unknown, Errc::invalid);
-    if (seen_.contains(*request.id)) return out;
-    if (request.id->epoch != epoch_)
+    if (cancelled_.contains(*request.id)) return end(out, Outcome::rejected, Errc::behind);
+    if (!region::is_guarded(request) && seen_.contains(*request.id)) return out;
+    if (!region::is_guarded(request) && request.id->epoch != epoch_)
       return request.attempt == 1 ? end(out, Outcome::rejected, Errc::behind)
                                   : end(out, Outcome::unknown, Errc::behind);
     seen_.insert(*request.id);
@@ -55,14 +65,16 @@ class RegionModel {
     return out;
   }
   RegionId id_;
+  region::Guarding guarding_;
   Epoch epoch_{1, NodeNumber{1}, 1};
-  std::set<region::RequestId> seen_;
+  std::set<region::RequestId> seen_, cancelled_;
 };
 
 struct Run {
   explicit Run(uint64_t seed) : dice(seed), topology(small_cluster(2)), core(config(seed), topology) {
-    models.emplace_back(RegionId{0});
-    models.emplace_back(RegionId{1});
+    const auto guarding = seed % 5 < 2 ? region::Guarding::nothing : region::Guarding::all;
+    models.emplace_back(RegionId{0}, guarding);
+    models.emplace_back(RegionId{1}, guarding);
   }
   static CoreConfig config(uint64_t seed) {
     CoreConfig config;
@@ -142,9 +154,9 @@ struct Run {
   }
   void deliver() {
     if (flying.empty()) return;
-    const size_t at = dice.below(flying.size());
-    InFlight one = std::move(flying[at]);
-    flying.erase(flying.begin() + static_cast<std::ptrdiff_t>(at));
+    std::swap(flying[dice.below(flying.size())], flying.back());
+    InFlight one = std::move(flying.back());
+    flying.pop_back();
     if (!one.request) return core.handle_response(now, one.link, std::move(one.answered));
     if (dice.chance(1, 20)) return;  // lost
     const bool orphan = one.link.index >= core.links();

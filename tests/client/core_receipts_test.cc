@@ -6,10 +6,11 @@ namespace atolldb::client {
 namespace {
 // The client has sent a pop to a region with the given abilities, and has lost the connection.
 struct LostPop : World {
-  explicit LostPop(region::Guarding guarding) : World(2, {.any_region = true, .guards_writes = true}) {
+  explicit LostPop(region::Guarding offered) : World(2, {.any_region = true}) {
+    guarding.reset();
     submit({.op = Op::lpop, .key = "k", .amount = 1});
     REQUIRE(sent.empty());
-    answer(signs.at(0), {.number = static_cast<int64_t>(guarding), .stamp_ms = 5'000});
+    answer(signs.at(0), {.number = static_cast<int64_t>(offered), .stamp_ms = 5'000});
     pop = next_sent();
     lose(pop.link);
   }

@@ -38,6 +38,7 @@ TEST_CASE("client core: an older epoch's coordinator, not believed", "[client]")
 // Rule 14 of the coordinator: an id names the epoch in which it was made.
 TEST_CASE("client core: increment behind the epoch, a new id under the new epoch", "[client]") {
   World w;
+  w.guarding = region::Guarding::nothing;  // Older nodes follow rule 14.
   w.submit(add());
   const auto first = w.next_sent();
   CHECK(first.request.attempt == 1);
@@ -71,6 +72,7 @@ TEST_CASE("client core: increment behind again and again, not in a tight loop", 
 
 TEST_CASE("client core: increment whose link is lost, the same id at the next node", "[client]") {
   World w;
+  w.guarding = region::Guarding::nothing;  // Older nodes follow rule 14.
   w.submit(add());
   w.answer(w.next_sent(), under(kFirst, rejected(Errc::behind)));
   const auto first = w.next_sent();
@@ -134,6 +136,7 @@ TEST_CASE("client core: increment without a stamp whose link is lost, a fresh id
 
 TEST_CASE("client core: late answers of an earlier attempt", "[client]") {
   World w(1, {.silence = Duration::seconds(9)});
+  w.guarding = region::Guarding::nothing;  // Older nodes follow rule 14.
   w.submit(add());
   w.answer(w.next_sent(), under(kFirst, rejected(Errc::behind)));
   const auto first = w.next_sent();

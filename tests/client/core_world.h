@@ -80,7 +80,11 @@ struct World {
       auto requests = region::decode_requests(frame);
       REQUIRE(requests);
       for (Request& request : *requests)
-        (request.op == Op::ping ? signs : sent).push_back({link, core.node_of(link), std::move(request)});
+        if (guarding && request.correlation == Core::kGuardingCorrelation)
+          core.handle_response(
+              now, link, {.correlation = request.correlation, .number = static_cast<int64_t>(*guarding)});
+        else
+          (request.op == Op::ping ? signs : sent).push_back({link, core.node_of(link), std::move(request)});
       any = true;
     }
     return any;
@@ -128,6 +132,8 @@ struct World {
   topology::Topology topology;
   Core core;
   Instant now{1'000'000'000};
+  // Nodes say at once that they guard these writes. Without a value, the client's question stands in `signs`.
+  std::optional<region::Guarding> guarding = region::Guarding::all_but_plain_sets;
   std::set<NodeNumber> dead;
   std::set<uint32_t> open;
   int closed = 0;      // by the core
