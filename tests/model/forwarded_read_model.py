@@ -3,6 +3,7 @@
 
 It adds one action to coordinator_model.py: a client reads at a replica that does not coordinate. The replica forwards
 the read to any other replica, together with the epoch that it has promised. The checks of coordinator_model.py apply.
+A guarded write travels in the same way. Here it is a SET with a condition, which is a read if the condition fails.
 """
 import argparse
 import sys
@@ -22,13 +23,16 @@ class Replica(base.Replica):
         if kind != "FORWARD":
             return super().receive(kind, src, sstart, body)
         op, promised = body
-        if self.role == "active" and not op.done:
+        # A duplicated frame does not run a write twice.
+        if self.role == "active" and not op.done and (op.kind == "read" or op not in self.w.promises):
             self.w.promises[op] = self.w.last_promise[self.node] = (src, sstart, promised)
             self.request(op)
 
     def is_confirmed_by_promise(self, op):
         world = self.w
         promise = world.promises.get(op)
+        if promise is not None and op.kind != "read" and "a forwarded write needs no promise" in world.off:
+            return True
         if promise is None and "a promise counts for later reads" in world.off:
             promise = world.last_promise.get(self.node)
         if promise is None or promise[2] is None:
@@ -56,22 +60,23 @@ class World(base.World):
         self.starts = 0
         self.replicas = [Replica(self, node) for node in range(cfg.n)]
 
-    def read_at(self, replica, key, to):
-        op = base.Op(len(self.ops), key, "read", "v%d" % len(self.ops), self.now)
+    def ask_at(self, replica, key, to, kind):
+        op = base.Op(len(self.ops), key, kind, "v%d" % len(self.ops), self.now)
         self.ops.append(op)
-        self.note("CLIENT op%d read %s at %s" % (op.num, key, "ABCDE"[replica.node]))
+        self.note("CLIENT op%d %s %s at %s" % (op.num, kind, key, "ABCDE"[replica.node]))
         replica.forward(op, to)
 
     def do_forward(self, v):
         replica = self.pick([one for one in self.ready() if one.role is None], v)
         if replica and len(self.ops) < self.max_ops:
-            key, _ = self.pick(self.kinds, v * 7919 % 1)
-            self.read_at(replica, key, self.pick(replica.others(), v * 104729 % 1))
+            key, kind = self.pick(self.kinds, v * 7919 % 1)
+            to = self.pick(replica.others(), v * 104729 % 1)
+            self.ask_at(replica, key, to, kind if kind in ("nx", "xx") else "read")
 
     def does(self, word):
-        """Adds words such as `B=A` to scripts: a client reads at B, which forwards the read to A."""
+        """Adds words such as `B=A` and `B=A/xx` to scripts: B forwards a client's read or guarded write to A."""
         if word[1:2] == "=":
-            self.read_at(self.replicas["ABCDE".index(word[0])], "r", "ABCDE".index(word[2]))
+            self.ask_at(self.replicas["ABCDE".index(word[0])], "r", "ABCDE".index(word[2]), word[4:] or "read")
         return word[1:2] == "="
 
 
@@ -86,6 +91,7 @@ C_WRITES = "TC sC C>B/PRE sB B>C/PRO C:set C>B/APP sB sC B>C/ACK C>* "
 # For each rule, a run that goes wrong without it. A has not heard that it was deposed.
 SCRIPTS = {
     "the promise of any epoch confirms": (THREE, A_LEADS + C_WRITES + "sB B=A B>A/FOR sA"),
+    "a forwarded write needs no promise": (THREE, A_LEADS + C_WRITES + "sB B=A/xx B>A/FOR sA"),
     "a promise counts for later reads": (THREE, A_LEADS + "B=A B>A/FOR sA " + C_WRITES + "A:read"),
     "one promise is always enough": (FIVE, A_LEADS + "TC sC C>D/PRE C>E/PRE sD sE D>C E>C C:set C>D/APP C>E/APP sC sD "
                                                      "sE D>C E>C C>* B=A B>A/FOR sA"),

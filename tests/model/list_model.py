@@ -9,7 +9,8 @@ writes each command had seen, and what a Python list does. It requires:
 - Two items are in the same order in all regions, at all times.
 
 The second part explores every order in which pushes, waits, wake-ups, lost messages and pops can follow each other.
-No client may wait for ever beside an item, and the clients that have waited longest are woken first.
+No client may wait for ever beside an item, and the clients that have waited longest are woken first. Without a
+fault, no later pop takes an item from a waiting client. The hold that ensures this must end even if a client has gone.
 
 Then each rule is left out in turn, and the program shows what goes wrong without it.
 """
@@ -26,6 +27,8 @@ Dot = Tuple[int, int]  # the node, and its counter
 DATA_MUTATIONS = ("a push goes by the clock alone", "an id lacks its node",
                   "a removal takes writes that it has not seen", "a removal is forgotten until its write arrives")
 WAIT_MUTATIONS = ("waits are not repeated", "a new wait does not look at the key", "the newest wait is woken first")
+HOLD_MUTATIONS = ("the hold begins only with the wake-up", "the hold ends with the wake-up",
+                  "the first woken pop ends the hold", "the hold has no timeout")
 
 
 class Update(NamedTuple):
@@ -201,8 +204,50 @@ def check_waits(mutation: str) -> Optional[str]:
     return None
 
 
+class Hold(NamedTuple):
+    """The clients began to wait before the first push. A rival's ordinary pop may come at any time."""
+    pushes: int  # that are still to come
+    asleep: int
+    items: int = 0
+    woken: int = 0
+    reserved: int = 0  # This is the coordinator's count of the woken clients.
+
+
+def is_held(state: Hold, mutation: str) -> bool:
+    is_wake_up_due = state.asleep > 0 and mutation != "the hold begins only with the wake-up"
+    return state.items > 0 and (is_wake_up_due or (state.reserved > 0 and mutation != "the hold ends with the wake-up"))
+
+
+def hold_steps(state: Hold, mutation: str) -> Iterator[Hold]:
+    if state.pushes > 0:
+        yield state._replace(pushes=state.pushes - 1, items=state.items + 1)
+    if state.asleep > 0 and state.items > state.woken:
+        yield state._replace(asleep=state.asleep - 1, woken=state.woken + 1, reserved=state.reserved + 1)
+    if state.woken > 0:
+        reserved = 0 if mutation == "the first woken pop ends the hold" else state.reserved - 1
+        yield state._replace(woken=state.woken - 1, items=state.items - 1, reserved=reserved)
+        yield state._replace(woken=state.woken - 1)  # The client's node dies.
+    elif state.reserved > 0 and mutation != "the hold has no timeout":
+        yield state._replace(reserved=0)  # The model assumes that a living client pops before the timeout.
+
+
+def check_hold(mutation: str) -> Optional[str]:
+    states = [Hold(pushes, asleep) for pushes, asleep in itertools.product((1, 2, 3), repeat=2)]
+    for state in states:
+        following = set(hold_steps(state, mutation))
+        if is_held(state, mutation):
+            if not following:
+                return "a pop is held back for ever"
+        elif state.items > 0:
+            if state.items <= state.asleep + state.woken:
+                return "a later pop takes the item of a waiting client"
+            following.add(state._replace(items=state.items - 1))
+        states += following.difference(states)
+    return None
+
+
 def check(mutation: str, runs: int) -> Optional[str]:
-    if mutation not in DATA_MUTATIONS and (wrong := check_waits(mutation)):
+    if mutation not in DATA_MUTATIONS and (wrong := check_hold(mutation) or check_waits(mutation)):
         return wrong
     return next(filter(None, (run_history(seed, mutation) for seed in range(runs))), None)
 
@@ -212,7 +257,7 @@ def main() -> int:
     wrong = check("", runs)
     print("the rules:", wrong or "hold")
     missed = 0
-    for mutation in DATA_MUTATIONS + WAIT_MUTATIONS:
+    for mutation in DATA_MUTATIONS + WAIT_MUTATIONS + HOLD_MUTATIONS:
         found = check(mutation, runs)
         print(f"{mutation}: {found or 'NOT NOTICED'}")
         missed += found is None
