@@ -22,6 +22,8 @@ namespace atolldb {
   X(confirmed_before_the_read, "a confirmation from before the read counts")                                \
   X(promise_of_any_epoch_confirms, "a forwarded read counts as confirmed whatever its sender has promised") \
   X(promise_confirms_later_reads, "the promise of a forwarded read counts for other reads too")             \
+  X(promise_of_write_ignored, "a guarded write without effect is answered after a later read")              \
+  X(write_needs_no_promise, "a forwarded write without effect is answered unconfirmed")                     \
   X(late_message_delivered, "a published message is delivered after a later one, or again")                 \
   X(unknown_is_nobody, "a node whose subscriptions are not known gets no messages")                         \
   X(outdated_copy_is_current, "the subscriptions of a node that was down count as known")                   \
@@ -40,6 +42,7 @@ namespace atolldb {
   X(receipt_not_kept, "a replica applies a write and drops its receipt")                                    \
   X(superseded_receipt_counts, "the receipt of a superseded write says that the write took effect")         \
   X(guarded_without_verdict, "a plain write with a receipt is merged before its commit")                    \
+  X(batch_drops_guarded_write, "a guarded write in a batch is answered, but left out of the update")        \
   X(inquiry_passes_pending, "an inquiry is answered while a write of its key awaits its verdict")           \
   X(cancelled_write_runs, "a delayed write runs although an inquiry has cancelled it")                      \
   X(receipts_not_exchanged, "a sync brings writes without their receipts")                                  \
@@ -238,6 +241,8 @@ namespace atolldb {
   X(script_on_unsettled_rows, "a script runs on updates that a takeover may lose")                          \
   X(script_without_verdict, "a script that comes to light late takes effect")                               \
   X(cancelled_script_writes, "a script that has to start again keeps its earlier writes")                   \
+  X(arrival_enters_busy_key, "another region's update changes the key of a paused script")                  \
+  X(arrival_blocks_other_keys, "an update that waits for a script delays those of other keys")              \
   X(failed_script_writes, "what a script wrote before its error takes effect")                              \
   X(watch_misses_plain_set, "a plain SET does not count as a change of a watched key")                      \
   X(watch_misses_arrivals, "an update of another region does not count as a change of a watched key")       \
@@ -265,6 +270,8 @@ namespace atolldb {
   X(batch_without_verdict, "a push or pop that comes to light late takes effect")                           \
   X(batch_on_stored_rows, "the pops of a batch do not see each other")                                      \
   X(push_by_clock_alone, "a push ignores an item whose region's clock is ahead")                            \
+  X(woken_client_overtaken, "a later pop takes the item for which a client was woken")                      \
+  X(batch_hides_pushed_item, "a push and a pop share an update although a client waits")                    \
   X(put_back_without_baselines, "a restored sum leaves the increments that it includes")                    \
   X(put_back_with_fresh_stamps, "restored values get the timestamp of the restore")                         \
   X(put_back_without_verdict, "a deposed coordinator's restored sum takes effect")                          \

@@ -28,6 +28,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::confirmed_before_the_read, "epochs", 1, 150},
       {Canary::promise_of_any_epoch_confirms, "weak: deposed coordinator", 1, 1},
       {Canary::promise_confirms_later_reads, "weak: deposed coordinator", 1, 1},
+      {Canary::promise_of_write_ignored, "commit: write without effect", 1, 1},
+      {Canary::write_needs_no_promise, "weak: deposed coordinator", 1, 1},
       {Canary::pause_outdates_no_copy, "pubsub: woken", 1, 1},
       {Canary::queued_chunk_is_current, "pubsub: woken", 1, 1},
       {Canary::woken_node_serves_at_once, "pubsub: woken", 1, 1},
@@ -41,9 +43,9 @@ const std::vector<Hunt>& hunts() {
       {Canary::new_process_publishes_at_once, "pubsub", 1, 200},
       {Canary::read_before_settled, "commit: read", 1, 3},  // hazard 45
       {Canary::sum_before_settled, "commit: sum", 1, 3},
-      {Canary::deposed_is_rejected, "epochs", 1, 150},                   // hazard 20
+      {Canary::deposed_is_rejected, "epochs", 1, 400},                   // hazard 20
       {Canary::adds_in_any_order, "commit: order of increments", 1, 3},  // hazard 51
-      {Canary::request_id_not_kept, "everything", 1, 20},                // hazard 8
+      {Canary::request_id_not_kept, "retries", 1, 40},                   // hazard 8
       {Canary::request_ids_not_exchanged, "gaps", 1, 800},               // hazard 8
       {Canary::retry_runs_early, "retries", 1, 150},                     // hazard 8
       {Canary::forwarded_twice, "lossy", 1, 150},                        // hazard 7
@@ -82,20 +84,20 @@ const std::vector<Hunt>& hunts() {
       {Canary::field_keeps_totals, "model", 1, 8000},
       {Canary::promise_asked_once, "conditional", 1, 150},
       {Canary::fenced_goes_on, "epochs", 1, 100},
-      {Canary::replica_not_exchanged, "gaps", 1, 80},         // hazard 16
-      {Canary::region_not_exchanged, "everything", 1, 100},   // hazard 16
-      {Canary::delete_not_waited_for, "deletes", 1, 800},     // hazard 50
-      {Canary::request_id_of_elsewhere, "apart", 1, 200},     // hazard 43
-      {Canary::random_not_of_the_seed, "twice", 1, 3},        // G13
-      {Canary::memory_from_one, "votes", 1, 60},              // hazard 38
-      {Canary::wall_clock_unbounded, "clocks", 1, 200},       // hazard 11
-      {Canary::remove_by_name, "everything", 1, 40},          // hazard 2
-      {Canary::stamps_alone, "model", 1, 8000},               // hazard 10
-      {Canary::failed_sync_ignored, "disk errors", 1, 100},   // hazard 27
-      {Canary::refused_write_counts, "disk errors", 1, 100},  // hazard 28
-      {Canary::checksum_without_place, "disk", 1, 100},       // hazard 47
-      {Canary::tail_not_synced, "disk errors", 1, 200},       // hazard 27
-      {Canary::rows_before_records, "disk", 1, 100},          // hazard 26
+      {Canary::replica_not_exchanged, "gaps", 1, 80},                  // hazard 16
+      {Canary::region_not_exchanged, "everything", 1, 100},            // hazard 16
+      {Canary::delete_not_waited_for, "deletes", 1, 800},              // hazard 50
+      {Canary::request_id_of_elsewhere, "retries_elsewhere", 1, 200},  // hazard 43
+      {Canary::random_not_of_the_seed, "twice", 1, 3},                 // G13
+      {Canary::memory_from_one, "votes", 1, 60},                       // hazard 38
+      {Canary::wall_clock_unbounded, "clocks", 1, 200},                // hazard 11
+      {Canary::remove_by_name, "everything", 1, 40},                   // hazard 2
+      {Canary::stamps_alone, "model", 1, 8000},                        // hazard 10
+      {Canary::failed_sync_ignored, "disk errors", 1, 100},            // hazard 27
+      {Canary::refused_write_counts, "disk errors", 1, 100},           // hazard 28
+      {Canary::checksum_without_place, "disk", 1, 100},                // hazard 47
+      {Canary::tail_not_synced, "disk errors", 1, 200},                // hazard 27
+      {Canary::rows_before_records, "disk", 1, 100},                   // hazard 26
       {Canary::start_waits_for_regions, "alone", 1, 10},
       {Canary::verdict_without_epoch, "conditions", 1, 200},
       {Canary::takeover_gives_no_verdict, "commit: late condition, failover", 1, 3},  // hazard 52
@@ -127,7 +129,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::heard_life_removed, "expiry: one-way cut", 1, 3},
       {Canary::expiry_not_journalled, "expiry: concurrent TTL", 1, 3},
       {Canary::removal_stops_waiting, "expiry: silent region", 1, 3},
-      {Canary::expired_not_raised, "expired_clocks", 1, 700},
+      {Canary::expired_not_raised, "expired_reads", 1, 700},
       {Canary::session_raises_no_stamp, "expired_clocks", 1, 100},
       {Canary::removal_by_deposed, "deposed_removals", 1, 200},  // hazard 100
       {Canary::stamps_above_lost_ids, "new_disks", 1, 20},       // hazard 99
@@ -155,11 +157,12 @@ const std::vector<Hunt>& hunts() {
       {Canary::rhythm_not_learned, "failover: regular stalls", 1, 1},
       {Canary::timeout_without_floor, "failover: one stall", 1, 1},
       {Canary::own_pause_counts, "failover: all stall", 1, 1},
-      {Canary::increment_waits_for_all, "failover: frozen", 1, 1},
+      {Canary::increment_waits_for_all, "failover: frozen, old clients", 1, 1},
       {Canary::cut_off_node_waits, "failover: cut off", 1, 1},
       {Canary::receipt_not_kept, "failover: pipelines", 1, 20},
       {Canary::superseded_receipt_counts, "failover: missed write", 1, 1},
       {Canary::guarded_without_verdict, "failover: missed write", 1, 1},
+      {Canary::batch_drops_guarded_write, "batches", 1, 20},
       {Canary::inquiry_passes_pending, "failover: delayed write", 1, 1},
       {Canary::cancelled_write_runs, "failover: delayed write", 1, 1},
       {Canary::receipts_not_exchanged, "failover: kept receipts", 1, 1},
@@ -254,11 +257,15 @@ const std::vector<Hunt>& hunts() {
       {Canary::held_member_is_free, "move: rival", 1, 3},
       {Canary::move_removes_later_addition, "move: return", 1, 3},  // hazard 128
       {Canary::cancelled_script_writes, "commit: paused scripts", 1, 3},
+      {Canary::arrival_enters_busy_key, "commit: busy key", 1, 1},
+      {Canary::arrival_blocks_other_keys, "commit: busy key", 1, 1},
       {Canary::failed_script_writes, "scripts", 1, 20},
       {Canary::script_sum_in_value, "scripts", 1, 100},
       {Canary::batch_without_verdict, "late_pushes", 1, 200},
       {Canary::batch_on_stored_rows, "lists", 1, 10},
       {Canary::push_by_clock_alone, "lists", 1, 20},
+      {Canary::woken_client_overtaken, "commit: woken client", 1, 1},
+      {Canary::batch_hides_pushed_item, "commit: woken client", 1, 1},
       {Canary::put_back_without_baselines, "backups", 1, 40},
       {Canary::put_back_with_fresh_stamps, "backups", 1, 150},
       {Canary::put_back_without_verdict, "commit: deposed restorer", 1, 3},

@@ -128,6 +128,7 @@ void keep_conflicts_of_a_backlog(uint64_t seed) {
 // The backlog is a queue whose members come and go, a deleted key, and a key with a TTL.
 void serve_sessions_after_a_sync(uint64_t seed) {
   CutRegions s(seed, 3);
+  s.world.use_old_clients();  // Guarded writes would share updates, and leave a small backlog.
   s.set(0, "deleted", "old");
   s.world.run_for(Duration::seconds(1));
   s.cut();

@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "region/request/request_receipt.h"
 #include "tests/sim/run.h"
 
 namespace atolldb::sim {
@@ -116,6 +117,7 @@ void BackupStory::send(uint32_t region, const Request& request, Reply reply) {
   }
   Request sent = request;
   sent.deadline_ms = kStoryDeadlineMs;
+  sent.by_user = region::should_guard(sent, region::Guarding::all) && !is_old_client(plan_, machine);
   world_.request(machine, std::move(sent), once);
   world_.at(world_.now() + kStoryPatience, [once] { once(nullptr); });
 }

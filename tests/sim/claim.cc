@@ -48,12 +48,11 @@ bool fits(const Operation& operation, const Update& update, const Facts& facts) 
   for (const uint32_t index : facts.of_key(operation.key)) {
     const Update& other = facts.updates()[index];
     const bool whole = other.kind == UpdateKind::set || other.kind == UpdateKind::del;
-    if ((whole || other.touches(row.id)) && update.saw(row, other.dot)) saw.push_back(&other);
+    if ((whole || other.touches(row.id)) && update.saw(row, other)) saw.push_back(&other);
   }
   const bool present = std::any_of(saw.begin(), saw.end(), [&](const Update* added) {
-    return added->kind == UpdateKind::sadd && std::none_of(saw.begin(), saw.end(), [&](const Update* other) {
-             return other->saw(row, added->dot);
-           });
+    return added->kind == UpdateKind::sadd &&
+           std::none_of(saw.begin(), saw.end(), [&](const Update* other) { return other->saw(row, *added); });
   });
   return present == (operation.number == 0);
 }

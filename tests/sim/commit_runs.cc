@@ -5,6 +5,7 @@
 #include "crdt/deltas/delta.h"
 #include "region/core/state/script_turns.h"
 #include "region/request/request_backup.h"
+#include "region/request/request_list.h"
 #include "tests/sim/replica_stage.h"
 
 namespace atolldb::sim {
@@ -81,6 +82,54 @@ void scripts_pause(uint64_t seed) {
     expect(s.get(s.x, std::to_string(i)) == "3", "a paused script does not take effect exactly once");
 }
 
+// While a script is paused, the second region writes the script's key, and then another key (rule 23).
+void update_meets_busy_key(uint64_t seed) {
+  WorldOptions options = ReplicaStage::options(seed, 2);
+  options.clears.at_once_max = 1;
+  ReplicaStage s(options);
+  const auto script = s.start(s.x, s.request(region::Op::script, "key",
+                                             "local first = redis.call('GET',KEYS[1]) for i=1,1000000 do end "
+                                             "return first .. redis.call('GET',KEYS[1])"));
+  for (const char* key : {"key", "other"}) s.set(s.world.machine(1, 0), key, "new");
+  s.world.run_until([&] { return s.held(s.x, "other") == "new"; }, Duration::seconds(10),
+                    Duration::millis(20));
+  expect(!s.is_done(script), "an update of another key has waited for a script");
+  s.wait([&] { return s.is_done(script); });
+  expect(script->value.find("oldold") != Bytes::npos, "a script has seen its key change: " + script->value);
+  s.converge();
+  expect(s.holders("key", "new") == 6, "an update that was passed is lost");
+}
+
+// Machine y forwards a DEL that finds nothing, and then a read. Both carry its promise (rule 37).
+void write_changes_nothing(uint64_t seed) {
+  ReplicaStage s(ReplicaStage::options(seed));
+  const auto write = s.start(s.y, s.request(region::Op::del, "absent"), {});
+  const auto read = s.start(s.y, s.request(region::Op::get, "absent"), {});
+  s.world.run_until([&] { return s.is_done(read); }, Duration::seconds(1), Duration::micros(10));
+  expect(s.is_done(read) && s.is_done(write), "a write without effect is answered after a later read");
+}
+
+// A client of y waits for an item. A push and a rival's pop queue up behind two other writes (rule 43).
+void rival_follows_push(uint64_t seed, bool does_woken_pop) {
+  using region::Op;
+  ReplicaStage s(ReplicaStage::options(seed));
+  const auto wait = s.start(s.y, {.op = Op::await_items,
+                                  .value = region::Wait{.connection = 1}.encode(),
+                                  .args = {"jobs"},
+                                  .by_user = true});
+  for (const Op op : {Op::add, Op::del}) s.start(s.x, s.request(op, "jobs"), {});
+  s.start(s.x, {.op = Op::rpush, .key = "jobs", .args = {"job"}}, {});
+  region::Request pop{.op = Op::lpop, .key = "jobs", .amount = 1};
+  const auto rival = s.start(s.x, pop, Duration::millis(100));
+  expect(s.is_done(wait), "a push does not wake the waiting client");
+  pop.passes_holds = true;
+  if (does_woken_pop)
+    expect(s.call(s.y, std::move(pop)).values.size() == 1, "a later pop has taken a woken client's item");
+  s.world.run_for(Duration::millis(does_woken_pop ? 20 : 500));
+  expect(s.is_done(rival) && rival->values.empty() == does_woken_pop,
+         "the hold for a woken client does not end");
+}
+
 // An increment of the second region has reached only x.
 void sum_waits(uint64_t seed) {
   ReplicaStage s(ReplicaStage::options(seed, 2));
@@ -107,6 +156,7 @@ void sum_waits(uint64_t seed) {
 // The first of two writes of one key does not reach the followers until they have been sent the second one.
 void second_write_overtakes(uint64_t seed, region::Op op) {
   ReplicaStage s(ReplicaStage::options(seed));
+  s.world.use_old_clients();  // A guarded write would wait for the commit of the first write.
   const bool adds = op == region::Op::add;
   std::optional<Dot> first;
   withhold_updates(s, [&first](const Dot& dot) { return (first = first.value_or(dot)) == dot; });
@@ -273,6 +323,10 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: script", [](uint64_t seed) { program_waits(seed, region::Op::script); }},
       {"commit: transaction", [](uint64_t seed) { program_waits(seed, region::Op::transaction); }},
       {"commit: paused scripts", scripts_pause},
+      {"commit: busy key", update_meets_busy_key},
+      {"commit: write without effect", write_changes_nothing},
+      {"commit: woken client", [](uint64_t seed) { rival_follows_push(seed, true); }},
+      {"commit: woken client is gone", [](uint64_t seed) { rival_follows_push(seed, false); }},
       {"commit: sum", sum_waits},
       {"commit: safe moment", acknowledged_write_is_not_shipped},
       {"commit: deposed coordinator", deposed_coordinator_lacks_updates},

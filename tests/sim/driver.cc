@@ -111,7 +111,7 @@ region::Request Driver::request_of(const Client& client, const Operation& operat
   region::Request request;
   request.key = walks_over_keys(operation.op) ? Key() : key_of(operation.key);
   request.deadline_ms = kDeadlineMs;
-  request.by_user = plan_.guarded;
+  request.by_user = !is_old_client(plan_, operation.client);
   if (operation.op == Op::add && !client.routed) {
     request.op = Op::route;
     return request;
@@ -205,7 +205,8 @@ void Driver::answered(uint32_t index, const region::Response* response) {
     return answered_watch(index, response);
   if (operation.op != Op::add) return end(index, response);
   if (!client.routed) return answered_route(index, response);
-  const bool has_inquired = client.may_have_happened && plan_.guarded && !operation.is_weak();
+  const bool has_inquired =
+      client.may_have_happened && !is_old_client(plan_, operation.client) && !operation.is_weak();
   if (!has_inquired || response == nullptr || !region::ends_inquiry(*response))
     return answered_add(index, response);
   if (const auto reply = region::reply_from_inquiry(region::Response(*response))) return end(index, &*reply);
@@ -264,11 +265,9 @@ void Driver::name_add(Client& client, const region::Response& told) {
   client.id = {RegionId{static_cast<uint16_t>(operation.region)}, told.epoch, told.stamp_ms,
                uint64_t{operation.id} << 20 | operation.attempts};
   operation.request_id = region::RequestIds::encode(client.id);
-  if (!plan_.guarded || operation.is_weak()) return;
+  if (is_old_client(plan_, operation.client) || operation.is_weak()) return;
   client.id = region::make_receipt_id(client.id.region, told.node, told.stamp_ms, client.id.nonce);
-  operation.request_id.clear();
-  region::Receipts::append(operation.request_id, request_of(client, operation), {}, 0);
-  operation.request_id.resize(kReceiptIdBytes);
+  operation.request_id = receipt_id_of(request_of(client, operation));
 }
 
 void Driver::answered_add(uint32_t index, const region::Response* response) {

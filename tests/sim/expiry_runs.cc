@@ -137,6 +137,7 @@ void extension_across_cut(uint64_t seed) {
 
 void extension_behind_paused_coordinator(uint64_t seed) {
   TtlStage stage(seed, 1, 3);
+  stage.world.use_old_clients();  // A guarded write never appears late.
   const uint32_t old = stage.coordinator(), other = (old + 1) % 3;
   stage.write(old, "old");
   stage.expire(old, kShortTtl);
@@ -156,6 +157,7 @@ void extension_behind_paused_coordinator(uint64_t seed) {
 
 void late_expire(uint64_t seed) {
   TtlStage stage(seed, 1, 3);
+  stage.world.use_old_clients();  // A guarded write never appears late.
   const uint32_t old = stage.coordinator(), other = (old + 1) % 3;
   stage.write(old, "old");
   stage.world.run_for(Duration::seconds(1));

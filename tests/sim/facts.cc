@@ -6,106 +6,20 @@
 
 #include "region/core/repair/exchange_cursor.h"
 #include "region/core/replica/receipts.h"
+#include "tests/sim/delta_facts.h"
 #include "tests/sim/field_key.h"
 
 namespace atolldb::sim {
 
 namespace {
 const std::vector<uint32_t> kNoUpdates;
-
-// Whether the part only replaces or removes the timers that it names.
-bool names_timers(const crdt::Part& part) {
-  return part.name == crdt::string_row() && part.context == crdt::Part::kNoContext && !part.extra.empty() &&
-         part.live.empty();
-}
-
-// The write of an item may give a timer again, with another anchor. That changes no deadline.
-bool gives_deadline(const crdt::Delta& delta) {
-  return std::ranges::any_of(
-      delta.parts, [](const crdt::Part& part) { return !part.timers.empty() && !names_timers(part); });
-}
-
-void classify(const crdt::Delta& delta, Update& update) {
-  if (gives_deadline(delta) || (delta.parts.size() == 1 && names_timers(delta.parts.front()))) {
-    update.kind = UpdateKind::journal;
-    return;
-  }
-  bool string = false, live = false, added = false, elements = false, element_live = false;
-  for (const crdt::Part& part : delta.parts) {
-    switch (part.name.tag) {
-      case crdt::RowTag::string:
-        if (!part.timers.empty()) break;
-        string = true;
-        for (const crdt::Live& l : part.live)
-          if (!l.standing) {
-            live = true;
-            update.value = l.value;
-            update.stamp = l.hlc;
-          }
-        break;
-      case crdt::RowTag::total:
-        for (const crdt::Live& l : part.live) {
-          added = true;
-          update.started = l.started;
-          update.total = l.sum;
-          update.follows = part.after_add;
-        }
-        break;
-      case crdt::RowTag::element:
-        elements = true;
-        update.rows.push_back(part.name.id);
-        if (!part.live.empty()) {
-          element_live = true;
-          update.elements.push_back(part.subject);
-        }
-        break;
-      case crdt::RowTag::field:
-        string = true;
-        for (const crdt::Live& l : part.live) {
-          if (l.standing) continue;
-          if (l.is_total()) {
-            string = false;
-            added = true;
-            update.started = l.started;
-            update.total = l.sum;
-            for (const Dot& before : part.after)
-              if (before.actor == l.dot.actor) update.follows = before.counter;
-            continue;
-          }
-          live = true;
-          update.value = l.value;
-          update.stamp = l.hlc;
-        }
-        break;
-      case crdt::RowTag::journal:
-        if (!part.live.empty())
-          if (const auto mark = crdt::decode_journal_record(part.subject); mark && mark->started == 0)
-            if (mark->type == crdt::RowTag::total && mark->field)
-              update.brings_back = crdt::unpack_dot(BytesView(*mark->field).substr(0, crdt::kDotBytes));
-        break;
-      default:
-        break;
-    }
-  }
-  // An add may also delete what has expired of its key.
-  if (string && live)
-    update.kind = UpdateKind::set;
-  else if (added)
-    update.kind = UpdateKind::add;
-  else if (element_live)
-    update.kind = UpdateKind::sadd;
-  else if (string)
-    update.kind = UpdateKind::del;
-  else if (elements)
-    update.kind = UpdateKind::srem;
-  else if (!delta.parts.empty() && std::ranges::all_of(delta.parts, [](const crdt::Part& part) {
-             return part.name.tag == crdt::RowTag::journal;
-           }))
-    update.kind = UpdateKind::journal;
-  else
-    update.kind = UpdateKind::del;
-}
 }  // namespace
+
+Bytes receipt_id_of(const region::Request& guarded) {
+  Bytes receipt;
+  region::Receipts::append(receipt, guarded, {}, 0);
+  return receipt.substr(0, kReceiptIdBytes);
+}
 
 Facts::Facts(const topology::Topology& topology, std::vector<uint32_t> region_of, Probes& probes)
     : topology_(topology),
@@ -122,7 +36,7 @@ Facts::Facts(const topology::Topology& topology, std::vector<uint32_t> region_of
 void Facts::note_held(Update& update, uint32_t machine) {
   if (update.region == region_of_[machine] &&
       std::find(update.held.begin(), update.held.end(), machine) == update.held.end())
-    update.held.push_back(machine);
+    for (Update& write : with_followers(update.index)) write.held.push_back(machine);
 }
 
 void Facts::note_known(Update& update, uint32_t machine) const {
@@ -195,23 +109,32 @@ void Facts::committed(Instant now, uint32_t machine, storage::LogPosition at, By
   apply(now, machine, at, record, true);
 }
 
+void Facts::note_batch(BytesView delta, const std::vector<const region::Request*>& writes) {
+  batch_delta_ = delta;
+  batch_writes_.clear();
+  for (const region::Request* write : writes)
+    if (!region::runs_on_draft(write->op) && !is_judged_apart(write->key.bytes()))
+      batch_writes_.push_back(*write);
+}
+
 uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& record, bool fresh) {
   const uint64_t digest =
       XXH3_64bits_withSeed(record.delta.data(), record.delta.size(), raw(record.partition));
   const uint32_t region = region_of_[machine];
   if (const auto filler = by_filler_.find(digest); filler != by_filler_.end()) {
     // The judge expects a weak increment to count unless a delete has seen it.
-    if (!updates_[filler->second].weak_add) updates_[filler->second].kind = UpdateKind::superseded;
+    if (!updates_[filler->second].weak_add)
+      for (Update& write : with_followers(filler->second)) write.kind = UpdateKind::superseded;
     return filler->second;
   }
   if (const auto outcome = by_outcome_.find(digest); outcome != by_outcome_.end()) {
-    Update& update = updates_[outcome->second];
-    if (fresh && update.entered[region] == Instant::never()) update.entered[region] = now;
+    for (Update& update : with_followers(outcome->second))
+      if (fresh && update.entered[region] == Instant::never()) update.entered[region] = now;
     return outcome->second;
   }
   if (const auto known = by_digest_.find(digest); known != by_digest_.end()) {
-    Update& update = updates_[known->second];
-    if (fresh && update.entered[region] == Instant::never()) update.entered[region] = now;
+    for (Update& update : with_followers(known->second))
+      if (fresh && update.entered[region] == Instant::never()) update.entered[region] = now;
     return known->second;
   }
   auto delta = crdt::decode_delta(record.delta);
@@ -229,23 +152,12 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
     adds = !part.live.empty();
     update.key = field_key(delta->key.bytes(), part.name).value_or(delta->key.bytes());
   }
-  if (!is_judged_apart(update.key) || is_scripted(update.key)) classify(*delta, update);
+  const bool is_batch = !batch_writes_.empty() && record.delta == batch_delta_;
+  if (!is_batch && (!is_judged_apart(update.key) || is_scripted(update.key))) classify(*delta, update);
   if (is_judged_apart(update.key) || delta->fold) update.kind = UpdateKind::journal;
   if (delta->fold) {
     folded_[record.partition].join(without_fillers(record.partition, delta->fold->issued));
     probes_.hit(Probe::fold);
-  }
-  if (update.kind != UpdateKind::add) {
-    update.seen = machines_[machine].had[raw(record.partition)];
-    for (const crdt::Part& part : delta->parts) {
-      if (part.extra.empty()) continue;
-      // A field is judged as a string, but what the string row of its map has seen says nothing about it.
-      if (part.name == crdt::string_row() && update.key != delta->key.bytes()) continue;
-      if (part.name.tag != crdt::RowTag::field)
-        update.seen_ahead[part.name] = part.extra;
-      else if (field_key(delta->key.bytes(), part.name) == update.key)
-        update.seen_ahead[crdt::string_row()] = part.extra;
-    }
   }
   update.guarded = region::Receipts::are_in(record.request_id);
   update.request_id =
@@ -271,9 +183,13 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
     if (record.verdict == region::Verdict::absent) update.condition = region::Condition::absent;
     if (record.verdict == region::Verdict::present) update.condition = region::Condition::present;
   }
-  by_key_[update.key].push_back(index);
-  of_partition_[raw(update.partition)].push_back(index);
-  updates_.push_back(std::move(update));
+  for (Update& write : is_batch ? split_batch(*delta, update, batch_writes_) : std::vector{update}) {
+    note_seen(*delta, had(machine, record.partition), write);
+    by_key_[write.key].push_back(write.index);
+    of_partition_[raw(write.partition)].push_back(write.index);
+    updates_.push_back(std::move(write));
+  }
+  if (updates_[index].followers > 0) probes_.hit(Probe::writes_batched);
   return index;
 }
 
@@ -337,15 +253,17 @@ Epoch Facts::own_epoch(NodeNumber node, PartitionId partition, Instant before) c
 
 // Everybody must carry it out alike.
 void Facts::decide(uint32_t index, bool superseded) {
-  Update& update = updates_[index];
+  const Update& update = updates_[index];
   if (update.decided && superseded != (update.kind == UpdateKind::superseded) && !twice_)
     twice_ = "dot " + to_string(update.dot) + " of partition " + std::to_string(raw(update.partition)) +
              ", a conditional write to " + update.key + ", was carried out both as holding and as superseded";
-  if (!update.decided) update.decided_at = last_commit_;
-  update.decided = true;
-  if (!superseded) return;
-  update.kind = UpdateKind::superseded;
-  update.rows.clear();
+  for (Update& write : with_followers(index)) {
+    if (!write.decided) write.decided_at = last_commit_;
+    write.decided = true;
+    if (!superseded) continue;
+    write.kind = UpdateKind::superseded;
+    write.rows.clear();
+  }
 }
 
 void Facts::apply(Instant now, uint32_t machine, storage::LogPosition at, BytesView bytes, bool fresh) {
@@ -360,7 +278,7 @@ void Facts::apply(Instant now, uint32_t machine, storage::LogPosition at, BytesV
     }
     const uint32_t index = note(now, machine, *delta, fresh);
     note_verdict(machine, *delta, index);
-    note_known(updates_[index], machine);
+    for (Update& write : with_followers(index)) note_known(write, machine);
     const Dot dot = updates_[index].dot;
     m.had[raw(delta->partition)].insert(dot);
     m.pending.push_back({at, delta->partition, dot, {}, false});
@@ -455,6 +373,18 @@ void Facts::durable(uint32_t machine, storage::LogPosition below) {
     if (!pending.hint) synced.insert(pending.dot);
     note_held(*find(pending.partition, pending.dot), machine);
   }
+}
+
+const Update* Facts::find_writer(const Bytes& key, const crdt::RowName& row, const Dot& dot) const {
+  const UpdateKind kind = row.tag == crdt::RowTag::element ? UpdateKind::sadd
+                          : row.tag == crdt::RowTag::total ? UpdateKind::add
+                                                           : UpdateKind::set;
+  const Update* last = nullptr;
+  for (const uint32_t index : of_key(key))
+    if (const Update& u = updates_[index];
+        u.dot == dot && u.kind == kind && (kind != UpdateKind::sadd || u.touches(row.id)))
+      last = &u;
+  return last;
 }
 
 const Update* Facts::find(PartitionId partition, const Dot& dot) const {

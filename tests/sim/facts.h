@@ -5,9 +5,14 @@
 //
 // A node *has* a dot once it has committed the dot's delta, or the last rows of an exchange with a node that
 // had it. That is this file's own account; the clocks in the messages play no part in it.
+//
+// Several guarded writes may share one delta (rule 46). The facts then have an Update for each write, and all
+// of these have the same dot. Their values and amounts come from the requests, so the checkers require that
+// the delta has the effect of its writes, one after the other.
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
 #include <unordered_map>
@@ -34,6 +39,7 @@ enum class UpdateKind : uint8_t { set, del, add, sadd, srem, journal, superseded
 struct Update {
   uint32_t index = 0;  // in the order of issue: whoever saw an update has a higher one
   Dot dot;
+  uint32_t followers = 0;  // So many of the next updates are later writes of the same delta.
   PartitionId partition{};
   Bytes key;
   UpdateKind kind{};
@@ -48,6 +54,7 @@ struct Update {
   std::vector<crdt::RowId> rows;   // of sadd and srem: the elements' rows
   uint64_t started = 0;            // of an add: the counter its running total started at
   Int128 total = 0;                // of an add: the running total with it
+  std::optional<int64_t> amount;   // of an add in a batch, whose `total` is that of the whole batch
   uint64_t follows = 0;            // of an add: the counter of the add before it in its total; 0: none
   std::optional<Dot> brings_back;  // of an add: the last one of a lost total that is back
   crdt::DotSet seen;               // what its coordinator had, of set, del, sadd and srem
@@ -67,10 +74,11 @@ struct Update {
 
   // Whether it is a conditional write that was carried out and took effect.
   bool holds() const { return conditional && decided && kind != UpdateKind::superseded; }
-  bool saw(const crdt::RowName& row, const Dot& other) const {
-    if (seen.contains(other)) return true;
+  bool saw(const crdt::RowName& row, const Update& other) const {
+    if (other.dot == dot) return other.index < index;
+    if (seen.contains(other.dot)) return true;
     const auto ahead = seen_ahead.find(row);
-    return ahead != seen_ahead.end() && ahead->second.contains(other);
+    return ahead != seen_ahead.end() && ahead->second.contains(other.dot);
   }
   bool touches(const crdt::RowId& row) const {
     for (const crdt::RowId& mine : rows)
@@ -81,6 +89,7 @@ struct Update {
 
 // The `request_id` of a guarded update is cut after its first id, which leaves out the reply.
 inline constexpr size_t kReceiptIdBytes = 17;
+Bytes receipt_id_of(const region::Request& guarded);
 
 // A complete exchange that is being received: chunks lie aside until all are there, and are then merged. The
 // clock counts with the last of the rows; the deltas behind them can wait for room.
@@ -116,10 +125,15 @@ class Facts {
   // Another disk is under this machine, or none.
   void forget(uint32_t machine);
 
+  // A coordinator is about to commit the delta, which it has made of these writes.
+  void note_batch(BytesView delta, const std::vector<const region::Request*>& writes);
   // The machine's disk is lost, or its node is removed from the cluster.
   void note_gone(Instant now, uint32_t machine) { gone_[machine] = now; }
 
   // -- for the world and the checkers
+  // Returns the last write of the key under this dot that has put something into the row, or nullptr.
+  const Update* find_writer(const Bytes& key, const crdt::RowName& row, const Dot& dot) const;
+  // These return the first write under the dot, or nullptr.
   const Update* find(PartitionId partition, const Dot& dot) const;
   Update* find(PartitionId partition, const Dot& dot);
   std::deque<Update>& updates() { return updates_; }
@@ -183,6 +197,10 @@ class Facts {
     crdt::DotSet had;  // by its coordinator, when the first update entered
   };
 
+  // Returns the update and the later writes of its delta.
+  std::vector<std::reference_wrapper<Update>> with_followers(uint32_t index) {
+    return {updates_.begin() + index, updates_.begin() + index + updates_[index].followers + 1};
+  }
   void begin_term(uint32_t machine, PartitionId partition, const Epoch& epoch);
   uint32_t note(Instant now, uint32_t machine, const region::DeltaRecord& record, bool fresh);
   void apply(Instant now, uint32_t machine, storage::LogPosition at, BytesView record, bool fresh);
@@ -209,6 +227,8 @@ class Facts {
   std::vector<Machine> machines_;
   std::map<std::pair<uint32_t, PartitionId>, std::vector<Term>> terms_;  // by region and partition
   std::map<std::pair<NodeNumber, PartitionId>, std::map<Instant, Epoch>> candidacies_;
+  Bytes batch_delta_;  // These two are the arguments of the latest note_batch().
+  std::vector<region::Request> batch_writes_;
   Instant last_commit_;
   std::optional<std::string> twice_;
 };

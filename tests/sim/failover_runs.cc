@@ -64,8 +64,9 @@ class WatchedRing : public Stage {
 // -- failure detection
 
 // With five nodes, two of the clients' nodes hold no replica of the key.
-void coordinator_freezes(uint64_t seed) {
+void coordinator_freezes(uint64_t seed, bool has_old_clients) {
   WatchedRing at(three_replicas(seed, 1, seed % 2 == 0 ? 5 : 3));
+  if (has_old_clients) at.world.use_old_clients();
   const uint32_t frozen = at.set(0, "key", "5"), other = (frozen + 1) % at.world.machines();
   at.call(other, request_on(region::Op::add, "key"));
   at.world.run_for(Duration::millis(static_cast<int64_t>(at.dice.below(200))));
@@ -79,7 +80,9 @@ void coordinator_freezes(uint64_t seed) {
   }
   expect(at.are_answered_within(end - at.world.now()), "a request in flight waits for more than a second");
   expect(std::ranges::all_of(reads, [&](size_t read) { return at.is_done(read); }), "a read has failed");
-  expect(at.call(other, request_on(region::Op::add, "key")).value == "7" && at.world.now() <= end,
+  // The increments of old clients end as unknown, whereas guarded increments are repeated.
+  const Bytes sum = std::to_string(7 + (has_old_clients ? 0 : 100 * reads.size()));
+  expect(at.call(other, request_on(region::Op::add, "key")).value == sum && at.world.now() <= end,
          "an increment is not served within a second");
 
   at.world.run_for(Duration::seconds(2));
@@ -277,7 +280,8 @@ void large_map_is_deleted(uint64_t seed) {
 using FailoverRun = void (*)(uint64_t);
 const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
   static const std::map<std::string, FailoverRun, std::less<>> kRuns{
-      {"failover: frozen", coordinator_freezes},
+      {"failover: frozen", [](uint64_t seed) { coordinator_freezes(seed, false); }},
+      {"failover: frozen, old clients", [](uint64_t seed) { coordinator_freezes(seed, true); }},
       {"failover: jitter", [](uint64_t seed) { network_jitters(seed, Duration::seconds(3'600)); }},
       {"failover: one stall", calm_node_stalls_once},
       {"failover: regular stalls", node_stalls_regularly},

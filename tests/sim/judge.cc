@@ -20,7 +20,7 @@ bool supersedes(const Update& by, const Update& update, const crdt::RowName& row
   if (&by == &update || by.kind == UpdateKind::add || by.kind == UpdateKind::journal) return false;
   if (row.tag != crdt::RowTag::element && !replaces(by)) return false;
   if (row.tag == crdt::RowTag::element && !replaces(by) && !by.touches(row.id)) return false;
-  return by.saw(row, update.dot);
+  return by.saw(row, update);
 }
 
 std::optional<int64_t> number(const Bytes& text) {
@@ -76,14 +76,16 @@ KeyState Judge::state(const Bytes& key, const crdt::DotSet& had) const {
 }
 
 Int128 Judge::amount(const Update& add) const {
+  if (add.amount) return *add.amount;
   if (add.started == add.dot.counter) return add.total;
   // A replica that left its ring has forgotten the adds that only it had, and its total goes on without them.
   const uint64_t latest = add.follows > 0 ? add.follows : add.dot.counter - 1;
   const Update* before = nullptr;
   for (const uint32_t index : facts_.of_key(add.key)) {
     const Update& other = facts_.updates()[index];
-    if (other.kind == UpdateKind::add && other.dot.actor == add.dot.actor && other.dot.counter <= latest &&
-        (before == nullptr || other.dot.counter > before->dot.counter))
+    // An add that its own batch has removed is in no total.
+    if (other.kind == UpdateKind::add && other.started > 0 && other.dot.actor == add.dot.actor &&
+        other.dot.counter <= latest && (before == nullptr || other.dot.counter > before->dot.counter))
       before = &other;
   }
   return before == nullptr ? add.total : add.total - before->total;
@@ -101,6 +103,7 @@ std::optional<Bytes> Judge::shown(const KeyState& state) const {
 }
 
 bool Judge::was_shown(const Update& set, const Update& by) const {
+  if (set.dot == by.dot) return set.index < by.index;
   crdt::DotSet had = by.seen;
   if (const auto ahead = by.seen_ahead.find(crdt::string_row()); ahead != by.seen_ahead.end())
     had.join(ahead->second);

@@ -508,8 +508,10 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   Prng operations(dice.next()), faults(dice.next());
   plan.clocks_off_s = scenario.clocks_off_s;
   plan.backup = scenario.backup;
-  plan.guarded = scenario.guarded;
-  plan.world.guards_plain_sets = scenario.guarded && seed % 2 == 0;
+  // Two seeds of three have no old clients.
+  plan.old_clients_percent =
+      scenario.old_clients_percent.value_or(seed % 3 == 0 ? 25 * (1 + seed / 6 % 4) : 0);
+  plan.world.guards_plain_sets = seed % 2 == 0;
   plan.lasting_regions = plan.world.regions - plan.world.spare_regions;
   plan.forgets_disks = dice.chance(1, 2) || scenario.fast_folds;
   plan.scripts_in_transactions = dice.chance(1, 2);
@@ -519,6 +521,10 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   draw_deadlines(plan);
   draw_faults(scenario, plan, faults);
   return plan;
+}
+
+bool is_old_client(const Plan& plan, uint32_t client) {
+  return Prng(plan.seed * 1'013 + client).chance(plan.old_clients_percent, 100);
 }
 
 bool has_fault(const Plan& plan, FaultKind kind) {
@@ -536,8 +542,8 @@ std::string describe(const Plan& plan) {
          (w.clears.merged_at_once_max < 10 ? ", merges in steps" : "") +
          (w.strict_disks ? ", strict disks" : "") + (w.clears.at_once_max < 10 ? ", clears in steps" : "") +
          (w.network.datagrams ? ", datagrams" : "") + (plan.backup ? ", backup" : "") +
-         (plan.guarded ? ", guarded" : "") + (w.spares > 0 ? ", spare nodes" : "") +
-         (w.spare_regions > 0 ? ", spare regions" : "") +
+         (plan.old_clients_percent > 0 ? ", " + number(plan.old_clients_percent) + " % old clients" : "") +
+         (w.spares > 0 ? ", spare nodes" : "") + (w.spare_regions > 0 ? ", spare regions" : "") +
          (w.backlog_sync_bytes < wan::kBacklogSyncBytes ? ", small backlogs sync" : "") +
          (w.out_after > Duration{}
               ? ", out after " + number(static_cast<uint64_t>(w.out_after.as_millis())) + " ms"

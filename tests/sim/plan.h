@@ -91,7 +91,7 @@ struct Plan {
   bool backup = false;           // see Scenario::backup
   uint32_t lasting_regions = 0;  // With a backup, the first so many regions serve from beginning to end.
   bool forgets_disks = false;  // The operator gives lost disks up at any time, even if they come back later.
-  bool guarded = false;        // Clients guard their increments, and nodes guard the other writes (rule 46).
+  uint64_t old_clients_percent = 0;      // see Scenario::old_clients_percent
   bool scripts_in_transactions = false;  // Each script that may write is the only command of a transaction.
   std::vector<PlannedOperation> operations;  // in the order of time
   std::vector<PlannedFault> faults;          // likewise
@@ -99,6 +99,9 @@ struct Plan {
 
 Plan make_plan(const Scenario& scenario, uint64_t seed);
 
+// An old client guards nothing. Any other client guards its increments, and lets nodes guard its other
+// writes.
+bool is_old_client(const Plan& plan, uint32_t client);
 bool has_fault(const Plan& plan, FaultKind kind);
 inline bool has_right_clocks(const Plan& plan) {
   return !has_fault(plan, FaultKind::wall_clock) && !has_fault(plan, FaultKind::drift);

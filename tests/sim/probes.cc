@@ -54,6 +54,8 @@ std::string_view Probes::name(Probe probe) {
       return "journal row written";
     case Probe::sibling_kept:
       return "sibling behind the winner";
+    case Probe::writes_batched:
+      return "guarded writes in one update";
     case Probe::retry_found:
       return "retry found by its request id";
     case Probe::request_id_behind:

@@ -440,7 +440,7 @@ class Runner {
           std::to_string(u.op < 0 ? -1 : static_cast<int>(result_.history[static_cast<size_t>(u.op)].id)) +
           " saw";
       for (const uint32_t other : world_.facts().of_key(u.key))
-        if (u.saw(crdt::string_row(), world_.facts().updates()[other].dot))
+        if (u.saw(crdt::string_row(), world_.facts().updates()[other]))
           line += " " + to_string(world_.facts().updates()[other].dot);
       result_.of_keys.push_back({u.issued, line});
     }

@@ -135,7 +135,7 @@ void read_cluster(const Section& section, Scenario& out) {
 
 void read_run(const Section& section, Scenario& out) {
   section.allow({"seconds", "operations_per_second", "clients_per_region", "moving_percent",
-                 "local_reads_percent", "sessions_percent", "weak_percent", "backup", "guarded"});
+                 "local_reads_percent", "sessions_percent", "weak_percent", "backup", "old_clients_percent"});
   out.backup = section.flag("backup").value_or(out.backup);
   span(section, "seconds", 1, 100'000, out.seconds);
   span(section, "operations_per_second", 1, 100'000, out.operations_per_second);
@@ -146,7 +146,7 @@ void read_run(const Section& section, Scenario& out) {
       section.number("local_reads_percent", {0, 100}).value_or(out.local_reads_percent));
   out.sessions_percent =
       static_cast<uint32_t>(section.number("sessions_percent", {0, 100}).value_or(out.sessions_percent));
-  out.guarded = section.flag("guarded").value_or(false);
+  out.old_clients_percent = section.number("old_clients_percent", {0, 100});
   out.weak_percent =
       static_cast<uint32_t>(section.number("weak_percent", {0, 100}).value_or(out.weak_percent));
 }

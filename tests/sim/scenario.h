@@ -84,8 +84,10 @@ struct Scenario {
   uint32_t sessions_percent = 50;  // of the clients: they carry tokens
   uint32_t weak_percent = 0;       // of the clients: they ask for R = 1, W = 1 or a sloppy quorum
   bool long_names = false;         // The keys of most loads are long, and so are a few members.
-  bool guarded = false;            // The clients' writes get receipts (rule 46).
   bool backup = false;             // the story of backup_story.h runs beside the loads
+  // This share of the clients are programs of releases 0.3 and 0.4, which do not guard their writes (rule
+  // 46). Without a value, each seed draws a share.
+  std::optional<uint64_t> old_clients_percent;
   // [[load]]; none: each kind, some of them in each run
   std::vector<Load> loads;
   // [faults], keys `kinds` (an empty list: no faults) `every_ms` (the mean time between two faults) and

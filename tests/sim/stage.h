@@ -35,6 +35,7 @@ class Stage {
  public:
   Stage(uint64_t seed, uint32_t regions, uint32_t nodes) : Stage(options(seed, regions, nodes)) {}
   explicit Stage(const WorldOptions& chosen) : world(chosen), dice(chosen.seed) {
+    world.use_current_clients();
     world.start_all();
     expect(world.run_until([this] { return world.serving(); }, Duration::seconds(30)), "nobody serves");
     world.run_for(Duration::seconds(3));

@@ -14,8 +14,6 @@ class Swarm {
   explicit Swarm(uint64_t seed) : seed_(seed), dice_(seed ^ 0x737761726d) {
     scenario_.chosen_percent = 20 + static_cast<uint32_t>(dice_.below(45));
     scenario_.long_names = seed % 7 == 0;
-    // Programs that are linked with an earlier release of the library do not guard their writes.
-    scenario_.guarded = seed % 3 != 1;
     scenario_.regions = {1, 3};
     scenario_.nodes = {1, 5};
     scenario_.partitions = {1, 4};

@@ -198,6 +198,8 @@ void serve_at_the_last_replica(uint64_t seed) {
   OnePartition s(seed, 4);
   const uint32_t other = s.stand_ins[0];
   expect(s.put(s.x, "key", "before", 3) && s.adds(s.x, 3), "a write fails");
+  // Until z hears that the guarded increment is committed, that increment blocks the weak writes of its key.
+  s.world.run_for(Duration::millis(500));
   s.leave_only_z();
   expect(s.get(other, "key", 1) == "before", "the last replica cannot be read");
   expect(s.put(other, "key", "alone", 1) && s.adds(other, 1) && s.adds(s.z, 1),
@@ -446,6 +448,7 @@ void hand_off_with_predecessors(uint64_t seed) {
 // Only y has an ordinary increment of z. z leaves the ring, and returns before y does.
 void fill_gaps_with_all_promises(uint64_t seed) {
   OnePartition s(seed, 5, 5);
+  s.world.use_old_clients();  // A guarded increment never appears late.
   s.let_z_coordinate();
   s.part({s.y, s.z});
   expect(!s.adds(s.z, 0), "an ordinary increment is acknowledged without a quorum");
@@ -473,6 +476,7 @@ void read_at_a_deposed_coordinator(uint64_t seed) {
   expect(s.put(s.x, "key", "old", 3) && shows_old(s.y) && shows_old(s.z), "a forwarded read fails");
   s.isolate(s.x);
   expect(s.put(s.y, "key", "new", 0), "the other replicas do not take over");
+  expect(s.put(s.y, "added", "new", 0), "the new coordinator does not serve");
   expect(!shows_old(s.x), "an earlier read has confirmed a later one");
   s.world.network().loses = [&](uint32_t, uint32_t to, BytesView frame) {
     using region::MessageType;
@@ -485,6 +489,9 @@ void read_at_a_deposed_coordinator(uint64_t seed) {
   for (int i = 0; i < 3; ++i) {
     s.world.run_for(Duration::seconds(1));
     expect(!shows_old(s.z), "a replica has confirmed an epoch below its promise");
+    const region::Response removal = s.ask(s.z, weak_request(region::Op::del, "added", 0, 0));
+    expect(removal.outcome != region::Outcome::done,
+           "a deposed coordinator has answered that a write finds nothing");
   }
 }
 

@@ -209,6 +209,10 @@ class World {
   // at once.
   // `connection`: seven bytes or none; the requests of one have an order (region/io/ports/resp_server.h).
   void request(uint32_t machine, region::Request&& request, OnResponse&& done, BytesView connection = {});
+  // From now on, nodes guard the writes of request() as they guard those of Redis clients (rule 46).
+  void use_current_clients() { guards_writes_ = true; }
+  // From now on, requests arrive unchanged. Programs of releases 0.3 and 0.4 send such unguarded writes.
+  void use_old_clients() { guards_writes_ = false; }
   // What a node says of itself, in no time: status, digest, inspect.
   std::string ask(uint32_t machine, region::Op op, const Key& key = {});
   // Counts the rows of all its partitions.
@@ -320,6 +324,7 @@ class World {
   Instant now_{0};
   EventQueue queue_;
   Probes probes_;
+  bool guards_writes_ = false;
   std::shared_ptr<region::Interpreter> interpreter_;  // of all nodes
   Facts facts_;
   Network network_;

@@ -2,6 +2,7 @@
 // A node that runs on a machine of the world: the engine, its store, and what is due for it.
 
 #include <array>
+#include <functional>
 #include <memory>
 #include <string_view>
 
@@ -23,7 +24,7 @@ struct World::Process final : EventLog {
     config.host.folds = world.options_.folds;
     config.host.walked_max = world.options_.walked_max;
     config.host.guards_plain_sets = world.options_.guards_plain_sets;
-    config.host.batches_guarded_writes = !world.options_.keep_facts;
+    if (world.options_.keep_facts) config.host.on_batch = std::bind_front(&Facts::note_batch, &world.facts_);
     config.host.awaits_file = world.machines_[machine].joins;
     config.host.interpreter = world.interpreter_;
     config.host.keep_file = [&kept = world.machines_[machine].kept](const topology::Revision& revision) {

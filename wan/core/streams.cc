@@ -318,7 +318,7 @@ void Streams::handle_tick(Now now) {
   // While the store is full, deletions skip the queue. Only a few do per tick, as they wait for a checkpoint.
   if (!port_.has_room())
     backlog_.drain_removes(kRemovesATick, enter);
-  else
+  else if (!canary(Canary::arrival_blocks_other_keys))
     backlog_.drain_small(SIZE_MAX, enter);
   invited_ = 0;
   invite_again();

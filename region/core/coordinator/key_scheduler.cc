@@ -369,6 +369,12 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
   if (update && std::ranges::any_of(all, is_late)) return refuse_all({Errc::busy, kIdMayBeCancelled});
   const Result<Bytes> encoded = update ? writes_.encode(*update) : Result<Bytes>(Bytes());
   if (!encoded) return refuse_all(encoded.error());
+  if (update && term_.node.host.on_batch) {
+    std::vector<const Request*> writes;
+    for (const Finished& one : all)
+      if (one.wrote) writes.push_back(&one.waiter.request);
+    term_.node.host.on_batch(*encoded, writes);
+  }
   std::vector<PendingAnswer> answers;
   Bytes receipts;
   answers.reserve(update ? all.size() : 0);

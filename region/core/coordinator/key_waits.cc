@@ -88,7 +88,9 @@ bool KeyWaits::stays_ahead_of_woken(const Waiter& waiter) const {
 
 // The pops of older nodes are not marked, and would wait for their own reservations.
 bool KeyWaits::waits_for_woken(const Request& request) const {
-  if (!work_.awaited.may_reserve_any() || !may_take_from_woken(request)) return false;
+  if (!work_.awaited.may_reserve_any() || !may_take_from_woken(request) ||
+      canary(Canary::woken_client_overtaken))
+    return false;
   const Key& key = request.key;
   const bool as_list = work_.awaited.is_reserved(key, false, node_.now.monotonic);
   const bool as_sorted_set = work_.awaited.is_reserved(key, true, node_.now.monotonic);
@@ -100,7 +102,8 @@ bool KeyWaits::waits_for_woken(const Request& request) const {
 }
 
 bool KeyWaits::must_wake_between(const Request& last, const Request& next) const {
-  return work_.awaited.has_waits(next.key) && !removes(last) && may_take_from_woken(next);
+  return work_.awaited.has_waits(next.key) && !removes(last) && may_take_from_woken(next) &&
+         !canary(Canary::batch_hides_pushed_item);
 }
 
 bool KeyWaits::try_open() {
@@ -239,7 +242,7 @@ bool KeyWaits::yields_to_arrival(const Request& request) const {
 }
 
 bool KeyWaits::defers_arrival(const Key& key) {
-  const bool is_taken = is_in_transaction(key) || is_held(key);
+  const bool is_taken = (is_in_transaction(key) && !canary(Canary::arrival_enters_busy_key)) || is_held(key);
   if (is_taken)
     arrivals_[key] = node_.now.monotonic + kArrivalAwaitedFor;
   else if (arrivals_.erase(key) > 0)
@@ -387,8 +390,7 @@ void KeyWaits::run(const Execute& execute) {
     Queue& queue = node.mapped();
     while (!queue.empty() && !partition_.conditional.waits_for(key) && !is_held_back(queue.front().request)) {
       const bool shares = queue.size() > 1 && is_guarded(queue[0].request) && may_join_guarded(queue[0]) &&
-                          may_join_guarded(queue[1]) && node_.host.batches_guarded_writes &&
-                          node_.host.interpreter != nullptr;
+                          may_join_guarded(queue[1]) && node_.host.interpreter != nullptr;
       if (shares || runs_on_draft(queue.front().request.op)) {
         ask_for_turn(queue.front().request);
         break;

@@ -46,6 +46,8 @@ void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadlin
       is_confirmed_by_sender(to, answer.r) && !PendingAnswers::is_paced(answer.response);
   answer.confirm =
       term_.quorum.needs_confirming(answer.r) && !is_confirmed && !canary(Canary::read_without_confirming);
+  if (canary(Canary::promise_of_write_ignored) && !is_read(request.op)) answer.confirm = true;
+  if (canary(Canary::write_needs_no_promise) && !is_read(request.op) && to.token != 0) answer.confirm = false;
   answers_.await_key(answer, partition.commits.uncommitted_of(request.key));
   answer.of_all_keys = has_trait(request.op, op_table::kReadsPartition);
   if (const uint64_t passed = partition.data().passed(); passed > 0 && !canary(Canary::expired_not_raised)) {

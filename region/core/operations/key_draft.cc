@@ -75,7 +75,7 @@ Result<crdt::Mutation> KeyDraft::prepare(const Request& write) {
 
 void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
   layers_.back()->has_changes |= ends_watches(write, mutation);
-  if (!mutation.delta) return;
+  if (!mutation.delta || (canary(Canary::batch_drops_guarded_write) && write.id && has_writes())) return;
   crdt::Replica& shown = data();
   if (shown.dated() || write.expiry.gives_deadline()) give_deadline(shown, write, setting_.stamp, mutation);
   if (&shown == &stored_)

@@ -20,9 +20,8 @@ struct Host {
   size_t walked_max = kWalkedMax;  // This is at least 1.
   FoldPace folds;
   bool guards_plain_sets = false;  // the setting `guard_plain_sets` (rule 46)
-  // Guarded writes that wait for one key share an update. Checkers that need an update for each write clear
-  // this.
-  bool batches_guarded_writes = true;
+  // If set, this observer learns which writes an encoded update combines, and in which order (rule 23).
+  std::function<void(BytesView update, const std::vector<const Request*>& writes)> on_batch;
   // The node joins a running cluster, and does nothing until a topology file that lists it is applied.
   bool awaits_file = false;
   // Stores a topology file durably. If this fails, the node keeps its file until peers send the new one

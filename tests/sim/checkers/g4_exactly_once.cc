@@ -1,6 +1,7 @@
 // G4, increments: every acknowledged increment counts exactly once, an unknown one at most once. Counters of
 // the load `counter` hold one digit for each region, so that a sum says how many adds of each it contains.
 
+#include "crdt/types/counters/counters.h"
 #include "tests/sim/checkers/checker.h"
 
 namespace atolldb::sim {
@@ -13,7 +14,8 @@ void check_brought_back(const Evidence& e, const Judge& judge, Verdict& verdict)
   for (const Update& update : e.facts.updates()) {
     if (!update.brings_back || update.kind == UpdateKind::superseded) continue;
     if (!e.had[raw(update.partition)].contains(update.dot)) continue;
-    const Update* last = e.facts.find(update.partition, *update.brings_back);
+    const Update* last =
+        e.facts.find_writer(update.key, crdt::total_row(update.brings_back->actor), *update.brings_back);
     if (last == nullptr) continue;
     ++verdict.judged;
     Int128& sum = back[{update.key, {last->dot.actor, last->started}}];

@@ -48,7 +48,7 @@ const Update* successor(const Evidence& e, const Update& update) {
   const auto& had = e.had[raw(update.partition)];
   for (const uint32_t index : e.facts.of_key(update.key)) {
     const Update& next = e.facts.updates()[index];
-    if (had.contains(next.dot) && next.saw(crdt::string_row(), update.dot)) return &next;
+    if (had.contains(next.dot) && next.saw(crdt::string_row(), update)) return &next;
   }
   return nullptr;
 }
@@ -67,13 +67,22 @@ bool record_burnt(const Evidence& e, const Update& update) {
   return next == nullptr || (next->region != update.region && e.is_lost(next->region));
 }
 
+// A value that shares its dot with a total is journalled under an actor id that differs in the last bit.
+bool is_journalled(const Update& set, const HeldKey& held) {
+  Dot beside_total = set.dot;
+  if (set.followers > 0) beside_total.actor.random ^= 1;
+  return std::ranges::any_of(held.journal, [&](const HeldKey::Held& record) {
+    return (record.dot == set.dot || record.dot == beside_total) && set.value.starts_with(record.value);
+  });
+}
+
 // It was overwritten by one that had been shown it, or there is a record.
 bool overwritten_seen(const Evidence& e, const Judge& judge, const Update& set, const HeldKey& held) {
-  if (contains(held.journal, set.dot)) return true;
+  if (is_journalled(set, held)) return true;
   for (const uint32_t index : e.facts.of_key(set.key)) {
     if (index < set.index) continue;  // it cannot have seen it
     const Update& by = e.facts.updates()[index];
-    if ((by.kind != UpdateKind::set && by.kind != UpdateKind::del) || !by.saw(crdt::string_row(), set.dot))
+    if ((by.kind != UpdateKind::set && by.kind != UpdateKind::del) || !by.saw(crdt::string_row(), set))
       continue;
     const bool restored = by.kind == UpdateKind::set && by.value == set.value;
     if (record_burnt(e, by) || (took_effect(e, by) && (restored || judge.was_shown(set, by)))) return true;

@@ -16,7 +16,7 @@ void check_end(const Evidence& e, const Judge& judge, const Bytes& key, const He
                Verdict& verdict) {
   const auto& had = e.had[raw(e.partition_of(key))];
   for (const HeldKey::Held& sibling : held.siblings) {
-    const Update* set = e.facts.find(e.partition_of(key), sibling.dot);
+    const Update* set = e.facts.find_writer(key, crdt::string_row(), sibling.dot);
     if (set == nullptr) {
       verdict.fail(key + " holds '" + sibling.value.substr(0, 20) + "', which nobody has ever set", {key});
       continue;
@@ -48,7 +48,7 @@ void check_read(const Evidence& e, const Operation& read, const std::vector<cons
     if (set->returned >= read.invoked) return;
     if (set->update < shown->second->index) continue;  // it cannot have seen it
     const Update& update = e.facts.updates()[static_cast<size_t>(set->update)];
-    if (update.saw(crdt::string_row(), shown->second->dot))
+    if (update.saw(crdt::string_row(), *shown->second))
       return verdict.fail("a read shows what had been overwritten before it began: " + describe(read) +
                               "; overwritten by " + describe(*set),
                           {read.key});

@@ -16,7 +16,7 @@ void check_held(const Evidence& e, const Judge& judge, const Bytes& key, const H
   const PartitionId partition = e.partition_of(key);
   const auto& had = e.had[raw(partition)];
   for (const HeldKey::Held& sibling : held.siblings) {
-    const Update* set = e.facts.find(partition, sibling.dot);
+    const Update* set = e.facts.find_writer(key, crdt::string_row(), sibling.dot);
     const Update* by = set == nullptr ? nullptr : judge.superseder(*set, crdt::string_row(), had);
     if (by != nullptr && by->kind == UpdateKind::del)
       verdict.fail(
@@ -25,7 +25,7 @@ void check_held(const Evidence& e, const Judge& judge, const Bytes& key, const H
   }
   for (const auto& [element, dots] : held.elements)
     for (const Dot& dot : dots) {
-      const Update* add = e.facts.find(partition, dot);
+      const Update* add = e.facts.find_writer(key, crdt::element_row(element), dot);
       if (add == nullptr) {
         verdict.fail(key + " holds the element " + element + ", which nobody has ever added", {key});
         continue;
@@ -79,7 +79,7 @@ class Reads {
       if (o->returned >= when) return false;
       if (o->update < add.index) continue;  // it cannot have seen it
       const Update& by = e_.facts.updates()[static_cast<size_t>(o->update)];
-      if ((by.kind != UpdateKind::srem || by.touches(row.id)) && by.saw(row, add.dot)) return true;
+      if ((by.kind != UpdateKind::srem || by.touches(row.id)) && by.saw(row, add)) return true;
     }
     return false;
   }

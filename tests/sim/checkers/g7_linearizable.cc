@@ -34,6 +34,7 @@ struct Item {
   const Update* update = nullptr;        // of a write
   uint32_t index = kNone;                // of the update in the facts
   bool merges = false;                   // it is late, or of another region
+  std::vector<Item> followers = {};      // The writes of another region's batch take effect together.
 };
 
 class History7 {
@@ -61,8 +62,10 @@ class History7 {
     add_open();
     sort();
     relate();
-    Linearizer linearizer(calls_,
-                          [this](uint32_t call, Linearizer::State& s) { return apply(items_[call], s); });
+    Linearizer linearizer(calls_, [this](uint32_t call, Linearizer::State& s) {
+      const auto applies = [&](const Item& item) { return apply(item, s); };
+      return applies(items_[call]) && std::ranges::all_of(items_[call].followers, applies);
+    });
     return linearizer.search(kSteps);
   }
 
@@ -79,11 +82,16 @@ class History7 {
     for (const uint32_t index : e_.facts.of_key(key_)) {
       const Update& u = e_.facts.updates()[index];
       if (!touches(u) || claimed_.contains(index) || u.entered[region_] == Instant::never()) continue;
+      const Item item{nullptr, &u, index, u.region != region_ || e_.facts.is_late(u)};
+      if (u.region != region_ && items_.back().update != nullptr && items_.back().update->dot == u.dot) {
+        items_.back().followers.push_back(item);
+        continue;
+      }
       Call call;
       call.began = u.entered[region_];
       call.must = false;
       calls_.push_back(call);
-      items_.push_back({nullptr, &u, index, u.region != region_ || e_.facts.is_late(u)});
+      items_.push_back(item);
     }
   }
   void sort() {
@@ -118,8 +126,8 @@ class History7 {
 
   bool saw(const Update& by, const Update& other) const {
     // A delete also removes the elements that an earlier delete, which it has merged, had seen.
-    if (element() && by.kind == UpdateKind::del && by.saw(crdt::string_row(), other.dot)) return true;
-    return by.saw(other.kind == UpdateKind::add ? crdt::total_row(other.dot.actor) : row_, other.dot);
+    if (element() && by.kind == UpdateKind::del && by.saw(crdt::string_row(), other)) return true;
+    return by.saw(other.kind == UpdateKind::add ? crdt::total_row(other.dot.actor) : row_, other);
   }
 
   // `state`: the updates that stand, by their index.
@@ -144,7 +152,8 @@ class History7 {
     if (item.operation == nullptr && add.started == add.dot.counter)
       std::erase_if(state, [&](uint32_t other) {
         const Update& earlier = update(other);
-        return earlier.kind == UpdateKind::add && earlier.dot.actor == add.dot.actor && other < item.index;
+        return earlier.kind == UpdateKind::add && earlier.dot.actor == add.dot.actor &&
+               earlier.dot != add.dot && other < item.index;
       });
     state.insert(std::upper_bound(state.begin(), state.end(), item.index), item.index);
     return item.operation == nullptr || item.operation->shown.empty() || shows(state, item.operation->shown);

@@ -37,8 +37,7 @@ bool was_gone(const Evidence& e, const Update& shown, const Operation& absent) {
 bool deleted_since(const Evidence& e, const Update& observed, Instant until) {
   for (const uint32_t index : e.facts.of_key(observed.key)) {
     const Update& u = e.facts.updates()[index];
-    if (u.kind == UpdateKind::del && u.issued <= until && u.saw(crdt::string_row(), observed.dot))
-      return true;
+    if (u.kind == UpdateKind::del && u.issued <= until && u.saw(crdt::string_row(), observed)) return true;
   }
   return false;
 }
@@ -64,7 +63,7 @@ Verdict check_sessions(const Evidence& e) {
           o.carries && o.on_behind == region::OnBehind::stale;  // without what it has seen
       if (session.observed != nullptr && !goes_ahead && !e.exposed(*session.observed)) {
         ++verdict.judged;
-        if (!update.saw(crdt::string_row(), session.observed->dot))
+        if (!update.saw(crdt::string_row(), *session.observed))
           verdict.fail("a session's write has not seen what the session has: " + describe(*session.by) +
                            "; then " + describe(o),
                        {o.key});
@@ -80,7 +79,7 @@ Verdict check_sessions(const Evidence& e) {
       ++verdict.judged;
       const Update& before = *session.observed;
       const bool back = now != nullptr
-                            ? now != &before && before.saw(crdt::string_row(), now->dot)
+                            ? now != &before && before.saw(crdt::string_row(), *now)
                             : before.kind == UpdateKind::set && !deleted_since(e, before, o.returned);
       if (back)
         verdict.fail("a client's session goes back: " + describe(*session.by) + "; then " + describe(o),

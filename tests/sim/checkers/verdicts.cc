@@ -14,7 +14,7 @@ Verdict check_verdicts(const Evidence& e) {
     // The facts do not keep what an add has seen.
     if (!update.holds() || update.kind == UpdateKind::add) continue;
     const Update* before = std::exchange(latest[{update.key, update.region}], &update);
-    if (before == nullptr) continue;
+    if (before == nullptr || before->dot == update.dot) continue;
     ++verdict.judged;
     if (!update.seen.contains(before->dot) && !e.exposed(*before))
       verdict.fail("the conditional writes " + to_string(before->dot) + " and " + to_string(update.dot) +
