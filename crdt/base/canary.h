@@ -107,6 +107,15 @@ namespace atolldb {
   X(late_condition_holds, "a conditional write that comes late holds, whatever is there now")               \
   X(verdict_overtaken, "requests overtake a conditional write whose verdict is not settled")                \
   X(rivals_both_hold, "a takeover lets two writes hold of which neither saw the other")                     \
+  X(rivals_by_key, "two writes of a group are rivals only if they begin with the same key")                 \
+  X(rivals_within_epoch, "two writes that one epoch has made on different keys are rivals")                 \
+  X(arrival_passes_context, "an update of another region enters before what it had seen")                   \
+  X(arrival_passes_own_group, "an update of another region passes a waiting update of its group")           \
+  X(held_without_pending, "a batch for another region does not name its sender's pending writes")           \
+  X(wanted_ignored, "a stream does not send the updates that its receiver misses out of turn")              \
+  X(arrival_logged_early, "a replica logs another region's update before the uncommitted earlier ones")     \
+  X(pending_logged_early, "a replica logs a pending write before other regions' uncommitted updates")       \
+  X(far_scan_anywhere, "a replica with holes serves a sync to another region")                              \
   X(outcome_enters_no_epoch, "a verdict that is carried out says nothing of its epoch")                     \
   X(entered_not_logged, "a replica forgets an epoch that has only served reads")                            \
   X(read_before_entered, "a coordinator answers a read before its log has its epoch")                       \

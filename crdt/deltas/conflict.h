@@ -31,7 +31,7 @@ struct Conflict {
 };
 
 // The conflicts that an update wrote down because it overwrote values unseen; without the values.
-std::vector<Conflict> written_down(const Delta& delta);
+std::vector<Conflict> written_down(const std::vector<Part>& parts);
 
 // The row of the journal that a conflict has, or will have when it is overwritten unseen. Requires: it is no
 // whole set or map.

@@ -1,6 +1,7 @@
 #include "crdt/deltas/delta.h"
 
 #include <algorithm>
+#include <span>
 
 #include "crdt/deltas/delta_codec.h"
 #include "crdt/rows/row_type.h"
@@ -82,6 +83,8 @@ Part coalesce_parts(const Delta& first, const Part& p, const Delta& second, cons
   return out;
 }
 
+bool adds_record(const Part& part) { return part.name.tag == RowTag::journal && !part.live.empty(); }
+
 }  // namespace
 
 void let_stand(Part& part, const Dot& dot) {
@@ -103,10 +106,47 @@ Dot Delta::dot() const {
   return {entry.actor, entry.last()};
 }
 
+bool Delta::has_key(KeyView wanted) const {
+  return key == wanted || std::ranges::binary_search(more, wanted, KeyLess(), &Section::key);
+}
+
+std::vector<Key> Delta::more_keys() const {
+  std::vector<Key> keys;
+  keys.reserve(more.size());
+  for (const Section& one : more) keys.push_back(one.key);
+  return keys;
+}
+
+Delta join_sections(std::vector<Delta>&& of_keys) {
+  ensure(!of_keys.empty(), "an update has a key");
+  std::ranges::sort(of_keys, KeyLess(), &Delta::key);
+  Delta out = std::move(of_keys.front());
+  out.more.reserve(of_keys.size() - 1);
+  std::vector<uint32_t> indexes;
+  for (Delta& one : std::span(of_keys).subspan(1)) {
+    ensure(one.dots == out.dots && one.omitted + out.omitted == 0 && one.more.empty(),
+           "only whole deltas of one update are joined");
+    ensure(one.key.database() == out.key.database() && one.key != out.section(out.more.size()).key,
+           "the sections of an update have different keys of one database");
+    indexes.clear();
+    for (DotSet& context : one.contexts) {
+      const auto same = std::ranges::find(out.contexts, context);
+      indexes.push_back(static_cast<uint32_t>(same - out.contexts.begin()));
+      if (same == out.contexts.end()) out.contexts.push_back(std::move(context));
+    }
+    for (Part& part : one.parts)
+      if (part.context != Part::kNoContext) part.context = indexes.at(part.context);
+    out.after.join(one.after);
+    out.more.push_back({std::move(one.key), std::move(one.parts)});
+  }
+  return out;
+}
+
 Delta coalesce(const Delta& first, const Delta& second) {
   ensure(first.omitted + second.omitted == 0, "outlines are not coalesced");
   ensure(!first.fold && !second.fold, "folds are not coalesced");
-  ensure(first.key == second.key, "only deltas of one key are coalesced");
+  ensure(first.key == second.key && first.more.empty() && second.more.empty(),
+         "only deltas of one key are coalesced");
   Delta out;
   out.key = first.key;
   out.dots = join(first.dots, second.dots);
@@ -130,15 +170,13 @@ Delta coalesce(const Delta& first, const Delta& second) {
   return out;
 }
 
-bool journals(const Delta& delta) {
-  return std::any_of(delta.parts.begin(), delta.parts.end(),
-                     [](const Part& part) { return part.name.tag == RowTag::journal && !part.live.empty(); });
-}
+bool journals(const Delta& delta) { return delta.any_part(adds_record); }
+bool journals(const std::vector<Part>& parts) { return std::ranges::any_of(parts, adds_record); }
 
 bool only_removes(const Delta& delta) {
-  return std::all_of(delta.parts.begin(), delta.parts.end(), [](const Part& part) {
-    return part.name.tag == RowTag::journal ||
-           (part.timers.empty() && std::ranges::none_of(part.live, &Live::is_added));
+  return !delta.any_part([](const Part& part) {
+    return part.name.tag != RowTag::journal &&
+           (!part.timers.empty() || std::ranges::any_of(part.live, &Live::is_added));
   });
 }
 

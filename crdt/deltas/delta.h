@@ -3,6 +3,7 @@
 // 2018). What rooms above the data types may read of it is declared here; its parts are the business of crdt
 // alone.
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -20,10 +21,21 @@
 
 namespace atolldb::crdt {
 
+// What an update does to one key. A section without parts only makes requests of its key wait for the update.
+struct Section {
+  Key key;
+  std::vector<Part> parts;
+};
+struct SectionView {
+  const Key& key;
+  const std::vector<Part>& parts;
+};
+
+// `key` and `parts` are the first section, and the only one unless the delta comes from join_sections().
 struct Delta {
   Key key;
   DotSet dots;  // A merge adds only these dots to the version vector. A coalesced delta has several.
-  // These updates of the key must be merged first. They journal values that this delta removes, and that
+  // These updates of its keys must be merged first. They journal values that this delta removes, and that
   // may exist nowhere else.
   DotSet after;
   std::vector<DotSet> contexts;  // what coordinators had seen; parts refer to them by index
@@ -37,11 +49,46 @@ struct Delta {
   std::vector<BytesView> more_elements = {};
   // A fold has no parts, and its key only places it in its partition.
   std::shared_ptr<const Fold> fold = {};
+  // The further sections. All keys are in one group, and ascend from `key` on.
+  std::vector<Section> more = {};
 
-  size_t rows() const { return parts.size() + omitted; }
+  // A range of all sections, which is its own iterator.
+  struct Sections {
+    const Delta& delta;
+    size_t index = 0;
+    Sections begin() const { return *this; }
+    size_t end() const { return 1 + delta.more.size(); }
+    bool operator!=(size_t last) const { return index != last; }
+    void operator++() { ++index; }
+    SectionView operator*() const { return delta.section(index); }
+  };
+  Sections sections() const { return {*this}; }
+  SectionView section(size_t index) const {
+    return index == 0 ? SectionView{key, parts} : SectionView{more[index - 1].key, more[index - 1].parts};
+  }
+  bool has_key(KeyView wanted) const;
+  std::vector<Key> more_keys() const;
+  template <typename Test>
+  bool any_key(const Test& test) const {
+    return test(key) || std::ranges::any_of(more, test, &Section::key);
+  }
+  template <typename Test>
+  bool any_part(const Test& test) const {
+    const auto has_one = [&](const Section& one) { return std::ranges::any_of(one.parts, test); };
+    return std::ranges::any_of(parts, test) || std::ranges::any_of(more, has_one);
+  }
+  size_t rows() const {
+    size_t count = parts.size() + omitted;
+    for (const Section& one : more) count += one.parts.size();
+    return count;
+  }
   // The update's own dot. Requires: not coalesced.
   Dot dot() const;
 };
+
+// Makes one update of the deltas of different keys (rule 47 of docs/internals/replication.md). A single delta
+// is returned unchanged. Requires: the deltas have the same dot, are of one group, and are no outlines.
+Delta join_sections(std::vector<Delta>&& of_keys);
 
 // Returns the delta's part for a row, or nullptr. The parts need not be sorted.
 Part* find_part(Delta& delta, const RowName& name);
@@ -55,24 +102,27 @@ Result<Delta> decode_delta(BytesView bytes, size_t parts_max = SIZE_MAX);
 Result<Delta> decode_update(BytesView bytes);
 // Like decode_update(), but returns an outline if the update has more than `parts_max` parts.
 Result<Delta> decode_outline(BytesView bytes, size_t parts_max);
-// The parts of the items of a valid update, which are decoded a few at a time.
+// The parts of the items of a valid update, which are decoded a few at a time, section by section.
 class EncodedItems {
  public:
   explicit EncodedItems(Bytes update);
-  bool empty() const { return left_ == 0; }
-  // Reads the next `count` parts, and returns those of items.
-  std::vector<Part> take(size_t count);
+  size_t left_in(size_t section) const { return left_[section]; }
+  // Reads the section's next `count` parts, and returns those of items. Requires: nothing is left in earlier
+  // sections.
+  std::vector<Part> take(size_t section, size_t count);
 
  private:
   Bytes update_;
-  size_t contexts_ = 0, offset_ = 0, left_ = 0;
+  size_t contexts_ = 0, offset_ = 0;
+  std::vector<size_t> left_;
 };
 // The fields of an encoded update before its parts, which are neither read nor validated.
 struct UpdateHead {
   Dot dot;
   size_t rows = 0;
 };
-Result<UpdateHead> decode_head(BytesView bytes);
+// If `seen` is given, the update's contexts are added to it.
+Result<UpdateHead> decode_head(BytesView bytes, DotSet* seen = nullptr);
 
 // Two deltas of one key that wait together leave as one: dots join, and row by row their contexts.
 Delta coalesce(const Delta& first, const Delta& second);
@@ -87,6 +137,7 @@ Delta superseded(const Delta& delta);
 
 // Whether it writes down values that it overwrites unseen.
 bool journals(const Delta& delta);
+bool journals(const std::vector<Part>& parts);
 
 // What a client that was shown siblings names: live dots, and of a total also its start and sum.
 struct NamedContext {

@@ -1,6 +1,7 @@
 #include "crdt/deltas/delta_codec.h"
 
 #include <algorithm>
+#include <numeric>
 #include <string>
 #include <utility>
 
@@ -15,8 +16,9 @@ namespace atolldb::crdt {
 namespace {
 
 // Version 2 has the key's database behind the key. Keys of database 0 are written in version 1. Version 3 has
-// deadlines, and always the database.
-constexpr uint64_t kDeltaVersionPlain = 1, kDeltaVersionDatabase = 2, kDeltaVersion = 3;
+// deadlines, and always the database. Version 4 has several keys in place of one, and may have deadlines.
+constexpr uint64_t kDeltaVersionPlain = 1, kDeltaVersionDatabase = 2, kDeltaVersionDated = 3,
+                   kDeltaVersionSections = 4;
 constexpr size_t kDeltaFields =
     5;  // version, key, dots, contexts, parts; behind them `after`, where there is one
 
@@ -28,7 +30,7 @@ void read_fold(Reader& reader, Delta& delta) {
   fold.issued = read_packed(reader);
   if (fold.floors.empty() || floors_of(fold.floors) != fold.floors || !fold.floors.covers(fold.issued))
     reader.fail("a fold has floors, and the dots that were issued beneath them");
-  if (delta.rows() > 0 || fold.floors.intersects(delta.dots))
+  if (delta.rows() > 0 || !delta.more.empty() || fold.floors.intersects(delta.dots))
     reader.fail("a fold has no parts, and its own dot lies above its floors");
   delta.fold = std::make_shared<const Fold>(std::move(fold));
 }
@@ -79,10 +81,9 @@ size_t pass_more_elements(Reader& reader, const Part& like, size_t count_max, Ro
   return count_max;
 }
 
-// Returns whether any part has deadlines. An outline keeps the first item that adds a value, and all items
-// that have to follow other updates.
-bool read_parts(Reader& reader, Delta& delta, size_t parts_max) {
-  const size_t parts = reader.array();
+// Reads one section into `out`, and returns whether any part has deadlines. An outline keeps the first item
+// that adds a value, and all items that have to follow other updates.
+bool read_parts(Reader& reader, Delta& delta, size_t parts, bool is_outline, std::vector<Part>& out) {
   bool dated = false, adds_item = false;
   RowName last;
   for (size_t i = 0; i < parts && reader.ok(); ++i) {
@@ -91,7 +92,7 @@ bool read_parts(Reader& reader, Delta& delta, size_t parts_max) {
     if (reader.ok() && !has_own_dots(delta, part)) reader.fail("a value under a dot that is not the delta's");
     last = part.name;
     dated = dated || has_deadlines(part);
-    if (parts > parts_max && is_item(part.name.tag) && part.after.empty()) {
+    if (is_outline && is_item(part.name.tag) && part.after.empty()) {
       const bool adds = std::ranges::any_of(part.live, &Live::is_added);
       if (!adds || std::exchange(adds_item, true)) {
         ++delta.omitted;
@@ -103,21 +104,95 @@ bool read_parts(Reader& reader, Delta& delta, size_t parts_max) {
         i += passed;
       }
     }
-    delta.parts.push_back(std::move(part));
+    out.push_back(std::move(part));
   }
   return dated;
 }
 
-// Reads the fields of an encoded update before the number of its parts, and returns the number of contexts.
-size_t read_head(Reader& reader, DotSet& dots) {
+// Reads the keys of version 4 into `delta`, and returns how many parts each has.
+std::vector<size_t> read_section_keys(Reader& reader, Delta& delta) {
+  const size_t fields = reader.array();
+  if (fields < 4 || fields % 2 != 0) reader.fail("a delta with sections has several keys, each with a count");
+  std::vector<size_t> counts;
+  BytesView last;
+  for (size_t i = 0; i < fields && reader.ok(); i += 2) {
+    const BytesView key = reader.bin(kKeyBytesMax);
+    if (i > 0 && key <= last) reader.fail("sections out of order");
+    (i == 0 ? delta.key : delta.more.emplace_back().key) = Key(key);
+    counts.push_back(reader.uint(reader.rest().size()));
+    last = key;
+  }
+  return counts;
+}
+
+// Returns whether any part has deadlines. `counts` is empty if the delta has one key.
+bool read_sections(Reader& reader, Delta& delta, const std::vector<size_t>& counts, size_t parts_max) {
+  const size_t parts = reader.array();
+  if (counts.empty()) return read_parts(reader, delta, parts, parts > parts_max, delta.parts);
+  if (std::accumulate(counts.begin(), counts.end(), size_t{0}) != parts)
+    reader.fail("the sections of a delta do not add up to its parts");
+  bool dated = false;
+  for (size_t i = 0; i < counts.size() && reader.ok(); ++i)
+    dated |= read_parts(reader, delta, counts[i], parts > parts_max,
+                        i == 0 ? delta.parts : delta.more[i - 1].parts);
+  return dated;
+}
+
+// The fields of an encoded update before its parts.
+struct EncodedHead {
+  BytesView sections;  // This is empty if the update has one key.
+  DotSet dots;
+  size_t contexts = 0, parts = 0;
+};
+
+EncodedHead read_head(Reader& reader, DotSet* seen) {
+  EncodedHead head;
   reader.array();
-  const uint64_t version = reader.uint(kDeltaVersion);
-  reader.bin();
+  const uint64_t version = reader.uint(kDeltaVersionSections);
+  if (version == kDeltaVersionSections)
+    head.sections = reader.value();
+  else
+    reader.bin();
   if (version != kDeltaVersionPlain) reader.uint();
-  dots = read_dot_set(reader);
-  const size_t contexts = reader.array();
-  for (size_t i = 0; i < contexts && reader.ok(); ++i) reader.skip();
-  return contexts;
+  head.dots = read_dot_set(reader);
+  head.contexts = reader.array();
+  for (size_t i = 0; i < head.contexts && reader.ok(); ++i) {
+    if (seen == nullptr)
+      reader.skip();
+    else
+      *seen = join(read_any_form(reader), *seen);
+  }
+  head.parts = reader.array();
+  return head;
+}
+
+uint64_t version_of_delta(const Delta& delta) {
+  if (!delta.more.empty()) return kDeltaVersionSections;
+  if (std::ranges::any_of(delta.parts, has_deadlines)) return kDeltaVersionDated;
+  return delta.key.database() == 0 ? kDeltaVersionPlain : kDeltaVersionDatabase;
+}
+
+void write_delta_keys(Writer& writer, const Delta& delta) {
+  if (delta.more.empty()) return writer.bin(delta.key.bytes());
+  writer.array(2 * (1 + delta.more.size()));
+  for (const auto& [key, parts] : delta.sections()) {
+    writer.bin(key.bytes());
+    writer.uint(parts.size());
+  }
+}
+
+size_t estimate_size(const Delta& delta) {
+  size_t size = 56;
+  for (const DotSet& c : delta.contexts) size += 8 + 20 * c.entries().size();
+  for (const auto& [key, parts] : delta.sections()) {
+    size += 8 + key.size();
+    for (const Part& part : parts) {
+      size += 40 + part.subject.size();
+      for (const Live& l : part.live) size += 40 + l.value.size();
+    }
+  }
+  for (const BytesView element : delta.more_elements) size += 40 + element.size();
+  return size;
 }
 
 void write_more_elements(Writer& writer, const Part& like, const std::vector<BytesView>& elements) {
@@ -198,21 +273,14 @@ Part read_part(Reader& reader, size_t contexts) {
 
 Bytes encode(const Delta& delta, DotForm contexts) {
   Bytes out;
-  size_t size = 64 + delta.key.size();
-  for (const DotSet& c : delta.contexts) size += 8 + 20 * c.entries().size();
-  for (const Part& part : delta.parts) {
-    size += 40 + part.subject.size();
-    for (const Live& l : part.live) size += 40 + l.value.size();
-  }
   ensure(delta.omitted == delta.more_elements.size(), "an outline that was decoded is not encoded again");
-  for (const BytesView element : delta.more_elements) size += 40 + element.size();
-  out.reserve(size);
+  out.reserve(estimate_size(delta));
   Writer writer(out);
-  const bool dated = std::ranges::any_of(delta.parts, has_deadlines);
-  const bool plain = delta.key.database() == 0 && !dated;
+  const uint64_t version = version_of_delta(delta);
+  const bool plain = version == kDeltaVersionPlain;
   writer.array(kDeltaFields + (plain ? 0 : 1) + (delta.fold ? kFoldFields : delta.after.empty() ? 0 : 1));
-  writer.uint(dated ? kDeltaVersion : plain ? kDeltaVersionPlain : kDeltaVersionDatabase);
-  writer.bin(delta.key.bytes());
+  writer.uint(version);
+  write_delta_keys(writer, delta);
   if (!plain) writer.uint(delta.key.database());
   write(writer, delta.dots);
   writer.array(delta.contexts.size());
@@ -224,6 +292,8 @@ Bytes encode(const Delta& delta, DotForm contexts) {
     if (delta.omitted > 0 && part.name.tag == RowTag::element)
       write_more_elements(writer, part, delta.more_elements);
   }
+  for (const Section& section : delta.more)
+    for (const Part& part : section.parts) write(writer, part);
   if (delta.fold) {
     write_packed(writer, delta.fold->floors);
     write_packed(writer, delta.fold->issued);
@@ -237,33 +307,40 @@ Result<Delta> decode_delta(BytesView bytes, size_t parts_max) {
   Reader reader(bytes);
   const size_t fields = reader.array();
   const uint64_t version = reader.uint();
-  if (reader.ok() && (version == 0 || version > kDeltaVersion))
-    return {Errc::version, "delta: version " + std::to_string(version) + ", expected 1 to 3"};
+  if (reader.ok() && (version == 0 || version > kDeltaVersionSections))
+    return {Errc::version, "delta: version " + std::to_string(version) + ", expected 1 to 4"};
   const size_t fields_min = kDeltaFields + (version == kDeltaVersionPlain ? 0 : 1);
   if (fields < fields_min || fields > fields_min + kFoldFields)
     reader.fail("a delta of another number of fields");
   Delta delta;
-  const BytesView key = reader.bin();
-  if (key.size() > kKeyBytesMax)
-    return {Errc::too_large, "delta: a key of " + std::to_string(key.size()) + " bytes, at most " +
-                                 std::to_string(kKeyBytesMax) + " are allowed"};
-  delta.key = Key(key);
+  std::vector<size_t> counts;
+  if (version == kDeltaVersionSections) {
+    counts = read_section_keys(reader, delta);
+  } else {
+    const BytesView key = reader.bin();
+    if (key.size() > kKeyBytesMax)
+      return {Errc::too_large, "delta: a key of " + std::to_string(key.size()) + " bytes, at most " +
+                                   std::to_string(kKeyBytesMax) + " are allowed"};
+    delta.key = Key(key);
+  }
   if (version != kDeltaVersionPlain) {
     delta.key.move_to(static_cast<uint8_t>(reader.uint(kDatabases - 1)));
+    for (Section& section : delta.more) section.key.move_to(delta.key.database());
     if (delta.key.database() == 0 && version == kDeltaVersionDatabase) reader.fail("database 0 is not said");
   }
   delta.dots = read_dot_set(reader);
   if (delta.dots.empty()) reader.fail("a delta has a dot");
+  if (!delta.more.empty() && !delta.dots.is_one_dot()) reader.fail("a delta with sections has one dot");
   const size_t contexts = reader.array();
   for (size_t i = 0; i < contexts && reader.ok(); ++i) delta.contexts.push_back(read_any_form(reader));
-  const bool dated = read_parts(reader, delta, parts_max);
+  const bool dated = read_sections(reader, delta, counts, parts_max);
   if (fields == fields_min + kFoldFields) {
     read_fold(reader, delta);
   } else if (fields > fields_min) {
     delta.after = read_dot_set(reader);
     if (delta.after.empty()) reader.fail("a delta that comes behind no other one says nothing of that");
   }
-  if (reader.ok() && (version == kDeltaVersion) != dated)
+  if (reader.ok() && delta.more.empty() && (version == kDeltaVersionDated) != dated)
     reader.fail("deadlines and a version that do not go together");
   if (!reader.done()) return reader.error("delta");
   return delta;
@@ -271,29 +348,31 @@ Result<Delta> decode_delta(BytesView bytes, size_t parts_max) {
 
 Result<Delta> decode_update(BytesView bytes) { return decode_outline(bytes, SIZE_MAX); }
 
-Result<UpdateHead> decode_head(BytesView bytes) {
+Result<UpdateHead> decode_head(BytesView bytes, DotSet* seen) {
   Reader reader(bytes);
-  Delta delta;
-  read_head(reader, delta.dots);
-  if (reader.ok() && !delta.dots.is_one_dot()) reader.fail("an update has one dot");
-  const size_t rows = reader.array();
+  const EncodedHead head = read_head(reader, seen);
+  if (reader.ok() && !head.dots.is_one_dot()) reader.fail("an update has one dot");
   if (!reader.ok()) return reader.error("delta");
-  return UpdateHead{delta.dot(), rows};
+  const DotSet::Entry& own = head.dots.entries().front();
+  return UpdateHead{{own.actor, own.last()}, head.parts};
 }
 
 EncodedItems::EncodedItems(Bytes update) : update_(std::move(update)) {
   Reader reader(update_);
-  DotSet dots;
-  contexts_ = read_head(reader, dots);
-  left_ = reader.array();
+  const EncodedHead head = read_head(reader, nullptr);
+  contexts_ = head.contexts;
   offset_ = update_.size() - reader.rest().size();
+  Reader sections(head.sections);
+  Delta keys;
+  left_ = head.sections.empty() ? std::vector{head.parts} : read_section_keys(sections, keys);
 }
 
-std::vector<Part> EncodedItems::take(size_t count) {
+std::vector<Part> EncodedItems::take(size_t section, size_t count) {
   Reader reader(BytesView(update_).substr(offset_));
+  size_t& left = left_[section];
   std::vector<Part> items;
-  items.reserve(std::min(count, left_));
-  for (; count > 0 && left_ > 0; --count, --left_)
+  items.reserve(std::min(count, left));
+  for (; count > 0 && left > 0; --count, --left)
     if (Part part = read_part(reader, contexts_); is_item(part.name.tag)) items.push_back(std::move(part));
   ensure(reader.ok(), "an update is validated before it is merged");
   offset_ = update_.size() - reader.rest().size();

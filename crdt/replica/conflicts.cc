@@ -135,17 +135,18 @@ size_t largest_register(const Replica& replica, const Delta& delta) {
   const auto is_standing = [](const Live& l) { return l.standing; };
   const auto is_value = [](const Live& l) { return l.is_added() && !l.is_total(); };
   size_t largest = 0;
-  for (const Part& part : delta.parts) {
-    const auto value = std::ranges::find_if(part.live, is_value);
-    if (value == part.live.end()) continue;
-    const size_t of_name = is_item(part.name.tag) ? counted_name_bytes(part.subject.size()) : 0;
-    size_t bytes = of_name + value->value.size();
-    if (std::ranges::any_of(part.live, is_standing))
-      if (const auto row = KeyRows(replica, delta.key).get(part.name))
-        for (const Live& l : row->live)
-          bytes += find(part.live, l.dot) != nullptr && !l.is_total() ? of_name + l.value.size() : 0;
-    largest = std::max(largest, bytes);
-  }
+  for (const auto& [key, parts] : delta.sections())
+    for (const Part& part : parts) {
+      const auto value = std::ranges::find_if(part.live, is_value);
+      if (value == part.live.end()) continue;
+      const size_t of_name = is_item(part.name.tag) ? counted_name_bytes(part.subject.size()) : 0;
+      size_t bytes = of_name + value->value.size();
+      if (std::ranges::any_of(part.live, is_standing))
+        if (const auto row = KeyRows(replica, key).get(part.name))
+          for (const Live& l : row->live)
+            bytes += find(part.live, l.dot) != nullptr && !l.is_total() ? of_name + l.value.size() : 0;
+      largest = std::max(largest, bytes);
+    }
   return largest;
 }
 

@@ -12,9 +12,9 @@ namespace {
 constexpr size_t kIndexEntryBytes = 256, kIndexNameBytes = 64;  // with the nodes of their trees
 
 // Whether the clear passes on all that an idle row holds.
-bool passes_on(const Delta& clear, const RowName& name, const Row& row) {
-  const auto part = std::ranges::lower_bound(clear.parts, name, {}, &Part::name);
-  if (part == clear.parts.end() || part->name != name) return false;
+bool passes_on(const Delta& clear, const SectionView& section, const RowName& name, const Row& row) {
+  const auto part = std::ranges::lower_bound(section.parts, name, {}, &Part::name);
+  if (part == section.parts.end() || part->name != name) return false;
   DotSet unseen = minus(row.context, part->extra);
   if (part->context != Part::kNoContext) unseen.subtract(clear.contexts[part->context]);
   return unseen.empty() && std::ranges::all_of(row.baselines, [&](const ActorBaseline& held) {
@@ -103,14 +103,14 @@ void IndexedRows::note_item(BytesView prefix, const RowName& name, bool was_stor
 }
 
 // Compares the rows with what the clear says, because they may have changed since the clear was prepared.
-void IndexedRows::note_clear(BytesView prefix, const Delta& clear) {
+void IndexedRows::note_clear(BytesView prefix, const Delta& clear, const SectionView& section) {
   const auto at = entries_.find(prefix);
   if (at == entries_.end() || at->second.owner != clear.dot().actor) return;
   Entry& entry = at->second;
   std::set<RowName> unsent;
   const auto compare = [&](BytesView key, BytesView row) {
     const RowName name = parse_row_key(key)->name;
-    if (!holds_live(row) && !passes_on(clear, name, decode_stored(name, row))) unsent.insert(name);
+    if (!holds_live(row) && !passes_on(clear, section, name, decode_stored(name, row))) unsent.insert(name);
     return true;
   };
   if (entry.clear && clear.after.contains(*entry.clear)) {

@@ -26,6 +26,14 @@ bool is_newer(const BoundedRecord& a, const BoundedRecord& b) {
   if (a.hlc != b.hlc) return a.hlc > b.hlc;
   return std::pair(a.loser.actor.start, a.loser.counter) > std::pair(b.loser.actor.start, b.loser.counter);
 }
+
+std::vector<Part> records_of_superseded(const std::vector<Part>& parts) {
+  std::vector<Part> records;
+  for (const Part& part : parts)
+    if (type_of(part.name.tag) != Type::none) data_type(part.name.tag).journal_superseded(part, records);
+  sort_parts(records);
+  return records;
+}
 }  // namespace
 
 Part journal_part(const Dot& dot, const JournalRecord& record) {
@@ -91,9 +99,9 @@ RowName record_row(const Conflict& conflict) {
   return row_type(conflict.row).record_name(conflict.dot, conflict.field, conflict.value);
 }
 
-std::vector<Conflict> written_down(const Delta& delta) {
+std::vector<Conflict> written_down(const std::vector<Part>& parts) {
   std::vector<Conflict> out;
-  for (const Part& part : delta.parts) {
+  for (const Part& part : parts) {
     if (part.name.tag != RowTag::journal || part.live.empty()) continue;
     Result<JournalRecord> record = decode_journal_record(part.subject);
     if (!record || !is_loss(*record, part.live)) continue;
@@ -104,12 +112,10 @@ std::vector<Conflict> written_down(const Delta& delta) {
 }
 
 Delta superseded(const Delta& delta) {
-  Delta out;
-  out.key = delta.key;
-  out.dots = delta.dots;
-  for (const Part& part : delta.parts)
-    if (type_of(part.name.tag) != Type::none) data_type(part.name.tag).journal_superseded(part, out.parts);
-  sort_parts(out.parts);
+  Delta out{.key = delta.key, .dots = delta.dots, .parts = records_of_superseded(delta.parts)};
+  for (const Section& section : delta.more)
+    if (std::vector<Part> records = records_of_superseded(section.parts); !records.empty())
+      out.more.push_back({section.key, std::move(records)});
   return out;
 }
 
@@ -127,22 +133,24 @@ Result<Mutation> expire_records(const Replica& replica, KeyView key, const std::
   return out;
 }
 
+namespace {
 // Without this bound, a hot key that two regions write would keep a record of every second write.
-size_t bound_journal(const Replica& replica, Delta& delta) {
+size_t bound_journal_of(const Replica& replica, const Delta& delta, KeyView of_key,
+                        std::vector<Part>& parts) {
   size_t records = 0, bytes = 0, written = 0;
-  for (const Part& part : delta.parts) {
+  for (const Part& part : parts) {
     for (const Live& l : part.live) written += l.value.size() + counted_name_bytes(part.subject.size());
     if (part.name.tag == RowTag::journal && !part.live.empty()) ++records, bytes += part.subject.size();
   }
   // A large value triggers the check, too, because it must fit into one sync frame together with its journal.
   const bool much = records >= kManyRecords || bytes >= kManyBytes || written >= kLargeValue;
   if (!much && (records == 0 || !counts_now(delta.dot()))) return 0;
-  const KeyRows key(replica, delta.key);
+  const KeyRows key(replica, of_key);
   std::vector<BoundedRecord> stamped, others;
   const auto visit = [&](BytesView row_key, BytesView row_bytes) {
     const RowName name = parse_row_key(row_key)->name;
     const Row row = decode_stored(name, row_bytes);
-    if (row.live.empty() || std::ranges::binary_search(delta.parts, name, {}, &Part::name)) return true;
+    if (row.live.empty() || std::ranges::binary_search(parts, name, {}, &Part::name)) return true;
     const JournalRecord record = stored_record(row);
     (record.hlc == Hlc{} ? others : stamped).push_back({record.hlc, record.loser, row_bytes.size(), name});
     ++records, bytes += row_bytes.size();
@@ -156,13 +164,20 @@ size_t bound_journal(const Replica& replica, Delta& delta) {
          stamped.size() + others.size() > 0) {
     std::vector<BoundedRecord>& more = stamped.size() >= others.size() ? stamped : others;
     const BoundedRecord& oldest = more.back();
-    if (const auto row = key.get(oldest.name)) delta.parts.push_back(key.seen_part(oldest.name, *row));
+    if (const auto row = key.get(oldest.name)) parts.push_back(key.seen_part(oldest.name, *row));
     --records, bytes -= oldest.bytes;
     more.pop_back();
     ++gone;
   }
+  if (gone > 0) sort_parts(parts);
+  return gone;
+}
+}  // namespace
+
+size_t bound_journal(const Replica& replica, Delta& delta) {
+  size_t gone = bound_journal_of(replica, delta, delta.key, delta.parts);
+  for (Section& section : delta.more) gone += bound_journal_of(replica, delta, section.key, section.parts);
   if (gone > 0 && delta.contexts.empty()) delta.contexts.push_back(replica.clock());
-  if (gone > 0) sort_parts(delta.parts);
   return gone;
 }
 

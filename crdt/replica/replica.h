@@ -142,18 +142,21 @@ class Replica {
   void note_stable_floors(const DotSet& floors) { stable_floors_.join(floors); }
 
   // -- Merging a large update in steps (replica_steps.cc). From begin_steps() to the last step, the version
-  // vector contains the update, and its key is *half merged*. Meanwhile, callers must not read or change that
-  // key, scan or repair the replica, remove baselines, or take a checkpoint.
-  using Merged = std::function<void(const Delta&)>;  // This callback gets the parts that a step has merged.
+  // vector contains the update, and all its keys are *half merged*. Meanwhile, callers must not read or
+  // change those keys, scan or repair the replica, remove baselines, or take a checkpoint.
+  using Merged = std::function<void(const SectionView&)>;  // This gets what a step has merged of one key.
   // Whether the version vector covers all dots in the key's rows and contexts, and no sync is under way.
   bool has_only_covered_rows(KeyView key) const;
-  bool may_merge_in_steps(KeyView key) const { return !steps_ && has_only_covered_rows(key); }
+  bool may_merge_in_steps(const Delta& delta) const;
   // `delta` may omit items, which are read from `encoded`. Requires: the update is new, and ready(delta).
   void begin_steps(const Delta& delta, BytesView encoded, const Merged& merged);
   void take_step(size_t rows_max, const Merged& merged);
   void abandon_steps() { steps_.reset(); }  // The caller will reset the replica.
   bool is_half_merged() const { return steps_ != nullptr; }
-  bool is_half_merged(KeyView key) const { return steps_ && KeyView(steps_->delta.key) == key; }
+  bool is_half_merged(KeyView key) const { return steps_ && steps_->delta.has_key(key); }
+  bool has_half_merged_key(const Delta& delta) const {
+    return steps_ && delta.any_key([this](KeyView key) { return is_half_merged(key); });
+  }
 
   // -- Background work (replica_steps.cc)
   // Whether rows of a cleared collection remain to be erased. Reads skip them, but digests include them.
@@ -247,8 +250,9 @@ class Replica {
     Difference difference = {};
   };
   struct Steps {
-    Delta delta;  // the update, with only the parts of the latest step
+    Delta delta;  // the update, with only those unmerged parts that are no items
     EncodedItems rest;
+    size_t section = 0;  // All earlier sections are merged.
   };
 
   void copy_for_key(const Replica& base, const Bytes& prefix);
@@ -262,6 +266,7 @@ class Replica {
              const std::vector<DotSet>& rests, const DotSet* excluded) const;
   void merge_key(const At& at, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
                  const DotSet* joins);
+  void merge_section(const Delta& delta, const SectionView& section);
   void store(const At& at, HeldRow& held);
   void keep_name(BytesView prefix, KeyView key = {}) {
     if (is_of_long_key(prefix) && !is_copy_) update_name(rows_, prefix, key);

@@ -410,6 +410,16 @@ void Replica::strip_retired(size_t rows_max) {
   }
 }
 
+// Requires: the version vector lacks the update's dot, which would make the section's values count as
+// removed.
+void Replica::merge_section(const Delta& delta, const SectionView& section) {
+  const At at = locate(section.key);
+  merge_key(at, delta.contexts, section.parts, &delta.dots);
+  if (rows_.indexes_any() && !section.parts.empty() && section.parts.front().name.tag == RowTag::header &&
+      delta.dots.size() == 1)
+    rows_.note_clear(at.prefix, delta, section);
+}
+
 bool Replica::apply(const Delta& delta) {
   if (clock_.covers(delta.dots)) return false;
   if (delta.fold) {
@@ -418,11 +428,12 @@ bool Replica::apply(const Delta& delta) {
     if (scans_.empty()) strip_covered(dots);
     return true;
   }
-  ensure(delta.omitted == 0 && !is_half_merged(delta.key), "an update is applied whole, and to whole keys");
-  merge_key(locate(delta.key), delta.contexts, delta.parts, &delta.dots);
-  if (rows_.indexes_any() && !delta.parts.empty() && delta.parts.front().name.tag == RowTag::header &&
-      delta.dots.size() == 1)
-    rows_.note_clear(locate(delta.key).prefix, delta);
+  ensure(delta.omitted == 0 && !has_half_merged_key(delta), "an update is applied whole, and to whole keys");
+  merge_section(delta, delta.section(0));
+  for (const Section& section : delta.more) {
+    clock_.erase(delta.dot());
+    merge_section(delta, {section.key, section.parts});
+  }
   if (scans_.empty()) strip_covered(delta.dots);
   return true;
 }
@@ -431,12 +442,11 @@ bool Replica::ready(const Delta& delta) const {
   if (delta.fold) return clock_.covers(delta.fold->issued) || canary(Canary::fold_before_its_updates);
   if (!delta.after.empty() && !clock_.covers(delta.after)) return false;
   if (canary(Canary::adds_in_any_order)) return true;
-  for (const Part& part : delta.parts) {
-    if (part.after_add > 0 && !clock_.contains({actor_of(part.name), part.after_add})) return false;
-    for (const Dot& dot : part.after)
-      if (!clock_.contains(dot)) return false;
-  }
-  return true;
+  const auto lacks = [this](const Dot& dot) { return !clock_.contains(dot); };
+  return !delta.any_part([&](const Part& part) {
+    return (part.after_add > 0 && lacks({actor_of(part.name), part.after_add})) ||
+           std::ranges::any_of(part.after, lacks);
+  });
 }
 
 }  // namespace atolldb::crdt

@@ -1,10 +1,11 @@
 // The work that a replica does in bounded steps: merging a large update, sweeping cleared rows, and counting.
 //
 // When an update is merged in steps (docs/internals/data-model.md, Merges in steps), the first step adds its
-// dot to the version vector, and merges all rows except the items. Later steps decode and merge the items.
+// dot to the version vector, and merges all rows of its first key except the items. Later steps decode and
+// merge the items, and then treat the further keys likewise.
 //
-// The result equals that of a single merge for two reasons. Nothing else changes the key meanwhile. And no
-// row of the key retains a context, from which the update's dot would be trimmed before its items are merged.
+// The result equals that of a single merge for two reasons. Nothing else changes the keys meanwhile. And no
+// row of a key retains a context, from which the update's dot would be trimmed before its items are merged.
 #include <algorithm>
 
 #include "crdt/base/canary.h"
@@ -12,38 +13,62 @@
 
 namespace atolldb::crdt {
 
+namespace {
+std::vector<Part> without_items(const std::vector<Part>& parts) {
+  std::vector<Part> out;
+  std::ranges::copy_if(parts, std::back_inserter(out),
+                       [](const Part& part) { return !is_item(part.name.tag); });
+  return out;
+}
+}  // namespace
+
 bool Replica::has_only_covered_rows(KeyView key) const {
   if (!scans_.empty() || pull_ || ahead_.any(clock_)) return false;
+  if (waiting_.empty()) return true;
   const Bytes prefix = locate(key).prefix;
   const auto waiting = waiting_.rows().lower_bound(prefix);
   return waiting == waiting_.rows().end() || !waiting->first.starts_with(prefix);
 }
 
+bool Replica::may_merge_in_steps(const Delta& delta) const {
+  return !steps_ && !delta.any_key([this](KeyView key) { return !has_only_covered_rows(key); });
+}
+
 void Replica::begin_steps(const Delta& delta, BytesView encoded, const Merged& merged) {
-  ensure(may_merge_in_steps(delta.key), "an update is merged in steps only where that changes nothing");
-  Delta first;
-  first.key = delta.key;
-  first.dots = delta.dots;
-  first.after = delta.after;
-  first.contexts = delta.contexts;
-  Delta items = first;
-  std::ranges::copy_if(delta.parts, std::back_inserter(first.parts),
-                       [](const Part& part) { return !is_item(part.name.tag); });
-  apply(first);
-  merged(first);
-  steps_ = std::make_unique<Steps>(Steps{std::move(items), EncodedItems(Bytes(encoded))});
+  ensure(may_merge_in_steps(delta), "an update is merged in steps only where that changes nothing");
+  Delta rest{delta.key, delta.dots, delta.after, delta.contexts, without_items(delta.parts)};
+  apply(rest);
+  merged(rest.section(0));
+  rest.parts.clear();
+  for (const Section& section : delta.more) rest.more.push_back({section.key, without_items(section.parts)});
+  steps_ = std::make_unique<Steps>(Steps{std::move(rest), EncodedItems(Bytes(encoded))});
 }
 
 void Replica::take_step(size_t rows_max, const Merged& merged) {
-  // Clearing `steps_` during the step lets the merge and the callback read the half-merged key.
+  // Clearing `steps_` during the step lets the merge and the callback read the half-merged keys.
   std::unique_ptr<Steps> steps = std::move(steps_);
   Delta& delta = steps->delta;
-  delta.parts = steps->rest.take(rows_max);
-  in_step_ = true;
-  merge_key(locate(delta.key), delta.contexts, delta.parts, &delta.dots);
-  in_step_ = false;
-  merged(delta);
-  if (!steps->rest.empty()) steps_ = std::move(steps);
+  size_t& section = steps->section;
+  const DotSet clock = clock_;
+  while (rows_max > 0 && section <= delta.more.size()) {
+    const Key& key = delta.section(section).key;
+    std::vector<Part> parts = std::exchange(section == 0 ? delta.parts : delta.more[section - 1].parts, {});
+    if (!parts.empty()) {
+      clock_.subtract(delta.dots);
+      merge_section(delta, {key, parts});
+      clock_ = clock;  // If the dot lies beneath a floor by now, this makes the floor one entry again.
+    }
+    const size_t count = std::min(rows_max, steps->rest.left_in(section));
+    std::vector<Part> items = steps->rest.take(section, count);
+    in_step_ = true;
+    merge_key(locate(key), delta.contexts, items, &delta.dots);
+    in_step_ = false;
+    items.insert(items.begin(), std::make_move_iterator(parts.begin()), std::make_move_iterator(parts.end()));
+    merged({key, items});
+    rows_max -= std::max<size_t>(count, 1);
+    if (steps->rest.left_in(section) == 0) ++section;
+  }
+  if (section <= delta.more.size()) steps_ = std::move(steps);
 }
 
 // Erases the cleared dots from up to `rows_max` rows of the first key that has a background clear.

@@ -13,6 +13,7 @@
 namespace atolldb::crdt {
 
 struct Delta;
+struct SectionView;
 
 class Rows {
  public:
@@ -56,7 +57,7 @@ class Rows {
   enum class ItemState : uint8_t { erased, idle, live };
   virtual void note_item(BytesView /*prefix*/, const RowName&, bool /*was_stored*/, ItemState) {}
   // Reports an update that clears the key, after it was merged.
-  virtual void note_clear(BytesView /*prefix*/, const Delta&) {}
+  virtual void note_clear(BytesView /*prefix*/, const Delta&, const SectionView&) {}
 };
 
 // Erases the rows `from` <= key < `to`, one by one.

@@ -362,7 +362,7 @@ TEST_CASE("draft: a superseded increment of a field is no conflict", "[script]")
   REQUIRE(us.lost().size() == 1);
   CHECK(us.lost().front().value == "late");
   CHECK(us.journal("k").size() == 1);
-  CHECK(crdt::written_down(superseded).size() == 1);
+  CHECK(crdt::written_down(superseded.parts).size() == 1);
 }
 
 TEST_CASE("draft: a script fails between two others, it leaves no trace", "[script]") {

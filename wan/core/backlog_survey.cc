@@ -42,10 +42,14 @@ void BacklogSurvey::take_sample(Port& port, int64_t& steps) {
   steps -= static_cast<int64_t>(bytes.size() / kSampledBytesOfStep);
   const auto delta = crdt::decode_outline(bytes, 0);
   if (!delta) return;
-  const KeyPlace place = port.placement().place(delta->key);
+  uint64_t keys = 0;  // An update counts as an overwrite only if another update has exactly the same keys.
+  for (const auto& section : delta->sections()) {
+    const KeyPlace place = port.placement().place(section.key);
+    keys += place.hash;
+    leaves_.set(port.placement().leaf_of(place.hash));
+  }
   ++samples_;
-  ++keys_[place.hash];
-  leaves_.set(port.placement().leaf_of(place.hash));
+  ++keys_[keys];
   backlog_bytes_ += bytes.size();
   backlog_rows_ += delta->rows();
 }

@@ -10,9 +10,18 @@ Merged Committer::commit(const Update& update, std::span<PendingAnswer> answers)
   const Merged merged = std::visit(
       [&](auto* effect) { return partition.merge(term_.epoch, update.entry, *effect); }, update.effect);
   if (merged != Merged::merged) return merged;
-  if (update.ends_watches) work.watches.note_change(update.key, term_.now());
-  // A conditional write adds no items until it is committed and applied, so it wakes blocked clients later.
-  if (!update.entry.pending()) work.awaited.note_change(update.key);
+  const auto note_change = [&](KeyView key) {
+    if (update.ends_watches) work.watches.note_change(key, term_.now());
+    // A conditional write adds no items until it is committed and applied, so it wakes blocked clients later.
+    if (!update.entry.pending()) work.awaited.note_change(key);
+  };
+  const auto* delta = std::get_if<const crdt::Delta*>(&update.effect);
+  if (delta == nullptr || (*delta)->more.empty()) {
+    note_change(update.key);
+  } else {
+    for (const auto& [key, parts] : (*delta)->sections())
+      if (!parts.empty() || (*delta)->omitted > 0) note_change(key);
+  }
   work.effects.logged(term_.node.store.log_end(), partition.id, update.dot);
   replicator_.send_newest(update.entry, update.hints);
   for (PendingAnswer& answer : answers) {

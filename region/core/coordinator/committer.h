@@ -11,7 +11,7 @@
 namespace atolldb::region {
 
 struct Update {
-  KeyView key;
+  KeyView key;  // If the update has several keys, this is the first.
   Dot dot;
   Entry entry;  // The log and the other replicas get this encoding.
   // This is the same update in decoded form: a general delta, or the input of the fast path of SET or INCR.

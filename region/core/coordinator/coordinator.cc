@@ -181,10 +181,15 @@ void Coordinator::commit_one(const Dot& dot) {
   if (entered != term_.partition.commits.uncommitted().end()) answers_.note_committed(entered->second.stamp);
   if (pending != nullptr) {
     const Key key = pending->key;
+    const std::vector<Key> more_keys = pending->more_keys;
     // If the write cannot be applied yet, the next recount() tries again.
     if (!term_.partition.carry_out(dot)) return;
-    scheduler_.waits().note_committed(key);
-    term_.work.awaited.note_change(key);
+    const auto wake = [this](const Key& one) {
+      scheduler_.waits().note_committed(one);
+      term_.work.awaited.note_change(one);
+    };
+    wake(key);
+    std::ranges::for_each(more_keys, wake);
     progress_.note_carried_out(dot);
   }
   term_.partition.mark_committed(dot);

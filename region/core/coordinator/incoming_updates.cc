@@ -48,11 +48,14 @@ bool IncomingUpdates::enter(const Entry& entry) {
   // An update that cannot be decoded is dropped, because a retry would not help. The sender's log says why.
   if (!delta) return true;
   // A sync's updates do not wait for transactions, whose buffered writes are dropped when the sync has ended.
-  if (!partition.staging.is_merging() && waits_.defers_arrival(delta->key)) {
-    has_deferred_ = !waits_.is_in_transaction(delta->key) || waits_.is_in_script(delta->key);
+  const auto is_taken = [this](const Key& key) { return waits_.defers_arrival(key); };
+  // With slots, the sender's later updates would all wait for a dropped update (rule 48).
+  const bool is_ordered = term_.node.topology.placement.by_slots;
+  if (!partition.staging.is_merging() && delta->any_key(is_taken)) {
+    has_deferred_ = is_ordered || !waits_.is_in_transaction(delta->key) || waits_.is_in_script(delta->key);
     return false;
   }
-  has_deferred_ = partition.data().is_half_merged(delta->key);
+  has_deferred_ = partition.data().has_half_merged_key(*delta);
   if (has_deferred_) return false;
   Entry in = entry;
   in.stamp = term_.next_stamp();
@@ -70,6 +73,7 @@ bool IncomingUpdates::enter(const Entry& entry) {
   if (merged == Merged::no_room && entry.delta.size() >= LargeUpdates::kBytesMin &&
       !crdt::only_removes(*delta))
     too_large_for_disk_ = delta->dot();
+  has_deferred_ = is_ordered && merged == Merged::no_room;
   return merged == Merged::merged || merged == Merged::known || merged == Merged::broken;
 }
 

@@ -308,7 +308,7 @@ bool KeyWaits::has_own_uncommitted(KeyView key) const {
     return true;
   const auto of_key = partition_.commits.uncommitted_of(key);
   return of_key != nullptr && std::ranges::any_of(partition_.commits.uncommitted(), [&](const auto& one) {
-           return one.second.of_key == of_key && is_ours(one.first.actor);
+           return one.second.is_among(of_key) && is_ours(one.first.actor);
          });
 }
 

@@ -18,7 +18,7 @@ bool may_enter_any_time(const crdt::Delta& delta) {
   const auto adds = [](const crdt::Part& part) {
     return std::ranges::any_of(part.live, [](const crdt::Live& live) { return live.is_total(); });
   };
-  return std::ranges::none_of(delta.parts, adds) || canary(Canary::increments_hinted);
+  return (delta.more.empty() && !delta.any_part(adds)) || canary(Canary::increments_hinted);
 }
 
 // -- This node's log

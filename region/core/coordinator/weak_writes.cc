@@ -61,7 +61,7 @@ bool WeakWrites::answer_without_update(const Request& request, PendingAnswer& an
   const Commits& commits = term_.partition.commits;
   const auto of_key = acked == Acked::by_stand_ins ? commits.uncommitted_of(request.key) : nullptr;
   const auto is_unsafe = [&](const auto& update) {
-    return update.second.of_key == of_key && may_be_lost(update.first);
+    return update.second.is_among(of_key) && may_be_lost(update.first);
   };
   if (of_key != nullptr && std::ranges::any_of(commits.uncommitted(), is_unsafe))
     term_.replies.reject(answer.to, Errc::busy, kFollowsUncommitted);

@@ -30,16 +30,22 @@ constexpr size_t kPartsMax = 300'000;
 constexpr size_t kUncommittedOfKeyMax = 16'384;
 
 bool follows_expiry(const crdt::Delta& delta) {
-  return std::ranges::any_of(delta.parts, [](const crdt::Part& part) {
+  return delta.any_part([](const crdt::Part& part) {
     return std::ranges::any_of(part.live, [](const crdt::Live& l) { return l.renewed_ms != 0; });
   });
 }
 
 bool has_ttl(const crdt::Delta& delta) {
   const auto expires = [](const crdt::Live& live) { return live.until_ms != crdt::kNever; };
-  return std::ranges::any_of(delta.parts, [&](const crdt::Part& part) {
+  return delta.any_part([&](const crdt::Part& part) {
     return !part.timers.empty() || std::ranges::any_of(part.live, expires);
   });
+}
+
+// Other regions order an update by its contexts (rule 48). The clock becomes a further context, because parts
+// would remove more if their own context grew.
+void add_clock(crdt::Delta& delta, const crdt::DotSet& clock) {
+  if (std::ranges::find(delta.contexts, clock) == delta.contexts.end()) delta.contexts.push_back(clock);
 }
 
 // Returns whether the Append to the node that forwarded this SET should omit the value, which that node has.
@@ -274,8 +280,11 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
   if (!node.compatibility.has_agreed() && has_ttl(delta))
     return {Errc::version, node.why_not_agreed("keys can have TTLs")};
   if (Status fits = check_value_share(node, partition.data(), delta); !fits) return fits.error();
-  if (const auto* before = partition.backlog.prune_journalled(delta.key)) delta.after.join(*before);
+  for (const auto& [key, parts] : delta.sections())
+    if (const auto* before = partition.backlog.prune_journalled(key); before != nullptr && !parts.empty())
+      delta.after.join(*before);
   term_.work.counted.conflicts_dropped += crdt::bound_journal(partition.data(), delta);
+  if (node.topology.placement.by_slots) add_clock(delta, partition.data().clock());
   Bytes bytes = crdt::encode(delta, node.compatibility.dot_form());
   if (bytes.size() > crdt::kDeltaBytesMax)
     return {Errc::too_large, "the update has " + std::to_string(bytes.size()) +
@@ -297,7 +306,13 @@ Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, Byte
   if (canary(Canary::script_without_verdict) || canary(Canary::batch_without_verdict))
     entry = {entry.stamp, {}, encoded};
   const auto earlier = term_.partition.commits.uncommitted_of(delta.key);
-  for (PendingAnswer& answer : answers) answers_.await_key(answer, earlier);
+  const bool follows_more = std::ranges::any_of(delta.more, [this](const crdt::Section& section) {
+    return term_.partition.commits.uncommitted_of(section.key) != nullptr;
+  });
+  for (PendingAnswer& answer : answers) {
+    answers_.await_key(answer, earlier);
+    answer.of_all_keys = answer.of_all_keys || follows_more;
+  }
   const Merged merged = committer_.commit({delta.key, delta.dot(), entry, &delta, has_changes}, answers);
   if (merged == Merged::damaged) return {Errc::unavailable, kBeingRepaired};
   if (merged == Merged::no_room) return {Errc::full, why_no_room()};

@@ -75,7 +75,7 @@ Result<Decimal> decimal_amount(const Request& request) {
 
 // Removing items of a sorted set or list does not need the feature, because the key has such rows already.
 bool needs_ordered_types(const crdt::Delta& delta) {
-  return std::ranges::any_of(delta.parts, [](const crdt::Part& part) {
+  return delta.any_part([](const crdt::Part& part) {
     if (part.name.tag >= crdt::RowTag::scored) return !part.live.empty();
     return std::ranges::any_of(part.live, [](const crdt::Live& l) { return crdt::is_decimal_sum(l.sum); });
   });

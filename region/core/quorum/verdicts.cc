@@ -33,36 +33,48 @@ bool may_have_seen(const crdt::Delta& delta, const Dot& other) {
          std::ranges::any_of(delta.contexts, [&](const crdt::DotSet& seen) { return seen.contains(other); });
 }
 
-// Two writes of one key are rivals if neither has seen the other. Adds to `losers` each write that has a
-// rival which a higher epoch has allowed to take effect.
-void find_losers(std::vector<Holding>& of_key, std::set<Dot>& losers) {
-  std::ranges::sort(of_key, std::greater<>{}, [](const Holding& one) { return one.write->judged; });
-  if (of_key.front().write->judged == of_key.back().write->judged) return;
+// Two writes of one group are rivals if neither has seen the other. With slots, the writes of one epoch are
+// exempt: they are on different keys, and both may be acknowledged (rule 47). Adds to `losers` each write
+// that has a rival which a higher epoch has allowed to take effect.
+void find_losers(std::vector<Holding>& of_group, bool by_slots, std::set<Dot>& losers) {
+  const auto are_isolated = [by_slots](const Holding& a, const Holding& b) {
+    return by_slots && a.write->epoch == b.write->epoch && !canary(Canary::rivals_within_epoch);
+  };
+  std::ranges::sort(of_group, std::greater<>{}, [](const Holding& one) { return one.write->judged; });
+  if (of_group.front().write->judged == of_group.back().write->judged ||
+      std::ranges::all_of(of_group, std::bind_front(are_isolated, of_group.front())))
+    return;
   std::vector<crdt::Delta> deltas;
-  deltas.reserve(of_key.size());
-  for (const Holding& one : of_key) deltas.push_back(delta_of(*one.write));
-  for (size_t low = 0; low < of_key.size(); ++low)
-    for (size_t high = 0; of_key[high].write->judged > of_key[low].write->judged; ++high)
-      if (!may_have_seen(deltas[high], of_key[low].dot) && !may_have_seen(deltas[low], of_key[high].dot))
-        losers.insert(of_key[low].dot);
+  deltas.reserve(of_group.size());
+  for (const Holding& one : of_group) deltas.push_back(delta_of(*one.write));
+  for (size_t low = 0; low < of_group.size(); ++low)
+    for (size_t high = 0; of_group[high].write->judged > of_group[low].write->judged; ++high) {
+      if (are_isolated(of_group[low], of_group[high]) || may_have_seen(deltas[high], of_group[low].dot) ||
+          may_have_seen(deltas[low], of_group[high].dot))
+        continue;
+      losers.insert(of_group[low].dot);
+      break;
+    }
 }
 }  // namespace
 
 // Returns the pending writes that a later election has missed. Every election sees every committed write, so
 // these were never committed. A write was missed if a higher epoch has begun to serve without deciding it, or
-// has allowed a concurrent write of the same key to take effect.
+// has allowed a concurrent write of the same group to take effect.
 std::set<Dot> Verdicts::never_committed() const {
   std::set<Dot> out;
-  std::map<Key, std::vector<Holding>> by_key;
+  const Placement& placement = node_.topology.placement;
+  std::map<KeyView, std::vector<Holding>> by_group;
   for (const auto& [dot, write] : partition_.conditional.pending()) {
     if (write.verdict == Verdict::superseded) continue;
     if (write.judged < partition_.epochs.entered() && !canary(Canary::takeover_gives_no_verdict))
       out.insert(dot);
     else
-      by_key[write.key].push_back({dot, &write});
+      by_group[canary(Canary::rivals_by_key) ? KeyView(write.key) : placement.group_of(write.key)].push_back(
+          {dot, &write});
   }
   if (!rivals_are_judged()) return out;
-  for (auto& [key, of_key] : by_key) find_losers(of_key, out);
+  for (auto& [group, writes] : by_group) find_losers(writes, placement.by_slots, out);
   return out;
 }
 

@@ -58,8 +58,9 @@ std::optional<Backlog::Sendable> Backlog::with_verdict(Sendable&& out, storage::
 // Only updates of this region are tracked. An update of another region is already on W disks in that region,
 // and a third region may lack it for a long time.
 void Backlog::note_journalled(const crdt::Delta& delta) {
-  if (node_.region_of(delta.dot().actor.node) == node_.region && crdt::journals(delta))
-    journalled.note(delta.key, delta.dot(), delta.after, dots());
+  if (!crdt::journals(delta) || node_.region_of(delta.dot().actor.node) != node_.region) return;
+  for (const auto& [key, parts] : delta.sections())
+    if (crdt::journals(parts)) journalled.note(key, delta.dot(), delta.after, dots());
 }
 
 bool Backlog::note_ages() {

@@ -16,6 +16,11 @@ void KeyUncommitted::add(uint64_t number) {
     more_.push_back(number);
 }
 
+bool KeyUncommitted::contains(uint64_t number) const {
+  return number == first_ ||
+         std::binary_search(more_.begin() + static_cast<ptrdiff_t>(gone_), more_.end(), number);
+}
+
 // Updates mostly commit in the order of their numbers, so the erased number is usually the first.
 void KeyUncommitted::erase(uint64_t number) {
   const auto begin = more_.begin() + static_cast<ptrdiff_t>(gone_);
@@ -39,9 +44,12 @@ std::shared_ptr<const KeyUncommitted> Commits::uncommitted_of(KeyView key) const
   return at == by_key_.end() ? nullptr : at->second;
 }
 
-void Commits::enter(const Dot& dot, KeyView key, crdt::Hlc stamp) {
+void Commits::enter(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<const Key> more_keys) {
   index();
-  if (add(dot, key, stamp, last_entered_ + 1)) ++last_entered_;
+  if (!add(dot, key, stamp, last_entered_ + 1)) return;
+  ++last_entered_;
+  for (const Key& one : more_keys)
+    uncommitted_.at(dot).of_more_keys.emplace_back(find_or_add(one))->add(last_entered_);
 }
 
 void Commits::enter_unindexed(const Dot& dot, KeyView key, crdt::Hlc stamp) {
@@ -100,6 +108,10 @@ Commits::Place Commits::remove(Place at) {
     ByKey::node_type key = by_key_.extract(updates->key());
     const bool held_by_nobody = updates.use_count() == 2;  // Only `updates` and `key` own the object.
     if (held_by_nobody && spare_keys_.size() < kSparesMax) spare_keys_.push_back(std::move(key));
+  }
+  for (const auto& of_key : std::exchange(gone.mapped().of_more_keys, {})) {
+    of_key->erase(gone.mapped().number);
+    if (of_key->empty()) by_key_.erase(of_key->key());
   }
   if (spare_.size() < kSparesMax) spare_.push_back(std::move(gone));
   --node_count_;

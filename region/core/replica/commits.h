@@ -1,11 +1,12 @@
 #pragma once
 // Tracks which updates of a partition are committed (docs/internals/replication.md, rule 7), and which are
 // logged here (have *entered*) but uncommitted, so that reads can wait for them. An update that arrives as a
-// delta has a known key. An anti-entropy sync brings rows and dots without saying which dot belongs to which
+// delta has known keys. An anti-entropy sync brings rows and dots without saying which dot belongs to which
 // key, so its updates are committed in bulk. Owned by Partition.
 
 #include <map>
 #include <memory>
+#include <span>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -31,6 +32,7 @@ class KeyUncommitted {
     ensure(!empty(), "only a key with uncommitted updates has a first one");
     return first_;
   }
+  bool contains(uint64_t number) const;
   void add(uint64_t number);
   void erase(uint64_t number);  // Requires: the number was added.
 
@@ -48,6 +50,11 @@ class Commits {
     std::shared_ptr<KeyUncommitted> of_key;
     crdt::Hlc stamp;    // the timestamp with which this replica logged the update
     bool weak = false;  // This process has told the client OK before the commit (rules 35 and 36).
+    std::vector<std::shared_ptr<KeyUncommitted>> of_more_keys = {};
+
+    bool is_among(const std::shared_ptr<const KeyUncommitted>& updates) const {
+      return updates->contains(number);
+    }
   };
 
   // `node_count` counts the uncommitted updates with known keys in all partitions of the node.
@@ -69,7 +76,7 @@ class Commits {
   uint64_t last_entered() const { return last_entered_; }
 
   // Records a newly logged update as uncommitted. Does nothing if the update is committed or known already.
-  void enter(const Dot& dot, KeyView key, crdt::Hlc stamp);
+  void enter(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<const Key> more_keys = {});
   // Like enter(), for a follower. A follower rarely looks up its uncommitted updates, so they are indexed
   // only at the next lookup.
   void enter_unindexed(const Dot& dot, KeyView key, crdt::Hlc stamp);

@@ -26,21 +26,35 @@ crdt::DotSet ConditionalWrites::judged_by(const Epoch& epoch, const crdt::DotSet
   return out;
 }
 
+void ConditionalWrites::count(const Pending& write) {
+  pending_bytes_ += write.bytes();
+  ++of_key_[write.key];
+  for (const Key& key : write.more_keys) ++of_key_[key];
+  if (write.is_inherited()) ++inherited_[Key(placement_.group_of(write.key))];
+}
+
+void ConditionalWrites::uncount(const Pending& write) {
+  const auto take_one = [](Counts& counts, KeyView key) {
+    const auto at = counts.find(key);
+    if (--at->second == 0) counts.erase(at);
+  };
+  pending_bytes_ -= write.bytes();
+  take_one(of_key_, write.key);
+  for (const Key& key : write.more_keys) take_one(of_key_, key);
+  if (!write.is_inherited()) return;
+  take_one(inherited_, placement_.group_of(write.key));
+  has_freed_group_ = has_freed_group_ || !has_inherited(write.key);
+}
+
 void ConditionalWrites::add(const Dot& dot, Pending&& pending) {
-  const auto at = pending_.find(dot);
-  if (at == pending_.end())
-    ++of_key_[pending.key];
-  else
-    pending_bytes_ -= at->second.bytes();
-  pending_bytes_ += pending.bytes();
+  count(pending);
+  if (const auto at = pending_.find(dot); at != pending_.end()) uncount(at->second);
   pending_.insert_or_assign(dot, std::move(pending));
 }
 
 void ConditionalWrites::remove(Place place) {
   ensure(place != end(), "only a write that waits can be removed");
-  const auto of_key = of_key_.find(place->second.key);
-  if (--of_key->second == 0) of_key_.erase(of_key);
-  pending_bytes_ -= place->second.bytes();
+  uncount(place->second);
   pending_.erase(place);
 }
 

@@ -8,8 +8,10 @@
 #include <map>
 #include <unordered_map>
 #include <utility>
+#include <vector>
 
 #include "crdt/base/ids.h"
+#include "crdt/base/placement.h"
 #include "crdt/causality/dot_set.h"
 #include "crdt/causality/hlc.h"
 #include "region/core/formats/entry.h"
@@ -30,11 +32,16 @@ class ConditionalWrites {
     storage::LogPosition at;  // the position of the write's newest record
     // The write may have been logged before an update that must be merged first (rule 13).
     bool logged_early = true;
-    Bytes receipts = {};  // the replies of the update's guarded writes (rule 46)
+    Bytes receipts = {};              // the replies of the update's guarded writes (rule 46)
+    std::vector<Key> more_keys = {};  // the keys of the update's further sections
+    // Returns whether an election has found the write, and has let it take effect.
+    bool is_inherited() const { return epoch != judged && verdict != Verdict::superseded; }
     size_t bytes() const { return delta.size() + receipts.size(); }
   };
   using AllPending = std::map<Dot, Pending>;
   using Place = AllPending::const_iterator;
+
+  explicit ConditionalWrites(const Placement& placement = {}) : placement_(placement) {}
 
   // -- Pending writes
 
@@ -49,6 +56,13 @@ class ConditionalWrites {
   }
   bool waits(const Dot& dot) const { return find(dot) != end(); }
   bool waits_for(KeyView key) const { return !pending_.empty() && of_key_.contains(key); }
+  // These two return whether an inherited write is pending, in any group or in the key's group (rule 47).
+  bool has_inherited() const { return !inherited_.empty(); }
+  bool has_inherited(KeyView key) const {
+    return has_inherited() && inherited_.contains(placement_.group_of(key));
+  }
+  // Returns whether the last inherited write of some group has ended since the previous call.
+  bool take_groups_freed() { return std::exchange(has_freed_group_, false); }
   // Returns the total size of the pending deltas and their receipts.
   size_t pending_bytes() const { return pending_bytes_; }
   // Returns the pending writes in `among` that the coordinator of `epoch` has decided.
@@ -77,11 +91,18 @@ class ConditionalWrites {
   // Forgets the writes in `confirmed`, which all replicas and all regions have.
   void confirm(const crdt::DotSet& confirmed);
 
-  void clear() { *this = {}; }
+  void clear() { *this = ConditionalWrites(placement_); }
 
  private:
+  using Counts = std::unordered_map<Key, uint32_t, KeyHash, KeyEqual>;
+  void count(const Pending& write);
+  void uncount(const Pending& write);
+
+  Placement placement_;
   AllPending pending_;
-  std::unordered_map<Key, uint32_t, KeyHash, KeyEqual> of_key_;  // the number of pending writes of each key
+  Counts of_key_;     // the number of pending writes of each key
+  Counts inherited_;  // the number of inherited writes of each group
+  bool has_freed_group_ = false;
   size_t pending_bytes_ = 0;
   crdt::DotSet carried_out_;
   // The log positions at which writes were applied, in log order, except those that a checkpoint has saved.

@@ -21,18 +21,18 @@ constexpr size_t kNamesMax = 100;  // A conflict with more values is treated as 
 constexpr char kVersion = 2;  // Version 1 had no version byte, and kept the entries of deleted hashes.
 
 // Returns whether the update may remove items that it does not name.
-bool clears_items(const crdt::Delta& delta) {
-  return !delta.parts.empty() && delta.parts.front().name.tag == crdt::RowTag::header;
+bool clears_items(const crdt::SectionView& section) {
+  return !section.parts.empty() && section.parts.front().name.tag == crdt::RowTag::header;
 }
 
 // Returns whether the update is a SET with a client's context, which may leave siblings or hide increments.
 // Every other write of a value replaces all that its coordinator has seen of the key or field.
-bool may_leave_values(const crdt::Delta& delta) {
+bool may_leave_values(const crdt::SectionView& section) {
   const auto is_value = [](const crdt::Live& l) { return !l.standing && !l.is_total(); };
-  return std::ranges::any_of(delta.parts, [&](const crdt::Part& part) {
+  return std::ranges::any_of(section.parts, [&](const crdt::Part& part) {
     const bool with_context =
         part.name.tag == crdt::RowTag::string
-            ? !clears_items(delta)
+            ? !clears_items(section)
             : crdt::is_item_with_value(part.name.tag) && part.context == crdt::Part::kNoContext;
     return with_context && std::ranges::any_of(part.live, is_value);
   });
@@ -136,33 +136,34 @@ bool ConflictIndex::look_at(const KeyPlace& at, KeyView key, const crdt::RowName
   return set(at, key, place, in_conflict, batch);
 }
 
-std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::Delta& delta, bool fresh,
+std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::SectionView& section, bool fresh,
                                                       storage::Batch& batch) {
-  if (may_leave_values(delta)) fresh = false;
+  if (may_leave_values(section)) fresh = false;
   if (canary(Canary::conflict_not_listed)) fresh = true;
-  const bool journals = crdt::journals(delta);
+  const bool journals = crdt::journals(section.parts);
   if (fresh && !journals && !watches_any()) return {};
-  const KeyPlace at = placement_.place(delta.key);
+  const KeyPlace at = placement_.place(section.key);
   const bool watched = watches(at.hash);
   if (fresh && !journals && !watched) return {};
   std::vector<crdt::RowName> out;
   const auto look = [&](const crdt::RowName& place) {
-    if (look_at(at, delta.key, place, batch)) out.push_back(place);
+    if (look_at(at, section.key, place, batch)) out.push_back(place);
   };
   look(crdt::string_row());
   if (journals || watched) look(crdt::journal_place());
-  for (const crdt::Part& part : delta.parts)
+  for (const crdt::Part& part : section.parts)
     if (crdt::is_item_with_value(part.name.tag)) look(part.name);
-  if (watched && clears_items(delta)) look_at_others(at, delta, batch);
+  if (watched && clears_items(section)) look_at_others(at, section, batch);
   return out;
 }
 
 // A delete of a whole key names no fields, so all of the key's fields in the index are checked.
-void ConflictIndex::look_at_others(const KeyPlace& at, const crdt::Delta& delta, storage::Batch& batch) {
-  for (const crdt::RowName& place : places_of(delta.key))
+void ConflictIndex::look_at_others(const KeyPlace& at, const crdt::SectionView& section,
+                                   storage::Batch& batch) {
+  for (const crdt::RowName& place : places_of(section.key))
     if (crdt::is_item_with_value(place.tag) &&
-        std::ranges::find(delta.parts, place, &crdt::Part::name) == delta.parts.end())
-      look_at(at, delta.key, place, batch);
+        std::ranges::find(section.parts, place, &crdt::Part::name) == section.parts.end())
+      look_at(at, section.key, place, batch);
 }
 
 void ConflictIndex::read_again(const crdt::Leaves& leaves) {

@@ -36,8 +36,9 @@ class ConflictIndex {
   ConflictIndex(storage::Store& store, const Placement& placement, crdt::Replica& data)
       : store_(store), placement_(placement), data_(data) {}
 
-  // Updates the index after `delta` was merged. Returns the key's rows ("places") that are newly in conflict.
-  std::vector<crdt::RowName> note_merged(const crdt::Delta& delta, bool fresh, storage::Batch& batch);
+  // Updates the index after `section` was merged. Returns the key's rows ("places") that are newly in
+  // conflict.
+  std::vector<crdt::RowName> note_merged(const crdt::SectionView& section, bool fresh, storage::Batch& batch);
   // Returns the number of keys and fields that have siblings.
   size_t open() const { return open_; }
   // Returns whether every update of the key has to be checked, even one that can cause no new conflict.
@@ -92,7 +93,7 @@ class ConflictIndex {
   Bytes name_of(const KeyPlace& at, KeyView key, const crdt::RowName& place) const;
   Bytes begin() const;
   static Bytes kept_since(uint32_t start);
-  void look_at_others(const KeyPlace& at, const crdt::Delta& delta, storage::Batch& batch);
+  void look_at_others(const KeyPlace& at, const crdt::SectionView& section, storage::Batch& batch);
   bool look_at(const KeyPlace& at, KeyView key, const crdt::RowName& place, storage::Batch& batch);
   bool set(const KeyPlace& at, KeyView key, const crdt::RowName& place, bool in_conflict,
            storage::Batch& batch);

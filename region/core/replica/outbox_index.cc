@@ -10,6 +10,7 @@ namespace atolldb::region {
 template <typename Io>
 void fields(Io& io, OutboxImage::Uncommitted& u) {
   io(u.dot, u.stamp, u.key);
+  io.behind(!u.more_keys.empty(), u.more_keys);
 }
 template <typename Io>
 void fields(Io& io, OutboxImage::Journalled& j) {

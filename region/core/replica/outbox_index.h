@@ -27,6 +27,7 @@ struct OutboxImage {
     Dot dot;
     crdt::Hlc stamp;  // the timestamp with which this replica logged the update
     Key key;
+    std::vector<Key> more_keys = {};
   };
   PartitionId partition{};
   Bytes entries;             // packed (storage/interface/packed_entries.h)

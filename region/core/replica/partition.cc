@@ -10,6 +10,14 @@
 
 namespace atolldb::region {
 
+namespace {
+// An inherited write may use the disk's reserve, because no key of its group can be deleted until the write
+// is applied (rule 47).
+bool blocks_group(const NodeState& node, const ConditionalWrites::Pending& write) {
+  return node.topology.placement.by_slots && write.is_inherited();
+}
+}  // namespace
+
 bool rivals_are_judged() { return !canary(Canary::rivals_both_hold); }
 bool verdicts_are_faulty() { return !rivals_are_judged() || !outcomes_enter_epochs(); }
 
@@ -21,6 +29,7 @@ Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRo
       data_(id_in, node.topology.placement, held.rows, node.clears.at_once_max),
       id(id_in),
       commits(work.load.uncommitted),
+      conditional(node.topology.placement),
       backlog(node, work, journal.store, data_, conditional),
       request_ids(journal.store, id_in, work.load.ids),
       conflicts(journal.store, node.topology.placement, data_),
@@ -46,18 +55,19 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   const auto held = conditional.pending().empty() ? conditional.end() : conditional.find(delta.dot());
   const bool is_held = held != conditional.end();
   if (is_held && waits && held->second.judged >= entry.judged) return Merged::known;
-  if (!waits && (!data_.ready(delta) || data_.is_half_merged(delta.key))) return Merged::not_ready;
+  if (!waits && (!data_.ready(delta) || data_.has_half_merged_key(delta))) return Merged::not_ready;
   if (delta.fold && reset_for_strays(crdt::strays_of(data_.clock(), *delta.fold))) return Merged::damaged;
   work_.large_updates.note(node_.now.monotonic, delta.rows());
-  const bool removes = crdt::only_removes(delta);
-  if (!(removes ? node_.store.has_reserve() : node_.store.has_room())) return Merged::no_room;
+  const bool from_reserve =
+      crdt::only_removes(delta) || (is_held && !waits && blocks_group(node_, held->second));
+  if (!(from_reserve ? node_.store.has_reserve() : node_.store.has_room())) return Merged::no_room;
   DeltaRecord record{id,           entry.epoch.number == 0 ? epoch : entry.epoch,
                      entry.stamp,  entry.request_id,
                      entry.delta,  entry.verdict,
                      entry.judged, entry.sum_before};
   if (is_held && canary(Canary::verdict_without_epoch)) record.verdict = held->second.verdict;
   storage::Batch batch;
-  batch.from_reserve = removes;
+  batch.from_reserve = from_reserve;
   batch.records.emplace_back().reserve(kRecordFixedBytes + entry.request_id.size() + entry.delta.size());
   encode(record, batch.records.back());
   const auto bytes = static_cast<uint32_t>(batch.records.back().size());
@@ -65,7 +75,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   const bool own = delta.dot().actor == node_.actor() && !is_held;
   if (!journal_.store.secure_space(bytes, own ? storage::IfNoSpace::refuse : storage::IfNoSpace::wait))
     return Merged::no_room;
-  const bool promises = follow_epoch(record.epoch, delta.key);
+  const bool promises = follow_epoch(record.epoch, delta);
   const bool fresh =
       !is_held && record.verdict == Verdict::none && is_fresh(delta.dot(), record.epoch, record.stamp);
   raise_stamp(entry.stamp);
@@ -82,8 +92,9 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
     return !data_.clock().contains(dot) && !conditional.waits(dot);
   };
   if (waits)
-    keep(delta.dot(), {delta.key, record.stamp, Bytes(record.delta), record.epoch, record.verdict,
-                       record.judged, at, any_predecessor(delta, is_unlogged), Bytes(record.request_id)});
+    keep(delta.dot(),
+         {delta.key, record.stamp, Bytes(record.delta), record.epoch, record.verdict, record.judged, at,
+          any_predecessor(delta, is_unlogged), Bytes(record.request_id), delta.more_keys()});
   else
     entered_deltas.note(at);
   return Merged::merged;
@@ -133,15 +144,18 @@ void Partition::enter_epoch(const Epoch& epoch) {
   epochs.enter(epoch);
   conflicts.forget_expected();
   if (coordinator_ != nullptr && epoch.node == node_.self && epoch.start == node_.own.start) return;
-  for (const auto& [dot, uncommitted] : commits.uncommitted()) conflicts.expect(uncommitted.of_key->key());
+  for (const auto& [dot, uncommitted] : commits.uncommitted()) {
+    conflicts.expect(uncommitted.of_key->key());
+    for (const auto& of_key : uncommitted.of_more_keys) conflicts.expect(of_key->key());
+  }
 }
 
 // Watches the key for conflicts if the coordinator's next write may not have seen this update. That is true
 // of a write made without a quorum (rule 35), and of a write of an earlier epoch. The latter can still be
 // made here, because a Progress of a later epoch does not depose the coordinator on this node.
-bool Partition::follow_epoch(const Epoch& epoch, KeyView key) {
+bool Partition::follow_epoch(const Epoch& epoch, const crdt::Delta& delta) {
   if (epoch == kLoneEpoch || (epoch < epochs.entered() && !canary(Canary::deposed_write_unexpected)))
-    conflicts.expect(key);
+    for (const auto& section : delta.sections()) conflicts.expect(section.key);
   if (epoch == kLoneEpoch) return false;
   const bool promises = epochs.promise_at_least(epoch);
   enter_epoch(epoch);
@@ -149,15 +163,16 @@ bool Partition::follow_epoch(const Epoch& epoch, KeyView key) {
 }
 
 // Only the coordinator's node counts a conflict, so each region counts it once.
-void Partition::index_merged(const crdt::Delta& delta, bool fresh, storage::Batch& batch) {
-  const std::vector<crdt::RowName> places = conflicts.note_merged(delta, fresh, batch);
-  if (epochs.entered().node != node_.self || (places.empty() && !crdt::journals(delta))) return;
+void Partition::index_merged(const crdt::SectionView& section, bool fresh, storage::Batch& batch) {
+  const std::vector<crdt::RowName> places = conflicts.note_merged(section, fresh, batch);
+  if (epochs.entered().node != node_.self || (places.empty() && !crdt::journals(section.parts))) return;
   const auto region_of = [this](NodeNumber node) { return node_.region_of(node); };
   for (const crdt::RowName& place : places)
     if (place.tag != crdt::RowTag::journal)
-      for (const crdt::Conflict& open : crdt::conflicts_at(data_, delta.key, place))
+      for (const crdt::Conflict& open : crdt::conflicts_at(data_, section.key, place))
         work_.counted.conflicts.add(open, region_of);
-  for (const crdt::Conflict& lost : crdt::written_down(delta)) work_.counted.conflicts.add(lost, region_of);
+  for (const crdt::Conflict& lost : crdt::written_down(section.parts))
+    work_.counted.conflicts.add(lost, region_of);
 }
 
 void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
@@ -167,7 +182,7 @@ void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView
   held_.rows.drain(batch);
   const Dot dot = delta.dot();
   request_ids.remember(request_id, dot, batch);
-  commits.enter(dot, delta.key, entry_stamp);
+  commits.enter(dot, delta.key, entry_stamp, delta.more_keys());
   backlog.note_journalled(delta);
   if (!delta.fold) return;
   // A fold (rule 38) adds unused dots to the version vector. They have no keys, so they commit in bulk.
@@ -182,7 +197,7 @@ void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView
 void Partition::keep(const Dot& dot, ConditionalWrites::Pending&& pending) {
   ensure(is_pending(pending.verdict, pending.judged), "only an undecided write waits for its verdict");
   dirty_ = true;
-  commits.enter(dot, pending.key, pending.stamp);
+  commits.enter(dot, pending.key, pending.stamp, pending.more_keys);
   conditional.add(dot, std::move(pending));
 }
 
@@ -190,7 +205,9 @@ bool Partition::carry_out(const Dot& dot_in) {
   const Dot dot = dot_in;  // `dot_in` may refer to the entry that is erased below.
   const auto at = conditional.find(dot);
   if (at == conditional.end()) return true;
-  if (data_.is_half_merged(at->second.key)) return false;
+  const auto is_half_merged = [this](KeyView key) { return data_.is_half_merged(key); };
+  if (is_half_merged(at->second.key) || std::ranges::any_of(at->second.more_keys, is_half_merged))
+    return false;
   if (carry_out_plain(at)) return true;
   const BytesView encoded = at->second.delta;
   const auto delta =
@@ -204,8 +221,8 @@ bool Partition::carry_out(const Dot& dot_in) {
   storage::Batch batch;
   // A small guarded write may use the reserve, because its key can be neither read nor deleted until then.
   constexpr size_t kFromReserveBytesMax = 4U << 10;
-  batch.from_reserve =
-      crdt::only_removes(*delta) || (!at->second.receipts.empty() && encoded.size() <= kFromReserveBytesMax);
+  batch.from_reserve = crdt::only_removes(*delta) || blocks_group(node_, at->second) ||
+                       (!at->second.receipts.empty() && encoded.size() <= kFromReserveBytesMax);
   if (!(batch.from_reserve ? node_.store.has_reserve() : node_.store.has_room())) return false;
   batch.records.push_back(to_bytes(VerdictRecord{id, at->first}));
   const storage::LogPosition logged = at->second.at;

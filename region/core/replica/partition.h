@@ -126,7 +126,7 @@ class Partition {
   Merged merge(const Epoch& epoch, const Entry& entry, const crdt::Delta& delta);
   // Decodes an update for merge(). Of a large update, only some rows are decoded (see Delta::omitted).
   Result<crdt::Delta> decode(BytesView update) const;
-  // A large update is merged in steps, and its key is *half merged* meanwhile. This takes the next step.
+  // A large update is merged in steps, and its keys are *half merged* meanwhile. This takes the next step.
   void merge_on();
   // Takes all remaining steps of a large merge at once, for the rare readers that cannot wait.
   void finish_merge();
@@ -291,8 +291,8 @@ class Partition {
 
  private:
   bool is_fresh(const Dot& dot, const Epoch& epoch, crdt::Hlc entry_stamp) const;
-  bool follow_epoch(const Epoch& epoch, KeyView key);
-  void index_merged(const crdt::Delta& delta, bool fresh, storage::Batch& batch);
+  bool follow_epoch(const Epoch& epoch, const crdt::Delta& delta);
+  void index_merged(const crdt::SectionView& section, bool fresh, storage::Batch& batch);
   // Without the `encoded` delta, these three functions merge all rows at once.
   void merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch);
   void apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
@@ -306,7 +306,7 @@ class Partition {
   bool takes_plain(const Epoch& epoch, KeyView key) const;
   void log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry, crdt::PlainRow&& row);
   bool carry_out_plain(ConditionalWrites::Place at);
-  void enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp);
+  void enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<const Key> more_keys);
   void erase_all(storage::Batch& batch);
   bool store_rows();
 

@@ -86,7 +86,7 @@ bool is_still_needed(const Partition& partition, const Dot& dot) {
 Status Partition::replay(const DeltaRecord& record, storage::LogPosition at) {
   auto delta = crdt::decode_update(record.delta);
   if (!delta) return delta.error();
-  follow_epoch(record.epoch, delta->key);
+  follow_epoch(record.epoch, *delta);
   const bool fresh = record.verdict == Verdict::none && is_fresh(delta->dot(), record.epoch, record.stamp);
   note_logged_stamp(record.stamp);
   if (data_.clock().covers(delta->dots)) return ok();
@@ -94,7 +94,7 @@ Status Partition::replay(const DeltaRecord& record, storage::LogPosition at) {
   const Dot dot = delta->dot();
   if (is_pending(record.verdict, record.judged)) {
     keep(dot, {delta->key, record.stamp, Bytes(record.delta), record.epoch, record.verdict, record.judged, at,
-               true, Bytes(record.request_id)});
+               true, Bytes(record.request_id), delta->more_keys()});
   } else {
     if (const auto held = conditional.find(dot); held != conditional.end()) conditional.remove(held);
     storage::Batch batch;
@@ -125,16 +125,18 @@ Status Partition::remember(const DeltaRecord& record, storage::LogPosition at) {
   const Dot dot = delta->dot();
   if (!is_still_needed(*this, dot)) return ok();
   backlog.add(image_of(dot, record, at));
-  enter_again(dot, delta->key, record.stamp);
+  enter_again(dot, delta->key, record.stamp, delta->more_keys());
   if (data_.clock().contains(dot)) backlog.note_journalled(*delta);
   return ok();
 }
 
 // Restores an update as uncommitted. Unless the latest coordinator made the update, that coordinator may lack
 // it and write a conflicting value, so the key is watched for conflicts.
-void Partition::enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp) {
-  commits.enter(dot, key, stamp);
-  if (!epochs.entered().made(dot)) conflicts.expect(key);
+void Partition::enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<const Key> more_keys) {
+  commits.enter(dot, key, stamp, more_keys);
+  if (epochs.entered().made(dot)) return;
+  conflicts.expect(key);
+  for (const Key& one : more_keys) conflicts.expect(one);
 }
 
 Status Partition::remember(const OutboxImage& image) {
@@ -144,8 +146,8 @@ Status Partition::remember(const OutboxImage& image) {
   if (!whole)
     return {Errc::corrupt, "the index of the log, partition " + std::to_string(raw(id)) +
                                ": found bytes that are no entries of a backlog"};
-  for (const auto& [dot, entered_with, key] : image.uncommitted)
-    if (is_still_needed(*this, dot)) enter_again(dot, key, entered_with);
+  for (const auto& [dot, entered_with, key, more_keys] : image.uncommitted)
+    if (is_still_needed(*this, dot)) enter_again(dot, key, entered_with, more_keys);
   for (const auto& [dot, key] : image.journalled)
     if (is_still_needed(*this, dot)) backlog.journalled.note(key, dot, {}, backlog.dots());
   conditional.restore_carried_out(image.carried_out);
@@ -154,9 +156,12 @@ Status Partition::remember(const OutboxImage& image) {
 
 OutboxImage Partition::outbox_image(storage::LogRange range) const {
   OutboxImage image{id, {}, {}, {}, {}};
-  std::map<Dot, KeyView> journalled;
+  std::multimap<Dot, KeyView> journalled;
   for (const auto& one : backlog.journalled.all())
-    one.second.each([&](const Dot& dot) { return journalled.emplace(dot, one.first).second; });
+    one.second.each([&](const Dot& dot) {
+      journalled.emplace(dot, one.first);
+      return true;
+    });
   image.carried_out = conditional.carried_out_in(range);
   storage::EntryPacker packer(image.entries);
   for (uint64_t s = backlog.first_from(range.begin); s < backlog.end(); ++s) {
@@ -164,11 +169,14 @@ OutboxImage Partition::outbox_image(storage::LogRange range) const {
     if (entry.at >= range.end) break;
     if (backlog.confirmed().contains(entry.dot)) continue;
     packer.add(entry);
-    if (const auto known = journalled.find(entry.dot); known != journalled.end())
+    for (auto [known, end] = journalled.equal_range(entry.dot); known != end; ++known)
       image.journalled.push_back({entry.dot, Key(known->second)});
     if (commits.committed().contains(entry.dot)) continue;
-    if (const auto known = commits.uncommitted().find(entry.dot); known != commits.uncommitted().end())
-      image.uncommitted.push_back({entry.dot, known->second.stamp, known->second.of_key->key()});
+    const auto known = commits.uncommitted().find(entry.dot);
+    if (known == commits.uncommitted().end()) continue;
+    image.uncommitted.push_back({entry.dot, known->second.stamp, known->second.of_key->key()});
+    for (const auto& of_key : known->second.of_more_keys)
+      image.uncommitted.back().more_keys.push_back(of_key->key());
   }
   return image;
 }
@@ -239,7 +247,9 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   state.sync.difference.equal = crdt::leaves_of(state.equal);
   if (state.exchanging) staging.restore(std::move(state.sync));
   data_.go_on_by(staging.difference());
-  for (PendingImage& p : state.pending)
+  for (PendingImage& p : state.pending) {
+    const auto outline = crdt::decode_outline(p.delta, 0);
+    if (!outline) return outline.error();
     keep(p.dot, {std::move(p.key),
                  p.stamp,
                  std::move(p.delta),
@@ -248,7 +258,9 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
                  p.judged,
                  {p.at},
                  true,
-                 std::move(p.receipts)});
+                 std::move(p.receipts),
+                 outline->more_keys()});
+  }
   for (const auto& [key, dots] : state.journalled) backlog.journalled.join(key, dots);
   learns_in_ = state.learns_in;
   backlog.ages.restore(std::move(state.ages));

@@ -1,5 +1,5 @@
 // A partition merges a large update in steps (rule 31 of docs/internals/replication.md). The update is logged
-// and acknowledged like any other, but its items are merged later. No request sees the key until then.
+// and acknowledged like any other, but its items are merged later. No request sees its keys until then.
 
 #include <algorithm>
 
@@ -18,28 +18,35 @@ bool reads_other_keys(const Request& request) { return info_of(request.op).site 
 bool checkpoints_await_merges() { return !canary(Canary::half_merged_is_kept); }
 
 Result<crdt::Delta> Partition::decode(BytesView update) const {
-  return crdt::decode_outline(update, node_.clears.merged_at_once_max);
+  auto delta = crdt::decode_outline(update, node_.clears.merged_at_once_max);
+  const auto is_outside = [&](KeyView key) {
+    return !node_.topology.placement.are_in_one_group(key, delta->key);
+  };
+  if (delta && !delta->more.empty() && delta->any_key(is_outside))
+    delta = Error{Errc::corrupt, "an update has keys of several groups, expected one group"};
+  return delta;
 }
 
 void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch) {
-  const auto index = [&](const crdt::Delta& merged) { index_merged(merged, fresh, batch); };
+  const auto index = [&](const crdt::SectionView& merged) { index_merged(merged, fresh, batch); };
   if (delta.rows() > node_.clears.merged_at_once_max && !encoded.empty() &&
-      held_.half_merged.size() < kHalfMergedMax && data_.may_merge_in_steps(delta.key)) {
+      held_.half_merged.size() < kHalfMergedMax && data_.may_merge_in_steps(delta)) {
     if (std::ranges::count(held_.half_merged, id) == 0) held_.half_merged.push_back(id);
     half_merged_is_fresh_ = fresh;
     return data_.begin_steps(delta, encoded, index);
   }
   if (delta.omitted > 0) return merge_rows(crdt::decode_update(encoded).value(), {}, fresh, batch);
   data_.apply(delta);
-  index(delta);
+  for (const auto& section : delta.sections()) index(section);
 }
 
 void Partition::merge_on() {
   if (!data_.is_half_merged()) return;
   storage::Batch batch;
   batch.continues = true;
-  data_.take_step(node_.clears.merged_a_step,
-                  [&](const crdt::Delta& merged) { index_merged(merged, half_merged_is_fresh_, batch); });
+  data_.take_step(node_.clears.merged_a_step, [&](const crdt::SectionView& merged) {
+    index_merged(merged, half_merged_is_fresh_, batch);
+  });
   held_.rows.drain(batch);
   dirty_ = true;
   if (held_.damaged.contains(id)) return data_.abandon_steps();  // The partition is fetched again.

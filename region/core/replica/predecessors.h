@@ -13,10 +13,10 @@ template <typename Test>
 bool any_predecessor(const crdt::Delta& delta, const Test& test) {
   bool found = false;
   if (!delta.after.empty()) delta.after.each([&](const Dot& dot) { return !(found = test(dot)); });
-  return found || std::ranges::any_of(delta.parts, [&](const crdt::Part& part) {
-           return (part.after_add > 0 && test(Dot{crdt::actor_of(part.name), part.after_add})) ||
-                  std::ranges::any_of(part.after, test);
-         });
+  return found || delta.any_part([&](const crdt::Part& part) {
+    return (part.after_add > 0 && test(Dot{crdt::actor_of(part.name), part.after_add})) ||
+           std::ranges::any_of(part.after, test);
+  });
 }
 
 }  // namespace atolldb::region

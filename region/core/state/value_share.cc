@@ -36,8 +36,9 @@ size_t value_share(const NodeState& node) {
 Status check_value_share(const NodeState& node, const crdt::Replica& data, const crdt::Delta& delta) {
   const size_t share = value_share(node);
   size_t longest = 0;
-  for (const crdt::Part& part : delta.parts)
-    if (crdt::is_item(part.name.tag)) longest = std::max(longest, part.subject.size());
+  for (const auto& section : delta.sections())
+    for (const crdt::Part& part : section.parts)
+      if (crdt::is_item(part.name.tag)) longest = std::max(longest, part.subject.size());
   for (const BytesView member : delta.more_elements) longest = std::max(longest, member.size());
   // The data types already enforce this limit for short names.
   if (share == crdt::kSiblingsBytesMax && longest <= kShortElementBytesMax) return ok();
