@@ -300,10 +300,11 @@ void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const
   }
   const auto adds = [](const Part& part) { return !part.live.empty(); };
   if (canary(Canary::remove_without_dot) && std::none_of(parts.begin(), parts.end(), adds)) joins = nullptr;
-  if (joins != nullptr) clock_.join(*joins);
   // A superseded anchor can arrive before the update that has added it.
   const auto has_anchor = [](const Part& part) { return std::ranges::any_of(part.live, &Live::superseded); };
   if (joins == nullptr || std::ranges::any_of(parts, has_anchor)) ahead_.add(clock_, at.leaf, parts);
+  // This comes later, so that `ahead_` still has the update's dot when a further section is merged.
+  if (joins != nullptr) clock_.join(*joins);
   for (HeldRow& row : rows) store(at, row);
   keep_name(at.prefix, at.key);
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "region/core/replica/predecessors.h"
 
 namespace atolldb::region {
 
@@ -121,11 +122,13 @@ void Inbox::on(const Promise& m) {
 
 void Inbox::on(const Late& m) {
   if (admit_sender(m.partition, {}) == nullptr) return;
-  const uint32_t stage = stage_of(parts_.partitions.peek(m.partition)->promised());
+  const Partition& partition = *parts_.partitions.peek(m.partition);
+  const uint32_t stage = stage_of(partition.promised());
+  ArrivalGate gate(partition, node_.store, m.before, m.entries);
+  // An entry from a later stage of a ring change is skipped, because it arrives again with that stage.
   for (const Entry& entry : m.entries)
-    if (stage_of(entry.epoch) <= stage)
-      // An entry from a later stage of a ring change is skipped, because it arrives again with that stage.
-      parts_.coordinators.enter(m.partition, entry);
+    if (stage_of(entry.epoch) > stage || gate.bars(entry) || !parts_.coordinators.enter(m.partition, entry))
+      gate.note_refused(entry);
   if (Coordinator* coordinator = parts_.coordinators.wake(m.partition)) coordinator->on_caught_up();
 }
 

@@ -59,6 +59,7 @@ region_core_with_canaries = files(
   'replica/partition_folds.cc',
   'replica/partition_recovery.cc',
   'replica/partition_steps.cc',
+  'replica/predecessors.cc',
   'replica/receipts.cc',
   'replica/request_ids.cc',
   'routing/key_order.cc',

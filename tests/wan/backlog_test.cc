@@ -15,14 +15,16 @@ const Actor kActor{NodeNumber{1}, 1, 1};
 
 // A letter and the counter; those with a minus only remove.
 bool add(Backlog& backlog, const Backlog::Stream& stream, BytesView delta) {
-  return backlog.add(stream, {kActor, static_cast<uint64_t>(delta[1] - '0')}, delta, delta.ends_with('-'));
+  return backlog.add(stream,
+                     {{kActor, static_cast<uint64_t>(delta[1] - '0')}, Bytes(delta), delta.ends_with('-')});
 }
 
 // What enters, while `verdict` of a delta lets it.
 template <typename Verdict>
 std::vector<std::string> drained(Backlog& backlog, size_t refusals, const Verdict& verdict) {
   std::vector<std::string> out;
-  backlog.drain(refusals, [&](const Backlog::Stream&, BytesView delta) {
+  backlog.drain(refusals, [&](const Backlog::Stream&, const Backlog::Delta& waiting) {
+    const BytesView delta = waiting.bytes;
     const Backlog::Entered entered = verdict(delta);
     if (entered == Backlog::Entered::yes) out.emplace_back(delta);
     return entered;
@@ -72,7 +74,7 @@ TEST_CASE("backlog: a delta may never enter, those behind it go with it and thos
 TEST_CASE("backlog: it is full, takes nothing until something has entered", "[wan]") {
   Backlog backlog;
   const Bytes large(Backlog::kBytesMax, 'x');
-  REQUIRE(backlog.add(kA, {kActor, 1}, large, false));
+  REQUIRE(backlog.add(kA, {{kActor, 1}, large}));
   CHECK_FALSE(backlog.takes_more());
   CHECK_FALSE(add(backlog, kB, "b1"));
   CHECK_FALSE(backlog.holds(kB));
@@ -97,7 +99,8 @@ TEST_CASE("backlog: the disk is full, what only removes enters out of turn, a fe
   Backlog backlog;
   for (const char* delta : {"a1", "a2-", "a3", "a4-", "a5-"}) REQUIRE(add(backlog, kA, delta));
   std::vector<std::string> removes;
-  backlog.drain_removes(2, [&](const Backlog::Stream&, BytesView delta) {
+  backlog.drain_removes(2, [&](const Backlog::Stream&, const Backlog::Delta& waiting) {
+    const BytesView delta = waiting.bytes;
     removes.emplace_back(delta);
     return true;
   });
@@ -109,10 +112,11 @@ TEST_CASE("backlog: the disk is full, what only removes enters out of turn, a fe
 TEST_CASE("backlog: many removes may not enter either, those behind them get their turn", "[wan]") {
   Backlog backlog;
   const uint64_t last = 2 * Backlog::kRefusedMax + 1;
-  for (uint64_t c = 1; c <= last; ++c) REQUIRE(backlog.add(kA, {kActor, c}, std::to_string(c), true));
+  for (uint64_t c = 1; c <= last; ++c) REQUIRE(backlog.add(kA, {{kActor, c}, std::to_string(c), true}));
   int entered = 0;
   for (int tick = 0; tick < 3; ++tick)
-    backlog.drain_removes(1, [&](const Backlog::Stream&, BytesView delta) {
+    backlog.drain_removes(1, [&](const Backlog::Stream&, const Backlog::Delta& waiting) {
+      const BytesView delta = waiting.bytes;
       const bool enters = delta == std::to_string(last);
       entered += enters ? 1 : 0;
       return enters;

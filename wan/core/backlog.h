@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <deque>
 #include <map>
+#include <memory>
 #include <utility>
 
 #include "crdt/base/bytes.h"
@@ -20,24 +21,41 @@ class Backlog {
   static constexpr size_t kBytesMax = 8u << 20;  // of a node; a last delta may go beyond it
   static constexpr size_t kRefusedMax = 100, kSmallBytesMax = 16U << 10;
 
+  struct Delta {
+    Dot dot;
+    Bytes bytes;
+    bool removes = false;                           // The delta does nothing else.
+    uint64_t group = 0;                             // a hash of the name of its keys' group
+    std::shared_ptr<const crdt::DotSet> held = {};  // of the Batch that has brought the delta
+  };
+
   bool empty() const { return streams_.empty(); }
   // What was dropped may be asked for again: half of it is left for what is under way already.
   bool takes_more() const { return bytes_ < kBytesMax / 2; }
   bool holds(const Stream& stream) const { return streams_.contains(stream); }
   const std::deque<Stream>& streams() const { return turns_; }
+  // Returns those of `dots` that do not wait here.
+  crdt::DotSet absent(const Stream& stream, crdt::DotSet dots) const {
+    if (const auto at = streams_.find(stream); at != streams_.end()) dots.subtract(at->second.dots);
+    return dots;
+  }
+  // Returns whether any of `dots` waits here, and is of the same group as `delta`, which waits too.
+  bool has_of_same_group(const Stream& stream, const Delta& delta, const crdt::DotSet& dots) const {
+    return streams_.at(stream).of_group.at(delta.group).intersects(dots);
+  }
 
   // True: it waits now, or has come before. False: there is no room.
-  // `removes`: it does nothing else.
-  bool add(const Stream& stream, const Dot& dot, BytesView delta, bool removes) {
+  bool add(const Stream& stream, Delta&& delta) {
     const auto at = streams_.find(stream);
-    if (at != streams_.end() && at->second.came.contains(dot)) return true;
+    if (at != streams_.end() && at->second.came.contains(delta.dot)) return true;
     if (bytes_ >= kBytesMax) return false;
     if (at == streams_.end()) turns_.push_back(stream);
     Waiting& waiting = at == streams_.end() ? streams_[stream] : at->second;
-    waiting.deltas.push_back({Bytes(delta), removes});
-    removes_ += removes ? 1 : 0;
-    waiting.came.insert(dot);
-    bytes_ += delta.size();
+    removes_ += delta.removes ? 1 : 0;
+    bytes_ += delta.bytes.size();
+    for (crdt::DotSet* set : {&waiting.came, &waiting.dots, &waiting.of_group[delta.group]})
+      set->insert(delta.dot);
+    waiting.deltas.push_back(std::move(delta));
     return true;
   }
 
@@ -45,17 +63,19 @@ class Backlog {
   enum class Entered { yes, not_now, behind, never };
   // Streams in turn give their deltas, each in the order in which they came, until `refusals` of them may not
   // enter now. After one that never may, what came behind it goes, too: it is sent again.
-  template <typename Enter>  // Entered(Stream, BytesView)
+  template <typename Enter>  // Entered(Stream, Delta)
   void drain(size_t refusals, const Enter& enter) {
     for (refusals = std::min(refusals, turns_.size()); refusals > 0 && !turns_.empty();) {
       const Stream stream = turns_.front();
       turns_.pop_front();
-      std::deque<Delta>& deltas = streams_.at(stream).deltas;
+      Waiting& waiting = streams_.at(stream);
+      std::deque<Delta>& deltas = waiting.deltas;
       Entered entered = Entered::yes;
       while (!deltas.empty()) {
-        entered = enter(stream, deltas.front().bytes);
+        entered = enter(stream, deltas.front());
         if (entered == Entered::not_now || entered == Entered::never) break;
-        forget(deltas.front());
+        if (entered == Entered::behind) waiting.came.erase(deltas.front().dot);
+        forget(waiting, deltas.front());
         deltas.pop_front();
       }
       if (entered == Entered::not_now) {
@@ -63,13 +83,13 @@ class Backlog {
         --refusals;
         continue;
       }
-      for (const Delta& delta : deltas) forget(delta);
+      for (const Delta& delta : deltas) forget(waiting, delta);
       streams_.erase(stream);
     }
   }
   // Out of turn, at most so many of those that only remove: a full disk takes them, and they make room for
   // what they wait behind. Those that may not enter either are gone through a few at a time.
-  template <typename Enters>  // bool(Stream, BytesView)
+  template <typename Enters>  // bool(Stream, Delta)
   void drain_removes(size_t count, const Enters& enters) {
     if (removes_ > 0)
       drain_out_of_turn(
@@ -84,32 +104,34 @@ class Backlog {
   }
 
  private:
-  struct Delta {
-    Bytes bytes;
-    bool removes = false;
+  struct Waiting {
+    std::deque<Delta> deltas;
+    crdt::DotSet dots;  // of those
+    crdt::DotSet came;  // of those and of what has entered since the first of them came
+    std::map<uint64_t, crdt::DotSet> of_group;  // `dots` by group
   };
   template <typename MayPass, typename Enters>
   void drain_out_of_turn(size_t count, const MayPass& may_pass, const Enters& enters) {
     size_t seen = 0, refused = 0;
     for (auto& [stream, waiting] : streams_) {
-      std::erase_if(waiting.deltas, [&, &of = stream](const Delta& delta) {
+      std::erase_if(waiting.deltas, [&, &of = stream, &from = waiting](const Delta& delta) {
         if (!may_pass(delta) || seen++ < refused_ || count == 0 || refused == kRefusedMax) return false;
-        if (!enters(of, delta.bytes)) return ++refused, false;
+        if (!enters(of, delta)) return ++refused, false;
         --count;
-        forget(delta);
+        forget(from, delta);
         return true;
       });
     }
     refused_ = refused == kRefusedMax ? refused_ + refused : 0;
   }
-  void forget(const Delta& delta) {
+  void forget(Waiting& waiting, const Delta& delta) {
+    waiting.dots.erase(delta.dot);
+    const auto group = waiting.of_group.find(delta.group);
+    group->second.erase(delta.dot);
+    if (group->second.empty()) waiting.of_group.erase(group);
     bytes_ -= delta.bytes.size();
     removes_ -= delta.removes ? 1 : 0;
   }
-  struct Waiting {
-    std::deque<Delta> deltas;
-    crdt::DotSet came;  // of those and of what has entered since the first of them came
-  };
   std::map<Stream, Waiting> streams_;
   std::deque<Stream> turns_;  // each of them once
   size_t bytes_ = 0, removes_ = 0;

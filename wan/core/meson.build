@@ -9,6 +9,7 @@ wan_core_with_canaries = files(
   'reach.cc',
   'session_markers.cc',
   'silent_regions.cc',
+  'stream_order.cc',
   'streams.cc',
 )
 wan_core_lib = static_library('wan_core', wan_core_with_canaries,

@@ -45,6 +45,10 @@ struct Open {  // Asks which updates of the sender's region the receiver has. An
 struct Batch {
   PartitionId partition{};
   std::vector<BytesView> deltas;  // committed in the sender's region; in counter order for each actor
+  // With slots, these are the unconfirmed updates of its region that the sender holds. A delta has to follow
+  // those of them that it had seen (rule 48).
+  crdt::DotSet held = {};
+  bool was_wanted = false;  // The batch answers Ack::wanted, and the stream then starts again.
 };
 // Says whether the receiver of a stream has updates that it could not apply yet, and has queued or dropped.
 enum class Held : uint8_t {
@@ -59,6 +63,8 @@ struct Ack {
   bool again = false;  // The sender should resend: updates were dropped, and there is room for them now.
   Held held = Held::no;
   bool changes = false;  // `committed` has only the version vector entries that changed since the last Ack.
+  crdt::DotSet wanted =
+      {};  // The receiver has refused deltas, and needs these updates out of turn (rule 48).
 };
 // A watermark. Every update that the sender's region made in the partition with a timestamp up to `stamp` is
 // in the version vector `clock`, or has already been acknowledged by the receiver.

@@ -11,13 +11,16 @@ void fields(Io& io, Open& m) {
 template <typename Io>
 void fields(Io& io, Batch& m) {
   io(m.partition, m.deltas);
+  io.behind(!m.held.empty() || m.was_wanted, m.held, m.was_wanted);
 }
 template <typename Io>
 void fields(Io& io, Ack& m) {
   io(m.partition, m.coordinator, m.committed);
-  io.behind(m.again || m.held != Held::no || m.changes, m.again);
-  io.behind(m.held != Held::no || m.changes, m.held);
-  io.behind(m.changes, m.changes);
+  const bool says_changes = m.changes || !m.wanted.empty();
+  io.behind(m.again || m.held != Held::no || says_changes, m.again);
+  io.behind(m.held != Held::no || says_changes, m.held);
+  io.behind(says_changes, m.changes);
+  io.behind(!m.wanted.empty(), m.wanted);
 }
 template <typename Io>
 void fields(Io& io, Marker& m) {

@@ -120,6 +120,7 @@ void Streams::on(const Ack& m) {
   if (m.held != Held::no) sending.stream.wait(now_.monotonic);
   if (m.held == Held::much) sending.stream.slow_down();
   if (m.again) sending.stream.go_back();
+  if (!m.wanted.empty()) send_wanted(m.partition, sending, m.wanted);
   syncs_.note_acknowledged({m.partition, region}, sending.stream.acked());
   if (opened)
     syncs_.begin(now_.monotonic, {m.partition, region}, sending.stream,
@@ -169,21 +170,11 @@ void Streams::pump(PartitionId partition, Sending& sending, Encoded& last) {
         now_.monotonic, outbox, kBatchBytes, [&](const auto& entry) { return committed.contains(entry.dot); },
         sequences);
     if (sequences.empty()) return;
-    if (sequences == last.sequences) {
-      port_.send(sending.target, last.batch);
-      continue;
+    if (sequences != last.sequences) {
+      last.batch = read_batch(partition, sequences, false);
+      last.sequences = std::move(sequences);
     }
-    std::vector<Bytes> deltas;
-    deltas.reserve(sequences.size());
-    for (const uint64_t sequence : sequences) {
-      Bytes delta;
-      if (port_.read_or_mark_lost(partition, outbox.at(sequence), delta)) deltas.push_back(std::move(delta));
-    }
-    if (deltas.empty()) continue;
-    last.batch.clear();
-    encode(Batch{partition, std::vector<BytesView>(deltas.begin(), deltas.end())}, last.batch);
-    last.sequences = std::move(sequences);
-    port_.send(sending.target, last.batch);
+    if (!last.batch.empty()) port_.send(sending.target, last.batch);
   }
 }
 
@@ -314,12 +305,14 @@ void Streams::handle_tick(Now now) {
   if (now.monotonic >= next_look_) look();
   std::erase_if(marking_, [this](PartitionId partition) { return mark(partition); });
   enter_backlog(SIZE_MAX);
-  const auto enter = [this](const Key& key, BytesView delta) { return port_.enter(key.first, delta); };
+  const auto enters = [this](const Key& key, const Backlog::Delta& delta) {
+    return enter(key, delta.bytes, *delta.held, &delta) == Backlog::Entered::yes;
+  };
   // While the store is full, deletions skip the queue. Only a few do per tick, as they wait for a checkpoint.
   if (!port_.has_room())
-    backlog_.drain_removes(kRemovesATick, enter);
+    backlog_.drain_removes(kRemovesATick, enters);
   else if (!canary(Canary::arrival_blocks_other_keys))
-    backlog_.drain_small(SIZE_MAX, enter);
+    backlog_.drain_small(SIZE_MAX, enters);
   invited_ = 0;
   invite_again();
   invite(dropped_.size());
@@ -358,6 +351,7 @@ void Streams::sweep() {
   };
   std::for_each(backlog_.streams().begin(), backlog_.streams().end(), tell);
   std::for_each(dropped_.begin(), dropped_.end(), tell);
+  std::ranges::for_each(std::exchange(wanting_, {}), tell);
   reassure_slow_senders();
   if (++sweeps_ % kSweepsToAll == 0)
     for (const PartitionId partition : port_.coordinated())
@@ -420,8 +414,8 @@ void Streams::acknowledge(PartitionId partition, RegionId region, Receiving& rec
   if (waits) held = backlog_.takes_more() ? Held::some : Held::much;
   crdt::DotSet all = of_region(committed, region);
   const bool changes = receiving.reads_changes && !receiving.told.empty();
-  send(receiving.sender,
-       Ack{partition, port_.self(), changes ? changed(all, receiving.told) : all, again, held, changes});
+  send(receiving.sender, Ack{partition, port_.self(), changes ? changed(all, receiving.told) : all, again,
+                             held, changes, take_wanted({partition, region}, receiving)});
   if (receiving.reads_changes) receiving.told = std::move(all);
 }
 
@@ -430,10 +424,8 @@ bool Streams::misses(PartitionId partition, const Receiving& receiving) const {
 }
 
 void Streams::enter_backlog(size_t refusals) {
-  backlog_.drain(refusals, [this](const Key& key, BytesView delta) {
-    if (!port_.coordinates(key.first)) return Backlog::Entered::never;  // The next coordinator gets it again.
-    if (port_.enter(key.first, delta)) return Backlog::Entered::yes;
-    return port_.may_enter(key.first) ? Backlog::Entered::behind : Backlog::Entered::not_now;
+  backlog_.drain(refusals, [this](const Key& key, const Backlog::Delta& delta) {
+    return enter(key, delta.bytes, *delta.held, &delta);
   });
 }
 
@@ -485,6 +477,7 @@ void Streams::on(const Open& m) {
   Receiving& receiving = open_receiving(m.partition, from_);
   receiving.reads_changes = m.reads_changes;
   receiving.told.clear();
+  receiving.wanted.clear();
   tell_unsent(m.partition);
   acknowledge(m.partition, port_.region_of(from_), receiving);
 }
@@ -496,18 +489,25 @@ void Streams::on(const Batch& m) {
   ack_soon(key, receiving);
   for (const BytesView delta : m.deltas) receiving.unacked += delta.size();
   if (std::exchange(receiving.invited, false) && invited_ > 0) --invited_;
+  if (m.was_wanted) {
+    receiving.wanted.clear();
+    receiving.want_at = now_.monotonic;
+  }
   std::vector<BytesView> unready;
+  std::shared_ptr<const crdt::DotSet> held;
   for (const BytesView delta : m.deltas) {
-    if (!backlog_.holds(key)) {
-      if (port_.enter(m.partition, delta)) continue;
-      if (port_.may_enter(m.partition)) {  // Only this delta is blocked: it depends on a missing update.
-        unready.push_back(delta);
-        continue;
-      }
-    }
+    const Backlog::Entered entered =
+        backlog_.holds(key) ? Backlog::Entered::not_now : enter(key, delta, m.held);
+    if (entered == Backlog::Entered::behind) unready.push_back(delta);
+    if (entered != Backlog::Entered::not_now) continue;
     const auto decoded = crdt::decode_outline(delta, 0);
     if (!decoded) continue;
-    if (backlog_.add(key, decoded->dot(), delta, crdt::only_removes(*decoded))) continue;
+    if (!held) held = std::make_shared<const crdt::DotSet>(m.held);
+    const Placement placement = port_.placement();
+    const uint64_t group =
+        siphash24(placement.seed, placement.group_of(decoded->key).bytes()) + decoded->key.database();
+    if (backlog_.add(key, {decoded->dot(), Bytes(delta), crdt::only_removes(*decoded), group, held}))
+      continue;
     if (!misses(m.partition, receiving)) receiving.missing = decoded->dot();
     if (!std::exchange(receiving.dropped, true)) dropped_.push_back(key);
     break;
@@ -516,7 +516,8 @@ void Streams::on(const Batch& m) {
   // deltas that depend on it.
   for (size_t before = 0; before != unready.size();) {
     before = unready.size();
-    std::erase_if(unready, [&](BytesView delta) { return port_.enter(m.partition, delta); });
+    std::erase_if(unready,
+                  [&](BytesView delta) { return enter(key, delta, m.held) == Backlog::Entered::yes; });
   }
   invite(kInvitedMax);
 }

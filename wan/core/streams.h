@@ -8,6 +8,7 @@
 //                                    <------    Ack(p, ...)           sent periodically
 //                                    <------    Ack(p, ..., held)     B has queued the deltas; keep waiting
 //                                    <------    Ack(p, ..., again)    B dropped deltas; resend them now
+//                                    <------    Ack(p, ..., wanted)   B lacks predecessors; send them first
 //   Marker(p, stamp, clock of A)     ------>    B learns up to which timestamp it has all updates of A
 //   SessionMarker(p, stamp, clock)   ------>    B learns whether it has all that sessions have seen in A
 //   SameMarkers(stamps, partitions)  ------>    one SessionMarker for many idle partitions
@@ -156,7 +157,9 @@ class Streams final : private MessageHandler {
     std::optional<Dot> missing;  // the first update that was dropped
     uint32_t invitations = 0;
     Instant invited_at;
-    crdt::Hlc marker_stamp;  // the timestamp of the newest watermark received
+    crdt::DotSet wanted;  // deltas that were refused since the stream last started, and their predecessors
+    Instant want_at{INT64_MIN / 2};  // No earlier Ack names `wanted`.
+    crdt::Hlc marker_stamp;          // the timestamp of the newest watermark received
     crdt::DotSet marker_clock;
     crdt::Hlc covered_stamp;  // the newest watermark whose updates are all committed here
     // The oldest and the newest session watermark whose updates are not all committed here yet. The oldest is
@@ -242,6 +245,14 @@ class Streams final : private MessageHandler {
   void invite_again();
   bool misses(PartitionId partition, const Receiving& receiving) const;
 
+  // -- The order of updates (stream_order.cc)
+  Bytes read_batch(PartitionId partition, const std::vector<uint64_t>& sequences, bool was_wanted);
+  void send_wanted(PartitionId partition, Sending& sending, crdt::DotSet wanted);
+  Backlog::Entered enter(const Key& key, BytesView delta, const crdt::DotSet& held,
+                         const Backlog::Delta* waiting = nullptr);
+  void want(const Key& key, const crdt::DotSet& dots);
+  crdt::DotSet take_wanted(const Key& key, Receiving& receiving);
+
   Port& port_;
   BacklogSyncs syncs_;
   Now now_;
@@ -265,6 +276,7 @@ class Streams final : private MessageHandler {
   std::deque<Key> dropped_;  // streams that dropped updates, queued until backlog_ has room for a resend
   size_t invited_ = 0;       // streams asked to resend since the last tick, which have sent nothing yet
   std::set<Key> missing_;    // streams asked to resend, whose dropped updates may not have arrived yet
+  std::set<Key> wanting_;    // streams whose `wanted` the next sweep() asks for again
   std::set<Key> uncovered_;  // streams with session watermarks whose updates are not all committed here
   SilentRegions silent_;
   Shipments shipments_;

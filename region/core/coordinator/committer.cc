@@ -23,7 +23,7 @@ Merged Committer::commit(const Update& update, std::span<PendingAnswer> answers)
       if (!parts.empty() || (*delta)->omitted > 0) note_change(key);
   }
   work.effects.logged(term_.node.store.log_end(), partition.id, update.dot);
-  replicator_.send_newest(update.entry, update.hints);
+  replicator_.send_newest(update.dot, update.entry, update.hints);
   for (PendingAnswer& answer : answers) {
     answer.own = answer.dot = update.dot;
     answer.stamp = update.entry.stamp;

@@ -136,6 +136,8 @@ struct Append {  // The coordinator asks a replica to log these updates under it
   // If this is not 0, the entry's delta ends before its value. The value is that of the request which the
   // receiver has forwarded under this token.
   uint64_t value_of_forward = 0;
+  // The sender's uncommitted updates of other regions, up to and including the last entry (rule 48).
+  crdt::DotSet before = {};
 };
 struct Ack {  // Answers an Append with all dots that the replica has of the actors in that Append.
   PartitionId partition{};
@@ -169,6 +171,7 @@ struct Promise {  // Grants a Prepare, and reports which updates the replica has
 struct Late {  // Carries updates that the receiver lacks: repairs, or those ahead of a promise (rule 11).
   PartitionId partition{};
   std::vector<Entry> entries;
+  crdt::DotSet before = {};  // as in Append
 };
 // These two round numbers of Confirm are reserved for ring changes (rule 21), and higher numbers serve reads.
 // Every round except kRoundOfVotes also makes the replica log that the epoch has begun to serve (rule 12).

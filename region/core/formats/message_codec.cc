@@ -21,8 +21,9 @@ void fields(Io& io, FrameHeader& h) {
 template <typename Io>
 void fields(Io& io, Append& m) {
   io(m.partition, m.epoch, m.entries);
-  io.behind(m.over != Append::Over::unsaid, m.over, m.replaced.high, m.replaced.low);
-  io.behind(m.value_of_forward != 0, m.value_of_forward);
+  io.behind(m.over != Append::Over::unsaid || !m.before.empty(), m.over, m.replaced.high, m.replaced.low);
+  io.behind(m.value_of_forward != 0 || !m.before.empty(), m.value_of_forward);
+  io.behind(!m.before.empty(), m.before);
 }
 template <typename Io>
 void fields(Io& io, Ack& m) {
@@ -47,6 +48,7 @@ void fields(Io& io, Promise& m) {
 template <typename Io>
 void fields(Io& io, Late& m) {
   io(m.partition, m.entries);
+  io.behind(!m.before.empty(), m.before);
 }
 template <typename Io>
 void fields(Io& io, Confirm& m) {

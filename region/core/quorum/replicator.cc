@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "region/core/replica/predecessors.h"
 
 namespace atolldb::region {
 
@@ -15,10 +16,19 @@ constexpr size_t kAppendFixedBytes = 80;  // an Append's size without its reques
 constexpr size_t kSharedAppendBytesMax = 1024;
 }  // namespace
 
-void Replicator::send_newest(const Entry& entry, const SetHints& hints) {
+crdt::DotSet Replicator::recount_arrivals() {
+  if (!may_have_arrivals_ && term_.partition.commits.bulk().empty()) return {};
+  crdt::DotSet arrivals = term_.partition.uncommitted_arrivals();
+  may_have_arrivals_ = !arrivals.empty();
+  return arrivals;
+}
+
+void Replicator::send_newest(const Dot& dot, const Entry& entry, const SetHints& hints) {
   // A candidate's writes with W = 1 (rule 35) are sent only after it has won the election.
   if (!term_.active) return;
-  Newest newest{entry, hints};
+  const bool is_own = dot.actor.node == term_.node.self;
+  may_have_arrivals_ = may_have_arrivals_ || !is_own;
+  Newest newest{entry, hints, !is_own || entry.pending()};
   for (Follower& follower : term_.quorum.followers()) pump(follower, &newest);
 }
 
@@ -28,6 +38,7 @@ void Replicator::send(NodeNumber to, Newest& newest) {
   const bool has_value = hints.forward != nullptr && hints.forward->via == to;
   if (!has_value && !newest.append.empty()) return out.send_encoded(to, newest.append);
   Append append{term_.partition.id, term_.epoch, {newest.entry}, hints.over, hints.replaced};
+  if (newest.follows_arrivals) append.before = recount_arrivals();
   if (has_value) {
     append.entries.front().delta.remove_suffix(hints.value_bytes);
     append.value_of_forward = hints.forward->token;
@@ -53,27 +64,28 @@ void Replicator::pump(Follower& follower, Newest* newest) {
   follower.stream.take(term_.now(), backlog, kPumpBytes, may_leave, sequences_);
   if (sequences_.empty()) return;
   if (newest != nullptr && sequences_.front() == backlog.end() - 1) return send(follower.node, *newest);
-  std::vector<Backlog::Sendable> read;
+  std::vector<std::pair<uint64_t, Backlog::Sendable>> read;
   read.reserve(sequences_.size());
   for (const uint64_t sequence : sequences_) {
     if (auto sendable = backlog.read(backlog.at(sequence)))
-      read.push_back(std::move(*sendable));
+      read.emplace_back(sequence, std::move(*sendable));
     else
       backlog.lose(backlog.at(sequence));  // The log no longer has the update, so only a sync can send it.
   }
+  EarlierArrivals earlier(backlog, recount_arrivals(), backlog.end() - follower.stream.behind(backlog));
   Append append{term_.partition.id, term_.epoch, {}};
   // The updates are split into several messages, because a replica serves its clients only between messages.
   size_t bytes = 0;
-  for (const auto& sendable : read) {
+  for (const auto& [sequence, sendable] : read) {
     append.entries.push_back(sendable.entry(term_.epoch));
     bytes += sendable.record.delta.size();
     if (sendable.record.verdict != Verdict::none) bytes += sendable.record.request_id.size();
-    if (bytes < term_.node.clears.append_bytes_max) continue;
+    if (bytes < term_.node.clears.append_bytes_max && sequence != read.back().first) continue;
+    append.before = earlier.up_to(sequence);
     term_.work.out.send(follower.node, append);
     append.entries.clear();
     bytes = 0;
   }
-  if (!append.entries.empty()) term_.work.out.send(follower.node, append);
 }
 
 // A replica with a full disk accepts only removals. If no write can commit without that replica, its stream's

@@ -26,8 +26,8 @@ class Replicator {
  public:
   explicit Replicator(Term& term) : term_(term) {}
 
-  // Sends the newest update of the backlog, which is `entry`, to all replicas that are up.
-  void send_newest(const Entry& entry, const SetHints& hints);
+  // Sends the newest update of the backlog, which is `entry` with `dot`, to all replicas that are up.
+  void send_newest(const Dot& dot, const Entry& entry, const SetHints& hints);
   // Sends the follower as much of what it lacks as its window allows.
   void pump(Follower& follower) { pump(follower, nullptr); }
   // Restarts a stalled stream, and asks for a sync if the backlog no longer has what the follower lacks.
@@ -40,14 +40,17 @@ class Replicator {
   struct Newest {
     const Entry& entry;
     const SetHints& hints;
+    bool follows_arrivals = false;
     Bytes append = {};
   };
 
   void pump(Follower& follower, Newest* newest);
   void send(NodeNumber to, Newest& newest);
   void ask_for_sync(Follower& follower);
+  crdt::DotSet recount_arrivals();
 
   Term& term_;
+  bool may_have_arrivals_ = true;    // If false, no update of another region is uncommitted, except in bulk.
   std::vector<uint64_t> sequences_;  // pump() reuses the capacity of this vector.
 };
 

@@ -198,6 +198,7 @@ void Verdicts::send_again(Follower& follower) const {
   }
   if (append.entries.empty()) return;
   follower.pending_pause = std::min(std::max(follower.pending_pause * 2, kSendEvery), kSendPauseMax);
+  append.before = partition_.uncommitted_arrivals();
   work_.out.send(follower.node, append);
 }
 

@@ -462,6 +462,8 @@ void Exchanges::on_pull_gone(NodeNumber from, const PullGone& gone) {
   if (!node_.store.has_reserve() || applying_.contains(gone.partition)) return;
   const bool lost = at->second.lost;
   give_up(gone.partition);
+  // The sender may no longer coordinate. Its region's coordinator offers the sync again (rule 48).
+  if (node_.topology.placement.by_slots && !is_near(from) && !lost) return start_next();
   want(gone.partition, from, lost);
 }
 

@@ -171,6 +171,7 @@ class Exchanges {
     // The receiver is no replica in this region, so the updates sent to it must commit first (may_end()).
     bool outside = false;
     bool lost = false;  // The receiver is recovering from an empty or outdated disk.
+    Epoch epoch;        // the partition's highest epoch when the scan began
     // These fields are set when the last row is sent, if `outside` is set. `told` holds the updates that must
     // commit before the sync ends, and `told_end` is the number of the first delta that the sync leaves out.
     std::optional<crdt::DotSet> told;

@@ -39,6 +39,19 @@ bool commits_after_recovery(const NodeState& node, const Partition& partition) {
   const auto is_short = [&](const RingMembers& ring) { return is_short_of_voters(node, ring, ring.w); };
   return partition.members().has(node.self) && std::ranges::any_of(partition.members().rings(), is_short);
 }
+
+// Returns whether only a coordinator may answer the pull. Any other replica may hold an update without its
+// predecessors, and the receiver's region would show that state (rule 48).
+bool needs_coordinator(const NodeState& node, NodeNumber from, const Pull& pull) {
+  return node.topology.placement.by_slots && node.region_of(from) != node.region && pull.lost_start == 0 &&
+         !canary(Canary::far_scan_anywhere);
+}
+
+// Requires: the partition has a coordinator on this node.
+bool has_applied_all_committed(const NodeState& node, const Partition& partition) {
+  return partition.highest().node == node.self && partition.epochs.entered() == partition.highest() &&
+         !partition.conditional.has_inherited();
+}
 }  // namespace
 
 // Defers a pull that cannot be answered yet. The sender retries by itself, because the receiver backs off,
@@ -93,6 +106,8 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
     const auto same = [&](const auto& s) { return s.second.to == from && s.second.pull == pull.id; };
     serving = std::find_if(scans_.begin(), scans_.end(), same);  // If found, the first chunk was lost.
     if (serving == scans_.end()) {
+      if (needs_coordinator(node_, from, pull) && partition->coordinator() == nullptr)
+        return work_.out.send(from, PullGone{pull.partition, pull.id});
       if (!admit_scan(*partition, from, pull)) return answer_later(from, pull, heard);
       serving = begin_scan(*partition, from, pull);
     }
@@ -104,7 +119,9 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
   Chunk out;
   Held held;
   out.cursor = pull.cursor;
-  if (give_up_if_late(*partition, serving->second) ||
+  const bool is_deposed = needs_coordinator(node_, from, pull) && !serving->second.told &&
+                          serving->second.epoch != partition->highest();
+  if (is_deposed || give_up_if_late(*partition, serving->second) ||
       !fill(*partition, serving->second, serving->first, out, held)) {
     if (held_.damaged.contains(pull.partition)) return;
     serving->second.pull = 0;
@@ -149,6 +166,7 @@ bool Exchanges::is_outside(const Partition& partition, NodeNumber to) const {
 bool Exchanges::admit_scan(const Partition& partition, NodeNumber to, const Pull& pull) {
   if (scans_.size() >= kScansMax || is_being_mended(node_, partition.id)) return false;
   if (partition.data().is_half_merged() && !canary(Canary::half_merged_is_scanned)) return false;
+  if (needs_coordinator(node_, to, pull) && !has_applied_all_committed(node_, partition)) return false;
   const auto told = told_uncommitted_.find(partition.id);
   if (told == told_uncommitted_.end() || !is_outside(partition, to)) return true;
   if (pull.lost_start != 0 && needs_other_regions(partition)) return true;
@@ -179,6 +197,7 @@ Exchanges::Scans::iterator Exchanges::begin_scan(Partition& partition, NodeNumbe
   serving.far = !is_near(from);
   serving.outside = is_outside(partition, from);
   serving.lost = pull.lost_start != 0;
+  serving.epoch = partition.highest();
   return scans_.emplace((uint64_t{raw(partition.id)} << 40) + scan.number, std::move(serving)).first;
 }
 

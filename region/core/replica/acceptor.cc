@@ -1,6 +1,9 @@
 #include "region/core/replica/acceptor.h"
 
+#include <utility>
+
 #include "crdt/base/canary.h"
+#include "region/core/replica/predecessors.h"
 
 namespace atolldb::region {
 
@@ -34,7 +37,13 @@ void Acceptor::append(NodeNumber from, const Append& m) {
   if (canary(Canary::append_below_the_promise)) partition_.epochs.break_promise(m.epoch);
   if (refuse_if_outdated(from, m.epoch)) return;
   crdt::DotSet dots;
+  ArrivalGate gate(partition_, store_, m.before, m.entries);
   for (const Entry& entry : m.entries) {
+    if (const std::optional<Dot> missing = gate.bars(entry)) {
+      missed_.out_of_order(partition_, {m.epoch, *missing});
+      has_skipped_ = true;
+      continue;
+    }
     if (const auto dot = merge_plain(m, entry)) {
       dots.insert(*dot);
       continue;
@@ -43,6 +52,7 @@ void Acceptor::append(NodeNumber from, const Append& m) {
     if (!delta || entry.epoch > m.epoch) break;
     const Merged merged = partition_.merge(m.epoch, entry, *delta);
     if (merged == Merged::damaged && delta->fold) return;
+    if (merged != Merged::merged) gate.note_refused(entry);
     if (merged == Merged::no_room) {  // A later delete may still fit into the reserved space.
       missed_.dropped(partition_, {m.epoch, delta->dot()});
       continue;
@@ -82,9 +92,11 @@ void Acceptor::acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dot
 }
 
 void Acceptor::acknowledge_all() {
-  if (partition_.follows_another())
-    out_.ack_when(store_.log_end(), partition_.promised().node, partition_.id, partition_.promised(),
-                  crdt::DotSet(partition_.data().clock()));
+  if (!partition_.follows_another()) return;
+  out_.ack_when(store_.log_end(), partition_.promised().node, partition_.id, partition_.promised(),
+                crdt::DotSet(partition_.data().clock()));
+  if (std::exchange(has_skipped_, false))
+    out_.send(partition_.promised().node, SendAgain{partition_.id, partition_.promised()});
 }
 
 // The replica sends the updates that the candidate lacks before it sends the Promise.
@@ -123,9 +135,11 @@ void Acceptor::send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::L
   std::vector<Backlog::Sendable> read;
   std::vector<storage::Outbox::Entry> unreadable;
   size_t bytes = 0, sent = 0;
+  uint64_t last = partition_.backlog.begin();
+  EarlierArrivals earlier(partition_.backlog, crdt::minus(partition_.uncommitted_arrivals(), clock), last);
   const auto flush = [&] {
     if (read.empty()) return;
-    Late late{partition_.id, {}};
+    Late late{partition_.id, {}, earlier.up_to(last)};
     for (const auto& sendable : read) late.entries.push_back(sendable.entry());
     out_.send_when(after, to, late);
     read.clear();
@@ -143,6 +157,7 @@ void Acceptor::send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::L
     }
     bytes += entry.bytes;
     sent += entry.bytes;
+    last = s;
     read.push_back(std::move(*sendable));
     if (bytes >= kLateBytes || read.size() == kLateEntries) flush();
   }

@@ -79,6 +79,7 @@ class Acceptor {
   crdt::DotSet lacking_;
   Dot awaited_;  // the first update in `lacking_` when a read last checked
   Instant awaited_since_;
+  bool has_skipped_ = false;  // An entry has been skipped by rule 48 since the last sync.
 };
 
 }  // namespace atolldb::region

@@ -142,6 +142,9 @@ class Partition {
   void mark_committed(const Dot& dot) { commits.mark_committed(dot); }
   // Dots that the version vector lacks are ignored.
   void mark_committed(const crdt::DotSet& dots) { commits.mark_committed(dots, data_.clock()); }
+  // Returns the updates of other regions that are merged here and not known to be committed. Without slots,
+  // nothing is ordered behind them (rule 48), and the result is empty.
+  crdt::DotSet uncommitted_arrivals() const;
   // Records that all replicas and all regions have these updates.
   void note_confirmed(const crdt::DotSet& dots);
   // Updates the commit state and pending writes after a recovery or a sync has changed the version vector.

@@ -1,0 +1,161 @@
+// Keeps one region's updates of a group in their order at the other regions (rule 48 of
+// docs/internals/replication.md). Without slots, a Batch names no held updates, and nothing is ordered.
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/deltas/delta.h"
+#include "wan/core/streams.h"
+
+namespace atolldb::wan {
+
+namespace {
+// Returns the lowest dots of each actor, each with its position among the dots of that actor.
+std::map<Dot, size_t> lowest_of_actors(const crdt::DotSet& dots) {
+  const size_t each_max = 1 + storage::DeltaStream::kWindowEntries / dots.entries().size();
+  std::map<Dot, size_t> positions;
+  for (const crdt::DotSet::Entry& entry : dots.entries()) {
+    crdt::DotSet of_actor;
+    of_actor.append(crdt::DotSet::Entry(entry));
+    size_t position = 0;
+    of_actor.each([&](const Dot& dot) {
+      positions.emplace(dot, position);
+      return ++position < each_max;
+    });
+  }
+  return positions;
+}
+
+// Returns the ascending sequence numbers of about one batch of the wanted updates, from `first` on. It always
+// has each actor's lowest dot, because one of those is the oldest update, on which all others may depend.
+std::vector<uint64_t> choose_wanted(const storage::Outbox& outbox, uint64_t first,
+                                    const crdt::DotSet& wanted) {
+  struct Found {
+    size_t position;
+    uint64_t sequence, bytes;
+  };
+  const std::map<Dot, size_t> positions = lowest_of_actors(wanted);
+  std::vector<Found> found;
+  for (uint64_t sequence = first; sequence < outbox.end() && found.size() < positions.size(); ++sequence) {
+    const storage::Outbox::Entry entry = outbox.at(sequence);
+    if (const auto at = positions.find(entry.dot); at != positions.end() && outbox.is_newest(entry))
+      found.push_back({at->second, sequence, entry.bytes});
+  }
+  std::ranges::stable_sort(found, {}, &Found::position);
+  std::vector<uint64_t> sequences;
+  uint64_t bytes = 0;
+  for (const Found& one : found) {
+    bytes += one.bytes;
+    if (one.position > 0 && bytes > Streams::kBatchBytes) break;
+    sequences.push_back(one.sequence);
+  }
+  std::ranges::sort(sequences);
+  return sequences;
+}
+}  // namespace
+
+// -- sender
+
+// Returns the encoded Batch, or no bytes if the log has none of its deltas any more. A new coordinator does
+// not know which of its pending writes are committed, so it names them all.
+Bytes Streams::read_batch(PartitionId partition, const std::vector<uint64_t>& sequences, bool was_wanted) {
+  std::vector<Bytes> deltas;
+  deltas.reserve(sequences.size());
+  for (const uint64_t sequence : sequences) {
+    Bytes delta;
+    if (port_.read_or_mark_lost(partition, port_.outbox(partition).at(sequence), delta))
+      deltas.push_back(std::move(delta));
+  }
+  Bytes out;
+  if (deltas.empty()) return out;
+  Batch batch{partition, {deltas.begin(), deltas.end()}, {}, was_wanted};
+  if (port_.placement().by_slots) {
+    const crdt::DotSet all =
+        canary(Canary::held_without_pending) ? port_.clock(partition) : port_.entered(partition);
+    batch.held = crdt::minus(crdt::minus(of_region(all, port_.region()), crdt::floors_of(all)),
+                             port_.confirmed(partition));
+  }
+  encode(batch, out, port_.dot_form());
+  return out;
+}
+
+// A failover logs pending writes again, behind the updates that follow them. Those updates may fill the
+// stream's window, so the wanted ones are sent outside the window. Nothing is sent while the receiver has to
+// wait for a sync or for a commit, because the receiver would refuse it again.
+void Streams::send_wanted(PartitionId partition, Sending& sending, crdt::DotSet wanted) {
+  const storage::Outbox& outbox = port_.outbox(partition);
+  const crdt::DotSet lacks =
+      crdt::minus(of_region(port_.committed(partition), port_.region()), sending.stream.acked());
+  wanted.intersect(port_.entered(partition));
+  wanted.subtract(sending.stream.acked());
+  if (wanted.empty() || !lacks.covers(wanted) || !outbox.can_deliver(lacks) ||
+      syncs_.holds({partition, port_.region_of(sending.target)}) || canary(Canary::wanted_ignored))
+    return;
+  const std::vector<uint64_t> chosen =
+      choose_wanted(outbox, outbox.end() - sending.stream.behind(outbox), wanted);
+  std::vector<uint64_t> sequences;
+  size_t bytes = 0;
+  for (const uint64_t sequence : chosen) {
+    sequences.push_back(sequence);
+    bytes += outbox.at(sequence).bytes;
+    if (bytes < kBatchBytes && sequence != chosen.back()) continue;
+    const Bytes batch = read_batch(partition, sequences, sequences.front() == chosen.front());
+    if (!batch.empty()) port_.send(sending.target, batch);
+    sequences.clear();
+    bytes = 0;
+  }
+  sending.stream.go_back();
+}
+
+// -- receiver
+
+// Enters the delta unless it has seen an update of `held` that is missing here. A delta that is `waiting` in
+// backlog_ may pass the waiting deltas of other groups.
+Backlog::Entered Streams::enter(const Key& key, BytesView delta, const crdt::DotSet& held,
+                                const Backlog::Delta* waiting) {
+  const PartitionId partition = key.first;
+  if (!port_.coordinates(partition)) return Backlog::Entered::never;  // The next coordinator gets it again.
+  if (!held.empty() && !canary(Canary::arrival_passes_context)) {
+    const crdt::DotSet& clock = port_.clock(partition);
+    crdt::DotSet missing;
+    const auto head = crdt::decode_head(delta, &missing);
+    if (head && !clock.covers(missing) && !clock.contains(head->dot)) {
+      missing.intersect(held);
+      missing.subtract(clock);
+      missing.erase(head->dot);
+      if (waiting != nullptr &&
+          (!backlog_.has_of_same_group(key, *waiting, missing) || canary(Canary::arrival_passes_own_group)))
+        missing = backlog_.absent(key, std::move(missing));
+      if (!missing.empty()) {
+        missing.insert(head->dot);
+        want(key, missing);
+        return Backlog::Entered::behind;
+      }
+    }
+  }
+  if (port_.enter(partition, delta)) return Backlog::Entered::yes;
+  return port_.may_enter(partition) ? Backlog::Entered::behind : Backlog::Entered::not_now;
+}
+
+void Streams::want(const Key& key, const crdt::DotSet& dots) {
+  const auto at = receiving_.find(key);
+  if (at == receiving_.end()) return;
+  at->second.wanted.join(dots);
+  ack_soon(key, at->second);
+}
+
+// Returns the field `wanted` of the next Ack. The request is repeated only after its answer, or after a
+// pause. While backlog_ has no room, the answer would be dropped.
+crdt::DotSet Streams::take_wanted(const Key& key, Receiving& receiving) {
+  if (receiving.wanted.empty()) return {};
+  receiving.wanted = backlog_.absent(key, crdt::minus(std::move(receiving.wanted), port_.clock(key.first)));
+  if (receiving.wanted.empty()) return {};
+  wanting_.insert(key);
+  if (now_.monotonic < receiving.want_at || receiving.dropped) return {};
+  receiving.want_at = now_.monotonic + kInviteEvery + port_.delay(receiving.sender);
+  return receiving.wanted;
+}
+
+}  // namespace atolldb::wan
