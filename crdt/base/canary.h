@@ -189,6 +189,10 @@ namespace atolldb {
   X(late_total_whole, "a late running total counts although its beginning was deleted")                     \
   X(deleted_increment_hinted, "a replica hands off an increment that it has deleted")                       \
   X(backlog_sync_unweighed, "a sync replaces a backlog although the sync is larger")                        \
+  X(heir_alone_has_sync, "a coordinator hands over before W followers have a long sync")                    \
+  X(delegated_sync_awaited, "a coordinator waits for ever for followers that cannot fetch a sync")          \
+  X(dump_shows_later_writes, "the snapshot of a partition keeps no earlier rows")                           \
+  X(spilled_row_preserved_again, "a snapshot replaces a spilled row by a later version")                    \
   X(backlog_sync_awaited, "a stream waits for ever for the sync that replaces its backlog")                 \
   X(backlog_sync_assumed, "a backlog counts as delivered once its sync is offered")                         \
   X(hint_without_predecessor, "a sloppy write is hinted although it follows what one disk has")             \

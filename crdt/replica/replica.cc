@@ -142,6 +142,14 @@ void Replica::copy_for_key(const Replica& base, const Bytes& prefix) {
     waiting_.wait(at->first, at->second);
 }
 
+void Replica::copy_for_reading(const Replica& base) {
+  ensure(!base.is_half_merged(), "a snapshot is taken of whole updates");
+  copy_for_key(base, partition_begin(partition_));
+  sweeps_ = base.sweeps_;
+  retired_ = base.retired_;
+  ensure(counts_.restore(*this, base.counts_.encode()).has_value(), "counts can be copied");
+}
+
 Replica::At Replica::locate(KeyView key) const {
   const KeyPlace place = place_of(key);
   return {key, key_prefix(place, key), placement_.leaf_of(place.hash)};

@@ -86,6 +86,8 @@ class Replica {
   Status restore_counts(BytesView bytes);
   // Makes the replica empty. Requires: the caller has erased the rows.
   void reset();
+  // Gives a new replica the state that it needs to read a snapshot of the rows of `base`.
+  void copy_for_reading(const Replica& base);
 
   // -- Operations on keys of any type
   // Returns the type that an ordinary read sees.
@@ -160,7 +162,8 @@ class Replica {
 
   // -- Background work (replica_steps.cc)
   // Whether rows of a cleared collection remain to be erased. Reads skip them, but digests include them.
-  bool sweeping() const { return !sweeps_.empty(); }
+  // A long sync also leaves retained contexts to be trimmed.
+  bool sweeping() const { return !sweeps_.empty() || (!waiting_.empty() && waiting_.any_of(retained())); }
   void sweep(size_t rows_max);
   // Whether large collections still need their item count (item_counts.h) or field list (named_items.h).
   bool counting() const { return counts_.has_work() || named_.has_work(); }
@@ -219,7 +222,9 @@ class Replica {
   // Sets the `difference` of a pull again after restore(), because checkpoints do not store it.
   void go_on_by(const Difference& difference);
   // Merges the chunk at pull_cursor(), and returns whether it was the last. On Errc::corrupt nothing changes.
-  Result<bool> receive(BytesView cursor, const Chunk& chunk);
+  // `is_staged` promises that the remaining chunks, and the updates that the sender has merged during its
+  // scan, follow before this replica makes an update. Rows then need not retain the sender's version vector.
+  Result<bool> receive(BytesView cursor, const Chunk& chunk, bool is_staged = false);
   void abandon_pull() { pull_.reset(); }
   bool pulling() const { return pull_.has_value(); }
   BytesView pull_cursor() const { return pull_ ? BytesView(pull_->cursor) : BytesView(); }
@@ -294,6 +299,7 @@ class Replica {
   std::unique_ptr<Remembered> remembered_;  // This cache is dropped when any row changes.
   std::unique_ptr<Steps> steps_;
   bool in_step_ = false;
+  bool in_staged_chunk_ = false;
   bool is_copy_ = false;  // The replica belongs to a draft or snapshot of one key.
 
   LeafDigests digests_;

@@ -276,7 +276,7 @@ void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const
                         const DotSet* joins) {
   std::vector<DotSet> rests(contexts.size());
   for (size_t i = 0; i < contexts.size(); ++i)
-    if (!retained().covers(contexts[i])) rests[i] = minus(contexts[i], retained());
+    if (!in_staged_chunk_ && !retained().covers(contexts[i])) rests[i] = minus(contexts[i], retained());
   std::vector<HeldRow> rows = hold_rows(at, parts, contexts, rests, joins != nullptr);
 
   auto held = rows.begin();

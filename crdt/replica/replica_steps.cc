@@ -71,9 +71,10 @@ void Replica::take_step(size_t rows_max, const Merged& merged) {
   if (section <= delta.more.size()) steps_ = std::move(steps);
 }
 
-// Erases the cleared dots from up to `rows_max` rows of the first key that has a background clear.
+// Erases the cleared dots from up to `rows_max` rows of the first key that has a background clear. If no
+// key has one, trims the contexts that a sync has left.
 void Replica::sweep(size_t rows_max) {
-  if (sweeps_.empty()) return;
+  if (sweeps_.empty()) return strip_rows(waiting_.take(retained(), rows_max));
   remembered_.reset();
   const Bytes& prefix = sweeps_.all().begin()->first;
   const Sweep& sweep = sweeps_.all().begin()->second;

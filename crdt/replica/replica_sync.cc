@@ -20,6 +20,9 @@ namespace {
 
 constexpr size_t kRowOverhead = 24;    // the tag, id and lengths of a row in a chunk
 constexpr size_t kRowBytesSmall = 64;  // Rows up to this size are always sent in full.
+// A chunk stands for at most this many times its size in stored rows, because both sides read those rows.
+constexpr size_t kStoredPerSentMax = 32;
+constexpr size_t kStrippedAtOnceMax = 4096;  // Replica::sweep() trims the contexts of further rows.
 
 // Returns whether a position in the rows begins with the whole prefix of a key.
 bool has_key_prefix(BytesView place) {
@@ -77,7 +80,8 @@ class ChunkBuilder {
     if (is_item(name.tag)) last_item_ = name;
     size_ += kRowOverhead;
     std::vector<Dot> standing = dots_if_seen(name, bytes);
-    size_ += standing.empty() ? bytes.size() : standing.size() * kDotBytes;
+    size_ += standing.empty() ? bytes.size()
+                              : std::max(standing.size() * kDotBytes, bytes.size() / kStoredPerSentMax);
     rows.push_back({name, standing.empty() ? Bytes(bytes) : Bytes(), std::move(standing)});
   }
   // Whether the chunk ends in the middle of a key, at an item that is stored before the key's journal rows.
@@ -325,7 +329,7 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
 
 void Replica::end_scan(uint64_t number) {
   scans_.end(number);
-  strip_covered(retained());
+  strip_rows(waiting_.take(retained(), kStrippedAtOnceMax));
 }
 
 // -- The receiver
@@ -348,7 +352,7 @@ void Replica::go_on_by(const Difference& difference) {
   if (pull_) pull_->difference = difference;
 }
 
-Result<bool> Replica::receive(BytesView cursor, const Chunk& chunk) {
+Result<bool> Replica::receive(BytesView cursor, const Chunk& chunk, bool is_staged) {
   if (!pull_) return {Errc::invalid, "a chunk came while no exchange runs"};
   if (cursor != pull_->cursor) return {Errc::invalid, "a chunk came out of order"};
   if (!chunk.next.empty() && (chunk.next <= Bytes(cursor) || !has_key_prefix(chunk.next)))
@@ -357,14 +361,17 @@ Result<bool> Replica::receive(BytesView cursor, const Chunk& chunk) {
   if (!units) return units.error();
   if (Status checked = check_units(*this, *units, cursor, chunk.next); !checked) return checked.error();
 
+  if (is_staged) ahead_.expect(units->clock);
+  in_staged_chunk_ = is_staged;
   merge_range(std::move(*units), own_rows(*this, pull_->difference.equal, cursor, chunk.next));
+  in_staged_chunk_ = false;
   drop_late(cursor, chunk.next);
   pull_->cursor = chunk.next;
   if (!chunk.next.empty() && !canary(Canary::exchange_ends_early)) return false;
   const DotSet sender = std::move(pull_->clock);
   pull_.reset();
   clock_.join(sender);
-  if (scans_.empty()) strip_covered(sender);
+  if (scans_.empty()) strip_rows(waiting_.take(sender, kStrippedAtOnceMax));
   return true;
 }
 
@@ -404,6 +411,7 @@ void Replica::drop_late(BytesView cursor, BytesView next) {
   if (difference.equal.none() || canary(Canary::late_dots_stay)) return;
   const DotSet late = minus(pull_->clock, difference.had);
   if (late.empty()) return;
+  const Leaves suspects = clock_.intersects(late) || ahead_.is_unknown() ? ~Leaves() : ahead_.leaves(clock_);
   const auto is_late = [&](const auto& one) { return late.contains(one.dot); };
   std::vector<HeldRow> changed;
   const auto look = [&](BytesView key, BytesView bytes) {
@@ -417,7 +425,7 @@ void Replica::drop_late(BytesView cursor, BytesView next) {
   };
   const uint32_t end = next.empty() ? kTreeLeaves : digests_.leaf_at(next);
   for (uint32_t leaf = cursor.empty() ? 0 : digests_.leaf_at(cursor); leaf < end; ++leaf) {
-    if (!difference.equal[leaf] ||
+    if (!difference.equal[leaf] || !suspects[leaf] ||
         (!difference.sums.empty() && difference.sums[leaf] == digests_.sum_of(leaf)))
       continue;
     digests_.walk_leaf(rows_, leaf, std::cref(look));

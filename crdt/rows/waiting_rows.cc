@@ -2,6 +2,16 @@
 
 namespace atolldb::crdt {
 
+namespace {
+template <typename Visit>
+void each_span(const DotSet& dots, const Visit& visit) {
+  for (const DotSet::Entry& entry : dots.entries()) {
+    if (entry.base > 0) visit(Dot{entry.first_actor(), 1}, Dot{entry.actor, entry.base});
+    for (const DotSet::Interval& i : entry.above) visit(Dot{entry.actor, i.first}, Dot{entry.actor, i.last});
+  }
+}
+}  // namespace
+
 void WaitingRows::wait(const Bytes& row_key, const Dot& dot) {
   const auto [it, fresh] = rows_.try_emplace(row_key, dot);
   if (!fresh) {
@@ -19,22 +29,27 @@ void WaitingRows::remove(const Bytes& row_key) {
   rows_.erase(it);
 }
 
-std::vector<Bytes> WaitingRows::take(const DotSet& dots) {
+std::vector<Bytes> WaitingRows::take(const DotSet& dots, size_t rows_max) {
   std::vector<Bytes> out;
   if (rows_.empty()) return out;
-  const auto take_span = [&](const Dot& first, const Dot& last) {
+  each_span(dots, [&](const Dot& first, const Dot& last) {
     auto it = by_dot_.lower_bound({first, Bytes()});
-    while (it != by_dot_.end() && it->first <= last) {
+    while (it != by_dot_.end() && it->first <= last && out.size() < rows_max) {
       out.push_back(it->second);
       rows_.erase(it->second);
       it = by_dot_.erase(it);
     }
-  };
-  for (const DotSet::Entry& entry : dots.entries()) {
-    if (entry.base > 0) take_span({entry.first_actor(), 1}, {entry.actor, entry.base});
-    for (const DotSet::Interval& i : entry.above) take_span({entry.actor, i.first}, {entry.actor, i.last});
-  }
+  });
   return out;
+}
+
+bool WaitingRows::any_of(const DotSet& dots) const {
+  bool found = false;
+  each_span(dots, [&](const Dot& first, const Dot& last) {
+    const auto it = by_dot_.lower_bound({first, Bytes()});
+    found = found || (it != by_dot_.end() && it->first <= last);
+  });
+  return found;
 }
 
 std::vector<Bytes> WaitingRows::take(NodeNumber node, size_t rows_max) {

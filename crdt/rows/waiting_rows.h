@@ -23,8 +23,9 @@ class WaitingRows {
     wait(row_key, {context.entries().back().actor, context.entries().back().last()});
   }
   void remove(const Bytes& row_key);
-  // Removes and returns the rows that wait for one of these dots.
-  std::vector<Bytes> take(const DotSet& dots);
+  // Removes and returns up to `rows_max` rows that wait for one of these dots.
+  std::vector<Bytes> take(const DotSet& dots, size_t rows_max = SIZE_MAX);
+  bool any_of(const DotSet& dots) const;
   // Removes and returns up to `rows_max` rows that wait for any dot of this node.
   std::vector<Bytes> take(NodeNumber node, size_t rows_max);
   bool any_of(NodeNumber node) const;

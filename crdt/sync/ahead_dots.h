@@ -28,6 +28,9 @@ class AheadDots {
   DotSet dots(const DotSet& clock) const { return minus(dots_, clock); }
   Leaves leaves(const DotSet& clock) const { return any(clock) ? leaves_ : Leaves(); }
 
+  // Records dots that the version vector is certain to get. Rows bring their dots in random order, so add()
+  // alone would split the set into as many intervals as the partition has rows.
+  void expect(const DotSet& dots) { dots_.join(dots); }
   // Records the dots of parts that were merged without advancing the version vector.
   void add(const DotSet& clock, uint32_t leaf, const std::vector<Part>& parts) {
     dots_.subtract(clock);

@@ -93,6 +93,8 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
       }
     }
     scrub_.show(leaf, digest, leaves_);
+    out.bytes += key.size() + bytes.size();
+    out.leaf = leaf;
     if (row_type(row->name.tag).may_hold_old_baselines(bytes))
       if (const uint64_t old = old_baselines(decode_stored(row->name, bytes)); old != 0) {
         rows.note_old_baselines(key, old);

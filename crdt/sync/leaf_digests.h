@@ -63,8 +63,9 @@ class LeafDigests {
 
   struct Checked {
     std::vector<uint32_t> differing;  // leaves whose rows are missing, or older than what was written
-    size_t rows = 0;
-    bool all = false;  // The step has reached the last row, and the next step begins with the first.
+    size_t rows = 0, bytes = 0;
+    uint32_t leaf = 0;  // the leaf of the step's last row
+    bool all = false;   // The step has reached the last row, and the next step begins with the first.
   };
   // Takes one step of the scrub, which ends at whichever limit it reaches first.
   Checked check(Rows& rows, size_t rows_max, size_t bytes_max);

@@ -163,6 +163,17 @@ void Inbox::on(const Offer& m) {
     on(NeedExchange{m.partition, m.epoch});
 }
 
+void Inbox::on(const AskSync& m) {
+  const Partition* partition = admit_sender(m.partition, m.epoch);
+  if (partition != nullptr && m.epoch == partition->promised() && node_.own.standing == Standing::vote)
+    parts_.exchanges.on_ask(from_, m, *partition);
+}
+
+void Inbox::on(const SyncState& m) {
+  Coordinator* coordinator = parts_.coordinators.wake(m.partition);
+  if (coordinator != nullptr && coordinator->epoch() == m.epoch) coordinator->delegation().on_state(from_, m);
+}
+
 void Inbox::on(const Pull& m) {
   if (!node_.own.joining) parts_.exchanges.on_pull(from_, m);
 }

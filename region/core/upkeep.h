@@ -53,6 +53,7 @@ class Upkeep {
   void sweep();
   void remove_expired();
   void index_conflicts();
+  void spill_snapshots();
   void count_items();
 
   const NodeState& node_;

@@ -48,6 +48,8 @@ Lines find_orders(const Reports& nodes);
 Lines find_differing(const Reports& nodes);
 // Reports disks that fill up, clocks that are off, and nodes that need an upgrade.
 Lines find_remarks(const Reports& nodes);
+// Names the partitions that approach a limit of their size (docs/reference/limits.md, Large partitions).
+Lines find_large_partitions(const Placement& placement, const Reports& nodes);
 // Names replicas that differ although no update is in flight. Any such line makes `atoll status` fail.
 Lines find_lasting_differences(const Reports& nodes);
 // Names each node and reason that keeps the version vector entries of finished processes from being folded.

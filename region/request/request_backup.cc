@@ -43,6 +43,7 @@ constexpr uint8_t kPieceVersion = 1;
 constexpr size_t kPageKeysBytes = 2;
 // Nodes of version 0.4 treat this value as the largest page size.
 constexpr uint64_t kOneKeyWithCounters = 0x8001;
+constexpr uint64_t kAtOneMomentBit = 0x4000;
 // This tag differs from 1, with which an encoded context begins.
 constexpr uint64_t kCounterTag = 2;
 constexpr size_t kValueFields = 3, kTotalFields = 5;
@@ -127,11 +128,13 @@ Request dump_request(const Key& routing_key, const DumpQuery& query) {
   request.op = Op::dump;
   request.key = routing_key;
   request.value = query.prefix;
-  const bool is_smaller = query.page_keys < kDumpKeysMax || query.shows_counters;
+  const bool is_smaller = query.page_keys < kDumpKeysMax || query.shows_counters || query.at_one_moment;
   if (!query.cursor.empty() || is_smaller) request.args = {query.cursor};
   if (is_smaller)
     append_big_endian(request.args.emplace_back(),
-                      query.shows_counters ? kOneKeyWithCounters : query.page_keys, kPageKeysBytes);
+                      query.shows_counters ? kOneKeyWithCounters
+                                           : query.page_keys | (query.at_one_moment ? kAtOneMomentBit : 0),
+                      kPageKeysBytes);
   if (query.database) arg::DatabasePlusOne::set(request, *query.database + 1);
   return request;
 }
@@ -147,7 +150,9 @@ Result<DumpQuery> dump_query_of(const Request& request) {
   query.prefix = request.value;
   if (!request.args.empty()) query.cursor = request.args.front();
   if (request.args.size() == 2) {
-    const uint64_t keys = request.args[1].size() == kPageKeysBytes ? read_big_endian(request.args[1]) : 0;
+    uint64_t keys = request.args[1].size() == kPageKeysBytes ? read_big_endian(request.args[1]) : 0;
+    query.at_one_moment = keys > kAtOneMomentBit && keys <= kAtOneMomentBit + kDumpKeysMax;
+    if (query.at_one_moment) keys -= kAtOneMomentBit;
     if (keys == 0) return {Errc::invalid, "the page size of a dump has 2 bytes, and is at least 1"};
     query.shows_counters = keys == kOneKeyWithCounters;
     query.page_keys =

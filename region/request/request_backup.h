@@ -23,6 +23,9 @@ struct DumpQuery {
   // Asks for a page of one key, in which each sum has encode_counter() in place of its context. Nodes of
   // version 0.4 send an ordinary page.
   bool shows_counters = false;
+  // All pages show the partition as it was at the first page, and name that snapshot. If the coordinator
+  // lacks the snapshot, it answers Errc::not_found. Requires: placement by slots, and not `shows_counters`.
+  bool at_one_moment = false;
 };
 
 // Pieces ascend by hash, database, length of the key and key. The pieces of one key are consecutive, also

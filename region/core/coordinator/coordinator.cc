@@ -81,6 +81,7 @@ void Coordinator::on_promise(NodeNumber from, const Promise& promise) {
 
 void Coordinator::on_synced() {
   ++term_.syncs;
+  delegation_.on_synced();
   term_.work.awaited.note_change_of_all();
   // Reads of the whole partition wait until W replicas have the sync's updates, so the followers are asked
   // without delay to fetch them.
@@ -397,6 +398,7 @@ bool Coordinator::tick() {
   // A Progress message implies that this epoch has begun to serve, so none may be sent earlier (rule 12).
   if (term_.verdicts.may_tell_outcomes()) progress_.tick();
   ring_change_.tick();
+  delegation_.tick();
   if (is_cut_off(term_.node, term_.partition.id) &&
       (!term_.quorum.reaches() || term_.quorum.may_be_passed_over())) {
     scheduler_.waits().shorten_deadlines();
@@ -410,7 +412,7 @@ bool Coordinator::tick() {
   if (handing_over() || term_.node.leaving) scheduler_.waits().interrupt_long_scripts();
   scheduler_.run_released();
   answers_.expire();
-  return !idle();
+  return !idle() || delegation_.is_running();
 }
 
 // Replicas that are down do not keep the coordinator busy, because their return restarts the ticks.

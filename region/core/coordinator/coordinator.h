@@ -27,6 +27,7 @@
 #include "region/core/quorum/horizons.h"
 #include "region/core/quorum/progress_reports.h"
 #include "region/core/quorum/ring_change.h"
+#include "region/core/quorum/sync_delegation.h"
 
 namespace atolldb::region {
 
@@ -68,6 +69,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   const IncomingUpdates& incoming() const { return incoming_; }
   PendingAnswers& answers() { return answers_; }
   Horizons& horizons() { return horizons_; }
+  SyncDelegation& delegation() { return delegation_; }
 
   // -- Messages from the other replicas
 
@@ -177,6 +179,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   ProgressReports progress_;
   HandoverOffer handover_;
   Horizons horizons_;
+  SyncDelegation delegation_{term_};
   bool has_lone_clients_;
   Instant recounted_{INT64_MIN / 2};
 };

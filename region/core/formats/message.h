@@ -64,6 +64,8 @@ inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
   X(23, raise, Raise)                 \
   X(24, raised, Raised)               \
   X(25, offer, Offer)                 \
+  X(143, ask_sync, AskSync)           \
+  X(144, sync_state, SyncState)       \
   X(26, ask_leaf, AskLeaf)            \
   X(27, leaf, Leaf)                   \
   X(28, configuration, Configuration) \
@@ -225,6 +227,21 @@ struct Offer {
   PartitionId partition{};
   Epoch epoch;
   crdt::DotSet dots;
+};
+// A coordinator asks a follower for its SyncState (rule 51). Unless `lacks` is empty, the follower first
+// begins to pull those updates from `source`.
+struct AskSync {
+  PartitionId partition{};
+  Epoch epoch;
+  NodeNumber source{};
+  crdt::DotSet lacks = {};
+};
+struct SyncState {
+  PartitionId partition{};
+  Epoch epoch;
+  crdt::DotSet clock;
+  bool is_busy = false;  // A sync of the partition is queued, or is being received or merged.
+  uint64_t chunks = 0;   // This grows whenever the sender receives or merges a chunk of any partition.
 };
 struct SendAgain {  // The sender dropped some updates of this epoch, and can accept them now.
   PartitionId partition{};
@@ -396,6 +413,8 @@ struct Survey {
   uint64_t data_bytes = 0;
   uint64_t free_bytes = 0;    // UINT64_MAX: unknown
   bool has_proposal = false;  // The sender has accepted a steward's proposal for the next revision.
+  std::vector<std::pair<PartitionId, uint64_t>> sizes =
+      {};  // the measured bytes of partitions, only with slots
 };
 // These carry a Paxos ballot for the next topology revision, and a node's vote (rule 22, file_vote.h).
 struct AskFileVote {

@@ -215,6 +215,7 @@ template <typename Io>
 void fields(Io& io, Survey& m) {
   io(m.asked, m.revision, m.votes, m.overdue, m.back, m.arrived, m.partitions, m.data_bytes, m.free_bytes,
      m.has_proposal);
+  io.behind(!m.sizes.empty(), m.sizes);
 }
 template <typename Io>
 void fields(Io& io, AskFileVote& m) {
@@ -261,6 +262,14 @@ void fields(Io& io, AskHotKeys& m) {
 template <typename Io>
 void fields(Io& io, HotAnswer& m) {
   io(m.token, m.report);
+}
+template <typename Io>
+void fields(Io& io, AskSync& m) {
+  io(m.partition, m.epoch, m.source, m.lacks);
+}
+template <typename Io>
+void fields(Io& io, SyncState& m) {
+  io(m.partition, m.epoch, m.clock, m.is_busy, m.chunks);
 }
 template <typename Io>
 void fields(Io& io, ItemWait& m) {

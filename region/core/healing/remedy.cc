@@ -6,6 +6,7 @@
 
 #include "crdt/base/canary.h"
 #include "topology/known_nodes.h"
+#include "topology/ring.h"
 #include "topology/ring_needs.h"
 
 namespace atolldb::region {
@@ -91,6 +92,22 @@ class Doctor {
     return least.value_or(0);
   }
 
+  // Returns the measured bytes that move to the node. The largest partition counts twice, because its sync is
+  // staged on the disk before it is merged.
+  uint64_t measured_growth(NodeNumber node, const topology::Topology& to) const {
+    if (found_.sizes.empty()) return 0;
+    const topology::Ring before(now_.ring_file(), home_.id), after(to, home_.id);
+    uint64_t sum = 0, largest = 0;
+    for (const auto& [id, bytes] : found_.sizes) {
+      if (raw(id) >= to.placement.partitions ||
+          std::ranges::count(after.replicas(id), node) <= std::ranges::count(before.replicas(id), node))
+        continue;
+      sum += bytes;
+      largest = std::max(largest, bytes);
+    }
+    return sum + largest;
+  }
+
   std::optional<Obstacle> find_small_disk(const std::map<NodeNumber, uint32_t>& newcomers,
                                           const topology::Topology& to) const {
     if (canary(Canary::steward_fills_disks)) return std::nullopt;
@@ -102,7 +119,8 @@ class Doctor {
       const Findings::Disk& disk = found_.able.at(node);
       const uint64_t then = (uint64_t{disk.partitions} + gets) * bytes_per_partition();
       // With slots, a larger data file may hold a large group instead of space that can be used again.
-      const uint64_t growth = to.placement.by_slots ? gets * bytes_per_partition() + extra[node]
+      const uint64_t growth = to.placement.by_slots ? std::max(gets * bytes_per_partition() + extra[node],
+                                                               measured_growth(node, to))
                                                     : then - std::min(then, disk.data_bytes);
       if (disk.free_bytes.value_or(UINT64_MAX) <
           growth + growth / 4 + kMemtablesOfReserve * now_.file.memtable_bytes)

@@ -31,6 +31,7 @@ struct Findings {
   // These concern the change that is under way.
   bool moves_elsewhere = false;  // It moves partitions in another region.
   bool has_arrived = false;  // All partitions of this region have ended it, and removed nodes have stopped.
+  std::map<PartitionId, uint64_t> sizes = {};  // the bytes of the partitions that some replica has measured
 };
 
 struct Remedy {

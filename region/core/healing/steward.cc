@@ -71,6 +71,8 @@ Survey Steward::survey(uint64_t asked) const {
   out.data_bytes = usage.map_bytes + usage.memtable_bytes;
   out.free_bytes = node_.full ? 0 : free_bytes_().value_or(UINT64_MAX);
   out.has_proposal = voter_.has_stewards_proposal();
+  if (node_.topology.placement.by_slots)
+    for (const auto& [id, size] : node_.held.sizes) out.sizes.emplace_back(id, size.bytes);
   return out;
 }
 
@@ -159,6 +161,7 @@ Findings Steward::gather() const {
     if (!said.votes || (node != node_.self && !node_.peers.up(node))) continue;
     const auto free_bytes = said.free_bytes == UINT64_MAX ? std::nullopt : std::optional(said.free_bytes);
     found.able[node] = {free_bytes, said.data_bytes, said.partitions};
+    for (const auto& [id, bytes] : said.sizes) found.sizes[id] = std::max(found.sizes[id], bytes);
   }
   for (const auto& [node, count] : missed_by)
     if (absences_.is_most(count) || canary(Canary::one_witness_takes_out)) found.overdue.insert(node);

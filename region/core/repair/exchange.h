@@ -118,6 +118,7 @@ class Exchanges {
   void on_pull(NodeNumber from, const Pull& pull);
   void on_chunk(NodeNumber from, const Chunk& chunk);
   void on_pull_gone(NodeNumber from, const PullGone& gone);
+  void on_ask(NodeNumber from, const AskSync& ask, const Partition& partition);
   void on_peer_down(NodeNumber node);
   void tick();
 
@@ -184,6 +185,11 @@ class Exchanges {
   void stop(PartitionId partition, storage::Batch& batch);
   void give_up(PartitionId partition);
   bool is_from_former_replica(const Partition& partition, NodeNumber from, const Chunk& chunk) const;
+  // These are in exchange_delegation.cc.
+  bool is_delegated(PartitionId partition) const;
+  bool is_long_sync(const Partition& partition, const Chunk& chunk) const;
+  bool try_delegate(Partition& partition, NodeNumber from, const Chunk& chunk);
+
   void start_next();
   void drop_departed();
   bool gives_way(PartitionId partition, const Running& running, bool silent) const;
@@ -269,6 +275,7 @@ class Exchanges {
   int64_t teach_bytes_ = 0;  // bytes that the rate limit allows to send to future replicas now
   Instant taught_{INT64_MIN / 2};
   uint64_t next_pull_ = 0;
+  uint64_t chunks_ = 0;  // Counts the chunks that this process has staged, and those that it has merged.
 };
 
 }  // namespace atolldb::region

@@ -7,6 +7,7 @@
 // for the old row. No rows can match such a digest. It is computed again once every other holder of the
 // partition, in all regions, has sent its rows and none of them has anything that this replica may lack.
 
+#include <array>
 #include <map>
 #include <memory>
 #include <optional>
@@ -49,6 +50,8 @@ class Scrub {
     std::set<NodeNumber> in_vain = {};  // holders whose latest answer had nothing that may be lacking here
   };
 
+  bool has_grown() const;
+  void measure(PartitionId partition, const crdt::LeafDigests::Checked& step);
   void ask();
   Search& find_or_begin_search(const LeafName& leaf, const Partition& partition);
   bool is_exhausted(const Search& search, const LeafName& leaf, const Partition& partition) const;
@@ -63,7 +66,9 @@ class Scrub {
   std::optional<PartitionId> at_;  // nothing: it waits for the next round
   bool is_round_ = false;          // Otherwise, only that partition is checked, to find its old baselines.
   Instant next_{INT64_MIN};
-  Instant answer_by_{INT64_MIN};  // to what was asked last
+  uint64_t stored_at_round_ = 0;                    // the size of the store when the latest round began
+  std::array<uint64_t, kTreeLeaves> leaf_bytes_{};  // what has been read of the partition `at_`
+  Instant answer_by_{INT64_MIN};                    // to what was asked last
   LeafName asked_for_{};
   NodeNumber asked_of_{};
   std::map<LeafName, Search> searches_;

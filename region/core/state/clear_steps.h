@@ -24,6 +24,9 @@ struct ClearSteps {
   size_t merged_at_once_max = 5'000;
   size_t merged_a_step = 1'024;
   size_t append_bytes_max = 16U << 10;  // after which a stream's updates go on in another message
+  size_t sync_chunk_bytes = 256U << 10;
+  size_t own_sync_chunks_max = 16;       // A coordinator leaves a longer sync to its followers (rule 51).
+  size_t spilled_from_bytes = 2U << 20;  // A partition's snapshot then moves its earlier rows to the store.
 };
 
 }  // namespace atolldb::region

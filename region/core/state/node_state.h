@@ -92,6 +92,12 @@ struct HeldRows {
     Instant next{INT64_MIN};
   };
   std::map<LeafName, Missing> missing;
+  // The scrub measures the rows of each partition, and lists the partitions of at least kListedBytesMin.
+  struct Size {
+    static constexpr uint64_t kListedBytesMin = 1U << 20;
+    uint64_t bytes = 0, largest_leaf_bytes = 0;
+  };
+  std::map<PartitionId, Size> sizes;
   // Partitions whose rows differ from another node's although the version vectors are equal (comparisons.h).
   std::set<std::pair<PartitionId, NodeNumber>> differing;
   // Partitions that lack updates which the other node has and nobody is sending (clock_gaps.h).

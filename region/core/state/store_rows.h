@@ -53,7 +53,7 @@ class StoreRows final : public crdt::IndexedRows {
   DeadlineIndex& deadlines_;
   OldBaselines& old_baselines_;
   crdt::ChangedRows pending_;
-  DumpSnapshots snapshots_;
+  DumpSnapshots snapshots_{store_};
   std::set<PartitionId>& damaged_;
 };
 

@@ -1,0 +1,103 @@
+#include "region/core/quorum/sync_delegation.h"
+
+#include <algorithm>
+#include <string>
+
+#include "crdt/base/canary.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr Duration kAskSyncEvery = Duration::millis(100);
+constexpr Duration kDelegationPatience = Duration::seconds(15);  // This allows two offers of a handover.
+constexpr uint32_t kDelegationsMax = 3;
+}  // namespace
+
+std::vector<NodeNumber> SyncDelegation::able_followers() const {
+  std::vector<NodeNumber> out;
+  for (const Follower& follower : term_.quorum.followers()) {
+    const Peer* peer = term_.node.peers.find(follower.node);
+    if (peer != nullptr && peer->up && !peer->full && !peer->leaving && follower.counts != 0 &&
+        follower.promise_counts && term_.node.peers.votes(follower.node))
+      out.push_back(follower.node);
+  }
+  return out;
+}
+
+bool SyncDelegation::is_possible() const {
+  const NodeState& node = term_.node;
+  return node.region_serves() && !node.leaving && !node.full && !node.rings.moves(term_.partition.id) &&
+         able_followers().size() >= term_.quorum.members().w();
+}
+
+bool SyncDelegation::begin(NodeNumber source, const crdt::DotSet& clock) {
+  if (!term_.active || !term_.verdicts.may_tell_outcomes() || failures_ >= kDelegationsMax || !is_possible())
+    return false;
+  source_ = source;
+  goal_ = crdt::minus(clock, term_.partition.data().clock());
+  states_.clear();
+  progressed_ = term_.now();
+  asked_ = progressed_ - kAskSyncEvery;
+  if (is_running())
+    term_.node.note(LogLevel::info,
+                    "the followers fetch a long sync partition=" + std::to_string(raw(term_.partition.id)) +
+                        " peer=" + term_.node.name_of(source));
+  return true;
+}
+
+// A follower gets more than was asked for if the source has taken writes since. The other followers need
+// those updates as well, or the next coordinator could not commit them.
+void SyncDelegation::on_state(NodeNumber from, const SyncState& state) {
+  if (!is_running()) return;
+  SyncState& known = states_[from];
+  if (known.is_busy && known.chunks != state.chunks) progressed_ = term_.now();
+  known = state;
+  goal_.join(crdt::minus(state.clock, term_.partition.data().clock()));
+}
+
+AskSync SyncDelegation::question_for(NodeNumber follower, bool may_fetch) const {
+  AskSync ask{term_.partition.id, term_.epoch};
+  const auto own = states_.find(follower);
+  if (own == states_.end() || own->second.is_busy) return ask;
+  const crdt::DotSet lacks = crdt::minus(goal_, own->second.clock);
+  for (const auto& [other, state] : states_) {
+    if (state.is_busy || !state.clock.intersects(lacks)) continue;
+    ask.source = other;
+    ask.lacks = lacks;
+    ask.lacks.intersect(state.clock);
+    return ask;
+  }
+  return may_fetch ? AskSync{ask.partition, ask.epoch, source_, lacks} : ask;
+}
+
+// Each attempt chooses another follower to pull from the source, because one of them may be unable to reach
+// it.
+void SyncDelegation::tick() {
+  if (!is_running() || term_.now() - asked_ < kAskSyncEvery) return;
+  asked_ = term_.now();
+  goal_.subtract(term_.partition.data().clock());
+  const Peers& peers = term_.node.peers;
+  const Duration delay = peers.find(source_) != nullptr ? peers.delay(term_.node.now, source_) : Duration{};
+  const bool is_stuck =
+      term_.now() - progressed_ > kDelegationPatience + delay && !canary(Canary::delegated_sync_awaited);
+  if (is_stuck || !is_possible()) {
+    ++failures_;
+    return goal_.clear();
+  }
+  const std::vector<NodeNumber> able = able_followers();
+  std::erase_if(states_, [&](const auto& one) { return std::ranges::count(able, one.first) == 0; });
+  for (const NodeNumber follower : able)
+    term_.work.out.send(follower, question_for(follower, follower == able[failures_ % able.size()]));
+}
+
+std::optional<NodeNumber> SyncDelegation::heir() const {
+  std::vector<NodeNumber> holders = able_followers();
+  std::erase_if(holders, [this](NodeNumber node) {
+    const auto at = states_.find(node);
+    return at == states_.end() || at->second.is_busy || !at->second.clock.covers(goal_);
+  });
+  const size_t needed = canary(Canary::heir_alone_has_sync) ? 1 : term_.quorum.members().w();
+  return holders.size() >= needed ? std::optional(holders.front()) : std::nullopt;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,53 @@
+// Decides which syncs a coordinator leaves to its followers, and is the followers' side of that (rule 51).
+
+#include "region/core/coordinator/coordinator.h"
+#include "region/core/repair/exchange.h"
+#include "region/core/repair/exchange_cursor.h"
+
+namespace atolldb::region {
+
+bool Exchanges::is_delegated(PartitionId id) const {
+  const Partition* partition = node_.topology.placement.by_slots ? wake_(id) : nullptr;
+  Coordinator* coordinator = partition != nullptr ? partition->coordinator() : nullptr;
+  return coordinator != nullptr && !coordinator->deposed() && coordinator->delegation().is_running();
+}
+
+// Extrapolates the number of chunks from the leaves that they have covered, so that few are fetched in vain.
+// A few chunks can also take long, if they delete many of this replica's rows.
+bool Exchanges::is_long_sync(const Partition& partition, const Chunk& chunk) const {
+  constexpr uint64_t kOwnBytesMax = 32U << 20;
+  const crdt::Leaves differing = ~crdt::leaves_of(chunk.equal);
+  const auto own = held_.sizes.find(partition.id);
+  if (own != held_.sizes.end() && own->second.bytes / kTreeLeaves * differing.count() > kOwnBytesMax)
+    return true;
+  size_t chunks = partition.staging.staged() + size_t{1};
+  if (is(kRows, chunk.cursor) && is(kRows, chunk.next)) {
+    const uint32_t reached = partition.data().digests().leaf_at(chunk.next.substr(1));
+    chunks += chunks * (differing >> (reached + 1)).count() /
+              std::max<size_t>(1, (differing << (kTreeLeaves - 1 - reached)).count());
+  }
+  return chunks > node_.clears.own_sync_chunks_max;
+}
+
+// Only a cluster with slots has large partitions by design, and all its nodes know the messages.
+bool Exchanges::try_delegate(Partition& partition, NodeNumber from, const Chunk& chunk) {
+  Coordinator* coordinator = partition.coordinator();
+  if (!node_.topology.placement.by_slots || coordinator == nullptr || coordinator->deposed() ||
+      !node_.store.has_reserve() || !is_long_sync(partition, chunk) ||
+      !coordinator->delegation().begin(from, chunk.clock))
+    return false;
+  storage::Batch batch;
+  abandon(partition.id, batch);
+  if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
+  return true;
+}
+
+void Exchanges::on_ask(NodeNumber from, const AskSync& ask, const Partition& partition) {
+  const auto is_busy = [&] { return wanted(partition.id) || partition.staging.any(); };
+  const Peer* source = node_.peers.find(ask.source);
+  if (!ask.lacks.empty() && source != nullptr && source->up && !is_busy())
+    want(partition.id, ask.source, false, ask.lacks);
+  work_.out.send(from, SyncState{partition.id, ask.epoch, partition.data().clock(), is_busy(), chunks_});
+}
+
+}  // namespace atolldb::region
