@@ -88,7 +88,9 @@ std::optional<uint32_t> update_of(const Operation& operation, const Facts& facts
         for (auto at = first; at != indices.end(); ++at) {
           const Update& update = facts.updates()[*at];
           if (!matches(operation, update)) continue;
-          if (by_answerer && topology.nodes[update.machine % topology.nodes.size()].number != operation.by)
+          // After an inquiry, a later coordinator gives the reply to a guarded write.
+          if (by_answerer && !update.guarded &&
+              topology.nodes[update.machine % topology.nodes.size()].number != operation.by)
             continue;
           if (held && facts.holders(update) < w) continue;
           if (fitting && !fits(operation, update, facts)) continue;
