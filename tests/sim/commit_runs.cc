@@ -109,6 +109,21 @@ void write_changes_nothing(uint64_t seed) {
   expect(s.is_done(read) && s.is_done(write), "a write without effect is answered after a later read");
 }
 
+// A DEL that finds nothing begins a batch, in which an old client's SET and DEL cancel each other out.
+void unguarded_writes_cancel_out(uint64_t seed) {
+  using region::Op;
+  WorldOptions options = ReplicaStage::options(seed);
+  options.keep_facts = true;
+  ReplicaStage s(options);
+  for (int i = 0; i < 2; ++i) s.start(s.x, s.request(Op::del, "key"), {});
+  s.world.use_old_clients();
+  const auto write = s.start(s.x, s.request(Op::set, "key", "brief"), {});
+  s.start(s.x, s.request(Op::del, "key"));
+  expect(
+      s.is_done(write) && std::ranges::count(s.world.facts().updates(), Bytes("brief"), &Update::value) == 1,
+      "a write is acknowledged without a commit");
+}
+
 // A client of y waits for an item. A push and a rival's pop queue up behind two other writes (rule 43).
 void rival_follows_push(uint64_t seed, bool does_woken_pop) {
   using region::Op;
@@ -325,6 +340,7 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: paused scripts", scripts_pause},
       {"commit: busy key", update_meets_busy_key},
       {"commit: write without effect", write_changes_nothing},
+      {"commit: writes cancel out", unguarded_writes_cancel_out},
       {"commit: woken client", [](uint64_t seed) { rival_follows_push(seed, true); }},
       {"commit: woken client is gone", [](uint64_t seed) { rival_follows_push(seed, false); }},
       {"commit: sum", sum_waits},

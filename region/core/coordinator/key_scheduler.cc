@@ -359,9 +359,11 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
     for (const Finished& one : all) waits_.refuse(one.waiter, error);
   };
   if (term_.is_damaged()) return refuse_all({Errc::unavailable, kBeingRepaired});
-  // Writes that cancel each other out still need their receipts, because each has seen the earlier ones.
-  const auto needs_receipt = [](const Finished& one) { return one.wrote && is_guarded(one.waiter.request); };
-  if (!update && all.size() > 1 && std::ranges::any_of(all, needs_receipt)) {
+  // Writes that cancel each other out still need a commit, because the later requests have seen them. That
+  // includes unguarded writes which have joined a guarded write without effect.
+  const auto needs_receipt = [](const Finished& one) { return is_guarded(one.waiter.request); };
+  if (!update && all.size() > 1 && std::ranges::any_of(all, &Finished::wrote) &&
+      std::ranges::any_of(all, needs_receipt)) {
     update = crdt::Delta{.key = all.front().waiter.request.key, .contexts = {term_.partition.data().clock()}};
     update->dots.insert(term_.next_dot());
   }
