@@ -132,9 +132,7 @@ void classify(const crdt::Delta& delta, Update& update) {
     update.kind = UpdateKind::add;
   else if (element_live)
     update.kind = UpdateKind::sadd;
-  else if (string)
-    update.kind = UpdateKind::del;
-  else if (elements)
+  else if (elements && !string)
     update.kind = UpdateKind::srem;
   else if (!delta.parts.empty() && std::ranges::all_of(delta.parts, [](const crdt::Part& part) {
              return part.name.tag == crdt::RowTag::journal;
