@@ -186,7 +186,7 @@ backup_environment = {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_lo
 test('cluster backup', python, args: [files('backup_test.py'), '-k', 'bring_everything_back'],
   env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 # The class Releases builds both releases, as the upgrade test does.
-foreach name, suite : {'NewClusters': 'cluster', 'Releases': 'long'}
+foreach name, suite : {'NewClusters': 'cluster', 'Folds': 'long', 'Releases': 'long'}
   test('cluster placement ' + name, python, args: [files('placement_test.py'), name], env: backup_environment,
     depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: suite != 'long', timeout: 1800)
 endforeach

@@ -134,9 +134,10 @@ class NewClusters(PlacementTest):
                 Client(server.port) as redis:
             write(cluster, [("SET", key, 1) for key in keys])
             for key in keys:
-                url = "http://127.0.0.1:{}/v1/inspect?key={}".format(cluster.port("eu-1") + 1000, urllib.parse.quote(key))
-                with urllib.request.urlopen(url) as answer:
-                    self.assertEqual(json.load(answer)["partition"], redis.call("CLUSTER", "KEYSLOT", key) * 12 // 16384)
+                url = "http://127.0.0.1:{}/v1/inspect?key=".format(cluster.port("eu-1") + 1000)
+                slot = redis.call("CLUSTER", "KEYSLOT", key)
+                with urllib.request.urlopen(url + urllib.parse.quote(key)) as answer:
+                    self.assertEqual(json.load(answer)["partition"], slot * 12 // 16384)
 
             write(cluster, [("INCR", "{tag}%d" % i) for i in range(1000)])
             wait_until("the estimate includes the tag",
@@ -146,6 +147,17 @@ class NewClusters(PlacementTest):
             write(cluster, [("DEL", "{tag}1")])
             self.atoll(cluster, "restore", folder, "--prefix", "{tag}", "--yes")
             self.assertEqual(cluster.atoll("get", "{tag}1"), "1")
+
+
+class Folds(PlacementTest):
+    def test_starts_are_folded_when_all_databases_are_whole(self):
+        with Cluster("eu,us", 1, partitions=20, whole="0-15") as cluster:
+            for _ in range(6):
+                cluster.kill("eu")
+                cluster.start("eu")
+                write(cluster, [("SELECT", 3), ("SET", "k", 1)])
+            wait_until("the starts are folded", lambda: cluster.atoll(
+                "inspect", "k", "--database", "3", "--json", check=False).count('"all"') >= 2)
 
 
 class Releases(PlacementTest):
@@ -162,7 +174,7 @@ class Releases(PlacementTest):
             self.assert_refused("version 0.5 or later", self.releases[-1], "export", "-t", edited)
             cluster.kill("eu")
             for old in self.releases:
-                self.assert_node_refused('unknown key "placement"', old, cluster, cluster.topology)
+                self.assert_node_refused("unknown key ..placement", old, cluster, cluster.topology)
                 self.assert_node_refused("has format 10", old, cluster, edited)
 
     def test_their_commands_use_a_new_cluster_without_slots(self):

@@ -28,6 +28,7 @@ def without_negative_zero(reply):
 
 
 class OneRegion(SharedClusterTest):
+    placement = "hash"  # Upgraded clusters keep this placement.
     nodes = 1
 
     def setUp(self):
