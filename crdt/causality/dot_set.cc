@@ -1,6 +1,7 @@
 #include "crdt/causality/dot_set.h"
 
 #include <algorithm>
+#include <optional>
 
 #include "crdt/base/int128.h"
 
@@ -87,6 +88,32 @@ bool covers_entry(const Entry& a, const Entry& b) {
   return true;
 }
 
+// Most entries are one run of counters, and the next functions combine such entries without allocating.
+std::optional<Interval> only_span(const Entry& entry) {
+  if (entry.above.size() != (entry.base == 0 ? 1U : 0U)) return std::nullopt;
+  return entry.base == 0 ? entry.above.front() : Interval{1, entry.base};
+}
+
+// The span may be empty.
+void assign_span(Entry& entry, const Interval& span) {
+  entry.above.clear();
+  entry.base = span.first == 1 ? span.last : 0;
+  if (span.first > 1 && span.first <= span.last) entry.above.push_back(span);
+}
+
+// In these two functions, `out` may be `a`.
+void assign_common(Entry& out, const Entry& a, const Entry& b) {
+  const std::optional<Interval> x = only_span(a), y = only_span(b);
+  if (!x || !y) return assign(out, common(spans_of(a), spans_of(b)));
+  assign_span(out, {std::max(x->first, y->first), std::min(x->last, y->last)});
+}
+
+void assign_without(Entry& out, const Entry& a, const Entry& b) {
+  const std::optional<Interval> x = only_span(a), y = only_span(b);
+  if (!x || !y || y->first > x->first) return assign(out, without(spans_of(a), spans_of(b)));
+  assign_span(out, {std::max(x->first, y->last + 1), x->last});
+}
+
 void insert_span(Entry& entry, uint64_t first, uint64_t last) {
   if (entry.above.empty() && first <= entry.base + 1) {
     entry.base = std::max(entry.base, last);
@@ -144,11 +171,11 @@ void combine_counters(const Entry& a, const Entry& b, Combined how, Entry& out) 
       out.base = std::max(a.base, b.base);
       return;
     case Combined::both:
-      if (!are_prefixes) return assign(out, common(spans_of(a), spans_of(b)));
+      if (!are_prefixes) return assign_common(out, a, b);
       out.base = std::min(a.base, b.base);
       return;
     case Combined::first_only:
-      if (!covers_entry(b, a)) assign(out, without(spans_of(a), spans_of(b)));
+      if (!covers_entry(b, a)) assign_without(out, a, b);
       return;
   }
 }
@@ -312,7 +339,7 @@ void DotSet::subtract(const DotSet& other) {
     while (j != other.entries_.end() && j->actor < entry.actor) ++j;
     if (j == other.entries_.end() || j->actor != entry.actor) return false;
     if (covers_entry(*j, entry)) return true;
-    assign(entry, without(spans_of(entry), spans_of(*j)));
+    assign_without(entry, entry, *j);
     return false;
   });
 }
@@ -327,7 +354,7 @@ void DotSet::intersect(const DotSet& other) {
     while (j != other.entries_.end() && j->actor < entry.actor) ++j;
     if (j == other.entries_.end() || j->actor != entry.actor) return true;
     if (covers_entry(*j, entry)) return false;
-    assign(entry, common(spans_of(entry), spans_of(*j)));
+    assign_common(entry, entry, *j);
     return entry.base == 0 && entry.above.empty();
   });
 }
@@ -357,9 +384,11 @@ bool DotSet::is_one_dot() const {
 
 void DotSet::each(const std::function<bool(const Dot&)>& visit) const {
   for (const Entry& entry : entries_)
-    for (const Interval& span : spans_of(entry))
+    for (size_t i = 0; i <= entry.above.size(); ++i) {
+      const Interval span = i == 0 ? Interval{1, entry.base} : entry.above[i - 1];
       for (uint64_t counter = span.first; counter <= span.last && !is_endless(span); ++counter)
         if (!visit({entry.actor, counter})) return;
+    }
 }
 
 DotSet join(DotSet a, const DotSet& b) {

@@ -1,6 +1,7 @@
 #include "crdt/encoding/codec.h"
 
 #include <algorithm>
+#include <cstring>
 
 namespace atolldb::crdt {
 
@@ -10,14 +11,15 @@ constexpr size_t kActorsAhead = 16;  // the most entries that are preallocated, 
 
 template <int kWidth>
 void put_big_endian(char* to, uint64_t value) {
-  for (int i = 0; i < kWidth; ++i) to[i] = static_cast<char>(value >> (8 * (kWidth - 1 - i)));
+  const uint64_t swapped = __builtin_bswap64(value << (64 - 8 * kWidth));
+  std::memcpy(to, &swapped, kWidth);
 }
 
 template <int kWidth>
 uint64_t get_big_endian(const char* from) {
   uint64_t value = 0;
-  for (int i = 0; i < kWidth; ++i) value = value << 8 | static_cast<uint8_t>(from[i]);
-  return value;
+  std::memcpy(&value, from, kWidth);
+  return __builtin_bswap64(value) >> (64 - 8 * kWidth);
 }
 
 void pack_actor(const Actor& actor, char* to) {

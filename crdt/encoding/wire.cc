@@ -95,7 +95,8 @@ uint64_t Reader::length(int width, uint64_t least) {
   return ok() ? value : 0;
 }
 
-uint64_t Reader::wide_uint() {
+// Timestamps, log positions and counters take this path, so the calls are inlined for each width.
+[[gnu::flatten]] uint64_t Reader::wide_uint() {
   uint8_t head = 0;
   if (!take(head)) return 0;
   switch (head) {
