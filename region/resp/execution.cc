@@ -204,6 +204,17 @@ void Execution::end_combining(const Step& step) {
   if (releases) steps_.push_back({.kind = Step::Kind::release});
 }
 
+// Repeats a transaction whose first commit has found its draft lost. Returns false if any other step may have
+// had an effect or a reply, or if the transaction has claimed watched keys.
+bool Execution::begin_again() {
+  if (any_done_ || running_.size() > 1 || !stopped_by_.empty() || !watched_.tokens.empty() ||
+      plan_.is_lone() || ++combinings_repeated_ > kCombiningsRepeatedMax ||
+      !adopt(plan_.steps(Grouping::whole)))
+    return false;
+  steps_.push_front({.kind = Step::Kind::unhold});
+  return true;
+}
+
 // `reply` is the beginning of the step's reply.
 void Execution::note_outcome(BytesView reply, bool changes) {
   const bool not_done =
@@ -295,6 +306,8 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   region::Response response = co_await c.ask(std::move(request));
   const bool wrote = response.number != 0;
   const bool is_refused = response.outcome == region::Outcome::rejected && response.code == Errc::refused;
+  const bool is_busy = response.outcome == region::Outcome::rejected && response.code == Errc::busy;
+  if (is_busy && held_keys_.commit_of(step) && begin_again()) co_return;
   if (is_refused && step.pieces.size() > 1 && !region::is_own(step.key)) {
     if (name_.empty()) name_ = random_place(c.random);
     split_group(step, replies);

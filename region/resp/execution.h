@@ -84,6 +84,7 @@ class Execution {
   Routine fetch_replies(Conversation& c);
   Routine publish_messages(Conversation& c);
   void end_combining(const Step& step);
+  bool begin_again();
 
   Routine check_watches(Conversation& c, bool claims);
   Routine release_watches(Conversation& c);

@@ -140,6 +140,21 @@ TEST_CASE("transactions: a hold ends and the key changes, its commands fail and 
         (is_first_commit_late ? ":0\r\n" : ":1\r\n"));
 }
 
+TEST_CASE("transactions: the holds end once before the first commit, the transaction begins again",
+          "[region]") {
+  TransactionWorld world;
+  RedisClient &client = world.connect(world.other), &rival = world.connect(world.other);
+  world.ask(rival, {"SADD", "a", "x"});
+  bool was_late = false;
+  client.on_request = [&](const region::Request& request) {
+    if (request.op != region::Op::transaction || region::stays_open(request) || std::exchange(was_late, true))
+      return;
+    rival.send({"SADD", "a", "y"});
+    REQUIRE(world.run_until([&] { return rival.pump(); }));
+  };
+  CHECK(world.exec(client, {{"SUNIONSTORE", "copy", "a"}, {"DEL", "a"}}) == "*2\r\n:2\r\n:1\r\n");
+}
+
 TEST_CASE("transactions: a watch fails after the keys are held, the held keys are released at once",
           "[region]") {
   TransactionWorld world;
