@@ -144,7 +144,8 @@ void KeyScheduler::expire(Errc code, const char* why, Instant due) {
 void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   KeyWaits::Waiter* first = waits_.next_ready(key);
   if (first == nullptr ||
-      !(runs_on_draft(first->request.op) || (is_guarded(first->request) && may_join_guarded(*first))) ||
+      !(runs_on_draft(first->request.op) ||
+        (is_guarded(first->request) && waits_.may_join_guarded(*first))) ||
       (runs_script(first->request.op) && !has_turn))
     return waits_.end_turn(key);
   // The batch waits if replicas or a checkpoint must catch up. On a full disk it runs, since it may delete.
@@ -294,6 +295,11 @@ Result<Batch::Ran> KeyScheduler::run_request(Batch& batch, const Request& reques
   const uint64_t steps = steps_left;
   auto ran = batch.run(request, seed_of(request, work.prng), steps_left);
   work.scripts.spend(steps - steps_left);
+  // The write of an SMOVE has held its member until now, and ends that hold.
+  if (ran && ran->progress == Batch::Progress::ended && step_of(request) == MoveStep::finish) {
+    ran->response.number = 1;
+    waits_.release_member(request);
+  }
   // A later transaction that watches the key must fail, although this write is not committed yet.
   if (ran && ran->progress == Batch::Progress::ended && !is_uncommitted(request) &&
       batch.draft().has_changes())
@@ -315,7 +321,7 @@ bool KeyScheduler::may_follow(const Request& last, const KeyWaits::Waiter& next,
   if (may_be_cancelled(term_, last) || may_be_cancelled(term_, request)) return false;
   if (batch.draft().has_writes() && waits_.must_wake_between(last, request)) return false;
   if (is_batched(last.op)) return is_batched(request.op);
-  if (!runs_on_draft(last.op)) return may_join_guarded(next);
+  if (!runs_on_draft(last.op)) return waits_.may_join_guarded(next);
   if (term_.node.compatibility.dot_sharing() != crdt::DotSharing::within_rows) return false;
   if (runs_script(last.op)) return runs_script(request.op);
   return is_transaction(request.op) && !request.passes_holds && !is_uncommitted(request) &&

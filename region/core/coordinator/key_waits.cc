@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "region/core/operations/conditions.h"
+#include "region/core/operations/member_versions.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/patience.h"
 #include "region/request/request_list.h"
@@ -66,14 +67,22 @@ void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter
   if (waiter.to.token != 0) work.out.send(waiter.to.via, ForwardReply{waiter.to.token, {}});
 }
 
-bool may_join_guarded(const KeyWaits::Waiter& waiter) {
+// Returns whether the step of an SMOVE is an ordinary addition or removal. The hold keeps the other requests
+// of a batch away from the member, so the stored version is also the draft's.
+bool KeyWaits::is_plain_move(const Request& step) const {
+  if (step_of(step) != MoveStep::finish || !members_.is_holder(step)) return false;
+  return step.op == Op::sadd ||
+         has_no_new_addition(version_of_member(partition_.data(), step), version_seen_by(step));
+}
+
+bool KeyWaits::may_join_guarded(const Waiter& waiter) const {
   using namespace op_table;
   constexpr size_t kJoiningBytesMax = 32U << 10;
   const Request& request = waiter.request;
   if (info_of(request.op).site != OpSite::value || request.op == Op::set_context ||
       has_trait(request.op, kBatched | kNeedsUnchanged | kShowsSiblings | kRemovesIfEmpty) ||
-      step_of(request) != MoveStep::none || request.passes_holds || waiter.to.weak ||
-      bytes_of(request) > kJoiningBytesMax)
+      (step_of(request) != MoveStep::none && !is_plain_move(request)) || request.passes_holds ||
+      waiter.to.weak || bytes_of(request) > kJoiningBytesMax)
     return false;
   return reads_key(request.op) ? request.r == 0 : is_guarded(request) || !request.id;
 }

@@ -105,6 +105,10 @@ class KeyWaits {
   bool is_held(const Key& key) const { return !holds_.empty() && holds_.contains(key); }
   // Returns whether the key is between two parts of a split transaction, where no read may see it.
   bool blocks_reads(const Key& key) const;
+  // Returns whether a request that needs no draft may run on one, to share the update of a guarded write. A
+  // busy key would otherwise take only one guarded write per round trip (rule 46).
+  bool may_join_guarded(const Waiter& waiter) const;
+
   // These three manage SMOVE's lock on a set member. hold_member() requires that hold() has let the step run.
   bool holds_member(const Request& step) const { return members_.is_holder(step); }
   void hold_member(const Request& step) { members_.hold(step, node_.now.monotonic + kHeldFor); }
@@ -173,6 +177,7 @@ class KeyWaits {
   void ask_for_turn(const Request& first);
   void forget(const Waiter& waiter) const;
   void return_to_router(Waiter& waiter) const;
+  bool is_plain_move(const Request& step) const;
 
   const NodeState& node_;
   Work& work_;
@@ -190,10 +195,6 @@ class KeyWaits {
   // Each of these keys is kept free until the given time, for the retry of a deferred update.
   std::map<Key, Instant> arrivals_;
 };
-
-// Returns whether a request that needs no draft may run on one, to share the update of a guarded write. A
-// busy key would otherwise take only one guarded write per round trip (rule 46).
-bool may_join_guarded(const KeyWaits::Waiter& waiter);
 
 // Extends the timeout of a Redis request that waits for a busy key, up to kPatienceMaxMs (patience.h).
 void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter);

@@ -242,8 +242,7 @@ Placed Router::place(Job& job) {
       return Placed::yes;
     }
   }
-  if (job.is_repeated && !job.unsure && (is_read(job.request.op) || guarding_for(job) != Guarding::nothing) &&
-      work_.out.is_overtaken(job.to)) {
+  if (job.is_repeated && is_overtaken(job)) {
     // Errc::busy makes a transaction start again if it has committed nothing yet.
     const Errc code = is_uncommitted(job.request) ? Errc::busy : Errc::timeout;
     reject(node_, work_, job.to, code, is_read(job.request.op) ? kReadAgain : kWriteOvertaken);

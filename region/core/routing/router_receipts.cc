@@ -10,10 +10,15 @@
 
 namespace atolldb::region {
 
-// The writes of an SMOVE cannot share an update, so guarding them would allow a set one move per round trip.
 Guarding Router::guarding_for(const Job& job) const {
-  if (move_step_of(job.request) == MoveStep::finish) return Guarding::nothing;
   return job.request.by_user && !job.to.weak ? guarding_of(node_) : Guarding::nothing;
+}
+
+// Returns whether repeating the request would break the order of its pipeline. Only the renewals of its own
+// hold can follow a write of an SMOVE.
+bool Router::is_overtaken(const Job& job) const {
+  return !job.unsure && (is_read(job.request.op) || guarding_for(job) != Guarding::nothing) &&
+         move_step_of(job.request) != MoveStep::finish && work_.out.is_overtaken(job.to);
 }
 
 void Router::guard(Job& job, uint64_t made_ms) {
