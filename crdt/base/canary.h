@@ -250,6 +250,7 @@ namespace atolldb {
   X(learners_get_all, "replicas that are to come get what may yet be lost")                                 \
   X(steps_ignored, "a walk that has passed as many entries as it may goes on")                              \
   X(late_dots_stay, "an exchange by difference leaves what came late to an equal leaf")                     \
+  X(pending_set_misses_arrival, "a committed SET replaces a value that has arrived while it was pending")   \
   X(plain_set_on_another_clock, "a follower writes a finished row whatever it had seen itself")             \
   X(script_on_unsettled_rows, "a script runs on updates that a takeover may lose")                          \
   X(script_without_verdict, "a script that comes to light late takes effect")                               \

@@ -243,6 +243,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::learners_get_all, "ring: waiting change", 1, 3},  // hazard 98
       {Canary::steps_ignored, "gone", 1, 100},
       {Canary::late_dots_stay, "differences", 1, 400},  // hazard 102
+      {Canary::pending_set_misses_arrival, "failover: crossing sets", 1, 3},
       {Canary::plain_set_on_another_clock, "commit: order of values", 1, 3},
       {Canary::script_on_unsettled_rows, "commit: script", 1, 3},
       {Canary::script_without_verdict, "hasty_scripts", 1, 40},

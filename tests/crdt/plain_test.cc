@@ -82,6 +82,10 @@ struct Ways {
     if (add) {
       REQUIRE(std::to_string(sum) == mutation->value);
       REQUIRE(to_hex_of(counters::encode(*add)) == to_hex_of(expected));
+      Delta guarded = *mutation->delta;
+      guarded.contexts.push_back(shorter.replica.clock());
+      REQUIRE(counters::encode(*add, &shorter.replica.clock(), DotForm::packed) ==
+              encode(guarded, DotForm::packed));
     }
     plain += enter(shorter, std::move(add), *mutation->delta);
     followed += enter(follower, counters::prepare_plain(follower.replica, expected), *mutation->delta);
@@ -202,6 +206,36 @@ TEST_CASE("plain set: the coordinator has lost the row unnoticed, its follower l
   const auto there = strings::plain_place(other.replica, *strings::read_plain(delta), std::nullopt);
   REQUIRE(there);
   CHECK(there->before);
+}
+
+TEST_CASE("plain set: other updates enter while it is pending, the result equals that of the long path",
+          "[crdt]") {
+  const bool names_row = GENERATE(true, false);
+  const Bytes meanwhile = GENERATE(as<Bytes>(), "nothing", "another key", "a value", "a delete");
+  Site one(1), far(2), shorter(3), longer(4);
+  const auto deliver = [&](const Mutation& update) {
+    REQUIRE((shorter.take(update) && longer.take(update)));
+  };
+  const Mutation old = one.set("k", "old");
+  deliver(old);
+  REQUIRE(far.take(old));
+  const strings::FoundRow found{strings::plain_place(one.replica, "k")->before};
+  const Mutation pending = one.set("k", "new");
+  if (meanwhile == "another key") deliver(far.set("other", "v"));
+  if (meanwhile == "a value") deliver(far.set("k", "v"));
+  if (meanwhile == "a delete") deliver(far.del("k"));
+  const Bytes delta = encode(*pending.delta);
+  REQUIRE(strings::check_plain(delta));
+  const strings::PlainDelta read = *strings::read_plain(delta);
+  auto at =
+      strings::place_of_committed(shorter.replica, read, names_row ? std::optional(found) : std::nullopt);
+  REQUIRE(at.has_value() == (meanwhile != "a value"));
+  if (!at) return;
+  PlainRow row = strings::enter_plain(shorter.replica, std::move(*at), read.live, read.dot);
+  shorter.rows.put(row.key, std::move(row.row), false);
+  REQUIRE(longer.take(pending));
+  CHECK(shorter.rows.rows == longer.rows.rows);
+  CHECK(shorter.replica.digest() == longer.replica.digest());
 }
 
 TEST_CASE("plain set: deltas of other updates, cut short and foreign bytes, are none", "[crdt]") {

@@ -162,6 +162,9 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
   update.guarded = region::Receipts::are_in(record.request_id);
   update.request_id =
       Bytes(update.guarded ? record.request_id.substr(0, kReceiptIdBytes) : record.request_id);
+  // A short receipt differs in its mark, and leaves out the two highest bytes of the time.
+  if (update.request_id.starts_with('\xfd'))
+    update.request_id.replace(0, 1, "\xff\0\0", 3).resize(kReceiptIdBytes);
   update.entered_with = record.stamp;
   update.issued = now;
   update.epoch = record.epoch;

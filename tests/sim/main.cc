@@ -1,9 +1,11 @@
 // atoll-sim: whole clusters under faults, in virtual time (docs/internals/testing.md).
 
+#include <algorithm>
 #include <chrono>
 #include <iostream>
 
 #include "tests/command_line.h"
+#include "tests/sim/failover_runs.h"
 #include "tests/sim/report.h"
 #include "tests/sim/shrink.h"
 #include "tests/sim/swarm.h"
@@ -29,7 +31,7 @@ constexpr const char* kExamples =
     "Exit status: 0 all is well, 1 a guarantee was broken, 2 the call was wrong.";
 
 struct Call {
-  std::string seeds, scenario;
+  std::string seeds, scenario, failover;
   uint64_t seed = 0, minutes = 0, shrink_runs = 250;
   bool until_failure = false, report = false, twice = false, trace = false, quiet = false, complete = false;
 };
@@ -94,6 +96,23 @@ int simulate(const Call& call, const Scenario& scenario, Seeds seeds) {
   return report.violations() > 0 || (call.complete && !report.missed().empty()) ? 1 : 0;
 }
 
+int repeat_failover(const Call& call, Seeds seeds) {
+  const std::string name = "failover: " + call.failover;
+  if (std::ranges::count(failover_runs(), name) == 0) {
+    std::cerr << "atoll-sim: found --failover " << call.failover
+              << ", expected the name of a run, such as pipelines\n";
+    return 2;
+  }
+  uint64_t runs = 0, violations = 0;
+  for (; runs <= seeds.last - seeds.next && !(call.until_failure && violations > 0); ++runs)
+    if (const auto wrong = run_failover(name, seeds.next + runs)) {
+      std::cout << "VIOLATION seed " << seeds.next + runs << "\n  " << *wrong << "\n" << std::flush;
+      ++violations;
+    }
+  std::cout << runs << " runs, " << violations << " violations\n";
+  return violations > 0 ? 1 : 0;
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -101,13 +120,18 @@ int main(int argc, char** argv) {
   Call call;
   const auto seed = app.add("--seed", call.seed, "Run this seed").called("N");
   const auto seeds = app.add("--seeds", call.seeds, "Run these, both included").called("A..B").excludes(seed);
-  app.add("--minutes", call.minutes, "Run seeds upwards from --seed for so long; from the clock without one")
-      .called("M")
-      .within(1, 100'000)
-      .excludes(seeds);
+  const auto minutes = app.add("--minutes", call.minutes,
+                               "Run seeds upwards from --seed for so long; from the clock without one")
+                           .called("M")
+                           .within(1, 100'000)
+                           .excludes(seeds);
   app.add("--scenario", call.scenario,
           "Clusters, loads and faults to draw from; without it, each seed draws its own")
       .called("FILE");
+  app.add("--failover", call.failover,
+          "Repeat this scripted failover, such as pipelines, instead of a scenario")
+      .called("NAME")
+      .excludes(minutes);
   app.add("--until-failure", call.until_failure, "End at the first violation");
   app.add("--report", call.report,
           "Print what was simulated, the faults, the rare states, and the pairs of features that met");
@@ -148,5 +172,5 @@ int main(int argc, char** argv) {
                  1'000'000 % 1'000'000'000;
     std::cout << "first seed " << range.next << "\n";
   }
-  return simulate(call, scenario, range);
+  return call.failover.empty() ? simulate(call, scenario, range) : repeat_failover(call, range);
 }

@@ -2,6 +2,7 @@
 
 #include <deque>
 
+#include "region/request/request_move.h"
 #include "region/request/request_receipt.h"
 #include "tests/resp/encode.h"
 #include "tests/sim/stage.h"
@@ -73,6 +74,8 @@ class PipelineRun : public Stage {
   explicit PipelineRun(const WorldOptions& chosen) : Stage(chosen) {
     // The first operation of each pipeline reads its key.
     pipelines_ = {{"Rstring", {Op::get, Op::add, Op::add, Op::set, Op::del, Op::getdel}},
+                  {"Rplains", {Op::get, Op::set, Op::set, Op::set}},
+                  {"Rresets", {Op::get, Op::set, Op::add}},
                   {"Rscript", {Op::get, Op::add, Op::script, Op::transaction}},
                   {"Rcounts", {Op::get, Op::add}},
                   {"Rfields", {Op::hget, Op::hadd, Op::hadd, Op::hdel}},
@@ -139,8 +142,10 @@ class PipelineRun : public Stage {
     if (op == Op::transaction) out.value = resp::encode({"INCR", pipeline.name});
     if (op != Op::set) return out;
     out.value = number;
+    if (pipeline.name != "Rstring") return out;
     if (dice.chance(1, 3)) out.condition = region::Condition::absent;
-    if (!world.options().guards_plain_sets) out.expiry = {region::Expiry::Kind::in, 3'600'000};
+    // A TTL closes the partition's fast path of INCR, so only some runs have one.
+    if (world.options().seed % 4 == 1) out.expiry = {region::Expiry::Kind::in, 3'600'000};
     return out;
   }
 
@@ -233,7 +238,7 @@ void pipelines_survive_failovers(uint64_t seed) {
   WorldOptions options = Stage::options(seed, seed % 7 == 0 ? 2 : 1, seed % 5 == 0 ? 5 : 3);
   if (seed % 3 == 0) options.nodes = options.zones = 5;
   options.partitions = 4;
-  options.guards_plain_sets = seed % 2 == 0;
+  options.by_slots = seed % 2 == 0;
   options.disk.memtable_bytes = 64U << 10;
   PipelineRun(options).run();
 }
@@ -252,6 +257,81 @@ void missed_write_returns(uint64_t seed) {
   at.restart_leader(false);
   expect(at.value() == "6", "a write has taken effect twice");
   expect(at.inquire(at.other, write) == "cancelled", "a superseded write has a receipt");
+}
+
+// A late SET would lie beneath the increment, where no later write has removed it.
+void missed_set_returns(uint64_t seed) {
+  InquiringClient at(seed);
+  at.world.network().loses = [&](uint32_t from, uint32_t, BytesView) { return from == at.leader; };
+  const auto reply = at.begin(at.other, {.op = Op::set, .key = "key", .value = "10", .by_user = true});
+  at.world.run_for(Duration::millis(50));
+  at.world.kill(at.leader, false);
+  at.world.network().loses = nullptr;
+  at.world.run_for(Duration::seconds(3));
+  expect(reply->outcome == Outcome::done && at.value() == "10", "a missed SET has failed: " + reply->message);
+  at.call(at.other, at.guarded(Op::del));
+  at.call(at.other, at.guarded(Op::add));
+  at.restart_leader(false);
+  expect(at.value() == "1", "an answered SET has come back");
+}
+
+// Each region's SET is pending when the SET of the other region arrives.
+void pending_sets_cross(uint64_t seed) {
+  WorldOptions options = Stage::options(seed, 2, 3);
+  options.network.distance_us.assign(2, std::vector<int64_t>(2, 2'000));
+  Stage at(options);
+  for (int64_t round = 0; round < 40; ++round) {
+    const Bytes key = "key" + std::to_string(round);
+    at.set(0, key, "old");
+    at.world.run_for(Duration::millis(200));
+    for (const uint32_t machine : {0U, 3U}) {
+      at.world.request(machine,
+                       {.op = Op::set, .key = key, .value = std::to_string(machine), .by_user = true},
+                       [](const region::Response*) {});
+      at.world.run_for(Duration::micros(250 * round));
+    }
+    at.world.run_for(Duration::millis(200));
+    const auto siblings = [&](uint32_t machine) {
+      return at.call(machine, {.op = Op::siblings, .key = key}).values;
+    };
+    expect(siblings(0) == siblings(3), "a SET has replaced a value that it had not seen");
+  }
+  expect(at.wait([&] { return at.world.converged(); }, Duration::seconds(4)), "the replicas differ");
+}
+
+// Moves of different members share their updates, and each of them is answered across a failover.
+void moves_survive_failover(uint64_t seed) {
+  constexpr int64_t kMoves = 8;
+  InquiringClient at(seed);
+  at.call(at.other, {.op = Op::del, .key = "key"});
+  std::vector<region::Request> removals;
+  for (int64_t i = 0; i < kMoves; ++i) {
+    region::Request step{.op = Op::sadd, .key = "key", .args = {std::to_string(i)}, .by_user = true};
+    at.call(at.other, region::Request(step));
+    step.op = Op::sismember;
+    step.value.assign(region::kMoveNameBytes, step.args.front().front());
+    region::MoveStepArg::set(step, region::MoveStep::hold);
+    const auto held = at.begin(at.other, step, "Rmover" + step.args.front());
+    at.world.run_for(Duration::millis(20));
+    expect(held->number == 1, "a move has got no hold");
+    step.value += held->value;
+    step.op = Op::srem;
+    region::MoveStepArg::set(step, region::MoveStep::finish);
+    removals.push_back(std::move(step));
+  }
+  at.world.network().loses = [&](uint32_t from, uint32_t to, BytesView) {
+    return from == at.leader && to == at.other;
+  };
+  std::vector<std::shared_ptr<region::Response>> replies;
+  replies.reserve(removals.size());
+  for (const region::Request& removal : removals)
+    replies.push_back(at.begin(at.other, removal, "Rmover" + removal.args.front()));
+  at.world.run_for(Duration::micros(static_cast<int64_t>(at.dice.below(8'000))));
+  at.world.kill(at.leader, false);
+  at.world.run_for(Duration::seconds(3));
+  for (const auto& reply : replies)
+    expect(reply->outcome == Outcome::done && reply->number == 1, "a move has failed: " + reply->message);
+  expect(at.call(at.other, {.op = Op::scard, .key = "key"}).number == 0, "a moved member has stayed");
 }
 
 void write_arrives_after_inquiry(uint64_t seed) {

@@ -1,5 +1,7 @@
 #include "crdt/types/counters/plain_add.h"
 
+#include <utility>
+
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/packed_dots.h"
 #include "crdt/types/counters/counters.h"
@@ -32,7 +34,7 @@ void write_plain_total(Writer& writer, const PlainTotal& total) {
 std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& head, int64_t amount,
                                       int64_t& sum) {
   if (!may_take_short_path(replica) || is_long(head.key)) return std::nullopt;
-  PlainAdd out{.head = head, .place = replica.place_of(head.key)};
+  PlainAdd out{.head = head, .place = replica.placement().place_in(replica.partition(), head.key)};
   const Bytes prefix = key_prefix(out.place, head.key);
   out.row_key = row_key(prefix, total_row(head.dot.actor));
   out.total = {head.dot.counter, head.dot.counter, amount};
@@ -62,10 +64,7 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& h
   return out;
 }
 
-// Prepares a replicated increment. Unlike for a SET, the follower must read its row, because the update has
-// no context that could prove the follower's state equal to the coordinator's.
-std::optional<PlainAdd> prepare_plain(const Replica& replica, BytesView delta) {
-  if (!may_take_short_path(replica)) return std::nullopt;
+std::optional<PlainAdd> read_plain(BytesView delta) {
   Reader reader(delta);
   const std::optional<PlainHead> head = read_plain_head(reader);
   // A guarded increment has a context, which only elections use.
@@ -77,11 +76,21 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, BytesView delta) {
   const uint64_t after_add = reader.uint();
   const std::optional<PlainTotal> total = read_plain_total(reader);
   if (!total || reader.rest() != kNoBaseline || total->counter != head->dot.counter ||
-      after_add >= total->counter || replica.clock().contains(head->dot))
+      after_add >= total->counter)
     return std::nullopt;
-  PlainAdd out{.head = *head, .place = replica.placement().place(head->key), .total = *total};
+  return PlainAdd{.head = *head, .after_add = after_add, .total = *total};
+}
+
+// Prepares a replicated increment. Unlike for a SET, the follower must read its row, because the update need
+// not have a context that could prove the follower's state equal to the coordinator's.
+std::optional<PlainAdd> prepare_plain(const Replica& replica, BytesView delta) {
+  std::optional<PlainAdd> add = may_take_short_path(replica) ? read_plain(delta) : std::nullopt;
+  if (!add || replica.clock().contains(add->head.dot)) return std::nullopt;
+  PlainAdd& out = *add;
+  const uint64_t after_add = std::exchange(out.after_add, 0);
+  out.place = replica.placement().place(out.head.key);
   if (out.place.partition != replica.partition()) return std::nullopt;
-  out.row_key = row_key(key_prefix(out.place, head->key), total_row(head->dot.actor));
+  out.row_key = row_key(key_prefix(out.place, out.head.key), total_row(out.head.dot.actor));
   if (Bytes row; replica.rows().get(out.row_key, row)) {
     const std::optional<TotalRow> held = read_total_row(row);
     if (!held || !held->live || held->has_baseline) return std::nullopt;
@@ -91,13 +100,14 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, BytesView delta) {
   return out.after_add == after_add ? std::optional(std::move(out)) : std::nullopt;
 }
 
-Bytes encode(const PlainAdd& add) {
+Bytes encode(const PlainAdd& add, const DotSet* context, DotForm form) {
   constexpr size_t kFixedBytesMax = 112;
   Bytes delta;
   delta.reserve(kFixedBytesMax + add.head.key.size());
   Writer writer(delta);
   write(writer, add.head);
-  writer.array(0);
+  writer.array(context != nullptr ? 1 : 0);
+  if (context != nullptr) form == DotForm::packed ? write_packed(writer, *context) : write(writer, *context);
   writer.raw(kBeforeActor);
   write(writer, add.head.dot.actor);
   writer.raw(kBehindActor);

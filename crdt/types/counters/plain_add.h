@@ -28,7 +28,11 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& h
 // At the other replicas: prepares the increment of an encoded update, from which the result borrows its key.
 std::optional<PlainAdd> prepare_plain(const Replica& replica, BytesView delta);
 
-Bytes encode(const PlainAdd& add);
+// Returns the head, the total and `after_add` of a valid update, without looking at a replica.
+std::optional<PlainAdd> read_plain(BytesView delta);
+
+// No part refers to the `context`, if one is given. It tells an election what the coordinator had seen.
+Bytes encode(const PlainAdd& add, const DotSet* context = nullptr, DotForm form = DotForm::plain);
 // Merges the increment except for storing its row.
 PlainRow enter_plain(Replica& replica, PlainAdd&& add);
 

@@ -43,6 +43,12 @@ std::optional<BytesView> read_plain_string(BytesView row) {
   return reader.ok() && reader.rest() == kPlainRowTail ? std::optional(value) : std::nullopt;
 }
 
+Dot dot_of_plain_string(BytesView row) {
+  Reader reader(row.substr(kPlainRowHead.size()));
+  reader.array();
+  return read_dot(reader);
+}
+
 std::optional<PlainTotal> read_plain_total(Reader& reader) {
   if (reader.array() != 3) return std::nullopt;
   const Live total = read_total(reader, {});

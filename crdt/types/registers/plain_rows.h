@@ -31,6 +31,8 @@ struct TotalRow {
 
 // Returns nothing if the stored row is not plain.
 std::optional<BytesView> read_plain_string(BytesView row);
+// Requires: read_plain_string() accepts the row.
+Dot dot_of_plain_string(BytesView row);
 // Returns nothing if the stored row has an expiry time or a decimal total.
 std::optional<TotalRow> read_total_row(BytesView row);
 // Reads a total as rows and updates encode it. Returns nothing if the total is decimal or invalid.

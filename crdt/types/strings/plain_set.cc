@@ -1,5 +1,7 @@
 #include "crdt/types/strings/plain_set.h"
 
+#include <algorithm>
+
 #include "crdt/base/canary.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/packed_dots.h"
@@ -20,20 +22,30 @@ bool is_encoding_of(const DotSet& clock, BytesView encoded) {
   return own == encoded;
 }
 
-}  // namespace
-
-std::optional<PlainPlace> plain_place(const Replica& replica, KeyView key) {
+// Reads the key. A value outside `seen` would remain as a sibling, which only the general path can write.
+std::optional<PlainPlace> read_place(const Replica& replica, KeyView key, const DotSet* seen) {
   if (!replica.is_quiet() || is_long(key)) return std::nullopt;
-  PlainPlace out{replica.place_of(key), {}, {}};
+  PlainPlace out{replica.placement().place_in(replica.partition(), key), {}, {}};
   out.prefix = key_prefix(out.key, key);
   bool plain = true;
   const auto visit = [&](BytesView row_key, BytesView row) {
-    plain = row_key[out.prefix.size()] == static_cast<char>(RowTag::string) && read_plain_string(row);
+    plain = row_key[out.prefix.size()] == static_cast<char>(RowTag::string) && read_plain_string(row) &&
+            (seen == nullptr || seen->contains(dot_of_plain_string(row)));
     if (plain) out.before = digest_of_plain(row_key, row);
     return plain;
   };
   replica.rows().walk(out.prefix, key_end(out.prefix), std::cref(visit));
   return plain ? std::optional(std::move(out)) : std::nullopt;
+}
+
+bool has_empty_leaf(const Replica& replica, const KeyPlace& key) {
+  return replica.digests().leaf(replica.placement().leaf_of(key.hash)) == Digest();
+}
+
+}  // namespace
+
+std::optional<PlainPlace> plain_place(const Replica& replica, KeyView key) {
+  return read_place(replica, key, nullptr);
 }
 
 BytesView encode_plain(const Replica& replica, const PlainHead& head, BytesView value, Hlc hlc, DotForm form,
@@ -78,9 +90,37 @@ std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& 
     return std::nullopt;
   const KeyPlace key = replica.placement().place(delta.key);
   if (key.partition != replica.partition()) return std::nullopt;
-  if (!before && replica.digests().leaf(replica.placement().leaf_of(key.hash)) != Digest())
-    return plain_place(replica, delta.key);
+  if (!before && !has_empty_leaf(replica, key)) return plain_place(replica, delta.key);
   return PlainPlace{key, key_prefix(key, delta.key), before};
+}
+
+std::optional<PlainHead> check_plain(BytesView delta) {
+  const std::optional<PlainDelta> set = read_plain(delta);
+  if (!set) return std::nullopt;
+  Reader context(set->context);
+  read_any_form(context);
+  return context.done() ? std::optional(PlainHead{set->key, set->dot}) : std::nullopt;
+}
+
+// The context lacks the coordinator's writes of other keys that were pending when it made the update. If only
+// those have entered since, the key's row is still the one that the coordinator has found.
+std::optional<PlainPlace> place_of_committed(const Replica& replica, const PlainDelta& delta,
+                                             const std::optional<FoundRow>& found) {
+  Reader reader(delta.context);
+  const DotSet seen = read_any_form(reader);
+  const KeyPlace key = replica.placement().place(delta.key);
+  if (!replica.is_quiet() || !replica.clock().covers(seen) || key.partition != replica.partition())
+    return std::nullopt;
+  const auto spares_key = [&](const DotSet::Entry& here) {
+    if (here.actor == delta.dot.actor) return here.last() < delta.dot.counter;
+    const DotSet::Entry* there = seen.find(here.actor);
+    return there != nullptr && *there == here;
+  };
+  const bool is_unchanged = std::ranges::all_of(replica.clock().entries(), spares_key) ||
+                            canary(Canary::pending_set_misses_arrival);
+  if (found && is_unchanged && (found->digest || found->is_own || has_empty_leaf(replica, key)))
+    return PlainPlace{key, key_prefix(key, delta.key), found->digest};
+  return read_place(replica, delta.key, &seen);
 }
 
 PlainRow enter_plain(Replica& replica, PlainPlace&& at, BytesView live, const Dot& dot) {

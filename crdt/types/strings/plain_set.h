@@ -43,6 +43,20 @@ std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& 
 
 // -- At all replicas
 
+// A guarded SET is logged at once, and merged when it is committed. Other updates may enter in between.
+
+// Returns the head of a valid update of a plain SET, or nothing.
+std::optional<PlainHead> check_plain(BytesView delta);
+// The row that the coordinator has found when it made the update. The coordinator vouches that no earlier
+// update of its actor changes the key, except those in the update's context.
+struct FoundRow {
+  std::optional<Digest> digest;  // This is empty if the key was absent.
+  bool is_own = false;           // This replica is that coordinator.
+};
+// Returns nothing if the committed SET must take the general path. Reads no row if `found` still holds.
+std::optional<PlainPlace> place_of_committed(const Replica& replica, const PlainDelta& delta,
+                                             const std::optional<FoundRow>& found);
+
 // Merges the update, and returns its row unstored. Requires: the replica is unchanged since plain_place().
 PlainRow enter_plain(Replica& replica, PlainPlace&& at, BytesView live, const Dot& dot);
 

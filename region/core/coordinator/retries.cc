@@ -142,7 +142,7 @@ IdDecision decide_inquiry(const Term& term, const Request& inquiry, Response& re
       return refuse_id(
           Outcome::unknown, Errc::too_large,
           "the write has taken effect, but its reply was lost in a failover and was too large to be kept");
-    response = {.found = true, .value = Bytes(receipt->reply)};
+    response = {.found = true, .value = receipt->reply};
     return {.counted = receipt->dot};
   }
   const uint64_t forgotten_ms = std::max(ids.forgotten_ms(), ids.receipts.forgotten().any_ms);

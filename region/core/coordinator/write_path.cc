@@ -58,6 +58,17 @@ bool sender_has_value(const NodeState& node, const Request& request, const Reply
   return sender != nullptr && sender->random == to.process;
 }
 
+// An older replica would merge a guarded SET at once if its Append named the replaced row.
+bool may_be_plain(const NodeState& node, const Request& request) {
+  return request.expiry.kind == Expiry::Kind::none && !has_condition(request) &&
+         (!is_guarded(request) || node.compatibility.allows(Feature::fast_guard));
+}
+
+Entry with_verdict(Entry entry, const Request& request, const Epoch& epoch) {
+  if (entry.verdict = verdict_of(request); entry.verdict != Verdict::none) entry.epoch = entry.judged = epoch;
+  return entry;
+}
+
 // Returns, for each other region, the period in which it may have extended a TTL without this node knowing.
 std::vector<crdt::Unheard> unheard_periods(const NodeState& node, const Partition& partition) {
   std::map<RegionId, Duration> down_for;
@@ -171,8 +182,8 @@ void WritePath::write(const Request& request, const ReplyTo& from, Instant deadl
 // The fast path of SET. Returns false, and changes nothing, if the write needs the general path.
 bool WritePath::try_plain_set(Write& write) {
   const Request& request = write.request;
-  if (request.op != Op::set || request.expiry.kind != Expiry::Kind::none || is_conditional(request) ||
-      write.acked == Acked::by_stand_ins || write.is_lone || request.value.size() > value_share(term_.node))
+  if (request.op != Op::set || !may_be_plain(term_.node, request) || write.acked == Acked::by_stand_ins ||
+      write.is_lone || request.value.size() > value_share(term_.node))
     return false;
   Bytes delta;
   auto set =
@@ -183,7 +194,11 @@ bool WritePath::try_plain_set(Write& write) {
                        .forward = sender_has_value(term_.node, request, write.to) ? &write.to : nullptr,
                        .value_bytes = request.value.size()};
   const bool ends_watches = !canary(Canary::watch_misses_plain_set);
-  commit(write, {request.key, write.dot, {write.stamp, {}, delta}, &*set, ends_watches, hints},
+  const Bytes receipt = is_guarded(request) ? Receipts::short_receipt(request, {}) : Bytes();
+  const Entry entry = with_verdict({write.stamp, receipt, delta}, request, term_.epoch);
+  commit(write,
+         {request.key, write.dot, entry, &*set, ends_watches,
+          set->may_name_row || !entry.pending() ? hints : SetHints()},
          {.number = 1});
   return true;
 }
@@ -191,16 +206,22 @@ bool WritePath::try_plain_set(Write& write) {
 // The fast path of INCR. Returns false, and changes nothing, if the write needs the general path.
 bool WritePath::try_plain_add(Write& write) {
   const Request& request = write.request;
-  if (request.op != Op::add || write.to.weak || request.expiry.kind != Expiry::Kind::none ||
-      is_conditional(request) || !has_right_arguments(request))
+  if (request.op != Op::add || write.to.weak || !may_be_plain(term_.node, request) ||
+      !has_right_arguments(request))
     return false;
   int64_t sum = 0;
   auto add =
       term_.partition.prepare_add(term_.epoch, {request.key, write.dot}, request.amount, write.stamp, sum);
   if (!add) return false;
-  const Bytes delta = crdt::counters::encode(*add);
-  commit(write, {request.key, write.dot, {write.stamp, write.request_id, delta}, &*add},
-         {.found = true, .value = std::to_string(sum)});
+  Response response{.found = true, .value = std::to_string(sum)};
+  const Bytes receipt = is_guarded(request) ? Receipts::short_receipt(request, response.value) : Bytes();
+  // An election recognizes rivals by their contexts (rule 12), and other regions order by them (rule 48).
+  const bool has_context = is_guarded(request) || term_.node.topology.placement.by_slots;
+  const crdt::DotSet* context = has_context ? &term_.partition.data().clock() : nullptr;
+  const Bytes delta = crdt::counters::encode(*add, context, term_.node.compatibility.dot_form());
+  const Entry entry{write.stamp, receipt.empty() ? write.request_id : BytesView(receipt), delta};
+  commit(write, {request.key, write.dot, with_verdict(entry, request, term_.epoch), &*add},
+         std::move(response));
   return true;
 }
 
@@ -242,8 +263,7 @@ bool WritePath::write_delta(Write& write) {
   const auto increment = is_weak_increment ? LateIncrement::of(delta) : std::nullopt;
   const Bytes sum_before = increment ? increment->sum_before_at(partition.data()) : Bytes();
   entry.sum_before = sum_before;
-  if (entry.verdict = verdict_of(request); entry.verdict != Verdict::none)
-    entry.epoch = entry.judged = term_.epoch;
+  entry = with_verdict(entry, request, term_.epoch);
   const Merged merged = commit(
       write, {request.key, write.dot, entry, &delta, ends_watches(request, *mutation)}, std::move(response));
   if (merged == Merged::damaged) return refuse({Errc::unavailable, kBeingRepaired});

@@ -36,6 +36,7 @@ enum class Feature : uint8_t {
   woken_pops = 9,   // A blocked client marks the pop that follows its wake-up (rule 43).
   receipts = 9,     // Updates carry the replies to their requests (rule 46).
   copies = 10,      // A coordinator runs RENAME, COPY and SORT, and an open draft shows its TTL.
+  fast_guard = 10,  // A guarded SET or INCR takes the fast path, and has a short receipt.
   groups = 10,      // Keys may be placed by slots, and an update may then change several keys of a group.
 };
 

@@ -14,7 +14,6 @@ constexpr Duration kProgressPerBusyPartition = Duration::millis(4), kProgressEve
 }  // namespace
 
 Duration ProgressReports::interval() const {
-  if (soon_) return kProgressSoon;
   const auto busy = static_cast<int64_t>(term_.work.load.busy_partitions);
   return std::clamp(kProgressPerBusyPartition * busy, kProgressEvery, kProgressEveryMax);
 }
@@ -63,9 +62,13 @@ void ProgressReports::count_applied(const crdt::DotSet& here) {
 
 void ProgressReports::tick() {
   const Instant now = term_.now();
-  if (now - told_ < interval()) return;
+  if (now - told_ < (soon_ ? kProgressSoon : interval())) return;
   soon_ = false;
-  if (std::exchange(acknowledged_, false) || term_.partition.remote.take_news()) confirm();
+  // An early report only has to say what is committed. Confirming costs more, and keeps the usual interval.
+  if (now - confirmed_at_ >= interval()) {
+    confirmed_at_ = now;
+    if (std::exchange(acknowledged_, false) || term_.partition.remote.take_news()) confirm();
+  }
   told_ = now;
   const auto changed = std::exchange(actors_, {});
   const bool covered = std::exchange(covered_, false);

@@ -55,7 +55,7 @@ class ProgressReports {
   bool covered_ = false;
   bool acknowledged_ = true;  // More updates may have reached all replicas since the last report.
   bool soon_ = false;
-  Instant told_{INT64_MIN / 2};
+  Instant told_{INT64_MIN / 2}, confirmed_at_{INT64_MIN / 2};
 };
 
 }  // namespace atolldb::region

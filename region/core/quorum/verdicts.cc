@@ -109,7 +109,8 @@ void Verdicts::judge_late(Entry& entry, const crdt::Delta& delta) const {
 void Verdicts::begin() {
   for (uint64_t s = partition_.backlog.begin(); s < partition_.backlog.end(); ++s) {
     const auto& entry = partition_.backlog.at(s);
-    if (entry.conditional) open_.insert(entry.dot);
+    // The backlog of an absent region can list millions of guarded writes, which W replicas have long had.
+    if (entry.conditional && !quorum_.holds(entry.dot)) open_.insert(entry.dot);
   }
   for (const auto& [dot, pending] : partition_.conditional.pending()) open_.insert(dot);
   if (!partition_.conditional.pending().empty() && outcomes_enter_epochs())

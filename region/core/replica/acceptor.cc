@@ -28,9 +28,13 @@ std::optional<Dot> Acceptor::merge_plain(const Append& m, const Entry& entry) {
     partition_.merge(m.epoch, entry, *prepared);
     return prepared->head.dot;
   };
-  if (m.over == Append::Over::unsaid) return merge(partition_.prepare_add(m.epoch, entry));
-  return merge(partition_.prepare_set(
-      m.epoch, entry, m.over == Append::Over::string ? std::optional(m.replaced) : std::nullopt));
+  std::optional<crdt::strings::FoundRow> found;
+  if (m.over != Append::Over::unsaid)
+    found =
+        crdt::strings::FoundRow{m.over == Append::Over::string ? std::optional(m.replaced) : std::nullopt};
+  if (entry.pending()) return partition_.keep_plain(m.epoch, entry, found);
+  if (!found) return merge(partition_.prepare_add(m.epoch, entry));
+  return merge(partition_.prepare_set(m.epoch, entry, found->digest));
 }
 
 void Acceptor::append(NodeNumber from, const Append& m) {

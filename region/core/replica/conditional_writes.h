@@ -6,6 +6,7 @@
 
 #include <deque>
 #include <map>
+#include <optional>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -14,6 +15,7 @@
 #include "crdt/base/placement.h"
 #include "crdt/causality/dot_set.h"
 #include "crdt/causality/hlc.h"
+#include "crdt/types/strings/plain_set.h"
 #include "region/core/formats/entry.h"
 #include "storage/interface/store.h"
 
@@ -34,6 +36,8 @@ class ConditionalWrites {
     bool logged_early = true;
     Bytes receipts = {};              // the replies of the update's guarded writes (rule 46)
     std::vector<Key> more_keys = {};  // the keys of the update's further sections
+    // The fast path of SET need not read this row again. The log does not keep the field.
+    std::optional<crdt::strings::FoundRow> found = {};
     // Returns whether an election has found the write, and has let it take effect.
     bool is_inherited() const { return epoch != judged && verdict != Verdict::superseded; }
     size_t bytes() const { return delta.size() + receipts.size(); }

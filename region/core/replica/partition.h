@@ -61,7 +61,8 @@ enum class Merged : uint8_t {
 struct PlainSet {
   crdt::PlainHead head;
   crdt::strings::PlainPlace place;
-  BytesView live;  // The new value's encoding, which is a part of the encoded update.
+  BytesView live;            // The new value's encoding, which is a part of the encoded update.
+  bool may_name_row = true;  // The coordinator can vouch for the row that it has found (FoundRow).
 };
 
 class Coordinator;
@@ -172,6 +173,9 @@ class Partition {
   // Merging a prepared update cannot fail. Afterwards, only the `head` of `set` or `add` is still valid.
   Merged merge(const Epoch& epoch, const Entry& entry, PlainSet& set);
   Merged merge(const Epoch& epoch, const Entry& entry, crdt::counters::PlainAdd& add);
+  // Logs a guarded SET or increment of another node as pending, and returns its dot.
+  std::optional<Dot> keep_plain(const Epoch& epoch, const Entry& entry,
+                                const std::optional<crdt::strings::FoundRow>& found);
 
   // -- Background work. sweep(), drop_baselines() and strip_retired() return false at a corrupt row.
 
@@ -308,6 +312,11 @@ class Partition {
   bool needs_half_merged(const Request& request) const;
   bool takes_plain(const Epoch& epoch, KeyView key) const;
   void log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry, crdt::PlainRow&& row);
+  storage::LogPosition log_entry(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
+                                 storage::Batch&& batch);
+  void log_pending(const crdt::PlainHead& head, const Entry& entry, uint64_t after_add,
+                   const std::optional<crdt::strings::FoundRow>& found);
+  std::optional<crdt::PlainRow> enter_committed(const ConditionalWrites::Pending& write);
   bool carry_out_plain(ConditionalWrites::Place at);
   void enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<const Key> more_keys);
   void erase_all(storage::Batch& batch);

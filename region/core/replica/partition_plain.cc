@@ -12,15 +12,13 @@ bool Partition::takes_plain(const Epoch& epoch, KeyView key) const {
          !conflicts.is_watched(key) && node_.store.has_room() && !held_.damaged.contains(id);
 }
 
-void Partition::log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
-                          crdt::PlainRow&& row) {
-  storage::Batch batch;
+storage::LogPosition Partition::log_entry(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
+                                          storage::Batch&& batch) {
   batch.records.emplace_back().reserve(kRecordFixedBytes + entry.request_id.size() + entry.delta.size());
-  encode(DeltaRecord{id, epoch, entry.stamp, entry.request_id, entry.delta}, batch.records.back());
+  encode(DeltaRecord{id, epoch, entry.stamp, entry.request_id, entry.delta, entry.verdict, entry.judged},
+         batch.records.back());
   const auto bytes = static_cast<uint32_t>(batch.records.back().size());
-  held_.rows.write(std::move(row), batch);
   raise_stamp(entry.stamp);
-  request_ids.remember(entry.request_id, head.dot, batch);
   dirty_ = true;
   if (coordinator_ == nullptr)
     commits.enter_unindexed(head.dot, head.key, entry.stamp);
@@ -28,8 +26,48 @@ void Partition::log_plain(const Epoch& epoch, const crdt::PlainHead& head, const
     commits.enter(head.dot, head.key, entry.stamp);
   const storage::LogPosition at = journal_.commit(std::move(batch));
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
-  backlog.add({head.dot, at, bytes, false, 0});
-  entered_deltas.note(at);
+  backlog.add({head.dot, at, bytes, entry.pending(), 0});
+  return at;
+}
+
+void Partition::log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
+                          crdt::PlainRow&& row) {
+  storage::Batch batch;
+  held_.rows.write(std::move(row), batch);
+  request_ids.remember(entry.request_id, head.dot, batch);
+  entered_deltas.note(log_entry(epoch, head, entry, std::move(batch)));
+}
+
+// `after_add` is the counter of the increment that the write has to follow, or 0.
+void Partition::log_pending(const crdt::PlainHead& head, const Entry& entry, uint64_t after_add,
+                            const std::optional<crdt::strings::FoundRow>& found) {
+  const Dot before{head.dot.actor, after_add};
+  const bool is_early = after_add != 0 && !data_.clock().contains(before) && !conditional.waits(before);
+  const storage::LogPosition at = log_entry(entry.judged, head, entry, {});
+  conditional.add(head.dot, {.key = Key(head.key),
+                             .stamp = entry.stamp,
+                             .delta = Bytes(entry.delta),
+                             .epoch = entry.judged,
+                             .verdict = entry.verdict,
+                             .judged = entry.judged,
+                             .at = at,
+                             .logged_early = is_early,
+                             .receipts = Bytes(entry.request_id),
+                             .found = found});
+}
+
+std::optional<Dot> Partition::keep_plain(const Epoch& epoch, const Entry& entry,
+                                         const std::optional<crdt::strings::FoundRow>& found) {
+  if (promised() != epoch || epochs.entered() != epoch || entry.judged != epoch ||
+      (entry.epoch != epoch && entry.epoch != Epoch{}) || entry.weak())
+    return std::nullopt;
+  const auto add = found ? std::nullopt : crdt::counters::read_plain(entry.delta);
+  const auto head = add ? std::optional(add->head) : crdt::strings::check_plain(entry.delta);
+  if (!head || data_.clock().contains(head->dot) || conditional.waits(head->dot) || !node_.store.has_room() ||
+      !secure_space(entry.request_id.size() + entry.delta.size()))
+    return std::nullopt;
+  log_pending(*head, entry, add ? add->after_add : 0, found);
+  return head->dot;
 }
 
 std::optional<PlainSet> Partition::prepare_set(const Epoch& epoch, const crdt::PlainHead& head,
@@ -41,7 +79,10 @@ std::optional<PlainSet> Partition::prepare_set(const Epoch& epoch, const crdt::P
   if (!place || held_.damaged.contains(id)) return std::nullopt;
   const BytesView live =
       crdt::strings::encode_plain(data_, head, value, stamp, node_.compatibility.dot_form(), delta);
-  return PlainSet{head, std::move(*place), live};
+  // An update that this process has lost in a reset may still return, and change any key.
+  const uint64_t forgotten = last_forgotten_.front().counter;
+  const crdt::DotSet::Entry* own = forgotten != 0 ? data_.clock().find(head.dot.actor) : nullptr;
+  return PlainSet{head, std::move(*place), live, forgotten <= (own != nullptr ? own->base : 0)};
 }
 
 std::optional<PlainSet> Partition::prepare_set(const Epoch& epoch, const Entry& entry,
@@ -78,21 +119,36 @@ std::optional<crdt::counters::PlainAdd> Partition::prepare_add(const Epoch& epoc
   return add;
 }
 
-// Applies a committed conditional write that only adds to an existing running total. Returns false, and
-// changes nothing, if the write has to take the general path.
+// Merges a committed SET or increment that can cause no conflict, and returns its row unstored.
+std::optional<crdt::PlainRow> Partition::enter_committed(const ConditionalWrites::Pending& write) {
+  if (const auto set = crdt::strings::read_plain(write.delta)) {
+    auto place = crdt::strings::place_of_committed(data_, *set, write.found);
+    if (!place || held_.damaged.contains(id)) return std::nullopt;
+    return crdt::strings::enter_plain(data_, std::move(*place), set->live, set->dot);
+  }
+  auto add = crdt::counters::prepare_plain(data_, write.delta);
+  if (!add || backlog.newest({add->head.dot.actor, add->after_add}, write.at) > write.at) return std::nullopt;
+  // A concurrent value could hide a new total, so the key has to be absent.
+  if (add->after_add == 0)
+    if (const auto place = crdt::strings::plain_place(data_, write.key); !place || place->before)
+      return std::nullopt;
+  if (held_.damaged.contains(id)) return std::nullopt;
+  return crdt::counters::enter_plain(data_, std::move(*add));
+}
+
+// Applies a committed conditional write. Returns false, and changes nothing, if the write has to take the
+// general path.
 bool Partition::carry_out_plain(ConditionalWrites::Place at) {
   const Dot dot = at->first;
   const ConditionalWrites::Pending& write = at->second;
-  if (write.verdict == Verdict::superseded || write.judged != epochs.entered() || write.logged_early)
+  if (write.verdict == Verdict::superseded || write.judged != epochs.entered() || write.logged_early ||
+      conflicts.is_watched(write.key) || !node_.store.has_room() || !backlog.dots().contains(dot))
     return false;
-  auto add = crdt::counters::prepare_plain(data_, write.delta);
-  if (!add || add->after_add == 0 || conflicts.is_watched(write.key) || !node_.store.has_room() ||
-      held_.damaged.contains(id) || !backlog.dots().contains(dot) ||
-      backlog.newest({dot.actor, add->after_add}, write.at) > write.at)
-    return false;
+  std::optional<crdt::PlainRow> row = enter_committed(write);
+  if (!row) return false;
   storage::Batch batch;
   batch.records.push_back(to_bytes(VerdictRecord{id, dot}));
-  held_.rows.write(crdt::counters::enter_plain(data_, std::move(*add)), batch);
+  held_.rows.write(std::move(*row), batch);
   request_ids.remember(write.receipts, dot, batch);
   entered_deltas.note(write.at);
   conditional.remove(at);
@@ -102,14 +158,21 @@ bool Partition::carry_out_plain(ConditionalWrites::Place at) {
 }
 
 Merged Partition::merge(const Epoch& epoch, const Entry& entry, PlainSet& set) {
-  log_plain(epoch, set.head, entry,
-            crdt::strings::enter_plain(data_, std::move(set.place), set.live, set.head.dot));
+  const crdt::strings::FoundRow found{set.place.before, true};
+  if (entry.pending())
+    log_pending(set.head, entry, 0, set.may_name_row ? std::optional(found) : std::nullopt);
+  else
+    log_plain(epoch, set.head, entry,
+              crdt::strings::enter_plain(data_, std::move(set.place), set.live, set.head.dot));
   return Merged::merged;
 }
 
 Merged Partition::merge(const Epoch& epoch, const Entry& entry, crdt::counters::PlainAdd& add) {
   const crdt::PlainHead head = add.head;
-  log_plain(epoch, head, entry, crdt::counters::enter_plain(data_, std::move(add)));
+  if (entry.pending())
+    log_pending(head, entry, add.after_add, std::nullopt);
+  else
+    log_plain(epoch, head, entry, crdt::counters::enter_plain(data_, std::move(add)));
   return Merged::merged;
 }
 

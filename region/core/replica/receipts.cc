@@ -14,7 +14,9 @@ namespace atolldb::region {
 
 namespace {
 // docs/internals/formats/records.md describes the encoding.
-constexpr char kReceiptsMark = '\xff', kCancellationMark = '\xfe';
+constexpr char kReceiptsMark = '\xff', kCancellationMark = '\xfe', kShortMark = '\xfd';
+// The short receipt of a SET has 15 bytes, which a string holds without an allocation.
+constexpr size_t kShortMadeBytes = 6, kShortTagAt = 1 + kShortMadeBytes;
 constexpr size_t kMadeBytes = 8, kReceiptsAt = 1 + kMadeBytes, kTagBytes = 8, kReplyLengthBytes = 3;
 constexpr size_t kCheckpointPageBytes = 8U << 10, kSyncPageBytes = 256U << 10;
 
@@ -39,13 +41,26 @@ Bytes receipt_tag(const Request& request) {
 }
 
 uint64_t made_ms_of(const Request& request) { return request.id ? request.id->made_ms : 0; }
-uint64_t latest_made_ms(BytesView request_id) { return read_big_endian(request_id.substr(1, kMadeBytes)); }
+uint64_t latest_made_ms(BytesView request_id) {
+  return read_big_endian(
+      request_id.substr(1, request_id.front() == kShortMark ? kShortMadeBytes : kMadeBytes));
+}
 
-std::optional<BytesView> find_reply(BytesView receipts, BytesView tag) {
+Bytes short_reply(BytesView sum) {
+  const Response reply{.found = !sum.empty(), .value = Bytes(sum), .number = sum.empty() ? 1 : 0};
+  const Response* const one[] = {&reply};
+  return encode_responses(one);
+}
+
+std::optional<Bytes> find_reply(BytesView request_id, BytesView tag) {
+  if (request_id.front() == kShortMark && request_id.substr(kShortTagAt).starts_with(tag))
+    return short_reply(request_id.substr(kShortTagAt + kTagBytes));
+  if (request_id.front() != kReceiptsMark) return std::nullopt;
+  BytesView receipts = request_id.substr(kReceiptsAt);
   while (receipts.size() >= kTagBytes + kReplyLengthBytes) {
     const BytesView reply = receipts.substr(kTagBytes + kReplyLengthBytes,
                                             read_big_endian(receipts.substr(kTagBytes, kReplyLengthBytes)));
-    if (receipts.starts_with(tag)) return reply;
+    if (receipts.starts_with(tag)) return Bytes(reply);
     receipts.remove_prefix(kTagBytes + kReplyLengthBytes + reply.size());
   }
   return std::nullopt;
@@ -58,7 +73,8 @@ Receipts::Forgotten latest_of(const Receipts::Forgotten& a, const Receipts::Forg
 
 bool Receipts::are_in(BytesView request_id) {
   return request_id.size() >= kReceiptsAt &&
-         (request_id.front() == kReceiptsMark || request_id.front() == kCancellationMark);
+         (request_id.front() == kReceiptsMark || request_id.front() == kShortMark ||
+          request_id.front() == kCancellationMark);
 }
 
 void Receipts::append(Bytes& request_id, const Request& write, const Response& reply, size_t delta_bytes) {
@@ -76,6 +92,13 @@ void Receipts::append(Bytes& request_id, const Request& write, const Response& r
   request_id.append(encoded);
 }
 
+Bytes Receipts::short_receipt(const Request& write, BytesView sum) {
+  Bytes out(1, kShortMark);
+  append_big_endian(out, made_ms_of(write), kShortMadeBytes);
+  out.append(receipt_tag(write)).append(sum);
+  return out;
+}
+
 Bytes Receipts::cancellation_of(const Request& inquiry) {
   Bytes out(1, kCancellationMark);
   append_big_endian(out, made_ms_of(inquiry), kMadeBytes);
@@ -83,7 +106,8 @@ Bytes Receipts::cancellation_of(const Request& inquiry) {
 }
 
 BytesView Receipts::kept_of(BytesView request_id, Verdict verdict) {
-  const bool is_void = verdict == Verdict::superseded && request_id.starts_with(kReceiptsMark);
+  const bool is_void = verdict == Verdict::superseded &&
+                       (request_id.starts_with(kReceiptsMark) || request_id.starts_with(kShortMark));
   return is_void && !canary(Canary::superseded_receipt_counts) ? BytesView() : request_id;
 }
 
@@ -108,9 +132,7 @@ std::optional<Receipts::Found> Receipts::find(const Request& request) const {
   const auto is_earlier = [&](const OfUpdate& one) { return one.up_to_here.any_ms < made_ms_of(request); };
   for (auto at = std::partition_point(updates_.begin(), updates_.end(), is_earlier); at != updates_.end();
        ++at)
-    if (at->request_id.front() == kReceiptsMark)
-      if (const auto reply = find_reply(BytesView(at->request_id).substr(kReceiptsAt), tag))
-        return Found{at->dot, *reply};
+    if (auto reply = find_reply(at->request_id, tag)) return Found{at->dot, std::move(*reply)};
   return std::nullopt;
 }
 

@@ -29,7 +29,7 @@ class Receipts {
   };
   struct Found {
     Dot dot;
-    BytesView reply;  // This is empty if the reply was too large.
+    Bytes reply;  // This is empty if the reply was too large.
   };
 
   // -- The `request_id` of an update
@@ -37,6 +37,8 @@ class Receipts {
   static bool are_in(BytesView request_id);
   // Adds the write's receipt. The update's delta has `delta_bytes`, and the two must fit into one message.
   static void append(Bytes& request_id, const Request& write, const Response& reply, size_t delta_bytes);
+  // Returns the receipt of a plain increment with the result `sum`, or of a plain SET if `sum` is empty.
+  static Bytes short_receipt(const Request& write, BytesView sum);
   static Bytes cancellation_of(const Request& inquiry);
   // Returns what a replica keeps when it merges the update. The receipts of a superseded write are void.
   static BytesView kept_of(BytesView request_id, Verdict verdict);

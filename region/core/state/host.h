@@ -19,7 +19,7 @@ namespace atolldb::region {
 struct Host {
   size_t walked_max = kWalkedMax;  // This is at least 1.
   FoldPace folds;
-  bool guards_plain_sets = false;  // the setting `guard_plain_sets` (rule 46)
+  bool guards_plain_sets = true;  // the setting `guard_plain_sets` (rule 46)
   // If set, this observer learns which writes an encoded update combines, and in which order (rule 23).
   std::function<void(BytesView update, const std::vector<const Request*>& writes)> on_batch;
   // The node joins a running cluster, and does nothing until a topology file that lists it is applied.

@@ -100,7 +100,7 @@ uint64_t read_healing(const Section& section) {
 void read_replication(const Section& section, Settings& settings) {
   section.allow({"compression", "guard_plain_sets"});
   settings.compresses = section.flag("compression").value_or(true);
-  settings.guard_plain_sets = section.flag("guard_plain_sets").value_or(false);
+  settings.guard_plain_sets = section.flag("guard_plain_sets").value_or(true);
 }
 
 Settings read_document(const Section& document) {

@@ -41,9 +41,9 @@ struct Settings {
     TlsVersion oldest = TlsVersion::v1_3;
   } tls;
   uint64_t script_steps_max = kScriptStepsDefault;
-  uint64_t out_after_s = 0;       // 0: this node does not take part in automatic re-replication
-  bool compresses = true;         // whether traffic with other regions is compressed
-  bool guard_plain_sets = false;  // whether a SET without options gets a receipt, too
+  uint64_t out_after_s = 0;      // 0: this node does not take part in automatic re-replication
+  bool compresses = true;        // whether traffic with other regions is compressed
+  bool guard_plain_sets = true;  // whether a SET without options gets a receipt, too
 };
 
 // Fails with Errc::invalid and the message "FILE:LINE:COLUMN: found ..., expected ...".
