@@ -121,6 +121,7 @@ namespace atolldb {
   X(read_before_entered, "a coordinator answers a read before its log has its epoch")                       \
   X(verdicts_without_readers, "a takeover gives verdicts without hearing from the readers")                 \
   X(ring_forgets_entered, "a new ring need not know which epoch has entered")                               \
+  X(write_passes_inherited, "a write begins while an inherited write of its group is pending")              \
   X(scan_misses_inherited, "a scan misses the writes that wait for a takeover's verdicts")                  \
   X(takeover_opens_early, "a takeover tells outcomes before W logs have all its verdicts")                  \
   X(dropped_outcomes_ignored, "a takeover opens without the outcomes that its log has dropped")             \

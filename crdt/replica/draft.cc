@@ -31,6 +31,7 @@ void Draft::begin() {
   Rows& rows = *this;
   data_ = std::make_unique<Replica>(replica_.partition_, replica_.placement_, rows, 0);
   data_->copy_for_key(replica_, stored_.prefix());
+  data_->digests_.turn_off();
   data_->ahead_ = replica_.ahead_;
   data_->counts_.lay_over(replica_, stored_.prefix());
   data_->sort_indexes_.lay_over(replica_.sort_indexes_);
@@ -235,23 +236,36 @@ bool Draft::discard(size_t rows) {
   return seen_.empty() && rows_.empty();
 }
 
-// Gives a timer the update's final dot. The timer has seen all writes of the update, which share that dot. It
-// must not claim to have seen later dots, although the provisional dots may have been far higher.
-void Draft::give_dot(Timer& timer, const Dot& dot) const {
-  timer.dot = dot;
-  if (!timer.scope) return;
-  DotSet later;
-  later.insert(dot.actor, dot.counter + 1, kDotCounterMax);
-  timer.scope->seen.subtract(later);
-  timer.scope->seen.insert(dot.actor, 1, dot.counter);
-  if (is_own(timer.scope->anchor)) timer.scope->anchor = dot;
+// A timer has seen all writes of its update, which share the final dot. It must not claim to have seen later
+// dots, although the provisional dots may have been far higher.
+void give_final_dot(Delta& delta, const Dot& first, const Dot& dot) {
+  const auto is_provisional = [&](const Dot& d) {
+    return d.actor == first.actor && d.counter >= first.counter;
+  };
+  delta.dots = {};
+  delta.dots.insert(dot);
+  for (Part& part : delta.parts) {
+    for (Live& l : part.live) {
+      if (!is_provisional(l.dot)) continue;
+      l.dot = dot;
+      l.started = std::min(l.started, dot.counter);
+    }
+    for (Timer& timer : part.timers) {
+      timer.dot = dot;
+      if (!timer.scope) continue;
+      DotSet later;
+      later.insert(dot.actor, dot.counter + 1, kDotCounterMax);
+      timer.scope->seen.subtract(later);
+      timer.scope->seen.insert(dot.actor, 1, dot.counter);
+      if (is_provisional(timer.scope->anchor)) timer.scope->anchor = dot;
+    }
+  }
 }
 
 std::optional<Delta> Draft::update(const Dot& dot) {
   if (writes_ == 0) return std::nullopt;
   Delta delta;
   delta.key = key_;
-  delta.dots.insert(dot);
   // Even if no part uses this context, a failover needs it to tell what the update had seen.
   delta.contexts.push_back(replica_.clock_);
   delta.parts = std::exchange(prepared_, {});
@@ -260,14 +274,7 @@ std::optional<Delta> Draft::update(const Dot& dot) {
   const DraftWrites writes{stored_, dot_, sharing_};
   for (Part& part : delta.parts)
     if (type_of(part.name.tag) != Type::none) data_type(part.name.tag).share_dot(writes, part, delta.parts);
-  for (Part& part : delta.parts) {
-    for (Live& l : part.live) {
-      if (!is_own(l.dot)) continue;
-      l.dot = dot;
-      l.started = std::min(l.started, dot.counter);
-    }
-    for (Timer& timer : part.timers) give_dot(timer, dot);
-  }
+  give_final_dot(delta, dot_, dot);
   delta.after = after_;
   return delta;
 }

@@ -19,6 +19,9 @@
 
 namespace atolldb::crdt {
 
+// Replaces the provisional dots in the delta of one key, which are those from `first` on, by `dot`.
+void give_final_dot(Delta& delta, const Dot& first, const Dot& dot);
+
 class Draft final : private Rows {
  public:
   // A callback for each row that is read or written; `row` is empty if the row is absent. If the callback
@@ -68,7 +71,6 @@ class Draft final : private Rows {
   void begin();
   bool is_own(const Dot& dot) const { return dot.actor == dot_.actor && dot.counter >= dot_.counter; }
   std::optional<Baseline> before_own_adds(const Part& seen) const;
-  void give_dot(Timer& timer, const Dot& dot) const;
   Part part_for(const Part& seen) const;
 
   const Replica& replica_;

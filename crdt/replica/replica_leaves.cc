@@ -45,7 +45,7 @@ LeafSurvey survey_leaf(Rows& rows, const LeafDigests& digests, uint32_t leaf) {
 
 void Replica::account(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
                       const std::optional<Digest>& after) {
-  digests_.account(leaf, row_key, before, after);
+  if (!digests_.is_off()) digests_.account(leaf, row_key, before, after);
   scans_.note_change(leaf, row_key, before, after);
 }
 

@@ -55,7 +55,7 @@ void LeafDigests::set_leaf(uint32_t leaf, const Digest& digest) {
 }
 
 void LeafDigests::account_idle(uint32_t leaf, BytesView row_key, uint64_t before, uint64_t after) {
-  if (before == after || (!idle_known_ && row_key > scrub_.at())) return;
+  if (before == after || is_off() || (!idle_known_ && row_key > scrub_.at())) return;
   idle_[leaf] += idle_sum(row_key, after) - idle_sum(row_key, before);
 }
 

@@ -27,6 +27,13 @@ class LeafDigests {
   LeafDigests(PartitionId partition, const Placement& placement)
       : partition_(partition), placement_(placement), leaves_(kTreeLeaves), idle_(kTreeLeaves) {}
 
+  // Frees the digests of a draft, which nobody compares. Afterwards, all changes of rows are ignored.
+  void turn_off() {
+    leaves_ = std::vector<Digest>();
+    idle_ = LeafSums();
+  }
+  bool is_off() const { return leaves_.empty(); }
+
   const Digest& root() const { return root_; }
   const Digest& leaf(uint32_t leaf) const { return leaves_.at(leaf); }
   const std::vector<Digest>& leaves() const { return leaves_; }

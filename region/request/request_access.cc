@@ -304,7 +304,8 @@ void declare_key(Request& request, KeyView key, BytesView watch_token) {
 std::vector<DeclaredKey> declared_keys_of(const Request& request) {
   std::vector<DeclaredKey> keys;
   if (!uses_group(request)) return keys;
-  for (crdt::Reader reader(request.args[group_args_from(request) + 1]); reader.ok() && !reader.at_end();) {
+  for (crdt::Reader reader(request.args[group_args_from(request) + 1]);
+       reader.ok() && !reader.at_end() && keys.size() <= kDraftKeysMax;) {
     const BytesView key = reader.bin(), token = reader.bin();
     if (reader.ok()) keys.push_back({{key, request.key.database()}, token});
   }

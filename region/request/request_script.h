@@ -1,6 +1,6 @@
 #pragma once
 // The interface between a node and the interpreter of its scripts. The node decides when a script runs, and
-// gives it its key; region/script implements the interpreter.
+// gives it its keys; region/script implements the interpreter.
 
 #include <algorithm>
 #include <cstdint>
@@ -75,7 +75,7 @@ class ScriptBudget {
   bool lacks_memory_ = false;
 };
 
-// The one key of a script. Requests are carried out at once, and see what earlier ones have written.
+// The keys of a script. Requests are carried out at once, and see what earlier ones have written.
 class ScriptKey {
  public:
   virtual ~ScriptKey() = default;
@@ -94,6 +94,8 @@ class Interpreter {
     Bytes reply;  // in the Redis protocol
     bool compiled = false;
     bool failed = false;  // An error has ended the script, so its writes must be discarded.
+    // A script without a key has tried to use this key, and has to start again at the key's coordinator.
+    std::optional<Key> wanted = {};
   };
   // One run of a script. Its outcome does not depend on where it pauses, and it never pauses inside
   // ScriptKey::perform(). Destroying a paused run ends the script without any further use of its key.
@@ -113,11 +115,16 @@ class Interpreter {
   virtual std::unique_ptr<TransactionCommands> begin_transaction(uint64_t seed) = 0;
 };
 
-// Builds the response for a script's client. Response::found says whether the source compiled.
+// Builds the response for a script's client. Response::found says whether the source compiled. A wanted
+// key is in Response::values, and its database in Response::number.
 inline Response response_to(Interpreter::Ran&& ran) {
   Response response;
   response.value = std::move(ran.reply);
   response.found = ran.compiled;
+  if (ran.wanted) {
+    response.values = {ran.wanted->bytes()};
+    response.number = ran.wanted->database();
+  }
   return response;
 }
 

@@ -131,7 +131,7 @@ struct DeclaredKey {
 };
 // Requires: uses_group(request).
 void declare_key(Request& request, KeyView key, BytesView watch_token = {});
-// The result borrows from the request.
+// The result borrows from the request, and ends with the first key beyond kDraftKeysMax.
 std::vector<DeclaredKey> declared_keys_of(const Request& request);
 // Requires: uses_group(transaction), or `key` is the transaction's key.
 inline void add_watch(Request& transaction, KeyView key, BytesView token) {

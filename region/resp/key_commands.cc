@@ -4,8 +4,10 @@
 #include <utility>
 
 #include "region/request/arguments.h"
+#include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_script.h"
+#include "region/resp/dispatch/key_scope.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/subcommands.h"
 #include "region/resp/protocol/script_digest.h"
@@ -13,6 +15,19 @@
 namespace atolldb::resp {
 
 namespace {
+// The replies of a bundle have to fit into its receipt (rule 46).
+constexpr size_t kRepliesOfBundleBytesMax = 1'792U << 10;
+
+bool is_within(const KeyScope& scope, const Command& command, std::span<const BytesView> keys,
+               uint8_t database) {
+  if ((command.flags & Command::kAtOnce) != 0) return false;
+  if (walks_database(command)) return scope.contains_database(database);
+  const bool is_free_script = (command.flags & Command::kScript) != 0 && scope.has_group();
+  return (is_free_script || !keys.empty()) && std::ranges::all_of(keys, [&](BytesView key) {
+           return (is_free_script && key.empty()) || scope.contains({key, database});
+         });
+}
+
 Error malformed_transaction(const std::string& found) {
   return {Errc::invalid,
           "found " + found + " in a transaction, expected commands on its key; nothing was done"};
@@ -72,21 +87,44 @@ Result<const region::Request*> KeyCommands::next(const region::Request& transact
         Errc::busy,
         "the key has changed since a command on several keys has read it, and nothing was done to this key"};
   is_uncommitted_ = region::is_uncommitted(transaction);
-  while (reply_bytes_ <= region::kTransactionReplyBytesMax) {
+  transaction_ = &transaction;
+  const size_t bytes_max =
+      region::arg::IsBundle::of(transaction) ? kRepliesOfBundleBytesMax : region::kTransactionReplyBytesMax;
+  while (reply_bytes_ <= bytes_max) {
     if (answered_ == asked_.size()) {
       if (read_ == transaction.value.size()) return static_cast<const region::Request*>(nullptr);
       if (const Status begun = begin_command(transaction); !begun) return begun.error();
     } else if (region::Request& request = asked_[answered_].request; request.op == region::Op::find_scripts) {
       answer({});  // No lookup is needed: the request has all script sources that the region knows.
+    } else if (const Status allowed = adopt(transaction, request); !allowed) {
+      answer(region::rejected(allowed.error()));
     } else {
-      request.key.move_to(transaction.key.database());
-      ensure(request.key == transaction.key, "a command asks only for what its words have named");
       return static_cast<const region::Request*>(&request);
     }
   }
   return {Errc::too_large, "the replies to a transaction's commands on one key have more than " +
-                               std::to_string(region::kTransactionReplyBytesMax >> 20) +
+                               std::to_string(bytes_max >> 20) +
                                " MiB together, and nothing was done to that key; read less at once"};
+}
+
+// Gives a command's request the transaction's database, and checks it. A script also gets the transaction's
+// key, group and rights, whatever its own request says.
+Status KeyCommands::adopt(const region::Request& transaction, region::Request& request) const {
+  const KeyScope scope(node_.placement, transaction);
+  if (!conversation_ || !conversation_->names_databases) request.key.move_to(transaction.key.database());
+  if (request.op == Op::script_alone) {
+    request.op = region::arg::ReadOnly::of(request) ? Op::script_read : Op::script;
+    request.key = transaction.key;
+  }
+  if (region::runs_script(request.op) && scope.has_group()) {
+    const bool has_keys = region::uses_group(request);
+    region::use_group(request, Bytes(region::key_rights_of(transaction)));
+    if (!has_keys) region::declare_key(request, request.key);
+  } else if (region::uses_group(request)) {
+    request.args.erase(request.args.begin(), request.args.begin() + region::kGroupArgs);
+    region::arg::UsesGroup::set(request, false);
+  }
+  return scope.check(request);
 }
 
 Status KeyCommands::begin_command(const region::Request& transaction) {
@@ -100,18 +138,26 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
   if (words.front().empty()) return begin_encoded(transaction, words);
   const Command* command = find_command(words.front());
   if (command == nullptr || !takes(command->arity, words.size()) || subcommand_fault(*command, words) ||
-      unfit_key(*command, words, transaction.key.database()))
+      unfit_key(*command, words, transaction.key.database(), &node_))
     return malformed_transaction("an unknown or malformed command");
-  if (sole_key_of(*command, words) != BytesView(transaction.key.bytes()))
+  const KeyScope scope(node_.placement, transaction);
+  const std::vector<BytesView> keys = keys_of(*command, words);
+  session_.database = transaction.key.database();
+  if (!is_within(scope, *command, keys, session_.database))
     return malformed_transaction("a command on other keys");
   if (transaction.op == region::Op::transaction_read && (command->flags & Command::kWrite) != 0)
     return malformed_transaction("a write among reads");
   session_.protocol = region::arg::Resp3::of(transaction) ? Protocol::resp3 : Protocol::resp2;
+  Output output;
+  if (const auto fault = scope.why_forbidden(*command, keys, session_.database)) {
+    Writer(output, session_.protocol, *node_.statistics).error(*fault);
+    end_command(std::move(output));
+    return ok();
+  }
   if (command->routine != nullptr || comes_in_portions(words) || pops_in_portions(words)) {
     begin_routine(transaction, *command, words);
     return ok();
   }
-  Output output;
   Call call{Words<BytesView>(words), session_, node_, random_,
             Writer(output, session_.protocol, *node_.statistics)};
   command->run(call);
@@ -130,7 +176,9 @@ Status KeyCommands::begin_encoded(const region::Request& transaction, const std:
   region::Request& request = requests->front();
   const bool is_on_value =
       region::is_known(request.op) && region::info_of(request.op).site == region::OpSite::value;
-  if (!is_on_value || request.key != transaction.key)
+  const KeyScope scope(node_.placement, transaction);
+  if (!(is_on_value || (region::runs_script(request.op) && scope.has_group())) ||
+      !scope.contains(request.key))
     return malformed_transaction("a request that is not on the key's value");
   if (transaction.op == region::Op::transaction_read && !region::reads_key(request.op))
     return malformed_transaction("a write among reads");
@@ -141,7 +189,10 @@ Status KeyCommands::begin_encoded(const region::Request& transaction, const std:
 }
 
 void KeyCommands::end_encoded(region::Response&& response) {
-  if (asked_.front().request.op == region::Op::type) {  // The remaining TTL would change the digest.
+  // The remaining TTL would change the digest. Only version 0.4 uses digests, and never keeps a draft open.
+  const bool has_digest =
+      !expected_digest_.empty() || (is_uncommitted_ && !region::stays_open(*transaction_));
+  if (asked_.front().request.op == region::Op::type && has_digest) {
     response.number = 0;
     response.values.clear();
   }
@@ -165,7 +216,9 @@ void KeyCommands::begin_routine(const region::Request& transaction, const Comman
                                 const std::vector<BytesView>& words) {
   if ((command.flags & Command::kScript) != 0 && !std::exchange(knows_texts_, true)) {
     node_.scripts = std::make_shared<region::KnownScripts>();
-    for (size_t i = region::kTransactionTextsFrom; i < pubsub::arguments_of(transaction).size(); ++i)
+    const size_t first =
+        region::kTransactionTextsFrom + (region::uses_group(transaction) ? region::kGroupArgs : 0);
+    for (size_t i = first; i < pubsub::arguments_of(transaction).size(); ++i)
       if (const Bytes& text = transaction.args[i]; text.size() <= region::kScriptBytesMax)
         node_.scripts->add(script_digest(text), text);
   }
@@ -174,6 +227,7 @@ void KeyCommands::begin_routine(const region::Request& transaction, const Comman
                             *node_.statistics, Hold(*node_.room));
   if ((command.flags & Command::kScript) != 0) conversation.grant = pubsub::Grant::of(transaction);
   conversation.is_in_group = true;
+  conversation.database = transaction.key.database();
   const auto of_large_write = pops_in_portions(words) ? pop_in_portions : in_portions;
   conversation.run((command.routine != nullptr ? command.routine : of_large_write)(conversation, node_));
   take_asked();
@@ -190,6 +244,7 @@ void KeyCommands::take_asked() {
 }
 
 void KeyCommands::answer(region::Response&& response) {
+  if (asked_[answered_].request.op == Op::keys) KeyScope(node_.placement, *transaction_).hide(response);
   const uint32_t number = asked_[answered_++].number;
   if (conversation_) {
     conversation_->answer(number, std::move(response));
@@ -205,7 +260,8 @@ void KeyCommands::answer(region::Response&& response) {
 
 void KeyCommands::end_command(Output&& output) {
   Bytes reply = std::move(output).joined();
-  if (reply.size() >= region::kLargeReplyBytes && !pubsub::has_messages(reply)) {
+  if (reply.size() >= region::kLargeReplyBytes && !pubsub::has_messages(reply) &&
+      !region::arg::IsBundle::of(*transaction_)) {
     if (last_large_ && replies_[*last_large_] == reply)
       Bytes().swap(reply);
     else

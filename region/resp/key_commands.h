@@ -1,7 +1,7 @@
 #pragma once
-// Runs a transaction's commands on one key at the key's coordinator, with the handlers and the replies of the
-// Redis port. Any client can send a transaction request, so every command is checked again: it must name the
-// request's key and no other, and must not write in a read-only request.
+// Runs a transaction's commands on one group at the group's coordinator, with the handlers and the replies of
+// the Redis port. Any client can send a transaction request, so every command is checked again: it must stay
+// within the request's KeyScope, and must not write in a read-only request.
 
 #include <optional>
 #include <vector>
@@ -38,6 +38,7 @@ class KeyCommands final : public region::TransactionCommands {
   std::vector<Bytes> end_part() override;
 
  private:
+  Status adopt(const region::Request& transaction, region::Request& request) const;
   Status begin_command(const region::Request& transaction);
   Status begin_encoded(const region::Request& transaction, const std::vector<BytesView>& words);
   void end_encoded(region::Response&& response);
@@ -53,6 +54,7 @@ class KeyCommands final : public region::TransactionCommands {
   size_t read_ = 0;  // the bytes of the transaction's commands that have been parsed
   bool knows_texts_ = false;
   bool is_uncommitted_ = false;
+  const region::Request* transaction_ = nullptr;  // This is the argument of the latest next().
   // The digest of the response that a sender of version 0.4 expects to its encoded request, or empty.
   Bytes expected_digest_;
   bool has_other_digest_ = false;

@@ -7,6 +7,7 @@
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/resp/dispatch/channels.h"
+#include "region/resp/dispatch/key_scope.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/render.h"
 #include "region/resp/dispatch/subcommands.h"
@@ -24,11 +25,12 @@ constexpr size_t kWordShown = 128;
 constexpr int64_t kRemovedAtOnce = resp::kElementsAtOnceOnDraft;
 
 // ATOLL.* commands are excluded because they refer to updates by id, and buffered writes have no ids yet. The
-// commands that store sets are excluded because they use several keys.
-bool is_for_scripts(const Command& command) {
+// commands that store sets, and those on all keys, need groups of several keys.
+bool is_for_scripts(const Command& command, bool has_groups) {
+  if (resp::walks_database(command) || (command.flags & Command::kStores) != 0) return has_groups;
   if (is_named(command, {"echo", "ping", "publish", "select", "spublish", "time"})) return true;
   const bool has_keys = command.first_key != 0 || (command.flags & Command::kCountedKeys) != 0;
-  return has_keys && (command.flags & (Command::kStores | Command::kScript)) == 0 &&
+  return has_keys && (command.flags & (Command::kAtOnce | Command::kScript)) == 0 &&
          BytesView(command.group) != "atoll";
 }
 
@@ -46,9 +48,9 @@ uint64_t own_steps(const Command& command, const std::vector<BytesView>& words) 
 
 // Returns how often the command may traverse its responses: once, and once per pattern character.
 size_t passes_of(const Command& command, const std::vector<BytesView>& words) {
-  if (!is_named(command, {"sscan", "hscan", "zscan"})) return 1;
+  if (!is_named(command, {"sscan", "hscan", "zscan", "scan", "keys"})) return 1;
   size_t letters = 1;
-  for (size_t i = 3; i < words.size(); ++i) letters += words[i].size();
+  for (size_t i = command.first_key == 0 ? 1 : 3; i < words.size(); ++i) letters += words[i].size();
   return letters;
 }
 
@@ -60,7 +62,8 @@ Commands::Commands() {
 
 void Commands::begin(const Run& run) {
   now_ms_ = run.context.now_ms;
-  session_.database = run.script.key.database();
+  const uint8_t first = region::arg::FirstDatabasePlusOne::of(run.script);
+  session_.database = first == 0 ? run.script.key.database() : static_cast<uint8_t>((first - 1) % kDatabases);
 }
 
 std::unique_ptr<region::TransactionCommands> Commands::begin_transaction(uint64_t seed) const {
@@ -78,20 +81,37 @@ std::optional<std::string> Commands::why_not(const Run& run, const std::vector<B
   }
   if (!resp::takes(command->arity, words.size()))
     return "ERR Wrong number of args calling Redis command from script";
-  if (!is_for_scripts(*command))
+  if (!is_for_scripts(*command, node_.placement.by_slots))
     return std::string("NOTOFFERED This Redis command is not allowed from script: '") + command->name + "'";
   if (auto fault = resp::subcommand_fault(*command, words)) return fault;
   if (run.read_only && (command->flags & (Command::kWrite | Command::kPublishes)) != 0)
     return "ERR Write commands are not allowed from read-only scripts.";
   if ((command->flags & Command::kPublishes) != 0 && !pubsub::Grant::of(run.script).allows(words[1]))
     return resp::why_no_messages(node_).value_or(std::string("NOPERM ") + region::kNoChannel);
-  for (const BytesView key : resp::keys_of(*command, words))
-    if (run.context.key == nullptr || KeyView(key, session_.database) != KeyView(run.script.key))
-      return "NOTOFFERED Script attempted to access the key '" + Bytes(key.substr(0, kWordShown)) +
-             "', which it has not named: a script may use only the one key that it is given as KEYS[1], in "
-             "the "
-             "database of its connection";
-  return std::nullopt;
+  return why_not_keys(run, *command, words);
+}
+
+// A script that has no key yet may use any group, because it starts again at that group's coordinator.
+std::optional<std::string> Commands::why_not_keys(const Run& run, const Command& command,
+                                                  const std::vector<BytesView>& words) const {
+  const resp::KeyScope scope(node_.placement, run.script);
+  const uint8_t database = session_.database;
+  const bool has_key = run.context.key != nullptr, may_move = !has_key && scope.has_group();
+  if (resp::walks_database(command) &&
+      !(may_move ? node_.placement.is_whole(database) : scope.contains_database(database)))
+    return std::string("CROSSSLOT '") + command.name +
+           "' uses all keys of a database, so its script has to run in a whole database, such as /1 in the "
+           "URL";
+  const std::vector<BytesView> keys = resp::keys_of(command, words);
+  for (const BytesView key : keys) {
+    if (may_move || (has_key && scope.contains({key, database}))) continue;
+    const std::string what = "Script attempted to access the key '" + Bytes(key.substr(0, kWordShown));
+    if (scope.has_group()) return resp::cross_slot(what + "', which is not in the group of its first key");
+    return "NOTOFFERED " + what +
+           "', which it has not named: a script may use only the one key that it is given as KEYS[1], in the "
+           "database of its connection";
+  }
+  return scope.why_forbidden(command, keys, database);
 }
 
 Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
@@ -150,11 +170,13 @@ void Commands::run_routine(Run& run, const Command& command, const std::vector<B
                                   resp::Hold(*node_.room));
   const size_t passes = passes_of(command, words), copies = repetitions(command, words);
   conversation.is_in_group = true;
+  conversation.database = session_.database;
   const auto of_large_write = resp::pops_in_portions(words) ? resp::pop_in_portions : resp::in_portions;
   conversation.run((command.routine != nullptr ? command.routine : of_large_write)(conversation, node_));
   while (!conversation.done())
     for (resp::Conversation::Asked& asked : conversation.take_asked())
-      conversation.answer(asked.number, perform(run, asked.request, passes, copies));
+      conversation.answer(asked.number,
+                          perform(run, asked.request, passes, copies, conversation.names_databases));
   out = std::move(conversation.output);
 }
 
@@ -205,13 +227,20 @@ region::Response Commands::trim(Run& run, region::Request& ltrim) {
 
 // The script may pause before each request. The command traverses the response `passes` times, and puts up to
 // `copies` further copies of a value into its reply.
-region::Response Commands::perform(Run& run, region::Request& request, size_t passes, size_t copies) {
-  request.key.move_to(session_.database);
-  ensure(run.context.key != nullptr && KeyView(request.key) == KeyView(run.script.key) &&
-             (!run.read_only || region::reads_key(request.op)),
-         "a script's command asks only for what its words have named");
+region::Response Commands::perform(Run& run, region::Request& request, size_t passes, size_t copies,
+                                   bool names_database) {
+  if (!names_database) request.key.move_to(session_.database);
+  ensure(!run.read_only || region::reads_key(request.op), "a command that only reads asks for no write");
+  if (run.context.key == nullptr) {
+    if (!run.budget.is_spent()) run.wanted = request.key;
+    run.budget.spend_all();
+    return region::rejected(Errc::invalid, {});
+  }
+  const resp::KeyScope scope(node_.placement, run.script);
   region::Response response;
-  if (charge(kCommandSteps)) response = run.context.key->perform(request, run.budget);
+  if (const Status allowed = scope.check(request); charge(kCommandSteps))
+    response = allowed ? run.context.key->perform(request, run.budget) : region::rejected(allowed.error());
+  if (request.op == region::Op::keys) scope.hide(response);
   run.budget.spend(kAnsweredValueSteps * response.values.size());
   size_t bytes = 0, largest = 0;
   for (const Bytes& value : response.values) {

@@ -1,6 +1,6 @@
 #pragma once
 // Runs the commands that scripts call, with the handlers and replies of the Redis port. Their requests are
-// carried out at once on the script's key, and on no other key.
+// carried out at once on the keys of the script's group, and on no other key.
 
 #include <memory>
 #include <optional>
@@ -35,6 +35,8 @@ class Commands {
   }
 
  private:
+  std::optional<std::string> why_not_keys(const Run& run, const resp::Command& command,
+                                          const std::vector<BytesView>& words) const;
   void publish(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
                resp::Output& out) const;
   void run_handler(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
@@ -44,7 +46,8 @@ class Commands {
   region::Response perform_in_portions(Run& run, region::Request& request);
   region::Response pop_many(Run& run, region::Request& pop);
   region::Response trim(Run& run, region::Request& ltrim);
-  region::Response perform(Run& run, region::Request& request, size_t passes = 0, size_t copies = 0);
+  region::Response perform(Run& run, region::Request& request, size_t passes = 0, size_t copies = 0,
+                           bool names_database = false);
 
   resp::Node node_;
   resp::Session session_;

@@ -59,7 +59,8 @@ std::optional<Bytes> read_shebang(BytesView& text, bool& read_only) {
   return std::nullopt;
 }
 
-void set_texts(lua_State* lua, const char* name, std::span<const Bytes> texts) {
+template <typename Texts>
+void set_texts(lua_State* lua, const char* name, const Texts& texts) {
   spend(lua, kValueSteps * texts.size());
   lua_createtable(lua, static_cast<int>(texts.size()), 0);
   for (size_t i = 0; i < texts.size(); ++i) {
@@ -67,6 +68,21 @@ void set_texts(lua_State* lua, const char* name, std::span<const Bytes> texts) {
     lua_rawseti(lua, -2, static_cast<int>(i + 1));
   }
   set_global(lua, name);
+}
+
+void set_keys_and_arguments(lua_State* lua, const Run& run) {
+  const region::Request& script = run.script;
+  std::span<const Bytes> arguments = pubsub::arguments_of(script);
+  if (region::uses_group(script)) {
+    std::vector<BytesView> keys;
+    for (const region::DeclaredKey& declared : region::declared_keys_of(script))
+      keys.push_back(declared.key.bytes());
+    set_texts(lua, "KEYS", keys);
+    arguments = arguments.subspan(std::min(region::kGroupArgs, arguments.size()));
+  } else {
+    set_texts(lua, "KEYS", std::span(&script.key.bytes(), run.context.key == nullptr ? 0 : 1));
+  }
+  set_texts(lua, "ARGV", arguments);
 }
 
 // Notes the line of the script that an error comes from, while the stack still has it.
@@ -95,8 +111,7 @@ int run_protected(lua_State* lua) {
   const region::Request& script = run.script;
   lua_pushcfunction(lua, note_line);
   push_script(lua);
-  set_texts(lua, "KEYS", {&script.key.bytes(), run.context.key == nullptr ? size_t{0} : size_t{1}});
-  set_texts(lua, "ARGV", pubsub::arguments_of(script));
+  set_keys_and_arguments(lua, run);
   const bool ended_well = lua_pcall(lua, 0, 1, -2) == 0;
   spend(lua, 0);
   const bool three = region::arg::Resp3::of(script);
@@ -212,6 +227,7 @@ class LuaInterpreter::Execution final : public Running {
       outcome_.error = resp::kTooLarge +
                        ("the script's reply is larger than " + std::to_string(kReplyBytesMax >> 20)) +
                        " MiB, or than the memory that is left, and nothing was done: let it return less";
+    outcome_.ran.wanted = std::move(run_.wanted);
     if (!outcome_.error) pubsub::put_messages_before(outcome_.ran.reply, std::move(run_.messages));
   }
 

@@ -57,7 +57,6 @@ int call_or_tell(lua_State* lua) {
   return 1;
 }
 
-// Rights are checked before a script runs, so this tells what the script itself may do.
 int may_give_command(lua_State* lua) {
   const CommandWords words(lua);
   spend(lua, kDigestSteps);

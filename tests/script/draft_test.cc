@@ -107,7 +107,7 @@ struct Writer : Site {
                                   crdt::DotSharing sharing = crdt::DotSharing::within_rows) {
     replica.set_time(kNowMs);
     const Bytes before = everything();
-    region::KeyDraft draft(replica, "k", {{actor, counter + 1}, crdt::Hlc::from_wall(kNowMs), sharing});
+    region::GroupDraft draft(replica, "k", {{actor, counter + 1}, crdt::Hlc::from_wall(kNowMs), sharing});
     Giving script(writes);
     uint64_t steps = 0;
     testing::run_script(draft, script, {}, 0, steps);
@@ -369,7 +369,7 @@ TEST_CASE("draft: a script fails between two others, it leaves no trace", "[scri
   Writer eu(1);
   eu.replica.set_time(kNowMs);
   const Dot dot = eu.dot();
-  region::KeyDraft draft(eu.replica, "k", {dot, crdt::Hlc::from_wall(kNowMs)});
+  region::GroupDraft draft(eu.replica, "k", {dot, crdt::Hlc::from_wall(kNowMs)});
   Giving first({on_key(Op::hset, {"f", "6"})}), second({on_key(Op::del), on_key(Op::hadd, {"f"}, 100)}),
       third({on_key(Op::hadd, {"f"}, 1)});
   second.fails = true;

@@ -11,7 +11,7 @@ namespace atolldb::testing {
 inline constexpr uint64_t kFewSteps = 100'000;
 
 // Runs a script to its end in slices of `slice` steps, and adds its work to `steps`.
-inline region::Response run_script(region::KeyDraft& draft, region::Interpreter& interpreter,
+inline region::Response run_script(region::GroupDraft& draft, region::Interpreter& interpreter,
                                    const region::Request& script, uint64_t seed, uint64_t& steps,
                                    uint64_t slice = UINT64_MAX) {
   for (region::ScriptRun run(draft, interpreter, script, seed);;) {
@@ -34,7 +34,7 @@ struct ScriptRig {
     script.args = std::move(arguments);
     site.replica.set_time(now_ms);
     const Dot dot{site.actor, site.counter + 1};
-    region::KeyDraft draft(site.replica, "k", {dot, crdt::Hlc::from_wall(now_ms)});
+    region::GroupDraft draft(site.replica, "k", {dot, crdt::Hlc::from_wall(now_ms)});
     steps = 0;
     const region::Response response = run_script(draft, interpreter, script, ++seed, steps, slice);
     if (const auto update = draft.take_update(dot)) site.counter += site.replica.apply(*update) ? 1 : 0;

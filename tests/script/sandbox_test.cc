@@ -65,7 +65,7 @@ TEST_CASE("sandbox: a script wants gigabytes or a long loop that cannot pause, i
 TEST_CASE("sandbox: a script overwrites its own fields, only growth counts as memory", "[script]") {
   ScriptRig rig(region::kScriptStepsDefault);
   const auto memory_of = [&](const Bytes& field) {
-    region::KeyDraft draft(rig.site.replica, "k", {{rig.site.actor, 1}, {}});
+    region::GroupDraft draft(rig.site.replica, "k", {{rig.site.actor, 1}, {}});
     const Bytes hset = "redis.call('hset', KEYS[1], " + field;
     region::ScriptRun run(
         draft, rig.interpreter,

@@ -26,7 +26,7 @@ double time_of(script::LuaInterpreter& interpreter, const char* text) {
   std::vector<Duration> times(21);
   for (Duration& time : times) {
     const Duration before = region::thread_time();
-    region::KeyDraft draft(replica, "k", {{{NodeNumber{1}, 1, 1}, 1}, {}});
+    region::GroupDraft draft(replica, "k", {{{NodeNumber{1}, 1, 1}, 1}, {}});
     uint64_t steps = 0;
     testing::run_script(draft, interpreter, script, 1, steps);
     time = region::thread_time() - before;

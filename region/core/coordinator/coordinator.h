@@ -119,7 +119,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   bool try_pause() { return handover_.stand(term_.now()); }
   // Returns whether no request waits and no transaction holds a key.
   bool is_drained() const {
-    return answers_.empty() && scheduler_.waits().empty() && !scheduler_.waits().holds_any();
+    return answers_.empty() && scheduler_.waits().empty() && !scheduler_.waits().locks().holds_any();
   }
   // Pauses new requests, and offers the partition to the better candidate `to` as soon as is_drained().
   void hand_over(NodeNumber to);
@@ -131,7 +131,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   // Returns whether the request has to wait until a pause of new requests ends. A transaction that has locked
   // keys goes on, because the coordinator cannot drain before that transaction has ended.
   bool is_paused_for(const Request& request) const {
-    return handing_over() && !request.passes_holds && !scheduler_.waits().holds_any_for(request);
+    return handing_over() && !request.passes_holds && !scheduler_.waits().locks().holds_any_for(request);
   }
 
  private:

@@ -90,8 +90,8 @@ void Coordinator::resign(const char* why) {
 }
 
 uint64_t Coordinator::remove_expired(KeyView key, uint64_t covered_ms) {
-  const KeyWaits& waits = scheduler_.waits();
-  const bool has_draft = waits.is_in_transaction(Key(key)) || waits.is_held(Key(key));
+  const KeyLocks& locks = scheduler_.waits().locks();
+  const bool has_draft = locks.is_in_transaction(key) || locks.is_held(key);
   return has_draft ? term_.next_stamp().wall_ms() + 1'000 : writes_.remove_expired(key, covered_ms);
 }
 

@@ -16,7 +16,7 @@ Merged IncomingUpdates::commit(Update&& update) {
 // Merges an increment on the fast path. Returns false, and changes nothing, if it needs the general path.
 // Only the general path checks whether a transaction is using the key.
 bool IncomingUpdates::try_plain_add(const Entry& entry) {
-  if (!waits_.empty() || waits_.holds_any() || entry.epoch == kLoneEpoch) return false;
+  if (!waits_.empty() || waits_.locks().holds_any() || entry.epoch == kLoneEpoch) return false;
   Entry in = entry;
   in.epoch = {};
   auto add = term_.partition.prepare_add(term_.epoch, in);
@@ -48,11 +48,11 @@ bool IncomingUpdates::enter(const Entry& entry) {
   // An update that cannot be decoded is dropped, because a retry would not help. The sender's log says why.
   if (!delta) return true;
   // A sync's updates do not wait for transactions, whose buffered writes are dropped when the sync has ended.
-  const auto is_taken = [this](const Key& key) { return waits_.defers_arrival(key); };
   // With slots, the sender's later updates would all wait for a dropped update (rule 48).
   const bool is_ordered = term_.node.topology.placement.by_slots;
-  if (!partition.staging.is_merging() && delta->any_key(is_taken)) {
-    has_deferred_ = is_ordered || !waits_.is_in_transaction(delta->key) || waits_.is_in_script(delta->key);
+  if (!partition.staging.is_merging() && waits_.locks().defers_arrival(*delta)) {
+    has_deferred_ =
+        is_ordered || !waits_.locks().is_in_transaction(delta->key) || waits_.is_in_script(delta->key);
     return false;
   }
   has_deferred_ = partition.data().has_half_merged_key(*delta);

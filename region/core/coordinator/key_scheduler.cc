@@ -5,7 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/encoding/digest.h"
-#include "crdt/replica/expiry.h"
+#include "region/core/coordinator/key_batch.h"
 #include "region/core/coordinator/retries.h"
 #include "region/core/coordinator/watch_tokens.h"
 #include "region/core/operations/reads.h"
@@ -23,8 +23,7 @@ constexpr uint64_t kShortTurnsInTurn = 10;
 // A draft (a transaction's buffered writes) is large if it has changed this many times at_once_max rows, or
 // has this many bytes of replies. To bound memory, a node lets the large drafts of only one transaction grow.
 constexpr size_t kRowsOfLargeDraftByRow = 130, kReplyBytesOfLargeDraft = 64U << 20;
-// This limits the total size of the requests whose writes a node's unfinished transactions are buffering.
-constexpr size_t kOpenDraftBytesMax = 256U << 20;
+constexpr size_t kRowsOfFurtherKey = 4;  // The draft of a key needs as much memory as this many rows.
 // A draft's provisional dots lie this far ahead, to avoid the dots that other keys get while it pauses.
 constexpr uint64_t kProvisionalAhead = uint64_t{1} << 32;
 // A larger reply ends its batch, because the update has to carry the replies of all its guarded writes.
@@ -35,6 +34,15 @@ constexpr const char* kHoldHasEnded =
     "this command has not";
 constexpr const char* kDraftWasLost =
     "the command has lost its hold on one of its keys, and nothing was done to that key; try again";
+
+const char* why_hold_is_lost(const Request& request) {
+  const bool follows_commit =
+      has_flag(request, TransactionFlag::continues) && !stays_open(request) && !request.value.empty();
+  return follows_commit ? kHoldHasEnded : kDraftWasLost;
+}
+
+bool has_several_keys(const KeyWaits::Waiter& waiter) { return waiter.claim && waiter.claim->has_several(); }
+bool has_whole_group(const KeyWaits::Waiter& waiter) { return waiter.claim && waiter.claim->is_whole(); }
 
 // Version 0.4 sends the commands on a locked key several times, and expects the same random choices each
 // time.
@@ -50,44 +58,6 @@ uint64_t steps_of_turn(const NodeState& node, bool is_short) {
          std::max<uint64_t>(1, node.clears.at_once_max / (is_short ? kShortTurnsInTurn : 1));
 }
 }  // namespace
-
-// A batch of requests on one key, with the state that is needed to resume the batch after a pause.
-struct KeyBatch {
-  KeyBatch(Term& term, const Request& first, const KeyDraft::Setting& setting)
-      : batch(term.partition.data(), first.key, setting, *term.node.host.interpreter),
-        name(name_of_transaction(first)),
-        syncs(term.syncs),
-        node_bytes_(term.work.load.open_draft_bytes) {}
-  ~KeyBatch() { node_bytes_ -= bytes_; }
-  KeyBatch(const KeyBatch&) = delete;
-  KeyBatch& operator=(const KeyBatch&) = delete;
-
-  // Counts one request of an unfinished transaction. Returns false if the requests of all unfinished
-  // transactions on this node exceed kOpenDraftBytesMax.
-  bool add_part(const Request& part) {
-    parts += part.value.empty() ? 0 : 1;
-    bytes_ += part.value.size();
-    return (node_bytes_ += part.value.size()) <= kOpenDraftBytesMax;
-  }
-  // Records the key's expiry time before the batch pauses. Requires: `data` is set to the batch's time.
-  void note_expiry(crdt::Replica& data, KeyView key) {
-    if (!expires_ms) expires_ms = data.dated() ? crdt::life_of(data, key).until_ms : crdt::kNever;
-  }
-
-  Batch batch;
-  const Bytes name;      // This name identifies the transaction across its requests and keys.
-  const uint64_t syncs;  // This was Term::syncs when the batch began.
-  // This is the key's expiry time. It is looked up only if the batch pauses or stays open.
-  std::optional<uint64_t> expires_ms;
-  // Counts the earlier requests whose commands have run in this batch. If there are any, it cannot restart.
-  uint32_t parts = 0;
-  // The present request has a place in the line of long scripts once it has paused inside a script.
-  std::unique_ptr<ScriptTurns::Place> place;
-
- private:
-  size_t& node_bytes_;
-  size_t bytes_ = 0;
-};
 
 KeyScheduler::KeyScheduler(Term& term, ReadPath& reads, WritePath& writes, KeyWaits::Execute execute)
     : term_(term),
@@ -152,34 +122,34 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   const storage::Store& store = term_.node.store;
   if (!term_.may_enter() || (!store.has_room() && !store.disk_full(storage::Room::plenty)))
     return waits_.pause(key);
-  const auto fail = [&](const Error& error) {
-    waits_.refuse(waits_.take_first(key), error);
-    waits_.end_turn(key);
-  };
   const std::shared_ptr<KeyBatch> paused = first->batch;
-  if (const Status begun = begin_or_resume(*first); !begun) return fail(begun.error());
+  if (paused && has_several_keys(*first) && paused->is_outdated()) return start_again(key, *first);
+  if (const Status begun = begin_or_resume(*first); !begun) return fail_first(key, begun.error());
   const std::shared_ptr<KeyBatch> open = first->batch;
   Batch& batch = open->batch;
-  // The WATCH token is checked when the request starts or restarts, but not when it resumes after a pause.
-  if (open != paused && is_transaction(first->request.op) && !watch_token_of(first->request).empty() &&
-      !watch_holds(term_, first->request)) {
+  // The WATCH tokens are checked when the request starts or restarts, but not when it resumes after a pause.
+  if (open != paused && is_transaction(first->request.op) && !watches_hold(term_, first->request)) {
     term_.replies.send(waits_.take_first(key).to, Response{});
     return waits_.end_turn(key);
   }
   if (wait_in_line(key, *open)) return;
-  if (!first->request.value.empty() && !try_grow(open)) return pause(key, *open);
+  if (!first->request.value.empty() && !try_grow(open)) return pause(key, *first);
   const bool may_leave_queue = snapshot_reads_.takes(first->request);
   uint64_t steps_left = runs_script(first->request.op)
                             ? ScriptTurns::steps_of_turn(term_.node.clears.at_once_max, open != paused)
                             : steps_of_turn(term_.node, may_leave_queue || open == paused);
-  auto ran = run_request(batch, first->request, steps_left);
-  if (!ran) return fail(ran.error());
+  auto ran = run_request(*open, *first, steps_left);
+  if (!ran) return fail_first(key, ran.error());
+  // A draft whose time stands still may just have met a key that has expired in an earlier pause.
+  if (open->expires_ms && has_whole_group(*first)) open->note_expiry(*first);
+  if (ran->progress == Batch::Progress::blocked || (has_whole_group(*first) && open->has_expired()))
+    return start_again(key, *first);
   if (!term_.work.kept_replies.has_room_for(first->request, batch.reply_bytes()))
-    return fail({Errc::busy, kNoRoomToKeepReplies});
+    return fail_first(key, {Errc::busy, kNoRoomToKeepReplies});
   if (ran->progress == Batch::Progress::paused) {
     line_up(*open);
     first->has_long_script |= open->place != nullptr;
-    if (!may_leave_queue) return pause(key, *open);
+    if (!may_leave_queue) return pause(key, *first);
     snapshot_reads_.add(waits_.take_first(key));
     return waits_.end_turn(key);
   }
@@ -191,76 +161,131 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     return waits_.end_turn(key);
   }
   // No request joins a batch that has paused, because the batch's timestamp is too old for later requests.
-  for (const KeyWaits::Waiter* next = nullptr; !open->expires_ms && steps_left > 0;) {
-    const Request& last = finished.back().waiter.request;
-    if (has_flag(last, TransactionFlag::goes_on)) break;
-    if (is_guarded(last) && bytes_of_values(finished.back().response) > kSharedReceiptBytesMax) break;
-    if (next = waits_.next_ready(key); next == nullptr || !may_follow(last, *next, batch)) break;
-    ran = run_request(batch, next->request, steps_left);
-    if (!ran || ran->progress != Batch::Progress::ended) break;
-    finished.push_back({waits_.take_first(key), std::move(ran->response), ran->wrote});
+  if (!open->expires_ms) add_followers(key, *open, finished, steps_left);
+  submit(key, batch, finished);
+}
+
+void KeyScheduler::fail_first(const Key& key, const Error& error) {
+  waits_.refuse(waits_.take_first(key), error);
+  waits_.end_turn(key);
+}
+
+// Undoes a request on several keys that has met a busy key, or whose draft is outdated.
+void KeyScheduler::start_again(const Key& key, KeyWaits::Waiter& first) {
+  if (has_flag(first.request, TransactionFlag::continues))
+    return fail_first(key,
+                      {Errc::busy, first.batch->parts > 0 ? kDraftWasLost : why_hold_is_lost(first.request)});
+  if (first.batch->has_expired() && !is_uncommitted(first.request) &&
+      first.expiries < KeyBatch::kExpiriesMax && ++first.expiries == KeyBatch::kExpiriesMax) {
+    waits_.claim_of(first).add_whole_group();
+    first.claim->blocks_reads = true;
   }
-  const Request& last = finished.back().waiter.request;
-  if (has_flag(last, TransactionFlag::goes_on)) waits_.begin_hold(last, nullptr);
-  term_.partition.data().note_passed(batch.draft().passed());
-  std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot());
-  if (update && has_flag(finished.front().waiter.request, TransactionFlag::continues)) {
+  waits_.undo(first);
+  waits_.end_turn(key);
+}
+
+// The batch has not paused, so it has no claim, and its keys look free to the waiting requests.
+void KeyScheduler::add_followers(const Key& key, KeyBatch& open, std::vector<Finished>& finished,
+                                 uint64_t steps_left) {
+  const bool has_group = uses_group(finished.front().waiter.request);
+  Neighbours neighbours(waits_);
+  for (bool has_joined = true; steps_left > 0 && (has_joined || has_group) && !open.batch.is_full();) {
+    const Request& last = finished.back().waiter.request;
+    if (has_flag(last, TransactionFlag::goes_on)) return;
+    if (is_guarded(last) && bytes_of_values(finished.back().response) > kSharedReceiptBytesMax) return;
+    if (std::exchange(has_joined, false) && has_group) neighbours.add_those_of(finished.back().waiter);
+    const std::optional<Key> other = neighbours.take_oldest();
+    if (has_group && !other) return;
+    const Key& queue = other ? *other : key;
+    KeyWaits::Waiter* next = waits_.next_ready(queue);
+    if (next == nullptr || next->batch || !may_follow(finished, *next, open)) continue;
+    auto ran = run_request(open, *next, steps_left);
+    has_joined = ran && ran->progress == Batch::Progress::ended;
+    if (has_joined)
+      finished.push_back({waits_.take_first(queue), std::move(ran->response), ran->wrote});
+    else
+      waits_.undo(*next);
+    if (other && *other != key) waits_.note_committed(*other);
+  }
+}
+
+// Makes the batch's update. Each guarded request's key gets a section, because inquiries wait for that key.
+void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> finished) {
+  KeyWaits::Waiter &first = finished.front().waiter, &last = finished.back().waiter;
+  if (has_flag(last.request, TransactionFlag::goes_on)) waits_.begin_hold(last, nullptr);
+  std::vector<KeyView> guarded;
+  for (const Finished& one : finished)
+    if (const Request& request = one.waiter.request;
+        is_guarded(request) && (batch.draft().further_keys() > 0 || request.key != key))
+      guarded.emplace_back(request.key);
+  const uint64_t passed = batch.draft().passed();
+  std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot(), std::move(guarded));
+  term_.partition.data().note_passed(passed);
+  if (update && has_flag(first.request, TransactionFlag::continues)) {
     forget_committed_parts();
-    later_parts_[key] = update->dot();
+    for (const auto& [written, parts] : update->sections()) later_parts_[written] = update->dot();
   }
   // With no commit to wait for, the next batch would run at once, so a full batch yields the event loop.
-  const bool yields = !update && batch.is_full() && is_batched(last.op);
-  finish(finished, std::move(update), batch.draft().has_changes());
+  const bool yields = !update && batch.is_full() && is_batched(last.request.op);
+  finish(finished, std::move(update));
   yields ? waits_.pause(key) : waits_.end_turn(key);
 }
 
+// Gives a request that is about to begin the hold of its transaction, and refuses it at the holds of others.
+Status KeyScheduler::check_holds(KeyWaits::Waiter& first) {
+  const Request& request = first.request;
+  const KeyLocks& locks = waits_.locks();
+  const bool continues = has_flag(request, TransactionFlag::continues), is_holder = locks.is_holder(request);
+  if (continues && !is_holder && canary(Canary::lost_draft_commits)) return ok();
+  if (is_holder) waits_.end_hold(first);
+  const bool is_held_by_other = first.claim ? locks.is_any_held(*first.claim) : locks.is_held(request.key);
+  if ((continues && !is_holder) || (is_held_by_other && !is_plain_read(request)))
+    return {Errc::busy, why_hold_is_lost(request)};
+  const bool drops_parts = !continues && first.batch && first.batch->parts > 0;
+  if (!continues) first.batch = nullptr;
+  // A duplicate of the transaction's first request must not replace the draft that later requests built up.
+  if (drops_parts && stays_open(request) && !request.value.empty()) return {Errc::busy, kDraftWasLost};
+  // A delayed request of an earlier attempt may have dropped the buffered writes, or added to them.
+  const bool only_renews = stays_open(request) && request.value.empty() && arg::PartsBefore::of(request) == 0;
+  if (!only_renews && arg::PartsBefore::of(request) != (first.batch ? first.batch->parts : 0))
+    return {Errc::busy, kDraftWasLost};
+  return ok();
+}
+
 // Begins or resumes the request's batch, and sets the replica's time for expiry checks to the batch's time.
-//
-// The batch's buffered writes (its draft) are outdated if a sync may have changed the key, or if the key has
-// expired. Other regions may remove an expired key, even if the draft is about to extend the key's TTL.
 Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   const Request& request = first.request;
-  const bool continues = has_flag(request, TransactionFlag::continues);
-  if (first.batch == nullptr &&
-      !(continues && canary(Canary::lost_draft_commits) && !waits_.is_holder(request))) {
+  if (first.batch == nullptr) {
     if (term_.work.out.refused_forwards().overtakes(first.to)) return {Errc::unavailable, kWouldOvertake};
-    const bool is_holder = waits_.is_holder(request);
-    const bool is_held_by_other = !is_holder && waits_.is_held(request.key) && !is_plain_read(request);
-    if ((continues && !is_holder) || is_held_by_other)
-      return {Errc::busy,
-              stays_open(request) || request.value.empty() || !continues ? kDraftWasLost : kHoldHasEnded};
-    if (is_holder) first.batch = waits_.end_hold(request.key);
-    const bool drops_parts = !continues && first.batch && first.batch->parts > 0;
-    if (!continues) first.batch = nullptr;
-    // A duplicate of the transaction's first request must not replace the draft that later requests built up.
-    if (drops_parts && stays_open(request) && !request.value.empty()) return {Errc::busy, kDraftWasLost};
-    // A delayed request of an earlier attempt may have dropped the buffered writes, or added to them.
-    const bool only_renews =
-        stays_open(request) && request.value.empty() && arg::PartsBefore::of(request) == 0;
-    if (!only_renews && arg::PartsBefore::of(request) != (first.batch ? first.batch->parts : 0))
-      return {Errc::busy, kDraftWasLost};
+    if (uses_group(request) && bytes_of(request) > kDraftKeysMax &&
+        declared_keys_of(request).size() > kDraftKeysMax)
+      return too_many_keys();
+    if (Status may_begin = check_holds(first); !may_begin) return may_begin;
   }
   term_.raise_to_seen(request);
-  const crdt::Hlc stamp = term_.next_stamp();
+  KeyDraft::Setting setting{term_.next_dot(), term_.next_stamp(), term_.node.compatibility.dot_sharing()};
+  if (!is_batched(request.op)) setting.first_dot.counter += kProvisionalAhead;
+  if (is_batched(request.op)) setting.direct = &term_.partition.data();
   if (KeyBatch* open = first.batch.get()) {
-    if (open->syncs == term_.syncs && stamp.wall_ms() < open->expires_ms.value_or(crdt::kNever)) {
+    if (!open->is_outdated()) {
+      // Nothing is written while a draft has its whole group, so the draft's time can stand still.
+      if (uses_group(request) && !has_whole_group(first)) open->batch.draft().advance(setting);
       term_.partition.data().set_time(open->batch.draft().stamp().wall_ms());
       return ok();
     }
     if (open->parts > 0) return {Errc::busy, kDraftWasLost};
   }
-  term_.partition.data().set_time(stamp.wall_ms());
-  KeyDraft::Setting setting{term_.next_dot(), stamp, term_.node.compatibility.dot_sharing()};
-  if (!is_batched(request.op)) setting.first_dot.counter += kProvisionalAhead;
-  if (is_batched(request.op)) setting.direct = &term_.partition.data();
-  first.batch = std::make_shared<KeyBatch>(term_, request, setting);
+  term_.partition.data().set_time(setting.stamp.wall_ms());
+  first.batch = std::make_shared<KeyBatch>(term_, waits_, request, setting);
   return ok();
 }
 
 // Returns false if the batch is large and has to wait until another transaction's large batch has ended.
 bool KeyScheduler::try_grow(const std::shared_ptr<KeyBatch>& open) {
   const size_t rows_max = kRowsOfLargeDraftByRow * std::max<size_t>(1, term_.node.clears.at_once_max);
-  if (open->batch.draft().rows_changed() <= rows_max && open->batch.reply_bytes() <= kReplyBytesOfLargeDraft)
+  const GroupDraft& draft = open->batch.draft();
+  if (draft.rows_changed() + kRowsOfFurtherKey * draft.further_keys() <= rows_max &&
+      open->batch.reply_bytes() <= kReplyBytesOfLargeDraft)
     return true;
   if (term_.work.large_draft.expired()) term_.work.large_draft = open;
   return is_growing(*open);
@@ -290,10 +315,11 @@ bool KeyScheduler::wait_in_line(const Key& key, KeyBatch& open) {
 }
 
 // Runs one request in the batch, and reports its work to ScriptTurns.
-Result<Batch::Ran> KeyScheduler::run_request(Batch& batch, const Request& request, uint64_t& steps_left) {
+Result<Batch::Ran> KeyScheduler::run_request(KeyBatch& open, KeyWaits::Waiter& waiter, uint64_t& steps_left) {
+  const Request& request = waiter.request;
   Work& work = term_.work;
   const uint64_t steps = steps_left;
-  auto ran = batch.run(request, seed_of(request, work.prng), steps_left);
+  auto ran = open.run(waiter, seed_of(request, work.prng), steps_left);
   work.scripts.spend(steps - steps_left);
   // The write of an SMOVE has held its member until now, and ends that hold.
   if (ran && ran->progress == Batch::Progress::ended && step_of(request) == MoveStep::finish) {
@@ -301,36 +327,44 @@ Result<Batch::Ran> KeyScheduler::run_request(Batch& batch, const Request& reques
     waits_.release_member(request);
   }
   // A later transaction that watches the key must fail, although this write is not committed yet.
-  if (ran && ran->progress == Batch::Progress::ended && !is_uncommitted(request) &&
-      batch.draft().has_changes())
-    work.watches.note_change(request.key, term_.now());
+  if (ran && ran->progress == Batch::Progress::ended && !is_uncommitted(request))
+    open.batch.draft().take_changed([&](KeyView key) {
+      work.watches.note_change(key, term_.now());
+      open.feeds_blocked_clients |= uses_group(request) && work.awaited.has_waits(key);
+    });
   return ran;
 }
 
-// Returns whether `next` may share the update of `last`. On a full disk, each request runs alone, because
+// Returns whether `next` may share the update of `earlier`. On a full disk, each request runs alone, because
 // only deletes are accepted. A request also runs alone if its session has seen a later time than the batch's.
-bool KeyScheduler::may_follow(const Request& last, const KeyWaits::Waiter& next, Batch& batch) const {
-  const Request& request = next.request;
+bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits::Waiter& next,
+                              KeyBatch& open) const {
+  const Request &request = next.request, &last = earlier.back().waiter.request;
+  Batch& batch = open.batch;
   const auto is_later = [&](const SeenIn& seen) {
     return crdt::Hlc{seen.stamp}.wall_ms() > batch.draft().stamp().wall_ms();
   };
-  if (batch.is_full() || !term_.node.store.has_room() || std::ranges::any_of(request.seen, is_later) ||
+  if (!term_.node.store.has_room() || std::ranges::any_of(request.seen, is_later) ||
       term_.work.out.refused_forwards().overtakes(next.to))
     return false;
   // finish() refuses the whole batch of a cancelled write, so such a write runs alone.
   if (may_be_cancelled(term_, last) || may_be_cancelled(term_, request)) return false;
   if (batch.draft().has_writes() && waits_.must_wake_between(last, request)) return false;
-  if (is_batched(last.op)) return is_batched(request.op);
-  if (!runs_on_draft(last.op)) return waits_.may_join_guarded(next);
+  if (open.feeds_blocked_clients && may_take_from_woken(request)) return false;
+  // Only a batch that may use its whole group mixes the kinds of requests.
+  const Op kind = uses_group(earlier.front().waiter.request) ? request.op : last.op;
+  if (is_batched(kind)) return is_batched(request.op);
+  if (!runs_on_draft(kind)) return waits_.may_join_guarded(next);
   if (term_.node.compatibility.dot_sharing() != crdt::DotSharing::within_rows) return false;
-  if (runs_script(last.op)) return runs_script(request.op);
+  if (runs_script(kind)) return runs_script(request.op);
   return is_transaction(request.op) && !request.passes_holds && !is_uncommitted(request) &&
-         !term_.work.kept_replies.is_full() &&
-         (watch_token_of(request).empty() || watch_holds(term_, request));
+         !term_.work.kept_replies.is_full() && watches_hold(term_, request);
 }
 
-void KeyScheduler::pause(const Key& key, KeyBatch& open) {
-  open.note_expiry(term_.partition.data(), key);
+void KeyScheduler::pause(const Key& key, KeyWaits::Waiter& first) {
+  KeyBatch& open = *first.batch;
+  open.note_expiry(first);
+  waits_.claim_of(first).set_state(KeyClaim::State::running);
   term_.work.large_updates.note(term_.now(), open.batch.draft().rows_changed());
   waits_.pause(key);
 }
@@ -339,17 +373,17 @@ void KeyScheduler::pause(const Key& key, KeyBatch& open) {
 // refuse them, so that a transaction does not remove a member from one key and then fail to add it here.
 void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open) {
   const Request& request = part.waiter.request;
-  KeyDraft& draft = open->batch.draft();
+  GroupDraft& draft = open->batch.draft();
   // Only the first commands need a read quorum. Afterwards, the transaction's lock keeps the key unchanged.
-  const bool needs_confirming = open->parts == 0 && !request.value.empty();
+  // Later commands on several keys may have taken a further key.
+  const bool needs_confirming = (open->parts == 0 || has_several_keys(part.waiter)) && !request.value.empty();
   if (!open->add_part(request))
     return waits_.refuse(part.waiter,
                          {Errc::busy, "the open transactions of this node are too large; try again soon"});
-  if (!term_.node.store.has_room())
-    if (const auto update = draft.take_update(term_.next_dot()); update && !crdt::only_removes(*update))
-      return waits_.refuse(part.waiter, {Errc::full, writes_.why_no_room()});
-  open->note_expiry(term_.partition.data(), request.key);
-  waits_.begin_hold(request, stays_open(request) ? open : nullptr);
+  if (!term_.node.store.has_room() && !draft.only_removes())
+    return waits_.refuse(part.waiter, {Errc::full, writes_.why_no_room()});
+  open->note_expiry(part.waiter);
+  waits_.begin_hold(part.waiter, stays_open(request) ? open : nullptr);
   term_.partition.data().note_passed(draft.passed());
   if (!needs_confirming && !term_.is_damaged()) {
     term_.work.kept_replies.keep_rest(request, part.response, term_.work.prng, term_.now());
@@ -360,7 +394,7 @@ void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& o
 
 // Hands a batch's update to the Committer, and answers its requests. A request that has only read waits for
 // the update, too, because it may have seen the writes of the other requests.
-void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, bool has_changes) {
+void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& update) {
   const auto refuse_all = [&](const Error& error) {
     for (const Finished& one : all) waits_.refuse(one.waiter, error);
   };
@@ -370,8 +404,10 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
   const auto needs_receipt = [](const Finished& one) { return is_guarded(one.waiter.request); };
   if (!update && all.size() > 1 && std::ranges::any_of(all, &Finished::wrote) &&
       std::ranges::any_of(all, needs_receipt)) {
-    update = crdt::Delta{.key = all.front().waiter.request.key, .contexts = {term_.partition.data().clock()}};
-    update->dots.insert(term_.next_dot());
+    std::vector<KeyView> keys;
+    for (const Finished& one : all) keys.emplace_back(one.waiter.request.key);
+    update = join_with_empty_sections({}, std::move(keys), term_.next_dot());
+    update->contexts = {term_.partition.data().clock()};
   }
   const auto is_late = [this](const Finished& one) { return may_be_cancelled(term_, one.waiter.request); };
   if (update && std::ranges::any_of(all, is_late)) return refuse_all({Errc::busy, kIdMayBeCancelled});
@@ -383,6 +419,12 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
       if (one.wrote) writes.push_back(&one.waiter.request);
     term_.node.host.on_batch(*encoded, writes);
   }
+  const bool has_several = std::ranges::any_of(all, [&](const Finished& one) {
+    return has_several_keys(one.waiter) || one.waiter.request.key != all.front().waiter.request.key;
+  });
+  const bool awaits_all =
+      has_several && !canary(Canary::answer_awaits_one_key) &&
+      std::ranges::any_of(all, [this](const Finished& one) { return has_read_uncommitted(one.waiter); });
   std::vector<PendingAnswer> answers;
   Bytes receipts;
   answers.reserve(update ? all.size() : 0);
@@ -393,18 +435,50 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
     if (is_transaction(request.op))
       term_.work.kept_replies.keep_rest(request, response, term_.work.prng, term_.now());
     if (!update) {
-      reads_.answer(request, waiter.to, waiter.deadline, std::move(response));
+      reads_.answer(request, waiter.to, waiter.deadline, std::move(response), awaits_all);
       continue;
     }
     PendingAnswer& answer =
         answers.emplace_back(writes_.answer_to(request, waiter.to, waiter.deadline, std::move(response)));
     // A request that has a receipt must not be rejected, or a node might send it again under the same id.
     if (answer.write = wrote || is_guarded(request); !wrote) answer.copies = 0;
+    answer.of_all_keys = awaits_all;
   }
   if (!update) return;
-  if (const Status committed = writes_.commit_draft(*update, *encoded, receipts, answers, has_changes);
-      !committed)
-    refuse_all(committed.error());
+  if (const Status committed = writes_.commit_draft(*update, *encoded, receipts, answers); !committed)
+    return refuse_all(committed.error());
+  if (has_several) keep_read_keys(all, update->dot());
+}
+
+bool KeyScheduler::has_read_uncommitted(const KeyWaits::Waiter& waiter) const {
+  const auto has_any = [this](const Key& key) {
+    return term_.partition.commits.uncommitted_of(key) != nullptr;
+  };
+  if (!waiter.claim) return has_any(waiter.request.key);
+  return waiter.claim->is_whole() || std::ranges::any_of(waiter.claim->keys(), has_any);
+}
+
+// The keys with a section need no claim, because all their requests wait for the pending update anyway.
+void KeyScheduler::keep_read_keys(std::span<const Finished> all, const Dot& update) {
+  std::unique_ptr<KeyClaim> read;
+  const auto add = [&](const Key& key) {
+    if (!read) read = std::make_unique<KeyClaim>(waits_.locks().claims, key);
+    read->add(key);
+  };
+  const auto add_if_unwritten = [&](const Key& key) {
+    if (!term_.partition.conditional.waits_for(key)) add(key);
+  };
+  for (const Finished& one : all) {
+    if (has_whole_group(one.waiter)) {
+      add(one.waiter.request.key);
+      read->add_whole_group();
+    } else if (one.waiter.claim) {
+      std::ranges::for_each(one.waiter.claim->keys(), add_if_unwritten);
+    } else {
+      add_if_unwritten(one.waiter.request.key);
+    }
+  }
+  if (read) waits_.locks().keep_until_applied(std::move(read), update);
 }
 
 void KeyScheduler::forget_committed_parts() {

@@ -1,13 +1,16 @@
 #pragma once
-// Runs the requests that wait in the queues of a partition's keys (rules 23 and 24 of
+// Runs the requests that wait in the queues of a partition's keys (rules 23, 24 and 49 of
 // docs/internals/replication.md). KeyWaits says which request of a key is next, and whether it may run. A
 // plain request then goes back to the coordinator. Batched writes (such as LPUSH), scripts and transactions
-// run here, as a Batch, which buffers its writes in a private copy of the key (a draft) and makes one update.
+// run here, as a Batch, which buffers its writes in a private copy of its keys (a draft) and makes one
+// update.
 //
 // Invariants:
-// - A key has at most one draft. The draft belongs to the first request of the key's queue or, between the
-//   requests of a transaction, to the transaction's lock on the key (its hold).
-// - A draft is dropped if a sync has been merged, or if its key has expired, since the draft began.
+// - A key has at most one draft that may write. A draft belongs to the first request of a queue or, between
+//   the requests of a transaction, to the transaction's lock on its keys (its hold).
+// - A draft never waits for a key. At a busy key, its request is undone, and waits for all keys that it has
+// met.
+// - A draft is dropped if a sync has been merged, or if one of its keys has expired, since the draft began.
 // - Scripts, paused transactions and large reads run only in the time slices (turns) that ScriptTurns gives
 //   them. Other batches run as soon as their key is free.
 
@@ -29,7 +32,7 @@ class KeyScheduler {
 
   KeyWaits& waits() { return waits_; }
   const KeyWaits& waits() const { return waits_; }
-  bool is_idle() const { return waits_.empty() && !waits_.holds_any() && snapshot_reads_.empty(); }
+  bool is_idle() const { return waits_.empty() && !waits_.locks().holds_any() && snapshot_reads_.empty(); }
 
   // Returns false for a plain request that need not wait. Any other request is queued, run or refused here.
   bool take(const Request& request, const ReplyTo& to, Instant deadline);
@@ -50,16 +53,23 @@ class KeyScheduler {
 
   void run_due();
   void run_batch(const Key& key, bool has_turn);
+  void fail_first(const Key& key, const Error& error);
+  void start_again(const Key& key, KeyWaits::Waiter& first);
+  void add_followers(const Key& key, KeyBatch& open, std::vector<Finished>& finished, uint64_t steps_left);
+  void submit(const Key& key, Batch& batch, std::span<Finished> finished);
+  Status check_holds(KeyWaits::Waiter& first);
   Status begin_or_resume(KeyWaits::Waiter& first);
+  bool has_read_uncommitted(const KeyWaits::Waiter& waiter) const;
+  void keep_read_keys(std::span<const Finished> all, const Dot& update);
   bool is_growing(const KeyBatch& open) const;
   void line_up(KeyBatch& open);
   bool wait_in_line(const Key& key, KeyBatch& open);
   bool try_grow(const std::shared_ptr<KeyBatch>& open);
-  Result<Batch::Ran> run_request(Batch& batch, const Request& request, uint64_t& steps_left);
-  bool may_follow(const Request& last, const KeyWaits::Waiter& next, Batch& batch) const;
-  void pause(const Key& key, KeyBatch& open);
+  Result<Batch::Ran> run_request(KeyBatch& open, KeyWaits::Waiter& waiter, uint64_t& steps_left);
+  bool may_follow(std::span<const Finished> earlier, const KeyWaits::Waiter& next, KeyBatch& open) const;
+  void pause(const Key& key, KeyWaits::Waiter& first);
   void keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open);
-  void finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, bool has_changes = true);
+  void finish(std::span<Finished> all, std::optional<crdt::Delta>&& update);
   void forget_committed_parts();
   void read_snapshot(const Key& key);
 

@@ -8,7 +8,6 @@
 #include "region/core/operations/member_versions.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/patience.h"
-#include "region/request/request_list.h"
 
 namespace atolldb::region {
 
@@ -16,8 +15,6 @@ namespace {
 constexpr size_t kWaitingBytesMax = 64u << 20;  // for the whole node
 // Commands that run as their own transaction may be large, so a lower limit leaves room for other requests.
 constexpr size_t kYieldingBytesMax = 48u << 20;
-// A key is kept free this long for a deferred update. Its sender retries much sooner, unless it has gone.
-constexpr Duration kArrivalAwaitedFor = Duration::millis(500);
 // This limits a partition's pending conditional writes, because one Promise or Chunk has to list them all.
 constexpr size_t kPendingBytesMax = 2u << 20;
 constexpr const char* kLongTransaction =
@@ -30,26 +27,11 @@ constexpr const char* kBehindTooFewUp =
 constexpr const char* kBehindCondition =
     "the request timed out before an earlier conditional write of the key was committed";
 
-// Returns whether a transaction has locked the request's key, and the request does not wait for that lock. A
-// read then runs, and another transaction fails, so no two transactions wait for each other. A lock between
-// the parts of a split transaction admits only its owner. The others wait, which cannot deadlock, because the
-// owner's next part waits for no other key.
-bool passes_hold(const auto& holds, const Request& request) {
-  if (!request.passes_holds || !(reads_key(request.op) || is_transaction(request.op))) return false;
-  const auto at = holds.find(request.key);
-  if (at == holds.end()) return false;
-  return !at->second.blocks_reads ||
-         (is_transaction(request.op) && at->second.holder == name_of_transaction(request));
-}
-
-bool asks_for_member(const Request& request) { return takes_hold(step_of(request)); }
-
-bool is_woken_pop(const Request& request) { return request.passes_holds && is_batched(request.op); }
-
-// The workers of a queue may take each other's items. If their pops waited, so would the pushes behind them.
-bool may_take_from_woken(const Request& request) {
-  if (arg::Count::belongs_to(request.op) && request.value == kPopMayBlock) return false;
-  return !is_read(request.op) && !request.passes_holds && !has_trait(request.op, op_table::kAddsItems);
+// Moves the selected requests ahead of the others, whose tickets they take.
+void move_ahead(std::deque<KeyWaits::Waiter>& queue, const auto& is_selected) {
+  std::stable_partition(queue.begin(), queue.end(), is_selected);
+  for (size_t i = queue.size(); i > 1; --i)
+    queue[i - 2].ticket = std::min(queue[i - 2].ticket, queue[i - 1].ticket);
 }
 }  // namespace
 
@@ -70,7 +52,7 @@ void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter
 // Returns whether the step of an SMOVE is an ordinary addition or removal. The hold keeps the other requests
 // of a batch away from the member, so the stored version is also the draft's.
 bool KeyWaits::is_plain_move(const Request& step) const {
-  if (step_of(step) != MoveStep::finish || !members_.is_holder(step)) return false;
+  if (step_of(step) != MoveStep::finish || !locks_.members.is_holder(step)) return false;
   return step.op == Op::sadd ||
          has_no_new_addition(version_of_member(partition_.data(), step), version_seen_by(step));
 }
@@ -88,26 +70,11 @@ bool KeyWaits::may_join_guarded(const Waiter& waiter) const {
 }
 
 bool KeyWaits::goes_first(const Waiter& waiter) const {
-  return waiter.batch || passes_hold(holds_, waiter.request) || members_.is_holder(waiter.request);
+  return waiter.batch || locks_.passes_hold(waiter.request) || locks_.members.is_holder(waiter.request);
 }
 
 bool KeyWaits::stays_ahead_of_woken(const Waiter& waiter) const {
   return goes_first(waiter) || is_woken_pop(waiter.request);
-}
-
-// The pops of older nodes are not marked, and would wait for their own reservations.
-bool KeyWaits::waits_for_woken(const Request& request) const {
-  if (!work_.awaited.may_reserve_any() || !may_take_from_woken(request) ||
-      canary(Canary::woken_client_overtaken))
-    return false;
-  const Key& key = request.key;
-  const bool as_list = work_.awaited.is_reserved(key, false, node_.now.monotonic);
-  const bool as_sorted_set = work_.awaited.is_reserved(key, true, node_.now.monotonic);
-  if ((!as_list && !as_sorted_set) || !node_.compatibility.allows(Feature::woken_pops) ||
-      is_in_transaction(key) || partition_.data().is_half_merged(key))
-    return false;
-  const crdt::Type type = partition_.data().type(key);
-  return (as_list && type == crdt::Type::list) || (as_sorted_set && type == crdt::Type::zset);
 }
 
 bool KeyWaits::must_wake_between(const Request& last, const Request& next) const {
@@ -128,19 +95,23 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
                       partition_.conditional.waits_for(request.key) && !canary(Canary::verdict_overtaken) &&
                       !(canary(Canary::inquiry_passes_pending) && is_inquiry(request));
   const bool queued = !waiting_.empty() && is_behind_others(request, stale);
-  const bool held_back = is_held_back(request);
+  const uint64_t ticket = resumed_ticket_ != 0 ? resumed_ticket_ : ++last_ticket_;
+  const bool held_back = locks_.blocks({request, ticket}) || is_held_back(request);
   const bool free = !behind && !queued && !held_back && try_open();
   const bool paused = free && waits_for_replies(request, to);
   if (free && !paused && !runs_on_draft(request.op)) return false;
   if (!admit(request, to)) return true;
   Queue& queue = waiting_[request.key];
   const auto place =
-      passes_hold(holds_, request) || members_.is_holder(request)
+      locks_.passes_hold(request) || locks_.members.is_holder(request)
           ? std::ranges::find_if_not(queue, std::bind_front(&KeyWaits::goes_first, this))
       : is_woken_pop(request)
           ? std::ranges::find_if_not(queue, std::bind_front(&KeyWaits::stays_ahead_of_woken, this))
           : queue.end();
-  queue.insert(place, {request, to, deadline});
+  const bool is_first = place == queue.begin();
+  queue.insert(place, {request, to, deadline, place == queue.end() ? ticket : place->ticket});
+  // A transaction whose key is free tries to run at once, and needs no places if it succeeds.
+  if (is_first && (!free || runs_script(request.op))) take_places(queue.front());
   if (held_back) held_back_.insert(request.key);
   if (paused)
     released_.push_back(request.key);
@@ -167,8 +138,8 @@ bool KeyWaits::admit(const Request& request, const ReplyTo& to) {
 
 // Returns whether the key has a conditional write, transaction or merge under way, which no write may pass.
 bool KeyWaits::is_key_busy(const Request& request) const {
-  return partition_.conditional.waits_for(request.key) || is_in_transaction(request.key) ||
-         is_held(request.key) || partition_.awaits_merge(request);
+  return partition_.conditional.waits_for(request.key) || locks_.blocks_weak_write(request.key) ||
+         partition_.awaits_merge(request);
 }
 
 bool KeyWaits::lets_weak_pass(const Request& request) const {
@@ -179,7 +150,7 @@ bool KeyWaits::lets_weak_pass(const Request& request) const {
 
 void KeyWaits::hold_until_quorum(const Request& request, const ReplyTo& to, Instant deadline) {
   if (!admit(request, to)) return;
-  waiting_[request.key].push_back({request, to, deadline});
+  waiting_[request.key].push_back({request, to, deadline, ++last_ticket_});
   held_back_.insert(request.key);
 }
 
@@ -209,9 +180,9 @@ std::vector<KeyWaits::Waiter> KeyWaits::take_weak(const std::function<bool(const
 }
 
 bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
-  if (canary(Canary::transaction_overtaken) && !runs_on_draft(request.op) && is_in_transaction(request.key))
+  if (canary(Canary::transaction_overtaken) && !runs_on_draft(request.op) && has_begun(request.key))
     return false;
-  if (stale && step_of(request) == MoveStep::none) return is_in_transaction(request.key);
+  if (stale && step_of(request) == MoveStep::none) return has_begun(request.key);
   const auto at = waiting_.find(request.key);
   if (at == waiting_.end()) return false;
   if (is_woken_pop(request)) return stays_ahead_of_woken(at->second.front());
@@ -223,63 +194,131 @@ bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
   if (info_of(request.op).site == OpSite::value && !runs_on_draft(request.op) &&
       std::ranges::all_of(at->second, lets_pass))
     return false;
-  return !(passes_hold(holds_, request) || members_.is_holder(request)) || goes_first(at->second.front());
-}
-
-bool KeyWaits::waits_for_hold(const Request& request) const {
-  if (members_.blocks(request) && !canary(Canary::held_member_is_free)) return true;
-  if (canary(Canary::open_draft_holds_nothing) && is_held(request.key) && !blocks_reads(request.key))
-    return false;
-  return is_held(request.key) && !passes_hold(holds_, request) &&
-         (!is_plain_read(request) || asks_for_member(request) || holds_.at(request.key).blocks_reads);
+  return !(locks_.passes_hold(request) || locks_.members.is_holder(request)) ||
+         goes_first(at->second.front());
 }
 
 // Scans wait for an earlier coordinator's pending writes, which may be acknowledged but are in no row yet.
 bool KeyWaits::waits_for_inherited(const Request& request) const {
-  if (partition_.conditional.pending().empty() ||
-      !has_trait(request.op, op_table::kListsKeys | op_table::kReadsPartition))
-    return false;
-  return !canary(Canary::scan_misses_inherited) &&
-         std::ranges::any_of(partition_.conditional.pending(), [](const auto& one) {
-           return one.second.epoch != one.second.judged && one.second.verdict != Verdict::superseded;
-         });
+  if (!partition_.conditional.has_inherited()) return false;
+  if (has_trait(request.op, op_table::kListsKeys | op_table::kReadsPartition))
+    return !canary(Canary::scan_misses_inherited);
+  return !reads_key(request.op) && node_.topology.placement.by_slots &&
+         partition_.conditional.has_inherited(request.key) && !canary(Canary::write_passes_inherited);
 }
 
-bool KeyWaits::yields_to_arrival(const Request& request) const {
-  return !arrivals_.empty() && (is_yielding(request) || runs_script(request.op)) && !request.passes_holds &&
-         arrivals_.contains(request.key) && !is_in_transaction(request.key);
+// -- Requests on several keys
+
+KeyClaim& KeyWaits::claim_of(Waiter& waiter) {
+  if (!waiter.claim) waiter.claim = std::make_shared<KeyClaim>(locks_.claims, waiter.request.key);
+  return *waiter.claim;
 }
 
-bool KeyWaits::defers_arrival(const Key& key) {
-  const bool is_taken = (is_in_transaction(key) && !canary(Canary::arrival_enters_busy_key)) || is_held(key);
-  if (is_taken)
-    arrivals_[key] = node_.now.monotonic + kArrivalAwaitedFor;
-  else if (arrivals_.erase(key) > 0)
-    note_committed(key);
-  return is_taken;
+// Scripts declare empty keys that they do not use.
+void KeyWaits::claim_declared(Waiter& waiter) {
+  const Request& request = waiter.request;
+  if (!uses_group(request) || std::exchange(waiter.has_declared, true)) return;
+  for (const auto& [key, token] : declared_keys_of(request))
+    if (key != request.key && !(key.empty() && runs_script(request.op)) && key.size() <= kKeyBytesMax &&
+        node_.topology.placement.are_in_one_group(key, request.key))
+      claim_of(waiter).add(key);
 }
 
-bool KeyWaits::is_holder(const Request& transaction) const {
-  return is_transaction(transaction.op) && is_held(transaction.key) &&
-         holds_.at(transaction.key).holder == name_of_transaction(transaction);
+void KeyWaits::take_places(Waiter& first) {
+  claim_declared(first);
+  if (!first.claim || first.batch) return;
+  first.claim->ticket = first.ticket;
+  first.claim->set_state(KeyClaim::State::waiting);
 }
 
-bool KeyWaits::holds_any_for(const Request& request) const {
-  const auto is_own = [&](const auto& hold) { return hold.second.holder == name_of_transaction(request); };
-  return is_transaction(request.op) && std::ranges::any_of(holds_, is_own);
+void KeyWaits::undo(Waiter& waiter) {
+  waiter.batch = nullptr;
+  take_places(waiter);
 }
+
+std::optional<uint64_t> KeyWaits::first_ticket(const Key& key) const {
+  const auto at = waiting_.find(key);
+  return at == waiting_.end() ? std::nullopt : std::optional(at->second.front().ticket);
+}
+
+bool KeyWaits::is_busy(const KeyLocks::Asker& asker, const Key& key) const {
+  return key != asker.request.key &&
+         (locks_.blocks_key(asker, key) ||
+          (first_ticket(key).value_or(UINT64_MAX) < asker.ticket && !locks_.passes_tickets(asker.request)));
+}
+
+bool KeyWaits::is_any_busy(const KeyLocks::Asker& asker, KeyClaim& claim) const {
+  if (claim.busy_key && is_busy(asker, *claim.busy_key)) return true;
+  const auto busy = std::ranges::find_if(claim.keys(), [&](const Key& key) { return is_busy(asker, key); });
+  if (busy != claim.keys().end()) claim.busy_key = *busy;
+  if (!claim.is_whole()) return busy != claim.keys().end();
+  const auto is_older = [&](const auto& queue) {
+    return queue.second.front().ticket < asker.ticket &&
+           node_.topology.placement.are_in_one_group(queue.first, claim.home());
+  };
+  return locks_.blocks_group(asker) ||
+         (!locks_.passes_tickets(asker.request) && std::ranges::any_of(waiting_, is_older));
+}
+
+// Returns whether the first request of a queue cannot run. A request that has begun has its keys already.
+bool KeyWaits::must_wait(Waiter& first) {
+  if (is_held_back(first.request)) return true;
+  if (first.batch) return false;
+  claim_declared(first);
+  const KeyLocks::Asker asker{first.request, first.ticket, first.claim.get()};
+  KeyClaim* held = locks_.held_by(first.request);
+  return locks_.blocks(asker) || (first.claim && is_any_busy(asker, *first.claim)) ||
+         (held != nullptr && is_any_busy(asker, *held));
+}
+
+bool KeyWaits::take_key(Waiter& running, KeyView key) {
+  KeyClaim& claim = claim_of(running);
+  if (claim.keys().contains(key)) return true;
+  const bool was_whole = claim.is_whole();
+  claim.add(key);
+  const Key& met = claim.busy_key.emplace(key);
+  if (was_whole) return !locks_.is_unsettled(running.request, met);
+  const KeyLocks::Asker asker{running.request, running.ticket, &claim};
+  if (claim.is_whole() ? is_any_busy(asker, claim) : is_busy(asker, met)) return false;
+  return is_plain_read(running.request) ||
+         !(claim.is_whole() ? locks_.is_any_held(claim) : locks_.is_held(met));
+}
+
+bool KeyWaits::take_group(Waiter& running) {
+  KeyClaim& claim = claim_of(running);
+  if (claim.is_whole() || canary(Canary::listing_takes_no_group)) return true;
+  claim.add_whole_group();
+  return !is_any_busy({running.request, running.ticket, &claim}, claim) &&
+         (is_plain_read(running.request) || !locks_.is_any_held(claim));
+}
+
+// -- Holds
 
 bool KeyWaits::blocks_reads(const Key& key) const {
-  if (is_held(key)) return holds_.at(key).blocks_reads;
-  return is_in_transaction(key) && has_flag(waiting_.at(key).front().request, TransactionFlag::continues);
+  return locks_.blocks_reads(key) ||
+         (has_begun(key) && has_flag(waiting_.at(key).front().request, TransactionFlag::continues));
 }
 
-void KeyWaits::begin_hold(const Request& transaction, std::shared_ptr<KeyBatch> open) {
-  holds_[transaction.key] = {Bytes(name_of_transaction(transaction)), node_.now.monotonic + kHeldFor,
-                             !is_uncommitted(transaction), std::move(open)};
-  if (const auto at = waiting_.find(transaction.key); at != waiting_.end())
-    std::stable_partition(at->second.begin(), at->second.end(), std::bind_front(&KeyWaits::goes_first, this));
+void KeyWaits::begin_hold(Waiter& transaction, std::shared_ptr<KeyBatch> open) {
+  const KeyClaim& claim = claim_of(transaction);
+  locks_.begin_hold(transaction.request, transaction.claim, std::move(open));
+  for (const Key& key : claim.keys())
+    if (const auto at = waiting_.find(key); at != waiting_.end()) {
+      move_ahead(at->second, std::bind_front(&KeyWaits::goes_first, this));
+      released_.push_back(key);
+    }
 }
+
+void KeyWaits::end_hold(Waiter& transaction) {
+  KeyLocks::Hold hold = locks_.end_hold(transaction.request);
+  transaction.batch = std::move(hold.open);
+  const std::shared_ptr<KeyClaim> own = std::exchange(transaction.claim, std::move(hold.claim));
+  if (!own) return;
+  if (own->is_whole()) transaction.claim->add_whole_group();
+  for (const Key& key : own->keys()) transaction.claim->add(key);
+}
+
+// -- Other reasons to wait
 
 // Reads pause while many large replies are in flight. The router checks this only before a read is queued.
 bool KeyWaits::waits_for_replies(const Request& request, const ReplyTo& to) const {
@@ -300,8 +339,11 @@ bool KeyWaits::lacks_replicas(const Request& request) const {
   if (reads_key(request.op)) return false;
   const bool is_faulty = runs_script(request.op) ? canary(Canary::script_on_unsettled_rows)
                                                  : canary(Canary::transaction_on_unsettled_rows);
-  if ((runs_on_draft(request.op) || is_guarded(request)) && !is_faulty && has_own_uncommitted(request.key))
-    return true;
+  // With slots, an inherited write that follows a lost update would block its whole group (rule 47).
+  const bool follows_commits =
+      runs_on_draft(request.op) || is_guarded(request) ||
+      (node_.topology.placement.by_slots && is_conditional(request) && verdict_of(request) != Verdict::none);
+  if (follows_commits && !is_faulty && locks_.has_own_uncommitted(request.key)) return true;
   if (is_conditional(request) &&
       !partition_.commits.committed().covers(partition_.backlog.journalled_of(request.key)))
     return true;
@@ -309,17 +351,7 @@ bool KeyWaits::lacks_replicas(const Request& request) const {
          (partition_.conditional.pending_bytes() >= kPendingBytesMax && is_conditional(request));
 }
 
-// A failover may lose this region's uncommitted updates, yet keep a script or transaction that has read them.
-// Updates of other regions do not count, because those regions would send them again.
-bool KeyWaits::has_own_uncommitted(KeyView key) const {
-  const auto is_ours = [this](const Actor& actor) { return node_.region_of(actor.node) == node_.region; };
-  if (std::ranges::any_of(partition_.commits.bulk().entries(), is_ours, &crdt::DotSet::Entry::actor))
-    return true;
-  const auto of_key = partition_.commits.uncommitted_of(key);
-  return of_key != nullptr && std::ranges::any_of(partition_.commits.uncommitted(), [&](const auto& one) {
-           return one.second.is_among(of_key) && is_ours(one.first.actor);
-         });
-}
+// -- Running the queues
 
 void KeyWaits::ask_for_turn(const Request& first) {
   if (!in_turn_.insert(first.key).second) return;
@@ -338,7 +370,7 @@ std::optional<Key> KeyWaits::take_due() {
 
 void KeyWaits::pause(const Key& key) { work_.scripts.add_paused({partition_.id, key}); }
 
-bool KeyWaits::is_in_transaction(const Key& key) const {
+bool KeyWaits::has_begun(const Key& key) const {
   const auto at = waiting_.find(key);
   return at != waiting_.end() && at->second.front().batch != nullptr;
 }
@@ -353,7 +385,7 @@ KeyWaits::Waiter* KeyWaits::next_ready(const Key& key) {
       partition_.conditional.waits_for(key))
     return nullptr;
   Waiter& first = at->second.front();
-  return is_held_back(first.request) ? nullptr : &first;
+  return must_wait(first) ? nullptr : &first;
 }
 
 KeyWaits::Waiter KeyWaits::take_first(const Key& key) {
@@ -362,8 +394,8 @@ KeyWaits::Waiter KeyWaits::take_first(const Key& key) {
   at->second.pop_front();
   if (is_woken_pop(first.request)) work_.awaited.end_reservation(key);
   if (is_yielding(first.request))
-    std::stable_partition(at->second.begin(), at->second.end(), [this](const Waiter& waiter) {
-      return !is_yielding(waiter.request) || passes_hold(holds_, waiter.request);
+    move_ahead(at->second, [this](const Waiter& waiter) {
+      return !is_yielding(waiter.request) || locks_.passes_hold(waiter.request);
     });
   if (at->second.empty()) waiting_.erase(at);
   forget(first);
@@ -375,7 +407,9 @@ void KeyWaits::end_turn(const Key& key) {
   if (waiting_.contains(key)) released_.push_back(key);
 }
 
-void KeyWaits::forget(const Waiter& waiter) const {
+void KeyWaits::forget(const Waiter& waiter) {
+  locks_.claims.has_freed |= !locks_.claims.empty();
+  if (waiter.claim) waiter.claim->set_state(KeyClaim::State::unlisted);
   if (runs_script(waiter.request.op)) work_.scripts.note_gone(waiter.request);
   work_.load.blocked_bytes -= bytes_of(waiter.request);
   --work_.load.waiting;
@@ -388,44 +422,53 @@ void KeyWaits::return_to_router(Waiter& waiter) const {
 void KeyWaits::run(const Execute& execute) {
   if (!try_open() || partition_.staging.is_merging())
     return;  // While a sync is being merged, the rows are ahead of the version vector.
-  std::vector<Key> keys = std::exchange(released_, {});
-  if (partition_.conditional.pending_bytes() < kPendingBytesMax && quorum_.reaches())
-    for (const Key& key : std::exchange(held_back_, {})) keys.push_back(key);
   size_t items = 0;
-  for (const Key& key : keys) {
-    // The queue is taken out of the map, because execute() may queue other requests of the key.
-    auto node = waiting_.extract(key);
-    if (node.empty()) continue;
-    Queue& queue = node.mapped();
-    while (!queue.empty() && !partition_.conditional.waits_for(key) && !is_held_back(queue.front().request)) {
-      const bool shares = queue.size() > 1 && is_guarded(queue[0].request) && may_join_guarded(queue[0]) &&
-                          may_join_guarded(queue[1]) && node_.host.interpreter != nullptr;
-      if (shares || runs_on_draft(queue.front().request.op)) {
-        ask_for_turn(queue.front().request);
-        break;
-      }
-      if (items >= kItemsOfTurnMax || waits_for_replies(queue.front().request, queue.front().to)) {
-        released_.push_back(key);
-        break;
-      }
-      const Waiter next = std::move(queue.front());
-      queue.pop_front();
-      forget(next);
-      items += next.request.args.size();
-      const size_t returned = work_.effects.given_back();
-      execute(next.request, next.to, next.deadline);
-      if (work_.effects.given_back() == returned) continue;
-      // The request found no room and went back to the router, so the later requests follow it to keep order.
-      for (Waiter& waiter : queue) {
-        forget(waiter);
-        return_to_router(waiter);
-      }
-      queue.clear();
+  do {
+    locks_.claims.has_freed = false;
+    std::vector<Key> keys = std::exchange(released_, {});
+    if (partition_.conditional.pending_bytes() < kPendingBytesMax && quorum_.reaches())
+      for (const Key& key : std::exchange(held_back_, {})) keys.push_back(key);
+    for (const Key& key : keys) run_queue(key, execute, items);
+  } while (locks_.claims.has_freed && !held_back_.empty());
+}
+
+// `items` counts the arguments of the requests that this event has executed.
+void KeyWaits::run_queue(const Key& key, const Execute& execute, size_t& items) {
+  // The queue is taken out of the map, because execute() may queue other requests of the key.
+  auto node = waiting_.extract(key);
+  if (node.empty()) return;
+  Queue& queue = node.mapped();
+  while (!queue.empty() && !partition_.conditional.waits_for(key) && !must_wait(queue.front())) {
+    const bool shares = queue.size() > 1 && is_guarded(queue[0].request) && may_join_guarded(queue[0]) &&
+                        may_join_guarded(queue[1]) && node_.host.interpreter != nullptr;
+    if (shares || runs_on_draft(queue.front().request.op)) {
+      ask_for_turn(queue.front().request);
+      break;
     }
-    if (queue.empty()) continue;
-    if (is_held_back(queue.front().request)) held_back_.insert(key);
-    waiting_.insert(std::move(node));
+    if (items >= kItemsOfTurnMax || waits_for_replies(queue.front().request, queue.front().to)) {
+      released_.push_back(key);
+      break;
+    }
+    const Waiter next = std::move(queue.front());
+    queue.pop_front();
+    forget(next);
+    items += next.request.args.size();
+    const size_t returned = work_.effects.given_back();
+    resumed_ticket_ = next.ticket;
+    execute(next.request, next.to, next.deadline);
+    resumed_ticket_ = 0;
+    if (work_.effects.given_back() == returned) continue;
+    // The request found no room and went back to the router, so the later requests follow it to keep order.
+    for (Waiter& waiter : queue) {
+      forget(waiter);
+      return_to_router(waiter);
+    }
+    queue.clear();
   }
+  if (queue.empty()) return;
+  take_places(queue.front());
+  if (must_wait(queue.front())) held_back_.insert(key);
+  waiting_.insert(std::move(node));
 }
 
 void KeyWaits::shorten_deadlines() {
@@ -439,7 +482,7 @@ void KeyWaits::shorten_deadlines() {
 // A transaction that has locked keys stays, because another coordinator could not continue it.
 void KeyWaits::interrupt_long_scripts() {
   const auto has_locks = [this](const Waiter& waiter) {
-    return waiter.request.passes_holds || holds_any_for(waiter.request);
+    return waiter.request.passes_holds || locks_.holds_any_for(waiter.request);
   };
   for (auto at = waiting_.begin(); at != waiting_.end();) {
     if (!at->second.front().has_long_script || std::ranges::any_of(at->second, has_locks)) {
@@ -458,25 +501,20 @@ void KeyWaits::interrupt_long_scripts() {
 }
 
 void KeyWaits::expire(Errc code, const char* why, Instant due) {
-  std::erase_if(holds_, [&](const auto& hold) {
-    if (due < hold.second.until) return false;
-    released_.push_back(hold.first);
-    return true;
-  });
-  members_.expire(due, released_);
-  std::erase_if(arrivals_, [&](const auto& arrival) { return due >= arrival.second; });
+  locks_.expire(due, released_);
   const Instant usual_deadline = node_.now.monotonic + Duration::millis(kDeadlineDefaultMs);
   const Duration merge_pause = work_.large_updates.pause(node_.now.monotonic);
   const bool may_extend = !waiting_.empty() && quorum_.reaches() && !is_cut_off(node_, partition_.id);
   for (auto at = waiting_.begin(); at != waiting_.end();) {
-    const Waiter& first = at->second.front();
-    // No request of the key arrives when a woken client declines, or lets its reservation expire.
-    if (held_back_.contains(at->first) && may_take_from_woken(first.request) && !is_held_back(first.request))
-      released_.push_back(at->first);
+    Waiter& first = at->second.front();
+    // Some waits end without an event, for example when a woken client lets its reservation expire.
+    if (held_back_.contains(at->first) && !must_wait(first)) released_.push_back(at->first);
     const bool awaits_large_update =
         partition_.awaits_merge(first.request) ||
         (merge_pause > Duration{} && partition_.conditional.waits_for(at->first));
-    const bool has_holder = is_held(at->first) || members_.holds_any_of(at->first);
+    const bool is_claimed =
+        !first.batch && locks_.claims.any_on(at->first, [](const KeyClaim&) { return true; });
+    const bool has_holder = is_claimed || locks_.members.holds_any_of(at->first);
     const bool makes_progress = may_extend && (first.batch || has_holder || awaits_large_update);
     const bool at_turn = in_turn_.contains(at->first) && !is_batched(at->second.front().request.op);
     const bool of_transaction = is_transaction(at->second.front().request.op);
@@ -496,7 +534,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
       // A retried increment may have run before, so it cannot be rejected as not done.
       if (waiter.to.unsure)
         return_to_router(waiter);
-      else if (code == Errc::timeout && has_holder)
+      else if (code == Errc::timeout && has_holder && !first_lacks_quorum)
         refuse(waiter, {code, kLongHold});
       else if (code == Errc::timeout && partition_.awaits_merge(waiter.request))
         refuse(waiter, {code, kLongMerge});

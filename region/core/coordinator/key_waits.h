@@ -1,5 +1,6 @@
 #pragma once
-// The queues in which requests wait for their keys (docs/internals/replication.md, rules 10, 12, 23 and 24).
+// The queues in which requests wait for their keys (docs/internals/replication.md, rules 10, 12, 23, 24 and
+// 49).
 //
 // A request waits in these cases:
 // - A conditional write of its key is undecided. Nothing may overtake such a write, because the next
@@ -9,10 +10,13 @@
 // - It writes, and too few replicas are up.
 // - It is a batched write, script or transaction, and so runs on a private copy of its key (a draft). It also
 //   waits until this region's updates of the key are committed. A paused request stays at the head.
-// - It writes a key that a transaction has locked (request_transaction.h), or a set member that an SMOVE has
-//   locked (member_holds.h). Such a lock is called a hold. It may end at any time, and its holder then fails.
-// - It may remove items for which blocked clients are being woken (rule 43).
+// - One of its keys is kept for others (key_locks.h).
+// - It writes, and an earlier coordinator's write of its group is pending (rule 47).
 // - It is a read that has waited before, and many large replies are in flight.
+//
+// A request on several keys waits in the queue of Request::key. From the head of that queue, it claims its
+// other keys under its ticket. Tickets never decrease along a queue: a request that passes another takes its
+// ticket.
 //
 // The requests of a key keep their order, with these exceptions:
 // - The holder of a lock goes ahead of the requests that wait for the lock.
@@ -29,24 +33,24 @@
 #include <set>
 #include <vector>
 
-#include "region/core/coordinator/member_holds.h"
+#include "region/core/coordinator/key_locks.h"
 #include "region/core/operations/replies.h"
 #include "region/core/quorum/quorum.h"
 #include "region/core/quorum/verdicts.h"
 
 namespace atolldb::region {
 
-struct KeyBatch;
-
 class KeyWaits {
  public:
-  // A lock on a key or member expires this long after its holder's latest request.
-  static constexpr Duration kHeldFor = Duration::seconds(2);
-
   struct Waiter {
     Request request;
     ReplyTo to;
     Instant deadline;
+    uint64_t ticket = 0;
+    // These are the keys that the request has declared or met so far, or nullptr for Request::key alone.
+    std::shared_ptr<KeyClaim> claim = nullptr;
+    bool has_declared = false;  // The declared keys have been added to `claim`.
+    uint8_t expiries = 0;       // The request has started again so often because one of its keys had expired.
     std::shared_ptr<KeyBatch> batch = nullptr;  // This is set once the request has begun.
     bool has_long_script = false;  // The request's timeout does not allow for a script that pauses.
   };
@@ -59,8 +63,11 @@ class KeyWaits {
         partition_(partition),
         quorum_(quorum),
         verdicts_(verdicts),
-        replies_(replies) {}
+        replies_(replies),
+        locks_(node, work, partition) {}
 
+  KeyLocks& locks() { return locks_; }
+  const KeyLocks& locks() const { return locks_; }
   bool empty() const { return waiting_.empty(); }
   size_t keys() const { return waiting_.size(); }
   // Returns true if the request was queued, or refused because too many requests wait. `stale` marks a read
@@ -68,13 +75,14 @@ class KeyWaits {
   bool hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale);
   // A conditional write of this key is committed, so the key's requests may go on.
   void note_committed(const Key& key) {
+    locks_.forget_applied();
     if (waiting_.contains(key)) released_.push_back(key);
   }
   // Executes the requests that need not wait any longer.
   void run(const Execute& execute);
   // Calls run() if a key has been unblocked, for example because its first request has timed out.
   void run_released(const Execute& execute) {
-    if (!released_.empty()) run(execute);
+    if (!released_.empty() || locks_.claims.has_freed) run(execute);
   }
   // Makes the next run() check the requests that wait for replicas, for a lock or for a merge.
   void release_held_back() { released_.insert(released_.end(), held_back_.begin(), held_back_.end()); }
@@ -88,21 +96,14 @@ class KeyWaits {
 
   // Answers that the request was not carried out.
   void refuse(const Waiter& waiter, const Error& why) const;
-  // Returns whether a script or transaction has begun on the key. No other update may change the key then.
-  bool is_in_transaction(const Key& key) const;
+  // Returns whether the key's first request has paused in a script.
   bool is_in_script(const Key& key) const {
-    return is_in_transaction(key) && waiting_.at(key).front().has_long_script;
+    return has_begun(key) && waiting_.at(key).front().has_long_script;
   }
-  // Locks the key until the transaction's next request. If this request is committed by itself instead of
-  // staying buffered in `open`, the lock also blocks reads. Requires: the key is not locked.
-  void begin_hold(const Request& transaction, std::shared_ptr<KeyBatch> open);
-  // Unlocks the key. Returns the batch that the lock's holder has left open, or nullptr.
-  std::shared_ptr<KeyBatch> end_hold(const Key& key) { return std::move(holds_.extract(key).mapped().open); }
-  bool is_holder(const Request& transaction) const;
-  bool holds_any() const { return !holds_.empty(); }
-  // Returns whether the request's transaction has locked any key of the partition.
-  bool holds_any_for(const Request& request) const;
-  bool is_held(const Key& key) const { return !holds_.empty() && holds_.contains(key); }
+  // Locks the keys of a transaction that has left its queue. See KeyLocks::begin_hold().
+  void begin_hold(Waiter& transaction, std::shared_ptr<KeyBatch> open);
+  // Hands the locked keys and the open batch, if any, to the holder's next request.
+  void end_hold(Waiter& transaction);
   // Returns whether the key is between two parts of a split transaction, where no read may see it.
   bool blocks_reads(const Key& key) const;
   // Returns whether a request that needs no draft may run on one, to share the update of a guarded write. A
@@ -110,15 +111,15 @@ class KeyWaits {
   bool may_join_guarded(const Waiter& waiter) const;
 
   // These three manage SMOVE's lock on a set member. hold_member() requires that hold() has let the step run.
-  bool holds_member(const Request& step) const { return members_.is_holder(step); }
-  void hold_member(const Request& step) { members_.hold(step, node_.now.monotonic + kHeldFor); }
+  bool holds_member(const Request& step) const { return locks_.members.is_holder(step); }
+  void hold_member(const Request& step) {
+    locks_.members.hold(step, node_.now.monotonic + KeyLocks::kHeldFor);
+  }
   void release_member(const Request& step) {
-    members_.release(step);
+    locks_.members.release(step);
+    locks_.claims.has_freed |= !locks_.claims.empty();
     note_committed(step.key);
   }
-  // Returns true if an update from another node must wait, because a transaction is using its key. The key is
-  // then kept free for a while after that transaction, so that the update's retry can succeed.
-  bool defers_arrival(const Key& key);
   // Returns a key whose first request is a transaction or batched write that can run now. The caller then
   // runs the key's requests (the key's turn), and calls end_turn().
   std::optional<Key> take_due();
@@ -136,6 +137,15 @@ class KeyWaits {
   // -- While KeyScheduler runs the requests of a key
   // Returns the key's first request if it need not wait any longer, or nullptr.
   Waiter* next_ready(const Key& key);
+  // Returns the ticket of the key's first request, or nothing if no request waits.
+  std::optional<uint64_t> first_ticket(const Key& key) const;
+  // These add a key, or its whole group, to the claim of a running request. They return false if a key is
+  // busy.
+  bool take_key(Waiter& running, KeyView key);
+  bool take_group(Waiter& running);
+  KeyClaim& claim_of(Waiter& waiter);
+  // Drops the request's draft. The request then waits for all keys of its claim.
+  void undo(Waiter& waiter);
   // Returns whether `next` could remove items that `last` may have added for blocked clients.
   bool must_wake_between(const Request& last, const Request& next) const;
   // Requires: next_ready() has returned the request.
@@ -147,35 +157,31 @@ class KeyWaits {
 
  private:
   using Queue = std::deque<Waiter>;
-  struct Hold {
-    Bytes holder;
-    Instant until;
-    bool blocks_reads = false;
-    std::shared_ptr<KeyBatch> open;
-  };
 
   // Returns whether W replicas have the election's decisions on conditional writes, which all requests await.
   // The first call that returns true schedules all waiting keys for the next run().
   bool try_open();
   bool is_held_back(const Request& request) const {
-    return waits_for_hold(request) || lacks_replicas(request) || partition_.awaits_merge(request) ||
-           waits_for_inherited(request) || yields_to_arrival(request) || waits_for_woken(request);
+    return lacks_replicas(request) || partition_.awaits_merge(request) || waits_for_inherited(request);
   }
+  bool must_wait(Waiter& first);
+  bool is_busy(const KeyLocks::Asker& asker, const Key& key) const;
+  bool is_any_busy(const KeyLocks::Asker& asker, KeyClaim& claim) const;
+  void claim_declared(Waiter& waiter);
+  void take_places(Waiter& first);
+  bool has_begun(const Key& key) const;
+  void run_queue(const Key& key, const Execute& execute, size_t& items);
   bool goes_first(const Waiter& waiter) const;
   bool waits_for_inherited(const Request& request) const;
-  bool yields_to_arrival(const Request& request) const;
-  bool waits_for_woken(const Request& request) const;
   bool stays_ahead_of_woken(const Waiter& waiter) const;
-  bool waits_for_hold(const Request& request) const;
   bool lacks_replicas(const Request& request) const;
   bool is_behind_others(const Request& request, bool stale) const;
-  bool has_own_uncommitted(KeyView key) const;
   bool waits_for_replies(const Request& request, const ReplyTo& to) const;
   bool has_room_for(const Request& request) const;
   bool admit(const Request& request, const ReplyTo& to);
   bool is_key_busy(const Request& request) const;
   void ask_for_turn(const Request& first);
-  void forget(const Waiter& waiter) const;
+  void forget(const Waiter& waiter);
   void return_to_router(Waiter& waiter) const;
   bool is_plain_move(const Request& step) const;
 
@@ -185,15 +191,16 @@ class KeyWaits {
   const Quorum& quorum_;
   Verdicts& verdicts_;
   const Replies& replies_;
+  KeyLocks locks_;
   std::map<Key, Queue> waiting_;
   std::vector<Key> released_;  // keys whose first request may go on
   std::set<Key> held_back_;    // keys whose first request waits for replicas, a lock or a merge
   std::set<Key> in_turn_;      // keys that are scheduled to run, in ScriptTurns or in due_
   std::vector<Key> due_;
-  std::map<Key, Hold> holds_;
-  MemberHolds members_;
-  // Each of these keys is kept free until the given time, for the retry of a deferred update.
-  std::map<Key, Instant> arrivals_;
+  uint64_t last_ticket_ = 0;
+  // While run() executes a request, this is the request's ticket, which hold() then uses again. Otherwise it
+  // is 0.
+  uint64_t resumed_ticket_ = 0;
 };
 
 // Extends the timeout of a Redis request that waits for a busy key, up to kPatienceMaxMs (patience.h).

@@ -1,6 +1,6 @@
 #pragma once
 // The locks (holds) that SMOVE commands have on set members at one coordinator (rule 24 of
-// docs/internals/replication.md). KeyWaits owns the locks, and queues the requests that they block.
+// docs/internals/replication.md). KeyLocks owns the locks, and KeyWaits queues the requests that they block.
 //
 // A member has at most one holder. Other requests of this region that could remove a locked member wait.
 // Moves of other members go on, and so do reads. A lock may end at any time: the member may then be copied to

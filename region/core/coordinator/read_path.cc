@@ -29,7 +29,8 @@ bool ReadPath::is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const {
 
 // A reply also implies that the conditional writes which the election has missed never happened. So that
 // later elections agree, all R replicas first log that this epoch has begun to serve (rule 12).
-void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadline, Response&& response) {
+void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadline, Response&& response,
+                      bool of_all_keys) {
   if (is_stale(request)) {
     response.stale = true;
     return term_.replies.send_uncommitted(request, to, std::move(response));
@@ -49,7 +50,7 @@ void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadlin
   if (canary(Canary::promise_of_write_ignored) && !is_read(request.op)) answer.confirm = true;
   if (canary(Canary::write_needs_no_promise) && !is_read(request.op) && to.token != 0) answer.confirm = false;
   answers_.await_key(answer, partition.commits.uncommitted_of(request.key));
-  answer.of_all_keys = has_trait(request.op, op_table::kReadsPartition);
+  answer.of_all_keys = of_all_keys || has_trait(request.op, op_table::kReadsPartition);
   if (const uint64_t passed = partition.data().passed(); passed > 0 && !canary(Canary::expired_not_raised)) {
     answer.raised = crdt::Hlc::from_wall(passed);
     if (watermarks_.latest() < answer.raised) watermarks_.want(answer.raised, false);

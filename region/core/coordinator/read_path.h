@@ -29,7 +29,9 @@ class ReadPath {
   // Marks the response as stale if the request's session has chosen not to wait for another region.
   void mark_if_behind(const Request& request, Response& response) const;
   // Sends the response once all updates of the key are committed, and R-1 replicas have confirmed the epoch.
-  void answer(const Request& request, const ReplyTo& to, Instant deadline, Response&& response);
+  // With `of_all_keys`, the response waits for the present updates of all keys.
+  void answer(const Request& request, const ReplyTo& to, Instant deadline, Response&& response,
+              bool of_all_keys = false);
 
  private:
   bool is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const;

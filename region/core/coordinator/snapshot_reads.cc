@@ -13,11 +13,12 @@ constexpr const char* kSnapshotWasDropped =
     "too much of the key has changed while it was being read, and nothing was done; try again";
 }  // namespace
 
-// A transaction with a WATCH token or a lock needs the key's current state, so it cannot use a snapshot.
+// A transaction with a WATCH token or a lock needs the key's current state, so it cannot use a snapshot. A
+// snapshot has only one key.
 bool SnapshotReads::takes(const Request& transaction) const {
   return transaction.op == Op::transaction_read && is_yielding(transaction) && transaction.args.size() > 1 &&
-         transaction.args[0].empty() && name_of_transaction(transaction).empty() &&
-         !partition_.rows().snapshots().is_full();
+         !uses_group(transaction) && transaction.args[0].empty() &&
+         name_of_transaction(transaction).empty() && !partition_.rows().snapshots().is_full();
 }
 
 void SnapshotReads::add(KeyWaits::Waiter&& read) {

@@ -29,16 +29,25 @@ Bytes watch_token(const Term& term, uint64_t version, uint64_t expires_ms) {
     append_big_endian(token, number);
   return token;
 }
-}  // namespace
 
-bool watch_holds(const Term& term, const Request& request) {
-  const BytesView token = watch_token_of(request);
+bool watch_holds(const Term& term, const Request& request, KeyView key, BytesView token) {
   if (token.size() < 2 * sizeof(uint64_t)) return false;
   const uint64_t version = read_big_endian(token.substr(0, sizeof(uint64_t)));
   const uint64_t expires_ms = read_big_endian(token.substr(sizeof(uint64_t), sizeof(uint64_t)));
   if (token != watch_token(term, version, expires_ms)) return canary(Canary::watch_survives_takeover);
   return term.partition.data().time() < expires_ms &&
-         term.work.watches.holds(request.key, version, name_of_transaction(request), term.now());
+         term.work.watches.holds(key, version, name_of_transaction(request), term.now());
+}
+}  // namespace
+
+bool watches_hold(const Term& term, const Request& transaction) {
+  const auto holds = [&](const DeclaredKey& one) {
+    return one.watch_token.empty() ||
+           (term.node.topology.placement.are_in_one_group(one.key, transaction.key) &&
+            watch_holds(term, transaction, one.key, one.watch_token));
+  };
+  return holds({transaction.key, watch_token_of(transaction)}) &&
+         std::ranges::all_of(declared_keys_of(transaction), holds);
 }
 
 // A new WATCH is answered like a read. Otherwise the client's next read could reach an earlier coordinator,
@@ -59,7 +68,7 @@ void answer_watch(Term& term, ReadPath& reads, const Request& request, const Rep
   else if (action == WatchAction::release)
     watches.release(request.key, claimant);
   else
-    response.found = watch_holds(term, request);
+    response.found = watch_holds(term, request, request.key, watch_token_of(request));
   if (action == WatchAction::begin ? canary(Canary::watch_on_unsettled_rows) : !response.found)
     return term.replies.send(to, std::move(response));
   if (action == WatchAction::claim) watches.claim(request.key, claimant, term.now());

@@ -11,7 +11,8 @@ namespace atolldb::region {
 
 // Answers Op::watch.
 void answer_watch(Term& term, ReadPath& reads, const Request& request, const ReplyTo& to, Instant deadline);
-// Returns whether the request's token is still valid. Expiry is judged by the time set on the replica.
-bool watch_holds(const Term& term, const Request& request);
+// Returns whether all tokens of the transaction are still valid. Expiry is judged by the time set on the
+// replica.
+bool watches_hold(const Term& term, const Request& transaction);
 
 }  // namespace atolldb::region

@@ -321,7 +321,7 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
 // -- Updates of batches, and removals of expired values
 
 Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, BytesView receipts,
-                               std::span<PendingAnswer> answers, bool has_changes) {
+                               std::span<PendingAnswer> answers) {
   Entry entry{term_.next_stamp(), receipts, encoded, term_.epoch, Verdict::unchanged, term_.epoch};
   if (canary(Canary::script_without_verdict) || canary(Canary::batch_without_verdict))
     entry = {entry.stamp, {}, encoded};
@@ -333,7 +333,7 @@ Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, Byte
     answers_.await_key(answer, earlier);
     answer.of_all_keys = answer.of_all_keys || follows_more;
   }
-  const Merged merged = committer_.commit({delta.key, delta.dot(), entry, &delta, has_changes}, answers);
+  const Merged merged = committer_.commit({delta.key, delta.dot(), entry, &delta, false}, answers);
   if (merged == Merged::damaged) return {Errc::unavailable, kBeingRepaired};
   if (merged == Merged::no_room) return {Errc::full, why_no_room()};
   ensure(merged == Merged::merged, "a new delta merges");
@@ -344,7 +344,8 @@ uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
   constexpr uint64_t kSoonMs = 1'000, kLaterMs = 60'000;
   crdt::Replica& data = term_.partition.data();
   const crdt::Hlc stamp = term_.next_stamp();
-  if (term_.partition.conditional.waits_for(key) || !term_.may_enter() || data.is_half_merged(key))
+  if (term_.partition.conditional.waits_for(key) || term_.partition.conditional.has_inherited(key) ||
+      !term_.may_enter() || data.is_half_merged(key))
     return stamp.wall_ms() + kSoonMs;
   const Dot dot = term_.next_dot();
   data.set_time(covered_ms);

@@ -26,8 +26,9 @@ class WritePath {
   PendingAnswer answer_to(const Request& request, const ReplyTo& to, Instant deadline,
                           Response&& response) const;
   // Submits a batch's update as a conditional write. After an error, the caller has to answer the requests.
+  // The caller has ended the watches of the changed keys.
   Status commit_draft(const crdt::Delta& delta, BytesView encoded, BytesView receipts,
-                      std::span<PendingAnswer> answers, bool has_changes);
+                      std::span<PendingAnswer> answers);
   const char* why_no_room() const;
 
  private:

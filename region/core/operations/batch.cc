@@ -23,6 +23,7 @@ constexpr size_t kBytesOfBatchedRow = 256, kReadsOfBatchedRow = 16;
 constexpr uint64_t kStepsOfRequest = 1'000, kStepsOfRowRead = 100, kStepsOfRowWritten = 500;
 // A transaction stores a large result, and builds its update, in portions of this many rows.
 constexpr size_t kRowsOfPortion = 1'024;
+constexpr size_t kRowsOfSmallKey = 2;  // So many rows of each further key are built with the key's write.
 
 // Returns an upper bound on the list items that the write visits to find its position.
 size_t items_searched_by(const Request& write, crdt::Replica& data) {
@@ -42,9 +43,15 @@ size_t weight_of(const Request& write, const crdt::Mutation& mutation) {
 }
 }  // namespace
 
+Error too_many_keys() {
+  return {Errc::too_large, "the transaction uses more than " + std::to_string(kDraftKeysMax) +
+                               " keys of one group, and nothing was done to them; send smaller transactions"};
+}
+
 bool Batch::is_full() const { return ended_ >= kBatchedRequestsMax || weight_ >= kBatchWeightMax; }
 
 Result<Batch::Ran> Batch::run(const Request& request, uint64_t seed, uint64_t& steps_left) {
+  draft_.unblock();
   if (is_transaction(request.op)) return run_transaction(request, seed, steps_left);
   if (runs_script(request.op)) return run_script(request, seed, steps_left);
   ++ended_;
@@ -58,8 +65,10 @@ Batch::Ran Batch::run_read(const Request& read) {
 }
 
 Batch::Ran Batch::run_write(const Request& write) {
-  weight_ += items_searched_by(write, draft_.data()) / kReadsOfBatchedRow;
-  auto mutation = draft_.prepare(write);
+  KeyDraft* key = draft_.use(write.key);
+  if (key == nullptr) return {Progress::blocked};
+  weight_ += items_searched_by(write, key->data()) / kReadsOfBatchedRow;
+  auto mutation = key->prepare(write);
   if (!mutation) {
     // A pop that is too large has already read the maximum amount of data, so the batch counts as full.
     if (mutation.error().code == Errc::too_large) weight_ += kBatchWeightMax;
@@ -80,6 +89,10 @@ Batch::Ran Batch::run_script(const Request& script, uint64_t seed, uint64_t& ste
   std::optional<Response> response = std::exchange(script_response_, std::nullopt);
   if (is_first && !response && !script_) draft_.expect_releases();
   if (!response) response = resume_script(script, seed, steps_left);
+  if (draft_.is_blocked()) {
+    if (!is_first) cancel_script();
+    return {Progress::blocked};
+  }
   if (!response) {
     if (!is_first) cancel_script();
     return {is_first ? Progress::paused : Progress::deferred};
@@ -112,6 +125,7 @@ Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t s
   const bool is_first = ended_ == 0;
   if (!std::exchange(is_under_way_, true)) commands_ = interpreter_.begin_transaction(seed_ = seed);
   if (!script_) draft_.set_meter(this);  // A paused script keeps its own meter.
+  draft_.expect_nesting();
   if (!is_first) draft_.savepoint();
   Result<Progress> progress = run_commands(transaction, steps_left);
   const bool has_ended = progress && *progress == Progress::ended, wrote = draft_.has_writes();
@@ -119,8 +133,12 @@ Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t s
     cancel_script();
     has_ended ? draft_.release() : draft_.roll_back();
     steps_left -= std::min(steps_left, std::exchange(steps_, 0));
-    if (!has_ended) return Ran{Progress::deferred};
+    is_under_way_ = false;
+    replaced_ = 0;
+    replaced_count_ = 0;
   }
+  if (draft_.is_blocked()) return Ran{Progress::blocked};
+  if (!is_first && !has_ended) return Ran{Progress::deferred};
   if (!progress) return progress.error();
   if (has_ended && is_uncommitted(transaction))
     return Ran{Progress::ended, {.found = true, .values = commands_->end_part(), .number = kDraftIsOpen}};
@@ -141,7 +159,9 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (steps_left == 0) return Progress::paused;
     const size_t bytes_before = reply_bytes();
     if (const Status performed = perform(**next, steps_left); !performed) return performed.error();
+    if (draft_.is_blocked()) return Progress::blocked;
     if (script_) return Progress::paused;
+    if (draft_.further_keys() >= kDraftKeysMax) return too_many_keys();
     if (draft_.needs_several_updates()) return {Errc::refused, kNeedsSeveralUpdates};
     if (draft_.rows_changed() > LargeUpdates::kRowsMax)
       return {Errc::too_large, "the transaction changes more than " + std::to_string(LargeUpdates::kRowsMax) +
@@ -161,10 +181,11 @@ Status Batch::perform(const Request& request, uint64_t& steps_left) {
   }
   const size_t each = request.op == Op::zreplace ? 2 : 1, size = request.args.size();
   const bool replaces = (request.op == Op::sreplace || request.op == Op::zreplace) && !has_condition(request);
+  KeyDraft* key = replaces ? draft_.use(request.key) : nullptr;
   // A STORE onto its own source is not split if the key has expired values. The first portion would remove
   // the expired values of the members that later portions store.
-  if (!replaces || size <= each * kRowsOfPortion || size > each * kElementsMax ||
-      (replaced_ == 0 && stores_beside_expired(draft_.data(), request))) {
+  if (key == nullptr || size <= each * kRowsOfPortion || size > each * kElementsMax ||
+      (replaced_ == 0 && stores_beside_expired(key->data(), request))) {
     commands_->answer(draft_.perform(request));
     return ok();
   }
@@ -185,7 +206,9 @@ Status Batch::perform(const Request& request, uint64_t& steps_left) {
 
 // Builds a large update in portions. Finishing uses up `steps_left`, so no further request joins it.
 Batch::Progress Batch::prepare_update(uint64_t& steps_left) {
-  if (draft_.rows_changed() <= kRowsOfPortion) return Progress::ended;
+  const size_t keys = draft_.further_keys();
+  if (keys <= kRowsOfPortion && draft_.rows_changed() <= kRowsOfPortion + kRowsOfSmallKey * keys)
+    return Progress::ended;
   for (; steps_left > 0; steps_left -= std::min(steps_left, kRowsOfPortion * kStepsOfRowWritten))
     if (draft_.prepare_update(kRowsOfPortion)) {
       steps_left = 0;

@@ -1,22 +1,24 @@
 #pragma once
-// Runs consecutive requests of one key on a private copy of the key (a draft), and combines their writes into
+// Runs requests of one group on a private copy of their keys (a draft), and combines their writes into
 // one update (docs/internals/replication.md, rule 23). Otherwise each would need a round trip to replicas.
 //
-// A request is a batched write such as LPUSH, a script, or the commands of a transaction on this key. The
+// A request is a batched write such as LPUSH, a script, or the commands of a transaction on this group. The
 // three differ only in where their operations come from, and in the limits on their work.
 //
 // Invariants:
 // - A request that fails or is deferred leaves no trace in the draft, unless it is the batch's first request.
-//   After an error of the first request, the batch must be dropped.
+//   If the first request has an error or is blocked, the batch must be dropped.
 // - Only the first request can pause, and only if it is a script or transaction.
 
 #include <memory>
 #include <optional>
 
-#include "region/core/operations/key_draft.h"
+#include "region/core/operations/group_draft.h"
 #include "region/core/operations/script_run.h"
 
 namespace atolldb::region {
+
+Error too_many_keys();
 
 class Batch final : KeyDraft::Meter {
  public:
@@ -24,6 +26,7 @@ class Batch final : KeyDraft::Meter {
     ended,
     paused,    // The request has used up its steps. The next call of run() must pass the same request.
     deferred,  // The request cannot share this update, and has to begin the next batch.
+    blocked,   // The request has met a busy key, and has to start again when that key is free.
   };
   struct Ran {
     Progress progress = Progress::ended;
@@ -31,16 +34,17 @@ class Batch final : KeyDraft::Meter {
     bool wrote = false;
   };
 
-  // `stored` and `interpreter` outlive the batch.
-  Batch(const crdt::Replica& stored, KeyView key, const KeyDraft::Setting& setting, Interpreter& interpreter)
-      : draft_(stored, key, setting), interpreter_(interpreter) {}
+  // `stored`, `interpreter` and `gate` outlive the batch.
+  Batch(const crdt::Replica& stored, KeyView key, const KeyDraft::Setting& setting, Interpreter& interpreter,
+        GroupDraft::Gate* gate = nullptr)
+      : draft_(stored, key, setting, gate), interpreter_(interpreter) {}
 
   // Runs or resumes a request. A script or transaction subtracts its work from `steps_left`.
   // If a transaction is sent in parts and stays open, the next request must be its next part.
   Result<Ran> run(const Request& request, uint64_t seed, uint64_t& steps_left);
   bool is_full() const;
 
-  KeyDraft& draft() { return draft_; }
+  GroupDraft& draft() { return draft_; }
   // Returns the size of the replies of the running transaction, or else of the latest transaction.
   size_t reply_bytes() const { return commands_ ? commands_->reply_bytes() : 0; }
   // Returns the script in which the request has paused, or nullptr.
@@ -60,7 +64,7 @@ class Batch final : KeyDraft::Meter {
   Progress prepare_update(uint64_t& steps_left);
   bool count(BytesView row, bool written) override;
 
-  KeyDraft draft_;
+  GroupDraft draft_;
   Interpreter& interpreter_;
   size_t ended_ = 0;   // the number of requests that have ended
   size_t weight_ = 0;  // the work of those requests, measured in written rows

@@ -13,6 +13,7 @@ namespace atolldb::region {
 namespace {
 // A rollback repeats at most this much of earlier writes, which takes a few milliseconds.
 constexpr size_t kSharedBytesMax = 512U << 10;
+constexpr size_t kBytesOfResultRow = 2'048;
 
 // Returns whether the update sets or deletes the whole key. EXPIRE deletes the key if the time has passed.
 bool replaces_key(const Request& request, const crdt::Delta& delta) {
@@ -42,16 +43,22 @@ crdt::Draft& KeyDraft::rows() {
   };
   Layer* beneath = written_beneath();
   crdt::Draft* base = beneath != nullptr && beneath->rows ? &*beneath->rows : nullptr;
-  crdt::Draft& made =
-      top->rows.emplace(base != nullptr ? base->data() : stored_, key_,
-                        base != nullptr ? base->next_dot() : setting_.first_dot, setting_.sharing, count);
-  if (const auto first = std::exchange(only_write_, std::nullopt)) made.apply(*first);
-  return made;
+  top->rows = std::make_unique<crdt::Draft>(base != nullptr ? base->data() : stored_, key_,
+                                            base != nullptr ? base->next_dot() : setting_.first_dot,
+                                            setting_.sharing, count);
+  if (const auto first = std::exchange(top->only_write, std::nullopt)) top->rows->apply(*first);
+  return *top->rows;
 }
 
 crdt::Replica& KeyDraft::data() {
-  return setting_.direct != nullptr && layers_.size() == 1 && !has_writes() ? *setting_.direct
-                                                                            : rows().data();
+  return setting_.direct != nullptr && !has_any_writes() ? *setting_.direct : rows().data();
+}
+
+// Charges a request on the stored replica for one row per result, and per kBytesOfResultRow bytes of results.
+void KeyDraft::count_results(BytesView value, const std::vector<Bytes>& values) {
+  if (meter_ == nullptr) return;
+  for (size_t left = 1 + values.size() + value.size() / kBytesOfResultRow; left > 0; --left)
+    meter_->count({}, false);
 }
 
 // A read of siblings returns a context, which identifies updates by their dots. The writes of a draft have no
@@ -59,7 +66,12 @@ crdt::Replica& KeyDraft::data() {
 Response KeyDraft::perform(const Request& request) {
   Siblings& siblings = layers_.back()->siblings;
   if (request.op == Op::siblings && siblings != Siblings::unwritten) siblings = Siblings::impossible;
-  if (reads_key(request.op)) return read_value(data(), request);
+  if (reads_key(request.op)) {
+    crdt::Replica& shown = data();
+    Response response = read_value(shown, request);
+    if (&shown == &stored_) count_results(response.value, response.values);
+    return response;
+  }
   auto mutation = prepare(request);
   if (!mutation) return rejected(mutation.error());
   apply(request, *mutation);
@@ -78,12 +90,13 @@ void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
   if (!mutation.delta || (canary(Canary::batch_drops_guarded_write) && write.id && has_writes())) return;
   crdt::Replica& shown = data();
   if (shown.dated() || write.expiry.gives_deadline()) give_deadline(shown, write, setting_.stamp, mutation);
-  if (&shown == &stored_)
-    only_write_ = std::move(mutation.delta);
-  else if (const crdt::Delta& delta = mutation.update(); replaces_key(write, delta))
-    rows().replace(delta);
-  else
-    rows().apply(delta);
+  if (crdt::Delta& delta = mutation.update(); &shown == &stored_) {
+    count_results(write.value, mutation.values);
+    for (size_t left = meter_ != nullptr ? delta.rows() : 0; left > 0; --left) meter_->count({}, true);
+    layers_.back()->only_write = std::move(delta);
+  } else {
+    replaces_key(write, delta) ? rows().replace(delta) : rows().apply(delta);
+  }
   layers_.back()->has_writes = true;
   shares_rows_ = shares_rows_ && (shared_bytes_ += bytes_of(write)) <= kSharedBytesMax;
   if (shares_rows_ || records_writes()) layers_.back()->writes.push_back(write);
@@ -107,11 +120,11 @@ void KeyDraft::note_siblings(const Request& write) {
 }
 
 void KeyDraft::savepoint() {
-  if (only_write_) rows();
+  if (layers_.back()->only_write) rows();
   const Siblings siblings = layers_.back()->siblings;
   layers_.emplace_back(std::make_unique<Layer>())->siblings = siblings;
   if (!shares_rows_ || !layers_[0]->has_writes) return;
-  // A crdt::Draft cannot move, so the two layers change places.
+  // The rows report to the meter through their layer, so the two layers change places.
   std::swap(layers_[0], layers_[1]);
   std::swap(layers_[0]->writes, layers_[1]->writes);
   std::swap(layers_[0]->has_writes, layers_[1]->has_writes);
@@ -156,7 +169,8 @@ void KeyDraft::release() {
 
 size_t KeyDraft::rows_changed() const {
   size_t count = 0;
-  for (const auto& layer : layers_) count += layer->rows ? layer->rows->rows_changed() : 0;
+  for (const auto& layer : layers_)
+    count += layer->rows ? layer->rows->rows_changed() : layer->only_write ? layer->only_write->rows() : 0;
   return count;
 }
 
@@ -166,12 +180,21 @@ uint64_t KeyDraft::passed() const {
   return latest;
 }
 
-bool KeyDraft::prepare_update(size_t rows_max) { return rows().prepare_update(rows_max); }
+bool KeyDraft::prepare_update(size_t rows_max) {
+  return !layers_.back()->rows || rows().prepare_update(rows_max);
+}
 
 std::optional<crdt::Delta> KeyDraft::take_update(const Dot& dot) {
-  ensure(layers_.size() == 1 && (!only_write_ || dot == setting_.first_dot), "the draft is complete");
-  if (only_write_ || !has_writes()) return std::exchange(only_write_, std::nullopt);
-  return rows().update(dot);
+  ensure(layers_.size() == 1, "the draft is complete");
+  std::optional<crdt::Delta> only = std::exchange(layers_.back()->only_write, std::nullopt);
+  if (!only && has_writes()) return rows().update(dot);
+  if (only && dot != setting_.first_dot) crdt::give_final_dot(*only, setting_.first_dot, dot);
+  return only;
+}
+
+bool KeyDraft::only_removes() {
+  const std::optional<crdt::Delta> update = has_writes() ? rows().update() : std::nullopt;
+  return !update || crdt::only_removes(*update);
 }
 
 }  // namespace atolldb::region

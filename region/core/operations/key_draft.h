@@ -1,6 +1,6 @@
 #pragma once
 // A private copy of one key that buffers the writes of several requests, and turns them into a single update
-// (docs/internals/replication.md, rule 23). Batched writes, scripts and transactions all run on a KeyDraft.
+// (docs/internals/replication.md, rule 23). A GroupDraft has one for each key that it uses.
 //
 // Invariants:
 // - The stored replica is never changed. Its owner merges no update of the key while the draft exists.
@@ -24,8 +24,8 @@ class KeyDraft {
     Dot first_dot;  // The writes get consecutive provisional dots, starting with this dot (crdt::Draft).
     crdt::Hlc stamp;
     crdt::DotSharing sharing = crdt::DotSharing::within_rows;
-    // If this points to the stored replica, the first write is computed from that replica, which is faster
-    // than from a copy. The Meter does not count that write, and take_update() must be given `first_dot`.
+    // If this points to the stored replica, the requests up to the first write run on that replica, which is
+    // faster than on a copy. The Meter then counts only their results.
     crdt::Replica* direct = nullptr;
   };
   class Meter {
@@ -41,8 +41,9 @@ class KeyDraft {
 
   const Key& key() const { return key_; }
   crdt::Hlc stamp() const { return setting_.stamp; }
-  // Returns the previous meter, or nullptr.
-  Meter* set_meter(Meter* meter) { return std::exchange(meter_, meter); }
+  const Dot& first_dot() const { return setting_.first_dot; }
+  void set_meter(Meter* meter) { meter_ = meter; }
+  void end_direct_access() { setting_.direct = nullptr; }
   // Returns a view of the replica that includes the draft's writes so far.
   crdt::Replica& data();
 
@@ -58,6 +59,9 @@ class KeyDraft {
   // Makes release() cheap, and the first roll_back() costly, while the draft is small. Requires: nothing has
   // been written, and savepoints will not nest.
   void expect_releases() { shares_rows_ = true; }
+  // Ends the effect of expect_releases(). Requires: no savepoint is open.
+  void expect_nesting() { shares_rows_ = false; }
+  size_t savepoints() const { return layers_.size() - 1; }
   // These three let the caller end a large savepoint in steps. If earlier writes precede the savepoint, the
   // draft records the savepoint's writes. Instead of release(), the caller may then take those writes, roll
   // back, and perform them again. prepare_roll_back() frees `rows_max` rows, and returns true at the end.
@@ -66,6 +70,7 @@ class KeyDraft {
   bool prepare_roll_back(size_t rows_max);
   // Returns whether anything was written since the latest open savepoint, or at all if there is none.
   bool has_writes() const { return layers_.back()->has_writes; }
+  bool has_any_writes() const { return has_writes() || records_writes(); }
   // Returns whether any write so far makes the transactions fail that watch the key.
   bool has_changes() const { return layers_.back()->has_changes; }
   // Returns whether reads of siblings, or SETs with a context, were combined with other writes in a way that
@@ -75,11 +80,12 @@ class KeyDraft {
   // Returns the latest expiry time whose passing has affected the result of a request, or 0.
   uint64_t passed() const;
 
-  // The next two functions require that no savepoint is open. prepare_update() builds `rows_max` more rows of
-  // the update ahead of take_update(), and returns true when all are built. No request may run after it.
+  // The next three functions require that no savepoint is open. prepare_update() builds `rows_max` more rows
+  // of the update ahead of take_update(), and returns true when all are built. No request may run after it.
   bool prepare_update(size_t rows_max);
   // Returns the combined update under `dot`, or nothing if the writes leave the key unchanged.
   std::optional<crdt::Delta> take_update(const Dot& dot);
+  bool only_removes();
 
  private:
   // Tracks whether the writes so far still allow reading siblings, or a SET with a context (note_siblings()).
@@ -88,27 +94,29 @@ class KeyDraft {
   // own crdt::Draft on top of the layers beneath, and a rollback drops the layer. After expect_releases(), a
   // new layer takes over the rows beneath instead, and a rollback repeats the earlier writes.
   struct Layer {
-    std::optional<crdt::Draft> rows;  // created on first use
-    std::list<Request> writes;        // kept only if release() or roll_back() may have to repeat them
+    std::unique_ptr<crdt::Draft> rows;  // created on first use
+    // The delta of a first write that used Setting::direct. It moves into `rows` when another request
+    // follows.
+    std::optional<crdt::Delta> only_write;
+    std::list<Request> writes;  // kept only if release() or roll_back() may have to repeat them
     Siblings siblings = Siblings::unwritten;
     bool has_writes = false;
     bool has_changes = false;
   };
 
   Layer* written_beneath() const;
-  bool has_lent_rows() const { return has_writes() && !layers_.back()->rows; }
+  bool has_lent_rows() const { return has_writes() && !layers_.back()->rows && !layers_.back()->only_write; }
+  void count_results(BytesView value, const std::vector<Bytes>& values);
   crdt::Draft& rows();
   void note_siblings(const Request& write);
   std::unique_ptr<Layer> pop();
 
   const crdt::Replica& stored_;
   const Key key_;
-  const Setting setting_;
+  Setting setting_;
   Meter* meter_ = nullptr;
   std::vector<std::unique_ptr<Layer>> layers_;  // This is never empty.
-  // The delta of a first write that used Setting::direct. It moves into a layer when another request follows.
-  std::optional<crdt::Delta> only_write_;
-  uint64_t passed_ = 0;  // the value of passed() for the layers that have been popped
+  uint64_t passed_ = 0;                         // the value of passed() for the layers that have been popped
   bool shares_rows_ = false;
   size_t shared_bytes_ = 0;  // the size of the writes that have been kept because of `shares_rows_`
 };

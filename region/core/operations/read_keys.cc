@@ -30,10 +30,6 @@ Bytes encode_place(uint64_t hash) {
   return out;
 }
 
-// A SCAN cursor keeps only the upper 48 bits of a hash (region/resp/dispatch/scan.h), so cursors lie this far
-// apart. A partition's first hash is rounded up, because rounding down could reach the previous partition.
-constexpr uint64_t kCursorStep = 1u << 16;
-
 // Returns the first cursor position in the next partition, or nothing if this partition is the last.
 std::optional<uint64_t> behind(const Placement& placement, PartitionId partition) {
   const uint64_t next = raw(partition) + uint64_t{1};

@@ -46,6 +46,10 @@ inline constexpr uint64_t kUnknownKeyCount = UINT64_MAX;
 KeyCounts estimate_keys(const NodeState& node,
                         const std::map<PartitionId, std::unique_ptr<Partition>>& partitions);
 
+// A SCAN cursor keeps only the upper 48 bits of a hash (region/resp/dispatch/scan.h), so cursors lie this far
+// apart. A partition's first hash is rounded up, because rounding down could reach the previous partition.
+inline constexpr uint64_t kCursorStep = 1u << 16;
+
 // The hash with which the cursor in the first argument begins. Errc::invalid: the argument is no cursor.
 Result<uint64_t> place_of(const Request& request);
 

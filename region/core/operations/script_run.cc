@@ -19,26 +19,38 @@ constexpr uint64_t kRowReadSteps = 60, kRowWrittenSteps = 400;
 constexpr size_t kCopiesOfWritten = 6, kReadFaster = 4;
 constexpr size_t kFirstRequests = 6;
 constexpr uint64_t kRowFreedSteps = 100;
+// Each key after the first costs this much for its draft.
+constexpr uint64_t kFurtherKeySteps = 600;
+constexpr size_t kFurtherKeyBytes = ScriptBudget::kMemoryBytesMax / kDraftKeysMax;
 }  // namespace
 
 class MeteredKey final : public ScriptKey, KeyDraft::Meter {
  public:
-  explicit MeteredKey(KeyDraft& draft) : draft_(draft), previous_(draft.set_meter(this)) {
-    crdt::Replica& data = draft.data();
-    was_absent_ = data.dated() && data.type(draft.key()) == crdt::Type::none;
-  }
+  explicit MeteredKey(GroupDraft& draft) : draft_(draft), previous_(draft.set_meter(this)) {}
   ~MeteredKey() override { draft_.set_meter(previous_); }
   MeteredKey(const MeteredKey&) = delete;
   MeteredKey& operator=(const MeteredKey&) = delete;
 
   Response perform(const Request& request, ScriptBudget& budget) override {
+    const size_t keys = draft_.further_keys();
+    if (requests_ == 0 && request.op != Op::keys) look_at_first(request.key);
+    was_absent_ = absent_ && *absent_ == KeyView(request.key);
     budget_ = &budget;
     Response response = perform_metered(request, budget);
     budget_ = nullptr;
+    if (draft_.further_keys() > keys && budget.spend(kFurtherKeySteps))
+      budget.take_memory(kFurtherKeyBytes + request.key.size());
+    if (draft_.is_blocked()) budget.spend_all();  // This ends the script, and no pcall() can prevent that.
     return response;
   }
 
  private:
+  void look_at_first(KeyView key) {
+    KeyDraft* draft = draft_.use(key);
+    if (draft != nullptr && draft->data().dated() && draft->data().type(key) == crdt::Type::none)
+      absent_ = draft->key();
+  }
+
   Response perform_metered(const Request& request, ScriptBudget& budget) {
     ++requests_;
     changes_ttl_ = has_trait(request.op, op_table::kChangesTtl);
@@ -49,11 +61,13 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
         !budget.spend_bytes(
             static_cast<size_t>(std::clamp<int64_t>(arg::Offset::of(request), 0, crdt::kValueBytesMax))))
       return {};
-    auto mutation = draft_.prepare(request);
+    KeyDraft* key = draft_.use(request.key);
+    if (key == nullptr) return {};
+    auto mutation = key->prepare(request);
     if (!mutation) return rejected(mutation.error());
     const size_t rows_before = draft_.rows_changed();
     if (!budget.is_spent()) draft_.apply(request, *mutation);
-    if (draft_.rows_changed() > rows_before || draft_.records_writes())
+    if (draft_.rows_changed() > rows_before || key->records_writes())
       budget.take_memory(bytes_of(request));
     else
       count_overwrite(bytes_of(request), budget);
@@ -86,15 +100,17 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
            budget_->spend_bytes(written ? kCopiesOfWritten * row.size() : row.size() / kReadFaster);
   }
 
-  KeyDraft& draft_;
+  GroupDraft& draft_;
   KeyDraft::Meter* const previous_;
   ScriptBudget* budget_ = nullptr;  // nullptr between requests
   size_t requests_ = 0, overwritten_bytes_ = 0;
   bool changes_ttl_ = false;  // whether the current request changes the key's TTL
-  bool was_absent_ = false;   // whether the key was absent at the start; false in a partition without TTLs
+  bool was_absent_ = false;   // whether the current request is on the key `absent_`
+  // This is the key of the script's first request, if that key was absent in a partition with TTLs.
+  std::optional<KeyView> absent_;
 };
 
-ScriptRun::ScriptRun(KeyDraft& draft, Interpreter& interpreter, const Request& script, uint64_t seed)
+ScriptRun::ScriptRun(GroupDraft& draft, Interpreter& interpreter, const Request& script, uint64_t seed)
     : draft_(draft),
       key_([&draft] {
         draft.savepoint();
@@ -118,27 +134,23 @@ void ScriptRun::cancel() {
   canary(Canary::cancelled_script_writes) ? draft_.release() : draft_.roll_back();
 }
 
-// A script that has paused may have written much. Unless its savepoint can be released without any work,
-// end_savepoint() therefore ends it in steps.
+// A script that has paused may have written much, so end_savepoint() ends its savepoint in steps.
 void ScriptRun::end_script(Interpreter::Ran&& ran) {
   running_.reset();
-  const bool keeps = !ran.failed || canary(Canary::failed_script_writes);
-  const bool writes = keeps && draft_.has_writes();
+  keeps_writes_ = !ran.failed || canary(Canary::failed_script_writes);
   response_ = response_to(std::move(ran));
-  response_.number = writes ? 1 : 0;
-  has_savepoint_ = has_paused_ && draft_.has_writes() && (!writes || draft_.records_writes());
-  if (!has_savepoint_)
-    keeps ? draft_.release() : draft_.roll_back();
-  else if (writes)
-    repeated_ = draft_.take_writes();
+  response_.number = keeps_writes_ && draft_.has_writes() ? 1 : 0;
+  has_savepoint_ = has_paused_;
+  if (!has_savepoint_) keeps_writes_ ? draft_.release() : draft_.roll_back();
 }
 
 // Returns false if `steps_left` has not sufficed.
 bool ScriptRun::end_savepoint(uint64_t& steps_left) {
   if (has_savepoint_) {
-    if (!draft_.prepare_roll_back(std::exchange(steps_left, 0) / kRowFreedSteps)) return false;
-    draft_.roll_back();
-    has_savepoint_ = false;
+    size_t rows_left = steps_left / kRowFreedSteps;
+    has_savepoint_ = !draft_.end_savepoint(keeps_writes_, rows_left, repeated_);
+    steps_left = rows_left * kRowFreedSteps;
+    if (has_savepoint_) return false;
   }
   for (; steps_left > 0 && !repeated_.empty(); repeated_.pop_front()) {
     ScriptBudget unlimited(INT64_MAX, 0);

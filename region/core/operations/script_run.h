@@ -1,16 +1,17 @@
 #pragma once
-// Runs one script on a private copy of its key, and charges the script's budget for the rows that it touches.
+// Runs one script on a private copy of its keys, and charges the script's budget for the rows that it
+// touches.
 //
 // Invariants:
 // - Nothing else uses the draft until the run has ended.
-// - A script that fails or is cancelled leaves no trace in the draft.
-// - A run that is destroyed before its end does not read the stored key any more. Its draft must be dropped.
+// - A script that fails, meets a busy key or is cancelled leaves no trace in the draft.
+// - A run that is destroyed before its end does not read the stored keys any more. Its draft must be dropped.
 
 #include <list>
 #include <memory>
 #include <optional>
 
-#include "region/core/operations/key_draft.h"
+#include "region/core/operations/group_draft.h"
 #include "region/request/request_script.h"
 
 namespace atolldb::region {
@@ -20,7 +21,7 @@ class MeteredKey;
 class ScriptRun {
  public:
   // `draft` and `interpreter` outlive the run.
-  ScriptRun(KeyDraft& draft, Interpreter& interpreter, const Request& script, uint64_t seed);
+  ScriptRun(GroupDraft& draft, Interpreter& interpreter, const Request& script, uint64_t seed);
   ~ScriptRun();
 
   // Runs the script, and subtracts its work from `steps_left`. Returns nothing if the run has paused.
@@ -34,11 +35,11 @@ class ScriptRun {
   void end_script(Interpreter::Ran&& ran);
   bool end_savepoint(uint64_t& steps_left);
 
-  KeyDraft& draft_;
+  GroupDraft& draft_;
   const std::unique_ptr<MeteredKey> key_;
   std::unique_ptr<Interpreter::Running> running_;  // This is nullptr once the script's code has ended.
   Response response_;
-  bool has_paused_ = false, has_savepoint_ = true;
+  bool has_paused_ = false, has_savepoint_ = true, keeps_writes_ = false;
   std::list<Request> repeated_;  // These writes have yet to be performed beneath the savepoint.
 };
 

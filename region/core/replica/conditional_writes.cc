@@ -43,7 +43,6 @@ void ConditionalWrites::uncount(const Pending& write) {
   for (const Key& key : write.more_keys) take_one(of_key_, key);
   if (!write.is_inherited()) return;
   take_one(inherited_, placement_.group_of(write.key));
-  has_freed_group_ = has_freed_group_ || !has_inherited(write.key);
 }
 
 void ConditionalWrites::add(const Dot& dot, Pending&& pending) {

@@ -65,8 +65,6 @@ class ConditionalWrites {
   bool has_inherited(KeyView key) const {
     return has_inherited() && inherited_.contains(placement_.group_of(key));
   }
-  // Returns whether the last inherited write of some group has ended since the previous call.
-  bool take_groups_freed() { return std::exchange(has_freed_group_, false); }
   // Returns the total size of the pending deltas and their receipts.
   size_t pending_bytes() const { return pending_bytes_; }
   // Returns the pending writes in `among` that the coordinator of `epoch` has decided.
@@ -106,7 +104,6 @@ class ConditionalWrites {
   AllPending pending_;
   Counts of_key_;     // the number of pending writes of each key
   Counts inherited_;  // the number of inherited writes of each group
-  bool has_freed_group_ = false;
   size_t pending_bytes_ = 0;
   crdt::DotSet carried_out_;
   // The log positions at which writes were applied, in log order, except those that a checkpoint has saved.

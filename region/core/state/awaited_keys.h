@@ -46,7 +46,7 @@ class AwaitedKeys {
   bool any_changed() const { return !changed_.empty(); }
   std::optional<Key> take_changed();
 
-  bool has_waits(const Key& key) const { return !lines_.empty() && lines_.contains(key); }
+  bool has_waits(KeyView key) const { return !lines_.empty() && lines_.contains(key); }
   // A client has been woken. Its reservation ends when it pops or declines.
   void reserve(const Key& key, Instant now);
   void end_reservation(const Key& key);

@@ -20,18 +20,32 @@ std::optional<std::string> too_long(BytesView text) {
          std::to_string(region::kScriptBytesMax);
 }
 
-// Requires: script_fault() has found no error.
-Request script_request(const Conversation& c, BytesView text, bool read_only) {
-  const bool has_key = c.words[2] == "1";
-  Request request = request_of(!has_key    ? Op::script_alone
+// With slots, an empty key decides nothing, because libraries declare it in place of a key that they omit.
+std::optional<BytesView> first_key_of(const Conversation& c, const Node& node) {
+  const auto keys = static_cast<size_t>(parse_number(c.words[2]).value_or(0));
+  for (size_t i = 0; i < keys; ++i)
+    if (!c.words[3 + i].empty() || !node.placement.by_slots) return c.words[3 + i];
+  return std::nullopt;
+}
+
+// Requires: script_fault() has found no error. At a coordinator, KeyCommands adds the transaction's rights.
+Request script_request(const Conversation& c, const Node& node, BytesView text, std::optional<BytesView> key,
+                       bool read_only) {
+  const auto keys = static_cast<size_t>(parse_number(c.words[2]).value_or(0));
+  Request request = request_of(!key        ? Op::script_alone
                                : read_only ? Op::script_read
                                            : Op::script,
-                               has_key ? BytesView(c.words[3]) : BytesView());
+                               key.value_or(BytesView()));
   request.value = text;
-  const Words arguments = c.words.from(has_key ? 4 : 3);
-  request.args.assign(arguments.begin(), arguments.end());
+  const Words arguments = c.words.from(3 + keys);
+  if (node.placement.by_slots) {
+    request.args.reserve(region::kGroupArgs + arguments.size());
+    region::use_group(request, node.access->key_rights(c.session != nullptr ? c.session->who : c.who));
+    for (size_t i = 0; i < keys; ++i) region::declare_key(request, c.words[3 + i]);
+  }
+  request.args.insert(request.args.end(), arguments.begin(), arguments.end());
   region::arg::Resp3::set(request, c.reply.three());
-  region::arg::ReadOnly::set(request, read_only && !has_key);
+  region::arg::ReadOnly::set(request, read_only && !key);
   c.grant.add_to(request);
   return request;
 }
@@ -81,7 +95,24 @@ Routine eval(Conversation& c, const Node& node) {
     text = node.scripts->find(digest);
   }
   if (text == nullptr) co_return c.reply.error("NOSCRIPT No matching script. Please use EVAL.");
-  Response ran = co_await c.ask(script_request(c, *text, read_only));
+  const std::optional<BytesView> key = first_key_of(c, node);
+  // A script without a key runs on this node until it uses a key. The cache may forget the source meanwhile.
+  const bool may_move = !key && node.placement.by_slots && !c.is_in_group;
+  const Bytes source = may_move ? *text : Bytes();
+  c.asks_again |= may_move;
+  Response ran = co_await c.ask(script_request(c, node, *text, key, read_only));
+  if (may_move && !ran.values.empty()) {
+    Request moved = script_request(c, node, source, ran.values.front(), read_only);
+    moved.key.move_to(static_cast<uint8_t>(ran.number));
+    region::arg::FirstDatabasePlusOne::set(moved, static_cast<uint8_t>(c.database + 1));
+    c.names_databases = c.awaits_turn = true;
+    c.disregard_answers();
+    // The request carries the user's rights. Its key only routes it, so the user need not be able to write
+    // it.
+    const region::Who who = std::exchange(c.who, region::kNodeItself);
+    ran = co_await c.ask(std::move(moved));
+    c.who = who;
+  }
   if (is_new && ran.outcome == region::Outcome::done && !ran.found) node.scripts->forget(digest);
   if (std::vector<Request> requests = publications_of(c, ran); !requests.empty())
     co_await c.ask_all(std::move(requests));
@@ -147,8 +178,8 @@ constexpr Subcommand kOfScript[] = {{"exists", -3, "<sha1> ...", nullptr},
 constexpr uint32_t kEval = Command::kScript | Command::kOneStep;
 
 constexpr Command kScriptCommands[] = {
-    {"eval", -3, kEval | Command::kWrite, 0, 0, 0, "scripting", "Runs a Lua script on one key.", nullptr,
-     eval<false, false>},
+    {"eval", -3, kEval | Command::kWrite, 0, 0, 0, "scripting", "Runs a Lua script on the keys of one group.",
+     nullptr, eval<false, false>},
     {"eval_ro", -3, kEval | Command::kReadOnly, 0, 0, 0, "scripting", "EVAL for a script that only reads.",
      nullptr, eval<false, true>},
     {"evalsha", -3, kEval | Command::kWrite, 0, 0, 0, "scripting", "Runs a known script, named by its SHA-1.",
@@ -159,19 +190,30 @@ constexpr Command kScriptCommands[] = {
      about_scripts, kOfScript},
 };
 
+bool are_in_one_group(const Placement& placement, std::span<const BytesView> keys, uint8_t database) {
+  const auto first = std::ranges::find_if_not(keys, &BytesView::empty);
+  return std::all_of(first, keys.end(), [&](BytesView key) {
+    return key.empty() || placement.are_in_one_group({key, database}, {*first, database});
+  });
+}
+
 }  // namespace
 
-std::optional<std::string> script_fault(const Command& command, const std::vector<BytesView>& words) {
+std::optional<std::string> script_fault(const Command& command, const std::vector<BytesView>& words,
+                                        uint8_t database, const Node* node) {
   const auto keys = parse_number(words[2]);
   if (!keys) return kNotANumber;
   if (*keys < 0) return "ERR Number of keys can't be negative";
   if (static_cast<uint64_t>(*keys) > words.size() - 3)
     return "ERR Number of keys can't be greater than number of args";
-  if (*keys > 1)
+  if (*keys > 1 && (node == nullptr || !node->placement.by_slots))
     return "NOTOFFERED found a script with " + std::to_string(*keys) +
            " keys, expected one or none, since each key may have another coordinator: keep what belongs "
-           "together in "
-           "the fields of one hash, run a script for each key, or use MULTI for writes in their order";
+           "together in the fields of one hash, run a script for each key, or move to a cluster with "
+           "placement by slots";
+  if (*keys > 1 &&
+      !are_in_one_group(node->placement, std::span(words).subspan(3, static_cast<size_t>(*keys)), database))
+    return cross_slot("the keys of the script are not in one group");
   if (!BytesView(command.name).starts_with("evalsha"))
     if (auto fault = too_long(words[1])) return fault;
   size_t bytes = 0;

@@ -73,7 +73,7 @@ std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView
 
 std::optional<std::string> unfit_key(const Command& command, const std::vector<BytesView>& words,
                                      uint8_t database, const Node* node) {
-  if ((command.flags & Command::kScript) != 0) return script_fault(command, words);
+  if ((command.flags & Command::kScript) != 0) return script_fault(command, words, database, node);
   if (command.first_key == 0 || command.last_key == command.first_key) return std::nullopt;
   if ((command.flags & Command::kSameKey) != 0 && words[1] != words[2])
     return std::string("NOTOFFERED '") + command.name +

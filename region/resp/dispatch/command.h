@@ -103,8 +103,11 @@ std::optional<std::string> unfit_key(const Command& command, const std::vector<B
                                      uint8_t database, const Node* node = nullptr);
 // Returns the keys that a command names. Key positions beyond its last argument are ignored.
 std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words);
-// Returns the error for an EVAL or similar command that no node can run, such as a script on several keys.
-std::optional<std::string> script_fault(const Command& command, const std::vector<BytesView>& words);
+// Returns the error for an EVAL or similar command that no node can run, such as a script on two groups.
+std::optional<std::string> script_fault(const Command& command, const std::vector<BytesView>& words,
+                                        uint8_t database, const Node* node);
+// Returns the error for keys that are not in one group. It says `what` is wrong, and names both remedies.
+std::string cross_slot(BytesView what);
 inline bool is_named(const Command& command, std::initializer_list<BytesView> names) {
   return std::ranges::find(names, BytesView(command.name)) != names.end();
 }

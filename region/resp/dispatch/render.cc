@@ -27,7 +27,7 @@ const char* prefix_of(const region::Response& response) {
     case Errc::forbidden:
       return "NOPERM ";
     default:
-      return "ERR ";
+      return response.message.starts_with("CROSSSLOT ") ? "" : "ERR ";
   }
 }
 

@@ -1,0 +1,58 @@
+#include "region/resp/dispatch/key_scope.h"
+
+#include <utility>
+
+#include "region/request/request_own_keys.h"
+#include "region/resp/dispatch/channels.h"
+
+namespace atolldb::resp {
+
+std::string cross_slot(BytesView what) {
+  return "CROSSSLOT " + Bytes(what) +
+         ": give the keys the same hash tag, as in {user1}:name, or use a whole database, such as /1 in the "
+         "URL";
+}
+
+// Without a group, the port and the router have checked the only key.
+Status KeyScope::check_key(KeyView key, bool writes) const {
+  if (!has_group()) return ok();
+  if (key.size() > kKeyBytesMax)
+    return {Errc::too_large, "a key has " + std::to_string(key.size()) + " bytes; at most " +
+                                 std::to_string(kKeyBytesMax) + " are allowed"};
+  if (region::is_own(key)) return {Errc::refused, region::kWhyOwn};
+  if (!rights_.allow(key.bytes(), writes)) return {Errc::forbidden, region::kNoRightToKey};
+  return ok();
+}
+
+std::optional<std::string> KeyScope::why_forbidden(const Command& command, std::span<const BytesView> keys,
+                                                   uint8_t database) const {
+  bool writes = (command.flags & Command::kWrite) != 0;
+  if ((command.flags & Command::kAllKeys) != 0 && !rights_.allow_all(writes))
+    return std::string("NOPERM this user has no permissions to run the '") + command.name + "' command";
+  for (const BytesView key : keys) {
+    if (const Status may = check_key({key, database}, writes); !may) return text_of(may.error());
+    writes = writes && (command.flags & Command::kStores) == 0;
+  }
+  return std::nullopt;
+}
+
+Status KeyScope::check(const region::Request& request) const {
+  const bool lists = request.op == Op::keys, writes = !region::reads_key(request.op);
+  if (!(lists ? contains_database(request.key.database()) : contains(request.key)))
+    return {Errc::invalid, cross_slot("the command uses a key of another group")};
+  if (writes && region::reads_key(program_.op)) return {Errc::invalid, "found a write among reads"};
+  return lists || region::runs_script(request.op) ? ok() : check_key(request.key, writes);
+}
+
+void KeyScope::hide(region::Response& page) const {
+  if (rights_.allow_all(false)) return;
+  std::vector<Bytes> all = std::exchange(page.values, {});
+  for (size_t i = 0; i + 1 < all.size(); i += 2) {
+    if (rights_.allow(all[i], false))
+      page.values.insert(page.values.end(), {std::move(all[i]), std::move(all[i + 1])});
+    else
+      ++page.hidden;
+  }
+}
+
+}  // namespace atolldb::resp

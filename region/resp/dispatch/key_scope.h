@@ -1,0 +1,49 @@
+#pragma once
+// Decides which keys the commands of a script or transaction may use at the coordinator: those of the
+// request's group to which its user has the right, except the cluster's own keys. A command is checked as a
+// whole before it begins. Each of its requests is checked again, because a command such as SORT computes
+// further keys.
+
+#include <optional>
+#include <span>
+#include <string>
+
+#include "region/request/request_transaction.h"
+#include "region/resp/dispatch/command.h"
+
+namespace atolldb::resp {
+
+// Returns whether the command works on all keys of one database.
+inline bool walks_database(const Command& command) {
+  return command.first_key == 0 && is_named(command, {"dbsize", "flushdb", "keys", "randomkey", "scan"});
+}
+
+class KeyScope {
+ public:
+  // `program` is the script or transaction. Both arguments outlive this object.
+  KeyScope(const Placement& placement, const region::Request& program)
+      : placement_(placement), program_(program), rights_(region::key_rights_of(program)) {}
+
+  bool has_group() const { return placement_.by_slots && region::uses_group(program_); }
+  bool contains(KeyView key) const {
+    return key == program_.key || (has_group() && placement_.are_in_one_group(key, program_.key));
+  }
+  bool contains_database(uint8_t database) const {
+    return has_group() && placement_.is_whole(database) && database == program_.key.database();
+  }
+  // Returns the error for a command that may not use its `keys`, even if they belong to the group.
+  std::optional<std::string> why_forbidden(const Command& command, std::span<const BytesView> keys,
+                                           uint8_t database) const;
+  Status check(const region::Request& request) const;
+  // Removes the keys that the user may not read from a response to Op::keys.
+  void hide(region::Response& page) const;
+
+ private:
+  Status check_key(KeyView key, bool writes) const;
+
+  const Placement& placement_;
+  const region::Request& program_;
+  const region::KeyRights rights_;
+};
+
+}  // namespace atolldb::resp
