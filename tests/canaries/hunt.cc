@@ -18,6 +18,7 @@
 #include "tests/sim/pubsub/run.h"
 #include "tests/sim/ring_runs.h"
 #include "tests/sim/run.h"
+#include "tests/sim/schedule_runs.h"
 #include "tests/sim/swarm.h"
 #include "tests/sim/weak_runs.h"
 #include "tests/storage/lives.h"
@@ -251,6 +252,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("move: ")) {
     const auto wrong = sim::run_move(where, seed);
     return wrong ? Catch{"moves", *wrong} : Catch{};
+  }
+  if (where.starts_with("schedule: ")) {
+    const auto wrong = sim::run_schedule(where, seed);
+    return wrong ? Catch{"schedules", *wrong} : Catch{};
   }
   if (where.starts_with("ring: ")) {
     const auto wrong = sim::run_ring(where, seed);

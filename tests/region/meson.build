@@ -18,7 +18,7 @@ region_tests = {
   'clears in steps in one thread': ['clears'],
   'lists in one thread': ['lists'],
   'backups in one thread': ['backup'],
-  'scripts in one thread': ['scripts'],
+  'scripts in one thread': ['script_groups', 'scripts'],
   'transactions in one thread': ['lone_commands', 'set_moves', 'transaction_keys', 'transaction_sizes', 'transactions'],
 }
 region_test_files = []

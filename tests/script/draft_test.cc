@@ -78,6 +78,14 @@ crdt::Delta sent(const crdt::Delta& delta) {
   return std::move(*decoded);
 }
 
+struct OpenGate final : region::GroupDraft::Gate {
+  explicit OpenGate(crdt::Replica& data) : replica(data) {}
+  bool take(KeyView) override { return true; }
+  std::optional<Response> take_and_list(const Request&) override { return std::nullopt; }
+  crdt::Replica& stored() override { return replica; }
+  crdt::Replica& replica;
+};
+
 struct Writer : Site {
   explicit Writer(uint16_t node, size_t cleared_at_once_max = crdt::kClearedAtOnceMax)
       : Site(node, cleared_at_once_max) {}
@@ -107,7 +115,10 @@ struct Writer : Site {
                                   crdt::DotSharing sharing = crdt::DotSharing::within_rows) {
     replica.set_time(kNowMs);
     const Bytes before = everything();
-    region::GroupDraft draft(replica, "k", {{actor, counter + 1}, crdt::Hlc::from_wall(kNowMs), sharing});
+    OpenGate gate(replica);
+    const Dot provisional{actor, counter + (is_further_key ? uint64_t{1} << 32 : 1)};
+    region::GroupDraft draft(replica, is_further_key ? "first" : "k",
+                             {provisional, crdt::Hlc::from_wall(kNowMs), sharing}, &gate);
     Giving script(writes);
     uint64_t steps = 0;
     testing::run_script(draft, script, {}, 0, steps);
@@ -132,6 +143,7 @@ struct Writer : Site {
   std::vector<crdt::Conflict> lost() { return crdt::conflicts_at(replica, "k", crdt::journal_place()); }
 
   std::vector<crdt::Delta> merged;
+  bool is_further_key = false;  // Drafts begin on another key, so their first write runs on the stored rows.
 };
 
 void meet(Writer& a, Writer& b) {
@@ -189,6 +201,7 @@ void compare_with_twin(uint64_t seed) {
   Writer &one = sites[0], twin(1, cleared_at_once_max);
   twin.merge_all(one.merged);
   twin.counter = one.counter;
+  one.is_further_key = seed % 2 == 0;
   Writes writes(1 + random.below(6));
   std::vector<Bytes> answers;
   std::string story;

@@ -6,6 +6,7 @@
 #include "tests/sim/commit_runs.h"
 #include "tests/sim/move_runs.h"
 #include "tests/sim/ring_runs.h"
+#include "tests/sim/schedule_runs.h"
 
 namespace atolldb::sim {
 
@@ -21,6 +22,13 @@ TEST_CASE("moves between sets: a member is held, it is taken once and never lost
   const uint64_t seed = GENERATE(1, 2, 3);
   INFO(name << ", seed " << seed);
   CHECK(run_move(name, seed).value_or("") == "");
+}
+
+TEST_CASE("requests on several keys: they are isolated, and all of them end (G15)", "[sim]") {
+  const std::string name = GENERATE(from_range(schedule_runs()));
+  const uint64_t seed = GENERATE(1, 2);
+  INFO(name << ", seed " << seed);
+  CHECK(run_schedule(name, seed).value_or("") == "");
 }
 
 TEST_CASE("ring changes: each condition holds in the situation that needs it (hazard 14, G1, G4)", "[sim]") {

@@ -1,0 +1,238 @@
+#include "tests/sim/schedule_runs.h"
+
+#include <map>
+#include <set>
+
+#include "region/request/request_transaction.h"
+#include "tests/sim/replica_stage.h"
+
+namespace atolldb::sim {
+namespace {
+
+// All keys are in one group.
+class OneGroup : public ReplicaStage {
+ public:
+  // A script spends about 100 ms in this loop, and pauses every millisecond.
+  static Bytes pauses() { return " for i=1,600000 do end "; }
+
+  explicit OneGroup(uint64_t seed, uint32_t regions = 1, size_t rows_at_once = 10)
+      : ReplicaStage([&] {
+          WorldOptions out = options(seed, regions);
+          out.by_slots = true;
+          out.whole_databases = UINT16_MAX;
+          out.clears.at_once_max = rows_at_once;
+          return out;
+        }()) {}
+
+  static region::Request program(Op op, const std::vector<Bytes>& declared, BytesView text) {
+    region::Request out = request(op, declared.front(), text);
+    if (region::is_transaction(op)) out.args = {"", "name"};
+    region::use_group(out, {});
+    for (const Bytes& key : declared) region::declare_key(out, key);
+    return out;
+  }
+  Answer script(const std::vector<Bytes>& declared, BytesView text, Duration time = Duration::millis(20)) {
+    return start(x, program(Op::script, declared, text), time);
+  }
+  void finish(const std::vector<Answer>& answers) {
+    world.network().loses = {};
+    const auto are_done = [&] { return std::ranges::all_of(answers, is_done); };
+    expect(world.run_until(are_done, Duration::seconds(4), Duration::millis(5)), "a request does not end");
+  }
+  // Increments the key "unsafe" at the coordinator alone.
+  void write_uncommitted() {
+    world.use_old_clients();
+    withhold("unsafe");
+    start(x, request(Op::add, "unsafe"));
+    expect(held(x, "unsafe") == "1", "the increment is not in the coordinator's rows");
+  }
+};
+
+void script_meets_pending_key(uint64_t seed) {
+  OneGroup s(seed);
+  s.withhold("first");
+  const auto first = s.script({"lock"}, "return redis.call('SETNX','lock','first')");
+  const auto second = s.script({"a"}, "redis.call('INCR','a') return redis.pcall('SETNX','lock','second')");
+  s.finish({first, second});
+  expect(first->value == ":1\r\n" && second->value == ":0\r\n", "two scripts have got the same lock");
+  expect(s.get(s.y, "a") == "1", "an undone script has left a trace");
+}
+
+void script_meets_uncommitted_key(uint64_t seed) {
+  OneGroup s(seed);
+  s.write_uncommitted();
+  s.script({"a"}, "redis.call('SET','a',redis.call('GET','unsafe'))");
+  s.world.kill(s.x, false);
+  s.world.network().loses = {};
+  s.world.run_for(Duration::seconds(3));
+  expect(s.get(s.y, "a") == s.get(s.y, "unsafe"), "a failover has kept the copy of a lost write");
+}
+
+void read_meets_uncommitted_key(uint64_t seed) {
+  OneGroup s(seed);
+  s.write_uncommitted();
+  const auto read = s.start(s.x, OneGroup::program(region::Op::transaction_read, {"a"}, "MGET a unsafe\r\n"));
+  expect(!OneGroup::is_done(read), "a read of several keys has shown an uncommitted write");
+  s.finish({read});
+}
+
+// Each of the two counters has an uncommitted increment at all times, unless the increments wait.
+void script_beside_increments(uint64_t seed) {
+  OneGroup s(seed);
+  std::vector<OneGroup::Answer> increments;
+  const auto increment = [&] {
+    for (const char* key : {"b", "c"})
+      increments.push_back(s.start(s.x, OneGroup::request(region::Op::add, key), Duration::micros(40)));
+  };
+  increment();
+  const auto script =
+      s.script({"a"}, "redis.call('INCR','b') for i=1,20000 do end redis.call('INCR','c')", {});
+  while (!OneGroup::is_done(script) && increments.size() < 1'000) increment();
+  expect(OneGroup::is_done(script), "a script starves beside increments of its undeclared keys");
+  s.finish(increments);
+  for (const char* key : {"b", "c"})
+    expect(s.get(s.y, key) == std::to_string(increments.size() / 2 + 1), "an increment is lost or doubled");
+}
+
+void scripts_cross(uint64_t seed) {
+  OneGroup s(seed);
+  const Bytes text = "for _, key in ipairs(KEYS) do redis.call('INCR',key) end";
+  s.finish({s.script({"a", "b"}, text, {}), s.script({"b", "c"}, text, {}), s.script({"c", "a"}, text, {})});
+  for (const char* key : {"a", "b", "c"}) expect(s.get(s.y, key) == "2", "a script is lost or doubled");
+}
+
+void scripts_share_update(uint64_t seed) {
+  OneGroup s(seed, 1, 1'000);
+  std::set<Bytes> updates;
+  s.world.network().loses = [&](uint32_t, uint32_t, BytesView frame) {
+    if (frame.find("shared") == BytesView::npos) return false;
+    const ReplicaMessages messages(frame);
+    for (const region::Append& append : messages.appends)
+      for (const region::Entry& entry : append.entries) updates.emplace(entry.delta);
+    return false;
+  };
+  for (int i = 0; i < 40; i += 2) {
+    s.script({std::to_string(i)}, "redis.call('INCR','shared')", {});
+    s.start(s.x,
+            OneGroup::program(region::Op::transaction, {std::to_string(i + 1), "shared"}, "INCR shared\r\n"),
+            {});
+  }
+  s.world.run_for(Duration::millis(500));
+  s.world.network().loses = {};
+  expect(s.get(s.y, "shared") == "40", "a request is lost or doubled");
+  expect(!updates.empty() && updates.size() <= 4,
+         "40 overlapping requests need " + std::to_string(updates.size()) + " updates");
+}
+
+void script_pauses_with_keys(uint64_t seed) {
+  OneGroup s(seed);
+  const auto script = s.script({"a"}, "local n = redis.call('GET','b') or 0" + OneGroup::pauses() +
+                                          "redis.call('SET','b',n + 1) redis.call('INCR','later')");
+  expect(s.get(s.y, "key") == "old" && s.get(s.y, "b").empty(), "a read has seen a paused script");
+  const auto increment = s.start(s.y, OneGroup::request(region::Op::add, "b"), {});
+  s.call(s.y, OneGroup::program(region::Op::transaction, {"c"}, "MSET c 1 later 10\r\n"));
+  expect(!OneGroup::is_done(script), "requests on unrelated keys have waited for a script");
+  s.finish({script, increment});
+  expect(s.get(s.y, "b") == "2" && s.get(s.y, "later") == "11", "a paused script has lost a write");
+}
+
+void write_meets_pending_reader(uint64_t seed) {
+  OneGroup s(seed);
+  s.withhold("copy");
+  const auto script = s.script({"copy"}, "redis.call('SET','copy',redis.call('GET','key'))");
+  expect(s.get(s.x, "key") == "old", "a key that was only read has changed");
+  const auto write = s.start(s.x, OneGroup::request(region::Op::set, "key", "new"));
+  expect(s.held(s.x, "key") == "old", "the rows have a write without the script that precedes it");
+  s.finish({script, write});
+}
+
+void update_meets_many_scripts(uint64_t seed) {
+  OneGroup s(seed, 2);
+  std::vector<OneGroup::Answer> scripts;
+  for (int i = 0; i < 20; ++i)
+    scripts.push_back(
+        s.script({i % 2 == 0 ? "a" : "b"}, OneGroup::pauses(), Duration::millis(i == 0 ? 50 : 0)));
+  s.call(s.world.machine(1, 0), OneGroup::program(region::Op::transaction, {"a"}, "MSET a far b far\r\n"));
+  s.world.run_until([&] { return s.held(s.x, "b") == "far"; }, Duration::seconds(5), Duration::millis(10));
+  expect(std::ranges::count_if(scripts, OneGroup::is_done) < 12, "an update from another region starves");
+  s.finish(scripts);
+}
+
+void script_lists_keys(uint64_t seed) {
+  OneGroup s(seed);
+  const auto script = s.script(
+      {"a"}, "local n = redis.call('DBSIZE')" + OneGroup::pauses() + "return redis.call('DBSIZE') - n");
+  const auto write = s.start(s.y, OneGroup::request(region::Op::set, "new", "v"));
+  expect(s.get(s.y, "key") == "old" && !OneGroup::is_done(script), "a read has waited for a script");
+  s.finish({script, write});
+  expect(script->value == ":0\r\n", "a script has seen a key appear: " + script->value);
+}
+
+void further_key_expires(uint64_t seed) {
+  OneGroup s(seed);
+  s.call(s.x, OneGroup::program(region::Op::transaction, {"b"}, "SET b v PX 40\r\n"));
+  const auto script = s.script({"a"}, "redis.call('PERSIST','b')" + OneGroup::pauses(), Duration::millis(60));
+  const Bytes before = s.get(s.y, "b");
+  s.finish({script});
+  expect(before.empty() && s.get(s.y, "b").empty(), "a key has come back after a client saw it expired");
+}
+
+// One of the script's keys expires every 50 ms, for longer than finish() waits.
+void keys_keep_expiring(uint64_t seed) {
+  OneGroup s(seed);
+  s.finish({s.script({"a"}, "for i=1,120 do redis.call('SET',i,'v','PX',200 + 50 * i) end")});
+  s.finish({s.script({"a"}, "for i=1,120 do redis.call('DEL',i) end" + OneGroup::pauses())});
+  expect(s.get(s.y, "120").empty(), "the script has not deleted its keys");
+}
+
+void hold_covers_keys(uint64_t seed) {
+  OneGroup s(seed);
+  region::Request hold = OneGroup::program(region::Op::transaction, {"a", "b"}, "SET a 5\r\n");
+  set_flag(hold, region::TransactionFlag::stays_open);
+  s.call(s.y, std::move(hold));
+  const auto script = s.script({"c", "b", "a"}, "return redis.call('INCR','b')");
+  const auto increment = s.start(s.z, OneGroup::request(region::Op::add, "b"));
+  expect(!OneGroup::is_done(increment) && s.get(s.x, "a").empty(), "a hold does not isolate its keys");
+  region::Request commit = OneGroup::program(region::Op::transaction, {"a"}, "MSET b 5 c 5\r\n");
+  set_flag(commit, region::TransactionFlag::continues);
+  region::arg::PartsBefore::set(commit, 1);
+  commit.passes_holds = true;
+  s.call(s.y, std::move(commit));
+  s.finish({script, increment});
+  expect(script->value == ":6\r\n" && increment->value == "7",
+         "the waiting requests do not follow the holder");
+}
+
+const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules() {
+  static const std::map<std::string, void (*)(uint64_t), std::less<>> runs{
+      {"schedule: pending key", script_meets_pending_key},
+      {"schedule: uncommitted key", script_meets_uncommitted_key},
+      {"schedule: uncommitted read", read_meets_uncommitted_key},
+      {"schedule: increments", script_beside_increments},
+      {"schedule: crossing", scripts_cross},
+      {"schedule: shared update", scripts_share_update},
+      {"schedule: pause", script_pauses_with_keys},
+      {"schedule: pending reader", write_meets_pending_reader},
+      {"schedule: arrival", update_meets_many_scripts},
+      {"schedule: listing", script_lists_keys},
+      {"schedule: expiry", further_key_expires},
+      {"schedule: many expiries", keys_keep_expiring},
+      {"schedule: hold", hold_covers_keys}};
+  return runs;
+}
+
+}  // namespace
+
+std::vector<std::string> schedule_runs() {
+  std::vector<std::string> names;
+  for (const auto& [name, run] : runs_of_schedules()) names.push_back(name);
+  return names;
+}
+
+std::optional<std::string> run_schedule(std::string_view name, uint64_t seed) {
+  const auto run = runs_of_schedules().find(name);
+  ensure(run != runs_of_schedules().end(), "a scripted run has one of the listed names");
+  return what_fails([&] { run->second(seed); });
+}
+
+}  // namespace atolldb::sim
