@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "crdt/base/ensure.h"
 #include "region/request/refusals.h"
+#include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/subcommands.h"
@@ -22,8 +22,6 @@ constexpr Duration kSlowedAtLeast = Duration::millis(1);
 // Before authentication, a command may only be as large as AUTH and HELLO need.
 constexpr ParserLimits kBeforeSignIn{10, 16u << 10, 16u << 10, 160u << 10};
 constexpr size_t kUnreadBeforeSignIn = 64u << 10;
-
-std::string no_room() { return std::string("BUSY ") + kNoRoomForCommands; }
 
 // Estimates the memory of a multi-request command: its arguments, and a request and a response for each.
 size_t routine_bytes(const std::vector<BytesView>& words) {
@@ -55,7 +53,7 @@ void add_own_region(region::Request& request, const Session& session, const Node
 
 Connection::Connection(uint64_t id, Endpoint&& endpoint, const Node& node, Prng& random,
                        const ConnectionLimits& limits)
-    : node_(node), random_(random), limits_(limits), parser_(limits.parser) {
+    : node_(node), random_(random), limits_(limits), parser_(limits.parser), order_(node) {
   session_.id = id;
   session_.endpoint = std::move(endpoint);
   session_.since = node.statistics->now();
@@ -101,12 +99,13 @@ void Connection::note_reply(size_t bytes) {
 
 void Connection::receive(BytesView bytes, std::vector<Asked>& asked) {
   if (closing()) return;
+  received_ += bytes.size();
   if (input_.size() == read_) {  // Nothing is buffered, so commands are parsed in place without a copy.
     if (!has_work() && !session_.queued && output_.empty() && unwritten_ == 0) hang_up_.note_new_pipeline();
     bytes.remove_prefix(begin_commands(bytes, asked));
     input_.assign(bytes);
     read_ = 0;
-    return;
+    return order_.release(asked);
   }
   input_.append(bytes);
   go_on(asked);
@@ -117,7 +116,11 @@ void Connection::go_on(std::vector<Asked>& asked) {
   if (is_in_transaction()) run_transaction(asked);
   if (awaiting_turn_ > 0) take_turn(asked);
   if (session_.subscriber && !holds_messages()) release_messages();
-  if (input_.size() == read_ || blocked()) return;
+  if (input_.size() != read_ && !blocked()) begin_buffered(asked);
+  order_.release(asked);
+}
+
+void Connection::begin_buffered(std::vector<Asked>& asked) {
   read_ += begin_commands(BytesView(input_).substr(read_), asked);
   if (read_ == input_.size()) {
     input_.clear();
@@ -153,6 +156,8 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
         parser_.next();  // The command is parsed again when it may begin.
         break;
       }
+      is_last_input_ = begun + parser_.size() == bytes.size();
+      failed_.note_command_at(received_ - (bytes.size() - begun));
       begin_command(command, words, asked);
       if (is_in_transaction()) run_transaction(asked);
     }
@@ -187,14 +192,6 @@ bool Connection::admit(const Command* command, const std::vector<BytesView>& wor
 void Connection::resume(std::vector<Asked>& asked) {
   slowed_until_.reset();
   go_on(asked);
-}
-
-// Returns whether the command must wait for all earlier commands. EXEC and commands on all keys must see
-// their effects. After a change of quorum, requests take other paths and could overtake earlier requests.
-bool Connection::follows_all(const Command* command, const std::vector<BytesView>& words) const {
-  if (session_.queued) return equals(words.front(), "exec");
-  return command != nullptr && (looks_at_all_keys(*command) || (command->flags & Command::kSetsQuorum) != 0 ||
-                                follows_for_messages(*command));
 }
 
 // A reply goes straight to the output if no earlier reply is pending. Otherwise it waits in its slot.
@@ -262,6 +259,7 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
       !node_.access->is_open() && session_.who == region::Who{} && !is_for_anybody(*command, words);
   if (session_.queued && (command->flags & Command::kAtOnce) == 0) return queue(*command, words);
   hang_up_.note_command(*command, words, session_);
+  if (failed_.any() && refuse_after_failure(*command)) return;
   run_command(*command, words, session_.who, asked);
 }
 
@@ -275,11 +273,7 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
   Call call{Words<BytesView>(words), session_, node_, random_,
             writer(output_for_new_slot(slot), session_.protocol)};
   command.run(call);
-  if (call.executes) {
-    ensure(slots_.empty(), "a transaction begins when all before it is answered");
-    execution_ = std::make_unique<Execution>(session_, node_, random_);
-    return;
-  }
+  if (call.executes) return begin_execution(command, asked);
   if (call.refused) return refuse_late(std::move(slot));
   if (!call.request) {
     slot.later = call.later;
@@ -291,10 +285,11 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
     return push_done(std::move(slot));
   }
   slot.held = Hold(*node_.room);
-  if (!slot.held.grow(region::bytes_of(*call.request))) return reply_error(no_room());
+  if (!slot.held.grow(region::bytes_of(*call.request))) return refuse_for_memory(command);
   slot.items = static_cast<uint32_t>(call.request->args.size());
   items_in_work_ += slot.items;
   slot.read = region::reads_key(call.request->op);
+  slot.writes = (command.flags & Command::kWrite) != 0;
   slot.command = command.number;
   slot.begun = node_.statistics->now();
   slot.render = call.render;
@@ -302,16 +297,17 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
   slot.protocol = session_.protocol;
   prepare(*call.request, false);
   add_own_region(*call.request, session_, node_);
-  const uint32_t number = first_slot_ + static_cast<uint32_t>(slots_.size());
-  postponed_.note_request(number, *call.request, who);
+  const uint32_t number = next_slot();
+  postponed_.note_request(number, *call.request, who, node_.placement);
   asked.emplace_back(number, 0, std::move(*call.request), who);
+  if (!execution_) order_.admit(asked, command.entry, is_last_input_);
   slots_.push_back(std::move(slot));
 }
 
 // After a wrong password, this connection begins no command for a second. Other connections do not wait.
 void Connection::refuse_late(Slot&& slot) {
   slot.protocol = session_.protocol;
-  wrong_slot_ = first_slot_ + static_cast<uint32_t>(slots_.size());
+  wrong_slot_ = next_slot();
   slots_.push_back(std::move(slot));
   wrong_password_ = node_.statistics->now();
 }
@@ -345,14 +341,20 @@ void Connection::begin_routine(const Command& command, const std::vector<BytesVi
   if (!sends_portions && words.size() > kRoutineWordsMax)
     return reply_error("TOOLARGE found " + std::to_string(words.size()) + " arguments, expected at most " +
                        std::to_string(kRoutineWordsMax) + " in a command of several keys");
-  if (!execution_ && needs_transaction(command, words))
+  const Isolation isolation = execution_ ? Isolation::none : isolation_of(command, words, session_, node_);
+  if (region::Allowance* limits = session_.seat.limits(); limits != nullptr && isolation != Isolation::none)
+    limits->charge(node_.statistics->now(), keys_of(command, words).size() - 1, 0);
+  if (isolation == Isolation::lone_command)
     if (Slot slot; try_make_lone(command, words, output_for_new_slot(slot))) {
       node_.statistics->begin(command.number);
       return push_done(std::move(slot));
     }
+  if ((command.flags & Command::kIsolated) != 0)
+    return reply_error("NOTOFFERED '" + Bytes(command.name) +
+                       "' needs a transaction, and cannot have one here");
   Hold hold(*node_.room);
   if (!hold.grow(sends_portions ? portions_bytes(words) : routine_bytes(words)))
-    return reply_error(no_room());
+    return refuse_for_memory(command);
   node_.statistics->begin(command.number);
   Slot slot = slot_for_routine(command, words, who, std::move(hold));
   Conversation& conversation = *slot.conversation;
@@ -362,10 +364,12 @@ void Connection::begin_routine(const Command& command, const std::vector<BytesVi
   else if ((command.flags & Command::kBlocks) != 0)
     conversation.blocking = {.connection = session_.id, .is_abandoned = ended_};
   if ((command.flags & Command::kScript) != 0) let_publish(conversation);
-  Routine routine = (command.routine != nullptr ? command.routine : in_portions)(conversation, node_);
+  const auto own = command.routine != nullptr ? command.routine : in_portions;
+  Routine routine = (isolation == Isolation::one_request ? run_at_coordinator : own)(conversation, node_);
   if (!converse(std::move(slot), std::move(routine), asked)) return;
   // Later commands must wait, or they would overtake the requests that this command has yet to send.
-  if ((command.flags & Command::kOneStep) == 0 || conversation.has_more_to_ask() || conversation.asks_again) {
+  if ((command.flags & Command::kOneStep) == 0 || conversation.has_more_to_ask() || conversation.asks_again ||
+      escapes_order(command, words)) {
     barrier_ = &conversation;
     barrier_writes_ = (command.flags & Command::kWrite) != 0;
   }
@@ -378,6 +382,7 @@ Connection::Slot Connection::slot_for_routine(const Command& command, const std:
       std::make_unique<Conversation>(std::vector<Bytes>(words.begin(), words.end()), session_.protocol,
                                      random_, *node_.statistics, std::move(hold));
   slot.conversation->who = who;
+  slot.conversation->entry = command.entry;
   slot.conversation->writes = (command.flags & Command::kWrite) != 0;
   slot.conversation->watched = session_.queued ? nullptr : &session_.watched;
   slot.conversation->session = &session_;
@@ -398,7 +403,7 @@ bool Connection::converse(Slot&& slot, Routine&& routine, std::vector<Asked>& as
     push_done(std::move(slot));
     return false;
   }
-  const uint32_t number = first_slot_ + static_cast<uint32_t>(slots_.size());
+  const uint32_t number = next_slot();
   postponed_.note_routine(number);
   slots_.push_back(std::move(slot));
   take_asked(number, conversation, asked);
@@ -408,7 +413,10 @@ bool Connection::converse(Slot&& slot, Routine&& routine, std::vector<Asked>& as
 // A command on many keys counts against the user's rate limit once per key. admit() has charged the first.
 void Connection::take_asked(uint32_t slot, Conversation& conversation, std::vector<Asked>& asked) {
   region::Allowance* limits = session_.seat.limits();
-  for (Conversation::Asked& one : conversation.take_asked()) {
+  const Command& command = all_commands()[slots_[slot - first_slot_].command];
+  const bool is_ordered = !execution_ && !looks_at_all_keys(command);
+  std::vector<Conversation::Asked> all = conversation.take_asked();
+  for (Conversation::Asked& one : all) {
     if (limits != nullptr && one.number > 0) limits->charge(node_.statistics->now(), 1, 0);
     prepare(one.request, conversation.names_databases);
     if (lone_) LoneCommand::make_patient(one.request, session_);
@@ -416,6 +424,7 @@ void Connection::take_asked(uint32_t slot, Conversation& conversation, std::vect
     one.request.needs_quorum |= conversation.writes && conversation.has_read;
     add_own_region(one.request, session_, node_);
     asked.emplace_back(slot, one.number, std::move(one.request), conversation.who);
+    if (is_ordered) order_.admit(asked, conversation.entry, is_last_input_ && all.size() == 1);
   }
 }
 
@@ -438,36 +447,17 @@ void Connection::heard(Slot& slot, const region::Response& response) {
     slot.behind = response.behind;
 }
 
-// Returns whether a read's reply fits into the node's memory for unread replies. For the oldest command, the
-// replies queued behind it are not counted, because they cannot be sent before its own reply.
-bool Connection::fits(const Slot& slot, const region::Response& response) const {
-  const size_t own = &slot == &slots_.front() && !is_backed_up() ? 0 : output_bytes() + unwritten_;
-  return !slot.read || node_.room->fits_unread(response.value.size(), own);
-}
-
-// Returns whether the reply is dropped so that the read is repeated later. The oldest command of a client
-// that keeps reading never waits for memory, because other clients are the ones that occupy it.
-bool Connection::postpones(uint32_t number, const region::Response& response) {
-  using Reply = PostponedReads::Reply;
-  const bool can_wait = number != first_slot_ || is_backed_up();
-  Reply reply = region::is_refused_for_large_replies(response) ? Reply::refused : Reply::fits;
-  if (can_wait && !fits(slots_[number - first_slot_], response)) reply = Reply::too_large;
-  return postponed_.postpones(number, reply);
-}
-
-void Connection::repeat_read(std::vector<Asked>& asked) {
-  if (is_backed_up()) return;
-  if (const auto* read = postponed_.take_due(first_slot_))
-    asked.emplace_back(first_slot_, 0, region::Request(read->request), read->who);
-}
-
-void Connection::answer(uint32_t number, uint32_t part, region::Response&& response,
-                        std::vector<Asked>& asked) {
+void Connection::deliver(uint32_t number, uint32_t part, region::Response&& response,
+                         std::vector<Asked>& asked) {
   const uint32_t index = number - first_slot_;
   if (index >= slots_.size() || slots_[index].done) return;
   Slot& slot = slots_[index];
-  if (!slot.conversation && postpones(number, response)) return go_on(asked);
+  if (!slot.conversation && postpones(number, response)) return;
   heard(slot, response);
+  if (is_failure_of_region(response) && !execution_ &&
+      (slot.conversation ? slot.conversation->writes : slot.writes))
+    failed_.note(number, slot.conversation ? slot.conversation->entry : all_commands()[slot.command].entry,
+                 code_after(response));
   if (hang_up_.is_safe()) hang_up_if_due(slot, response);
   node_.statistics->go_on(slot.command);
   const bool direct = index == 0 && !execution_;
@@ -476,7 +466,7 @@ void Connection::answer(uint32_t number, uint32_t part, region::Response&& respo
     slot.conversation->answer(part, std::move(response));
     if (slot.conversation->awaits_turn) {
       ++awaiting_turn_;
-      return take_turn(asked);
+      return;
     }
     if (!slot.conversation->done() && !try_restart(slot))
       return take_asked(number, *slot.conversation, asked);
@@ -502,7 +492,6 @@ void Connection::answer(uint32_t number, uint32_t part, region::Response&& respo
   node_.statistics->end(slot.command, slot.begun);
   note_done(slot);
   finish_slots();
-  go_on(asked);
 }
 
 void Connection::finish_slots() {
@@ -521,8 +510,10 @@ void Connection::finish_slots() {
     else
       output_.append(std::move(slot.reply));
     slots_.pop_front();
+    if (first_slot_ == exec_slot_) exec_group_.reset();
     postponed_.forget(first_slot_++);
   }
+  failed_.note_written(first_slot_, received_);
   output_bytes_ = output_.size();
 }
 

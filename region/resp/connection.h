@@ -1,6 +1,7 @@
 #pragma once
 // One client's connection without its socket: bytes in, requests out, answers in, bytes out. Commands that
-// follow each other without waiting are sent on at once, and answered in their order.
+// follow each other without waiting begin at once, and are answered in their order. RequestOrder decides when
+// their requests leave.
 //
 // Bounds (G9): commands in work, output that the client has not taken, and input that waits for either. Past
 // them nothing more is read, which TCP tells the client: a slow reader hurts only itself. How large replies
@@ -21,10 +22,12 @@
 #include "crdt/base/prng.h"
 #include "region/resp/dispatch/command.h"
 #include "region/resp/dispatch/session.h"
+#include "region/resp/failed_writes.h"
 #include "region/resp/hang_up.h"
 #include "region/resp/protocol/output.h"
 #include "region/resp/protocol/parser.h"
 #include "region/resp/protocol/postponed_reads.h"
+#include "region/resp/request_order.h"
 
 namespace atolldb::resp {
 
@@ -45,14 +48,7 @@ struct ConnectionLimits {
 
 class Connection {
  public:
-  // A request and where its answer belongs.
-  struct Asked {
-    Asked(uint32_t slot_in, uint32_t number_in, region::Request&& request_in, region::Who who_in)
-        : slot(slot_in), number(number_in), request(std::move(request_in)), who(who_in) {}
-    uint32_t slot, number;
-    region::Request request;
-    region::Who who;
-  };
+  using Asked = resp::Asked;
 
   // `node` and `random` outlive the connection.
   Connection(uint64_t id, Endpoint&& endpoint, const Node& node, Prng& random,
@@ -124,7 +120,7 @@ class Connection {
     uint16_t command = 0;  // Command::number
     Instant begun;
     bool done = false;
-    bool read = false;
+    bool read = false, writes = false;
     bool of_script = false;  // its reply may be any error, and says nothing of the region
     uint32_t items = 0;      // members and fields of its request
     Hold held;               // by the request, until it is answered
@@ -149,8 +145,8 @@ class Connection {
   void note_reply(size_t bytes);
   // Begins the commands that lie in `bytes`; how many bytes they were.
   size_t begin_commands(BytesView bytes, std::vector<Asked>& asked);
-  // In these three functions, `command` is nullptr if the first word names no command.
-  bool follows_all(const Command* command, const std::vector<BytesView>& words) const;
+  void begin_buffered(std::vector<Asked>& asked);
+  // In these two functions, `command` is nullptr if the first word names no command.
   bool admit(const Command* command, const std::vector<BytesView>& words);
   void begin_command(const Command* command, const std::vector<BytesView>& words, std::vector<Asked>& asked);
   void run_command(const Command& command, const std::vector<BytesView>& words, region::Who who,
@@ -163,10 +159,20 @@ class Connection {
   bool converse(Slot&& slot, Routine&& routine, std::vector<Asked>& asked);
   void queue(const Command& command, const std::vector<BytesView>& words);
   void take_asked(uint32_t slot, Conversation& conversation, std::vector<Asked>& asked);
+  void deliver(uint32_t slot, uint32_t number, region::Response&& response, std::vector<Asked>& asked);
+  uint32_t next_slot() const { return first_slot_ + static_cast<uint32_t>(slots_.size()); }
+  // connection_order.cc
+  bool follows_all(const Command* command, const std::vector<BytesView>& words) const;
+  bool follows_pipelined_exec(const Command& command, const std::vector<BytesView>& words) const;
+  bool escapes_order(const Command& command, const std::vector<BytesView>& words) const;
+  bool refuse_after_failure(const Command& command);
+  void refuse_for_memory(const Command& command);
   // connection_transactions.cc
+  void begin_execution(const Command& exec, std::vector<Asked>& asked);
   void run_transaction(std::vector<Asked>& asked);
   void begin_step(std::vector<Asked>& asked);
   void end_execution();
+  void end_transaction();
   bool try_make_lone(const Command& command, const std::vector<BytesView>& words, Output& error);
   bool try_restart(Slot& slot);
   void renew_holds(std::vector<Asked>& asked);
@@ -208,6 +214,13 @@ class Connection {
   std::unique_ptr<LoneCommand> lone_;     // Its attempts are executions, and begin when no slot is left.
   Bytes last_error_;                      // from end(); it follows the execution's reply
   PostponedReads postponed_;
+  RequestOrder order_;
+  FailedWrites failed_;
+  // While this is set, all commands in work belong to this group, and `exec_slot_` is that of the last EXEC.
+  std::optional<Key> exec_group_;
+  uint32_t exec_slot_ = 0;
+  uint64_t received_ = 0;       // counts the bytes of all input
+  bool is_last_input_ = false;  // No input follows the command that begins.
   HangUp hang_up_;
   bool has_hung_up_ = false;  // The rest of the latest command's reply is dropped.
   Output output_;

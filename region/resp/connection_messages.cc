@@ -43,10 +43,14 @@ void Connection::let_publish(Conversation& script) const {
   script.publishes = !execution_;
 }
 
-// Scripts of different keys end in any order. Their messages leave in the order of the commands.
+// Scripts of different keys end in any order. Their messages leave in the order of the commands. A
+// pipelined EXEC also takes turns to pass on a large reply as fast as its client reads.
 void Connection::take_turn(std::vector<Asked>& asked) {
   Conversation* first = slots_.front().conversation.get();
-  if (first == nullptr || !std::exchange(first->awaits_turn, false)) return;
+  if (first == nullptr || !first->awaits_turn || (!first->output.empty() && is_backed_up())) return;
+  first->awaits_turn = false;
+  output_.append(std::move(first->output));
+  output_bytes_ = output_.size();
   --awaiting_turn_;
   take_asked(first_slot_, *first, asked);
 }

@@ -6,8 +6,24 @@
 #include "region/resp/connection.h"
 #include "region/resp/execution.h"
 #include "region/resp/lone_command.h"
+#include "region/resp/pipelined_exec.h"
 
 namespace atolldb::resp {
+
+void Connection::begin_execution(const Command& exec, std::vector<Asked>& asked) {
+  const auto group = exec_group_ || !is_last_input_ ? group_of_pipelined_exec(session_, node_) : std::nullopt;
+  if (!group) {
+    ensure(slots_.empty(), "a transaction begins when all before it is answered");
+    execution_ = std::make_unique<Execution>(session_, node_, random_);
+    return;
+  }
+  Key name(*group);
+  Slot slot = slot_for_routine(exec, {}, region::kNodeItself, Hold(*node_.room));
+  Routine routine = begin_pipelined_exec(*slot.conversation, session_, node_);
+  if (!converse(std::move(slot), std::move(routine), asked)) return;
+  exec_group_ = std::move(name);
+  exec_slot_ = next_slot() - 1;
+}
 
 // Writes the known part of the reply, and begins the steps that are ready. A client that does not read stalls
 // both until its connection is closed. Steps still run while keys are locked, so that the locks end.
@@ -15,6 +31,7 @@ void Connection::run_transaction(std::vector<Asked>& asked) {
   while (is_in_transaction() && (!is_unread() || (execution_ && execution_->holds_keys()))) {
     if (!execution_) {
       if (!slots_.empty() || !lone_->is_due()) return;
+      if (refuse_after_failure(lone_->command())) return end_transaction();
       execution_ = lone_->begin_attempt(session_, node_, random_);
     }
     Output reply;
@@ -55,6 +72,14 @@ void Connection::end_execution() {
     writer(output_, session_.protocol).error(ended->error());
     output_bytes_ = output_.size();
   }
+  if (ended->has_lost_writes()) {
+    failed_.note(first_slot_ - 1, EntryKind::none, Errc::unavailable);
+    failed_.note_written(first_slot_, received_);
+  }
+  end_transaction();
+}
+
+void Connection::end_transaction() {
   lone_.reset();
   if (!last_error_.empty() && !has_hung_up_) reply_error(std::exchange(last_error_, {}));
 }
@@ -69,6 +94,7 @@ bool Connection::try_make_lone(const Command& command, const std::vector<BytesVi
   if (transaction->queue(command, words).empty()) {
     lone_ = std::make_unique<LoneCommand>(std::move(transaction));
   } else {
+    if ((command.flags & Command::kWrite) != 0) failed_.note(next_slot() - 1, command.entry, Errc::busy);
     node_.statistics->go_on(command.number);
     writer(error, session_.protocol).error(std::string("BUSY ") + kNoRoomForCommands);
   }

@@ -76,11 +76,12 @@ Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys
       protocol_(session.protocol),
       transaction_(std::move(transaction)),
       watched_(std::move(watched)),
-      plan_(transaction_->commands(), session.database, watched_, is_lone),
+      plan_(transaction_->commands(), session.database, watched_, node.placement, is_lone),
       replies_(transaction_->commands(), *node.room),
       messages_(transaction_->commands()),
       grant_(grant_of(node, session.who)),
-      held_keys_(plan_, node, name_, grant_) {
+      rights_(node.access->key_rights(session.who)),
+      held_keys_(plan_, node, name_, grant_, rights_) {
   if (!adopt(first_steps(plan_, grouping, node))) messages_.take();
   if (needs_name(steps_, watched_)) name_ = random_place(random);
 }
@@ -102,9 +103,10 @@ bool Execution::adopt(Result<std::deque<Step>>&& steps) {
   return true;
 }
 
-// Until the transaction has changed something, the commands on a watched key recheck the watch atomically.
+// Until the transaction has changed something, the commands on a watched group recheck its watches
+// atomically.
 bool Execution::is_guarded(const Step& step) const {
-  return step.kind == Step::Kind::group && !has_changed_ && watched_.tokens.contains(step.key);
+  return step.kind == Step::Kind::group && !has_changed_ && plan_.watches_group_of(step.key);
 }
 
 // Further replies are fetched only when they are next to be sent, so a slow reader costs this node no memory.
@@ -126,12 +128,12 @@ bool Execution::can_begin() const {
   return steps_.front().joins && !runs_alone && !is_guarded(steps_.front());
 }
 
-const QueuedCommand* Execution::begin_step() {
+const QueuedCommand* Execution::begin_step(bool needs_routine) {
   if (is_fetch_due()) steps_.push_front({.kind = Step::Kind::fetch});
   if (steps_.empty()) steps_.push_back({.kind = Step::Kind::publish});
   Step& step = running_.emplace_back(std::move(steps_.front()));
   steps_.pop_front();
-  if (step.has_key && replies_must_wait(step)) step.kind = Step::Kind::group;
+  if (step.has_key && (needs_routine || replies_must_wait(step))) step.kind = Step::Kind::group;
   if (step.split_by != nullptr) node_.note_split(step.split_by->name);
   runs_guarded_ = is_guarded(step);
   return step.kind == Step::Kind::command ? &transaction_->commands()[step.pieces.front().command] : nullptr;
@@ -164,6 +166,13 @@ void Execution::end_step(Output&& reply, bool of_script) {
   running_.pop_front();
   if (replies_.is_overfull()) stop(kNoRoomForReplies);
   if (watch_failed_ || !stopped_by_.empty()) skip_steps();
+}
+
+bool Execution::has_lost_writes() const {
+  const auto writes = [](const QueuedCommand& queued) {
+    return (queued.command->flags & Command::kWrite) != 0;
+  };
+  return !stopped_by_.empty() && std::ranges::any_of(transaction_->commands(), writes);
 }
 
 bool Execution::holds_keys() const {
@@ -290,13 +299,15 @@ bool Execution::write_lone_reply(Output& output) {
   return is_written_;
 }
 
-// -- Groups: the commands of one key, which run as one update
+// -- Groups: the commands on one group of keys, which run as one update
 
 Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   if (region::Request lookup = lookup_of_texts(plan_, step, node_); !lookup.args.empty())
     co_await c.ask(std::move(lookup));
   region::Request request = request_for(step, c.reply.protocol());
-  if (guarded) request.args[0] = watched_.tokens.find(step.key)->second;
+  if (guarded)
+    for (const KeyView key : plan_.watched_in_group_of(step.key))
+      region::add_watch(request, key, watched_.tokens.find(key)->second);
   GroupReplies replies(step, plan_, *node_.statistics, replies_, messages_);
   Hold held(*node_.room);
   if (!held.grow(region::bytes_of(request))) {
@@ -361,7 +372,7 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
   GroupCommands commands;
   if (!commit)
     for (const Piece& piece : step.pieces)
-      if (piece.combined_keys == 0) commands.add(transaction_->commands()[piece.command], piece, step.key);
+      if (piece.combined_keys == 0) commands.add(transaction_->commands()[piece.command], piece);
   region::Request request =
       commit ? std::move(*commit) : request_of_group(step.key, step.writes, std::move(commands), name_);
   region::arg::Resp3::set(request, protocol == Protocol::resp3);
@@ -369,6 +380,7 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
   set_flag(request, TransactionFlag::goes_on, step.is_continued);
   set_flag(request, TransactionFlag::continues, step.continues);
   request.passes_holds = step.passes_holds;
+  open_to_group(request, plan_, step, rights_);
   if (!request.value.empty()) add_scripts(request, plan_, step.pieces, node_, grant_);
   return request;
 }

@@ -39,8 +39,8 @@ class Execution {
   // Returns whether the next step can begin, given the steps that are still running.
   bool can_begin() const;
   // Requires: can_begin(). Returns the command that the connection is to run, or nullptr if the step is
-  // carried out by routine().
-  const QueuedCommand* begin_step();
+  // carried out by routine(). With `needs_routine`, that holds even for a single command on one key.
+  const QueuedCommand* begin_step(bool needs_routine = false);
   Routine routine(Conversation& conversation);
   // Returns the sorted keys that the latest step's command on all keys, such as DBSIZE, must skip because
   // other steps handle them (left_out.h). The span is valid until that step ends.
@@ -59,6 +59,8 @@ class Execution {
   bool is_written() const { return is_written_; }
   // Returns whether the execution was stopped before it had changed anything. error() then says why.
   bool has_failed_without_effect() const { return !has_changed_ && !stopped_by_.empty(); }
+  // Returns whether the execution was stopped, and has writes that may not have taken effect.
+  bool has_lost_writes() const;
   const std::string& error() const { return stopped_by_; }
 
  private:
@@ -100,6 +102,7 @@ class Execution {
   TransactionReplies replies_;
   TransactionMessages messages_;
   const pubsub::Grant grant_;
+  const Bytes rights_;  // the user's rights to keys at EXEC
   // The keys that have further replies waiting at their coordinators, by the next command that they answer.
   std::multimap<uint32_t, GroupReplies> incomplete_;
   Bytes name_;  // the name under which this transaction claims watched keys and locks keys

@@ -1,11 +1,13 @@
 #include "region/resp/group_request.h"
 
 #include <algorithm>
+#include <array>
 #include <set>
 #include <utility>
 #include <vector>
 
 #include "region/request/request_codec.h"
+#include "region/resp/dispatch/one_group.h"
 #include "region/resp/protocol/script_digest.h"
 
 namespace atolldb::resp {
@@ -44,15 +46,10 @@ size_t members_popped(const Command& command, const std::vector<BytesView>& word
 
 bool names_digest(const Command& command) { return BytesView(command.name).starts_with("evalsha"); }
 
-void append_command(Bytes& out, const std::vector<BytesView>& words) {
-  out.append("*").append(std::to_string(words.size())).append("\r\n");
-  for (const BytesView word : words) append_bulk(out, word);
-}
-
 }  // namespace
 
-void GroupCommands::add(const QueuedCommand& queued, const Piece& piece, KeyView key) {
-  const std::vector<BytesView> words = words_of(queued, piece, key);
+void GroupCommands::add(const QueuedCommand& queued, const Piece& piece) {
+  const std::vector<BytesView> words = words_of(queued, piece);
   append_command(bytes, words);
   const bool walks = piece.left_out == 0 && walks_collection(*queued.command, words);
   extra_ms += (words.size() + members_popped(*queued.command, words)) / kWordsInMillisecond +
@@ -62,7 +59,7 @@ void GroupCommands::add(const QueuedCommand& queued, const Piece& piece, KeyView
 
 void GroupCommands::add(const region::Request& request) {
   const region::Request* const one[] = {&request};
-  append_command(bytes, {BytesView(), region::encode_requests(one)});
+  append_command(bytes, std::array<BytesView, 2>{BytesView(), region::encode_requests(one)});
   extra_ms += request.args.size() / kWordsInMillisecond + kCommandMs;
 }
 
@@ -76,6 +73,29 @@ region::Request request_of_group(KeyView key, bool writes, GroupCommands&& comma
                            kLargeValueMs * std::min(commands.value_reads, kLargeValuesMax);
   request.deadline_ms = static_cast<uint32_t>(std::min<size_t>(needed_ms, region::kDeadlineMaxMs));
   return request;
+}
+
+void open_to_group(region::Request& request, const TransactionPlan& plan, const Step& step,
+                   const Bytes& rights) {
+  if (!plan.placement().by_slots) return;
+  if (has_flag(request, region::TransactionFlag::continues)) return region::use_group(request, rights);
+  const std::span<const KeyView> watched = plan.watched_in_group_of(step.key);
+  std::set<KeyView, KeyLess> keys(watched.begin(), watched.end());
+  for (const Piece& piece : step.pieces) {
+    const QueuedCommand& queued = plan.commands()[piece.command];
+    if (piece.combined_keys == 0 && (piece.key_word != 0 || has_one_key(*queued.command))) {
+      keys.emplace(queued.words[std::max(1U, piece.key_word)], step.key.database());
+      continue;
+    }
+    for (const KeyView key : plan.keys_of(piece.command))
+      if (plan.placement().are_in_one_group(key, step.key)) keys.insert(key);
+  }
+  // Only a request on one key can read from a snapshot.
+  if (plan.is_lone() && keys.size() == 1 && region::reads_key(request.op) &&
+      (plan.commands().front().command->flags & Command::kIsolated) == 0)
+    return;
+  region::use_group(request, rights);
+  for (const KeyView key : keys) region::declare_key(request, key);
 }
 
 region::Request lookup_of_texts(const TransactionPlan& plan, const Step& group, const Node& node) {

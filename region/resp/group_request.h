@@ -1,5 +1,5 @@
 #pragma once
-// Builds the request that runs the commands of one key at its coordinator (request_transaction.h), with a
+// Builds the request that runs the commands of one group at its coordinator (request_transaction.h), with a
 // timeout that allows for the work of these commands.
 
 #include <span>
@@ -16,13 +16,18 @@ struct GroupCommands {
   size_t extra_ms = 0;
   size_t value_reads = 0;  // the commands that may read large values
 
-  void add(const QueuedCommand& queued, const Piece& piece, KeyView key);
+  void add(const QueuedCommand& queued, const Piece& piece);
   // Adds one internal request of a command on several keys, such as SMOVE.
   void add(const region::Request& request);
 };
 
 // `name` is the name under which the transaction claims watched keys and locks keys.
 region::Request request_of_group(KeyView key, bool writes, GroupCommands&& commands, BytesView name);
+
+// In a cluster with slots, this lets the request use the whole group of `step`, with the user's `rights`.
+// Unless the request continues a draft, it waits for all keys that the step names or the transaction watches.
+void open_to_group(region::Request& request, const TransactionPlan& plan, const Step& step,
+                   const Bytes& rights);
 
 // Caches the sources of the scripts among one key's commands, as EVAL does. Returns a request that looks up
 // the script digests which this node does not know. The request need not be sent if it has no arguments.

@@ -6,6 +6,7 @@
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
+#include "region/resp/failed_writes.h"
 
 namespace atolldb::resp {
 
@@ -17,12 +18,6 @@ using region::TransactionFlag;
 constexpr Duration kHoldsRenewedEvery = Duration::millis(500);
 
 bool is_combined(const Piece& piece) { return piece.combined_keys > 0; }
-
-// Returns whether the error is caused by the state of the node or its region, and not by the request.
-bool is_temporary(Errc code) {
-  return code == Errc::unavailable || code == Errc::busy || code == Errc::full || code == Errc::behind ||
-         code == Errc::timeout;
-}
 
 region::Request open_request(KeyView key, GroupCommands&& commands, BytesView name) {
   region::Request request = request_of_group(key, true, std::move(commands), name);
@@ -44,11 +39,13 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
   // The locks are not renewed in this loop. They therefore expire while the transaction waits for a busy key,
   // and do not keep blocking the other keys.
   Instant renewed = node_.statistics->now();
-  for (const auto& [key, held] : held_) {
+  for (const auto& [group, held] : held_) {
+    const KeyView key = held.group->key;
     // GCC 12 corrupts an aggregate temporary inside a co_await expression, so requests are built first.
     region::Request lookup = lookup_of_texts(plan_, *held.group, node_);
     if (!lookup.args.empty()) co_await c.ask(std::move(lookup));
     region::Request hold = open_request(key, {}, name_);
+    open_to_group(hold, plan_, *held.group, rights_);
     const region::Response response = co_await c.ask(std::move(hold));
     taken_.push_back(key);
     if (!accept(response, true)) co_return;
@@ -58,6 +55,7 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
     if (!plan_.is_lone()) node_.statistics->begin(queued.command->number);
     Conversation command(std::vector<Bytes>(queued.words), protocol, c.random, *node_.statistics,
                          Hold(*node_.room));
+    command.database = plan_.database_of(piece.command);
     command.run(queued.command->routine(command, node_));
     while (!command.done()) {
       std::vector<region::Request> requests;
@@ -68,9 +66,11 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
       const size_t renewals = requests.size();
       std::vector<Conversation::Asked> asked = command.take_asked();
       std::vector<bool> is_part(renewals, true);
-      for (Conversation::Asked& one : asked)
+      for (Conversation::Asked& one : asked) {
+        if (!command.names_databases) one.request.key.move_to(command.database);
         is_part.push_back(
             stays_open(requests.emplace_back(route(std::move(one.request), piece.command, protocol))));
+      }
       std::vector<region::Response> responses = co_await c.ask_all(std::move(requests));
       node_.statistics->go_on(queued.command->number);
       for (size_t i = 0; i < responses.size(); ++i) {
@@ -85,8 +85,8 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
   // The remaining commands run before any key is committed, so that a refusal leaves all keys unchanged.
   // These requests also prove that the transaction still has its locks.
   std::vector<region::Request> rest;
-  for (auto& [key, held] : held_)
-    if (held.parts > 0) rest.push_back(part_of(key, take_pieces(held, UINT32_MAX), protocol));
+  for (auto& [group, held] : held_)
+    if (held.parts > 0) rest.push_back(part_of(held.group->key, take_pieces(held, UINT32_MAX), protocol));
   const std::vector<region::Response> responses = co_await c.ask_all(std::move(rest));
   if (std::ranges::all_of(responses, [this](const region::Response& one) { return accept(one, true); }))
     split_groups(later, may_split);
@@ -109,7 +109,8 @@ region::Request HeldKeys::renewal_of(KeyView key) const {
 }
 
 std::optional<region::Request> HeldKeys::commit_of(const Step& group) const {
-  const auto at = group.passes_holds && !group.continues ? held_.find(group.key) : held_.end();
+  const auto at =
+      group.passes_holds && !group.continues ? held_.find(plan_.group_of(group.key)) : held_.end();
   if (at == held_.end() || at->second.parts == 0) return std::nullopt;
   region::Request commit =
       request_of_group(group.key, group.writes, {.extra_ms = at->second.extra_ms}, name_);
@@ -134,13 +135,13 @@ void HeldKeys::find_held(const Step& step, std::deque<Step>& later) {
     }
     pieces_left -= pieces;
     at->passes_holds = true;
-    held_[at->key].group = &*at;
+    held_[plan_.group_of(at->key)].group = &*at;
   }
   if (held_.size() + others.size() > kKeysMax) return;
   for (Step* other : others) {
     other->kind = Step::Kind::group;
     other->passes_holds = true;
-    if (other->writes) held_[other->key].group = other;
+    if (other->writes) held_[plan_.group_of(other->key)].group = other;
   }
 }
 
@@ -156,7 +157,7 @@ GroupCommands HeldKeys::take_pieces(Held& held, uint32_t before) const {
     if (before == UINT32_MAX && is_atolls_own(*queued.command) &&
         std::none_of(pieces.begin() + static_cast<ptrdiff_t>(held.sent), pieces.end(), is_combined))
       break;
-    commands.add(queued, piece, held.group->key);
+    commands.add(queued, piece);
   }
   return commands;
 }
@@ -164,13 +165,14 @@ GroupCommands HeldKeys::take_pieces(Held& held, uint32_t before) const {
 // Builds the next request for the key's write buffer. Nothing has been read before the first such request, so
 // that request may lock the key again if the lock has expired and the key is free.
 region::Request HeldKeys::part_of(KeyView key, GroupCommands&& commands, Protocol protocol) {
-  Held& held = held_.find(key)->second;
+  Held& held = held_.find(plan_.group_of(key))->second;
   held.extra_ms += commands.extra_ms;
   region::Request part = open_request(key, std::move(commands), name_);
   set_flag(part, TransactionFlag::continues, held.parts > 0);
   region::arg::PartsBefore::set(part, held.parts);
   held.parts += part.value.empty() ? 0 : 1;
   part.passes_holds = true;
+  open_to_group(part, plan_, *held.group, rights_);
   region::arg::Resp3::set(part, protocol == Protocol::resp3);
   if (held.sent > held.had_texts)
     add_scripts(part, plan_,
@@ -183,13 +185,12 @@ region::Request HeldKeys::part_of(KeyView key, GroupCommands&& commands, Protoco
 // Wraps a command's request so that it runs on its key's write buffer. A key that the transaction only reads,
 // and only with commands that combine keys, has no buffer, so such a read goes to the stored key.
 region::Request HeldKeys::route(region::Request&& request, uint32_t command, Protocol protocol) {
-  request.key.move_to(plan_.database_of(command));
-  if (const auto at = held_.find(KeyView(request.key)); at != held_.end()) {
+  if (const auto at = held_.find(plan_.group_of(request.key)); at != held_.end()) {
     const std::vector<Piece>& pieces = at->second.group->pieces;
     if (std::ranges::binary_search(pieces, command, {}, &Piece::command)) {
       GroupCommands commands = take_pieces(at->second, command);
       commands.add(request);
-      return part_of(at->first, std::move(commands), protocol);
+      return part_of(at->second.group->key, std::move(commands), protocol);
     }
   }
   ensure(region::reads_key(request.op), "every key that a combining command writes has a group");
@@ -231,7 +232,7 @@ bool HeldKeys::unwrap(region::Response& response) {
 // Turns the commands that take_pieces() has left unsent into steps that follow the commit of their key.
 void HeldKeys::split_groups(std::deque<Step>& later, bool may_split) {
   const auto has_more = [this](const Step& step) {
-    const auto at = step.passes_holds ? held_.find(step.key) : held_.end();
+    const auto at = step.passes_holds ? held_.find(plan_.group_of(step.key)) : held_.end();
     return at != held_.end() && at->second.group == &step && at->second.parts > 0 &&
            at->second.sent < step.pieces.size();
   };
@@ -243,7 +244,8 @@ void HeldKeys::split_groups(std::deque<Step>& later, bool may_split) {
   std::deque<Step> steps;
   for (const Step& step : later) {
     const std::vector<Step> parts =
-        has_more(step) ? plan_.parts_of(step, held_.find(step.key)->second.sent) : std::vector{step};
+        has_more(step) ? plan_.parts_of(step, held_.find(plan_.group_of(step.key))->second.sent)
+                       : std::vector{step};
     steps.insert(steps.end(), parts.begin(), parts.end());
   }
   later = std::move(steps);

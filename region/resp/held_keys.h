@@ -7,7 +7,8 @@
 // commands are sent along in order. Finally, each key's group (the step with its commands) commits the draft.
 //
 // Invariants:
-// - Keys are locked in sorted order, so two transactions never wait for each other.
+// - Groups are locked in sorted order, each with one request for all its keys, so two transactions never wait
+// for each other.
 // - Nothing takes effect before run() has ended, so a failed run can be repeated after release().
 
 #include <deque>
@@ -36,8 +37,9 @@ class HeldKeys {
   };
 
   // All arguments outlive the object. `name` identifies the transaction as the owner of its locks.
-  HeldKeys(const TransactionPlan& plan, const Node& node, const Bytes& name, const pubsub::Grant& grant)
-      : plan_(plan), node_(node), name_(name), grant_(grant) {}
+  HeldKeys(const TransactionPlan& plan, const Node& node, const Bytes& name, const pubsub::Grant& grant,
+           const Bytes& rights)
+      : plan_(plan), node_(node), name_(name), grant_(grant), rights_(rights) {}
 
   // Locks the keys and runs the commands of `step`. Marks the `later` steps that must not wait for locks. If
   // a key's commands cannot be one update, they are split if `may_split`, and the run gives up otherwise.
@@ -74,8 +76,9 @@ class HeldKeys {
   const Node& node_;
   const Bytes& name_;
   const pubsub::Grant& grant_;
-  std::map<KeyView, Held, KeyLess> held_;
-  std::vector<KeyView> taken_;
+  const Bytes& rights_;
+  std::map<KeyView, Held, KeyLess> held_;  // by the name of the group
+  std::vector<KeyView> taken_;             // Step::key of each locked group
   Outcome outcome_;
 };
 

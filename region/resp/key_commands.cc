@@ -62,7 +62,7 @@ bool pops_in_portions(const std::vector<BytesView>& words) {
 
 std::optional<BytesView> sole_key_of(const Command& command, std::span<const BytesView> words) {
   if ((command.flags & Command::kAtOnce) != 0) return std::nullopt;
-  if (command.first_key == 1 && command.last_key == 1) return words[1];
+  if (has_one_key(command)) return words[1];
   const std::vector<BytesView> keys = keys_of(command, words);
   if (keys.empty() || std::ranges::count(keys, keys.front()) != std::ssize(keys)) return std::nullopt;
   return keys.front();

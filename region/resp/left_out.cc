@@ -59,8 +59,9 @@ bool flushes_keys(const QueuedCommand& queued) {
   return is_named(*queued.command, {"flushdb", "flushall"}) && is_flush(queued.words);
 }
 
-std::vector<BytesView> words_for_left_out(const Command& command, KeyView key) {
-  return {lists_keys(command) ? "type" : "del", key.bytes()};
+std::vector<BytesView> words_for_left_out(const Command& command, std::optional<KeyView> key) {
+  if (!key) return {"flushdb"};
+  return {lists_keys(command) ? "type" : "del", key->bytes()};
 }
 
 Bytes reply_with_left_out(const QueuedCommand& queued, const std::vector<KeyView>& keys,

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 
+#include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/key_commands.h"
+#include "region/resp/request_order.h"
 
 namespace atolldb::resp {
 
@@ -13,6 +15,7 @@ namespace {
 constexpr int kLoneAttemptsMax = 12;
 // This extends the timeout, because large commands on one key run one at a time and may each take seconds.
 constexpr uint32_t kLonePatienceMs = 30'000;
+constexpr size_t kOneRequestBytesMax = 1U << 20;
 
 bool is_large_zadd(const Command& command, const std::vector<BytesView>& words) {
   return (command.flags & Command::kPortions) != 0 && words.size() > 2 + 2 * kElementsAtOnce;
@@ -37,9 +40,20 @@ bool only_removes_items(const Command& command) {
 
 }  // namespace
 
-bool needs_transaction(const Command& command, const std::vector<BytesView>& words) {
-  return comes_in_portions(words) || is_large_zadd(command, words) || stores_into_source(command, words) ||
-         repeats_its_key(command, words);
+// Blocking pops send transactions by themselves.
+Isolation isolation_of(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                       const Node& node) {
+  if ((command.flags & Command::kBlocks) == 0 &&
+      spans_one_group(command, words, session.database, node.placement)) {
+    if (prefers_availability(command, words, session, node)) return Isolation::none;
+    const bool is_short =
+        (command.flags & Command::kOneStep) != 0 && Transaction::bytes_of(words) <= kOneRequestBytesMax;
+    return is_short ? Isolation::one_request : Isolation::lone_command;
+  }
+  const bool is_lone = (command.flags & Command::kIsolated) != 0 || comes_in_portions(words) ||
+                       is_large_zadd(command, words) || stores_into_source(command, words) ||
+                       repeats_its_key(command, words);
+  return is_lone ? Isolation::lone_command : Isolation::none;
 }
 
 bool restarts_as_transaction(const Command& command, const std::vector<BytesView>& words) {
@@ -52,16 +66,14 @@ bool restarts_as_transaction(const Command& command, const std::vector<BytesView
 bool prefers_availability(const Command& command, const std::vector<BytesView>& words, const Session& session,
                           const Node& node) {
   const auto is_elsewhere = [&node](const region::SeenIn& seen) { return seen.region != node.region_id; };
-  if (node.n == 1 ||
+  if ((command.flags & (Command::kIsolated | Command::kOneGroup)) != 0 ||
       (session.on_behind != region::OnBehind::stale && std::ranges::any_of(session.seen, is_elsewhere)))
     return false;
-  const bool is_loose = node.r + node.w <= node.n;
   if ((command.flags & Command::kWrite) == 0)
-    return (session.r != 0 ? session.r : node.r) == 1 && (node.r != 1 || is_loose) &&
-           session.watched.tokens.empty();
-  if ((command.flags & (Command::kStores | Command::kLooksFirst)) != 0 || is_conditional_zadd(command, words))
-    return false;
-  return session.w == 1 || (session.w & region::kSloppy) != 0 || (session.w == 0 && node.w == 1 && is_loose);
+    return reads_weakly(session.r, node) && session.watched.tokens.empty();
+  const bool reads_first = command.routine != nullptr && (command.flags & Command::kOneStep) == 0;
+  return writes_weakly(session.w, node) && !reads_first && !is_conditional_zadd(command, words) &&
+         (command.flags & Command::kLooksFirst) == 0;
 }
 
 std::unique_ptr<Execution> LoneCommand::begin_attempt(const Session& session, const Node& node,
@@ -79,7 +91,8 @@ bool LoneCommand::retries_after(BytesView error) {
   }
   const bool is_too_large = error.starts_with(kTooLarge) || error.starts_with("NOTOFFERED ") ||
                             (error.starts_with("FULL ") && only_removes_items(command()));
-  return is_too_large && std::exchange(grouping_, Grouping::none) != Grouping::none;
+  return is_too_large && (command().flags & Command::kIsolated) == 0 &&
+         std::exchange(grouping_, Grouping::none) != Grouping::none;
 }
 
 // A session that may wait for another region keeps the usual timeout, so that it learns of the lag in time.

@@ -8,7 +8,7 @@
 // is dropped in favour of a transaction if it asks a second time.
 //
 // An attempt that has had no effect may be followed by another. A command that no transaction can hold runs
-// as its ordinary routine.
+// as its ordinary routine, unless it has the flag Command::kIsolated.
 
 #include <memory>
 #include <optional>
@@ -20,8 +20,14 @@
 
 namespace atolldb::resp {
 
-// Whether the arguments of a routine show that it is atomic only as a transaction.
-bool needs_transaction(const Command& command, const std::vector<BytesView>& words);
+enum class Isolation : uint8_t {
+  none,         // The command begins as its ordinary routine.
+  one_request,  // It runs at the coordinator of its group, as a part of its pipeline (dispatch/one_group.h).
+  lone_command,
+};
+// Returns what a routine needs in order to be atomic, as far as its arguments show.
+Isolation isolation_of(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                       const Node& node);
 // Whether a routine that asks a second time has to begin again as a transaction.
 bool restarts_as_transaction(const Command& command, const std::vector<BytesView>& words);
 // Whether the session has chosen to be served this command without a quorum, which a transaction needs.

@@ -3,13 +3,16 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <unordered_map>
 #include <utility>
 
+#include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/key_commands.h"
 #include "region/resp/left_out.h"
+#include "region/resp/step_order.h"
 
 namespace atolldb::resp {
 
@@ -26,18 +29,24 @@ bool can_be_split(const QueuedCommand& queued) {
 
 // Returns whether the command can name several keys, and its effect on one key depends on the others.
 bool combines_keys(const Command& command) {
-  const bool names_several =
-      command.last_key != command.first_key || (command.flags & Command::kCountedKeys) != 0;
+  const bool names_several = command.last_key != command.first_key ||
+                             (command.flags & (Command::kCountedKeys | Command::kSorts)) != 0;
   const bool is_of_sorted_sets = BytesView(command.group) == "sorted-set" &&
                                  (command.flags & (Command::kReadOnly | Command::kStores)) != 0;
-  return names_several &&
-         (BytesView(command.group) == "set" || is_of_sorted_sets || (command.flags & Command::kBlocks) != 0 ||
-          is_named(command, {"msetnx", "lmpop", "zmpop"}));
+  return names_several && (BytesView(command.group) == "set" || is_of_sorted_sets ||
+                           (command.flags & (Command::kBlocks | Command::kIsolated)) != 0 ||
+                           is_named(command, {"msetnx", "lmpop", "zmpop"}));
 }
 
-// Returns whether a command that combines keys writes the key at index `place` among its keys.
-bool writes_key_at(const Command& command, size_t place) {
-  return writes_keys(command) && (place == 0 || (command.flags & Command::kStores) == 0);
+bool combines_groups(const TransactionPlan& plan, uint32_t index) {
+  const QueuedCommand& queued = plan.commands()[index];
+  return combines_keys(*queued.command) &&
+         !key_of_sole_group(*queued.command, queued.views(), plan.database_of(index), plan.placement());
+}
+
+// Returns whether a command without keys may use any keys of its database, and no others.
+bool uses_its_database(const Command& command) {
+  return lists_keys(command) || is_named(command, {"flushdb"}) || (command.flags & Command::kScript) != 0;
 }
 
 // Records which kinds of commands a transaction contains, because they affect how its other commands are run.
@@ -45,11 +54,12 @@ struct Contents {
   bool combines_keys = false, splits_by_key = false, has_script = false, has_evalsha_ro = false;
 };
 
-Contents contents_of(const std::vector<QueuedCommand>& commands) {
+Contents contents_of(const TransactionPlan& plan) {
   Contents contents;
-  for (const QueuedCommand& queued : commands) {
+  for (uint32_t index = 0; index < plan.commands().size(); ++index) {
+    const QueuedCommand& queued = plan.commands()[index];
     const bool is_script = (queued.command->flags & Command::kScript) != 0;
-    contents.combines_keys = contents.combines_keys || combines_keys(*queued.command);
+    contents.combines_keys = contents.combines_keys || combines_groups(plan, index);
     contents.splits_by_key = contents.splits_by_key || can_be_split(queued);
     contents.has_script = contents.has_script || is_script;
     contents.has_evalsha_ro =
@@ -79,13 +89,16 @@ bool takes_several_requests(const Command& command, const std::vector<BytesView>
              : comes_in_portions(words) || pops_in_portions(words);
 }
 
+bool may_join_in_series(const Step& previous, const Step& step) {
+  return !step.is_renamed && (step.entry == EntryKind::none || step.entry == previous.entry);
+}
+
 class Planner {
  public:
-  Planner(const TransactionPlan& plan, const WatchedKeys& watched, Grouping grouping, uint32_t first)
+  Planner(const TransactionPlan& plan, Grouping grouping, uint32_t first)
       : plan_(plan),
         commands_(plan.commands()),
-        contents_(contents_of(commands_)),
-        watched_(watched),
+        contents_(contents_of(plan)),
         grouping_(grouping),
         segment_(first) {
     if (grouping != Grouping::none && (contents_.combines_keys || contents_.splits_by_key)) count_keys(first);
@@ -97,22 +110,22 @@ class Planner {
       else
         add(index);
     }
+    if (!refusal_ && steps_.size() > 1) delay_dependent_steps();
     if (refusal_) return;
     place_tokens(end);
     if (passed_groups_ > 0)
       for (Step& step : steps_) std::ranges::stable_sort(step.pieces, {}, &Piece::command);
-    const auto place = [](const Step& step) { return std::pair(step.position, step.rank); };
-    if (!std::ranges::is_sorted(steps_, {}, place)) std::ranges::stable_sort(steps_, {}, place);
+    if (!std::ranges::is_sorted(steps_, {}, place_of)) std::ranges::stable_sort(steps_, {}, place_of);
     mark_joins();
   }
 
-  // A transaction that touches only its one watched key checks the watch within that key's update. That
+  // A transaction that touches only its one watched group checks the watches within that group's update. That
   // update runs first, so that commands without keys have no effect either if the check fails.
   void add_watches() {
-    if (watched_.tokens.empty()) return;
+    if (plan_.watched_groups() == 0) return;
     const auto group = std::ranges::find(steps_, Step::Kind::group, &Step::kind);
-    if (watched_.tokens.size() == 1 && steps_on_keys_ == 1 && group != steps_.end() &&
-        watched_.tokens.contains(group->key)) {
+    if (plan_.watched_groups() == 1 && steps_on_keys_ == 1 && group != steps_.end() &&
+        plan_.watches_group_of(group->key)) {
       std::rotate(steps_.begin(), group, group + 1);
       return;
     }
@@ -138,13 +151,16 @@ class Planner {
     size_t step = 0;
   };
 
-  void count_keys(size_t first) {
-    for (size_t index = first; index < commands_.size(); ++index) {
+  void count_keys(uint32_t first) {
+    for (uint32_t index = first; index < commands_.size(); ++index) {
       const Command& command = *commands_[index].command;
-      const bool combines = combines_keys(command);
+      const bool combines = combines_groups(plan_, index);
       size_t place = 0;
-      for (const BytesView key : keys_of(command, commands_[index].views())) {
-        Uses& uses = uses_[{key, plan_.database_of(static_cast<uint32_t>(index))}];
+      std::vector<KeyView> keys = plan_.keys_of(index);
+      if (keys.empty() && uses_whole_database(index))
+        keys.emplace_back(BytesView(), plan_.database_of(index));
+      for (const KeyView key : keys) {
+        Uses& uses = uses_[plan_.group_of(key)];
         ++uses.count;
         uses.by_itself = uses.by_itself || !combines;
         uses.written = uses.written || (combines && writes_key_at(command, place));
@@ -153,10 +169,16 @@ class Planner {
     }
   }
 
-  bool is_shared(KeyView key) const { return uses_.at(key).count > 1 || watched_.tokens.contains(key); }
+  bool uses_whole_database(uint32_t index) const {
+    return plan_.placement().is_whole(plan_.database_of(index)) &&
+           uses_its_database(*commands_[index].command);
+  }
+  bool is_shared(KeyView key) const {
+    return uses_.at(plan_.group_of(key)).count > 1 || plan_.watches_group_of(key);
+  }
   // Returns whether a command that combines keys must lock this key, and join the key's other commands.
   bool needs_hold(KeyView key) const {
-    const Uses& uses = uses_.at(key);
+    const Uses& uses = uses_.at(plan_.group_of(key));
     return uses.by_itself || (uses.written && is_shared(key));
   }
 
@@ -165,12 +187,21 @@ class Planner {
     const Command& command = *queued.command;
     const uint8_t database = plan_.database_of(index);
     words_.assign(queued.words.begin(), queued.words.end());
-    if (const auto key = sole_key_of(command, words_))
-      return add_to_group({*key, database}, {index, 0}, takes_several_requests(command, words_));
-    const std::vector<BytesView> keys = keys_of(command, words_);
+    if (const auto key = key_of_sole_group(command, words_, database, plan_.placement()))
+      return add_to_group(*key, {index, 0},
+                          takes_several_requests(command, words_) ||
+                              spans_one_group(command, words_, database, plan_.placement()));
+    const std::vector<KeyView> keys = plan_.keys_of(index);
+    if (keys.empty() && uses_whole_database(index))
+      return add_to_group({BytesView(), database}, {index, 0}, true);
+    // A script without keys joins the previous group, because by itself it could overtake that group's
+    // commands.
+    if (keys.empty() && (command.flags & Command::kScript) != 0 && plan_.placement().by_slots &&
+        !open_.empty() && latest_key_.database() == database)
+      return add_to_group(latest_key_, {index, 0}, true);
     if (keys.empty()) return add_without_keys(index);
     if (combines_keys(command)) return add_combining(index, keys);
-    const auto key_is_shared = [&](BytesView key) { return is_shared({key, database}); };
+    const auto key_is_shared = [this](KeyView key) { return is_shared(key); };
     if (can_be_split(queued) && std::ranges::any_of(keys, key_is_shared)) {
       for (uint32_t word = 1; word < words_.size(); word += static_cast<uint32_t>(command.key_step))
         add_to_group({words_[word], database}, {index, word}, true);
@@ -215,12 +246,10 @@ class Planner {
   }
 
   // SMOVE and MSETNX read each key before they write it, so they lock even keys that no other command uses.
-  void add_combining(uint32_t index, const std::vector<BytesView>& keys) {
+  void add_combining(uint32_t index, const std::vector<KeyView>& keys) {
     const Command& command = *commands_[index].command;
-    const uint8_t database = plan_.database_of(index);
-    const bool is_among_others = std::ranges::any_of(keys, [&](BytesView key) {
-      return needs_hold({key, database});
-    });
+    const bool is_among_others = (command.flags & Command::kIsolated) != 0 ||
+                                 std::ranges::any_of(keys, [this](KeyView key) { return needs_hold(key); });
     if (grouping_ == Grouping::whole && (is_among_others || writes_key_at(command, 1)))
       return add_held(index, keys);
     if (is_among_others)
@@ -231,14 +260,15 @@ class Planner {
   }
 
   // Adds a command that locks its keys. The keys that it only reads commit first, which confirms the reads
-  // before anything is written. SMOVE commits its destination before its source.
-  void add_held(uint32_t index, const std::vector<BytesView>& keys) {
+  // before anything is written. SMOVE and RENAME commit their destination before their source.
+  void add_held(uint32_t index, const std::vector<KeyView>& keys) {
     const Command& command = *commands_[index].command;
-    const uint8_t database = plan_.database_of(index);
-    std::map<BytesView, uint32_t> places;  // for each key to lock, its first index in `keys`
+    const bool renames = is_named(command, {"rename", "renamenx"});
+    std::map<KeyView, uint32_t, KeyLess> places;  // for each group to lock, its first index in `keys`
     for (uint32_t place = 0; place < keys.size(); ++place)
-      if (writes_key_at(command, place) || needs_hold({keys[place], database}))
-        places.try_emplace(keys[place], place);
+      if (writes_key_at(command, place) || needs_hold(keys[place]) ||
+          (command.flags & Command::kIsolated) != 0)
+        places.try_emplace(plan_.group_of(keys[place]), place);
     const auto count = static_cast<uint32_t>(places.size());
     if (!combining_) {
       combining_ = steps_.size();
@@ -246,14 +276,16 @@ class Planner {
       ++steps_on_keys_;
     }
     steps_[*combining_].pieces.push_back({index, 0, count});
-    for (const auto& [key, place] : places) {
+    for (const auto& [group, place] : places) {
       const bool writes = writes_key_at(command, place);
-      const bool is_moved_from = place == 0 && is_named(command, {"smove"});
+      const bool is_moved_from = place == 0 && (renames || is_named(command, {"smove"}));
       const Step::Rank rank = !writes         ? Step::Rank::source
                               : is_moved_from ? Step::Rank::source_of_move
                                               : Step::Rank::ordinary;
-      add_to_group({key, database}, {index, place + 1, count}, true, writes, rank);
+      add_to_group(keys[place], {index, place + 1, count}, true, writes, rank);
     }
+    const auto step_of = [this](KeyView key) { return &steps_[open_.at(plan_.group_of(key))]; };
+    if (renames) renames_.push_back({step_of(keys[0]), step_of(keys[1])});
   }
 
   void add_to_group(KeyView key, const Piece& piece, bool needs_group) {
@@ -261,32 +293,61 @@ class Planner {
                  Step::Rank::ordinary);
   }
 
-  // A key with a single command needs no group: the plain command is atomic, and costs less.
+  // A group with a single command on one key needs no transaction: the plain command is atomic, and costs
+  // less.
   void add_to_group(KeyView key, const Piece& piece, bool needs_group, bool writes, Step::Rank rank) {
-    const auto [at, is_new] = open_.try_emplace(key, steps_.size());
+    const auto [at, is_new] = open_.try_emplace(plan_.group_of(key), steps_.size());
     if (is_new) {
       steps_.push_back({.key = key, .has_key = true});
       ++steps_on_keys_;
     }
     Step& step = steps_[at->second];
+    latest_key_ = key;
     if (!is_new && !flushes_.empty()) pass_flushes(step, piece.command);
     if (writes && !listings_.empty()) pass_listings(step, piece.command);
     step.pieces.push_back(piece);
-    if (!is_new || needs_group || watched_.tokens.contains(key)) step.kind = Step::Kind::group;
+    if (!is_new || needs_group || plan_.watches_group_of(key)) step.kind = Step::Kind::group;
     if (writes || !step.writes) {
       step.position = piece.command;
       step.rank = rank;
     }
     step.writes = step.writes || writes;
     if (closed_.empty()) return;
-    if (const auto closed = closed_.find(key); closed != closed_.end())
+    if (const auto closed = closed_.find(plan_.group_of(key)); closed != closed_.end())
       refusal_ =
           std::string("NOTOFFERED found '") + closed->second->name +
           "' between two commands on one key, which have to run as one update; move it before or behind "
           "all commands on that key";
   }
 
-  // Makes the group delete its own key for each flush between the group's last command and command `until`.
+  void delay_dependent_steps() {
+    uint32_t turns = 0;
+    const auto delay = [&](Step& step, const Step& behind) {
+      const size_t pieces = step.pieces.size();
+      if (passed_groups_ > 0) std::ranges::stable_sort(step.pieces, {}, &Piece::command);
+      pass_flushes(step, behind.position + 1);
+      pass_listings(step, behind.position + 1);
+      if (step.pieces.size() > pieces) step.kind = Step::Kind::group;
+      step.position = behind.position;
+      step.rank = Step::Rank::delayed;
+      step.turn = ++turns;
+    };
+    if (!delay_sources(renames_, delay))
+      refusal_ = across_groups("a transaction that renames keys in a circle", plan_.placement());
+    delay_entries(steps_, commands_, delay);
+  }
+
+  // Returns the keys of the group that any command names, or the empty key of a whole database.
+  const std::set<KeyView, KeyLess>& keys_of_group(KeyView key) {
+    if (named_.empty())
+      for (uint32_t index = 0; index < commands_.size(); ++index)
+        for (const KeyView one : plan_.keys_of(index)) named_[plan_.group_of(one)].insert(one);
+    std::set<KeyView, KeyLess>& keys = named_[plan_.group_of(key)];
+    if (plan_.placement().is_whole(key.database())) keys = {plan_.group_of(key)};
+    return keys;
+  }
+
+  // Makes the group delete its own keys for each flush between the group's last command and command `until`.
   void pass_flushes(Step& group, uint32_t until) {
     auto flush = std::ranges::upper_bound(flushes_, group.pieces.back().command, {}, &Walk::command);
     for (; flush != flushes_.end() && flush->command < until && !refusal_; ++flush) {
@@ -307,9 +368,11 @@ class Planner {
       leave_out(group, *listing);
   }
 
-  // Makes the group do the work of a command on all keys for its key. Returns false if the databases differ.
+  // Makes the group do the work of a command on all keys for its keys. Returns false if the databases differ.
   bool leave_out(Step& group, const Walk& walk) {
-    if (++passed_groups_ > kPassedGroupsMax)
+    const std::set<KeyView, KeyLess>& named = keys_of_group(group.key);
+    passed_groups_ += std::max<size_t>(1, named.size());
+    if (passed_groups_ > kPassedGroupsMax)
       refusal_ = kTooLarge +
                  ("commands on all keys stand between two commands on one key more than " +
                   std::to_string(kPassedGroupsMax)) +
@@ -318,8 +381,11 @@ class Planner {
         !is_named(*commands_[walk.command].command, {"flushall"}))
       return false;
     std::vector<KeyView>& keys = steps_[walk.step].left_out;
-    keys.push_back(group.key);
-    group.pieces.push_back({.command = walk.command, .left_out = static_cast<uint32_t>(keys.size())});
+    for (const KeyView key : named) {
+      keys.push_back(key);
+      group.pieces.push_back({.command = walk.command, .left_out = static_cast<uint32_t>(keys.size())});
+      if (!plan_.placement().is_whole(key.database())) group.pieces.back().left_out_key = key;
+    }
     return true;
   }
 
@@ -332,23 +398,26 @@ class Planner {
       while (run_end < commands_.size() && commands_[run_end].command == command) ++run_end;
       for (end = first; end < steps_.size() && steps_[end].position < run_end; ++end) {
         Step& step = steps_[end];
-        step.joins =
-            end > first && step.position == steps_[end - 1].position && step.rank == steps_[end - 1].rank;
+        step.joins = end > first && place_of(step) == place_of(steps_[end - 1]);
         if (!step.joins) ++positions;
       }
       if (positions > kOrderedRunMax && !looks_at_all_keys(*command) && !combines_keys(*command))
-        for (size_t i = first + 1; i < end; ++i) steps_[i].joins = true;
+        for (size_t i = first + 1; i < end; ++i)
+          steps_[i].joins = may_join_in_series(steps_[i - 1], steps_[i]);
     }
   }
 
   const TransactionPlan& plan_;
   const std::vector<QueuedCommand>& commands_;
   const Contents contents_;
-  const WatchedKeys& watched_;
   const Grouping grouping_;
   std::deque<Step> steps_;
-  std::unordered_map<KeyView, size_t, KeyHash, KeyEqual> open_;  // the step of each key's current group
-  std::unordered_map<KeyView, const Command*, KeyHash, KeyEqual> closed_;  // the barrier after a key's group
+  std::vector<RenamedKey> renames_;
+  KeyView latest_key_;
+  // The next four maps are indexed by the names of groups.
+  std::unordered_map<KeyView, std::set<KeyView, KeyLess>, KeyHash, KeyEqual> named_;  // filled on first use
+  std::unordered_map<KeyView, size_t, KeyHash, KeyEqual> open_;            // the group's current step
+  std::unordered_map<KeyView, const Command*, KeyHash, KeyEqual> closed_;  // the barrier after that step
   std::unordered_map<KeyView, Uses, KeyHash, KeyEqual> uses_;  // filled only if a command has several keys
   // Since the last barrier: the first command's index, the `combine` step, and the steps of ATOLL.TOKEN.
   uint32_t segment_;
@@ -363,8 +432,9 @@ class Planner {
 }  // namespace
 
 TransactionPlan::TransactionPlan(const std::vector<QueuedCommand>& commands, uint8_t database,
-                                 const WatchedKeys& watched, bool is_lone)
-    : commands_(commands), watched_(watched), is_lone_(is_lone) {
+                                 const WatchedKeys& watched, const Placement& placement, bool is_lone)
+    : commands_(commands), placement_(placement), is_lone_(is_lone) {
+  for (const auto& [key, token] : watched.tokens) watched_groups_[group_of(key)].push_back(key);
   databases_.reserve(commands.size());
   for (const QueuedCommand& queued : commands) {
     const int64_t selected =
@@ -374,14 +444,24 @@ TransactionPlan::TransactionPlan(const std::vector<QueuedCommand>& commands, uin
   }
 }
 
+std::vector<KeyView> TransactionPlan::keys_of(uint32_t command) const {
+  return placed_keys_of(*commands_[command].command, commands_[command].views(), database_of(command),
+                        placement_);
+}
+
+std::span<const KeyView> TransactionPlan::watched_in_group_of(KeyView key) const {
+  const auto at = watched_groups_.find(group_of(key));
+  return at == watched_groups_.end() ? std::span<const KeyView>() : at->second;
+}
+
 Result<std::deque<Step>> TransactionPlan::steps(Grouping grouping) const {
-  Planner planner(*this, watched_, grouping, 0);
+  Planner planner(*this, grouping, 0);
   planner.add_watches();
   return planner.take_steps();
 }
 
 Result<std::deque<Step>> TransactionPlan::steps_without_holds(uint32_t first) const {
-  return Planner(*this, watched_, Grouping::without_holds, first).take_steps();
+  return Planner(*this, Grouping::without_holds, first).take_steps();
 }
 
 std::vector<Step> TransactionPlan::parts_of(const Step& group, size_t drafted) const {
@@ -409,8 +489,8 @@ std::vector<Step> TransactionPlan::parts_of(const Step& group, size_t drafted) c
   return parts;
 }
 
-std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece, KeyView key) {
-  if (piece.left_out != 0) return words_for_left_out(*command.command, key);
+std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece) {
+  if (piece.left_out != 0) return words_for_left_out(*command.command, piece.left_out_key);
   if (piece.key_word == 0) return command.views();
   std::vector<BytesView> words{command.words.front()};
   const auto first = command.words.begin() + piece.key_word;

@@ -1,18 +1,22 @@
 #pragma once
 // Turns the commands of a transaction into the steps that EXEC takes.
 //
-// The commands of one key form a group, which the key's coordinator runs as one update. A group runs at the
-// position of its last write, or of its last command if it only reads. Steps run in order, except in long
-// series of one command (kOrderedRunMax).
+// The commands on one group of keys (crdt/base/placement.h) form one step, which the group's coordinator runs
+// as one update. That step runs at the position of its last write, or of its last command if it only reads,
+// unless step_order.h delays it. Steps run in order, except in long series of one command (kOrderedRunMax).
 // - DEL, EXISTS, MGET, MSET and their synonyms are split by key where that is needed.
-// - Other commands on several keys "combine" keys: they carry data between keys. They run first, on write
+// - Other commands on several groups "combine" keys: they carry data between keys. They run first, on write
 //   buffers of the locked keys (held_keys.h), and each key's group commits its share of the result.
-// - A command on all keys leaves a key to the key's group if it would split that group (left_out.h).
+// - A command on all keys leaves a key to the key's group if it would split that group (left_out.h). In a
+//   whole database, the command is a part of the group's step.
 // - A command that changes how later commands run is a barrier. EXEC is refused if a group would span it.
 // - PUBLISH has no step: all messages are sent at the end (transaction_messages.h).
 
 #include <cstdint>
 #include <deque>
+#include <map>
+#include <optional>
+#include <span>
 #include <vector>
 
 #include "crdt/base/result.h"
@@ -32,12 +36,13 @@ struct Piece {
   uint32_t key_word = 0;       // index of the key among the command's arguments; 0: the whole command
   uint32_t combined_keys = 0;  // If the command combines locked keys, this is the number of its pieces.
   uint32_t left_out = 0;  // If a command on all keys skips this key: 1 + the key's index in Step::left_out.
+  std::optional<KeyView> left_out_key = {};  // This is absent if FLUSHALL skips a whole database.
 };
 
 struct Step {
   enum class Kind : uint8_t {
     command,  // runs one whole command, as if its client had just sent it
-    group,    // runs all commands of one key as one update
+    group,    // runs all commands of one group as one update
     combine,  // locks keys, and runs the commands that combine them (held_keys.h)
     fetch,    // fetches more replies of a group that has ended; added only during execution
     unhold,   // unlocks the keys whose groups will not run; added only during execution
@@ -46,14 +51,17 @@ struct Step {
     release,  // releases the watched keys that `check` has claimed
   };
   // Steps with the same `position` run in the order of their ranks.
-  enum class Rank : uint8_t { combine, source, ordinary, source_of_move, token };
+  enum class Rank : uint8_t { combine, source, ordinary, source_of_move, delayed, token };
 
   Kind kind = Kind::command;
   std::vector<Piece> pieces = {};
-  KeyView key = {};       // points into the commands' arguments
+  KeyView key = {};       // any key of the group; it points into the commands' arguments
   bool has_key = false;   // The step is a group, or a command that can run as a group.
   uint32_t position = 0;  // the index of the command in whose place the step runs
   Rank rank = Rank::ordinary;
+  uint32_t turn = 0;                  // orders the delayed steps of one position
+  EntryKind entry = EntryKind::none;  // of the step's last queue entry
+  bool is_renamed = false;            // RENAME moves a key of this group to another group.
   bool writes = false;
   bool joins = false;                            // The step may begin before the previous step has ended.
   bool passes_holds = false;                     // The step does not wait for locks on its key.
@@ -72,9 +80,9 @@ enum class Grouping : uint8_t {
 // Holds a transaction's commands and the database of each command, and plans the steps for them.
 class TransactionPlan {
  public:
-  // `database` is the connection's database at EXEC. `commands` and `watched` outlive the object.
+  // `database` is the connection's database at EXEC. The other arguments outlive the object.
   TransactionPlan(const std::vector<QueuedCommand>& commands, uint8_t database, const WatchedKeys& watched,
-                  bool is_lone = false);
+                  const Placement& placement, bool is_lone = false);
 
   // Returns the steps. An error holds the text of a Redis error, and means that the transaction must stop.
   Result<std::deque<Step>> steps(Grouping grouping) const;
@@ -88,16 +96,23 @@ class TransactionPlan {
   // Returns whether this is one command outside MULTI (lone_command.h), which the statistics already count.
   bool is_lone() const { return is_lone_; }
   uint8_t database_of(uint32_t command) const { return databases_[command]; }
+  const Placement& placement() const { return placement_; }
+  KeyView group_of(KeyView key) const { return placement_.group_of(key); }
+  std::vector<KeyView> keys_of(uint32_t command) const;
+  std::span<const KeyView> watched_in_group_of(KeyView key) const;
+  bool watches_group_of(KeyView key) const { return watched_groups_.contains(group_of(key)); }
+  size_t watched_groups() const { return watched_groups_.size(); }
 
  private:
   const std::vector<QueuedCommand>& commands_;
-  const WatchedKeys& watched_;
+  const Placement& placement_;
+  std::map<KeyView, std::vector<KeyView>, KeyLess> watched_groups_;  // the watched keys of each group
   const bool is_lone_;
   std::vector<uint8_t> databases_;  // indexed like commands_
 };
 
-// Returns the arguments with which a piece runs on `key`. The piece's command must not combine keys.
-std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece, KeyView key);
+// Returns the arguments with which a piece runs. The piece's command must not combine keys.
+std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece);
 
 inline bool is_atolls_own(const Command& command) { return BytesView(command.group) == "atoll"; }
 // Returns whether the command's result depends on keys that it does not name.

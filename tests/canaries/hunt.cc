@@ -14,6 +14,7 @@
 #include "tests/sim/fold_runs.h"
 #include "tests/sim/healing_runs.h"
 #include "tests/sim/move_runs.h"
+#include "tests/sim/pipeline_runs.h"
 #include "tests/sim/planted.h"
 #include "tests/sim/pubsub/run.h"
 #include "tests/sim/ring_runs.h"
@@ -248,6 +249,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("commit: ")) {
     const auto wrong = sim::run_commit(where, seed);
     return wrong ? Catch{"commits", *wrong} : Catch{};
+  }
+  if (where.starts_with("pipeline: ")) {
+    const auto wrong = sim::run_pipeline(where, seed);
+    return wrong ? Catch{"pipelines", *wrong} : Catch{};
   }
   if (where.starts_with("move: ")) {
     const auto wrong = sim::run_move(where, seed);

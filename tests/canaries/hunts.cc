@@ -265,6 +265,9 @@ const std::vector<Hunt>& hunts() {
       {Canary::further_key_never_expires, "schedule: expiry", 1, 2},
       {Canary::open_draft_holds_nothing, "move: open draft", 1, 3},
       {Canary::lost_draft_commits, "move: lost draft", 1, 3},
+      {Canary::group_order_by_key, "pipeline: group", 1, 3},
+      {Canary::entry_overtakes_job, "pipeline: entry", 1, 3},
+      {Canary::entry_follows_failure, "pipeline: failed job", 1, 3},
       {Canary::held_member_is_free, "move: rival", 1, 3},
       {Canary::move_removes_later_addition, "move: return", 1, 3},  // hazard 128
       {Canary::cancelled_script_writes, "commit: paused scripts", 1, 3},

@@ -77,10 +77,10 @@ class TwoRegions(SharedClusterTest):
             ["RPUSH", "long", *(bytes([n]) * (1 << 20) for n in range(10))], ["LRANGE", "long", 3, -2], ["DEL", "long"],
             ["RPUSH", "long", "again"], ["LRANGE", "long", 0, -1])])
 
-    def test_an_item_does_not_move_between_two_keys(self):
+    def test_an_item_does_not_move_between_two_groups(self):
         self.eu.call("RPUSH", "source", "job")
         for words in (["LMOVE", "source", "target", "LEFT", "LEFT"], ["BRPOPLPUSH", "source", "target", 0]):
-            self.assertRegex(self.eu.call(*words).args[0], "^NOTOFFERED .* must be the same key")
+            self.assertRegex(self.eu.call(*words).args[0], "^CROSSSLOT .* hash tag.* whole database")
         self.assertEqual(self.eu.call("RPOP", "source"), b"job")
 
     def test_a_wait_ends_by_request_or_with_its_connection(self):

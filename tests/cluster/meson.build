@@ -75,6 +75,12 @@ foreach release, name : {'0.3.0': 'From03', '0.4.0': 'From04'}
     timeout: 1800)
 endforeach
 
+test('cluster commands on groups', python, args: [files('group_commands_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster commands on groups, full size', python, args: [files('group_commands_test.py')],
+  env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_CLUSTER_LONG': '1'},
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
+
 test('cluster lists', python, args: [files('lists_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster lists, full size', python, args: [files('lists_test.py')],

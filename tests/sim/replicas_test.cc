@@ -5,6 +5,7 @@
 
 #include "tests/sim/commit_runs.h"
 #include "tests/sim/move_runs.h"
+#include "tests/sim/pipeline_runs.h"
 #include "tests/sim/ring_runs.h"
 #include "tests/sim/schedule_runs.h"
 
@@ -29,6 +30,13 @@ TEST_CASE("requests on several keys: they are isolated, and all of them end (G15
   const uint64_t seed = GENERATE(1, 2);
   INFO(name << ", seed " << seed);
   CHECK(run_schedule(name, seed).value_or("") == "");
+}
+
+TEST_CASE("pipelines: an earlier write is delayed or lost, no dependent command overtakes it", "[sim]") {
+  const std::string name = GENERATE(from_range(pipeline_runs()));
+  const uint64_t seed = GENERATE(1, 2, 3);
+  INFO(name << ", seed " << seed);
+  CHECK(run_pipeline(name, seed).value_or("") == "");
 }
 
 TEST_CASE("ring changes: each condition holds in the situation that needs it (hazard 14, G1, G4)", "[sim]") {

@@ -1,15 +1,16 @@
-// The pops of lists and sorted sets that block, or that try several keys in their order
+// The pops of lists and sorted sets that block, that try several keys in their order, or that move an item
 // (docs/internals/replication.md, rule 43). In a script or transaction, none of them waits.
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <cstdlib>
 #include <string>
 
 #include "region/request/arguments.h"
-#include "region/resp/commands/list_words.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/one_group.h"
 
 namespace atolldb::resp {
 namespace {
@@ -66,6 +67,22 @@ void write_key_and_members(Writer& reply, BytesView key, Response&& popped) {
 
 // -- Parsing
 
+// Reads LEFT or RIGHT.
+std::optional<bool> is_right(BytesView word) {
+  if (!equals(word, "left") && !equals(word, "right")) return std::nullopt;
+  return equals(word, "right");
+}
+
+// Returns the request of LMOVE, or nothing if `from` or `to` is neither LEFT nor RIGHT.
+std::optional<region::Request> move_request(BytesView from, BytesView to) {
+  const std::optional<bool> from_right = is_right(from), to_right = is_right(to);
+  if (!from_right || !to_right) return std::nullopt;
+  region::Request request = request_of(region::Op::lmove, {});
+  region::arg::FromRight::set(request, *from_right);
+  region::arg::ToRight::set(request, *to_right);
+  return request;
+}
+
 void read_timeout(const Bytes& word, PopCommand& command) {
   if (command.fault != nullptr) return;
   char* end = nullptr;
@@ -117,12 +134,12 @@ PopCommand pop_of_many(const Words<Bytes>& words, size_t at, bool of_sorted_set)
           of_sorted_set ? write_key_and_members : write_key_and_items};
 }
 
-// source destination ... timeout
-PopCommand pop_and_push(const Words<Bytes>& words, BytesView from, BytesView to) {
-  std::optional<Request> move = move_request({}, from, to);
+// source destination ... [timeout]
+PopCommand pop_and_push(const Words<Bytes>& words, BytesView from, BytesView to, bool blocks) {
+  std::optional<Request> move = move_request(from, to);
   if (!move) return {.fault = kSyntax};
   PopCommand command{.pop = std::move(*move), .keys = 1, .write = write_moved_item};
-  read_timeout(words[words.size() - 1], command);
+  if (blocks) read_timeout(words[words.size() - 1], command);
   return command;
 }
 
@@ -187,10 +204,57 @@ bool answers_pop(Conversation& c, const PopCommand& command, BytesView key, Resp
   return true;
 }
 
+bool moves_to_other_list(const Conversation& c, const PopCommand& command) {
+  return command.pop.op == Op::lmove && c.words[1] != c.words[2];
+}
+
+// This runs at the coordinator. It pushes before it pops, so an item that cannot be pushed stays in place.
+Routine move_between_lists(Conversation& c, bool from_right, bool to_right) {
+  Request look = request_of(Op::lindex, c.words[1]);
+  look.args.emplace_back(from_right ? "-1" : "0");
+  Response item = co_await c.ask(std::move(look));
+  if (c.failed(item)) co_return;
+  if (!item.found) co_return c.reply.null();
+  Request push = request_of(to_right ? Op::rpush : Op::lpush, c.words[2]);
+  push.args.push_back(item.value);
+  if (const Response pushed = co_await c.ask(std::move(push)); c.failed(pushed)) co_return;
+  Request pop = request_of(from_right ? Op::rpop : Op::lpop, c.words[1]);
+  region::arg::Count::set(pop, 1);
+  if (const Response popped = co_await c.ask(std::move(pop)); !c.failed(popped))
+    c.reply.bulk(std::move(item.value));
+}
+
+// Returns whether the command has run at the coordinator of its keys, and has replied with null.
+bool has_found_nothing(const Response& tried) {
+  if (tried.values.empty()) return false;
+  const BytesView reply = tried.values.back();
+  return reply.starts_with('_') || reply.starts_with("$-1") || reply.starts_with("*-1");
+}
+
+// The first reply shows whether the source is still a list. If it is not, the client goes on waiting.
+Request woken_move(const Conversation& c, const Node& node) {
+  Request move = as_transaction(c, node);
+  Bytes count;
+  append_command(count, std::array<BytesView, 2>{"llen", c.words[1]});
+  move.value.insert(0, count);
+  region::arg::IsWoken::set(move, true);
+  return move;
+}
+
 // NOLINTNEXTLINE(performance-unnecessary-value-param): a coroutine outlives the arguments of its caller.
 Routine pop_or_wait(Conversation& c, const Node& node, const PopCommand command) {
   if (command.fault != nullptr) co_return c.reply.error(command.fault);
-  for (size_t i = command.first_key; i < command.first_key + command.keys; ++i) {
+  const std::vector<BytesView> words(c.words.begin(), c.words.end());
+  const bool tries_all_at_once = c.blocking.connection != 0 &&
+                                 spans_one_group(*find_command(words[0]), words, c.database, node.placement);
+  if (tries_all_at_once) {
+    if (gives_up(c)) co_return;
+    Request all = as_transaction(c, node);
+    region::arg::MayBlock::set(all, true);
+    Response tried = co_await c.ask_replies(std::move(all));
+    if (!has_found_nothing(tried)) co_return write_last_reply(c, std::move(tried));
+  }
+  for (size_t i = command.first_key; i < command.first_key + command.keys && !tries_all_at_once; ++i) {
     if (gives_up(c)) co_return;
     Request pop = pop_of_key(command, c.words[i]);
     if (c.blocking.connection != 0) pop.value = region::kPopMayBlock;
@@ -208,6 +272,13 @@ Routine pop_or_wait(Conversation& c, const Node& node, const PopCommand command)
     const auto how = static_cast<WaitEnd>(ended.number);
     if (how == WaitEnd::unblocked) co_return c.reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
     if (how != WaitEnd::woken) break;
+    if (moves_to_other_list(c, command)) {
+      Request move = woken_move(c, node);
+      Response tried = co_await c.ask_replies(std::move(move));
+      if (has_found_nothing(tried) || (!tried.values.empty() && tried.values.front().starts_with('-')))
+        continue;
+      co_return write_last_reply(c, std::move(tried));
+    }
     // Only this key is tried, since the items of the other keys are meant for other clients.
     Request pop = pop_of_key(command, ended.value);
     pop.passes_holds = true;  // The requests that could take the item wait for this pop.
@@ -232,11 +303,21 @@ Routine bzpopmax(Conversation& c, const Node& node) {
   return pop_or_wait(c, node, pop_of_one(c.words, "max", true));
 }
 
-Routine blmove(Conversation& c, const Node& node) {
-  return pop_or_wait(c, node, pop_and_push(c.words, c.words[3], c.words[4]));
+Routine move_or_wait(Conversation& c, const Node& node, PopCommand&& command) {
+  if (command.fault != nullptr || c.blocking.connection != 0 || !moves_to_other_list(c, command))
+    return pop_or_wait(c, node, std::move(command));
+  if (!c.is_in_group) return run_at_coordinator(c, node);
+  return move_between_lists(c, region::arg::FromRight::of(command.pop),
+                            region::arg::ToRight::of(command.pop));
 }
-Routine brpoplpush(Conversation& c, const Node& node) {
-  return pop_or_wait(c, node, pop_and_push(c.words, "right", "left"));
+
+template <bool kBlocks>
+Routine lmove(Conversation& c, const Node& node) {
+  return move_or_wait(c, node, pop_and_push(c.words, c.words[3], c.words[4], kBlocks));
+}
+template <bool kBlocks>
+Routine rpoplpush(Conversation& c, const Node& node) {
+  return move_or_wait(c, node, pop_and_push(c.words, "right", "left", kBlocks));
 }
 
 template <bool kIsSorted>
@@ -252,26 +333,31 @@ Routine blocking_multi_pop(Conversation& c, const Node& node) {
 }
 
 constexpr uint32_t kBlockingWrite = Command::kWrite | Command::kBlocks;
+constexpr uint32_t kMovesItem = Command::kWrite | Command::kOneStep | Command::kOneGroup;
 
 constexpr Command kBlockingCommands[] = {
-    {"blmove", 6, kBlockingWrite | Command::kSameKey, 1, 2, 1, "list",
-     "Waits for an item, and does what LMOVE does.", nullptr, blmove},
+    {"blmove", 6, kBlockingWrite | Command::kOneGroup, 1, 2, 1, "list",
+     "Waits for an item, and does what LMOVE does.", nullptr, lmove<true>},
     {"blmpop", -5, kBlockingWrite | Command::kCountedKeys, 0, 0, 0, "list",
      "Waits for an item, and does what LMPOP does.", nullptr, blocking_multi_pop<false>},
     {"blpop", -3, kBlockingWrite, 1, -2, 1, "list",
      "Waits for an item in any of the lists, and pops the first one.", nullptr, blpop},
     {"brpop", -3, kBlockingWrite, 1, -2, 1, "list",
      "Waits for an item in any of the lists, and pops the last one.", nullptr, brpop},
-    {"brpoplpush", 4, kBlockingWrite | Command::kSameKey, 1, 2, 1, "list",
-     "Waits for an item, and does what RPOPLPUSH does.", nullptr, brpoplpush},
+    {"brpoplpush", 4, kBlockingWrite | Command::kOneGroup, 1, 2, 1, "list",
+     "Waits for an item, and does what RPOPLPUSH does.", nullptr, rpoplpush<true>},
     {"bzmpop", -5, kBlockingWrite | Command::kCountedKeys, 0, 0, 0, "sorted-set",
      "Waits for a member, and does what ZMPOP does.", nullptr, blocking_multi_pop<true>},
     {"bzpopmax", -3, kBlockingWrite | Command::kFast, 1, -2, 1, "sorted-set",
      "Waits for a member in any of the sorted sets, and pops the highest one.", nullptr, bzpopmax},
     {"bzpopmin", -3, kBlockingWrite | Command::kFast, 1, -2, 1, "sorted-set",
      "Waits for a member in any of the sorted sets, and pops the lowest one.", nullptr, bzpopmin},
+    {"lmove", 5, kMovesItem, 1, 2, 1, "list", "Moves an item from one end of a list to an end of a list.",
+     nullptr, lmove<false>},
     {"lmpop", -4, Command::kWrite | Command::kCountedKeys, 0, 0, 0, "list",
      "Pops items from the first list that has any.", nullptr, multi_pop<false>},
+    {"rpoplpush", 3, kMovesItem, 1, 2, 1, "list", "Moves the last item of a list to the front of a list.",
+     nullptr, rpoplpush<false>},
     {"zmpop", -4, Command::kWrite | Command::kCountedKeys, 0, 0, 0, "sorted-set",
      "Pops members from the first sorted set that has any.", nullptr, multi_pop<true>},
 };

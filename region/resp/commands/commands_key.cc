@@ -150,6 +150,8 @@ Routine flush(Conversation& c, const Node& node) {
   const uint8_t end = all ? kDatabases : 1;
   for (uint8_t database = 0; database < end; ++database) {
     if (database > 0 && !first.has_met(database)) continue;
+    const bool is_left_out = node.placement.is_whole(database) && all &&
+                             std::ranges::binary_search(c.left_out, KeyView({}, database), KeyLess());
     WholeWalk others({node.placement, database});
     WholeWalk& walk = database == 0 ? first : others;
     do {
@@ -162,7 +164,8 @@ Routine flush(Conversation& c, const Node& node) {
       if (c.any_failed(pages)) co_return;
       const std::vector<Bytes> keys = walk.take(std::move(pages));
       std::vector<Request> deletes;
-      for (size_t i = 0; i + 1 < keys.size(); i += 2) deletes.push_back(request_of(Op::del, keys[i]));
+      for (size_t i = 0; i + 1 < keys.size() && !is_left_out; i += 2)
+        deletes.push_back(request_of(Op::del, keys[i]));
       const std::vector<Response> done = co_await c.ask_all(in_database(std::move(deletes), database));
       if (c.any_write_failed(done, some_gone)) co_return;
       some_gone = some_gone || !done.empty();

@@ -1,9 +1,8 @@
-// Lists. The pops that block or name several keys are in commands_blocking.cc.
+// Lists. Moves, and the pops that block or name several keys, are in commands_blocking.cc.
 
 #include <string>
 
 #include "region/request/arguments.h"
-#include "region/resp/commands/list_words.h"
 #include "region/resp/dispatch/commands.h"
 
 namespace atolldb::resp {
@@ -107,15 +106,6 @@ void lpos(Call& call) {
   call.ask(std::move(request), render_indexes, has_count ? 1 : 0);
 }
 
-void rotate_list(Call& call, BytesView from, BytesView to) {
-  std::optional<Request> request = move_request(call.words[1], from, to);
-  if (!request) return call.reply.error(kSyntax);
-  call.ask(std::move(*request), render_value);
-}
-
-void lmove(Call& call) { rotate_list(call, call.words[3], call.words[4]); }
-void rpoplpush(Call& call) { rotate_list(call, "right", "left"); }
-
 constexpr Command kListCommands[] = {
     {"lindex", 3, Command::kReadOnly, 1, 1, 1, "list", "Returns the item at an index of a list.",
      plain<Op::lindex, render_value>, nullptr},
@@ -123,8 +113,6 @@ constexpr Command kListCommands[] = {
      linsert, nullptr},
     {"llen", 2, Command::kRead, 1, 1, 1, "list", "Returns the length of a list.",
      plain<Op::llen, render_number>, nullptr},
-    {"lmove", 5, Command::kWrite | Command::kSameKey, 1, 2, 1, "list",
-     "Moves an item from one end of a list to an end of the same list.", lmove, nullptr},
     {"lpop", -2, Command::kFastWrite, 1, 1, 1, "list", "Removes the first items of a list, and returns them.",
      pop_from_list<Op::lpop>, nullptr},
     {"lpos", -3, Command::kReadOnly, 1, 1, 1, "list", "Returns the indexes of the items that equal a value.",
@@ -141,8 +129,6 @@ constexpr Command kListCommands[] = {
      plain<Op::ltrim, render_ok>, nullptr},
     {"rpop", -2, Command::kFastWrite, 1, 1, 1, "list", "Removes the last items of a list, and returns them.",
      pop_from_list<Op::rpop>, nullptr},
-    {"rpoplpush", 3, Command::kWrite | Command::kSameKey, 1, 2, 1, "list",
-     "Moves the last item of a list to the front of the same list.", rpoplpush, nullptr},
     {"rpush", -3, Command::kFastWrite, 1, 1, 1, "list", "Appends items to a list.",
      push_to_list<Op::rpush, false>, nullptr},
     {"rpushx", -3, Command::kFastWrite, 1, 1, 1, "list", "Appends items to a list that exists.",

@@ -18,7 +18,8 @@ std::vector<const char*> flags_of(const Command& command) {
   if (command.flags & Command::kFast) out.push_back("fast");
   if (command.flags & Command::kAdmin) out.push_back("admin");
   if (command.flags & Command::kBlocks) out.push_back("blocking");
-  if (command.flags & (Command::kCountedKeys | Command::kScript)) out.push_back("movablekeys");
+  if (command.flags & (Command::kCountedKeys | Command::kScript | Command::kSorts))
+    out.push_back("movablekeys");
   return out;
 }
 

@@ -131,7 +131,8 @@ Routine mset(Conversation& c, const Node&) {
   if (!c.any_write_failed(done)) c.reply.ok();
 }
 
-// This routine is atomic only per key. A key that is created meanwhile is kept, and the reply reports that.
+// Across groups, this routine is atomic only per key. A key that is created meanwhile is kept, and the reply
+// reports that.
 Routine msetnx(Conversation& c, const Node&) {
   if (c.words.size() % 2 == 0) co_return c.reply.error(wrong_arity(c.words[0]));
   std::vector<Request> looks;
@@ -215,8 +216,8 @@ constexpr Command kStringCommands[] = {
      incrbyfloat, nullptr},
     {"mget", -2, Command::kRead | Command::kOneStep, 1, -1, 1, "string",
      "Returns the values of several keys.", nullptr, mget},
-    {"mset", -3, Command::kWrite | Command::kOneStep, 1, -1, 2, "string",
-     "Sets several keys, each by itself.", nullptr, mset},
+    {"mset", -3, Command::kWrite | Command::kOneStep, 1, -1, 2, "string", "Sets several keys.", nullptr,
+     mset},
     {"msetnx", -3, Command::kWrite, 1, -1, 2, "string", "Sets several keys if none of them exists.", nullptr,
      msetnx},
     {"set", -3, Command::kWrite, 1, 1, 1, "string", "Sets a value: NX, XX, GET, EX, PX, EXAT, PXAT, KEEPTTL.",

@@ -108,7 +108,7 @@ constexpr Command kTransactionCommands[] = {
     {"discard", 1, kTransactionFlags, 0, 0, 0, "transactions", "Drops what was queued since MULTI.", discard,
      nullptr},
     {"exec", 1, kTransactionFlags, 0, 0, 0, "transactions",
-     "Carries out what was queued since MULTI, each key's commands as one update.", exec, nullptr},
+     "Carries out what was queued since MULTI, each group's commands as one update.", exec, nullptr},
     {"multi", 1, kTransactionFlags, 0, 0, 0, "transactions", "Queues the commands that follow, up to EXEC.",
      multi, nullptr},
     {"unwatch", 1, Command::kFast, 0, 0, 0, "transactions", "Forgets the watched keys.", unwatch, nullptr},

@@ -12,8 +12,8 @@ struct NotOffered {
 };
 
 constexpr NotOffered kNotOffered[] = {
-    {"rename renamenx copy sort sort_ro lcs move swapdb dump restore restore-asking migrate ",
-     "Atoll cannot copy, move or serialize a whole value atomically"},
+    {"lcs move swapdb dump restore restore-asking migrate ",
+     "these commands are not implemented; COPY copies a key, also to another database"},
     {"bitcount bitfield bitfield_ro bitop bitpos getbit setbit ",
      "concurrent bit changes in two regions would overwrite each other"},
     {"geoadd geodist geohash geopos georadius georadiusbymember georadiusbymember_ro georadius_ro geosearch "

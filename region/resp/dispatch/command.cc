@@ -14,12 +14,57 @@ namespace {
 
 char lower_letter(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + ('a' - 'A')) : c; }
 
+EntryKind entry_kind_of(const Command& command) {
+  if ((command.flags & Command::kPublishes) != 0) return EntryKind::message;
+  if (is_named(command, {"eval", "evalsha"})) return EntryKind::script;
+  if (is_named(command, {"sadd", "smove"})) return EntryKind::set;
+  if (is_named(command, {"zadd", "zincrby"})) return EntryKind::sorted_set;
+  if (is_named(command, {"rpush", "rpushx", "linsert"})) return EntryKind::right_push;
+  const bool pushes = is_named(command, {"lpush", "lpushx"}) || (command.flags & Command::kOneGroup) != 0;
+  return pushes ? EntryKind::left_push : EntryKind::none;
+}
+
+// Returns the value of the last option `name` of SORT or COPY, whose options begin at the word `at`.
+std::optional<BytesView> last_option(std::span<const BytesView> words, size_t at, const char* name) {
+  std::optional<BytesView> value;
+  for (; at + 1 < words.size(); ++at) {
+    if (equals(words[at], name))
+      value = words[++at];
+    else if (equals(words[at], "by") || equals(words[at], "get"))
+      ++at;
+  }
+  return value;
+}
+
+std::optional<std::string> fault_of_key(KeyView key, const Node* node) {
+  if (key.size() > kKeyBytesMax)
+    return std::string(kTooLarge) + "a key has " + std::to_string(key.size()) + " bytes; at most " +
+           std::to_string(kKeyBytesMax) + " are allowed";
+  if (is_long(key) && node != nullptr)
+    if (const std::optional<Error> refusal = node->refusal_of_long_key(key.size()))
+      return kTooLarge + refusal->message;
+  if (region::is_own(key)) return std::string("NOPERM ") + region::kWhyOwn;
+  return std::nullopt;
+}
+
+std::optional<std::string> fault_of_isolated(const Command& command, std::span<const BytesView> words,
+                                             uint8_t database, const Node* node) {
+  if (node != nullptr && !node->placement.by_slots && !node->copies_keys())
+    return std::string("NOTOFFERED '") + command.name +
+           "' works once every node of all regions runs a version that has it; 'atoll status' shows the "
+           "versions";
+  for (const KeyView key : keys_in(database, command, words))
+    if (auto fault = fault_of_key(key, node)) return fault;
+  return std::nullopt;
+}
+
 std::vector<Command> sorted_commands() {
   std::vector<Command> out;
   for (const auto group : kCommandGroups) std::ranges::copy(group(), std::back_inserter(out));
   std::sort(out.begin(), out.end(),
             [](const Command& a, const Command& b) { return BytesView(a.name) < b.name; });
   for (size_t i = 0; i < out.size(); ++i) out[i].number = static_cast<uint16_t>(i);
+  for (Command& command : out) command.entry = entry_kind_of(command);
   return out;
 }
 
@@ -68,29 +113,37 @@ std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView
   }
   for (int64_t i = first; first > 0 && i <= std::min(last, end - 1); i += std::max(1, command.key_step))
     keys.push_back(words[static_cast<size_t>(i)]);
+  if ((command.flags & Command::kSorts) != 0)
+    if (const auto destination = last_option(words, 2, "store")) keys.push_back(*destination);
   return keys;
+}
+
+std::vector<KeyView> keys_in(uint8_t database, const Command& command, std::span<const BytesView> words) {
+  std::vector<KeyView> keys;
+  for (const BytesView key : keys_of(command, words)) keys.emplace_back(key, database);
+  if ((command.flags & Command::kCopies) == 0) return keys;
+  const int64_t other = parse_number(last_option(words, 3, "db").value_or("")).value_or(-1);
+  if (other >= 0 && other < kDatabases) keys.back() = {words[2], static_cast<uint8_t>(other)};
+  return keys;
+}
+
+std::string across_groups(BytesView what, const Placement& placement) {
+  return cross_slot(Bytes(what) + " must use keys of one group" +
+                    (placement.by_slots ? "" : ", which needs a cluster with slots"));
 }
 
 std::optional<std::string> unfit_key(const Command& command, const std::vector<BytesView>& words,
                                      uint8_t database, const Node* node) {
   if ((command.flags & Command::kScript) != 0) return script_fault(command, words, database, node);
+  if ((command.flags & Command::kIsolated) != 0) return fault_of_isolated(command, words, database, node);
   if (command.first_key == 0 || command.last_key == command.first_key) return std::nullopt;
-  if ((command.flags & Command::kSameKey) != 0 && words[1] != words[2])
-    return std::string("NOTOFFERED '") + command.name +
-           "' cannot move an item between two keys atomically, because they have different coordinators; "
-           "source and destination must be the same key";
+  if ((command.flags & Command::kOneGroup) != 0 && node != nullptr &&
+      !node->placement.are_in_one_group({words[1], database}, {words[2], database}))
+    return across_groups("'" + Bytes(command.name) + "'", node->placement);
   const auto count = static_cast<int>(words.size());
   const int last = command.last_key < 0 ? count + command.last_key : std::min(command.last_key, count - 1);
-  for (int i = command.first_key; i <= last; i += std::max(1, command.key_step)) {
-    const BytesView key = words[static_cast<size_t>(i)];
-    if (key.size() > kKeyBytesMax)
-      return std::string(kTooLarge) + "a key has " + std::to_string(key.size()) + " bytes; at most " +
-             std::to_string(kKeyBytesMax) + " are allowed";
-    if (is_long(key) && node != nullptr)
-      if (const std::optional<Error> refusal = node->refusal_of_long_key(key.size()))
-        return kTooLarge + refusal->message;
-    if (region::is_own(KeyView(key, database))) return std::string("NOPERM ") + region::kWhyOwn;
-  }
+  for (int i = command.first_key; i <= last; i += std::max(1, command.key_step))
+    if (auto fault = fault_of_key({words[static_cast<size_t>(i)], database}, node)) return fault;
   return std::nullopt;
 }
 

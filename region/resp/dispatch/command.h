@@ -69,9 +69,12 @@ struct Command {
     kScript = 4096,          // the second argument says how many keys follow
     kSetsQuorum = 1U << 15,  // the commands before it have to be answered first
     kBlocks = 1U << 24,      // may wait; with kCountedKeys, its timeout stands before the number of keys
-    kSameKey = 1U << 25,     // its two keys have to be the same
+    kOneGroup = 1U << 25,    // its two keys have to be in one group
     kPortions = 1U << 26,    // a coroutine that sends its arguments in batches, not in one request each
     kLooksFirst = 1U << 27,  // a write whose first round of requests either completes it or has no effect
+    kIsolated = 1U << 28,    // its coroutine runs only inside a transaction or script
+    kSorts = 1U << 29,       // its option STORE names a second key
+    kCopies = 1U << 30,      // only reads its first key, and its option DB names the second key's database
     kRead = kReadOnly | kFast,
     kFastWrite = kWrite | kFast,
   };
@@ -86,6 +89,7 @@ struct Command {
   Routine (*routine)(Conversation& conversation, const Node& node);
   std::span<const Subcommand> subcommands = {};
   uint16_t number = 0;  // the command's index in all_commands()
+  EntryKind entry = EntryKind::none;
 };
 
 std::span<const Command> all_commands();  // sorted by name
@@ -108,6 +112,19 @@ std::optional<std::string> script_fault(const Command& command, const std::vecto
                                         uint8_t database, const Node* node);
 // Returns the error for keys that are not in one group. It says `what` is wrong, and names both remedies.
 std::string cross_slot(BytesView what);
+// Returns the same keys with their databases. `database` is that of the connection.
+std::vector<KeyView> keys_in(uint8_t database, const Command& command, std::span<const BytesView> words);
+// Returns whether the command's first argument is its only key, whatever its other arguments are.
+constexpr bool has_one_key(const Command& command) {
+  return command.first_key == 1 && command.last_key == 1 && (command.flags & Command::kSorts) == 0;
+}
+// Returns whether the command may write the key at index `place` of keys_of().
+constexpr bool writes_key_at(const Command& command, size_t place) {
+  const uint32_t only_reading = place == 0 ? Command::kSorts | Command::kCopies : Command::kStores;
+  return (command.flags & (Command::kWrite | only_reading)) == Command::kWrite;
+}
+// Returns cross_slot() for something that needs keys of one group. `what` is the subject of its sentence.
+std::string across_groups(BytesView what, const Placement& placement);
 inline bool is_named(const Command& command, std::initializer_list<BytesView> names) {
   return std::ranges::find(names, BytesView(command.name)) != names.end();
 }

@@ -13,6 +13,8 @@ std::span<const Command> client_commands();
 std::span<const Command> pubsub_commands();
 std::span<const Command> server_commands();
 std::span<const Command> key_commands();
+std::span<const Command> copy_commands();
+std::span<const Command> sort_commands();
 std::span<const Command> list_commands();
 std::span<const Command> blocking_commands();  // and the other pops from several keys
 std::span<const Command> expiry_commands();
@@ -30,6 +32,6 @@ inline constexpr std::array kCommandGroups{
     connection_commands, client_commands,   server_commands,      key_commands,    expiry_commands,
     string_commands,     set_commands,      hash_commands,        zset_commands,   zset_combining_commands,
     list_commands,       blocking_commands, transaction_commands, script_commands, acl_commands,
-    atoll_commands,      pubsub_commands};
+    atoll_commands,      pubsub_commands,   copy_commands,        sort_commands};
 
 }  // namespace atolldb::resp

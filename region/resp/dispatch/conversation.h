@@ -36,6 +36,12 @@ class Conversation;
 struct Session;
 struct WatchedKeys;
 
+// Says how a command can make an entry in a queue. Such a command follows the connection's earlier writes of
+// all other kinds (docs/internals/replication.md, rule 50). A job is rarely stored by a later kind than its
+// entry.
+enum class EntryKind : uint8_t { none, script, set, sorted_set, right_push, left_push, message };
+inline constexpr size_t kEntryKinds = static_cast<size_t>(EntryKind::message) + 1;
+
 // The coroutine of one command. Destroying a Routine cancels the coroutine wherever it is suspended.
 class Routine {
  public:
@@ -90,13 +96,14 @@ class Conversation {
   Writer reply;
   // If true, each request names its own database. Otherwise the connection's database is used.
   bool names_databases = false;
-  bool asks_again = false;         // Later commands have to wait, despite Command::kOneStep.
-  bool may_restart = false;        // The driver may restart the command at its second round (lone_command.h).
-  bool is_in_group = false;        // The command runs at a coordinator, as part of a transaction.
-  bool is_scripts_reply = false;   // A script wrote the reply, so even an error means that the command ran.
-  region::Who who;                 // the command's user, or the node itself if it acts on the user's behalf
-  bool has_read = false;           // The command has requested a read.
-  bool writes = false;             // The command may write what it has read.
+  bool asks_again = false;        // Later commands have to wait, despite Command::kOneStep.
+  bool may_restart = false;       // The driver may restart the command at its second round (lone_command.h).
+  bool is_in_group = false;       // The command runs at a coordinator, as part of a transaction.
+  bool is_scripts_reply = false;  // A script wrote the reply, so even an error means that the command ran.
+  region::Who who;                // the command's user, or the node itself if it acts on the user's behalf
+  bool has_read = false;          // The command has requested a read.
+  bool writes = false;            // The command may write what it has read.
+  EntryKind entry = EntryKind::none;
   WatchedKeys* watched = nullptr;  // the connection's watched keys; nullptr between MULTI and EXEC
   Session* session = nullptr;      // the connection's session; nullptr at a coordinator
   pubsub::Grant grant;             // where a script may publish
@@ -150,6 +157,12 @@ class Conversation {
   auto ask_pages(Request&& first) {
     paging_ = std::make_unique<Paging>(Paging{first, {}});
     return ask(std::move(first));
+  }
+
+  // Asks for a transaction. The answer has its replies, also if they arrive in portions.
+  auto ask_replies(Request&& transaction) {
+    paging_ = std::make_unique<Paging>(Paging{{.op = Op::transaction_replies, .key = transaction.key}, {}});
+    return ask(std::move(transaction));
   }
 
   // Declares how much response data the command keeps during its next round of requests. The memory reserved

@@ -26,13 +26,12 @@ Status KeyScope::check_key(KeyView key, bool writes) const {
 
 std::optional<std::string> KeyScope::why_forbidden(const Command& command, std::span<const BytesView> keys,
                                                    uint8_t database) const {
-  bool writes = (command.flags & Command::kWrite) != 0;
+  const bool writes = (command.flags & Command::kWrite) != 0;
   if ((command.flags & Command::kAllKeys) != 0 && !rights_.allow_all(writes))
     return std::string("NOPERM this user has no permissions to run the '") + command.name + "' command";
-  for (const BytesView key : keys) {
-    if (const Status may = check_key({key, database}, writes); !may) return text_of(may.error());
-    writes = writes && (command.flags & Command::kStores) == 0;
-  }
+  for (size_t place = 0; place < keys.size(); ++place)
+    if (const Status may = check_key({keys[place], database}, writes_key_at(command, place)); !may)
+      return text_of(may.error());
   return std::nullopt;
 }
 

@@ -20,14 +20,12 @@ bool asks_if_ready(const Command& command, const std::vector<BytesView>& words) 
 
 bool may_touch_keys(const region::Access& access, region::Who who, const Command& command,
                     const std::vector<BytesView>& words) {
-  bool writes = (command.flags & Command::kWrite) != 0;
+  size_t place = 0;
   const auto may_touch = [&](BytesView key) {
-    const bool may = access.may(who, writes ? Need::write : Need::read, key);
-    writes = writes && (command.flags & Command::kStores) == 0;
-    return may;
+    return access.may(who, writes_key_at(command, place++) ? Need::write : Need::read, key);
   };
   // Most commands have one key, and need no list.
-  if (command.first_key == 1 && command.last_key == 1) return may_touch(words[1]);
+  if (has_one_key(command)) return may_touch(words[1]);
   return std::ranges::all_of(keys_of(command, words), may_touch);
 }
 

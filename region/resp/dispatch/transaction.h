@@ -42,6 +42,7 @@ class Transaction {
   std::string queue(const Command& command, const std::vector<BytesView>& words);
   // A command was refused when it was to be queued: EXEC does nothing.
   void refuse();
+  size_t bytes() const { return hold_.bytes(); }
   bool is_refused() const { return refused_; }
   const std::vector<QueuedCommand>& commands() const { return commands_; }
 

@@ -27,11 +27,12 @@ PostponedReads::Entry& PostponedReads::add(uint32_t slot, State state) {
   return entry;
 }
 
-void PostponedReads::note_request(uint32_t slot, const region::Request& request, region::Who who) {
+void PostponedReads::note_request(uint32_t slot, const region::Request& request, region::Who who,
+                                  const Placement& placement) {
   const bool repeatable = region::reads_key(request.op) && region::bytes_of(request) <= kRepeatableBytesMax;
   if (!repeatable && begin_ == end_) return;  // No read is ahead of it, as in a pipeline of writes.
   Entry& entry = add(slot, repeatable ? State::sent : State::final);
-  entry.key_hash = KeyHash{}(request.key);
+  entry.key_hash = KeyHash{}(placement.group_of(request.key));
   if (!repeatable) return;
   entry.read.request = request;
   entry.read.who = who;

@@ -3,7 +3,8 @@
 // size of a reply is not known when a pipeline's commands begin, so this is what turns a refusal into
 // back-pressure.
 //
-// A connection's commands on one key take effect in their order, also when reads are repeated:
+// A connection's commands on one key take effect in their order, also when reads are repeated. All keys of a
+// group count as one key here.
 // - A read is not postponed if a later command on its key has begun that cannot be repeated, or has been
 // answered.
 // - Later reads of its key are postponed with it, whatever their replies say.
@@ -13,6 +14,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "crdt/base/placement.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 
@@ -26,7 +28,8 @@ class PostponedReads {
   };
 
   // Commands are known by their slot numbers, and are noted in that order.
-  void note_request(uint32_t slot, const region::Request& request, region::Who who);
+  void note_request(uint32_t slot, const region::Request& request, region::Who who,
+                    const Placement& placement = {});
   // The command makes several requests, on any keys.
   void note_routine(uint32_t slot);
   // The slot was the oldest one, and has been answered.

@@ -1,0 +1,154 @@
+#include "region/resp/bundle.h"
+
+#include <algorithm>
+#include <iterator>
+
+#include "region/request/refusals.h"
+#include "region/request/request_codec.h"
+#include "region/request/request_move.h"
+#include "region/request/request_own_keys.h"
+#include "region/resp/group_request.h"
+#include "region/resp/protocol/parser.h"
+
+namespace atolldb::resp {
+
+namespace {
+
+constexpr size_t kBundleBytesMax = 2U << 20, kBundleItemsMax = 8'192;
+constexpr size_t kItemsOfProgram = 64;  // A script or transaction weighs as much as this many members.
+
+bool can_be_bundled(const Request& request) {
+  using namespace region;
+  if (request.passes_holds || is_own(request.key) || request.key.size() > kKeyBytesMax) return false;
+  if (is_transaction(request.op))
+    return uses_group(request) && !arg::MayBlock::of(request) && !arg::IsWoken::of(request);
+  if (runs_script(request.op)) return true;
+  return info_of(request.op).site == OpSite::value && request.op != Op::set_context &&
+         !has_trait(request.op, op_table::kShowsSiblings) && move_step_of(request) == MoveStep::none &&
+         !(arg::Count::belongs_to(request.op) && request.value == kPopMayBlock);
+}
+
+// Returns the sources of a transaction's scripts, and the channels on which they may publish.
+std::span<const Bytes> texts_of(const Request& transaction) {
+  return std::span(transaction.args).subspan(region::kTransactionTextsFrom + region::kGroupArgs);
+}
+
+size_t replies_to(const Request& request) {
+  if (!region::is_transaction(request.op)) return 1;
+  CommandParser parser;
+  size_t count = 0;
+  for (BytesView rest = request.value; parser.parse(rest) == Parsed::command; parser.next(), ++count)
+    rest.remove_prefix(parser.size());
+  return count;
+}
+
+Response unreadable_reply() {
+  return region::uncertain(Errc::corrupt, "the coordinator has not sent one reply for each command");
+}
+
+Response response_of_member(const Request& request, std::span<Bytes> replies, const Response& whole) {
+  Response own{.found = true, .number = region::reads_key(request.op) ? 0 : whole.number};
+  if (region::is_transaction(request.op)) {
+    own.values.assign(std::make_move_iterator(replies.begin()), std::make_move_iterator(replies.end()));
+  } else {
+    auto decoded = region::decode_responses(replies.front());
+    own = decoded && decoded->size() == 1 ? std::move(decoded->front()) : unreadable_reply();
+  }
+  own.seen = whole.seen;
+  own.behind = whole.behind;
+  own.stale = whole.stale;
+  return own;
+}
+
+}  // namespace
+
+Bytes Bundle::rights_of(const Asked& asked) const {
+  return asked.who == region::kNodeItself ? Bytes(region::key_rights_of(asked.request))
+                                          : access_.key_rights(asked.who);
+}
+
+// A blocked client gets a pushed item before the pipeline's next pop can take it, so that pop ends a bundle.
+bool Bundle::fits_beside_others(const Asked& asked) const {
+  const Request &request = asked.request, &first = members_.front()->request;
+  const bool takes_items = region::arg::Count::belongs_to(request.op) || request.op == Op::del;
+  if (takes_items && pushed_.contains(request.key)) return false;
+  if (transaction_ != nullptr && region::is_transaction(request.op) &&
+      (request.amount != transaction_->request.amount ||
+       !std::ranges::equal(texts_of(request), texts_of(transaction_->request))))
+    return false;
+  return rights_of(asked) == rights_ && request.r == first.r && request.w == first.w &&
+         request.on_behind == first.on_behind && request.seen.size() == first.seen.size();
+}
+
+bool Bundle::try_add(const Asked& asked) {
+  const Request& request = asked.request;
+  bytes_ += region::bytes_of(request);
+  items_ += region::info_of(request.op).site == region::OpSite::value ? request.args.size() : kItemsOfProgram;
+  if (bytes_ > kBundleBytesMax || items_ > kBundleItemsMax || !can_be_bundled(request) ||
+      (!members_.empty() && !fits_beside_others(asked)))
+    return false;
+  if (transaction_ == nullptr && region::is_transaction(request.op)) transaction_ = &asked;
+  if (region::has_trait(request.op, region::op_table::kAddsItems)) pushed_.insert(request.key);
+  if (members_.empty()) rights_ = rights_of(asked);
+  members_.push_back(&asked);
+  return true;
+}
+
+// The bundle names the key of its first write, because its update has a section for that key in any case.
+Asked Bundle::encode() const {
+  const Asked& first = *members_.front();
+  Request bundle{.op = Op::transaction_read,
+                 .key = first.request.key,
+                 .r = first.request.r,
+                 .w = first.request.w,
+                 .session = true,
+                 .on_behind = first.request.on_behind,
+                 .by_user = true};
+  bundle.args.resize(region::kTransactionTextsFrom);
+  region::use_group(bundle, rights_);
+  if (transaction_ != nullptr) {
+    std::ranges::copy(texts_of(transaction_->request), std::back_inserter(bundle.args));
+    bundle.amount = transaction_->request.amount;
+  }
+  GroupCommands commands;
+  std::unordered_set<KeyView, KeyHash, KeyEqual> named;
+  for (const Asked* member : members_) {
+    const Request& request = member->request;
+    if (region::is_transaction(request.op))
+      commands.bytes += request.value;
+    else
+      commands.add(request);
+    if (!region::uses_group(request)) region::declare_key(bundle, request.key);
+    for (const region::DeclaredKey& declared : region::declared_keys_of(request))
+      if (!declared.key.empty() && named.insert(declared.key).second)
+        region::declare_key(bundle, declared.key);
+    if (!region::reads_key(request.op) && std::exchange(bundle.op, Op::transaction) != Op::transaction)
+      bundle.key = request.key;
+    bundle.deadline_ms = std::max(bundle.deadline_ms, request.deadline_ms);
+    region::join(bundle.seen, request.seen);
+  }
+  bundle.value = std::move(commands.bytes);
+  region::arg::IsBundle::set(bundle, true);
+  return {first.slot, first.number, std::move(bundle), region::kNodeItself};
+}
+
+std::vector<Response> Bundle::split(const std::list<Asked>& members, Response&& response) {
+  std::vector<Response> responses;
+  responses.reserve(members.size());
+  std::span<Bytes> replies(response.values);
+  for (const Asked& member : members) {
+    if (response.outcome != region::Outcome::done) {
+      responses.push_back(response);
+      if (region::reads_key(member.request.op)) responses.back().outcome = region::Outcome::rejected;
+    } else if (const size_t count = replies_to(member.request);
+               count > replies.size() || !response.value.empty()) {
+      responses.push_back(unreadable_reply());
+    } else {
+      responses.push_back(response_of_member(member.request, replies.first(count), response));
+      replies = replies.subspan(count);
+    }
+  }
+  return responses;
+}
+
+}  // namespace atolldb::resp

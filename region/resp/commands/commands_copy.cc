@@ -1,0 +1,122 @@
+// RENAME, RENAMENX and COPY. They read and write with ordinary requests, and always run on drafts of their
+// keys: at the coordinator within a group, and under holds across groups (held_keys.h).
+
+#include <algorithm>
+
+#include "region/resp/commands/item_pages.h"
+#include "region/resp/dispatch/commands.h"
+
+namespace atolldb::resp {
+namespace {
+
+// The values of a page of `read` are the arguments of `add`.
+struct CopiedType {
+  BytesView name;
+  Op read, add;
+};
+constexpr CopiedType kCopiedTypes[] = {{"set", Op::smembers, Op::sadd},
+                                       {"map", Op::hgetall, Op::hset},
+                                       {"zset", Op::zscan, Op::zadd},
+                                       {"list", Op::lrange, Op::rpush}};
+
+struct Copying {
+  uint8_t database = 0;  // of the destination
+  bool renames = false, replaces = false;
+  const char* fault = nullptr;
+};
+
+Copying options_of_copy(const Conversation& c) {
+  Copying how{.database = c.database};
+  for (size_t at = 3; at < c.words.size(); ++at) {
+    if (equals(c.words[at], "replace")) {
+      how.replaces = true;
+      continue;
+    }
+    if (!equals(c.words[at], "db") || at + 1 == c.words.size()) return {.fault = kSyntax};
+    const std::optional<int64_t> database = parse_number(c.words[++at]);
+    if (!database) return {.fault = kNotANumber};
+    if (*database < INT32_MIN || *database > INT32_MAX)
+      return {.fault = "ERR value is out of range, value must between -2147483648 and 2147483647"};
+    if (*database < 0 || *database >= kDatabases) return {.fault = "ERR DB index is out of range"};
+    how.database = static_cast<uint8_t>(*database);
+  }
+  if (how.database == c.database && c.words[1] == c.words[2])
+    how.fault = "ERR source and destination objects are the same";
+  if (how.database != c.database && c.is_in_group)
+    how.fault = "CROSSSLOT a script cannot copy a key to another database; send COPY outside the script";
+  return how;
+}
+
+Request request_on(Op op, KeyView key) { return {.op = op, .key = Key(key)}; }
+
+region::Expiry expiry_of(const Response& type) {
+  if (type.values.empty()) return {};
+  return {region::Expiry::Kind::at, static_cast<uint64_t>(parse_number(type.values.front()).value_or(1))};
+}
+
+void reply_after_copy(Conversation& c, const Copying& how, bool is_copied) {
+  how.renames&& how.replaces ? c.reply.ok() : c.reply.integer(is_copied ? 1 : 0);
+}
+
+// The source is deleted last, so it stays if any earlier request fails.
+Routine copy_key(Conversation& c, const Copying how) {
+  if (how.fault != nullptr) co_return c.reply.error(how.fault);
+  c.names_databases = true;
+  const KeyView source(c.words[1], c.database), destination(c.words[2], how.database);
+  std::vector<Request> requests{request_on(Op::type, source), request_on(Op::type, destination)};
+  const std::vector<Response> types = co_await c.ask_all(std::exchange(requests, {}));
+  if (c.any_failed(types)) co_return;
+  if (!types[0].found && how.renames) co_return c.reply.error("ERR no such key");
+  if (!types[0].found || source == destination || (types[1].found && !how.replaces))
+    co_return reply_after_copy(c, how, false);
+  const auto* type = std::ranges::find(kCopiedTypes, BytesView(types[0].value), &CopiedType::name);
+  Request last = request_on(type == std::end(kCopiedTypes) ? Op::set : Op::expire, destination);
+  last.expiry = expiry_of(types[0]);
+  if (last.op == Op::set) {
+    Response value = co_await c.ask(request_on(Op::get, source));
+    if (c.failed(value)) co_return;
+    last.value = std::move(value.value);
+  } else {
+    bool must_delete = types[1].found;
+    for (ItemPages pages(c, type->read, source); !pages.has_ended();) {
+      Response page = co_await c.ask(pages.next());
+      if (c.failed(page)) co_return;
+      pages.advance(page);
+      if (std::exchange(must_delete, false))
+        if (const Response gone = co_await c.ask(request_on(Op::del, destination)); c.failed(gone)) co_return;
+      if (page.values.empty()) continue;
+      Request add = request_on(type->add, destination);
+      add.args = std::move(page.values);
+      if (const Response added = co_await c.ask(std::move(add)); c.failed(added)) co_return;
+    }
+  }
+  if (last.op == Op::set || last.expiry.gives_deadline()) requests.push_back(std::move(last));
+  if (how.renames) requests.push_back(request_on(Op::del, source));
+  for (Request& request : requests)
+    if (const Response done = co_await c.ask(std::move(request)); c.failed(done)) co_return;
+  reply_after_copy(c, how, true);
+}
+
+Routine copy_with_options(Conversation& c, const Node&) { return copy_key(c, options_of_copy(c)); }
+
+template <bool kReplaces>
+Routine rename_key(Conversation& c, const Node&) {
+  return copy_key(c, {.database = c.database, .renames = true, .replaces = kReplaces});
+}
+
+constexpr uint32_t kIsolatedWrite = Command::kWrite | Command::kIsolated;
+
+constexpr Command kCopyCommands[] = {
+    {"copy", -3, kIsolatedWrite | Command::kCopies, 1, 2, 1, "generic", "Copies a key: DB, REPLACE.", nullptr,
+     copy_with_options},
+    {"rename", 3, kIsolatedWrite, 1, 2, 1, "generic", "Renames a key, and replaces the destination.", nullptr,
+     rename_key<true>},
+    {"renamenx", 3, kIsolatedWrite, 1, 2, 1, "generic", "Renames a key if the destination does not exist.",
+     nullptr, rename_key<false>},
+};
+
+}  // namespace
+
+std::span<const Command> copy_commands() { return kCopyCommands; }
+
+}  // namespace atolldb::resp

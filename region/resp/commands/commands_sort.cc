@@ -1,0 +1,204 @@
+// SORT and SORT_RO. The elements enter an ordered set page by page, so no single step sorts all of them. The
+// coordinator checks the user's rights to each key that a pattern yields.
+
+#include <algorithm>
+#include <cerrno>
+#include <cmath>
+#include <cstdlib>
+#include <set>
+
+#include "region/resp/commands/item_pages.h"
+#include "region/resp/dispatch/commands.h"
+
+namespace atolldb::resp {
+namespace {
+
+constexpr size_t kStoredBytesAtOnce = 1U << 20;
+
+// The argument of BY or GET. Its first asterisk stands for an element, and "->" may precede a hash's field.
+class SortPattern {
+ public:
+  explicit SortPattern(BytesView text) : text_(text), star_(text.find('*')), arrow_(text.find("->", star_)) {
+    if (arrow_ + 2 == text.size()) arrow_ = BytesView::npos;
+  }
+
+  bool is_element() const { return text_ == "#"; }
+  bool names_keys() const { return star_ != BytesView::npos; }
+  // Outside a whole database, the hash tag has to be complete before the asterisk.
+  bool stays_in_group_of(KeyView key, const Placement& placement) const {
+    const BytesView prefix = text_.substr(0, star_);
+    return !names_keys() || placement.is_whole(key.database()) ||
+           (placement.by_slots && tag_of(prefix) != prefix && tag_of(prefix) == tag_of(key.bytes()));
+  }
+  // Requires: names_keys().
+  Request lookup_of(BytesView element) const {
+    Request lookup = request_of(arrow_ == BytesView::npos ? Op::get : Op::hget,
+                                Bytes(text_.substr(0, arrow_)).replace(star_, 1, element));
+    if (lookup.op == Op::hget) lookup.args.emplace_back(text_.substr(arrow_ + 2));
+    return lookup;
+  }
+
+ private:
+  BytesView text_;
+  size_t star_, arrow_;
+};
+
+struct SortOptions {
+  bool is_descending = false, is_alpha = false, keeps_order = false;
+  int64_t offset = 0, count = -1;
+  std::optional<SortPattern> by;
+  std::vector<SortPattern> gets;
+  std::optional<BytesView> destination;
+};
+
+// Returns an error, or an empty string.
+std::string parse_sort(const Conversation& c, const Placement& placement, SortOptions& out) {
+  for (size_t at = 2; at < c.words.size(); ++at) {
+    const BytesView word = c.words[at];
+    const size_t left = c.words.size() - at - 1;
+    if (equals(word, "asc") || equals(word, "desc")) {
+      out.is_descending = equals(word, "desc");
+    } else if (equals(word, "alpha")) {
+      out.is_alpha = true;
+    } else if (equals(word, "limit") && left >= 2) {
+      const auto offset = parse_number(c.words[++at]), count = parse_number(c.words[++at]);
+      if (!offset || !count) return kNotANumber;
+      out.offset = *offset;
+      out.count = *count;
+    } else if (equals(word, "store") && left >= 1 && equals(c.words[0], "sort")) {
+      out.destination = c.words[++at];
+    } else if ((equals(word, "by") || equals(word, "get")) && left >= 1) {
+      const BytesView text = c.words[++at];
+      const SortPattern& pattern = equals(word, "by") ? out.by.emplace(text) : out.gets.emplace_back(text);
+      if (!pattern.stays_in_group_of({c.words[1], c.database}, placement))
+        return across_groups("'sort' and its patterns", placement);
+      out.keeps_order = out.keeps_order || (out.by && !out.by->names_keys());
+    } else {
+      return kSyntax;
+    }
+  }
+  if (out.keeps_order) out.by.reset();
+  if (out.gets.empty()) out.gets.emplace_back("#");
+  return {};
+}
+
+class SortedElements {
+ public:
+  explicit SortedElements(const SortOptions& options) : options_(options) {}
+
+  // `weight` is what BY has found, or nullptr. Returns false if a number is needed and not found.
+  bool add(Bytes&& element, const Bytes* weight) {
+    Ranked ranked;
+    if (options_.keeps_order) {
+      ranked.score = static_cast<double>(all_.size());
+    } else if (options_.is_alpha) {
+      if (weight != nullptr) ranked.text = *weight;
+    } else if (const Bytes* digits = options_.by ? weight : &element) {
+      char* end = nullptr;
+      errno = 0;
+      ranked.score = std::strtod(digits->c_str(), &end);
+      if (*end != '\0' || errno == ERANGE || std::isnan(ranked.score)) return false;
+    }
+    // As in Redis, elements whose weights are equal texts keep their order in both directions.
+    if (options_.is_alpha && options_.by) ranked.place = std::ssize(all_) * (options_.is_descending ? -1 : 1);
+    ranked.element = std::move(element);
+    all_.insert(std::move(ranked));
+    return true;
+  }
+  bool empty() const { return all_.empty(); }
+  Bytes take_next() {
+    return std::move(
+        all_.extract(options_.is_descending ? std::prev(all_.end()) : all_.begin()).value().element);
+  }
+
+ private:
+  struct Ranked {
+    double score = 0;
+    std::optional<Bytes> text;
+    int64_t place = 0;
+    Bytes element;
+    friend auto operator<=>(const Ranked&, const Ranked&) = default;
+  };
+
+  const SortOptions& options_;
+  std::multiset<Ranked> all_;
+};
+
+// A key of another type counts as absent.
+bool lookup_failed(Conversation& c, const Response& found) {
+  c.keep(found.value.size(), 1);
+  return found.code != Errc::wrong_type && c.failed(found);
+}
+
+using SortResult = std::vector<std::optional<Bytes>>;
+
+Request push_of_portion(BytesView key, SortResult& result, size_t& at, size_t items_max) {
+  Request push = request_of(Op::rpush, key);
+  for (size_t bytes = 0; at < result.size() && push.args.size() < items_max && bytes < kStoredBytesAtOnce;
+       ++at)
+    bytes += push.args.emplace_back(std::move(result[at]).value_or(Bytes())).size();
+  return push;
+}
+
+Routine sort_elements(Conversation& c, const Node& node) {
+  SortOptions options;
+  if (const std::string fault = parse_sort(c, node.placement, options); !fault.empty())
+    co_return c.reply.error(fault);
+  const Response type = co_await c.ask(request_of(Op::type, c.words[1]));
+  if (c.failed(type)) co_return;
+  const Op read = type.value == "set" ? Op::smembers : type.value == "zset" ? Op::zrange : Op::lrange;
+  // A set has no order of its own.
+  if (read == Op::smembers && std::exchange(options.keeps_order, false)) options.is_alpha = true;
+  SortedElements sorted(options);
+  for (ItemPages pages(c, read, c.words[1]); !pages.has_ended();) {
+    Response page = co_await c.ask(pages.next());
+    if (c.failed(page)) co_return;
+    pages.advance(page);
+    c.keep(page);
+    for (size_t at = 0; at < page.values.size(); at += read == Op::zrange ? 2 : 1) {
+      Response weight;
+      if (options.by) weight = co_await c.ask(options.by->lookup_of(page.values[at]));
+      if (lookup_failed(c, weight)) co_return;
+      if (!sorted.add(std::move(page.values[at]), weight.found ? &weight.value : nullptr))
+        co_return c.reply.error("ERR One or more scores can't be converted into double");
+    }
+  }
+  for (int64_t skipped = 0; skipped < options.offset && !sorted.empty(); ++skipped) sorted.take_next();
+  SortResult result;
+  size_t bytes = 0;
+  for (int64_t taken = 0; taken != options.count && !sorted.empty(); ++taken) {
+    const Bytes element = sorted.take_next();
+    for (const SortPattern& get : options.gets) {
+      Response got{.found = get.is_element(), .value = get.is_element() ? element : Bytes()};
+      if (get.names_keys()) got = co_await c.ask(get.lookup_of(element));
+      if (lookup_failed(c, got)) co_return;
+      bytes += sizeof(Bytes) + got.value.size();
+      if (bytes > Conversation::kAnswerBytesMax)
+        co_return c.reply.error("TOOLARGE the result is larger than 64 MiB; use LIMIT");
+      result.push_back(got.found ? std::optional(std::move(got.value)) : std::nullopt);
+    }
+  }
+  if (!options.destination) {
+    c.reply.array(result.size());
+    for (const std::optional<Bytes>& value : result) c.reply.bulk_or_null(value);
+    co_return;
+  }
+  const BytesView destination = *options.destination;
+  Response written = co_await c.ask(request_of(Op::del, destination));
+  for (size_t at = 0; at < result.size() && written.outcome == region::Outcome::done;)
+    written = co_await c.ask(push_of_portion(destination, result, at, portion_size(c)));
+  if (!c.failed(written)) c.reply.integer(std::ssize(result));
+}
+
+constexpr Command kSortCommands[] = {
+    {"sort", -2, Command::kWrite | Command::kIsolated | Command::kSorts, 1, 1, 1, "generic",
+     "Sorts a list, a set or a sorted set: BY, GET, LIMIT, ALPHA, STORE.", nullptr, sort_elements},
+    {"sort_ro", -2, Command::kReadOnly | Command::kIsolated, 1, 1, 1, "generic", "SORT without STORE.",
+     nullptr, sort_elements},
+};
+
+}  // namespace
+
+std::span<const Command> sort_commands() { return kSortCommands; }
+
+}  // namespace atolldb::resp

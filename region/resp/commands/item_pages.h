@@ -1,0 +1,37 @@
+#pragma once
+// Reads a collection of any type page by page, so that a transaction or script can pause between the pages.
+
+#include "region/resp/dispatch/portions.h"
+
+namespace atolldb::resp {
+
+class ItemPages {
+ public:
+  // `read` is `smembers`, `hgetall`, `zscan`, `zrange` or `lrange`.
+  ItemPages(const Conversation& c, Op read, KeyView key) : next_{.op = read, .key = Key(key)} {
+    if (is_range()) next_.args = {"0", "-1"};
+    if (read == Op::zrange)
+      next_.args.insert(next_.args.begin(), region::kByRank);
+    else if (c.is_in_group)
+      region::arg::PageSize::set(next_, kElementsAtOnceOnDraft);
+  }
+
+  bool has_ended() const { return has_ended_; }
+  Request next() const { return next_; }
+  // Requires: `page` answers next(), and has not failed.
+  void advance(const Response& page) {
+    has_ended_ = page.value.empty();
+    if (is_range())
+      next_.value = page.value;
+    else
+      next_.args = {page.value};
+  }
+
+ private:
+  bool is_range() const { return next_.op == Op::lrange || next_.op == Op::zrange; }
+
+  Request next_;
+  bool has_ended_ = false;
+};
+
+}  // namespace atolldb::resp

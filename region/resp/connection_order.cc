@@ -1,0 +1,102 @@
+// A connection's part in the order of its commands (docs/internals/replication.md, rule 50): which commands
+// wait for all earlier ones, which are refused after a failure, and which reads are repeated.
+
+#include <algorithm>
+#include <utility>
+
+#include "region/request/refusals.h"
+#include "region/resp/connection.h"
+#include "region/resp/dispatch/one_group.h"
+#include "region/resp/lone_command.h"
+#include "region/resp/pipelined_exec.h"
+
+namespace atolldb::resp {
+
+// All answers are delivered before further commands begin, so that these commands can share a bundle.
+void Connection::answer(uint32_t slot, uint32_t number, region::Response&& response,
+                        std::vector<Asked>& asked) {
+  std::vector<RequestOrder::Answer> others;
+  if (const std::optional<uint32_t> part = order_.finish(number, response, others))
+    deliver(slot, *part, std::move(response), asked);
+  for (RequestOrder::Answer& other : others)
+    deliver(other.slot, other.number, std::move(other.response), asked);
+  go_on(asked);
+}
+
+// Returns whether the command, which is nullptr if it is unknown, must wait for all earlier commands:
+// - EXEC and commands on all keys must see their effects.
+// - After a change of quorum, requests take other paths and could overtake earlier requests.
+// - A blocking pop must not leave after its client has gone.
+// - An entry of several requests, such as SMOVE, must not wait halfway.
+bool Connection::follows_all(const Command* command, const std::vector<BytesView>& words) const {
+  if (session_.queued)
+    return equals(words.front(), "exec") &&
+           (!exec_group_ || group_of_pipelined_exec(session_, node_) != KeyView(*exec_group_));
+  if (command == nullptr || !takes(command->arity, words.size())) return false;
+  if ((command->flags & Command::kSetsQuorum) != 0 || follows_for_messages(*command)) return true;
+  if (exec_group_ && follows_pipelined_exec(*command, words)) return true;
+  if (order_.may_hold_any() && ((command->flags & Command::kBlocks) != 0 || is_named(*command, {"reset"})))
+    return true;
+  if (command->routine == nullptr) return false;
+  return looks_at_all_keys(*command) || escapes_order(*command, words) ||
+         (command->entry != EntryKind::none && (command->flags & Command::kOneStep) == 0);
+}
+
+// Commands on other groups take effect after an earlier EXEC, whichever way that EXEC runs.
+bool Connection::follows_pipelined_exec(const Command& command, const std::vector<BytesView>& words) const {
+  const std::optional<KeyView> key = key_of_sole_group(command, words, session_.database, node_.placement);
+  return key ? node_.placement.group_of(*key) != exec_group_ : !is_named(command, {"multi"});
+}
+
+// A session that writes weakly has an order only on each key. A request that uses several keys therefore runs
+// beside no other command.
+bool Connection::escapes_order(const Command& command, const std::vector<BytesView>& words) const {
+  if (!node_.placement.by_slots || !writes_weakly(session_.w, node_)) return false;
+  return (command.flags & Command::kScript) != 0 ||
+         isolation_of(command, words, session_, node_) != Isolation::none;
+}
+
+bool Connection::refuse_after_failure(const Command& command) {
+  const auto is_refused = [this](const QueuedCommand& queued) { return failed_.refuses(*queued.command); };
+  const bool executes = session_.queued && is_named(command, {"exec"});
+  if (executes ? std::ranges::none_of(session_.queued->commands(), is_refused) : !failed_.refuses(command))
+    return false;
+  if (executes) {
+    session_.queued.reset();
+    session_.watched = {};
+  }
+  node_.statistics->reject(command.number);
+  reply_error((executes ? "EXECABORT nothing was done: " : "") + failed_.refusal());
+  return true;
+}
+
+void Connection::refuse_for_memory(const Command& command) {
+  if (!execution_ && (command.flags & Command::kWrite) != 0)
+    failed_.note(next_slot() - 1, command.entry, Errc::busy);
+  reply_error(std::string("BUSY ") + kNoRoomForCommands);
+}
+
+// Returns whether a read's reply fits into the node's memory for unread replies. For the oldest command, the
+// replies queued behind it are not counted, because they cannot be sent before its own reply.
+bool Connection::fits(const Slot& slot, const region::Response& response) const {
+  const size_t own = &slot == &slots_.front() && !is_backed_up() ? 0 : output_bytes() + unwritten_;
+  return !slot.read || node_.room->fits_unread(response.value.size(), own);
+}
+
+// Returns whether the reply is dropped so that the read is repeated later. The oldest command of a client
+// that keeps reading never waits for memory, because other clients are the ones that occupy it.
+bool Connection::postpones(uint32_t number, const region::Response& response) {
+  using Reply = PostponedReads::Reply;
+  const bool can_wait = number != first_slot_ || is_backed_up();
+  Reply reply = region::is_refused_for_large_replies(response) ? Reply::refused : Reply::fits;
+  if (can_wait && !fits(slots_[number - first_slot_], response)) reply = Reply::too_large;
+  return postponed_.postpones(number, reply);
+}
+
+void Connection::repeat_read(std::vector<Asked>& asked) {
+  if (is_backed_up()) return;
+  if (const auto* read = postponed_.take_due(first_slot_))
+    asked.emplace_back(first_slot_, 0, region::Request(read->request), read->who);
+}
+
+}  // namespace atolldb::resp

@@ -1,0 +1,30 @@
+#pragma once
+// Runs a short command on several keys of one group at the group's coordinator, as a transaction of that one
+// command. Unlike a lone command (lone_command.h), it lets the later commands of its pipeline begin.
+
+#include <optional>
+#include <span>
+
+#include "region/resp/dispatch/command.h"
+
+namespace atolldb::resp {
+
+// Returns keys_in(), without the empty keys that libraries declare for a script in place of omitted keys.
+std::vector<KeyView> placed_keys_of(const Command& command, std::span<const BytesView> words,
+                                    uint8_t database, const Placement& placement);
+// Returns the command's first key, if a coordinator can run the command on the group of that key alone.
+std::optional<KeyView> key_of_sole_group(const Command& command, std::span<const BytesView> words,
+                                         uint8_t database, const Placement& placement);
+// Returns whether the command is no script, and names different keys that are all in one group.
+bool spans_one_group(const Command& command, std::span<const BytesView> words, uint8_t database,
+                     const Placement& placement);
+
+// Appends the command in the Redis protocol.
+void append_command(Bytes& out, std::span<const BytesView> words);
+// Returns a transaction that consists of the conversation's command.
+Request as_transaction(const Conversation& c, const Node& node);
+// Passes on the last reply of such a transaction, or its failure.
+void write_last_reply(Conversation& c, Response&& response);
+Routine run_at_coordinator(Conversation& c, const Node& node);
+
+}  // namespace atolldb::resp

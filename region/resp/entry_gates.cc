@@ -1,0 +1,73 @@
+#include "region/resp/entry_gates.h"
+
+#include <algorithm>
+
+namespace atolldb::resp {
+
+EntryGates::Record& EntryGates::add(const Record& record) {
+  Record& added = records_.emplace_back(record);
+  ++end_;
+  if (added.rank != EntryKind::none) note_ranked(added);
+  if (added.kind == EntryKind::none || end_ - first_ == 1) return added;
+  advance(added.kind);
+  Gate& gate = gate_of(added.kind);
+  added.is_gated = gate.write < end_ && (gate.other_group < end_ || (*this)[gate.write].group != added.group);
+  if (!added.is_gated) return added;
+  ++gate.gated;
+  ++gated_;
+  return added;
+}
+
+void EntryGates::note_ranked(Record& record) {
+  record.is_reversal = record.kind != EntryKind::none && last_ranked_.kind != record.kind &&
+                       last_ranked_.rank >= record.kind && last_ranked_.group != record.group;
+  if (record.is_reversal) ++reversals_;
+  if (reversals_ > kReversalsMax) bulk_until_ = end_;
+  last_ranked_ = record;
+}
+
+void EntryGates::note_answered(Record& record) {
+  record.is_answered = true;
+  if (record.is_gated) ungate(record);
+  if (record.is_reversal) --reversals_;
+  for (; first_ < end_ && records_.front().is_answered; ++first_) records_.pop_front();
+}
+
+void EntryGates::open(std::vector<uint64_t>& groups) {
+  for (size_t kind = 0; kind < kEntryKinds; ++kind)
+    if (gates_.at(kind).gated > 0) advance(static_cast<EntryKind>(kind));
+  groups.insert(groups.end(), opened_.begin(), opened_.end());
+  opened_.clear();
+}
+
+bool EntryGates::holds_up(Ticket ticket, EntryKind kind) {
+  const Record& record = (*this)[ticket];
+  return record.writes && !record.is_answered &&
+         (ticket < bulk_until_ ? record.rank < kind : record.kind != kind);
+}
+
+void EntryGates::advance(EntryKind kind) {
+  Gate& gate = gate_of(kind);
+  const auto let_pass = [&](Record& record) {
+    if (record.is_gated && record.kind == kind) ungate(record);
+  };
+  for (gate.write = std::max(gate.write, first_); gate.write < end_ && !holds_up(gate.write, kind);
+       ++gate.write)
+    let_pass((*this)[gate.write]);
+  for (gate.other_group = std::max(gate.other_group, gate.write); gate.other_group < end_;
+       ++gate.other_group) {
+    if (Record& record = (*this)[gate.other_group]; record.group == (*this)[gate.write].group)
+      let_pass(record);
+    else if (holds_up(gate.other_group, kind))
+      break;
+  }
+}
+
+void EntryGates::ungate(Record& record) {
+  record.is_gated = false;
+  --gate_of(record.kind).gated;
+  --gated_;
+  opened_.push_back(record.group);
+}
+
+}  // namespace atolldb::resp

@@ -1,0 +1,65 @@
+#pragma once
+// Lists a connection's unanswered requests, and finds the queue entries among them that no longer have to
+// wait for an earlier write of another group (docs/internals/replication.md, rule 50). Owned by RequestOrder.
+//
+// A pipeline that alternates between kinds of entries would need a round trip for each entry. If more than
+// kReversalsMax of its entries follow a write of their own or a higher rank, it is a bulk load. Its entries
+// then wait only for writes of lower ranks.
+//
+// Invariant: all cursors only move forward, so a request costs constant time on average.
+
+#include <array>
+#include <deque>
+#include <vector>
+
+#include "region/resp/dispatch/command.h"
+
+namespace atolldb::resp {
+
+class EntryGates {
+ public:
+  static constexpr size_t kReversalsMax = 32;
+  using Ticket = uint64_t;  // Requests are numbered in their order.
+
+  struct Record {
+    uint64_t group = 0, key = 0;  // These are hashes of the names.
+    uint32_t number = 0;          // the request's number within its command
+    EntryKind kind = EntryKind::none;
+    EntryKind rank = EntryKind::none;  // It exceeds `kind` behind a waiting entry of the same key.
+    bool writes = false, is_gated = false, is_reversal = false, is_in_lane = false, is_answered = false;
+  };
+
+  Ticket first() const { return first_; }
+  Ticket end() const { return end_; }
+  Record& operator[](Ticket ticket) { return records_[ticket - first_]; }
+
+  // The result's `is_gated` says whether the request has to wait.
+  Record& add(const Record& record);
+  void note_answered(Record& record);
+  // Clears `is_gated` of the entries that may go now, and appends their groups to `groups`.
+  void open(std::vector<uint64_t>& groups);
+  bool has_gated() const { return gated_ > 0 || !opened_.empty(); }
+
+ private:
+  // Entries before `write` may go. Entries of that write's group may go if they stand before `other_group`.
+  struct Gate {
+    Ticket write = 0, other_group = 0;
+    size_t gated = 0;
+  };
+
+  Gate& gate_of(EntryKind kind) { return gates_.at(static_cast<size_t>(kind)); }
+  void note_ranked(Record& record);
+  bool holds_up(Ticket ticket, EntryKind kind);
+  void advance(EntryKind kind);
+  void ungate(Record& record);
+
+  std::deque<Record> records_;
+  Ticket first_ = 0, end_ = 0;
+  std::array<Gate, kEntryKinds> gates_;
+  std::vector<uint64_t> opened_;  // the groups that open() has yet to report
+  size_t gated_ = 0, reversals_ = 0;
+  Ticket bulk_until_ = 0;
+  Record last_ranked_;
+};
+
+}  // namespace atolldb::resp

@@ -1,0 +1,221 @@
+#include "region/resp/request_order.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "region/request/refusals.h"
+#include "region/resp/failed_writes.h"
+
+namespace atolldb::resp {
+
+namespace {
+
+// An ordered request's number consists of this bit and the low bits of its ticket.
+constexpr uint32_t kOrderedBit = 1U << 31;
+// These values of Record::key stand for any keys of the group, and for a request that needs no order with
+// others of its kind.
+constexpr uint64_t kAnyKeys = 0, kUnordered = 1;
+
+bool uses_keys(Op op) {
+  const region::OpInfo& info = region::info_of(op);
+  return info.effect == region::OpEffect::read || info.effect == region::OpEffect::write;
+}
+
+}  // namespace
+
+// These conditions mirror way_of() in region/core/routing/ways.cc.
+bool reads_weakly(uint8_t r, const Node& node) {
+  return (r != 0 ? r : node.r) == 1 && node.n != 1 && (node.r != 1 || node.r + node.w <= node.n);
+}
+
+bool writes_weakly(uint8_t w, const Node& node) {
+  return (w == 0 ? node.w == 1 && node.r < node.n : w == 1 || (w & region::kSloppy) != 0) && node.n != 1;
+}
+
+RequestOrder::Ticket RequestOrder::ticket_of(uint32_t number) const {
+  return gates_.first() + ((number - gates_.first()) & (kOrderedBit - 1));
+}
+
+RequestOrder::Record RequestOrder::describe(const Asked& asked, EntryKind kind) const {
+  const Request& request = asked.request;
+  Record record{
+      .key = KeyHash()(request.key), .number = asked.number, .writes = !region::reads_key(request.op)};
+  record.group = record.key;
+  if (record.writes) record.kind = record.rank = kind;
+  if (canary(Canary::entry_overtakes_job)) record.writes = false;
+  if (!node_.placement.by_slots || writes_weakly(request.w, node_) || canary(Canary::group_order_by_key))
+    return record;
+  if (region::runs_script(request.op) || region::is_transaction(request.op)) record.key = kAnyKeys;
+  const KeyView group = node_.placement.group_of(request.key);
+  if (group.size() == request.key.size()) return record;
+  record.group = KeyHash()(group);
+  const bool is_weak = record.key != kAnyKeys && region::reads_key(request.op) &&
+                       reads_weakly(request.r, node_) && !request.needs_quorum && request.seen.empty();
+  if (is_weak || request.op == Op::watch) record.key = kUnordered;
+  return record;
+}
+
+void RequestOrder::admit(std::vector<Asked>& asked, EntryKind kind, bool is_last) {
+  Asked& one = asked.back();
+  if (!uses_keys(one.request.op)) return;
+  Record described = describe(one, kind);
+  const bool is_alone = is_last && gates_.first() == gates_.end();
+  const bool shares_group = described.key != described.group;
+  if (std::exchange(owes_lane_, shares_group && is_alone) || shares_group) give_lanes_to_all();
+  auto lane = lanes_.empty() ? lanes_.end() : lanes_.find(described.group);
+  if (lane != lanes_.end() && described.writes && !lane->second.held.empty() &&
+      lane->second.held.back().request.key == one.request.key)
+    described.rank = std::max(described.rank, record_of(lane->second.held.back()).rank);
+  one.number = kOrderedBit | static_cast<uint32_t>(gates_.end());
+  Record& record = gates_.add(described);
+  if (lane == lanes_.end()) {
+    if (!record.is_gated && (!shares_group || is_alone)) return;
+    lane = lanes_.try_emplace(record.group).first;
+  }
+  record.is_in_lane = true;
+  if (lane->second.held.empty() && !record.is_gated) due_.push_back(record.group);
+  lane->second.held.push_back(std::move(one));
+  asked.pop_back();
+}
+
+void RequestOrder::give_lanes_to_all() {
+  for (Ticket ticket = std::max(in_lanes_until_, gates_.first()); ticket < gates_.end(); ++ticket) {
+    Record& record = gates_[ticket];
+    if (record.is_answered || std::exchange(record.is_in_lane, true)) continue;
+    Lane& lane = lanes_[record.group];
+    lane.key = record.key;
+    ++lane.in_flight;
+  }
+  in_lanes_until_ = gates_.end();
+}
+
+// -- Sending
+
+void RequestOrder::release_due(std::vector<Asked>& asked) {
+  if (gates_.has_gated()) gates_.open(due_);
+  for (const uint64_t group : due_) {
+    const auto at = lanes_.find(group);
+    if (at == lanes_.end()) continue;
+    release_lane(at->second, asked);
+    if (at->second.in_flight == 0 && at->second.held.empty()) lanes_.erase(at);
+  }
+  due_.clear();
+}
+
+void RequestOrder::release_lane(Lane& lane, std::vector<Asked>& asked) {
+  for (; !lane.held.empty(); lane.held.pop_front()) {
+    const Record& next = record_of(lane.held.front());
+    if (next.is_gated) return;
+    if (lane.in_flight > 0 ? next.key != lane.key || next.key == kAnyKeys : try_bundle(lane, asked)) return;
+    lane.key = next.key;
+    ++lane.in_flight;
+    asked.push_back(std::move(lane.held.front()));
+  }
+}
+
+// Requests on one key need no bundle. The bundle has the slot and the number of its first member.
+bool RequestOrder::try_bundle(Lane& lane, std::vector<Asked>& asked) {
+  const uint64_t first_key = record_of(lane.held.front()).key;
+  if (lane.held.size() == 1 || first_key == kUnordered || !node_.placement.by_slots) return false;
+  Bundle bundle(*node_.access);
+  bool is_needed = first_key == kAnyKeys;
+  auto end = lane.held.begin();
+  for (; end != lane.held.end() && bundle.size() < lane.bundle_max; ++end) {
+    const Record& record = record_of(*end);
+    if (record.is_gated || !bundle.try_add(*end)) break;
+    is_needed = is_needed || record.key != first_key;
+  }
+  if (!is_needed || bundle.size() < 2) return false;
+  asked.push_back(bundle.encode());
+  lane.bundled.splice(lane.bundled.end(), lane.held, lane.held.begin(), end);
+  lane.key = kAnyKeys;
+  lane.in_flight = 1;
+  return true;
+}
+
+// -- Answers
+
+std::optional<uint32_t> RequestOrder::finish(uint32_t number, Response& response,
+                                             std::vector<Answer>& others) {
+  if ((number & kOrderedBit) == 0) return number;
+  const Ticket ticket = ticket_of(number);
+  if (ticket >= gates_.end()) return std::nullopt;
+  Record& record = gates_[ticket];
+  if (record.is_answered) return std::nullopt;
+  if (record.is_in_lane) {
+    Lane& lane = lanes_.at(record.group);
+    if (--lane.in_flight == 0) due_.push_back(record.group);
+    if (region::is_outage(response)) refuse_lane(lane, response, others);
+    if (!lane.bundled.empty()) {
+      finish_bundle(lane, std::move(response), others);
+      return std::nullopt;
+    }
+    if (response.outcome == region::Outcome::done) lane.bundle_max = std::max<size_t>(lane.bundle_max, 2);
+  }
+  if (record.writes && is_failure_of_region(response))
+    refuse_followers(ticket, record.kind, response, others);
+  const uint32_t original = record.number;
+  gates_.note_answered(record);
+  return original;
+}
+
+// A bundle that was refused for the sake of some member is sent again in halves, until that member is alone.
+// So a full disk fails only the writes that need room.
+void RequestOrder::finish_bundle(Lane& lane, Response&& response, std::vector<Answer>& answers) {
+  if (response.outcome == region::Outcome::rejected && !region::is_outage(response) &&
+      response.code != Errc::behind) {
+    lane.bundle_max = lane.bundled.size() / 2;
+    lane.held.splice(lane.held.begin(), lane.bundled);
+    return;
+  }
+  lane.bundle_max = std::min(lane.bundle_max + 1 + lane.bundle_max / 4, Bundle::kRequestsMax);
+  std::vector<Response> responses = Bundle::split(lane.bundled, std::move(response));
+  auto own = responses.begin();
+  for (const Asked& member : std::exchange(lane.bundled, {})) conclude(member, std::move(*own++), answers);
+}
+
+// Answers a request that has not left by itself.
+void RequestOrder::conclude(const Asked& asked, Response&& response, std::vector<Answer>& answers) {
+  Record& record = record_of(asked);
+  if (record.writes && is_failure_of_region(response))
+    refuse_followers(ticket_of(asked.number), record.kind, response, answers);
+  answers.push_back({asked.slot, record.number, std::move(response)});
+  due_.push_back(record.group);
+  gates_.note_answered(record);
+}
+
+// Refuses the waiting entries of other kinds behind a failed write. These are failed writes themselves, so
+// all entries behind the first of them are refused.
+void RequestOrder::refuse_followers(Ticket failed, EntryKind kind, const Response& failure,
+                                    std::vector<Answer>& answers) {
+  if (lanes_.empty() || canary(Canary::entry_follows_failure)) return;
+  for (Ticket ticket = failed + 1; ticket < gates_.end(); ++ticket) {
+    Record& record = gates_[ticket];
+    if (record.is_answered || !record.is_in_lane || record.kind == EntryKind::none || record.kind == kind)
+      continue;
+    std::list<Asked>& held = lanes_.at(record.group).held;
+    const auto at =
+        std::ranges::find_if(held, [&](const Asked& one) { return ticket_of(one.number) >= ticket; });
+    if (at == held.end() || ticket_of(at->number) != ticket) continue;
+    answers.push_back({at->slot, record.number, region::rejected(code_after(failure), kFollowsFailedWrite)});
+    held.erase(at);
+    due_.push_back(record.group);
+    gates_.note_answered(record);
+    kind = EntryKind::none;
+  }
+}
+
+// The requests behind an outage fail with it, or each would wait for a timeout of its own. Requests that can
+// be served without a quorum stay.
+void RequestOrder::refuse_lane(Lane& lane, const Response& outage, std::vector<Answer>& answers) {
+  std::list<Asked> refused;
+  for (auto at = lane.held.begin(); at != lane.held.end();)
+    if (const auto one = at++; record_of(*one).key != kUnordered && !writes_weakly(one->request.w, node_))
+      refused.splice(refused.end(), lane.held, one);
+  const std::string why =
+      "not carried out, because an earlier command on its group of keys has failed: " + outage.message;
+  for (const Asked& one : refused) conclude(one, region::rejected(outage.code, why), answers);
+}
+
+}  // namespace atolldb::resp

@@ -1,0 +1,31 @@
+#pragma once
+// A group's step normally runs at the position of its last write (transaction_plan.h). A later write of one
+// group, such as an EXPIRE, could thus put that group behind a step that depends on it. These functions delay
+// the dependent steps (docs/internals/replication.md, rule 50).
+
+#include <deque>
+#include <functional>
+#include <span>
+#include <tuple>
+
+#include "region/resp/transaction_plan.h"
+
+namespace atolldb::resp {
+
+inline auto place_of(const Step& step) { return std::tuple(step.position, step.rank, step.turn); }
+
+// Moves the first step behind the second step, and behind all steps that were moved there before.
+using DelayStep = std::function<void(Step& step, const Step& behind)>;
+
+struct RenamedKey {
+  Step *source, *destination;
+};
+// Lets each destination commit before its source, so that a failure between the two loses no value. Returns
+// false if the renames form a cycle.
+bool delay_sources(std::span<const RenamedKey> renames, const DelayStep& delay);
+// Lets a step with a queue entry follow the steps with earlier writes, and sets Step::entry. If two steps
+// need to follow each other, the step that writes a string or hash before its entries goes first.
+void delay_entries(std::deque<Step>& steps, const std::vector<QueuedCommand>& commands,
+                   const DelayStep& delay);
+
+}  // namespace atolldb::resp

@@ -1,0 +1,112 @@
+// When the requests of a pipeline or transaction leave (rule 50).
+
+#include "region/request/refusals.h"
+#include "region/request/request_codec.h"
+#include "region/request/request_transaction.h"
+#include "tests/resp/fixture.h"
+
+namespace atolldb::resp {
+namespace {
+
+struct OrderFixture : Fixture {
+  OrderFixture() {
+    limits.pipeline_first = limits.pipeline_max;
+    node.placement = {{}, 16, true, kUsualWholeDatabases};
+    node.n = 3;
+    node.r = node.w = 2;
+    node.takes_transactions = [] { return true; };
+  }
+
+  void send_lines(BytesView lines) { get().receive(lines, asked); }
+  Response success_of(const Request& request) {
+    Response response{.found = true, .value = region::runs_script(request.op) ? ":1\r\n" : "", .number = 1};
+    CommandParser parser;
+    BytesView rest = region::is_transaction(request.op) ? BytesView(request.value) : BytesView();
+    for (; parser.parse(rest) == Parsed::command; parser.next()) {
+      if (parser.words().front().empty())
+        response.values.push_back(region::encode_responses({Response{.found = true, .number = 1}}));
+      else
+        (region::stays_open(request) ? kept[request.key.bytes()] : response.values).emplace_back(":1\r\n");
+      rest.remove_prefix(parser.size());
+    }
+    if (request.passes_holds && !region::stays_open(request)) response.values = kept[request.key.bytes()];
+    return response;
+  }
+  // Answers all requests, and returns their keys. A bar ends each round trip, and a star marks a bundle.
+  // Requests on open drafts are left out.
+  Bytes rounds() {
+    Bytes keys;
+    while (!asked.empty()) {
+      const size_t before = keys.size();
+      for (const Connection::Asked& one : std::exchange(asked, {})) {
+        if (!region::stays_open(one.request))
+          keys += one.request.key.bytes() + (region::arg::IsBundle::of(one.request) ? "* " : " ");
+        answer(one, success_of(one.request));
+      }
+      if (keys.size() > before) keys.back() = '|';
+    }
+    REQUIRE(get().idle());
+    return keys;
+  }
+
+  std::map<Bytes, std::vector<Bytes>> kept;  // the replies that wait for the commit of an open draft
+};
+
+}  // namespace
+
+TEST_CASE("order: commands are pipelined, each leaves after those that it must follow", "[resp]") {
+  const auto [lines, expected] = GENERATE(table<Bytes, Bytes>({
+      {"SET a 1\nGET b\nSET a 2\n", "a b a|"},
+      {"SET a 1\nGET {a}b\nSET a 2\nGET c\n", "a c|a*|"},
+      {"SELECT 1\nGET a\nSET b 1\nMGET a b\nEVAL x 1 c\nSELECT 2\nGET d\nGET d\n", "b* d d|"},
+      {"SELECT 1\nSET a 1\nLPUSH q a\nRPOP q\n", "a*|q|"},
+      {"SELECT 1\nATOLL.QUORUM 1 1\nSET a 1\nSET b 1\nSADD s b\n", "a b|s|"},
+      {"SET job 1\nLPUSH q job\nLLEN q\nSET b 1\n", "job b|q q|"},
+      {"GET a\nLPUSH q 1\nLTRIM q 0 1\nLPUSH q 2\n", "a q q q|"},
+      {"RPUSH job 1\nSADD s job\nZADD z 1 job\nEVAL x 1 q\n", "job|s|z|q|"},
+      {"MULTI\nSET {g}a 1\nSET {g}b 1\nEXEC\nGET {g}a\nMULTI\nDEL {g}c\nEXEC\nGET d\n", "{g}a*|d|"},
+      {"MULTI\nSET {g}a 1\nSET c 1\nSET {g}b 1\nEXEC\n", "c|{g}a|"},
+      {"MULTI\nHSET job a 1\nLPUSH q job\nEXPIRE job 9\nEXEC\n", "job|q|"},
+      {"MULTI\nRENAME a b\nRENAME b c\nEXPIRE c 9\nEXEC\n", "c|b|a|"},
+      {"MULTI\nRENAME a t\nRENAME b a\nRENAME t b\nEXEC\n", ""},
+  }));
+  OrderFixture f;
+  f.send_lines(lines);
+  INFO(lines);
+  CHECK(f.rounds() == expected);
+}
+
+TEST_CASE("order: a bulk load mixes jobs and entries, it takes few round trips", "[resp]") {
+  const Bytes record = GENERATE("HSET j# a 1\nLPUSH q #\n", "SET j# 1\nSADD s# #\nEXPIRE s# 9\n",
+                                "HSET j# a 1\nZADD z 1 #\nSADD s #\nRPUSH l# 1\n");
+  OrderFixture f;
+  Bytes lines = GENERATE("", "SELECT 1\n");
+  for (int number = 0; number < 200; ++number)
+    for (const char letter : record) lines += letter == '#' ? std::to_string(number) : Bytes(1, letter);
+  f.send_lines(lines);
+  CHECK(std::ranges::count(f.rounds(), '|') <= 4);
+}
+
+TEST_CASE("order: a bundle is refused, only the command that causes this fails", "[resp]") {
+  OrderFixture f;
+  f.send_lines("SELECT 1\nDEL a\nSET b large\nDEL c\nDEL d\n");
+  while (!f.asked.empty()) {
+    const Connection::Asked one = f.next();
+    const bool needs_room = one.request.value.find("large") != Bytes::npos;
+    f.answer(one, needs_room ? region::rejected(Errc::full, "disk") : f.success_of(one.request));
+  }
+  CHECK(f.output() == "+OK\r\n:1\r\n-FULL disk\r\n:1\r\n:1\r\n");
+}
+
+TEST_CASE("order: a write fails, entries are refused until the client can know of it", "[resp]") {
+  const Bytes entry = GENERATE("LPUSH q job\n", "PUBLISH q job\n", "MULTI\nSADD q job\nEXEC\n");
+  OrderFixture f;
+  f.send_lines(GENERATE("SET job 1\n", "MULTI\nSET job 1\nSET b 1\nEXEC\n") + entry);
+  f.answer(f.next(), region::uncertain(Errc::unavailable, "lost"));
+  CHECK(f.rounds().empty());
+  CHECK_THAT(f.output(), Catch::Contains("UNAVAILABLE not carried out"));
+  f.send_lines(entry);
+  CHECK(f.rounds() == "q|");
+}
+
+}  // namespace atolldb::resp

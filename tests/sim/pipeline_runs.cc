@@ -1,0 +1,129 @@
+#include "tests/sim/pipeline_runs.h"
+
+#include <map>
+
+#include "region/request/refusals.h"
+#include "region/request/request_transaction.h"
+#include "region/resp/connection.h"
+#include "tests/sim/replica_stage.h"
+
+namespace atolldb::sim {
+namespace {
+
+// A Redis client is connected to machine y.
+class PipelineStage : public ReplicaStage {
+ public:
+  PipelineStage(uint64_t seed, bool by_slots) : ReplicaStage(options_with(seed, by_slots)) {
+    node_.placement = world.topology().placement;
+    node_.takes_transactions = [] { return true; };
+  }
+
+  // Another client's transaction delays all writes of the key for 2 seconds.
+  void hold(const Bytes& key) {
+    region::Request part = request(Op::transaction, key);
+    part.args = {Bytes(), "holder"};
+    set_flag(part, region::TransactionFlag::uncommitted);
+    set_flag(part, region::TransactionFlag::stays_open);
+    call(z, std::move(part));
+  }
+  void send_lines(BytesView commands) { connection_.receive(commands, asked_); }
+  void lose_first_request() {
+    const resp::Asked lost = std::move(asked_.front());
+    asked_.erase(asked_.begin());
+    connection_.answer(lost.slot, lost.number, region::uncertain(Errc::timeout, "no reply"), asked_);
+  }
+  // Returns the replies that arrive in this time.
+  Bytes serve(Duration time) {
+    const auto pump = [this] {
+      for (resp::Asked& one : std::exchange(asked_, {})) {
+        const auto answer = [this, slot = one.slot, number = one.number](const region::Response* response) {
+          if (response != nullptr) connection_.answer(slot, number, region::Response(*response), asked_);
+        };
+        world.request(y, std::move(one.request), answer, "client1");
+      }
+      return connection_.idle();
+    };
+    world.run_until(pump, time, Duration::micros(100));
+    Bytes replies;
+    for (const Bytes& part : connection_.take_output()) replies += part;
+    return replies;
+  }
+  int64_t queued() { return call(z, request(Op::llen, "queue")).number; }
+
+ private:
+  static WorldOptions options_with(uint64_t seed, bool by_slots) {
+    WorldOptions out = options(seed);
+    out.by_slots = by_slots;
+    return out;
+  }
+
+  resp::Node node_;
+  resp::Connection connection_{1, {}, node_, dice, {.pipeline_first = 64}};
+  std::vector<resp::Asked> asked_;
+};
+
+void group_keeps_order(uint64_t seed) {
+  PipelineStage s(seed, true);
+  s.hold("user");
+  s.send_lines("SET user 1\nSET {user}:name 2\nSET other 3\n");
+  s.serve(Duration::millis(200));
+  expect(s.held(s.x, "{user}:name").empty(), "a write overtakes an earlier write of its group");
+  expect(s.held(s.x, "other") == "3", "a write waits for another group");
+  expect(s.serve(Duration::seconds(5)) == "+OK\r\n+OK\r\n+OK\r\n", "the writes do not succeed");
+}
+
+void entry_waits_for_job(uint64_t seed) {
+  PipelineStage s(seed, seed % 2 == 0);
+  s.hold("job");
+  s.send_lines("SET job 1\nLPUSH queue job\nSET other 3\n");
+  s.serve(Duration::millis(200));
+  expect(s.queued() == 0, "a queue entry overtakes its job");
+  expect(s.held(s.x, "other") == "3", "a write of another key waits behind the entry");
+  expect(s.serve(Duration::seconds(5)) == "+OK\r\n:1\r\n+OK\r\n", "the writes do not succeed");
+}
+
+void entry_fails_with_job(uint64_t seed) {
+  PipelineStage s(seed, seed % 2 == 0);
+  s.send_lines("SET job 1\nLPUSH queue job\n");
+  s.lose_first_request();
+  const Bytes replies = s.serve(Duration::seconds(1));
+  expect(s.queued() == 0 && replies.find("\n-TIMEOUT not carried out") != Bytes::npos,
+         "a queue entry goes ahead without its job");
+}
+
+// The seed chooses how far the bundle has come when its coordinator dies.
+void bundle_survives_failover(uint64_t seed) {
+  PipelineStage s(seed, true);
+  s.send_lines("INCR {g}a\nINCR {g}b\nGET {g}a\nINCR {g}a\n");
+  Bytes replies = s.serve(Duration::micros(200 * static_cast<int64_t>(1 + seed % 8)));
+  s.world.kill(s.x, false);
+  s.send_lines("INCR {g}b\nINCR {g}a\n");
+  replies += s.serve(Duration::seconds(10));
+  expect(replies == ":1\r\n:1\r\n$1\r\n1\r\n:2\r\n:2\r\n:3\r\n",
+         "the commands do not run once and in order: " + replies);
+}
+
+const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_pipelines() {
+  static const std::map<std::string, void (*)(uint64_t), std::less<>> runs{
+      {"pipeline: group", group_keeps_order},
+      {"pipeline: entry", entry_waits_for_job},
+      {"pipeline: failed job", entry_fails_with_job},
+      {"pipeline: failover", bundle_survives_failover}};
+  return runs;
+}
+
+}  // namespace
+
+std::vector<std::string> pipeline_runs() {
+  std::vector<std::string> names;
+  for (const auto& [name, run] : runs_of_pipelines()) names.push_back(name);
+  return names;
+}
+
+std::optional<std::string> run_pipeline(std::string_view name, uint64_t seed) {
+  const auto run = runs_of_pipelines().find(name);
+  ensure(run != runs_of_pipelines().end(), "a scripted run has one of the listed names");
+  return what_fails([&] { run->second(seed); });
+}
+
+}  // namespace atolldb::sim
