@@ -79,6 +79,7 @@ void read_meets_uncommitted_key(uint64_t seed) {
 // Each of the two counters has an uncommitted increment at all times, unless the increments wait.
 void script_beside_increments(uint64_t seed) {
   OneGroup s(seed);
+  s.world.use_old_clients();
   std::vector<OneGroup::Answer> increments;
   const auto increment = [&] {
     for (const char* key : {"b", "c"})
@@ -136,6 +137,21 @@ void script_pauses_with_keys(uint64_t seed) {
   expect(s.get(s.y, "b") == "2" && s.get(s.y, "later") == "11", "a paused script has lost a write");
 }
 
+// The long read would see "b" from before the script, and "c" from after it.
+void reads_meet_paused_script(uint64_t seed) {
+  OneGroup s(seed);
+  const auto script = s.script({"a"}, "redis.call('MSET','b',1,'c',1)" + OneGroup::pauses());
+  const auto read = [&](const Bytes& between) {
+    return s.start(s.x, OneGroup::program(region::Op::script_read, {"b"},
+                                          "local n = redis.call('EXISTS','b')" + between +
+                                              " return n + redis.call('EXISTS','c')"));
+  };
+  expect(read({})->value == ":0\r\n", "a short read of several keys has waited for a script");
+  const auto long_read = read(OneGroup::pauses());
+  s.finish({script, long_read});
+  expect(long_read->value == ":2\r\n", "a long read has seen a part of a script");
+}
+
 void write_meets_pending_reader(uint64_t seed) {
   OneGroup s(seed);
   s.withhold("copy");
@@ -149,6 +165,7 @@ void write_meets_pending_reader(uint64_t seed) {
 void update_meets_many_scripts(uint64_t seed) {
   OneGroup s(seed, 2);
   std::vector<OneGroup::Answer> scripts;
+  scripts.reserve(20);
   for (int i = 0; i < 20; ++i)
     scripts.push_back(
         s.script({i % 2 == 0 ? "a" : "b"}, OneGroup::pauses(), Duration::millis(i == 0 ? 50 : 0)));
@@ -212,6 +229,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules(
       {"schedule: crossing", scripts_cross},
       {"schedule: shared update", scripts_share_update},
       {"schedule: pause", script_pauses_with_keys},
+      {"schedule: reads", reads_meet_paused_script},
       {"schedule: pending reader", write_meets_pending_reader},
       {"schedule: arrival", update_meets_many_scripts},
       {"schedule: listing", script_lists_keys},

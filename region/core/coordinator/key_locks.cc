@@ -24,9 +24,10 @@ bool is_admitted_by(const Request& request, const KeyClaim& hold) {
          (!hold.blocks_reads || (is_transaction(request.op) && hold.holder == name_of_transaction(request)));
 }
 
-bool yields_to_arrivals(const Request& request) {
-  return (is_yielding(request) || runs_script(request.op) || uses_group(request)) && !request.passes_holds &&
-         !canary(Canary::arrival_reserves_nothing);
+bool yields_to_arrivals(const KeyLocks::Asker& asker) {
+  const Request& request = asker.request;
+  return !asker.is_short_read() && (is_yielding(request) || runs_script(request.op) || uses_group(request)) &&
+         !request.passes_holds && !canary(Canary::arrival_reserves_nothing);
 }
 }  // namespace
 
@@ -37,9 +38,10 @@ bool may_take_from_woken(const Request& request) {
          !arg::MayBlock::of(request) && !arg::IsWoken::of(request);
 }
 
-bool KeyLocks::passes_tickets(const Request& request) const {
-  return request.passes_holds || is_woken_pop(request) || step_of(request) == MoveStep::finish ||
-         members.is_holder(request);
+bool KeyLocks::passes_tickets(const Asker& asker) const {
+  const Request& request = asker.request;
+  return asker.is_short_read() || request.passes_holds || is_woken_pop(request) ||
+         step_of(request) == MoveStep::finish || members.is_holder(request);
 }
 
 bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView key) const {
@@ -50,12 +52,12 @@ bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView 
   switch (other.state()) {
     case KeyClaim::State::waiting:
       return (other.ticket < asker.ticket || canary(Canary::places_without_tickets)) && !is_simple_read &&
-             !passes_tickets(request) && !canary(Canary::undone_draft_has_no_places);
+             !passes_tickets(asker) && !canary(Canary::undone_draft_has_no_places);
     case KeyClaim::State::running:
       if (canary(Canary::transaction_overtaken) && !runs_on_draft(request.op)) return false;
       if (canary(Canary::paused_draft_has_one_key) && key != other.home()) return false;
       // The draft has checked its watches already, so no other transaction may claim the watched keys now.
-      return !is_simple_read || request.op == Op::watch || other.blocks_reads;
+      return !(is_simple_read || asker.is_short_read()) || request.op == Op::watch || other.blocks_reads;
     case KeyClaim::State::held:
       if (canary(Canary::open_draft_holds_nothing) && !other.blocks_reads) return false;
       return !is_admitted_by(request, other) &&
@@ -83,7 +85,7 @@ bool KeyLocks::waits_for_woken(const Request& request, const Key& key) const {
 
 bool KeyLocks::is_kept(const Asker& asker, const Key& key) const {
   return claims.any_on(key, [&](const KeyClaim& other) { return is_blocked_by(asker, other, key); }) ||
-         (!arrivals_.empty() && yields_to_arrivals(asker.request) && arrivals_.contains(key)) ||
+         (!arrivals_.empty() && yields_to_arrivals(asker) && arrivals_.contains(key)) ||
          (work_.awaited.may_reserve_any() && waits_for_woken(asker.request, key));
 }
 
@@ -121,7 +123,7 @@ bool KeyLocks::blocks_group(const Asker& asker) const {
          partition_.data().is_half_merged() ||
          (!reads_key(asker.request.op) &&
           std::ranges::any_of(partition_.commits.uncommitted(), may_be_lost)) ||
-         (yields_to_arrivals(asker.request) && std::ranges::any_of(arrivals_, is_awaited));
+         (yields_to_arrivals(asker) && std::ranges::any_of(arrivals_, is_awaited));
 }
 
 // A failover may lose this region's uncommitted updates, yet keep a script or transaction that has read them.

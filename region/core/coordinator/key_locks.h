@@ -42,6 +42,13 @@ class KeyLocks {
     const Request& request;
     uint64_t ticket;
     const KeyClaim* claim = nullptr;  // The request's own claim does not block it.
+    bool pauses = false;              // The request is known to need more than one turn.
+
+    // A read of several keys that ends in its first turn passes other drafts, as a read of one key does.
+    bool is_short_read() const {
+      return !pauses && uses_group(request) && is_plain_read(request) && !is_uncommitted(request) &&
+             !request.passes_holds;
+    }
   };
   struct Hold {
     Instant until;
@@ -61,7 +68,7 @@ class KeyLocks {
   bool is_unsettled(const Request& request, const Key& key) const;
   bool has_own_uncommitted(KeyView key) const;
   // Returns whether the request goes ahead of older requests on several keys, which may be waiting for it.
-  bool passes_tickets(const Request& request) const;
+  bool passes_tickets(const Asker& asker) const;
   // Returns whether a paused script or transaction has the key. No other update may change the key then.
   bool is_in_transaction(KeyView key) const { return claims.has(key, KeyClaim::State::running); }
   bool blocks_weak_write(KeyView key) const;

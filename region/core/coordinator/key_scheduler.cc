@@ -147,6 +147,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   if (!term_.work.kept_replies.has_room_for(first->request, batch.reply_bytes()))
     return fail_first(key, {Errc::busy, kNoRoomToKeepReplies});
   if (ran->progress == Batch::Progress::paused) {
+    if (!waits_.try_pause(*first)) return start_again(key, *first);
     line_up(*open);
     first->has_long_script |= open->place != nullptr;
     if (!may_leave_queue) return pause(key, *first);

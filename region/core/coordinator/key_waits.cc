@@ -244,7 +244,7 @@ std::optional<uint64_t> KeyWaits::first_ticket(const Key& key) const {
 bool KeyWaits::is_busy(const KeyLocks::Asker& asker, const Key& key) const {
   return key != asker.request.key &&
          (locks_.blocks_key(asker, key) ||
-          (first_ticket(key).value_or(UINT64_MAX) < asker.ticket && !locks_.passes_tickets(asker.request)));
+          (first_ticket(key).value_or(UINT64_MAX) < asker.ticket && !locks_.passes_tickets(asker)));
 }
 
 bool KeyWaits::is_any_busy(const KeyLocks::Asker& asker, KeyClaim& claim) const {
@@ -257,7 +257,7 @@ bool KeyWaits::is_any_busy(const KeyLocks::Asker& asker, KeyClaim& claim) const 
            node_.topology.placement.are_in_one_group(queue.first, claim.home());
   };
   return locks_.blocks_group(asker) ||
-         (!locks_.passes_tickets(asker.request) && std::ranges::any_of(waiting_, is_older));
+         (!locks_.passes_tickets(asker) && std::ranges::any_of(waiting_, is_older));
 }
 
 // Returns whether the first request of a queue cannot run. A request that has begun has its keys already.
@@ -265,7 +265,7 @@ bool KeyWaits::must_wait(Waiter& first) {
   if (is_held_back(first.request)) return true;
   if (first.batch) return false;
   claim_declared(first);
-  const KeyLocks::Asker asker{first.request, first.ticket, first.claim.get()};
+  const KeyLocks::Asker asker = first.asker();
   KeyClaim* held = locks_.held_by(first.request);
   return locks_.blocks(asker) || (first.claim && is_any_busy(asker, *first.claim)) ||
          (held != nullptr && is_any_busy(asker, *held));
@@ -278,7 +278,7 @@ bool KeyWaits::take_key(Waiter& running, KeyView key) {
   claim.add(key);
   const Key& met = claim.busy_key.emplace(key);
   if (was_whole) return !locks_.is_unsettled(running.request, met);
-  const KeyLocks::Asker asker{running.request, running.ticket, &claim};
+  const KeyLocks::Asker asker = running.asker();
   if (claim.is_whole() ? is_any_busy(asker, claim) : is_busy(asker, met)) return false;
   return is_plain_read(running.request) ||
          !(claim.is_whole() ? locks_.is_any_held(claim) : locks_.is_held(met));
@@ -288,8 +288,15 @@ bool KeyWaits::take_group(Waiter& running) {
   KeyClaim& claim = claim_of(running);
   if (claim.is_whole() || canary(Canary::listing_takes_no_group)) return true;
   claim.add_whole_group();
-  return !is_any_busy({running.request, running.ticket, &claim}, claim) &&
+  return !is_any_busy(running.asker(), claim) &&
          (is_plain_read(running.request) || !locks_.is_any_held(claim));
+}
+
+bool KeyWaits::try_pause(Waiter& running) {
+  if (!running.asker().is_short_read()) return true;
+  running.pauses = true;
+  KeyClaim& claim = claim_of(running);
+  return !(locks_.blocks(running.asker()) || is_any_busy(running.asker(), claim));
 }
 
 // -- Holds

@@ -50,9 +50,12 @@ class KeyWaits {
     // These are the keys that the request has declared or met so far, or nullptr for Request::key alone.
     std::shared_ptr<KeyClaim> claim = nullptr;
     bool has_declared = false;  // The declared keys have been added to `claim`.
+    bool pauses = false;        // See KeyLocks::Asker.
     uint8_t expiries = 0;       // The request has started again so often because one of its keys had expired.
     std::shared_ptr<KeyBatch> batch = nullptr;  // This is set once the request has begun.
     bool has_long_script = false;  // The request's timeout does not allow for a script that pauses.
+
+    KeyLocks::Asker asker() const { return {request, ticket, claim.get(), pauses}; }
   };
   using Execute = std::function<void(const Request& request, const ReplyTo& to, Instant deadline)>;
 
@@ -143,6 +146,8 @@ class KeyWaits {
   // busy.
   bool take_key(Waiter& running, KeyView key);
   bool take_group(Waiter& running);
+  // Returns false if the request has passed others as a short read, and therefore has to be undone.
+  bool try_pause(Waiter& running);
   KeyClaim& claim_of(Waiter& waiter);
   // Drops the request's draft. The request then waits for all keys of its claim.
   void undo(Waiter& waiter);
