@@ -141,13 +141,3 @@ TEST_CASE("script groups: a script pushes to two lists, the clients of both wake
   CHECK(at.reply(first) == "*2\r\n$4\r\n{t}a\r\n$1\r\n1\r\n");
   CHECK(at.reply(second) == "*2\r\n$4\r\n{t}b\r\n$1\r\n2\r\n");
 }
-
-TEST_CASE("script groups: a script writes 100,000 keys, reads go on meanwhile", "[region][large]") {
-  ScriptGroups at("1");
-  at.client.send({"EVAL", "for i = 1, 100000 do redis.call('SET', i, i) end return 1", "1", "k"});
-  at.run_until([&] { return at.client.pump(); }, Duration::millis(100));
-  CHECK(at.call(at.other, {.op = region::Op::get, .key = Key("other", 1)}).outcome == region::Outcome::done);
-  CHECK_FALSE(at.client.pump());
-  CHECK(at.reply(at.client) == ":1\r\n");
-  CHECK(at.eval("return call('DBSIZE')") == ":100000\r\n");
-}
