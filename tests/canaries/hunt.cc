@@ -12,6 +12,7 @@
 #include "tests/sim/expiry_runs.h"
 #include "tests/sim/failover_runs.h"
 #include "tests/sim/fold_runs.h"
+#include "tests/sim/group_runs.h"
 #include "tests/sim/healing_runs.h"
 #include "tests/sim/move_runs.h"
 #include "tests/sim/pipeline_runs.h"
@@ -253,6 +254,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("pipeline: ")) {
     const auto wrong = sim::run_pipeline(where, seed);
     return wrong ? Catch{"pipelines", *wrong} : Catch{};
+  }
+  if (where.starts_with("group: ")) {
+    const auto wrong = sim::run_group(where, seed);
+    return wrong ? Catch{"G15", *wrong} : Catch{};
   }
   if (where.starts_with("move: ")) {
     const auto wrong = sim::run_move(where, seed);

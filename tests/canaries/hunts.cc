@@ -103,7 +103,17 @@ const std::vector<Hunt>& hunts() {
       {Canary::takeover_gives_no_verdict, "commit: late condition, failover", 1, 3},  // hazard 52
       {Canary::late_condition_holds, "commit: late condition", 1, 3},                 // hazard 52
       {Canary::verdict_overtaken, "conditions", 1, 20},
-      {Canary::rivals_both_hold, "rivals", 1, 400},           // hazard 52
+      {Canary::rivals_both_hold, "rivals", 1, 400},  // hazard 52
+      {Canary::rivals_by_key, "group: write skew", 1, 1},
+      {Canary::rivals_within_epoch, "group: one epoch", 1, 1},
+      {Canary::write_passes_inherited, "group: inherited write", 1, 1},
+      {Canary::arrival_passes_context, "group: lost job", 1, 1},
+      {Canary::arrival_passes_own_group, "group: waiting job", 1, 1},
+      {Canary::held_without_pending, "group: inherited job", 1, 1},
+      {Canary::wanted_ignored, "group: inherited job", 1, 1},
+      {Canary::arrival_logged_early, "group: uncommitted job", 1, 1},
+      {Canary::pending_logged_early, "group: uncommitted job, script", 1, 1},
+      {Canary::far_scan_anywhere, "group: sync from a follower", 1, 1},
       {Canary::outcome_enters_no_epoch, "outcomes", 1, 100},  // hazard 52
       {Canary::entered_not_logged, "absence: read", 1, 1},
       {Canary::read_before_entered, "absence: slow disk", 1, 5},

@@ -7,6 +7,7 @@
 #include "tests/resp/encode.h"
 #include "tests/sim/claim.h"
 #include "tests/sim/field_key.h"
+#include "tests/sim/group_load.h"
 #include "tests/sim/transaction_load.h"
 
 namespace atolldb::sim {
@@ -133,6 +134,7 @@ region::Request Driver::request_of(const Client& client, const Operation& operat
   request.args = watches ? std::vector{client.watch_token} : operation.elements;
   if (runs_in_transaction(plan_, operation)) put_into_transaction(request);
   request.amount = operation.amount;
+  if (is_of_bank(operation.key) && is_program(request.op)) widen_to_group(request);
   request.local = operation.local;
   request.r = operation.r;
   request.w = operation.w;

@@ -192,6 +192,7 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
     of_partition_[raw(write.partition)].push_back(write.index);
     updates_.push_back(std::move(write));
   }
+  for (const crdt::Section& section : delta->more) by_key_[section.key.bytes()].push_back(index);
   if (updates_[index].followers > 0) probes_.hit(Probe::writes_batched);
   return index;
 }

@@ -34,6 +34,7 @@ inline bool is_field_key(const Bytes& key) {
 inline Key key_of(const Bytes& key) {
   if (is_dated(key)) return {key, database_of_dated(key)};
   constexpr uint8_t kAnotherDatabase = 5;
+  if (is_of_bank(key) && key.find('{') == Bytes::npos) return {key, kAnotherDatabase};
   const bool elsewhere = key.size() > 1 && key[0] == 'x' && (key[1] - '0') % 2 == 1;
   return {is_field_key(key) ? key.substr(0, key.rfind('.')) : key, elsewhere ? kAnotherDatabase : uint8_t{0}};
 }

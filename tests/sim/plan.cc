@@ -7,6 +7,7 @@
 #include "tests/sim/digits.h"
 #include "tests/sim/field_key.h"
 #include "tests/sim/gone_load.h"
+#include "tests/sim/group_load.h"
 #include "tests/sim/list_load.h"
 #include "tests/sim/script_load.h"
 #include "tests/sim/transaction_load.h"
@@ -141,6 +142,8 @@ class LoadMaker {
         return sorted_sets_.draw(op, prefix_, regions_, reads, deletes, dice);
       case LoadKind::lists:
         return draw_list(op, prefix_, keys_, reads, deletes, dice);
+      case LoadKind::groups:
+        return groups_.draw(op, prefix_, std::min(keys_, 2U), regions_, reads, dice);
       case LoadKind::count_:
         return;
     }
@@ -148,8 +151,8 @@ class LoadMaker {
 
  private:
   static std::string prefix(LoadKind kind) {
-    static constexpr const char* kNames[] = {"r", "c", "s", "h", "m", "l",  "p",  "n", "x",
-                                             "t", "d", "g", "e", "z", "dr", "et", "y", "eq"};
+    static constexpr const char* kNames[] = {"r", "c", "s", "h", "m",  "l",  "p", "n",  "x", "t",
+                                             "d", "g", "e", "z", "dr", "et", "y", "eq", "eg"};
     return kNames[static_cast<size_t>(kind)];
   }
   static void read(PlannedOperation& op, region::Op kind) { op.op = kind; }
@@ -271,6 +274,7 @@ class LoadMaker {
   }
 
   SortedSetLoad sorted_sets_;
+  GroupLoad groups_;
   Load load_;
   std::string prefix_;
   uint32_t regions_, keys_ = 1;
@@ -297,7 +301,8 @@ std::vector<Load> draw_loads(const Scenario& scenario, Prng& dice) {
   std::vector<Load> out = scenario.first_loads;
   do {
     for (size_t kind = 0; kind < kLoadKinds; ++kind)
-      if (dice.chance(scenario.chosen_percent, 100))
+      if ((scenario.by_slots || static_cast<LoadKind>(kind) != LoadKind::groups) &&
+          dice.chance(scenario.chosen_percent, 100))
         out.push_back(draw_load(static_cast<LoadKind>(kind), dice));
   } while (out.empty());
   return out;
@@ -537,7 +542,8 @@ std::string describe(const Plan& plan) {
          " R=" + number(w.r) + " W=" + number(w.w) + ", " + number(w.partitions) + " partitions, " +
          number(plan.clients) + " clients, " + number(plan.operations.size()) + " operations, " +
          number(plan.faults.size()) + " faults in " +
-         number(static_cast<uint64_t>(plan.ends.ns / 1'000'000'000)) + " s" +
+         number(static_cast<uint64_t>(plan.ends.ns / 1'000'000'000)) + " s" + (w.by_slots ? ", slots" : "") +
+         (w.whole_databases == UINT16_MAX ? ", all whole" : "") +
          (w.folds.delay == kFastFolds.delay ? ", fast folds" : "") +
          (w.clears.merged_at_once_max < 10 ? ", merges in steps" : "") +
          (w.strict_disks ? ", strict disks" : "") + (w.clears.at_once_max < 10 ? ", clears in steps" : "") +

@@ -368,6 +368,8 @@ class Runner {
     evidence.equal_pairs = equal_pairs_;
     for (uint32_t r = 0; r < plan_.world.regions; ++r)
       if (faults_.lost(r)) evidence.lost_regions.push_back(r);
+    for (const FaultKind kind : {FaultKind::lost_disks, FaultKind::return_region})
+      if (faults_.counts().done[static_cast<size_t>(kind)] > 0) evidence.has_recovered_region = true;
     evidence.kept = faults_.kept();
     evidence.safe_until = safe_moments();
     evidence.calm = faults_.calm_times(world_.now());
@@ -488,29 +490,13 @@ class Runner {
 RunResult run(const Plan& plan, const RunOptions& options) { return Runner(plan, options).run(); }
 
 const std::vector<Check>& all_checks() {
-  static const std::vector<Check> kChecks{check_unique_dots,
-                                          check_durable,
-                                          check_nothing_lost,
-                                          check_exactly_once,
-                                          check_rejected,
-                                          check_causality,
-                                          check_no_resurrection,
-                                          check_linearizable,
-                                          check_counters,
-                                          check_sessions,
-                                          check_expiry,
-                                          check_deadlines,
-                                          check_stamps,
-                                          check_available,
-                                          check_convergent,
-                                          check_turns,
-                                          check_verdicts,
-                                          check_scripts,
-                                          check_transactions,
-                                          check_sorted_sets,
-                                          check_lists,
-                                          check_absences,
-                                          check_expiry_loses_nothing};
+  static const std::vector<Check> kChecks{
+      check_unique_dots, check_durable,   check_nothing_lost,    check_exactly_once,
+      check_rejected,    check_causality, check_no_resurrection, check_linearizable,
+      check_counters,    check_sessions,  check_expiry,          check_deadlines,
+      check_stamps,      check_available, check_convergent,      check_turns,
+      check_verdicts,    check_scripts,   check_transactions,    check_sorted_sets,
+      check_lists,       check_groups,    check_absences,        check_expiry_loses_nothing};
   return kChecks;
 }
 

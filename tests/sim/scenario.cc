@@ -15,9 +15,9 @@ using topology::Section;
 using topology::Value;
 
 constexpr const char* kLoadNames[kLoadKinds] = {
-    "register", "counter",     "set",      "churn",        "mixed",       "collection",
-    "map",      "conditional", "restored", "expiring",     "dated",       "gone",
-    "scripts",  "reset",       "renewed",  "transactions", "sorted_sets", "lists"};
+    "register",    "counter",      "set",         "churn", "mixed", "collection", "map",
+    "conditional", "restored",     "expiring",    "dated", "gone",  "scripts",    "reset",
+    "renewed",     "transactions", "sorted_sets", "lists", "groups"};
 
 // A number, or [least, most].
 void span(const Section& section, std::string_view key, uint64_t min, uint64_t max, Span& out) {
@@ -95,7 +95,7 @@ Load read_load(const Section& section) {
   const std::string expected =
       "\"register\", \"counter\", \"set\", \"churn\", \"mixed\", \"collection\", \"map\", \"conditional\", "
       "\"restored\", \"expiring\", \"dated\", \"gone\", \"scripts\", \"reset\", \"renewed\", "
-      "\"transactions\", \"sorted_sets\" or \"lists\"";
+      "\"transactions\", \"sorted_sets\", \"lists\" or \"groups\"";
   const std::string kind = section.required_text("kind", expected);
   size_t at = 0;
   while (at < kLoadKinds && kind != kLoadNames[at]) ++at;
@@ -173,6 +173,7 @@ Result<Scenario> parse_scenario(std::string_view toml, std::string_view file) {
     if (const auto section = root.table("run", "a table [run]")) read_run(*section, out);
     if (const auto section = root.table("faults", "a table [faults]")) read_faults(*section, out);
     for (const Section& section : root.tables("load")) out.loads.push_back(read_load(section));
+    for (const Load& load : out.loads) out.by_slots = out.by_slots || load.kind == LoadKind::groups;
     return out;
   } catch (const Invalid& invalid) {
     return invalid.error;

@@ -46,6 +46,7 @@ enum class LoadKind : uint8_t {
   transactions,  // transactions and watches on keys of their own (transaction_load.h)
   sorted_sets,   // sorted sets and decimal increments (zset_load.h)
   lists,         // queues on keys of their own (list_load.h)
+  groups,        // transfers and queues on several keys; it needs slots (group_load.h)
   count_
 };
 inline constexpr size_t kLoadKinds = static_cast<size_t>(LoadKind::count_);

@@ -29,6 +29,7 @@ inline constexpr uint32_t kLimiterStart = 256;
 inline constexpr std::string_view kFail = "fail";
 
 inline bool is_scripted(const Bytes& key) { return key.starts_with('e'); }
+inline bool is_of_bank(const Bytes& key) { return key.starts_with("eg"); }  // group_load.h
 constexpr bool has_one_region(ScriptKind kind) { return kind < ScriptKind::limiter; }
 
 inline ScriptKind script_kind_of(const Bytes& key) {

@@ -14,6 +14,8 @@ class Swarm {
   explicit Swarm(uint64_t seed) : seed_(seed), dice_(seed ^ 0x737761726d) {
     scenario_.chosen_percent = 20 + static_cast<uint32_t>(dice_.below(45));
     scenario_.long_names = seed % 7 == 0;
+    scenario_.by_slots = seed % 5 != 0;
+    if (seed % 5 == 1) scenario_.whole_databases = UINT16_MAX;
     scenario_.regions = {1, 3};
     scenario_.nodes = {1, 5};
     scenario_.partitions = {1, 4};

@@ -38,7 +38,8 @@ TransactionKind transaction_kind_of(const Bytes& key) {
 }
 
 bool begins_with_watch(region::Op op, const Bytes& key) {
-  return op == region::Op::transaction && transaction_kind_of(key) == TransactionKind::watched;
+  return op == region::Op::transaction && is_transacted(key) &&
+         transaction_kind_of(key) == TransactionKind::watched;
 }
 
 void draw_transaction(PlannedOperation& op, const Bytes& prefix, uint32_t keys, bool reads, Prng& dice) {

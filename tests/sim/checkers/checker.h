@@ -78,6 +78,7 @@ struct Evidence {
   std::vector<uint32_t> lost_regions;      // for good
   std::vector<crdt::DotSet> kept;          // by partition, if any was lost: what others had settled of those
   std::map<uint32_t, Instant> safe_until;  // by region that was given up: earlier answers still hold
+  bool has_recovered_region = false;       // Some region has lost W disks, and has recovered from the others.
   std::vector<Calm> calm;
   // Most machines' clocks are no further ahead of true time, and all can hear each other; nothing: who knows.
   std::optional<Duration> clocks_ahead_max;
@@ -113,6 +114,7 @@ Verdict check_linearizable(const Evidence& evidence);          // G7
 Verdict check_counters(const Evidence& evidence);              // G7, counters
 Verdict check_sessions(const Evidence& evidence);              // G8
 Verdict check_unique_dots(const Evidence& evidence);           // G12
+Verdict check_groups(const Evidence& evidence);                // G15
 Verdict check_expiry(const Evidence& evidence);                // keys that expire
 Verdict check_deadlines(const Evidence& evidence);             // when they do
 Verdict check_rejected(const Evidence& evidence);              // a rejected write never happens

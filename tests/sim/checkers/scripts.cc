@@ -63,7 +63,7 @@ Verdict check_scripts(const Evidence& e) {
   Verdict verdict{"scripts"};
   std::map<Bytes, ScriptHistory> histories;
   for (const Operation& o : e.expiring)
-    if (is_scripted(o.key) && !is_transacted(o.key) && !is_queue(o.key))
+    if (is_scripted(o.key) && !is_transacted(o.key) && !is_queue(o.key) && !is_of_bank(o.key))
       add_to(histories.try_emplace(o.key, ScriptHistory{e, o.key, {}, {}}).first->second, o, verdict);
   for (auto& [key, history] : histories) {
     if (e.converged) history.sights.push_back({nullptr, text_of(e.scripted.at(key))});

@@ -1,0 +1,58 @@
+#pragma once
+// The load `groups`, which needs placement by slots. Its keys are among those of scripts (script_key.h), so
+// that the checkers of plain operations leave them alone. A key is the name of its *bank*, a colon, and one
+// of these:
+//
+//   a0 to a3   accounts: two strings, a counter, and a field of a hash
+//   h0 to h3   for each account, the list of its transfers
+//   j0 to j5   jobs, each written by one plain SET
+//   bits       a counter to which each plain increment adds another power of two
+//   queue      a list that gets plain pushes
+//   taken      a list to which scripts and transactions move the items of the queue
+//
+// A bank is a hash tag, or lies in a whole database. One region writes it, unless its name ends with
+// "shared". All regions read it as a whole. Every write is named by the id of its operation.
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "crdt/base/prng.h"
+#include "tests/sim/plan.h"
+
+namespace atolldb::sim {
+
+inline constexpr size_t kAccounts = 4, kStringAccounts = 2, kJobs = 6;
+// A read of a bank has one reply for each key, in the order of the list above.
+inline constexpr size_t kHistoriesAt = kAccounts, kJobsAt = 2 * kAccounts, kBitsAt = kJobsAt + kJobs,
+                        kBankKeys = kBitsAt + 3;
+
+inline Bytes bank_of(const Bytes& key) { return key.substr(0, key.rfind(':')); }
+inline bool is_shared_bank(const Bytes& bank) { return bank.ends_with("shared"); }
+
+// A transfer appends its name to the lists of both accounts. A script adds a slash, and the length that it
+// has read of the list of the `witness`.
+struct Transfer {
+  size_t from = 0, to = 0, witness = 0;
+  int64_t amount = 0;
+  bool fails = false;  // The script raises an error after it has written the first account.
+};
+// The argument is the field `elements` of an operation. Returns nothing if the operation is no transfer.
+std::optional<Transfer> transfer_of(const std::vector<Bytes>& elements);
+
+inline bool is_program(region::Op op) { return region::runs_script(op) || region::is_transaction(op); }
+// Lets a script or transaction use all keys of its key's group.
+void widen_to_group(region::Request& request);
+
+class GroupLoad {
+ public:
+  void draw(PlannedOperation& op, const Bytes& prefix, uint32_t banks, uint32_t regions, bool reads,
+            Prng& dice);
+
+ private:
+  void draw_plain(PlannedOperation& op, const Bytes& bank, Prng& dice);
+
+  std::map<Bytes, size_t> jobs_, bits_;  // how many each bank has got
+};
+
+}  // namespace atolldb::sim
