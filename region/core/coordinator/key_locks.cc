@@ -54,7 +54,6 @@ bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView 
       return (other.ticket < asker.ticket || canary(Canary::places_without_tickets)) && !is_simple_read &&
              !passes_tickets(asker) && !canary(Canary::undone_draft_has_no_places);
     case KeyClaim::State::running:
-      if (canary(Canary::transaction_overtaken) && !runs_on_draft(request.op)) return false;
       if (canary(Canary::paused_draft_has_one_key) && key != other.home()) return false;
       // The draft has checked its watches already, so no other transaction may claim the watched keys now.
       return !(is_simple_read || asker.is_short_read()) || request.op == Op::watch || other.blocks_reads;

@@ -91,6 +91,8 @@ bool KeyWaits::try_open() {
 }
 
 bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale) {
+  if (canary(Canary::transaction_overtaken) && !runs_on_draft(request.op) && has_begun(request.key))
+    return false;
   const bool behind = !partition_.conditional.pending().empty() &&
                       partition_.conditional.waits_for(request.key) && !canary(Canary::verdict_overtaken) &&
                       !(canary(Canary::inquiry_passes_pending) && is_inquiry(request));
@@ -180,8 +182,6 @@ std::vector<KeyWaits::Waiter> KeyWaits::take_weak(const std::function<bool(const
 }
 
 bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
-  if (canary(Canary::transaction_overtaken) && !runs_on_draft(request.op) && has_begun(request.key))
-    return false;
   if (stale && step_of(request) == MoveStep::none) return has_begun(request.key);
   const auto at = waiting_.find(request.key);
   if (at == waiting_.end()) return false;
