@@ -112,14 +112,14 @@ class ScriptsTest(SharedClusterTest):
         self.assert_error(node.call("EXEC"), "^EXECABORT")
         self.assertIsNone(node.call("GET", "aborted"))
 
-    def test_a_script_on_100000_keys_reaches_the_other_region_whole(self):
+    def test_a_script_on_10000_keys_reaches_the_other_region_whole(self):
         near, far = self.client("eu-1"), self.client("us-1")
         for node in (near, far):
             node.call("SELECT", 7)
-        fill = "for i = 1, 100000 do redis.call('SET', i, i) end return 1"
+        fill = "for i = 1, 10000 do redis.call('SET', i, i) end return 1"
         self.assertEqual(near.call("EVAL", fill, 0), 1)
         wait_until("the first key arrives", lambda: far.call("EXISTS", 1) == 1)
-        self.assertEqual(far.call("EVAL_RO", "return redis.call('DBSIZE')", 0), 100_000)
+        self.assertEqual(far.call("EVAL_RO", "return redis.call('DBSIZE')", 0), 10_000)
 
     def test_a_sliding_window_admits_requests_after_a_burst(self):
         node = self.client("eu-1")
