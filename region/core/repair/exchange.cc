@@ -370,17 +370,19 @@ bool Exchanges::admit_merge(const Partition& partition) {
 // Merges a few of the stored chunks. The remaining chunks follow in later ticks.
 void Exchanges::apply_some(PartitionId id) {
   Partition& partition = *wake_(id);
-  if (partition.data().is_half_merged() || !admit_merge(partition)) return;
+  if (partition.data().is_half_merged() || held_.damaged.contains(id) || !admit_merge(partition)) return;
   if (partition.rows_ahead() && !end_scans(id)) return;
   for (size_t bytes = 0; bytes < kApplyBytes && node_.store.has_reserve();) {
     Bytes chunk;
     storage::Batch batch;
     batch.records.push_back(to_bytes(PullAppliedRecord{id}));
     const auto applied = apply_next(partition, chunk, batch, false);
-    bytes += chunk.size();
+    bytes += std::max(chunk.size(), kChunkBytes);  // A short chunk may stand for large rows.
     if (!applied) {
       node_.note(LogLevel::error, "an exchange brought bytes that cannot be read partition=" +
                                       std::to_string(raw(id)) + " why=\"" + applied.error().message + "\"");
+      // The merged rows hold parts of updates, and lack the contexts that would keep older values out.
+      if (partition.staging.is_merging()) return static_cast<void>(held_.damaged.insert(id));
       storage::Batch dropped;
       drop(partition, dropped);
       forget(id);
@@ -444,7 +446,7 @@ Status Exchanges::apply_rows(Partition& partition, const PullChunkRecord& record
   if (staging.merged() == 0) partition.data().begin_pull(staging.clock(), staging.difference());
   const bool more = is(kRows, record.next);
   const auto received = partition.data().receive(
-      record.cursor.substr(1), {Bytes(record.units), more ? Bytes(record.next.substr(1)) : Bytes()});
+      record.cursor.substr(1), {Bytes(record.units), more ? Bytes(record.next.substr(1)) : Bytes()}, true);
   if (!received) {
     storage::Batch dropped;
     held_.rows.drain(dropped);
