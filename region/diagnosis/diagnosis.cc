@@ -58,6 +58,9 @@ Diagnosis diagnose(const topology::Topology& topology, const Reports& nodes,
   add(Severity::warning, find_differing(nodes));
 
   add(Severity::warning, find_remarks(nodes));
+  add(Severity::warning, find_large_partitions(topology.placement, nodes),
+      "Spread the data over more databases, hash tags or keys. See \"Large partitions\" on the manual's page "
+      "of limits.");
 
   add(Severity::warning, find_healing(topology, nodes));
   add(Severity::note, find_orders(nodes));

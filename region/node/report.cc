@@ -160,6 +160,20 @@ json convergence_json(const wan::ConvergenceTimes& times) {
           {"sum_seconds", times.sum_seconds}};
 }
 
+// Lists the partitions with the largest leaves, because the limits of a repair apply to a leaf.
+json largest_partitions_of(const region::NodeState& state) {
+  std::vector<std::pair<PartitionId, region::HeldRows::Size>> sizes(state.held.sizes.begin(),
+                                                                    state.held.sizes.end());
+  std::ranges::stable_sort(sizes, std::greater(),
+                           [](const auto& one) { return one.second.largest_leaf_bytes; });
+  sizes.resize(std::min<size_t>(sizes.size(), kDatabases));
+  json out = json::array();
+  for (const auto& [id, size] : sizes)
+    out.push_back(
+        {{"partition", raw(id)}, {"bytes", size.bytes}, {"largest_leaf_bytes", size.largest_leaf_bytes}});
+  return out;
+}
+
 json conflicts_of(const region::NodeState& state) {
   json out = json::array();
   for (const auto& [kind, count] : state.work.counted.conflicts.all()) {
@@ -321,6 +335,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"rows_checked", state.work.counted.rows_checked},
       {"partitions_lost", state.work.counted.partitions_lost},
       {"leaves_missing", state.held.missing.size()},
+      {"largest_partitions", largest_partitions_of(state)},
       {"leaves_mended", state.work.counted.leaves_mended},
       {"partitions_differing", state.held.differing.size()},
       {"differing", partitions_by_node(state, state.held.differing)},

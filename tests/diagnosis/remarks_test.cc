@@ -9,6 +9,22 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
+TEST_CASE("remarks: a partition approaches a limit of its size, one line names it", "[diagnosis]") {
+  const Placement placement{.by_slots = true, .whole_databases = kUsualWholeDatabases};
+  const auto found = [&](uint64_t gib, uint64_t leaf_mib, uint64_t free_gib) {
+    const Json size{{"partition", 1}, {"bytes", gib << 30}, {"largest_leaf_bytes", leaf_mib << 20}};
+    const Json node{{"node", "eu-1"},
+                    {"disk_bytes", uint64_t{1} << 40},
+                    {"disk_free_bytes", free_gib << 30},
+                    {"largest_partitions", Json::array({size})}};
+    return find_large_partitions(placement, {node, Json{{"node", "eu-2"}}});
+  };
+  CHECK(found(7, 29, 100).empty());
+  CHECK(found(9, 37, 100).at(0).starts_with("partition 1 (database 1) holds about 9.0 GiB: above 24 GiB"));
+  CHECK_THAT(found(1, 40, 100).at(0), Catch::Contains("40.0 MiB in one key range"));
+  CHECK(found(2, 9, 3).at(0).ends_with("is free on eu-1"));
+}
+
 TEST_CASE("remarks: little room and clocks that are off, a line each; nodes that do not say, none",
           "[diagnosis]") {
   const Json well{{"node", "eu-1"}, {"disk_low", false}, {"clock_ahead_ms", -300}};

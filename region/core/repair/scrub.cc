@@ -1,6 +1,7 @@
 #include "region/core/repair/scrub.h"
 
 #include <algorithm>
+#include <numeric>
 #include <string>
 
 namespace atolldb::region {
@@ -37,8 +38,11 @@ void Scrub::tick() {
   if (!held_.missing.empty() && node_.now.monotonic >= answer_by_ + node_.peers.delay(node_.now, asked_of_))
     ask();
   if (!at_) {
-    is_round_ = node_.now.monotonic >= next_;
-    if (is_round_) next_ = node_.now.monotonic + kEvery;
+    is_round_ = node_.now.monotonic >= next_ || has_grown();
+    if (is_round_) {
+      next_ = node_.now.monotonic + kEvery;
+      stored_at_round_ = node_.store.usage().map_bytes;
+    }
     at_ = is_round_ ? partitions_.begin()->first : held_.old_baselines.take_overflowed();
     if (!at_) return;
   }
@@ -47,9 +51,35 @@ void Scrub::tick() {
   held_.damaged.erase(*at_);  // No request has read the corrupt rows, so they only count as missing.
   work_.counted.rows_checked += checked.rows;
   note_missing(node_, held_, *at_, checked.differing);
+  measure(*at_, checked);
   if (!checked.all) return;
   const auto next = std::next(at);
   at_ = !is_round_ || next == partitions_.end() ? std::nullopt : std::optional(next->first);
+}
+
+// Returns whether the measured sizes are outdated. Without slots, all partitions grow alike.
+bool Scrub::has_grown() const {
+  constexpr uint64_t kGrowthBytesMin = 256U << 20;
+  return node_.topology.placement.by_slots &&
+         node_.store.usage().map_bytes > stored_at_round_ + std::max(stored_at_round_ / 4, kGrowthBytesMin);
+}
+
+// A large partition takes hours, so its size is raised meanwhile. Each unread leaf then counts like the
+// smallest leaf so far, because a large collection says nothing about the other leaves.
+void Scrub::measure(PartitionId partition, const crdt::LeafDigests::Checked& step) {
+  constexpr uint32_t kSampledLeavesMin = 4;
+  leaf_bytes_[step.leaf] += step.bytes;
+  HeldRows::Size size{std::reduce(leaf_bytes_.begin(), leaf_bytes_.end()), std::ranges::max(leaf_bytes_)};
+  if (step.all) {
+    leaf_bytes_ = {};
+    held_.sizes.erase(partition);
+  } else if (step.leaf >= kSampledLeavesMin) {
+    size.bytes += *std::min_element(leaf_bytes_.begin(), leaf_bytes_.begin() + step.leaf) *
+                  (kTreeLeaves - 1 - step.leaf);
+  }
+  if (size.bytes < HeldRows::Size::kListedBytesMin) return;
+  HeldRows::Size& listed = held_.sizes[partition];
+  listed = {std::max(listed.bytes, size.bytes), std::max(listed.largest_leaf_bytes, size.largest_leaf_bytes)};
 }
 
 // Requests the rows of the next leaf with missing rows. Each attempt asks another replica, because writes in

@@ -313,6 +313,7 @@ void Partition::erase_all(storage::Batch& batch) {
   staging.drop(batch);
   conflicts.begin_again(~crdt::Leaves(), batch);
   held_.rows.snapshots().close_all_of(id);
+  held_.sizes.erase(id);
   data_.reset();
   commits.clear();
   conditional.clear();
