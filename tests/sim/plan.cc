@@ -31,6 +31,8 @@ void draw_thresholds(const Scenario& scenario, WorldOptions& world) {
   if (dice.chance(1, 2) || scenario.fast_folds) world.folds = kFastFolds;
   if (dice.chance(1, 2)) world.backlog_sync_bytes = kSmallBacklogBytes;
   world.backlog_sync_bytes = scenario.backlog_sync_bytes.value_or(world.backlog_sync_bytes);
+  if (world.by_slots && dice.chance(1, 2)) world.clears.own_sync_chunks_max = 0;
+  if (world.by_slots && dice.chance(1, 2)) world.clears.sync_chunk_bytes = 8U << 10;
 }
 
 WorldOptions draw_world(const Scenario& scenario, Prng& dice) {

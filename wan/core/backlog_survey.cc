@@ -11,6 +11,7 @@ namespace atolldb::wan {
 
 namespace {
 constexpr uint64_t kSamplesMin = 8, kSamplesMax = 512, kSampledBytes = 4U << 20;
+constexpr uint64_t kShortSyncBytesMax = 2U << 20;  // A longer sync would disturb the receiver's clients.
 constexpr int64_t kStepsOfSample = 4;
 constexpr size_t kSampledBytesOfStep = 256;
 constexpr size_t kWalksOfLeafMax = 8;  // A larger leaf holds a large collection, which a sync would list.
@@ -86,6 +87,7 @@ BacklogSurvey::Verdict BacklogSurvey::go_on(Port& port, int64_t& steps) {
     steps -= static_cast<int64_t>(1 + leaf.passed + leaf.bytes / kSampledBytesOfStep);
     sync_.bytes += leaf.bytes;
     sync_.changed_rows += leaf.changed_rows;
+    if (port.placement().by_slots && sync_.bytes > kShortSyncBytesMax) return Verdict::stream;
     if (!leaf.is_whole || sync_.bytes * kLeastGain > backlog_bytes_ ||
         sync_.changed_rows * kLeastGain > backlog_rows_)
       return Verdict::stream;

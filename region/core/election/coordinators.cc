@@ -109,7 +109,8 @@ bool Coordinators::tick(Partition& partition) {
       return false;
     }
     const bool busy = coordinator.tick();
-    const auto to = heir(partition);
+    const SyncDelegation& delegation = coordinator.delegation();
+    const auto to = delegation.is_running() ? delegation.heir() : heir(partition);
     if (to && !coordinator.active() && (node_.full || coordinator.is_late()))
       coordinator.give_up(*to);
     else if (to && (coordinator.handing_over() || coordinator.nearly_has_all(*to)))

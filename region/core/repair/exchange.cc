@@ -20,6 +20,7 @@ constexpr uint32_t kStagedInReserve = 4;  // the most chunks of one sync that a 
 
 // Queued pulls from a node that is down do not count: they may never run, and other nodes can be asked.
 bool Exchanges::wanted(PartitionId partition) const {
+  if (is_delegated(partition)) return true;
   return pulls_.contains(partition) || std::any_of(queue_.begin(), queue_.end(), [&](const Wanted& w) {
            return w.partition == partition && node_.peers.up(w.from);
          });
@@ -34,6 +35,7 @@ bool Exchanges::answers(PartitionId partition, NodeNumber from) const {
 }
 
 void Exchanges::want(PartitionId partition, NodeNumber from, bool lost, crdt::DotSet lacks) {
+  if (!lost && is_delegated(partition)) return;
   const auto running = pulls_.find(partition);
   if (running != pulls_.end() && running->second.from == from && running->second.lost == lost) return;
   for (const Wanted& wanted : queue_)
@@ -215,6 +217,7 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
     if (node_.store.has_reserve()) give_up(chunk.partition);
     return;
   }
+  if (!running.lost && try_delegate(partition, from, chunk)) return;
   PullChunkRecord record{
       chunk.partition,        chunk.cursor,      chunk.units,   chunk.next,    chunk.last,  chunk.committed,
       chunk.ids_forgotten_ms, chunk.request_ids, chunk.entries, chunk.entered, chunk.stamp, chunk.journalled};
@@ -232,6 +235,7 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
     return want(chunk.partition, from, again.lost, again.lacks);
   }
   running.scan = chunk.scan;
+  ++chunks_;
   batch.records.push_back(bytes);
   keep_aside(partition, record, bytes, batch);
   journal_.commit_from_reserve(std::move(batch));
@@ -391,6 +395,7 @@ void Exchanges::apply_some(PartitionId id) {
     if (*applied == Applied::later) return;
     if (*applied == Applied::all) return finish(partition, std::move(batch));
     journal_.commit_from_reserve(std::move(batch));
+    ++chunks_;
     part_merged_(id);
   }
 }

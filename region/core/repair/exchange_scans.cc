@@ -287,7 +287,8 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
   if (out.cursor.empty() || is(kIds, out.cursor)) {
     fill_ids(partition, local, out, held);
   } else if (is(kRows, out.cursor)) {
-    held.rows = partition.data().scan(scan % kScanNumbers, out.cursor.substr(1), kChunkBytes);
+    held.rows =
+        partition.data().scan(scan % kScanNumbers, out.cursor.substr(1), node_.clears.sync_chunk_bytes);
     note_missing(node_, held_, partition.id, held.rows.differing);
     // The scan fails if rows are missing here, because the receiver would treat those rows as deleted.
     if (is_being_mended(node_, partition.id)) return false;
