@@ -47,8 +47,15 @@ void Upkeep::tick() {
   comparisons_.tick();
   work_.kept_replies.expire(node_.now.monotonic);
   index_conflicts();
+  spill_snapshots();
   if (next_count_ == Instant::never()) count_items();
   if (next_removal_ == Instant::never()) remove_expired();
+}
+
+void Upkeep::spill_snapshots() {
+  if (!node_.topology.placement.by_slots || !knows_its_data() || !node_.store.has_reserve()) return;
+  storage::Batch batch = held_.rows.snapshots().spill(node_.clears.spilled_from_bytes);
+  if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
 }
 
 // Finds the partitions that are deleting a large collection in steps, also if that began before a restart.

@@ -198,6 +198,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::backlog_sync_unweighed, "backlog: large leaves", 1, 1},
       {Canary::heir_alone_has_sync, "large: sync", 1, 1},
       {Canary::delegated_sync_awaited, "large: followers cut off", 1, 1},
+      {Canary::dump_shows_later_writes, "large: dump", 1, 1},
+      {Canary::spilled_row_preserved_again, "large: dump", 1, 1},
       {Canary::backlog_sync_awaited, "backlog: lost sync", 1, 1},
       {Canary::backlog_sync_assumed, "backlog: lost sync", 1, 1},
       {Canary::hint_without_predecessor, "weak: predecessor", 1, 1},

@@ -62,12 +62,25 @@ uint64_t count_updates(const crdt::DotSet& clock) {
   return count;
 }
 
+// Two snapshots get the same id only if the same process takes them of the same partition state.
+uint64_t snapshot_id(const NodeState& node, const Partition& partition) {
+  Bytes moment;
+  for (const uint64_t number :
+       {uint64_t{raw(node.self)} << 32 | node.own.random, partition.commits.last_entered(),
+        static_cast<uint64_t>(node.now.monotonic.ns)})
+    append_big_endian(moment, number);
+  return crdt::hash_of(moment, {}).low >> 1 | 1;
+}
+
 // Reads one page of a dump. A key with one row is decoded during the walk; other keys are looked up.
 class DumpWalk {
  public:
-  DumpWalk(const NodeState& node, Partition& partition, const DumpQuery& query, KeyView reader)
+  DumpWalk(const NodeState& node, Partition& partition, const DumpQuery& query, KeyView reader,
+           PartitionSnapshot* frozen = nullptr)
       : node_(node),
         partition_(partition),
+        frozen_(frozen),
+        data_(frozen != nullptr ? frozen->data() : partition.data()),
         reader_(reader),
         query_(query),
         work_max_(std::min(kWorkOfString * query.page_keys, node.host.walked_max)) {}
@@ -109,9 +122,14 @@ class DumpWalk {
     // The steps also count erased rows, which visit() never sees.
     storage::Steps steps{work_max_, {}};
     const size_t work_before = work_;
-    partition_.rows().walk(
-        from, crdt::partition_end(partition_.id),
-        [this](BytesView key, BytesView row) { return visit(key, row); }, steps);
+    const auto current = [&](BytesView begin, BytesView end, const crdt::Rows::Visitor& each) {
+      partition_.rows().walk(begin, end, each, steps);
+    };
+    const auto visitor = [this](BytesView key, BytesView row) { return visit(key, row); };
+    if (frozen_ != nullptr)
+      frozen_->walk_over(current, from, crdt::partition_end(partition_.id), visitor, steps);
+    else
+      current(from, crdt::partition_end(partition_.id), visitor);
     work_ = std::max(work_, work_before + work_max_ - steps.left);
     if (steps.stopped_at.empty()) {
       take_single_row();
@@ -141,7 +159,7 @@ class DumpWalk {
     take_single_row();
     std::optional<Key> long_key;
     if (crdt::is_of_long_key(first.prefix)) {
-      long_key = crdt::find_key(partition_.rows(), first.prefix);
+      long_key = crdt::find_key(data_.rows(), first.prefix);
       lacks_name_ = lacks_name_ || !long_key;
     }
     const KeyView key = long_key ? KeyView(*long_key) : first.key;
@@ -157,7 +175,7 @@ class DumpWalk {
     rows_of_key_ = 1;
     work_ += key_weight(key) - 1;
     if (!selected) return true;
-    single_row_ = crdt::dump_single_row(partition_.data(), first, row);
+    single_row_ = crdt::dump_single_row(data_, first, row);
     if (!single_row_) look_up_whole(key);
     return !has_ended();
   }
@@ -169,14 +187,20 @@ class DumpWalk {
   void look_up_again() { look_up_whole(std::exchange(single_row_, std::nullopt)->key); }
   void look_up_whole(KeyView key) {
     work_ += kWorkOfLookUp;
-    auto dumped = crdt::dump_key(partition_.data(), key, {});
+    auto dumped = crdt::dump_key(data_, key, {});
     ensure(dumped.has_value(), "every key has a beginning");
-    if (!dumped->next.empty()) open_snapshot(key);
+    if (!dumped->next.empty() && frozen_ == nullptr) open_snapshot(key);
     add(key, std::move(*dumped));
   }
 
   // Continues a large key from its snapshot. The page ends with this key, as a page names only one snapshot.
   Status go_on_with(KeyView key, BytesView within) {
+    if (frozen_ != nullptr) {
+      auto dumped = crdt::dump_key(data_, key, within);
+      if (!dumped) return dumped.error();
+      add(key, std::move(*dumped));
+      return ok();
+    }
     DumpSnapshots& snapshots = partition_.rows().snapshots();
     const DumpSnapshots::Snapshot* snapshot = snapshots.resume(prefix_, reader_, node_.now.monotonic);
     if (snapshot == nullptr) snapshot = &open_snapshot(key);
@@ -190,14 +214,8 @@ class DumpWalk {
     return ok();
   }
 
-  // Two snapshots get the same id only if the same process takes them of the same partition state.
   const DumpSnapshots::Snapshot& open_snapshot(KeyView key) {
-    Bytes moment;
-    for (const uint64_t number :
-         {uint64_t{raw(node_.self)} << 32 | node_.own.random, partition_.commits.last_entered(),
-          static_cast<uint64_t>(node_.now.monotonic.ns)})
-      append_big_endian(moment, number);
-    const uint64_t id = crdt::hash_of(moment, {}).low >> 1 | 1;
+    const uint64_t id = snapshot_id(node_, partition_);
     return name_in_page(
         partition_.rows().snapshots().open(partition_.data(), key, reader_, id, node_.now.monotonic));
   }
@@ -233,6 +251,8 @@ class DumpWalk {
 
   const NodeState& node_;
   Partition& partition_;
+  PartitionSnapshot* const frozen_;  // If this is null, the page shows the current rows.
+  const crdt::Replica& data_;
   const KeyView reader_;
   const DumpQuery& query_;
   const size_t work_max_;
@@ -256,8 +276,36 @@ bool lacks_rows(const NodeState& node, PartitionId partition) {
 // Returns whether conditional writes of an earlier coordinator are not applied yet. After a failover, such a
 // write may have been acknowledged although no row has it, so a dump would miss it.
 bool has_inherited_writes(const NodeState& node, const Partition& partition) {
-  return std::ranges::any_of(partition.conditional.pending(),
-                             [&](const auto& write) { return write.first.actor != node.actor(); });
+  return std::ranges::any_of(partition.conditional.pending(), [&](const auto& write) {
+    return write.first.actor != node.actor() || write.second.epoch != write.second.judged;
+  });
+}
+
+Result<Response> page_at_one_moment(const NodeState& node, Partition& partition, const DumpQuery& query,
+                                    const DumpCursor& cursor, KeyView reader) {
+  // After this many pages, a snapshot outlives its last page, so that a lost reply does not void them all.
+  constexpr uint64_t kManyPages = 1'000;
+  if (!node.topology.placement.by_slots)
+    return {Errc::invalid, "only a cluster with placement by slots dumps a partition at one moment"};
+  if (partition.staging.is_merging() || partition.data().is_half_merged())
+    return {Errc::unavailable, "this node is merging a sync or a large update of the partition"};
+  DumpSnapshots& snapshots = partition.rows().snapshots();
+  const Instant now = node.now.monotonic;
+  DumpSnapshots::OfPartition* snapshot =
+      query.cursor.empty()
+          ? &snapshots.open_partition(partition.data(), reader, snapshot_id(node, partition), now)
+          : snapshots.resume_partition(reader, now);
+  const Error lost{Errc::not_found,
+                   "the coordinator does not have the dump's snapshot: read the partition again"};
+  if (snapshot == nullptr || !snapshot->rows.advance_to(cursor.hash)) return lost;
+  Result<Response> page = DumpWalk(node, partition, query, reader, &snapshot->rows).read(cursor);
+  if (snapshot->rows.is_damaged()) return lost;
+  if (!page) return page;
+  partition.data().note_passed(snapshot->rows.data().passed());
+  page->found = true;
+  page->number = static_cast<int64_t>(snapshot->id);
+  if (++snapshot->pages < kManyPages && page->value.empty()) snapshots.close_partition(reader);
+  return page;
 }
 
 }  // namespace
@@ -272,6 +320,7 @@ Result<Response> dump_page(const NodeState& node, Partition& partition, const Re
             "rows of this partition are missing, and no other replica has supplied them yet"};
   if (has_inherited_writes(node, partition))
     return {Errc::unavailable, "the partition's new coordinator is still applying earlier writes"};
+  if (query->at_one_moment) return page_at_one_moment(node, partition, *query, *cursor, request.key);
   return DumpWalk(node, partition, *query, request.key).read(*cursor);
 }
 

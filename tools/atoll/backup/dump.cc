@@ -15,8 +15,8 @@ namespace {
 
 // Each page occupies its coordinator's event loop, so more pages in flight would delay other clients.
 constexpr uint32_t kPartitionsInFlight = 3;
-// A large key is read again if its coordinator has lost the snapshot.
-constexpr uint32_t kAttemptsOfKeyMax = 5;
+// A large key or a partition is read again if its coordinator has lost the snapshot.
+constexpr uint32_t kSnapshotAttemptsMax = 5;
 
 // Yields the pages of all partitions in order. While the caller works on a page, the next page of that
 // partition and the first pages of the following partitions are already in flight.
@@ -31,21 +31,32 @@ class Pages {
   uint32_t partitions() const { return static_cast<uint32_t>(routing_keys_.size()); }
   Bytes token() && { return std::move(token_); }
 
-  // The key that the next page continues, or nullptr.
-  const Key* unfinished() const { return is_within_key_ ? &large_key_ : nullptr; }
-  // Whether the latest page was empty because the unfinished key begins again. Its earlier pieces are void.
+  // Whether the next page comes from the same snapshot as this piece of the latest page.
+  bool is_unfinished(const crdt::Piece& piece) const {
+    return is_within_partition_ || (is_within_key_ && large_key_ == piece.key);
+  }
+  // Whether the pieces of the pages before `page`, the latest, can no longer become void.
+  bool completes_earlier(const region::DumpPage& page) const {
+    return page.pieces.empty() ? !is_within_partition_ : !is_unfinished(page.pieces.front());
+  }
+  // Whether the latest page was empty because a key or partition begins again. Its earlier pieces are void.
   bool has_rewound() const { return has_rewound_; }
-  bool is_repeating() const { return is_within_key_ && attempts_ > 1; }
+  // A partition's first snapshot may have expired while the partition before it was read, so one loss is
+  // usual.
+  bool is_repeating() const { return (is_within_key_ && attempts_ > 1) || lost_snapshots_ > 1; }
 
   // Requires: not at_end().
   Result<region::DumpPage> next() {
     std::optional<region::Response>& slot = slots_[partition_ % kPartitionsInFlight];
     if (Status ran = calls_.run_until([&slot] { return slot.has_value(); }); !ran) return ran.error();
     const region::Response response = std::exchange(slot, std::nullopt).value_or(region::Response());
+    if (is_within_partition_ && response.outcome != region::Outcome::done && response.code == Errc::not_found)
+      return rewind_partition();
     if (response.outcome != region::Outcome::done)
       return dump_failure(cluster_, selection_, partition_, response);
     auto page = region::dump_page_of(response);
     if (!page) return page;
+    if (is_within_partition_ && page->snapshot != snapshot_) return rewind_partition();
     auto joined = region::join_tokens(token_, response.token);
     if (!joined) return joined.error();
     token_ = std::move(*joined);
@@ -68,10 +79,22 @@ class Pages {
   }
 
  private:
+  Result<region::DumpPage> rewind_partition() {
+    if (++lost_snapshots_ == kSnapshotAttemptsMax)
+      return {Errc::unavailable,
+              "cannot read partition " + std::to_string(partition_) +
+                  " at one moment: its coordinator has lost the snapshot " + std::to_string(lost_snapshots_) +
+                  " times, through failovers or a full disk; check `atoll status`, and try again"};
+    has_rewound_ = true;
+    is_within_partition_ = false;
+    ask(partition_, {});
+    return region::DumpPage();
+  }
+
   bool must_rewind(const region::DumpPage& page) {
     if (!is_within_key_ || (page.snapshot == snapshot_ && snapshot_ != 0)) return false;
     const bool has_snapshots = page.snapshot != 0 || snapshot_ != 0;
-    if (has_snapshots && attempts_ < kAttemptsOfKeyMax) {
+    if (has_snapshots && attempts_ < kSnapshotAttemptsMax) {
       ++attempts_;
       return true;
     }
@@ -87,6 +110,12 @@ class Pages {
   }
 
   void note_end_of(const region::DumpPage& page) {
+    if (at_one_moment_) {
+      snapshot_ = page.snapshot;
+      is_within_partition_ = !page.next.empty();
+      if (!is_within_partition_) lost_snapshots_ = 0;
+      return;
+    }
     is_within_key_ = page.ends_within_key() && !page.pieces.empty();
     if (!is_within_key_) return;
     snapshot_ = page.snapshot;
@@ -98,9 +127,9 @@ class Pages {
 
   void ask(uint32_t partition, Bytes cursor) {
     if (partition >= partitions()) return;
-    region::Request request =
-        region::dump_request(routing_keys_[partition],
-                             {std::move(cursor), selection_.prefix, selection_.database, options_.page_keys});
+    region::Request request = region::dump_request(routing_keys_[partition],
+                                                   {std::move(cursor), selection_.prefix, selection_.database,
+                                                    options_.page_keys, false, at_one_moment_});
     request.session = true;
     request.deadline_ms = cluster_.retry_limit_ms();
     calls_.start(std::move(request), cluster_.region().id, [this, partition](region::Response&& response) {
@@ -114,10 +143,13 @@ class Pages {
   Meter& meter_;
   const DumpOptions& options_;
   const std::vector<Key> routing_keys_ = own_routing_keys(cluster_);
+  const bool at_one_moment_ = options_.keeps_groups && cluster_.topology().placement.by_slots;
   Calls calls_;
   std::array<std::optional<region::Response>, kPartitionsInFlight> slots_;
   uint32_t partition_ = 0;
   Bytes token_;
+  bool is_within_partition_ = false;  // The next page continues the snapshot of a partition.
+  uint32_t lost_snapshots_ = 0;       // of that partition
   // The latest key that has taken several pages.
   Key large_key_;
   uint64_t snapshot_ = 0;
@@ -190,7 +222,7 @@ Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& me
                    const DumpOptions& options) {
   Pages pages(cluster, selection, meter, options);
   PieceJoiner joiner(meter, visit);
-  Spool held_back(options.spool_folder);  // the pieces of the unfinished key
+  Spool held_back(options.spool_folder);  // the pieces of the unfinished key or partition
   const auto release = [&joiner](BytesView bytes) -> Status {
     auto piece = region::decode_piece(bytes);
     return piece ? joiner.add(std::move(*piece)) : piece.error();
@@ -199,18 +231,14 @@ Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& me
     auto page = pages.next();
     if (!page) return page.error();
     if (pages.has_rewound()) held_back.clear();
-    const Key* const unfinished = pages.unfinished();
-    const auto is_unfinished = [&](const crdt::Piece& piece) {
-      return unfinished != nullptr && *unfinished == piece.key;
-    };
-    if (page->pieces.empty() || !is_unfinished(page->pieces.front()))
+    if (pages.completes_earlier(*page))
       if (Status released = held_back.drain(release); !released) return released.error();
     for (crdt::Piece& piece : page->pieces) {
       // A slow reader may be the reason why the snapshot was lost.
       if (!pages.is_repeating()) meter.admit(piece.items.size());
       meter.advance_to(piece.hash);
       Status added =
-          is_unfinished(piece) ? held_back.add(region::encode(piece)) : joiner.add(std::move(piece));
+          pages.is_unfinished(piece) ? held_back.add(region::encode(piece)) : joiner.add(std::move(piece));
       if (!added) return added.error();
     }
   }

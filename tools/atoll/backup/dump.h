@@ -13,6 +13,8 @@ struct DumpOptions {
   std::string spool_folder;  // It holds a large key until the key is complete. Empty: TMPDIR.
   // Hears of keys that could not be read in one state.
   std::function<void(const std::string&)> warn = [](const std::string&) {};
+  // Reads each group of keys in one state. With slots, `spool_folder` then holds a whole partition.
+  bool keeps_groups = false;
 };
 
 // Visits every line of the selected keys, and returns a session token that covers all of them. The lines of a

@@ -85,7 +85,7 @@ struct ReadBack::Check {
 bool ReadBack::Partition::has_lost_keys() const {
   if (!updates_before || !updates_after) return false;
   const auto of_others = static_cast<int64_t>(*updates_after - *updates_before - own_updates);
-  return of_others < static_cast<int64_t>(failed_keys);
+  return of_others < static_cast<int64_t>(failed_groups);
 }
 
 ReadBack::ReadBack(const Cluster& cluster, Selection selection)
@@ -180,12 +180,24 @@ void ReadBack::read(const CheckPointer& check, Bytes cursor) {
             });
 }
 
+// Groups beyond the bound are not counted, which makes the check more lenient.
+void ReadBack::note_failed(KeyView key) {
+  constexpr size_t kFailedGroupsMax = 16'384;
+  const Placement& placement = cluster_.topology().placement;
+  Partition& partition = partitions_[index_of(key)];
+  const KeyView group = placement.group_of(key);
+  if (!placement.by_slots ||
+      (partition.group_hashes.size() < kFailedGroupsMax &&
+       partition.group_hashes.insert(crdt::hash_of({}, group.bytes()).low + group.database()).second))
+    ++partition.failed_groups;
+}
+
 Status ReadBack::judge(const Check& check) {
   --keys_;
   items_ -= check.items.size();
   bytes_ -= check.bytes;
   if (check.fails_duty(wall_now_ms() + nodes_ahead_ms_ + kExpiryMarginMs)) {
-    ++partitions_[index_of(check.key)].failed_keys;
+    note_failed(check.key);
     return failed_.add_key(check.key);
   }
   if (check.is_equal()) {

@@ -2,13 +2,14 @@
 // Reads the keys of a restore back from the cluster, and compares them with the backup item by item. The
 // comparison does not rely on what the put-backs have answered, and holds only the keys in flight in memory.
 //
-// Clients may delete what was restored. An update changes one key, so a partition has certainly lost
-// something only if more of its keys lack data than it has had updates from others.
+// Clients may delete what was restored. An update changes one group, so a partition has certainly lost
+// something only if more of its groups lack data than it has had updates from others.
 
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "region/request/request_backup.h"
@@ -58,7 +59,8 @@ class ReadBack {
   using CheckPointer = std::shared_ptr<Check>;
   struct Partition {
     std::optional<uint64_t> updates_before, updates_after;
-    uint64_t own_updates = 0, failed_keys = 0;
+    uint64_t own_updates = 0, failed_groups = 0;
+    std::set<uint64_t> group_hashes;  // With slots, these are the groups that `failed_groups` counts.
 
     bool has_lost_keys() const;
   };
@@ -68,6 +70,7 @@ class ReadBack {
   void read_page(size_t partition, const region::DumpQuery& query,
                  std::function<Status(region::DumpPage&&)> then);
   void read(const CheckPointer& check, Bytes cursor);
+  void note_failed(KeyView key);
   Status judge(const Check& check);
 
   const Cluster& cluster_;

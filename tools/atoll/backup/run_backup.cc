@@ -33,7 +33,7 @@ Result<Envelope> write_backup(const Arguments& arguments, const Cluster& cluster
   Meter meter("backing up", arguments.rate);
   auto token = dump(cluster, arguments.selection, meter, [&writer](Line&& line) { return writer.add(line); },
                     {arguments.page_keys, arguments.path == "-" ? "" : arguments.path,
-                     [&arguments](const std::string& text) { arguments.warn(text); }});
+                     [&arguments](const std::string& text) { arguments.warn(text); }, true});
   if (!token) return token.error();
   return writer.finish(wall_now_ms(), std::move(*token));
 }

@@ -14,8 +14,9 @@ Status export_cluster(const Arguments& arguments, Meter& meter, const LineVisito
   const auto cluster = arguments.connect();
   if (!cluster) return cluster.error();
   for (const std::string& sentence : cluster->cut_off_regions()) arguments.warn(sentence);
-  const auto token = dump(*cluster, arguments.selection, meter, print,
-                          {.warn = [&arguments](const std::string& text) { arguments.warn(text); }});
+  const auto token =
+      dump(*cluster, arguments.selection, meter, print,
+           {.warn = [&arguments](const std::string& text) { arguments.warn(text); }, .keeps_groups = true});
   return token ? ok() : token.error();
 }
 
