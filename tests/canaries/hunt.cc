@@ -287,7 +287,7 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
     const auto wrong = sim::run_healing(where, seed);
     return wrong ? Catch{"healing", *wrong} : Catch{};
   }
-  if (where.starts_with("backlog: ")) {
+  if (where.starts_with("backlog: ") || where.starts_with("large: ")) {
     const auto wrong = sim::run_backlog(where, seed);
     return wrong ? Catch{"backlogs", *wrong} : Catch{};
   }

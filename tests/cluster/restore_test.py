@@ -147,6 +147,30 @@ class Restores(BackupTest):
             items = [int(item["value"]) for line in lines for item in line["items"]]
             self.assertTrue(items == [(items[0] + n) % size for n in range(size)], "found %d items" % len(items))
 
+    def test_a_whole_database_is_saved_at_one_moment_also_across_a_restart(self):
+        keys = 600
+        write(self.cluster, [("SELECT", 1), *(("SET", n, 0) for n in range(keys))])
+        for restarts in False, True:  # The second backup is incremental.
+            before = write(self.cluster, [("SELECT", 1), ("GET", 0)])[1]
+            backup = self.start(self.cluster, "backup", "--to", self.folder, "--rate", 200, "--page-keys", 20)
+            self.wait_for_progress(backup, "backing up")
+            with paused(backup):
+                write(self.cluster, [("SELECT", 1), *(("SET", n, int(before) + 1) for n in range(keys))])
+                if restarts:
+                    self.cluster.kill("eu-1")
+                    self.cluster.start("eu-1")
+            self.finish(backup)
+            lines = self.atoll(self.cluster, "export", "--from", self.folder)[0].splitlines()
+            self.assertEqual((len(lines), len({json.loads(line)["value"] for line in lines})), (keys, 1))
+
+    def test_one_delete_of_many_restored_keys_raises_no_alarm(self):
+        self.back_up([("SET", "{tag}%d" % n, n) for n in range(200)])
+        write(self.cluster, [("FLUSHALL",)])
+        restore = self.start(self.cluster, "restore", self.folder, "--yes", "--rate", 100)
+        wait_until("some keys are restored", lambda: write(self.cluster, [("DBSIZE",)]) > [5])
+        write(self.cluster, [("DEL", *("{tag}%d" % n for n in range(200)))])
+        self.finish(restore)
+
 
 class Rebuilt(BackupTest):
     def test_counters_are_restored_after_the_rebuilt_cluster_has_folded_their_totals(self):

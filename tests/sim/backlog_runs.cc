@@ -2,6 +2,7 @@
 
 #include <map>
 
+#include "region/request/request_backup.h"
 #include "tests/sim/stage.h"
 #include "wan/core/port.h"
 
@@ -19,7 +20,8 @@ class CutRegions : public Stage {
  public:
   using Op = region::Op;
 
-  CutRegions(uint64_t seed, uint32_t nodes) : Stage(two_regions(seed, nodes)), far(nodes) {
+  CutRegions(uint64_t seed, uint32_t nodes) : CutRegions(two_regions(seed, nodes)) {}
+  explicit CutRegions(const WorldOptions& chosen) : Stage(chosen), far(chosen.nodes) {
     world.network().loses = [this](uint32_t from, uint32_t to, BytesView frame) {
       if (world.region_of(from) == world.region_of(to)) return false;
       bytes += frame.size();
@@ -90,7 +92,7 @@ class CutRegions : public Stage {
   uint64_t bytes = 0;
   bool loses_pulls = false;
 
- private:
+ protected:
   void for_links(const std::function<void(uint32_t, uint32_t)>& change) const {
     for (uint32_t a = 0; a < far; ++a)
       for (uint32_t b = far; b < 2 * far; ++b) change(a, b);
@@ -185,6 +187,145 @@ void stream_when_the_sync_is_lost(uint64_t seed) {
   expect(s.heal(Duration::seconds(20)) > 80'000 && s.syncs() == 0, "the sync has not been lost");
 }
 
+// Database 0 is whole. Each key takes a chunk of its own, so merging a few hundred keys takes seconds.
+WorldOptions large_partition(uint64_t seed, uint32_t nodes) {
+  WorldOptions out = two_regions(seed, nodes);
+  out.by_slots = true;
+  out.whole_databases = UINT16_MAX;
+  out.disk = {.memtable_bytes = 64U << 10, .log_segment_bytes = 64U << 10, .log_bytes_max = 128U << 10};
+  out.clears.sync_chunk_bytes = 1;
+  return out;
+}
+
+// The first region has written more than its log holds, and the link has just healed.
+class LongSync : public CutRegions {
+ public:
+  static constexpr int kKeys = 200;
+  static constexpr Duration kWithin = Duration::seconds(240);
+
+  explicit LongSync(uint64_t seed) : CutRegions(large_partition(seed, 3)) {
+    coordinator = set(far, "own", "0");
+    cut();
+    for (int i = 0; i < kKeys; ++i) set(0, "key" + std::to_string(i), Bytes(3'000, 'v'));
+    world.run_for(Duration::seconds(3));
+    world.on_line = [this](Instant, uint32_t, LogLevel, std::string_view line) {
+      delegations += line.starts_with("the followers fetch") ? 1 : 0;
+    };
+    world.network().loses = nullptr;
+    for_links([this](uint32_t a, uint32_t b) { world.join(a, b); });
+  }
+  void await_convergence() {
+    expect(wait([this] { return world.converged(); }, kWithin), "the sync does not arrive");
+    expect(read(far, Op::get, "key0").found, "the sync has lost a key");
+  }
+
+  uint32_t coordinator = 0, delegations = 0;
+};
+
+// Both regions keep writing, so the sync has trailing deltas.
+void serve_during_a_long_sync(uint64_t seed) {
+  LongSync s(seed);
+  const Instant end = s.world.now() + LongSync::kWithin;
+  bool has_arrived = false, is_back = false;
+  for (int i = 1; !is_back; ++i) {
+    expect(s.world.now() < end, "the sync does not arrive, or the first coordinator does not return");
+    if (i % 8 == 0) s.set(0, "key" + std::to_string(s.dice.below(LongSync::kKeys)), "later");
+    const Instant began = s.world.now();
+    expect(s.read(s.far, region::Op::add, "counter").value == std::to_string(i),
+           "an increment does not count once");
+    const region::Response read = s.read(s.far, region::Op::get, "key" + std::to_string(i % LongSync::kKeys));
+    expect(s.world.now() - began < Duration::millis(300), "requests wait for a sync");
+    expect(read.found || !has_arrived, "a reader sees a part of a sync");
+    has_arrived = read.found;
+    is_back = has_arrived && s.world.machine(read.node) == s.coordinator;
+    s.world.run_for(Duration::millis(200));
+  }
+  s.await_convergence();
+  expect(s.delegations == 1, "the sync has taken " + std::to_string(s.delegations) + " delegations");
+}
+
+void sync_without_the_followers(uint64_t seed) {
+  LongSync s(seed);
+  for (uint32_t a = 0; a < s.far; ++a)
+    for (uint32_t b = s.far; b < 2 * s.far; ++b)
+      if (b != s.coordinator) s.world.cut(a, b);
+  s.await_convergence();
+}
+
+// Some node of either region restarts when the first follower has begun to merge, or a little later.
+void fail_over_during_a_long_sync(uint64_t seed) {
+  LongSync s(seed);
+  expect(s.world.run_until([&] { return s.holders("key0", Bytes(3'000, 'v')) > s.far; }, LongSync::kWithin,
+                           Duration::millis(500)),
+         "no follower merges the sync");
+  s.world.run_for(Duration::millis(static_cast<int64_t>(s.dice.below(2'000))));
+  const auto victim = static_cast<uint32_t>((s.coordinator + seed - 1) % s.world.machines());
+  s.world.kill(victim, true);
+  s.world.run_for(Duration::seconds(5));
+  s.world.start(victim);
+  s.await_convergence();
+}
+
+// Changes a key of some type. Among the keys are long keys, and a set that takes several pages.
+void change_some_key(CutRegions& s) {
+  using Op = region::Op;
+  const uint64_t number = s.dice.below(40);
+  const Bytes key = std::to_string(number).append(number % 7 == 0 ? 500 : 0, 'k');
+  const Bytes item = std::to_string(s.dice.below(1'500));
+  std::array requests{CutRegions::request_of(Op::set, key), CutRegions::request_of(Op::add, key),
+                      CutRegions::request_of(Op::rpush, key, {item}),
+                      CutRegions::request_of(Op::hset, key, {item, item}),
+                      CutRegions::request_of(s.dice.chance(1, 2) ? Op::sadd : Op::srem, "large", {item})};
+  requests[0].value = item + Bytes(3'000, 'v');
+  s.call(0, s.dice.chance(1, 4) ? CutRegions::request_of(Op::del, key)
+                                : std::move(requests[number % requests.size()]));
+}
+
+void dump_beside_writes(uint64_t seed) {
+  WorldOptions options = large_partition(seed, 1);
+  options.regions = 1;
+  options.clears = {.at_once_max = 2, .rows_a_step = 16, .spilled_from_bytes = 2'000};
+  CutRegions s(options);
+  std::vector<Bytes> members(1'200);
+  for (size_t i = 0; i < members.size(); ++i) members[i] = std::to_string(i);
+  s.call(0, CutRegions::request_of(region::Op::sadd, "large", std::move(members)));
+  for (int i = 0; i < 100; ++i) change_some_key(s);
+  region::Request dated = CutRegions::request_of(region::Op::set, "dated");
+  dated.expiry = {region::Expiry::Kind::in, 1'000};
+  s.call(0, std::move(dated));
+  const auto dump = [&s](region::DumpQuery query, const std::function<void(int)>& after_page) {
+    std::vector<Bytes> pieces;
+    for (int page = 0; page == 0 || !query.cursor.empty(); after_page(page++)) {
+      region::Response response = s.call(0, region::dump_request("reader", query));
+      std::ranges::move(response.values, std::back_inserter(pieces));
+      query.cursor = response.value;
+    }
+    return pieces;
+  };
+  const std::vector<Bytes> before = dump({}, [](int) {});
+  const auto disturb = [&](int page) {
+    for (int i = 0; i < 10; ++i) change_some_key(s);
+    if (page == 3) s.read(0, region::Op::del, "large");
+    s.world.run_for(Duration::millis(300));
+  };
+  expect(dump({.page_keys = static_cast<uint32_t>(1 + seed % 4), .at_one_moment = true}, disturb) == before,
+         "the dump does not show the moment of its first page");
+  for (const Bytes& piece : dump({}, [](int) {}))
+    s.read(0, region::Op::del, region::decode_piece(piece)->key.bytes());
+  expect(s.wait([&] { return s.world.rows_stored(0) == 0; }), "the rows of a snapshot stay in the store");
+}
+
+void measure_a_partition(uint64_t seed) {
+  CutRegions s(seed, 1);
+  s.set(0, "large", Bytes(2'000'000, 'v'));
+  s.world.kill(0, false);
+  s.world.start(0);
+  expect(s.wait([&] { return !s.status(0)["largest_partitions"].empty(); }), "the partition is not measured");
+  const nlohmann::json size = s.status(0)["largest_partitions"][0];
+  expect(size["bytes"].get<uint64_t>() / 1'000 == 2'000 && size["largest_leaf_bytes"] == size["bytes"],
+         "the size is wrong");
+}
+
 const std::map<std::string, void (*)(uint64_t), std::less<>>& backlog_scripts() {
   static const std::map<std::string, void (*)(uint64_t), std::less<>> kRuns{
       {"backlog: increments", count_a_backlog_of_increments},
@@ -192,6 +333,11 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& backlog_scripts() 
       {"backlog: sessions", serve_sessions_after_a_sync},
       {"backlog: distinct keys", stream_distinct_keys},
       {"backlog: large leaves", stream_beside_large_leaves},
+      {"large: sync", serve_during_a_long_sync},
+      {"large: followers cut off", sync_without_the_followers},
+      {"large: failover", fail_over_during_a_long_sync},
+      {"large: dump", dump_beside_writes},
+      {"large: size", measure_a_partition},
       {"backlog: lost sync", stream_when_the_sync_is_lost}};
   return kRuns;
 }

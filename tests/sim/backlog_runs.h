@@ -1,6 +1,6 @@
 #pragma once
 // Scripted runs in which a backlog between regions travels as its result (rule 42 of
-// docs/internals/replication.md).
+// docs/internals/replication.md), and in which a large partition is synced (rule 51) or dumped under writes.
 
 #include <cstdint>
 #include <optional>
