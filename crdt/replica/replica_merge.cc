@@ -274,9 +274,12 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
 // version vector, or null in a sync or repair.
 void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
                         const DotSet* joins) {
+  // A running scan ends with this update's delta, so the scan needs no context of it. That matters with
+  // slots, where the scan of one partition can outlast millions of writes.
+  const DotSet& known = placement_.by_slots ? clock_ : retained();
   std::vector<DotSet> rests(contexts.size());
   for (size_t i = 0; i < contexts.size(); ++i)
-    if (!in_staged_chunk_ && !retained().covers(contexts[i])) rests[i] = minus(contexts[i], retained());
+    if (!in_staged_chunk_ && !known.covers(contexts[i])) rests[i] = minus(contexts[i], known);
   std::vector<HeldRow> rows = hold_rows(at, parts, contexts, rests, joins != nullptr);
 
   auto held = rows.begin();

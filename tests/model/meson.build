@@ -31,7 +31,7 @@ test('model lists', python, args: [files('list_model.py')], suite: specification
 test('model forms', python, args: [files('forms_model.py')], suite: specifications, timeout: 120)
 test('model transactions', python, args: [files('transaction_model.py')], suite: specifications, timeout: 120)
 test('model receipts', python, args: [files('receipt_model.py')], suite: specifications, timeout: 120)
-foreach name : ['group', 'order', 'scheduler', 'delegation']
+foreach name : ['group', 'order', 'scheduler', 'delegation', 'staged_sync']
   test('model ' + name, python, args: [files(name + '_model.py')], suite: specifications, timeout: 120)
 endforeach
 foreach name : ['group', 'order']

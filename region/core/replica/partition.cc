@@ -167,8 +167,10 @@ void Partition::index_merged(const crdt::SectionView& section, bool fresh, stora
   const std::vector<crdt::RowName> places = conflicts.note_merged(section, fresh, batch);
   if (epochs.entered().node != node_.self || (places.empty() && !crdt::journals(section.parts))) return;
   const auto region_of = [this](NodeNumber node) { return node_.region_of(node); };
+  // With slots, a sync's deltas can bring back an overwritten value until the next delta removes it again.
+  const bool may_be_transient = staging.is_merging() && node_.topology.placement.by_slots;
   for (const crdt::RowName& place : places)
-    if (place.tag != crdt::RowTag::journal)
+    if (place.tag != crdt::RowTag::journal && !may_be_transient)
       for (const crdt::Conflict& open : crdt::conflicts_at(data_, section.key, place))
         work_.counted.conflicts.add(open, region_of);
   for (const crdt::Conflict& lost : crdt::written_down(section.parts))
