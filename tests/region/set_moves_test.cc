@@ -76,7 +76,8 @@ TEST_CASE("set moves: many workers move different members, they share their roun
   for (size_t i = 0; i < kWorkers; ++i) world.clients[i].send({"SMOVE", "m", destination, std::to_string(i)});
   for (RedisClient& worker : world.clients) CHECK(world.reply(worker) == ":1\r\n");
   // A round trip takes 20 ms. Each of the four requests needs one to the node, and one to the replicas.
-  CHECK((world.now() - begun).as_millis() / 20 == 4 + 4);
+  // The first write commits alone, and the other moves wait for it.
+  CHECK((world.now() - begun).as_millis() / 20 == 4 + 4 + 1);
 }
 
 TEST_CASE("set moves: a member is held, only the writes that could take it wait", "[region]") {
@@ -132,8 +133,9 @@ TEST_CASE("set moves: the first update takes longer than a hold, the move keeps 
   TransactionWorld world;
   const Mover slow(world, GENERATE(false, true)), rival(world, GENERATE(false, true));
   world.ask(slow.client, {"SADD", "a", "job"});
+  bool was_late = false;
   slow.client.on_request = [&](const Request& request) {
-    if (!updates(request, "z")) return;
+    if (!updates(request, "z") || std::exchange(was_late, true)) return;
     rival.send("a", "y");
     for (int second = 0; second < 4; ++second) {
       CHECK_FALSE(world.run_until([&] { return rival.client.pump(); }, Duration::seconds(1)));
@@ -142,9 +144,12 @@ TEST_CASE("set moves: the first update takes longer than a hold, the move keeps 
     }
   };
   slow.send("a", "z");
-  // A transaction's draft of the destination has ended before its late commit arrives, so nothing is done.
-  CHECK_THAT(reply_of_only(world, slow.client),
-             Catch::StartsWith(slow.is_in_transaction ? "-EXECABORT nothing was done" : ":1\r\n"));
+  // A transaction's draft of the destination has ended before its late commit arrives, so it begins again.
+  REQUIRE(world.run_until([&] {
+    rival.client.pump();
+    return slow.client.pump();
+  }));
+  CHECK(slow.client.take_reply() == slow.reply_of(slow.is_in_transaction ? ":0\r\n" : ":1\r\n"));
   CHECK(world.reply(rival.client) == rival.reply_of(slow.is_in_transaction ? ":1\r\n" : ":0\r\n"));
   CHECK(world.ask(slow.client, {"EXISTS", "a", "y", "z"}) == ":1\r\n");
 }
