@@ -4,18 +4,22 @@
 
 namespace atolldb::resp {
 
-EntryGates::Record& EntryGates::add(const Record& record) {
-  Record& added = records_.emplace_back(record);
-  ++end_;
-  if (added.rank != EntryKind::none) note_ranked(added);
-  if (added.kind == EntryKind::none || end_ - first_ == 1) return added;
+void EntryGates::resize(size_t size) {
+  std::vector<Record> resized(size);
+  for (Ticket ticket = first_; ticket < end_; ++ticket) resized[ticket & (size - 1)] = (*this)[ticket];
+  records_ = std::move(resized);
+  mask_ = size - 1;
+}
+
+void EntryGates::gate_ranked(Record& added) {
+  note_ranked(added);
+  if (added.kind == EntryKind::none || end_ - first_ == 1) return;
   advance(added.kind);
   Gate& gate = gate_of(added.kind);
   added.is_gated = gate.write < end_ && (gate.other_group < end_ || (*this)[gate.write].group != added.group);
-  if (!added.is_gated) return added;
+  if (!added.is_gated) return;
   ++gate.gated;
   ++gated_;
-  return added;
 }
 
 void EntryGates::note_ranked(Record& record) {
@@ -24,13 +28,6 @@ void EntryGates::note_ranked(Record& record) {
   if (record.is_reversal) ++reversals_;
   if (reversals_ > kReversalsMax) bulk_until_ = end_;
   last_ranked_ = record;
-}
-
-void EntryGates::note_answered(Record& record) {
-  record.is_answered = true;
-  if (record.is_gated) ungate(record);
-  if (record.is_reversal) --reversals_;
-  for (; first_ < end_ && records_.front().is_answered; ++first_) records_.pop_front();
 }
 
 void EntryGates::open(std::vector<uint64_t>& groups) {

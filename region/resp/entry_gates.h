@@ -9,7 +9,6 @@
 // Invariant: all cursors only move forward, so a request costs constant time on average.
 
 #include <array>
-#include <deque>
 #include <vector>
 
 #include "region/resp/dispatch/command.h"
@@ -31,16 +30,29 @@ class EntryGates {
 
   Ticket first() const { return first_; }
   Ticket end() const { return end_; }
-  Record& operator[](Ticket ticket) { return records_[ticket - first_]; }
+  Record& operator[](Ticket ticket) { return records_[ticket & mask_]; }
 
-  // The result's `is_gated` says whether the request has to wait.
-  Record& add(const Record& record);
-  void note_answered(Record& record);
+  // Returns an empty record, which the caller fills in. References to other records become invalid.
+  Record& add() {
+    if (end_ - first_ > mask_) resize(2 * records_.size());
+    return (*this)[end_++] = {};
+  }
+  // Takes the latest record if it has a rank, and sets `is_gated` if its request has to wait.
+  void gate_ranked(Record& added);
+  void note_answered(Record& record) {
+    record.is_answered = true;
+    if (record.is_gated) ungate(record);
+    if (record.is_reversal) --reversals_;
+    while (first_ < end_ && (*this)[first_].is_answered) ++first_;
+    if (first_ == end_ && mask_ >= kIdleRecordsMax) resize(kIdleRecordsMax);
+  }
   // Clears `is_gated` of the entries that may go now, and appends their groups to `groups`.
   void open(std::vector<uint64_t>& groups);
   bool has_gated() const { return gated_ > 0 || !opened_.empty(); }
 
  private:
+  static constexpr size_t kIdleRecordsMax = 64;
+
   // Entries before `write` may go. Entries of that write's group may go if they stand before `other_group`.
   struct Gate {
     Ticket write = 0, other_group = 0;
@@ -48,12 +60,14 @@ class EntryGates {
   };
 
   Gate& gate_of(EntryKind kind) { return gates_.at(static_cast<size_t>(kind)); }
+  void resize(size_t size);
   void note_ranked(Record& record);
   bool holds_up(Ticket ticket, EntryKind kind);
   void advance(EntryKind kind);
   void ungate(Record& record);
 
-  std::deque<Record> records_;
+  std::vector<Record> records_ = std::vector<Record>(1);  // This ring has mask_ + 1 places, a power of two.
+  size_t mask_ = 0;
   Ticket first_ = 0, end_ = 0;
   std::array<Gate, kEntryKinds> gates_;
   std::vector<uint64_t> opened_;  // the groups that open() has yet to report

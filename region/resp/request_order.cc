@@ -22,6 +22,12 @@ bool uses_keys(Op op) {
   return info.effect == region::OpEffect::read || info.effect == region::OpEffect::write;
 }
 
+bool may_share_group(const Request& request, const Placement& placement) {
+  return region::info_of(request.op).site != region::OpSite::value ||
+         placement.is_whole(request.key.database()) ||
+         BytesView(request.key.bytes()).find('{') != BytesView::npos;
+}
+
 }  // namespace
 
 // These conditions mirror way_of() in region/core/routing/ways.cc.
@@ -37,38 +43,42 @@ RequestOrder::Ticket RequestOrder::ticket_of(uint32_t number) const {
   return gates_.first() + ((number - gates_.first()) & (kOrderedBit - 1));
 }
 
-RequestOrder::Record RequestOrder::describe(const Asked& asked, EntryKind kind) const {
-  const Request& request = asked.request;
-  Record record{
-      .key = KeyHash()(request.key), .number = asked.number, .writes = !region::reads_key(request.op)};
-  record.group = record.key;
-  if (record.writes) record.kind = record.rank = kind;
-  if (canary(Canary::entry_overtakes_job)) record.writes = false;
-  if (!node_.placement.by_slots || writes_weakly(request.w, node_) || canary(Canary::group_order_by_key))
-    return record;
+void RequestOrder::note_group(const Request& request, Record& record) const {
+  if (writes_weakly(request.w, node_) || canary(Canary::group_order_by_key)) return;
   if (region::runs_script(request.op) || region::is_transaction(request.op)) record.key = kAnyKeys;
   const KeyView group = node_.placement.group_of(request.key);
-  if (group.size() == request.key.size()) return record;
+  if (group.size() == request.key.size()) return;
   record.group = KeyHash()(group);
   const bool is_weak = record.key != kAnyKeys && region::reads_key(request.op) &&
                        reads_weakly(request.r, node_) && !request.needs_quorum && request.seen.empty();
   if (is_weak || request.op == Op::watch) record.key = kUnordered;
-  return record;
 }
 
 void RequestOrder::admit(std::vector<Asked>& asked, EntryKind kind, bool is_last) {
   Asked& one = asked.back();
   if (!uses_keys(one.request.op)) return;
-  Record described = describe(one, kind);
-  const bool is_alone = is_last && gates_.first() == gates_.end();
-  const bool shares_group = described.key != described.group;
-  if (std::exchange(owes_lane_, shares_group && is_alone) || shares_group) give_lanes_to_all();
-  auto lane = lanes_.empty() ? lanes_.end() : lanes_.find(described.group);
-  if (lane != lanes_.end() && described.writes && !lane->second.held.empty() &&
+  const auto number = kOrderedBit | static_cast<uint32_t>(gates_.end());
+  Record& record = gates_.add();
+  record.number = std::exchange(one.number, number);
+  record.group = record.key = KeyHash()(one.request.key);
+  record.writes = !region::reads_key(one.request.op) && !canary(Canary::entry_overtakes_job);
+  if (record.writes) record.kind = record.rank = kind;
+  if (node_.placement.by_slots && may_share_group(one.request, node_.placement))
+    note_group(one.request, record);
+  if (record.key != record.group || record.kind != EntryKind::none || owes_lane_ || !lanes_.empty())
+    hold_if_needed(record, asked, is_last);
+}
+
+void RequestOrder::hold_if_needed(Record& record, std::vector<Asked>& asked, bool is_last) {
+  Asked& one = asked.back();
+  const bool is_alone = is_last && gates_.first() + 1 == gates_.end();
+  const bool shares_group = record.key != record.group;
+  if (std::exchange(owes_lane_, shares_group && is_alone) || shares_group) give_lanes_to_earlier();
+  auto lane = lanes_.empty() ? lanes_.end() : lanes_.find(record.group);
+  if (lane != lanes_.end() && record.writes && !lane->second.held.empty() &&
       lane->second.held.back().request.key == one.request.key)
-    described.rank = std::max(described.rank, record_of(lane->second.held.back()).rank);
-  one.number = kOrderedBit | static_cast<uint32_t>(gates_.end());
-  Record& record = gates_.add(described);
+    record.rank = std::max(record.rank, record_of(lane->second.held.back()).rank);
+  if (record.rank != EntryKind::none) gates_.gate_ranked(record);
   if (lane == lanes_.end()) {
     if (!record.is_gated && (!shares_group || is_alone)) return;
     lane = lanes_.try_emplace(record.group).first;
@@ -79,15 +89,16 @@ void RequestOrder::admit(std::vector<Asked>& asked, EntryKind kind, bool is_last
   asked.pop_back();
 }
 
-void RequestOrder::give_lanes_to_all() {
-  for (Ticket ticket = std::max(in_lanes_until_, gates_.first()); ticket < gates_.end(); ++ticket) {
+void RequestOrder::give_lanes_to_earlier() {
+  const Ticket latest = gates_.end() - 1;
+  for (Ticket ticket = std::max(in_lanes_until_, gates_.first()); ticket < latest; ++ticket) {
     Record& record = gates_[ticket];
     if (record.is_answered || std::exchange(record.is_in_lane, true)) continue;
     Lane& lane = lanes_[record.group];
     lane.key = record.key;
     ++lane.in_flight;
   }
-  in_lanes_until_ = gates_.end();
+  in_lanes_until_ = latest;
 }
 
 // -- Sending

@@ -59,8 +59,9 @@ class RequestOrder {
 
   Ticket ticket_of(uint32_t number) const;
   Record& record_of(const Asked& asked) { return gates_[ticket_of(asked.number)]; }
-  Record describe(const Asked& asked, EntryKind kind) const;
-  void give_lanes_to_all();
+  void note_group(const Request& request, Record& record) const;
+  void hold_if_needed(Record& record, std::vector<Asked>& asked, bool is_last);
+  void give_lanes_to_earlier();
   void release_due(std::vector<Asked>& asked);
   void release_lane(Lane& lane, std::vector<Asked>& asked);
   bool try_bundle(Lane& lane, std::vector<Asked>& asked);

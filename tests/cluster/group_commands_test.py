@@ -6,7 +6,8 @@ import random
 import shlex
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import LONG_RUN, SharedClusterTest, insist, main, wait_until
+from cluster import LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, main, wait_until
+from limited_users import Users
 from redis_server import RedisServer
 from resp_client import Client
 
@@ -174,6 +175,29 @@ class WithoutSlots(SharedClusterTest):
         client, dice = self.connect(0), random.Random(SEED)
         wait_until("the format is agreed", lambda: client.call("COPY", "no", "b") == 0)
         self.compare(1, listed(ANY_KEYS, "") + [random_pipeline(dice, ["", "{t}"]) for _ in range(ROUNDS)])
+
+
+class WithUsers(ClusterTest):
+    def test_patterns_and_pipelines_stay_within_the_rights(self):
+        with Cluster(regions="eu", nodes=1, secure=True) as cluster:
+            users = Users(cluster)
+            users.add("app", "--write", "own*", "--read", "shared*")
+            users.wait_for_reload()
+            ops, app = (self.enterContext(users.redis(name)[0]) for name in ("ops", "app"))
+            for client in (ops, app):
+                client.call("SELECT", 1)
+            insist(ops, "MSET", "shared1", "open", "secret1", 5)
+            ops.call("RPUSH", "shared", 1)
+            cases = (("GET shared1", "open"), ("SET own 1", "OK"), ("MGET shared1 own", "open"),
+                     ('EVAL "{}" 1 own secret1'.format(INCREMENT_UNDECLARED), "NOPERM"),
+                     ("SORT shared GET shared*", "open"), ("SORT shared GET secret*", "NOPERM"),
+                     ("SORT_RO shared BY secret*", "NOPERM"), ("SORT shared STORE shared2", "NOPERM"),
+                     ("COPY shared own2", "^1$"), ("COPY shared own2 DB 2", "^1$"), ("COPY secret1 own3", "NOPERM"),
+                     ("RENAME shared own3", "NOPERM"), ("RPOPLPUSH own2 shared", "NOPERM"),
+                     ("MULTI", "OK"), ("KEYS secret*", "QUEUED"), ("EXEC", r"^\[\[\]\]$"))
+            app.raw(b"".join(Client.encode(*shlex.split(line)) for line, _ in cases))
+            for line, expected in cases:
+                self.assertRegex(str(app.read()), expected, line)
 
 
 if __name__ == "__main__":

@@ -8,10 +8,7 @@ Redis 7.0's own test program stops when a command between tests is refused. This
 
 The tests that fail expect settings of redis-server, COMMAND LIST with FILTERBY, or commands that are not offered. Two
 vary: "test large number of args" (protocol) passes with --only, and "FLUSHDB ASYNC can reclaim memory in background"
-(lazyfree) fails if the node still has that memory.
-
-In unit/type/list, a refused blocking move leaves clients behind that take the items of later tests. Pass --skipfile
-with the lines /^BRPOPLPUSH, /^BLMOVE, /^(Linked|Circular|PUSH resulting), /moved into place and /SORT..STORE."""
+(lazyfree) fails if the node still has that memory."""
 
 import os
 import re
