@@ -311,12 +311,10 @@ class Partition {
   bool reset_for_strays(const crdt::DotSet& strays);
   bool needs_half_merged(const Request& request) const;
   bool takes_plain(const Epoch& epoch, KeyView key) const;
-  void log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry, crdt::PlainRow&& row);
-  storage::LogPosition log_entry(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
-                                 storage::Batch&& batch);
+  storage::LogPosition log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
+                                 std::optional<crdt::PlainRow>&& row);
   void log_pending(const crdt::PlainHead& head, const Entry& entry, uint64_t after_add,
                    const std::optional<crdt::strings::FoundRow>& found);
-  std::optional<crdt::PlainRow> enter_committed(const ConditionalWrites::Pending& write);
   bool carry_out_plain(ConditionalWrites::Place at);
   void enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<const Key> more_keys);
   void erase_all(storage::Batch& batch);

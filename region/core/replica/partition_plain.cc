@@ -5,6 +5,27 @@
 
 namespace atolldb::region {
 
+namespace {
+// Merges a committed SET or increment that can cause no conflict, and returns its row unstored.
+std::optional<crdt::PlainRow> enter_committed(Partition& partition, const HeldRows& held,
+                                              const ConditionalWrites::Pending& write) {
+  if (const auto set = crdt::strings::read_plain(write.delta)) {
+    auto place = crdt::strings::place_of_committed(partition.data(), *set, write.found);
+    if (!place || held.damaged.contains(partition.id)) return std::nullopt;
+    return crdt::strings::enter_plain(partition.data(), std::move(*place), set->live, set->dot);
+  }
+  auto add = crdt::counters::prepare_plain(partition.data(), write.delta);
+  if (!add || partition.backlog.newest({add->head.dot.actor, add->after_add}, write.at) > write.at)
+    return std::nullopt;
+  // A concurrent value could hide a new total, so the key has to be absent.
+  if (add->after_add == 0)
+    if (const auto place = crdt::strings::plain_place(partition.data(), write.key); !place || place->before)
+      return std::nullopt;
+  if (held.damaged.contains(partition.id)) return std::nullopt;
+  return crdt::counters::enter_plain(partition.data(), std::move(*add));
+}
+}  // namespace
+
 // Returns whether the fast path is open: the epoch is already promised and serving, and the key has no
 // conflict that an update could end. An update that passes is_fresh() cannot cause a conflict either.
 bool Partition::takes_plain(const Epoch& epoch, KeyView key) const {
@@ -12,8 +33,14 @@ bool Partition::takes_plain(const Epoch& epoch, KeyView key) const {
          !conflicts.is_watched(key) && node_.store.has_room() && !held_.damaged.contains(id);
 }
 
-storage::LogPosition Partition::log_entry(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
-                                          storage::Batch&& batch) {
+// Logs the update, and stores its row. A pending write has no row yet.
+storage::LogPosition Partition::log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
+                                          std::optional<crdt::PlainRow>&& row) {
+  storage::Batch batch;
+  if (row) {
+    held_.rows.write(std::move(*row), batch);
+    request_ids.remember(entry.request_id, head.dot, batch);
+  }
   batch.records.emplace_back().reserve(kRecordFixedBytes + entry.request_id.size() + entry.delta.size());
   encode(DeltaRecord{id, epoch, entry.stamp, entry.request_id, entry.delta, entry.verdict, entry.judged},
          batch.records.back());
@@ -27,15 +54,8 @@ storage::LogPosition Partition::log_entry(const Epoch& epoch, const crdt::PlainH
   const storage::LogPosition at = journal_.commit(std::move(batch));
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
   backlog.add({head.dot, at, bytes, entry.pending(), 0});
+  if (row) entered_deltas.note(at);
   return at;
-}
-
-void Partition::log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
-                          crdt::PlainRow&& row) {
-  storage::Batch batch;
-  held_.rows.write(std::move(row), batch);
-  request_ids.remember(entry.request_id, head.dot, batch);
-  entered_deltas.note(log_entry(epoch, head, entry, std::move(batch)));
 }
 
 // `after_add` is the counter of the increment that the write has to follow, or 0.
@@ -43,7 +63,7 @@ void Partition::log_pending(const crdt::PlainHead& head, const Entry& entry, uin
                             const std::optional<crdt::strings::FoundRow>& found) {
   const Dot before{head.dot.actor, after_add};
   const bool is_early = after_add != 0 && !data_.clock().contains(before) && !conditional.waits(before);
-  const storage::LogPosition at = log_entry(entry.judged, head, entry, {});
+  const storage::LogPosition at = log_plain(entry.judged, head, entry, std::nullopt);
   conditional.add(head.dot, {.key = Key(head.key),
                              .stamp = entry.stamp,
                              .delta = Bytes(entry.delta),
@@ -119,23 +139,6 @@ std::optional<crdt::counters::PlainAdd> Partition::prepare_add(const Epoch& epoc
   return add;
 }
 
-// Merges a committed SET or increment that can cause no conflict, and returns its row unstored.
-std::optional<crdt::PlainRow> Partition::enter_committed(const ConditionalWrites::Pending& write) {
-  if (const auto set = crdt::strings::read_plain(write.delta)) {
-    auto place = crdt::strings::place_of_committed(data_, *set, write.found);
-    if (!place || held_.damaged.contains(id)) return std::nullopt;
-    return crdt::strings::enter_plain(data_, std::move(*place), set->live, set->dot);
-  }
-  auto add = crdt::counters::prepare_plain(data_, write.delta);
-  if (!add || backlog.newest({add->head.dot.actor, add->after_add}, write.at) > write.at) return std::nullopt;
-  // A concurrent value could hide a new total, so the key has to be absent.
-  if (add->after_add == 0)
-    if (const auto place = crdt::strings::plain_place(data_, write.key); !place || place->before)
-      return std::nullopt;
-  if (held_.damaged.contains(id)) return std::nullopt;
-  return crdt::counters::enter_plain(data_, std::move(*add));
-}
-
 // Applies a committed conditional write. Returns false, and changes nothing, if the write has to take the
 // general path.
 bool Partition::carry_out_plain(ConditionalWrites::Place at) {
@@ -144,7 +147,7 @@ bool Partition::carry_out_plain(ConditionalWrites::Place at) {
   if (write.verdict == Verdict::superseded || write.judged != epochs.entered() || write.logged_early ||
       conflicts.is_watched(write.key) || !node_.store.has_room() || !backlog.dots().contains(dot))
     return false;
-  std::optional<crdt::PlainRow> row = enter_committed(write);
+  std::optional<crdt::PlainRow> row = enter_committed(*this, held_, write);
   if (!row) return false;
   storage::Batch batch;
   batch.records.push_back(to_bytes(VerdictRecord{id, dot}));
