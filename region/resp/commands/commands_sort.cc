@@ -117,6 +117,7 @@ class SortedElements {
     std::optional<Bytes> text;
     int64_t place = 0;
     Bytes element;
+    // NOLINTNEXTLINE(modernize-use-nullptr): the check mistakes the generated comparison with 0.
     friend auto operator<=>(const Ranked&, const Ranked&) = default;
   };
 
