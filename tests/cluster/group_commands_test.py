@@ -57,8 +57,9 @@ def random_pipeline(dice, prefixes):
         n = dice.randrange(4)
         choices = [["SET", a, n], ["INCR", a], ["GET", a], ["RPUSH", a, n, 7], ["LPOP", a], ["LRANGE", a, 0, -1],
                    ["SADD", a, n], ["ZADD", a, n, n], ["HINCRBY", a, "f", n], ["TYPE", a], ["EXPIRETIME", a],
-                   ["EXPIREAT", a, 4_000_000_000 + n], ["DEL", a, b, c], ["DEL", a], ["EXISTS", a, b], ["MGET", a, b, c],
+                   ["EXPIREAT", a, 4_000_000_000 + n], ["DEL", a, b, c], ["EXISTS", a, b], ["MGET", a, b, c],
                    ["MSET", a, n, b, 5], ["MSETNX", a, n, b, 6], ["SMOVE", a, b, n], ["SUNIONSTORE", a, b, c],
+                   ["DEL", a],
                    ["ZUNIONSTORE", a, 2, b, c], ["LMPOP", 2, a, b, "LEFT"], ["COPY", a, b, "REPLACE"], ["SORT", a],
                    ["SORT", a, "STORE", b], ["RENAME", *sorted([a, b])], ["RENAMENX", *sorted([a, b])]]
         if len(prefixes) == 1:
