@@ -132,7 +132,8 @@ class Bench:
 
         self.cluster.cut("eu", "us")
         mark, before = self.mark(), offers()
-        self.write(max(self.keys * self.options.changed_percent // 100, 4 * LOG_BYTES // self.options.value_bytes), False)
+        changed = self.keys * self.options.changed_percent // 100
+        self.write(max(changed, 4 * LOG_BYTES // self.options.value_bytes), False)
         time.sleep(3)
         self.observe("sync", heal)
         if offers() == before:

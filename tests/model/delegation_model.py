@@ -2,8 +2,8 @@
 """Executable specification of delegated syncs (rule 51 of docs/internals/replication.md).
 
 Another region has a growing sequence of updates that only a sync can bring, so a number describes what a replica has.
-Three replicas pull and merge in separate steps. Requests wait while the coordinator merges, or has updates that no other
-replica has. That must never happen while the followers can fetch, and the sync must always be able to arrive.
+Three replicas pull and merge in separate steps. Requests wait while the coordinator merges, or has updates that no
+other replica has. That must never happen while the followers can fetch, and the sync must always be able to arrive.
 """
 
 import sys

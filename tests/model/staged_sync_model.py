@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Executable specification of the contexts that a staged sync needs (docs/internals/data-model.md, Exchanges).
 
-Sender and receiver get the updates of one row in any order, also during the sync. The sync ends with the updates that the
-sender has merged during its scan. The sender retains no context for those updates, and the receiver does not retain the
-chunk's version vector. Afterwards, the receiver's row must always be what its version vector implies.
+Sender and receiver get the updates of one row in any order, also during the sync. The sync ends with the updates that
+the sender has merged during its scan. The sender retains no context for those updates, and the receiver does not retain
+the chunk's version vector. Afterwards, the receiver's row must always be what its version vector implies.
 """
 
 import sys

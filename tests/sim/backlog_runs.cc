@@ -266,6 +266,24 @@ void fail_over_during_a_long_sync(uint64_t seed) {
   s.await_convergence();
 }
 
+// The receiver acknowledges new writes during its sync, so all replicas have them before the scan ends.
+void catch_up_beside_conditional_writes(uint64_t seed) {
+  WorldOptions options = large_partition(seed, 3);
+  options.regions = 1;
+  CutRegions s(options);
+  const uint32_t coordinator = s.set(0, "missed", "old"), follower = (coordinator + 1) % 3;
+  s.world.kill(follower, false);
+  s.set(coordinator, "missed", "new");
+  s.overwrite(coordinator, 1'500, 1'500);
+  s.world.run_for(Duration::seconds(3));
+  s.world.start(follower);
+  for (int i = 0; s.holders("missed", "new") < 3; ++i) {
+    expect(i < 300, "a sync does not end while clients write");
+    s.read(coordinator, region::Op::add, "counter");
+    s.world.run_for(Duration::millis(50));
+  }
+}
+
 // Changes a key of some type. Among the keys are long keys, and a set that takes several pages.
 void change_some_key(CutRegions& s) {
   using Op = region::Op;
@@ -336,6 +354,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& backlog_scripts() 
       {"large: sync", serve_during_a_long_sync},
       {"large: followers cut off", sync_without_the_followers},
       {"large: failover", fail_over_during_a_long_sync},
+      {"large: busy sender", catch_up_beside_conditional_writes},
       {"large: dump", dump_beside_writes},
       {"large: size", measure_a_partition},
       {"backlog: lost sync", stream_when_the_sync_is_lost}};

@@ -357,7 +357,8 @@ void Partition::recount() {
 
 void Partition::note_confirmed(const crdt::DotSet& dots) {
   backlog.note_confirmed(dots);
-  conditional.confirm(backlog.confirmed());
+  // A running scan ends with the writes that were applied meanwhile, and needs their outcomes for that.
+  if (!entered_deltas.oldest()) conditional.confirm(backlog.confirmed());
   commits.forget_applied(backlog.confirmed());
   dirty_ = true;
 }
