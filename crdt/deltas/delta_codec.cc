@@ -119,7 +119,7 @@ std::vector<size_t> read_section_keys(Reader& reader, Delta& delta) {
     const BytesView key = reader.bin(kKeyBytesMax);
     if (i > 0 && key <= last) reader.fail("sections out of order");
     (i == 0 ? delta.key : delta.more.emplace_back().key) = Key(key);
-    counts.push_back(reader.uint(reader.rest().size()));
+    counts.push_back(reader.uint(UINT32_MAX));
     last = key;
   }
   return counts;
@@ -365,6 +365,7 @@ EncodedItems::EncodedItems(Bytes update) : update_(std::move(update)) {
   Reader sections(head.sections);
   Delta keys;
   left_ = head.sections.empty() ? std::vector{head.parts} : read_section_keys(sections, keys);
+  ensure(reader.ok() && sections.ok(), "an update is validated before it is merged");
 }
 
 std::vector<Part> EncodedItems::take(size_t section, size_t count) {

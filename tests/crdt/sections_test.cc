@@ -16,7 +16,7 @@ struct SixKeys {
     Replica& data = origin.replica;
     std::vector<Delta> of_keys{strings::set(data, "text", "value", dot, hlc)->update(),
                                counters::add(data, "sum", 2, dot, hlc)->update(),
-                               sets::add(data, "members", {"x", "y", "z"}, dot, hlc)->update(),
+                               sets::add(data, "words", {"x", "y", "z"}, dot, hlc)->update(),
                                maps::set(data, "hash", {{"f", "1"}, {"g", "2"}}, dot, hlc)->update(),
                                data.del("gone", dot, hlc)->update()};
     of_keys.push_back({.key = "empty", .dots = of_keys.front().dots});
