@@ -63,6 +63,7 @@ sim::WorldOptions region_of(const Options& options) {
   out.nodes = out.n = options.nodes;
   out.r = out.w = options.nodes / 2 + 1;
   out.partitions = options.partitions;
+  out.by_slots = true;
   out.disk.memtable_bytes = 64u << 20;
   out.keep_facts = false;
   out.measure = true;

@@ -51,7 +51,7 @@ UsedCommand judge_command(const std::string& name, uint64_t calls) {
         why != nullptr ? why : "the command belongs to a module, or to a later version than Redis 7.0";
   } else if ((command->flags & resp::Command::kScript) != 0) {
     used.support = Support::in_part;
-    used.note = "a script can access one key; see docs/reference/scripts.md";
+    used.note = "a script can access one group of keys; see docs/reference/scripts.md";
   } else if (first == "exec") {
     used.support = Support::in_part;
     used.note =
