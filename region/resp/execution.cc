@@ -386,11 +386,13 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
 }
 
 // Gives the error to each command of the group. An invalid key is the fault of the commands and not of the
-// region, so the transaction then continues, as in Redis.
+// region, so the transaction then continues, as in Redis. A locked key is the exception, because a later step
+// may delete the source of what this step has failed to store.
 void Execution::fail_group(const Step& step, GroupReplies& replies, const region::Response& response) {
   const Bytes reply = error_reply(response);
   const bool is_unfit_key =
-      (is_long(step.key) && response.code == Errc::too_large) || response.code == Errc::refused;
+      !held_keys_.commit_of(step) &&
+      ((is_long(step.key) && response.code == Errc::too_large) || response.code == Errc::refused);
   if (is_unfit_key || response.outcome == region::Outcome::unknown)
     note_outcome(reply, !is_unfit_key);
   else

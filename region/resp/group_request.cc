@@ -77,7 +77,7 @@ region::Request request_of_group(KeyView key, bool writes, GroupCommands&& comma
 
 void open_to_group(region::Request& request, const TransactionPlan& plan, const Step& step,
                    const Bytes& rights) {
-  if (!plan.placement().by_slots) return;
+  if (!plan.placement().by_slots || step.is_confined) return;
   if (has_flag(request, region::TransactionFlag::continues)) return region::use_group(request, rights);
   const std::span<const KeyView> watched = plan.watched_in_group_of(step.key);
   std::set<KeyView, KeyLess> keys(watched.begin(), watched.end());

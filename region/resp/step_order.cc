@@ -5,6 +5,53 @@
 
 namespace atolldb::resp {
 
+namespace {
+
+struct WritingStep {
+  Step* step = nullptr;
+  uint32_t since =
+      UINT32_MAX;  // its first write; with entries, the first stored value or else the last entry
+  uint32_t last_entry = 0;
+};
+
+// Also sets Step::entry.
+WritingStep note_writes(Step& step, const std::vector<QueuedCommand>& commands) {
+  WritingStep writing{&step};
+  if (!step.writes) return writing;
+  uint32_t first_value = UINT32_MAX;
+  for (const Piece& piece : step.pieces) {
+    const Command& command = *commands[piece.command].command;
+    if (command.entry != EntryKind::none) {
+      step.entry = command.entry;
+      writing.last_entry = piece.command;
+    } else if ((command.flags & Command::kWrite) != 0) {
+      writing.since = std::min(writing.since, piece.command);
+      if (BytesView(command.group) == "string" || BytesView(command.group) == "hash")
+        first_value = std::min(first_value, piece.command);
+    }
+  }
+  if (step.entry != EntryKind::none) writing.since = std::min(first_value, writing.last_entry);
+  return writing;
+}
+
+// Lets the steps of `chain` run in that order, and each behind the `fixed` steps that precede its last entry.
+// Steps without entries that share a place may go on sharing it.
+void delay_chain(std::span<const WritingStep> chain, std::span<WritingStep> fixed, const DelayStep& delay) {
+  std::ranges::stable_sort(fixed, {}, &WritingStep::since);
+  const Step* last = nullptr;  // the step that runs last among those that the next step follows
+  auto next = fixed.begin();
+  for (const auto& [step, since, last_entry] : chain) {
+    for (; next != fixed.end() && next->since < last_entry; ++next)
+      if (last == nullptr || place_of(*last) < place_of(*next->step)) last = next->step;
+    if (last != nullptr && (step->entry == EntryKind::none ? place_of(*step) < place_of(*last)
+                                                           : place_of(*step) <= place_of(*last)))
+      delay(*step, *last);
+    last = step;
+  }
+}
+
+}  // namespace
+
 bool delay_sources(std::span<const RenamedKey> renames, const DelayStep& delay) {
   std::map<const Step*, size_t> awaited;  // Each source waits for so many destinations to get their places.
   std::multimap<const Step*, Step*> sources;
@@ -28,44 +75,21 @@ bool delay_sources(std::span<const RenamedKey> renames, const DelayStep& delay) 
 
 void delay_entries(std::deque<Step>& steps, const std::vector<QueuedCommand>& commands,
                    const DelayStep& delay) {
-  struct Writing {
-    Step* step = nullptr;
-    uint32_t since =
-        UINT32_MAX;  // its first write; with entries, the first stored value or else the last entry
-    uint32_t last_entry = 0;
-  };
-  std::vector<Writing> fixed, movable;
+  std::vector<WritingStep> fixed, combined, entries;
   for (Step& step : steps) {
-    if (!step.writes || !step.has_key) continue;
-    Writing writing{&step};
-    uint32_t first_value = UINT32_MAX;
-    for (const Piece& piece : step.pieces) {
-      const Command& command = *commands[piece.command].command;
-      if (command.entry != EntryKind::none) {
-        step.entry = command.entry;
-        writing.last_entry = piece.command;
-      } else if ((command.flags & Command::kWrite) != 0) {
-        writing.since = std::min(writing.since, piece.command);
-        if (BytesView(command.group) == "string" || BytesView(command.group) == "hash")
-          first_value = std::min(first_value, piece.command);
-      }
-    }
-    if (step.entry != EntryKind::none) writing.since = std::min(first_value, writing.last_entry);
-    // The order of the steps that commit a command on several groups keeps that command from losing data.
-    const bool is_combined =
-        std::ranges::any_of(step.pieces, [](const Piece& one) { return one.combined_keys > 0; });
-    (step.entry == EntryKind::none || is_combined ? fixed : movable).push_back(writing);
+    if (!step.has_key) continue;
+    const WritingStep writing = note_writes(step, commands);
+    if (std::ranges::any_of(step.pieces, [](const Piece& one) { return one.combined_keys > 0; }))
+      combined.push_back(writing);
+    else if (step.writes)
+      (step.entry == EntryKind::none ? fixed : entries).push_back(writing);
   }
-  std::ranges::stable_sort(fixed, {}, &Writing::since);
-  std::ranges::stable_sort(movable, {}, &Writing::since);
-  const Step* last = nullptr;  // the step that runs last among those that the next entry follows
-  auto next = fixed.begin();
-  for (const Writing& entry : movable) {
-    for (; next != fixed.end() && next->since < entry.last_entry; ++next)
-      if (last == nullptr || place_of(*last) < place_of(*next->step)) last = next->step;
-    if (last != nullptr && place_of(*entry.step) <= place_of(*last)) delay(*entry.step, *last);
-    last = entry.step;
-  }
+  // The order of the steps that commit a command on several groups keeps that command from losing data.
+  std::ranges::stable_sort(combined, {}, [](const WritingStep& one) { return place_of(*one.step); });
+  delay_chain(combined, fixed, delay);
+  fixed.insert(fixed.end(), combined.begin(), combined.end());
+  std::ranges::stable_sort(entries, {}, &WritingStep::since);
+  delay_chain(entries, fixed, delay);
 }
 
 }  // namespace atolldb::resp

@@ -49,6 +49,12 @@ bool uses_its_database(const Command& command) {
   return lists_keys(command) || is_named(command, {"flushdb"}) || (command.flags & Command::kScript) != 0;
 }
 
+bool may_compute_keys(const QueuedCommand& queued) {
+  if (!is_named(*queued.command, {"sort", "sort_ro"})) return (queued.command->flags & Command::kScript) != 0;
+  return std::any_of(queued.words.begin() + 2, queued.words.end(),
+                     [](const Bytes& word) { return word.find('*') != Bytes::npos; });
+}
+
 // Records which kinds of commands a transaction contains, because they affect how its other commands are run.
 struct Contents {
   bool combines_keys = false, splits_by_key = false, has_script = false, has_evalsha_ro = false;
@@ -111,6 +117,8 @@ class Planner {
         add(index);
     }
     if (!refusal_ && steps_.size() > 1) delay_dependent_steps();
+    if (!refusal_ && passed_groups_ > 0 && plan.placement().by_slots)
+      for (Step& step : steps_) confine_if_left_out(step);
     if (refusal_) return;
     place_tokens(end);
     if (passed_groups_ > 0)
@@ -219,7 +227,8 @@ class Planner {
 
   void add_without_keys(uint32_t index) {
     const Command& command = *commands_[index].command;
-    if (ends_all_groups(commands_[index], contents_)) {
+    const bool may_use_any_group = (command.flags & Command::kScript) != 0 && plan_.placement().by_slots;
+    if (may_use_any_group || ends_all_groups(commands_[index], contents_)) {
       for (const auto& [key, step] : open_) closed_[key] = &command;
       if (!open_.empty()) open_ = {};
       place_tokens(index);
@@ -389,6 +398,26 @@ class Planner {
     return true;
   }
 
+  // A command on all keys can leave only named keys to a group, so that group must not compute further keys.
+  // The coordinator can enforce that for a single key.
+  void confine_if_left_out(Step& step) {
+    const auto walk = std::ranges::find_if(step.pieces, [](const Piece& one) { return one.left_out != 0; });
+    if (walk == step.pieces.end() || plan_.placement().is_whole(step.key.database())) return;
+    const bool has_other_keys = keys_of_group(step.key).size() > 1 ||
+                                std::ranges::any_of(plan_.watched_in_group_of(step.key),
+                                                    [&](KeyView key) { return key != step.key; });
+    for (const Piece& piece : step.pieces) {
+      const QueuedCommand& queued = commands_[piece.command];
+      if (!may_compute_keys(queued)) continue;
+      step.is_confined = true;
+      if (has_other_keys || (queued.command->flags & Command::kScript) == 0 || queued.words[2] != "1" ||
+          queued.words[3] != step.key.bytes())
+        refusal_ = std::string("NOTOFFERED '") + commands_[walk->command].command->name +
+                   "' could miss the keys that '" + queued.command->name +
+                   "' computes; move it before or behind all commands on keys, or use a whole database";
+    }
+  }
+
   // Marks the steps that run concurrently: those of one command, and those of a long series with one name.
   void mark_joins() {
     for (size_t first = 0, end = 0; first < steps_.size(); first = end) {
@@ -476,6 +505,7 @@ std::vector<Step> TransactionPlan::parts_of(const Step& group, size_t drafted) c
                        .key = group.key,
                        .has_key = true,
                        .position = group.position,
+                       .is_confined = group.is_confined,
                        .passes_holds = group.passes_holds || !parts.empty(),
                        .continues = !parts.empty(),
                        .is_continued = true});

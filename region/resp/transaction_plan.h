@@ -62,6 +62,7 @@ struct Step {
   uint32_t turn = 0;                  // orders the delayed steps of one position
   EntryKind entry = EntryKind::none;  // of the step's last queue entry
   bool is_renamed = false;            // RENAME moves a key of this group to another group.
+  bool is_confined = false;           // The step's scripts may use only `key`.
   bool writes = false;
   bool joins = false;                            // The step may begin before the previous step has ended.
   bool passes_holds = false;                     // The step does not wait for locks on its key.

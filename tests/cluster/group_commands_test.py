@@ -40,6 +40,9 @@ MULTI; BRPOPLPUSH @no @m 0; BLPOP @no @none 0; RENAME @l @t; RENAME @m @l; RENAM
 WATCH @w1 @w2; SET @w2 1; MULTI; SET @w3 1; EXEC; WATCH @w1 @w2; SET @w4 1; MULTI; INCR @w3; GET @w1; EXEC
 SET @k 1; EVAL "return redis.call('INCR', '@k')" 0; INCR @k; MULTI; INCR @k; EVAL "return redis.call('GET', '@k')" 0
 INCR @k; EXEC; EVAL "redis.call('RENAME', KEYS[1], '@r') return redis.call('SORT', '@r', 'GET', '@w*')" 1 @m
+WATCH @k; MULTI; EVAL "return redis.call('SET', '@k', 7)" 0; INCR @k; EXEC
+MULTI; EVAL "return redis.call('SET', '@k', 9)" 0; RENAME @k other; GET other; EXEC
+MULTI; EVAL "return redis.call('INCR', KEYS[1])" 1 @e; DBSIZE; INCR @e; RENAME @e other; EXEC
 MULTI; SET @a 1; DBSIZE; KEYS *a; FLUSHDB; GET @w1; SET @b 1; RANDOMKEY; SET @c 1; EXEC
 MULTI; DBSIZE; SET @a 1; FLUSHALL; DBSIZE; GET @b; SET @d 1; PUBLISH channel text; EXEC; KEYS *
 """
@@ -129,6 +132,16 @@ class WithSlots(SharedClusterTest):
     def test_a_pattern_does_not_leave_its_group(self):
         for key, pattern in (("a", "a*"), ("{t}a", "{t*}"), ("{t}a", "*{t}"), ("{t}a", "{u}*")):
             self.assertRegex(self.connect(0).call("SORT", key, "BY", pattern).args[0], "^CROSSSLOT")
+
+    def test_a_command_on_all_keys_does_not_miss_computed_keys(self):
+        client = self.connect(0)
+        for walk in (["FLUSHDB"], ["KEYS", "*"]):
+            for last in ("{c}declared", "{c}other"):
+                for words in (["MULTI"], ["EVAL", INCREMENT_UNDECLARED, 1, "{c}declared", "{c}computed"], walk,
+                              ["SET", last, 1]):
+                    client.call(*words)
+                self.assertIn("NOTOFFERED", str(client.call("EXEC")))
+                self.assertIsNone(client.call("GET", "{c}computed"))
 
     def test_blocked_moves_are_woken_in_order(self):
         client, workers = self.connect(2), [self.connect(2) for _ in range(4)]

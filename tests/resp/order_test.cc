@@ -29,7 +29,8 @@ struct OrderFixture : Fixture {
         (region::stays_open(request) ? kept[request.key.bytes()] : response.values).emplace_back(":1\r\n");
       rest.remove_prefix(parser.size());
     }
-    if (request.passes_holds && !region::stays_open(request)) response.values = kept[request.key.bytes()];
+    if (request.passes_holds && request.value.empty() && !region::stays_open(request))
+      response.values = kept[request.key.bytes()];
     return response;
   }
   // Answers all requests, and returns their keys. A bar ends each round trip, and a star marks a bundle.
@@ -67,6 +68,7 @@ TEST_CASE("order: commands are pipelined, each leaves after those that it must f
       {"MULTI\nSET {g}a 1\nSET {g}b 1\nEXEC\nGET {g}a\nMULTI\nDEL {g}c\nEXEC\nGET d\n", "{g}a*|d|"},
       {"MULTI\nSET {g}a 1\nSET c 1\nSET {g}b 1\nEXEC\n", "c|{g}a|"},
       {"MULTI\nHSET job a 1\nLPUSH q job\nEXPIRE job 9\nEXEC\n", "job|q|"},
+      {"MULTI\nHSET job a 1\nRENAME a q\nLPUSH q job\nEXPIRE job 9\nEXEC\n", "job|q|a|"},
       {"MULTI\nRENAME a b\nRENAME b c\nEXPIRE c 9\nEXEC\n", "c|b|a|"},
       {"MULTI\nRENAME a t\nRENAME b a\nRENAME t b\nEXEC\n", ""},
   }));
@@ -96,6 +98,18 @@ TEST_CASE("order: a bundle is refused, only the command that causes this fails",
     f.answer(one, needs_room ? region::rejected(Errc::full, "disk") : f.success_of(one.request));
   }
   CHECK(f.output() == "+OK\r\n:1\r\n-FULL disk\r\n:1\r\n:1\r\n");
+}
+
+TEST_CASE("order: the destination of a rename fails, the source is not deleted", "[resp]") {
+  OrderFixture f;
+  f.send_lines("RENAME a b\n");
+  while (!f.asked.empty()) {
+    const Connection::Asked one = f.next();
+    const bool commits = one.request.op == Op::transaction && !region::stays_open(one.request);
+    if (commits) CHECK(one.request.key.bytes() == "b");
+    f.answer(one, commits ? region::rejected(Errc::refused, "unfit") : f.success_of(one.request));
+  }
+  CHECK_THAT(f.output(), Catch::Contains("unfit"));
 }
 
 TEST_CASE("order: a write fails, entries are refused until the client can know of it", "[resp]") {
