@@ -45,6 +45,7 @@ bool give_command(lua_State* lua) {
   Run& run = run_of(lua);
   const Bytes reply = run.commands.call(run, words.all);
   spend(lua, 0);
+  lua_settop(lua, 0);  // The arguments may fill the whole stack.
   BytesView rest = reply;
   push_reply(lua, rest);
   return reply.starts_with('-');
