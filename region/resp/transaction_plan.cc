@@ -30,7 +30,7 @@ bool can_be_split(const QueuedCommand& queued) {
 // Returns whether the command can name several keys, and its effect on one key depends on the others.
 bool combines_keys(const Command& command) {
   const bool names_several = command.last_key != command.first_key ||
-                             (command.flags & (Command::kCountedKeys | Command::kSorts)) != 0;
+                             (command.flags & (Command::kCountedKeys | Command::kIsolated)) != 0;
   const bool is_of_sorted_sets = BytesView(command.group) == "sorted-set" &&
                                  (command.flags & (Command::kReadOnly | Command::kStores)) != 0;
   return names_several && (BytesView(command.group) == "set" || is_of_sorted_sets ||
@@ -272,7 +272,7 @@ class Planner {
   // before anything is written. SMOVE and RENAME commit their destination before their source.
   void add_held(uint32_t index, const std::vector<KeyView>& keys) {
     const Command& command = *commands_[index].command;
-    const bool renames = is_named(command, {"rename", "renamenx"});
+    const bool renames = is_named(command, {"move", "rename", "renamenx"});
     std::map<KeyView, uint32_t, KeyLess> places;  // for each group to lock, its first index in `keys`
     for (uint32_t place = 0; place < keys.size(); ++place)
       if (writes_key_at(command, place) || needs_hold(keys[place]) ||

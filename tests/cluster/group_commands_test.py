@@ -28,7 +28,9 @@ SORT @s BY x STORE @m; LRANGE @m 0 -1; SORT @no STORE @m; EXISTS @m; SORT @l STO
 COMMAND GETKEYS SORT a BY store STORE b STORE c; COMMAND GETKEYS COPY a b DB 1
 MULTI; SADD @s d; RENAME @s @t; SADD @s e; COPY @t @u; SORT @u ALPHA STORE @v; LRANGE @v 0 -1; SCARD @s; EXEC
 MULTI; HSET @job a 1; LPUSH @q 1; DBSIZE; EXPIRE @job 99; EXEC
+MOVE @no 8; MOVE @z x; MOVE @z 16; EXPIREAT @z 4000000000; MOVE @z 8; EXISTS @z; SET @z 1; MOVE @z 8; GET @z
 COPY @h @h DB 9; SELECT 9; HGETALL @h; EXPIRETIME @h
+MULTI; MOVE @h 9; MOVE @h 8; EXISTS @h; SELECT 8; HGETALL @h; ZCARD @z; EXPIRETIME @z; EXEC
 """
 ONE_GROUP = """
 RPUSH @l 1 2 3 4; MSET @w1 9 @w2 8 @w4 8 @text x; HSET @h1 f b; HSET @h2 f a; SET @h3-> arrow
@@ -40,6 +42,7 @@ MULTI; BRPOPLPUSH @no @m 0; BLPOP @no @none 0; RENAME @l @t; RENAME @m @l; RENAM
 WATCH @w1 @w2; SET @w2 1; MULTI; SET @w3 1; EXEC; WATCH @w1 @w2; SET @w4 1; MULTI; INCR @w3; GET @w1; EXEC
 SET @k 1; EVAL "return redis.call('INCR', '@k')" 0; INCR @k; MULTI; INCR @k; EVAL "return redis.call('GET', '@k')" 0
 INCR @k; EXEC; EVAL "redis.call('RENAME', KEYS[1], '@r') return redis.call('SORT', '@r', 'GET', '@w*')" 1 @m
+EVAL "local a = {} for i = 1, 7999 do a[i] = 1 end return redis.call('SADD', '@many', unpack(a))" 0
 WATCH @k; MULTI; EVAL "return redis.call('SET', '@k', 7)" 0; INCR @k; EXEC
 MULTI; EVAL "return redis.call('SET', '@k', 9)" 0; RENAME @k other; GET other; EXEC
 MULTI; EVAL "return redis.call('INCR', KEYS[1])" 1 @e; DBSIZE; INCR @e; RENAME @e other; EXEC

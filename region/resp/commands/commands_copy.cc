@@ -1,5 +1,5 @@
-// RENAME, RENAMENX and COPY. They read and write with ordinary requests, and always run on drafts of their
-// keys: at the coordinator within a group, and under holds across groups (held_keys.h).
+// RENAME, RENAMENX, COPY and MOVE. They read and write with ordinary requests, and always run on drafts of
+// their keys: at the coordinator within a group, and under holds across groups (held_keys.h).
 
 #include <algorithm>
 
@@ -21,9 +21,28 @@ constexpr CopiedType kCopiedTypes[] = {{"set", Op::smembers, Op::sadd},
 
 struct Copying {
   uint8_t database = 0;  // of the destination
+  size_t name_at = 2;    // the argument that names the destination
   bool renames = false, replaces = false;
   const char* fault = nullptr;
 };
+
+const char* read_database(BytesView word, Copying& how) {
+  const std::optional<int64_t> database = parse_number(word);
+  if (!database) return kNotANumber;
+  if (*database < INT32_MIN || *database > INT32_MAX)
+    return "ERR value is out of range, value must between -2147483648 and 2147483647";
+  if (*database < 0 || *database >= kDatabases) return "ERR DB index is out of range";
+  how.database = static_cast<uint8_t>(*database);
+  return nullptr;
+}
+
+const char* fault_of_destination(const Conversation& c, const Copying& how) {
+  if (how.database == c.database && c.words[1] == c.words[how.name_at])
+    return "ERR source and destination objects are the same";
+  if (how.database != c.database && c.is_in_group)
+    return "CROSSSLOT a script cannot copy a key to another database; send the command outside the script";
+  return nullptr;
+}
 
 Copying options_of_copy(const Conversation& c) {
   Copying how{.database = c.database};
@@ -33,17 +52,9 @@ Copying options_of_copy(const Conversation& c) {
       continue;
     }
     if (!equals(c.words[at], "db") || at + 1 == c.words.size()) return {.fault = kSyntax};
-    const std::optional<int64_t> database = parse_number(c.words[++at]);
-    if (!database) return {.fault = kNotANumber};
-    if (*database < INT32_MIN || *database > INT32_MAX)
-      return {.fault = "ERR value is out of range, value must between -2147483648 and 2147483647"};
-    if (*database < 0 || *database >= kDatabases) return {.fault = "ERR DB index is out of range"};
-    how.database = static_cast<uint8_t>(*database);
+    if (const char* fault = read_database(c.words[++at], how)) return {.fault = fault};
   }
-  if (how.database == c.database && c.words[1] == c.words[2])
-    how.fault = "ERR source and destination objects are the same";
-  if (how.database != c.database && c.is_in_group)
-    how.fault = "CROSSSLOT a script cannot copy a key to another database; send COPY outside the script";
+  how.fault = fault_of_destination(c, how);
   return how;
 }
 
@@ -62,11 +73,12 @@ void reply_after_copy(Conversation& c, const Copying& how, bool is_copied) {
 Routine copy_key(Conversation& c, const Copying how) {
   if (how.fault != nullptr) co_return c.reply.error(how.fault);
   c.names_databases = true;
-  const KeyView source(c.words[1], c.database), destination(c.words[2], how.database);
+  const KeyView source(c.words[1], c.database), destination(c.words[how.name_at], how.database);
   std::vector<Request> requests{request_on(Op::type, source), request_on(Op::type, destination)};
   const std::vector<Response> types = co_await c.ask_all(std::exchange(requests, {}));
   if (c.any_failed(types)) co_return;
-  if (!types[0].found && how.renames) co_return c.reply.error("ERR no such key");
+  if (!types[0].found && how.renames && how.database == c.database)
+    co_return c.reply.error("ERR no such key");
   if (!types[0].found || source == destination || (types[1].found && !how.replaces))
     co_return reply_after_copy(c, how, false);
   const auto* type = std::ranges::find(kCopiedTypes, BytesView(types[0].value), &CopiedType::name);
@@ -99,6 +111,13 @@ Routine copy_key(Conversation& c, const Copying how) {
 
 Routine copy_with_options(Conversation& c, const Node&) { return copy_key(c, options_of_copy(c)); }
 
+Routine move_to_database(Conversation& c, const Node&) {
+  Copying how{.name_at = 1, .renames = true};
+  how.fault = read_database(c.words[2], how);
+  if (how.fault == nullptr) how.fault = fault_of_destination(c, how);
+  return copy_key(c, how);
+}
+
 template <bool kReplaces>
 Routine rename_key(Conversation& c, const Node&) {
   return copy_key(c, {.database = c.database, .renames = true, .replaces = kReplaces});
@@ -109,6 +128,8 @@ constexpr uint32_t kIsolatedWrite = Command::kWrite | Command::kIsolated;
 constexpr Command kCopyCommands[] = {
     {"copy", -3, kIsolatedWrite | Command::kCopies, 1, 2, 1, "generic", "Copies a key: DB, REPLACE.", nullptr,
      copy_with_options},
+    {"move", 3, kIsolatedWrite, 1, 1, 1, "generic", "Moves a key to another database.", nullptr,
+     move_to_database},
     {"rename", 3, kIsolatedWrite, 1, 2, 1, "generic", "Renames a key, and replaces the destination.", nullptr,
      rename_key<true>},
     {"renamenx", 3, kIsolatedWrite, 1, 2, 1, "generic", "Renames a key if the destination does not exist.",

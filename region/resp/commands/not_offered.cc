@@ -12,7 +12,7 @@ struct NotOffered {
 };
 
 constexpr NotOffered kNotOffered[] = {
-    {"lcs move swapdb dump restore restore-asking migrate ",
+    {"lcs swapdb dump restore restore-asking migrate ",
      "these commands are not implemented; COPY copies a key, also to another database"},
     {"bitcount bitfield bitfield_ro bitop bitpos getbit setbit ",
      "concurrent bit changes in two regions would overwrite each other"},

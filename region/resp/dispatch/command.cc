@@ -121,9 +121,12 @@ std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView
 std::vector<KeyView> keys_in(uint8_t database, const Command& command, std::span<const BytesView> words) {
   std::vector<KeyView> keys;
   for (const BytesView key : keys_of(command, words)) keys.emplace_back(key, database);
-  if ((command.flags & Command::kCopies) == 0) return keys;
-  const int64_t other = parse_number(last_option(words, 3, "db").value_or("")).value_or(-1);
-  if (other >= 0 && other < kDatabases) keys.back() = {words[2], static_cast<uint8_t>(other)};
+  const bool moves = (command.flags & Command::kIsolated) != 0 && is_named(command, {"move"});
+  if ((command.flags & Command::kCopies) == 0 && !moves) return keys;
+  if (moves) keys.emplace_back(words[1], database);
+  const int64_t other =
+      parse_number(moves ? words[2] : last_option(words, 3, "db").value_or("")).value_or(-1);
+  if (other >= 0 && other < kDatabases) keys.back() = {keys.back().bytes(), static_cast<uint8_t>(other)};
   return keys;
 }
 

@@ -21,7 +21,8 @@ std::optional<KeyView> key_of_sole_group(const Command& command, std::span<const
   const auto is_fit = [&](KeyView key) {
     return !placement.by_slots || (key.size() <= kKeyBytesMax && !region::is_own(key));
   };
-  if (has_one_key(command)) {
+  // MOVE names one key, but uses it in two databases.
+  if (has_one_key(command) && (command.flags & Command::kIsolated) == 0) {
     const KeyView key(words[1], database);
     return is_fit(key) ? std::optional(key) : std::nullopt;
   }
