@@ -5,10 +5,16 @@ nodes serve, and writes resume by themselves when there is room. Nothing acknowl
 Mounts a small tmpfs, and is skipped where that is not allowed."""
 
 import contextlib
+import itertools
 import json
 
-from cluster import Cluster, ClusterTest, long_only, main, wait_until
+from cluster import Cluster, ClusterTest, insist, long_only, main, wait_until
+from resp_client import Client
 from small_disk import SmallDisk
+
+
+def count_full_disks(cluster):
+    return sum(cluster.status(node)["disk_full"] for node in cluster.names("eu"))
 
 
 class DiskFull(ClusterTest):
@@ -29,7 +35,8 @@ class DiskFull(ClusterTest):
     def assert_refused_for_room(self, told):
         """What was rejected was so because of the disk, and the answers say that."""
         self.assertGreater(told["rejected"], 0)
-        self.assertTrue(any("its disk or its memtables are full" in reason for reason in told["reasons"]),
+        self.assertTrue(any("its disk or its memtables are full" in reason or "have a full disk" in reason
+                            for reason in told["reasons"]),
                         told["reasons"])
 
     def test_one_node_hazard_28(self):
@@ -74,8 +81,7 @@ class DiskFull(ClusterTest):
                 load.wait_rejected(1, large)
                 for disk in disks:
                     disk.fill()
-                for node in cluster.names("eu"):
-                    wait_until(node + " is full", lambda: cluster.status(node)["disk_full"])
+                wait_until("no quorum has room", lambda: count_full_disks(cluster) >= 2)
                 load.end(large)
                 load.wait_rejected(8, small)
                 load.wait(200, "us")
@@ -115,21 +121,39 @@ class DiskFull(ClusterTest):
                     self.assertIn("unknown", result.stderr)
             self.assertIn("full", result.stderr)
             starts = [cluster.status(node)["start"] for node in cluster.names("eu")]
-            for node in cluster.names("eu"):
-                wait_until(node + " is full", lambda: cluster.status(node)["disk_full"])
-            self.assertNotEqual(write("another").returncode, 0)
+            wait_until("no quorum has room", lambda: "full" in write("another").stderr and count_full_disks(cluster) >= 2)
             for removed, key in enumerate(written):
                 cluster.atoll("del", "--region", "eu", key)
                 if removed % 10 == 9 and all(cluster.status(node)["has_room"] for node in cluster.names("eu")):
                     break
             for node in cluster.names("eu"):
                 wait_until(node + " has room", lambda: cluster.status(node)["has_room"])
-            cluster.atoll("set", "--region", "eu", "another", "value")
+            wait_until("the coordinator has heard of the room", lambda: cluster.run(
+                "set", "-t", cluster.topology, "--region", "eu", "another", "value", check=False).returncode == 0)
             self.assertEqual(cluster.atoll("get", "--region", "eu", "another"), "value")
             self.assertNotEqual(cluster.run("get", "-t", cluster.topology, "--region", "eu", written[0],
                                             check=False).returncode, 0)
             self.assertEqual(starts, [cluster.status(node)["start"] for node in cluster.names("eu")])
             print("removed", removed + 1, "of", len(written), flush=True)
+
+    def test_pending_writes_block_neither_reads_nor_deletes(self):
+        with Cluster(regions="eu", partitions=1, memtable_bytes=1 << 20) as cluster, contextlib.ExitStack() as stack:
+            cluster.kill("eu")
+            disks = [stack.enter_context(SmallDisk(cluster.node_dir(node))) for node in ("eu-2", "eu-3")]
+            stack.callback(cluster.kill, "eu")
+            cluster.start("eu")
+            client = stack.enter_context(Client(cluster.port("eu-1"), timeout=120))
+            client.call("SELECT", 1)
+            insist(client, "SET", "before", "it")
+            for disk in disks:
+                disk.fill()
+            keys = itertools.count()
+            wait_until("the node with room refuses writes", lambda: any(
+                "replicas have a full disk" in str(client.call("SET", next(keys), "v" * 200_000)) for _ in range(4)))
+            self.assertEqual(insist(client, "GET", "before"), b"it")
+            self.assertIn(b"before", insist(client, "KEYS", "*"))
+            self.assertEqual(insist(client, "FLUSHDB"), "OK")
+            wait_until("writes resume", lambda: client.call("SET", "after", "it") == "OK")
 
 
 if __name__ == "__main__":

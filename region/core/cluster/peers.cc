@@ -111,6 +111,8 @@ Peers::Heard Peers::hear(Now now, NodeNumber from, const FrameHeader& header) {
   peer.leaving = header.leaving;
   peer.gives_notice = header.gives_notice;
   peer.full = header.full;
+  peer.disk_full = header.disk_full;
+  if (header.disk_full) has_heard_of_full_disk_ = true;
   peer.hint_bytes = header.hint_bytes;
   peer.revision = header.revision;
   peer.forms = header.forms;

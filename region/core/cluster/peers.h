@@ -34,6 +34,7 @@ struct Peer {
   bool vote = false, joining = false, leaving = false, full = false;
   bool gone = false;                     // see Peers::is_gone()
   bool gives_notice = false;             // see FrameHeader
+  bool disk_full = false;                // see FrameHeader
   uint64_t hint_bytes = 0;               // see FrameHeader
   uint64_t revision = 0;                 // the number of the file that it goes by
   uint32_t forms = 0;                    // of stored data, that it reads; 0: its frames do not say
@@ -111,6 +112,7 @@ class Peers {
   // Whether a node of this region had been down for longer than a failover takes, at the last expire().
   bool is_gone(NodeNumber node) const;
   bool is_any_gone() const { return is_any_gone_; }
+  bool has_heard_of_full_disk() const { return has_heard_of_full_disk_; }
   uint64_t suspicions() const { return suspicions_; }  // how often a peer went down
   Duration paused() const { return paused_; }          // the sum of this node's own pauses
 
@@ -151,7 +153,7 @@ class Peers {
   Instant ran_, next_timeout_ = Instant::never();
   Duration paused_;
   uint64_t suspicions_ = 0;
-  bool is_any_gone_ = false;
+  bool is_any_gone_ = false, has_heard_of_full_disk_ = false;
   LargeUpdates large_updates_;
   std::optional<int64_t> median_offset_ms_;  // of all wall clocks, from this node's monotonic one
   Instant median_held_until_{INT64_MIN};

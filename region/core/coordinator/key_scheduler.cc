@@ -9,6 +9,7 @@
 #include "region/core/coordinator/retries.h"
 #include "region/core/coordinator/watch_tokens.h"
 #include "region/core/operations/reads.h"
+#include "region/core/state/cut_off.h"
 #include "region/request/arguments.h"
 
 namespace atolldb::region {
@@ -56,6 +57,10 @@ uint64_t seed_of(const Request& request, Prng& random) {
 uint64_t steps_of_turn(const NodeState& node, bool is_short) {
   return kStepsOfTurnByRow *
          std::max<uint64_t>(1, node.clears.at_once_max / (is_short ? kShortTurnsInTurn : 1));
+}
+
+bool takes_only_removals(const Term& term) {
+  return !term.node.store.has_room() || needs_full_disk(term.node, term.quorum.members());
 }
 }  // namespace
 
@@ -345,7 +350,7 @@ bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits:
   const auto is_later = [&](const SeenIn& seen) {
     return crdt::Hlc{seen.stamp}.wall_ms() > batch.draft().stamp().wall_ms();
   };
-  if (!term_.node.store.has_room() || std::ranges::any_of(request.seen, is_later) ||
+  if (takes_only_removals(term_) || std::ranges::any_of(request.seen, is_later) ||
       term_.work.out.refused_forwards().overtakes(next.to))
     return false;
   // finish() refuses the whole batch of a cancelled write, so such a write runs alone.
@@ -381,7 +386,7 @@ void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& o
   if (!open->add_part(request))
     return waits_.refuse(part.waiter,
                          {Errc::busy, "the open transactions of this node are too large; try again soon"});
-  if (!term_.node.store.has_room() && !draft.only_removes())
+  if (takes_only_removals(term_) && !draft.only_removes())
     return waits_.refuse(part.waiter, {Errc::full, writes_.why_no_room()});
   open->note_expiry(part.waiter);
   waits_.begin_hold(part.waiter, stays_open(request) ? open : nullptr);

@@ -14,6 +14,7 @@
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/late_increments.h"
+#include "region/core/state/cut_off.h"
 #include "region/core/state/value_share.h"
 
 namespace atolldb::region {
@@ -25,6 +26,9 @@ constexpr const char* kNoSpaceForWrite =
 constexpr const char* kReserveOnly =
     "this node accepts only deletes now: its disk or its memtables are full; delete what is not needed, or "
     "give the disk more space";
+constexpr const char* kReplicasFull =
+    "the key accepts only deletes now: too many of its replicas have a full disk; delete what is not needed, "
+    "or give the disks more space";
 // This limits the rows of a single write's update. Scripts and transactions have a separate limit.
 constexpr size_t kPartsMax = 300'000;
 constexpr size_t kUncommittedOfKeyMax = 16'384;
@@ -134,7 +138,8 @@ void WritePath::refuse_for_room(const Request& request, const ReplyTo& to, Insta
 
 const char* WritePath::why_no_room() const {
   const storage::Room room = term_.node.store.room();
-  if (room == storage::Room::plenty) return kNoSpaceForWrite;
+  if (room == storage::Room::plenty)
+    return needs_full_disk(term_.node, term_.quorum.members()) ? kReplicasFull : kNoSpaceForWrite;
   return room == storage::Room::reserve ? kReserveOnly : kNoRoom;
 }
 
@@ -150,6 +155,9 @@ void WritePath::write(const Request& request, const ReplyTo& from, Instant deadl
   ReplyTo sure;
   if (from.unsure) (sure = from).unsure = false;
   const ReplyTo& to = from.unsure ? sure : from;
+  if (needs_full_disk(node, term_.quorum.members()) && is_conditional(request) && !removes(request) &&
+      !is_own(request.key))
+    return term_.replies.reject(to, Errc::full, kReplicasFull);
   auto earlier = term_.partition.commits.uncommitted_of(request.key);
   if (!term_.has_few_uncommitted() || (earlier != nullptr && earlier->size() >= kUncommittedOfKeyMax))
     return term_.replies.reject(
@@ -322,6 +330,8 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
 
 Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, BytesView receipts,
                                std::span<PendingAnswer> answers) {
+  if (needs_full_disk(term_.node, term_.quorum.members()) && !crdt::only_removes(delta))
+    return {Errc::full, why_no_room()};
   Entry entry{term_.next_stamp(), receipts, encoded, term_.epoch, Verdict::unchanged, term_.epoch};
   if (canary(Canary::script_without_verdict) || canary(Canary::batch_without_verdict))
     entry = {entry.stamp, {}, encoded};

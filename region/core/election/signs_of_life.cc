@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/encoding/digest.h"
+#include "region/core/state/cut_off.h"
 
 namespace atolldb::region {
 
@@ -22,6 +23,7 @@ FrameHeader SignsOfLife::header() const {
   header.leaving = node_.leaving && work_.load.waiting == 0;
   header.gives_notice = node_.unneeded && !node_.leaving;
   header.full = node_.full;
+  header.disk_full = reports_full_disk(node_);
   header.wall_ms = node_.now.wall_ms;
   header.cluster = cluster_;
   header.synced = std::min(node_.journal.durable, node_.journal.told_end);

@@ -100,10 +100,11 @@ enum class MessageType : uint8_t {
 struct FrameHeader {
   uint32_t start = 0;
   uint32_t random = 0;
-  bool vote = false;     // The sender is a voting member: it counts toward quorums and elections.
-  bool joining = false;  // The sender has not chosen its incarnation number yet (rule 15).
-  bool leaving = false;  // The sender is draining, so other nodes take over.
-  bool full = false;     // The sender has had no room for writes for a while, so other nodes take over.
+  bool vote = false;       // The sender is a voting member: it counts toward quorums and elections.
+  bool joining = false;    // The sender has not chosen its incarnation number yet (rule 15).
+  bool leaving = false;    // The sender is draining, so other nodes take over.
+  bool full = false;       // The sender has had no room for writes for a while, so other nodes take over.
+  bool disk_full = false;  // The reason for `full` is a full disk, and not a slow one.
   uint64_t wall_ms = 0;
   uint64_t cluster = 0;  // a hash of the settings that must be equal on all nodes
   storage::LogPosition synced;

@@ -7,14 +7,18 @@
 #include "crdt/replica/conflicts.h"
 #include "crdt/rows/row_key.h"
 #include "region/core/replica/predecessors.h"
+#include "region/core/state/cut_off.h"
 
 namespace atolldb::region {
 
 namespace {
-// An inherited write may use the disk's reserve, because no key of its group can be deleted until the write
-// is applied (rule 47).
-bool blocks_group(const NodeState& node, const ConditionalWrites::Pending& write) {
-  return node.topology.placement.by_slots && write.is_inherited();
+// Returns whether a full disk takes a pending write that it does not have yet. The write keeps its keys from
+// being read or deleted, and after an election all keys of its partition. The minimum age protects the
+// reserve from a coordinator that still accepts writes.
+bool is_blocking(const NodeState& node, const Partition& partition, const Entry& write) {
+  constexpr uint64_t kAgeMinMs = 1'000;
+  return (write.epoch != Epoch{} && write.epoch != write.judged) ||
+         (write.stamp.wall_ms() + kAgeMinMs < node.now.wall_ms && needs_full_disk(node, partition.members()));
 }
 }  // namespace
 
@@ -59,7 +63,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   if (delta.fold && reset_for_strays(crdt::strays_of(data_.clock(), *delta.fold))) return Merged::damaged;
   work_.large_updates.note(node_.now.monotonic, delta.rows());
   const bool from_reserve =
-      crdt::only_removes(delta) || (is_held && !waits && blocks_group(node_, held->second));
+      crdt::only_removes(delta) || is_held || (waits && is_blocking(node_, *this, entry));
   if (!(from_reserve ? node_.store.has_reserve() : node_.store.has_room())) return Merged::no_room;
   DeltaRecord record{id,           entry.epoch.number == 0 ? epoch : entry.epoch,
                      entry.stamp,  entry.request_id,
@@ -221,11 +225,8 @@ bool Partition::carry_out(const Dot& dot_in) {
   if (!backlog.dots().contains(dot) || any_predecessor(*delta, is_logged_later))
     return log_outcome(ConditionalWrites::Pending(at->second), *delta);
   storage::Batch batch;
-  // A small guarded write may use the reserve, because its key can be neither read nor deleted until then.
-  constexpr size_t kFromReserveBytesMax = 4U << 10;
-  batch.from_reserve = crdt::only_removes(*delta) || blocks_group(node_, at->second) ||
-                       (!at->second.receipts.empty() && encoded.size() <= kFromReserveBytesMax);
-  if (!(batch.from_reserve ? node_.store.has_reserve() : node_.store.has_room())) return false;
+  batch.from_reserve = true;  // The write's keys can be neither read nor deleted until it is applied.
+  if (!node_.store.has_reserve()) return false;
   batch.records.push_back(to_bytes(VerdictRecord{id, at->first}));
   const storage::LogPosition logged = at->second.at;
   if (!take_effect(at, *delta, batch, encoded) || held_.damaged.contains(id)) return false;

@@ -21,4 +21,23 @@ bool misses_a_replica(const NodeState& node, PartitionId partition) {
   });
 }
 
+// An older coordinator would keep sending writes until the reserve is used up.
+bool reports_full_disk(const NodeState& node) {
+  return node.full && node.store.disk_full() && node.compatibility.allows(Feature::fast_guard);
+}
+
+bool needs_full_disk(const NodeState& node, const Members& members) {
+  if (!node.full && !node.peers.has_heard_of_full_disk()) return false;
+  return std::ranges::any_of(members.rings(), [&](const RingMembers& ring) {
+    uint32_t up = 0, full = 0;
+    for (const NodeNumber replica : ring.nodes) {
+      const bool is_self = replica == node.self;
+      if (!ring.counts(replica) || !(is_self || node.peers.up(replica))) continue;
+      ++up;
+      if (is_self ? reports_full_disk(node) : node.peers.find(replica)->disk_full) ++full;
+    }
+    return up >= ring.w && up - full < ring.w;
+  });
+}
+
 }  // namespace atolldb::region

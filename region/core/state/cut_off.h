@@ -21,4 +21,11 @@ inline Instant shortened(Instant deadline, Instant now) {
 // of an earlier epoch was not counted (rule 14).
 bool misses_a_replica(const NodeState& node, PartitionId partition);
 
+// Whether this node tells its peers that its disk has been full for some seconds.
+bool reports_full_disk(const NodeState& node);
+
+// Whether W replicas are up, but only with replicas that report a full disk. The coordinator then begins no
+// pending write except removals, and the full replicas take the earlier pending writes into their reserve.
+bool needs_full_disk(const NodeState& node, const Members& members);
+
 }  // namespace atolldb::region
