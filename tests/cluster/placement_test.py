@@ -116,6 +116,7 @@ class NewClusters(PlacementTest):
 
             old.dev("up")
             self.assertEqual(json.loads(old.atoll("status", "--json"))["placement"], "hash")
+            self.assertIn("placement by slots, whole databases 0-15", new.atoll("status", check=False))
             self.assertIn("which cannot change", old.dev("up", "--placement", "slots", check=False).stderr)
             self.assertIn("whole databases 0-15", new.dev("up", "--whole", "0", check=False).stderr)
             for wrong in ("16", "3-1", "1,", "-1", "1 2"):

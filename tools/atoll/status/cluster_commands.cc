@@ -176,6 +176,10 @@ int run_status(const Globals& globals) {
               << "\n";
   } else {
     print_status(nodes);
+    // Nodes refuse a client with another placement, so one answer confirms the file.
+    if (std::ranges::any_of(nodes, reachable))
+      std::cout << "cluster " << topology->cluster << ": "
+                << topology::describe_placement(topology->placement) << "\n";
     for (const diagnosis::Finding& finding : found.findings) std::cout << finding.text << "\n";
   }
   return found.fails ? kFailedStatus : 0;
