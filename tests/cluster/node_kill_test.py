@@ -7,7 +7,7 @@ from cluster import LONG_RUN, Cluster, ClusterTest, long_only, main
 class NodeKill(ClusterTest):
     def test_each_role_hazard_7_hazard_20_g1_g2(self):
         """Four nodes, N=3: the node that dies coordinates some keys, is a replica of others, and only forwards the
-        rest. Whoever writes what it does not coordinate, and asks others, sees no error."""
+        rest. No client sees an error, because the library inquires about the writes that the kill has met."""
         coordinator, replica, without = ("eu,{}=eu-1".format(role) for role in ("coordinator", "replica", "without"))
         forwarded = without + ",via=eu-1"
         with Cluster(regions="eu,us", nodes=4) as cluster:
@@ -19,9 +19,7 @@ class NodeKill(ClusterTest):
                 cluster.start("eu-1")
                 load.wait(200)
                 result = load.finish()
-        self.assert_untouched(result, "us", replica, without)
-        for touched in (coordinator, forwarded):
-            self.assertGreater(result["loads"][touched]["unknown"], 0, "the kill met no write of " + touched)
+        self.assert_untouched(result, "us", coordinator, replica, without, forwarded)
 
     @long_only
     def test_one_node_in_every_region_at_once(self):

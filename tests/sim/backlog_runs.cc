@@ -286,7 +286,7 @@ void catch_up_beside_conditional_writes(uint64_t seed) {
 
 // Changes a key of some type. Among the keys are long keys, and a set that takes several pages.
 void change_some_key(CutRegions& s) {
-  using Op = region::Op;
+  using region::Op;
   const uint64_t number = s.dice.below(40);
   const Bytes key = std::to_string(number).append(number % 7 == 0 ? 500 : 0, 'k');
   const Bytes item = std::to_string(s.dice.below(1'500));
