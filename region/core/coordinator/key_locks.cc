@@ -201,12 +201,23 @@ bool KeyLocks::defers_arrival(const crdt::Delta& update) {
   const bool is_taken = update.any_key([this](const Key& key) {
     return (is_in_transaction(key) && !canary(Canary::arrival_enters_busy_key)) || is_held(key);
   });
+  const Placement& placement = node_.topology.placement;
+  const Instant now = node_.now.monotonic, until = is_taken ? now + kArrivalAwaitedFor : now;
+  const auto is_reserved = [&](const Key& key) {
+    const auto at = arrivals_.find(key);
+    return at != arrivals_.end() && at->second > now;
+  };
+  if (!is_taken && !update.any_key(is_reserved)) return false;
   for (const auto& [key, parts] : update.sections()) {
     if (is_taken)
-      arrivals_[key] = node_.now.monotonic + kArrivalAwaitedFor;
-    else if (arrivals_.erase(key) > 0)
-      claims.has_freed = true;
+      arrivals_[key] = until;
+    else if (!placement.by_slots)
+      claims.has_freed |= arrivals_.erase(key) > 0;
   }
+  // A group's updates enter in order, so its reservations end together, in the first tick in which no update
+  // waits. Otherwise scripts on several keys would take turns in stopping the stream after each update.
+  for (auto& [key, reserved_until] : arrivals_)
+    if (placement.are_in_one_group(key, update.key)) reserved_until = until;
   return is_taken;
 }
 
