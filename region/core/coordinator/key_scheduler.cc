@@ -29,7 +29,11 @@ constexpr size_t kRowsOfFurtherKey = 4;  // The draft of a key needs as much mem
 constexpr uint64_t kProvisionalAhead = uint64_t{1} << 32;
 // A larger reply ends its batch, because the update has to carry the replies of all its guarded writes.
 constexpr size_t kSharedReceiptBytesMax = 64U << 10;
+// A request fails after this many restarts because of expiry, since its whole group is waiting by then.
+constexpr uint8_t kExpiriesUntilFailure = 10;
 
+constexpr const char* kKeysKeepExpiring =
+    "nothing was done: keys kept expiring while the request was changing them; change fewer keys at a time";
 constexpr const char* kHoldHasEnded =
     "the transaction has lost its hold on the key: its earlier commands on the key have taken effect, and "
     "this command has not";
@@ -181,8 +185,9 @@ void KeyScheduler::start_again(const Key& key, KeyWaits::Waiter& first) {
   if (has_flag(first.request, TransactionFlag::continues))
     return fail_first(key,
                       {Errc::busy, first.batch->parts > 0 ? kDraftWasLost : why_hold_is_lost(first.request)});
-  if (first.batch->has_expired() && !is_uncommitted(first.request) &&
-      first.expiries < KeyBatch::kExpiriesMax && ++first.expiries == KeyBatch::kExpiriesMax) {
+  if (first.batch->has_expired() && !is_uncommitted(first.request)) ++first.expiries;
+  if (first.expiries == kExpiriesUntilFailure) return fail_first(key, {Errc::timeout, kKeysKeepExpiring});
+  if (first.expiries == KeyBatch::kExpiriesMax) {
     waits_.claim_of(first).add_whole_group();
     first.claim->blocks_reads = true;
   }

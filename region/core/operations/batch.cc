@@ -19,6 +19,8 @@ namespace {
 constexpr size_t kBatchedRequestsMax = 256, kBatchWeightMax = 4'096, kWeightOfProgram = kBatchWeightMax / 64;
 // This many bytes of values, or rows that are only read, weigh as much as one written row.
 constexpr size_t kBytesOfBatchedRow = 256, kReadsOfBatchedRow = 16;
+// All requests of a batch would fail together if their update became too large.
+constexpr size_t kSharedUpdateBytesMax = 4U << 20;
 
 constexpr uint64_t kStepsOfRequest = 1'000, kStepsOfRowRead = 100, kStepsOfRowWritten = 500;
 // A transaction stores a large result, and builds its update, in portions of this many rows.
@@ -48,7 +50,10 @@ Error too_many_keys() {
                                " keys of one group, and nothing was done to them; send smaller transactions"};
 }
 
-bool Batch::is_full() const { return ended_ >= kBatchedRequestsMax || weight_ >= kBatchWeightMax; }
+bool Batch::is_full() const {
+  return ended_ >= kBatchedRequestsMax || weight_ >= kBatchWeightMax ||
+         draft_.further_bytes() >= kSharedUpdateBytesMax;
+}
 
 Result<Batch::Ran> Batch::run(const Request& request, uint64_t seed, uint64_t& steps_left) {
   draft_.unblock();
@@ -162,6 +167,10 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (draft_.is_blocked()) return Progress::blocked;
     if (script_) return Progress::paused;
     if (draft_.further_keys() >= kDraftKeysMax) return too_many_keys();
+    if (draft_.further_bytes() > ScriptBudget::kMemoryBytesMax)
+      return {Errc::too_large,
+              "the transaction writes more than " + std::to_string(ScriptBudget::kMemoryBytesMax) +
+                  " bytes to the keys of one group, and nothing was done to them; send smaller transactions"};
     if (draft_.needs_several_updates()) return {Errc::refused, kNeedsSeveralUpdates};
     if (draft_.rows_changed() > LargeUpdates::kRowsMax)
       return {Errc::too_large, "the transaction changes more than " + std::to_string(LargeUpdates::kRowsMax) +

@@ -103,7 +103,9 @@ void GroupDraft::note_write(const Request& write) {
   account(*latest_);
   if (!latest_->draft->has_writes()) return;
   (savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes) = true;
-  if (latest_ != &first_ && !removes(write) && !std::exchange(latest_->may_be_extended, true))
+  // The value of a SET does not depend on the life of the value that it replaces.
+  const bool may_extend = !removes(write) && write.op != Op::set;
+  if (latest_ != &first_ && may_extend && !std::exchange(latest_->may_be_extended, true))
     extended_.push_back(latest_);
 }
 
@@ -112,6 +114,8 @@ void GroupDraft::account(Used& used) {
   const KeyDraft& draft = *used.draft;
   rows_ -= std::exchange(used.rows, draft.rows_changed());
   rows_ += used.rows;
+  bytes_ -= std::exchange(used.bytes, draft.value_bytes());
+  bytes_ += used.bytes;
   needing_several_ -= std::exchange(used.needs_several, draft.needs_several_updates()) ? 1 : 0;
   needing_several_ += used.needs_several ? 1 : 0;
   passed_ = std::max({passed_, draft.passed(), stored_.passed()});

@@ -67,6 +67,8 @@ class GroupDraft {
   bool has_writes() const { return savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes; }
   bool needs_several_updates() const { return needing_several_ > 0; }
   size_t rows_changed() const { return rows_; }
+  // Estimates the size of the buffered values of all keys but the first.
+  size_t further_bytes() const { return bytes_ - first_.bytes; }
   size_t further_keys() const { return further_.size(); }
   uint64_t passed() const;
 
@@ -93,8 +95,8 @@ class GroupDraft {
     std::unique_ptr<KeyDraft> draft;  // prepare_update() frees the drafts of further keys.
     uint64_t time_ms = 0;
     size_t requests = 0;
-    // These three repeat what the draft has said after its latest request.
-    size_t rows = 0;
+    // These four repeat what the draft has said after its latest request.
+    size_t rows = 0, bytes = 0;
     bool needs_several = false, has_changes = false;
     bool is_listed_as_changed = false, may_be_extended = false, has_update = false;
   };
@@ -130,7 +132,7 @@ class GroupDraft {
   size_t dated_ = 0, prepared_ = 0;
   std::multimap<uint64_t, Used*> by_hash_;  // Listings need the keys in this order.
   std::vector<crdt::Delta> sections_;       // These updates of further keys still have provisional dots.
-  size_t rows_ = 0, needing_several_ = 0;
+  size_t rows_ = 0, bytes_ = 0, needing_several_ = 0;
   uint64_t passed_ = 0;
   std::optional<uint64_t> expires_ms_;
   bool has_writes_ = false, is_blocked_ = false, shares_rows_ = false, has_advanced_ = false;

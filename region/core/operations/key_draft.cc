@@ -55,10 +55,32 @@ crdt::Replica& KeyDraft::data() {
 }
 
 // Charges a request on the stored replica for one row per result, and per kBytesOfResultRow bytes of results.
-void KeyDraft::count_results(BytesView value, const std::vector<Bytes>& values) {
+void KeyDraft::count_results(size_t bytes, const std::vector<Bytes>& values) {
   if (meter_ == nullptr) return;
-  for (size_t left = 1 + values.size() + value.size() / kBytesOfResultRow; left > 0; --left)
+  for (size_t left = 1 + values.size() + bytes / kBytesOfResultRow; left > 0; --left)
     meter_->count({}, false);
+}
+
+// Adds the delta's values to value_bytes(), and returns their size.
+size_t KeyDraft::count_values(const crdt::Delta& delta) {
+  size_t total = 0;
+  for (const crdt::Part& part : delta.parts) {
+    size_t bytes = part.subject.size();
+    for (const crdt::Live& live : part.live) bytes += live.value.size();
+    total += bytes;
+    if (part.name.tag == crdt::RowTag::string) {
+      string_bytes_ = std::max(string_bytes_, bytes);
+    } else {
+      item_bytes_ += bytes;
+      largest_item_ = std::max(largest_item_, bytes);
+    }
+  }
+  return total;
+}
+
+// The second bound applies if a few items are overwritten again and again.
+size_t KeyDraft::value_bytes() const {
+  return has_any_writes() ? string_bytes_ + std::min(item_bytes_, rows_changed() * largest_item_) : 0;
 }
 
 // A read of siblings returns a context, which identifies updates by their dots. The writes of a draft have no
@@ -69,7 +91,7 @@ Response KeyDraft::perform(const Request& request) {
   if (reads_key(request.op)) {
     crdt::Replica& shown = data();
     Response response = read_value(shown, request);
-    if (&shown == &stored_) count_results(response.value, response.values);
+    if (&shown == &stored_) count_results(response.value.size(), response.values);
     return response;
   }
   auto mutation = prepare(request);
@@ -90,8 +112,10 @@ void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
   if (!mutation.delta || (canary(Canary::batch_drops_guarded_write) && write.id && has_writes())) return;
   crdt::Replica& shown = data();
   if (shown.dated() || write.expiry.gives_deadline()) give_deadline(shown, write, setting_.stamp, mutation);
-  if (crdt::Delta& delta = mutation.update(); &shown == &stored_) {
-    count_results(write.value, mutation.values);
+  crdt::Delta& delta = mutation.update();
+  if (replaces_key(write, delta)) string_bytes_ = item_bytes_ = 0;
+  if (const size_t bytes = count_values(delta); &shown == &stored_) {
+    count_results(bytes, mutation.values);
     for (size_t left = meter_ != nullptr ? delta.rows() : 0; left > 0; --left) meter_->count({}, true);
     layers_.back()->only_write = std::move(delta);
   } else {

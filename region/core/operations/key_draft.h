@@ -77,6 +77,8 @@ class KeyDraft {
   // one update cannot express.
   bool needs_several_updates() const { return layers_.back()->siblings == Siblings::impossible; }
   size_t rows_changed() const;
+  // Estimates the size of the buffered values. A short request, such as SETRANGE, can write a large value.
+  size_t value_bytes() const;
   // Returns the latest expiry time whose passing has affected the result of a request, or 0.
   uint64_t passed() const;
 
@@ -106,7 +108,8 @@ class KeyDraft {
 
   Layer* written_beneath() const;
   bool has_lent_rows() const { return has_writes() && !layers_.back()->rows && !layers_.back()->only_write; }
-  void count_results(BytesView value, const std::vector<Bytes>& values);
+  void count_results(size_t bytes, const std::vector<Bytes>& values);
+  size_t count_values(const crdt::Delta& delta);
   crdt::Draft& rows();
   void note_siblings(const Request& write);
   std::unique_ptr<Layer> pop();
@@ -119,6 +122,7 @@ class KeyDraft {
   uint64_t passed_ = 0;                         // the value of passed() for the layers that have been popped
   bool shares_rows_ = false;
   size_t shared_bytes_ = 0;  // the size of the writes that have been kept because of `shares_rows_`
+  size_t string_bytes_ = 0, item_bytes_ = 0, largest_item_ = 0;  // See value_bytes().
 };
 
 }  // namespace atolldb::region

@@ -71,6 +71,7 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
       budget.take_memory(bytes_of(request));
     else
       count_overwrite(bytes_of(request), budget);
+    if (draft_.further_bytes() > ScriptBudget::kMemoryBytesMax) budget.require_memory(draft_.further_bytes());
     if (draft_.rows_changed() > LargeUpdates::kRowsMax) budget.spend_all();
     return response_of(request, *mutation);
   }
