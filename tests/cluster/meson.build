@@ -81,6 +81,15 @@ test('cluster commands on groups, full size', python, args: [files('group_comman
   env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_CLUSTER_LONG': '1'},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 
+test('cluster long scripts on groups', python, args: [files('group_scripts_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+
+test('cluster transfers', python, args: [files('transfers_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster transfers, full size', python, args: [files('transfers_test.py')],
+  env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_CLUSTER_LONG': '1'},
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
+
 test('cluster lists', python, args: [files('lists_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster lists, full size', python, args: [files('lists_test.py')],
