@@ -121,7 +121,8 @@ class DiskFull(ClusterTest):
                     self.assertIn("unknown", result.stderr)
             self.assertIn("full", result.stderr)
             starts = [cluster.status(node)["start"] for node in cluster.names("eu")]
-            wait_until("no quorum has room", lambda: "full" in write("another").stderr and count_full_disks(cluster) >= 2)
+            wait_until("no quorum has room",
+                       lambda: "full" in write("another").stderr and count_full_disks(cluster) >= 2)
             for removed, key in enumerate(written):
                 cluster.atoll("del", "--region", "eu", key)
                 if removed % 10 == 9 and all(cluster.status(node)["has_room"] for node in cluster.names("eu")):

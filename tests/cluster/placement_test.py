@@ -97,12 +97,12 @@ class NewClusters(PlacementTest):
                 for node in names:
                     wait_until(node + " estimates the keys",
                                lambda: re.search(rb"db5:keys=[67]\d\d,", site.call(node, "INFO", "keyspace")))
+                self.assertEqual(site.atoll("keys", "--count", "--database", "5", "-t", file).stdout, "700\n")
                 site.kill(*set(names) - {own})
                 self.assertEqual((client.call("DBSIZE"), sorted(client.call("KEYS", "*"))), (len(keys), keys))
                 self.assertEqual(sorted(scanned(client)), keys)
                 self.assertEqual(sorted(listed_by_http(site.port(own, "http"), 5)), keys)
                 self.assertIn(client.call("RANDOMKEY"), keys)
-                self.assertEqual(site.atoll("keys", "--count", "--database", "5", "-t", file).stdout, "700\n")
                 self.assertEqual(pipeline(client, [("FLUSHDB",), ("RANDOMKEY",)]), ["OK", None])
 
     def test_data_moves_between_placements_and_a_cluster_keeps_its_own(self):
@@ -139,6 +139,9 @@ class NewClusters(PlacementTest):
                 slot = redis.call("CLUSTER", "KEYSLOT", key)
                 with urllib.request.urlopen(url + urllib.parse.quote(key)) as answer:
                     self.assertEqual(json.load(answer)["partition"], slot * 12 // 16384)
+            wrong = Path(cluster.root, "wrong.toml")
+            wrong.write_text(Path(cluster.topology).read_text().replace("whole_databases = [", "whole_databases = [0,"))
+            self.assertEqual(int(cluster.run("keys", "--count", "-t", str(wrong)).stdout), len(keys))
 
             write(cluster, [("INCR", "{tag}%d" % i) for i in range(1000)])
             wait_until("the estimate includes the tag",

@@ -58,10 +58,9 @@ Status walk_partitions(client::Client& client, const Placement& placement, Regio
         client, std::move(request), {std::nullopt, region},
         [&answers, partition](region::Response&& page) { answers.add(partition, std::move(page)); });
   };
-  const bool is_one = op == region::Op::keys && placement.is_whole(database);
-  uint32_t begun = is_one ? raw(placement.partition_of_whole(database)) : 0U, open = 0;
-  const uint32_t end = is_one ? begun + 1 : placement.partitions;
-  for (; begun < end && open < kPartitionsAtOnce; ++begun, ++open) ask(begun, first_place(placement, begun));
+  uint32_t begun = 0, open = 0;
+  for (; begun < std::min(placement.partitions, kPartitionsAtOnce); ++begun, ++open)
+    ask(begun, first_place(placement, begun));
   Status state = ok();
   while (open > 0) {
     auto [partition, response] = answers.take();
@@ -71,7 +70,7 @@ Status walk_partitions(client::Client& client, const Placement& placement, Regio
     state = response.outcome == region::Outcome::done ? visit(std::move(response)) : why(response);
     const bool ends = next.empty() ||
                       raw(placement.partition_of(read_big_endian(BytesView(next).substr(0, 8)))) != partition;
-    if (!state || (ends && begun == end)) continue;
+    if (!state || (ends && begun == placement.partitions)) continue;
     if (ends)
       ask(begun, first_place(placement, begun)), ++begun;
     else

@@ -176,8 +176,8 @@ int run_status(const Globals& globals) {
               << "\n";
   } else {
     print_status(nodes);
-    // Nodes refuse a client with another placement, so one answer confirms the file.
-    if (std::ranges::any_of(nodes, reachable))
+    const std::string file = topology->file_digest();
+    if (std::ranges::any_of(nodes, [&](const Json& node) { return text_of(node, "topology") == file; }))
       std::cout << "cluster " << topology->cluster << ": "
                 << topology::describe_placement(topology->placement) << "\n";
     for (const diagnosis::Finding& finding : found.findings) std::cout << finding.text << "\n";
