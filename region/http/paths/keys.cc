@@ -45,6 +45,7 @@ Answer list_keys(const Exchange& exchange) {
   const bool is_whole = placement.is_whole(database);
   if (is_whole && cursor.empty())
     append_big_endian(cursor, placement.first_hash(raw(placement.partition_of_whole(database))));
+  const auto hash_of_key = [&](BytesView key) { return placement.place({key, database}).hash; };
   json keys = json::array();
   region::Response reads;
   size_t passed = 0;
@@ -53,9 +54,17 @@ Answer list_keys(const Exchange& exchange) {
     if (!cursor.empty()) request.args = {cursor};
     region::Response page = exchange.door.ask(std::move(request));
     if (failed(page)) return failure(page);
-    for (size_t i = 0; i + 1 < page.values.size(); i += 2)
+    for (size_t i = 0; i + 1 < page.values.size(); i += 2) {
+      // A page of a whole database would exceed a small limit by far, so the response ends inside the page.
+      if (is_whole && keys.size() >= static_cast<size_t>(*limit) &&
+          hash_of_key(page.values[i]) > hash_of_key(page.values[i - 2])) {
+        page.value.clear();
+        append_big_endian(page.value, hash_of_key(page.values[i]));
+        break;
+      }
       if (page.values[i].starts_with(prefix))
         keys.push_back({{"key", json_of(BytesView(page.values[i]))}, {"type", page.values[i + 1]}});
+    }
     passed += std::max(page.values.size() / 2, static_cast<size_t>(page.number >> kDatabases));
     reads.stale = reads.stale || page.stale;
     cursor = std::move(page.value);
