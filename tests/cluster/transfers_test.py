@@ -11,7 +11,7 @@ from cluster import LONG_RUN, Cluster, ClusterTest, insist, main, timed_out, wai
 from newcomer import Newcomer
 from resp_client import Client, Error
 
-ACCOUNTS, BALANCE = 8, 1000
+ACCOUNTS, BALANCE = 32, 1000  # With few accounts, the scripts would let nearly every WATCH fail.
 # Balances are set and not incremented, so transfers that arrive out of order change the sum, too.
 TRANSFER = """
 local from, to = redis.call('GET', KEYS[1]), redis.call('GET', ARGV[1])
