@@ -159,6 +159,8 @@ endforeach
 
 test('cluster queue programs', python, args: [files('queue_programs_test.py')], env: {'ATOLL': atoll_exe.full_path()},
   depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 900)
+test('cluster group programs', python, args: [files('group_programs_test.py')], env: {'ATOLL': atoll_exe.full_path()},
+  depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
 
 foreach name : ['LostQuorum', 'Failovers']
   test('cluster outages ' + name, python, args: [files('outages_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},

@@ -22,13 +22,13 @@ def skip(reason):
 
 
 @contextlib.contextmanager
-def installed(program):
-    """Yields a folder with the libraries and a copy of `program`. The test is skipped where npm is missing or reaches
+def installed(*programs):
+    """Yields a folder with the libraries and copies of `programs`. The test is skipped where npm is missing or reaches
     no registry, and fails on any other complaint of npm."""
     if shutil.which("npm") is None:
         skip("found no npm, expected it; apt-get install npm installs it")
     with tempfile.TemporaryDirectory(prefix="atoll-node-") as folder:
-        for name in ("package.json", program):
+        for name in ("package.json", *programs):
             shutil.copy(os.path.join(HERE, name), folder)
         done = subprocess.run(INSTALL, cwd=folder, capture_output=True, text=True)
         if done.returncode != 0 and UNREACHABLE.search(done.stderr):
