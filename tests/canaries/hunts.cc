@@ -85,7 +85,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::promise_asked_once, "conditional", 1, 150},
       {Canary::fenced_goes_on, "epochs", 1, 100},
       {Canary::replica_not_exchanged, "gaps", 1, 80},                  // hazard 16
-      {Canary::region_not_exchanged, "everything", 1, 100},            // hazard 16
+      {Canary::region_not_exchanged, "differences", 1, 60},            // hazard 16
       {Canary::delete_not_waited_for, "deletes", 1, 800},              // hazard 50
       {Canary::request_id_of_elsewhere, "retries_elsewhere", 1, 200},  // hazard 43
       {Canary::random_not_of_the_seed, "twice", 1, 3},                 // G13

@@ -2,6 +2,7 @@
 // (docs/internals/testing.md).
 
 #include <poll.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -28,7 +29,8 @@ constexpr const char* kAbout =
     "Switches bugs on, one at a time, and runs seeds until a checker catches each. Then the same seeds run\n"
     "without any bug, and nobody may find anything.\n"
     "Exit status: 0 all were caught and nothing else was, 1 otherwise, 2 the call was wrong.";
-constexpr unsigned kSecondsMax = 240;  // of a hunt
+constexpr unsigned kSecondsMax =
+    240;  // A hunt may use this much processor time, however busy the machine is.
 constexpr uint64_t kSearchFactor = 20;
 
 // One canary's seeds in a process of its own: a bug may well end it, or never come to an end.
@@ -79,7 +81,8 @@ void start(Job& job) {
     dup2(ends[1], STDOUT_FILENO);
     dup2(ends[1], STDERR_FILENO);
     close(ends[0]);
-    alarm(kSecondsMax);
+    const itimerval limit{.it_value = {.tv_sec = kSecondsMax}};
+    setitimer(ITIMER_PROF, &limit, nullptr);
     run_seeds(job.hunt);
     _exit(0);
   }
@@ -104,7 +107,7 @@ void conclude(Job& job, int status) {
     }
   }
   if (WIFSIGNALED(status) && job.caught.checker.empty())
-    job.trouble = WTERMSIG(status) == SIGALRM ? "still running after " + std::to_string(kSecondsMax) + " s"
+    job.trouble = WTERMSIG(status) == SIGPROF ? "still running after " + std::to_string(kSecondsMax) + " s"
                                               : "ended by signal " + std::to_string(WTERMSIG(status));
 }
 
