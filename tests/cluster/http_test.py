@@ -179,6 +179,12 @@ class HttpTest(ConflictCalls, ConsolePaths, MetricsPage, OrderedPaths, SharedClu
         self.assert_error(self.eu.put("/v1/kv/quorum?local=true", b"y"), 400, "invalid")
         self.assert_error(self.eu.get("/v1/kv/quorum?r=4"), 400, "invalid")
 
+    def test_a_local_read_shows_a_write_to_all_replicas(self):
+        for number in range(20):
+            path = "/v1/kv/everywhere:{}".format(number)
+            self.assertEqual(self.eu.put(path + "?w=3", b"x").status, 204)
+            self.assertEqual(self.eu.get(path + "?local=true").body, b"x")
+
     def test_siblings_of_two_regions_and_their_context(self):
         self.cluster.cut("eu", "us")
         try:

@@ -16,6 +16,21 @@ namespace {
 // A replica that is slower than this may be frozen. The timeout doubles per retry, as large values are slow.
 constexpr Duration kReplicaPatience = Duration::millis(250);
 constexpr uint32_t kPatienceDoublingsMax = 4;
+// This exceeds the longest interval between a coordinator's reports of its commits.
+constexpr Duration kVerdictAwaitedFor = Duration::millis(500);
+
+// Returns whether the key has a pending write with a timestamp up to `stamp`, which a running coordinator on
+// another node may have acknowledged already.
+bool awaits_verdict(const NodeState& node, const Partition* partition, KeyView key, crdt::Hlc stamp) {
+  if (partition == nullptr || !partition->conditional.waits_for(key) || !partition->follows_another() ||
+      !node.peers.up(partition->promised().node))
+    return false;
+  return std::ranges::any_of(partition->conditional.pending(), [&](const auto& entry) {
+    const ConditionalWrites::Pending& write = entry.second;
+    const auto is_key = [&](const Key& other) { return other == key; };
+    return write.stamp <= stamp && (is_key(write.key) || std::ranges::any_of(write.more_keys, is_key));
+  });
+}
 
 bool may_succeed_elsewhere(const Response& response) {
   return response.outcome == Outcome::rejected &&
@@ -82,6 +97,17 @@ std::optional<ReplicaReads::Refusal> ReplicaReads::read_here(const Job& job, boo
 void ReplicaReads::answer_local(const Job& job) {
   if (job.request.forwarded && has_many_replies(job))
     return reject(node_, work_, job.to, Errc::busy, kTooManyLargeReplies);
+  // A `local` read shows the acknowledged writes that this replica has logged, such as those with W = N.
+  const Partition* partition = partitions_.peek(job.partition);
+  if (!job.request.forwarded && !job.is_repeated && partition != nullptr &&
+      awaits_verdict(node_, partition, job.request.key, partition->stamp())) {
+    if (!admit_waiting(node_, work_, job)) return;
+    Read& read = paused_.emplace_back(Read{.job = job, .next = partition->stamp().value});
+    const Duration half_of_timeout{(job.deadline - node_.now.monotonic).ns / 2};
+    read.job.again = node_.now.monotonic + std::min(kVerdictAwaitedFor, half_of_timeout);
+    read.job.is_repeated = true;
+    return;
+  }
   const auto refusal = read_here(job, !job.request.forwarded || job.to.nobody_else);
   if (!refusal) return;
   if (raw(refusal->coordinator) != 0) ++work_.counted.reads_passed_on;
@@ -166,7 +192,18 @@ void ReplicaReads::on_reply(NodeNumber from, const ForwardReply& reply) {
 
 void ReplicaReads::retry() {
   waits_for_replies_ = false;
-  for (Read& read : std::exchange(paused_, {})) ask(std::move(read), {});
+  for (Read& read : std::exchange(paused_, {})) {
+    const Job& job = read.job;
+    if (!job.request.local || job.request.forwarded) {
+      ask(std::move(read), {});
+    } else if (node_.now.monotonic < job.again && awaits_verdict(node_, partitions_.peek(job.partition),
+                                                                 job.request.key, crdt::Hlc{read.next})) {
+      paused_.push_back(std::move(read));
+    } else {
+      forget_waiting(work_, job);
+      answer_local(job);
+    }
+  }
 }
 
 void ReplicaReads::tick() {
