@@ -176,14 +176,11 @@ class HttpTest(ConflictCalls, ConsolePaths, MetricsPage, OrderedPaths, SharedClu
         self.assertEqual((answer.body, answer.headers["Atoll-Stale"]), (b"x", None))
         answer = self.eu.get("/v1/kv/quorum?local=true&deadline_ms=60000")
         self.assertEqual((answer.body, answer.headers["Atoll-Stale"]), (b"x", "true"))
-        self.assert_error(self.eu.put("/v1/kv/quorum?local=true", b"y"), 400, "invalid")
-        self.assert_error(self.eu.get("/v1/kv/quorum?r=4"), 400, "invalid")
-
-    def test_a_local_read_shows_a_write_to_all_replicas(self):
-        for number in range(20):
-            path = "/v1/kv/everywhere:{}".format(number)
+        for path in ("/v1/kv/everywhere:{}".format(number) for number in range(20)):
             self.assertEqual(self.eu.put(path + "?w=3", b"x").status, 204)
             self.assertEqual(self.eu.get(path + "?local=true").body, b"x")
+        self.assert_error(self.eu.put("/v1/kv/quorum?local=true", b"y"), 400, "invalid")
+        self.assert_error(self.eu.get("/v1/kv/quorum?r=4"), 400, "invalid")
 
     def test_siblings_of_two_regions_and_their_context(self):
         self.cluster.cut("eu", "us")
