@@ -203,6 +203,7 @@ Does what(const resp::Command& command) {
   const bool has_key =
       command.first_key != 0 || (command.flags & (resp::Command::kCountedKeys | resp::Command::kScript)) != 0;
   if (!has_key) return Does::ask;
+  if ((command.flags & resp::Command::kSorts) != 0) return Does::read;  // words_of() adds no STORE.
   return (command.flags & resp::Command::kWrite) != 0 ? Does::write : Does::read;
 }
 
