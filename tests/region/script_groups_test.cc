@@ -127,7 +127,8 @@ TEST_CASE("script groups: several keys are watched, only a change of one fails t
   const bool changes = GENERATE(false, true);
   at.eval(Bytes("call('INCR', 'd') call('GET', 'b') call('SADD', 'c', '") + (changes ? "new')" : "member')"),
           {"b"});
-  CHECK(at.call(at.other, std::move(transaction)).found == !changes);
+  const bool has_run = at.call(at.other, std::move(transaction)).found;
+  CHECK(has_run == !changes);
 }
 
 TEST_CASE("script groups: a script pushes to two lists, the clients of both wake up", "[region]") {
