@@ -21,7 +21,7 @@
 
 namespace atolldb::crdt {
 
-// What an update does to one key. A section without parts only makes requests of its key wait for the update.
+// A section holds an update's changes to one key. An empty section only makes the key's requests wait.
 struct Section {
   Key key;
   std::vector<Part> parts;

@@ -102,7 +102,7 @@ void ReplicaReads::answer_local(const Job& job) {
   if (!job.request.forwarded && !job.is_repeated && partition != nullptr &&
       awaits_verdict(node_, partition, job.request.key, partition->stamp())) {
     if (!admit_waiting(node_, work_, job)) return;
-    // Such a read asks no other replica, so `next` holds the timestamp of the last write that it awaits.
+    // A `local` read asks no other replica, so `next` holds the timestamp of its last awaited write.
     Read& read = paused_.emplace_back(Read{.job = job, .next = partition->stamp().value});
     const Duration half_of_timeout{(job.deadline - node_.now.monotonic).ns / 2};
     read.job.again = node_.now.monotonic + std::min(kVerdictAwaitedFor, half_of_timeout);
