@@ -8,6 +8,7 @@
 #include "tests/sim/failover_runs.h"
 #include "tests/sim/report.h"
 #include "tests/sim/shrink.h"
+#include "tests/sim/stage.h"
 #include "tests/sim/swarm.h"
 
 namespace {
@@ -103,6 +104,7 @@ int repeat_failover(const Call& call, Seeds seeds) {
               << ", expected the name of a run, such as pipelines\n";
     return 2;
   }
+  if (call.trace) Stage::trace_to = &std::cout;
   uint64_t runs = 0, violations = 0;
   for (; runs <= seeds.last - seeds.next && !(call.until_failure && violations > 0); ++runs)
     if (const auto wrong = run_failover(name, seeds.next + runs)) {

@@ -1,5 +1,6 @@
 #include "tests/sim/receipt_runs.h"
 
+#include <array>
 #include <deque>
 
 #include "region/request/request_move.h"
@@ -104,6 +105,7 @@ class PipelineRun : public Stage {
 
   // The clients' node is machine 0. It only pauses, for so long that it is deposed.
   void strike() {
+    constexpr std::array kFaults{"pause", "cut", "stop", "power failure", "kill", "loss of the disk"};
     const auto victim = static_cast<uint32_t>(dice.below(world.options().nodes));
     const uint64_t kind = victim == 0 ? 0 : dice.below(6);
     const auto each_link = [&](void (World::*change)(uint32_t, uint32_t, bool)) {
@@ -111,6 +113,7 @@ class PipelineRun : public Stage {
         if (other != victim) (world.*change)(victim, other, true);
     };
     begin_load();
+    trace("fault at " + world.name(victim) + ": " + kFaults.at(kind));
     if (kind == 0) world.pause(victim);
     if (kind == 1) each_link(&World::cut);
     if (kind == 2) world.drain(victim);
@@ -119,6 +122,7 @@ class PipelineRun : public Stage {
     world.run_for(micros_below(victim == 0 ? 2'000'000 : 3'000'000));
     if (kind == 2) wait([&] { return !world.running(victim); });
     begin_load();
+    trace("the fault ends");
     if (kind == 0) world.resume(victim);
     if (kind == 1) each_link(&World::join);
     if (kind >= 2) world.start(victim);
@@ -149,6 +153,12 @@ class PipelineRun : public Stage {
     return out;
   }
 
+  static std::string name_in_burst(const Pipeline& pipeline,
+                                   const std::pair<region::Request, region::Response>& one) {
+    return pipeline.name + " #" + std::to_string(&one - pipeline.burst.data()) + " " +
+           std::string(region::info_of(one.first.op).name);
+  }
+
   void send_burst(Pipeline& pipeline) {
     if (pipeline.unanswered > 0 || world.now() >= load_ends_) return;
     pipeline.unanswered = 1 + dice.below(6);
@@ -157,10 +167,13 @@ class PipelineRun : public Stage {
       one.first = draw(pipeline, pipeline.ops[dice.below(pipeline.ops.size())]);
       const auto heard = [this, &pipeline, &one](const region::Response* reply) {
         one.second = reply != nullptr ? *reply : region::uncertain(Errc::io, "the client's node has ended");
+        trace(name_in_burst(pipeline, one) + " -> " +
+              (one.second.outcome == Outcome::done ? "done" : one.second.message));
         if (--pipeline.unanswered > 0) return;
         check_burst(pipeline);
         send_burst(pipeline);
       };
+      trace(name_in_burst(pipeline, one));
       world.request(0, region::Request(one.first), heard, pipeline.name);
     }
   }

@@ -7,6 +7,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
+#include <ostream>
 #include <stdexcept>
 #include <string>
 
@@ -35,12 +36,20 @@ class Stage {
  public:
   Stage(uint64_t seed, uint32_t regions, uint32_t nodes) : Stage(options(seed, regions, nodes)) {}
   explicit Stage(const WorldOptions& chosen) : world(chosen), dice(chosen.seed) {
+    if (trace_to != nullptr)
+      world.on_line = [this](Instant, uint32_t machine, LogLevel, std::string_view text) {
+        trace(world.name(machine) + ": " + std::string(text));
+      };
     world.use_current_clients();
     world.start_all();
     expect(world.run_until([this] { return world.serving(); }, Duration::seconds(30)), "nobody serves");
     world.run_for(Duration::seconds(3));
   }
 
+  void trace(std::string_view line) const {
+    if (trace_to != nullptr)
+      *trace_to << std::to_string(static_cast<double>(world.now().ns) / 1e9) << ' ' << line << '\n';
+  }
   region::Response call(uint32_t machine, region::Request&& request) {
     const auto answer = std::make_shared<std::optional<region::Response>>();
     world.request(machine, std::move(request), [answer](const region::Response* response) {
@@ -94,6 +103,9 @@ class Stage {
     out.keep_facts = false;
     return out;
   }
+
+  // If this is set, it gets the log lines of the nodes, and the lines that a run passes to trace().
+  static inline std::ostream* trace_to = nullptr;
 
   World world;
   Prng dice;
