@@ -295,6 +295,7 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: delayed write", write_arrives_after_inquiry},
       {"failover: kept receipts", receipts_move_and_expire},
       {"failover: lost reply", reply_is_lost_silently},
+      {"failover: late outcome", outcome_arrives_in_takeover},
       {"failover: overtaken write", lost_write_is_overtaken},
       {"failover: merge, readers", large_set_is_read},
       {"failover: merge, power", power_fails_within_merge},

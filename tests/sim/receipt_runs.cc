@@ -399,6 +399,36 @@ void reply_is_lost_silently(uint64_t seed) {
   expect(reply->value == "6" && at.value() == "6", "a lost reply is not fetched: " + reply->message);
 }
 
+// The old coordinator has applied a write that its successor inherits as pending. It returns during the
+// takeover and hands in the outcome, so the successor never applies that write by a commit of its own.
+void outcome_arrives_in_takeover(uint64_t seed) {
+  for (int64_t delay_us = 0; delay_us <= 600; delay_us += 100) {
+    InquiringClient at(seed);
+    at.world.network().loses = [&](uint32_t from, uint32_t, BytesView frame) {
+      return from == at.leader && frame.find("inherited") == BytesView::npos;
+    };
+    at.call(at.leader, {.op = Op::set, .key = "key", .value = "inherited", .by_user = true});
+    at.world.pause(at.leader);
+    at.world.network().loses = nullptr;
+    const std::string takeover =
+        "coordinates partition=" +
+        std::to_string(raw(at.world.topology().placement.place(Key("key")).partition));
+    uint32_t successor = at.leader;
+    at.world.on_line = [&](Instant, uint32_t machine, LogLevel, std::string_view line) {
+      if (line.starts_with(takeover)) successor = machine;
+    };
+    expect(at.world.run_until([&] { return successor != at.leader; }, Duration::seconds(3),
+                              Duration::micros(50)),
+           "nobody takes over");
+    at.world.on_line = nullptr;
+    const auto read = at.begin(successor, {.op = Op::get, .key = "key"});
+    at.world.run_for(Duration::micros(delay_us));
+    at.world.resume(at.leader);
+    at.world.run_for(Duration::millis(500));
+    expect(read->value == "inherited", "a request still waits for a write that has been applied");
+  }
+}
+
 void lost_write_is_overtaken(uint64_t seed) {
   InquiringClient at(seed);
   at.world.network().loses = [&](uint32_t from, uint32_t, BytesView) { return from == at.other; };

@@ -17,5 +17,6 @@ void write_arrives_after_inquiry(uint64_t seed);
 void receipts_move_and_expire(uint64_t seed);
 void reply_is_lost_silently(uint64_t seed);
 void lost_write_is_overtaken(uint64_t seed);
+void outcome_arrives_in_takeover(uint64_t seed);
 
 }  // namespace atolldb::sim

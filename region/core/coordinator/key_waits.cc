@@ -511,11 +511,15 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
   locks_.expire(due, released_);
   const Instant usual_deadline = node_.now.monotonic + Duration::millis(kDeadlineDefaultMs);
   const Duration merge_pause = work_.large_updates.pause(node_.now.monotonic);
+  const bool serves = verdicts_.all_were_held() && !partition_.staging.is_merging();
   const bool may_extend = !waiting_.empty() && quorum_.reaches() && !is_cut_off(node_, partition_.id);
   for (auto at = waiting_.begin(); at != waiting_.end();) {
     Waiter& first = at->second.front();
-    // Some waits end without an event, for example when a woken client lets its reservation expire.
-    if (held_back_.contains(at->first) && !must_wait(first)) released_.push_back(at->first);
+    // Some waits end without an event, for example when a woken client lets its reservation expire, or when
+    // an earlier coordinator or a sync brings the outcome of the key's pending write.
+    const bool is_idle =
+        serves && !in_turn_.contains(at->first) && !partition_.conditional.waits_for(at->first);
+    if ((is_idle || held_back_.contains(at->first)) && !must_wait(first)) released_.push_back(at->first);
     const bool awaits_large_update =
         partition_.awaits_merge(first.request) ||
         (merge_pause > Duration{} && partition_.conditional.waits_for(at->first));
