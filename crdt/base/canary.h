@@ -178,6 +178,7 @@ namespace atolldb {
   X(changed_field_not_named, "a large map's clear misses a field that has become a counter")                \
   X(behind_replica_answers, "a replica that knows that it is behind answers a read with R = 1")             \
   X(read_repair_not_asked, "a read that finds its replica behind asks for nothing")                         \
+  X(write_follows_unrecorded, "a write leaves behind a request of its key that may leave no receipt")       \
   X(ways_overtake, "a read with R = 1 overtakes its connection's write of the key")                         \
   X(weak_reply_before_sync, "a write with W = 1 is acknowledged before its log is synced")                  \
   X(lone_write_enters_epoch, "a lone write is logged under its candidate's epoch")                          \

@@ -17,17 +17,6 @@ namespace {
 constexpr size_t kBundleBytesMax = 2U << 20, kBundleItemsMax = 8'192;
 constexpr size_t kItemsOfProgram = 64;  // A script or transaction weighs as much as this many members.
 
-bool can_be_bundled(const Request& request) {
-  using namespace region;
-  if (request.passes_holds || is_own(request.key) || request.key.size() > kKeyBytesMax) return false;
-  if (is_transaction(request.op))
-    return uses_group(request) && !arg::MayBlock::of(request) && !arg::IsWoken::of(request);
-  if (runs_script(request.op)) return true;
-  return info_of(request.op).site == OpSite::value && request.op != Op::set_context &&
-         !has_trait(request.op, op_table::kShowsSiblings) && move_step_of(request) == MoveStep::none &&
-         !(arg::Count::belongs_to(request.op) && request.value == kPopMayBlock);
-}
-
 // Returns the sources of a transaction's scripts, and the channels on which they may publish.
 std::span<const Bytes> texts_of(const Request& transaction) {
   return std::span(transaction.args).subspan(region::kTransactionTextsFrom + region::kGroupArgs);
@@ -61,6 +50,17 @@ Response response_of_member(const Request& request, std::span<Bytes> replies, co
 }
 
 }  // namespace
+
+bool can_be_bundled(const Request& request) {
+  using namespace region;
+  if (request.passes_holds || is_own(request.key) || request.key.size() > kKeyBytesMax) return false;
+  if (is_transaction(request.op))
+    return uses_group(request) && !arg::MayBlock::of(request) && !arg::IsWoken::of(request);
+  if (runs_script(request.op)) return true;
+  return info_of(request.op).site == OpSite::value && request.op != Op::set_context &&
+         !has_trait(request.op, op_table::kShowsSiblings) && move_step_of(request) == MoveStep::none &&
+         !(arg::Count::belongs_to(request.op) && request.value == kPopMayBlock);
+}
 
 Bytes Bundle::rights_of(const Asked& asked) const {
   return asked.who == region::kNodeItself ? Bytes(region::key_rights_of(asked.request))

@@ -22,6 +22,8 @@ struct Asked {
   region::Who who;
 };
 
+bool can_be_bundled(const Request& request);
+
 class Bundle {
  public:
   static constexpr size_t kRequestsMax = 512;

@@ -9,6 +9,7 @@
 // Invariant: all cursors only move forward, so a request costs constant time on average.
 
 #include <array>
+#include <optional>
 #include <vector>
 
 #include "region/resp/dispatch/command.h"
@@ -21,6 +22,8 @@ class EntryGates {
   using Ticket = uint64_t;  // Requests are numbered in their order.
 
   struct Record {
+    // If the request may leave no receipt, this links it to an earlier one (RequestOrder::unrecorded_).
+    std::optional<Ticket> unrecorded;
     uint64_t group = 0, key = 0;  // These are hashes of the names.
     uint32_t number = 0;          // the request's number within its command
     EntryKind kind = EntryKind::none;

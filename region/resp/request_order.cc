@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/resp/failed_writes.h"
 
@@ -16,6 +17,16 @@ constexpr uint32_t kOrderedBit = 1U << 31;
 // These values of Record::key stand for any keys of the group, and for a request that needs no order with
 // others of its kind.
 constexpr uint64_t kAnyKeys = 0, kUnordered = 1;
+// Requests on one key leave all at once if they would need more bundles than this.
+constexpr size_t kBundlesOfKeyMax = 8;
+
+// Returns whether the request makes an update unless it fails.
+bool always_updates(const Request& request) {
+  using namespace region;
+  return has_trait(request.op, op_table::kMayBeWeak | op_table::kTakesRequestId | op_table::kAddsItems) &&
+         !removes(request) && request.condition == Condition::none && !arg::OnlyIfListExists::of(request) &&
+         arg::ZaddOptions::of(request) == 0;
+}
 
 bool uses_keys(Op op) {
   const region::OpInfo& info = region::info_of(op);
@@ -54,6 +65,25 @@ void RequestOrder::note_group(const Request& request, Record& record) const {
   if (is_weak || request.op == Op::watch) record.key = kUnordered;
 }
 
+// The steps of an SMOVE cannot be bundled, and must not wait, since earlier requests may wait for their
+// holds.
+bool RequestOrder::protects_reply(const Request& request) const {
+  return node_.n > 1 && !writes_weakly(request.w, node_) && !reads_weakly(request.r, node_) &&
+         can_be_bundled(request) && !canary(Canary::write_follows_unrecorded);
+}
+
+// Lists the latest request if it is unrecorded. If it has to wait for such a request, its key gets a lane.
+void RequestOrder::note_unrecorded(const Request& request, Record& record) {
+  Ticket& latest = unrecorded_.at(record.key % unrecorded_.size());
+  for (Ticket link = latest; record.writes && link > std::max(gates_.first(), in_lanes_until_);) {
+    const Record& earlier = gates_[link - 1];
+    if (earlier.key == record.key && !earlier.is_answered) give_lanes_to_earlier();
+    link = earlier.unrecorded.value_or(0);
+  }
+  if (!always_updates(request) && protects_reply(request))
+    record.unrecorded = std::exchange(latest, gates_.end());
+}
+
 void RequestOrder::admit(std::vector<Asked>& asked, EntryKind kind, bool is_last) {
   Asked& one = asked.back();
   if (!uses_keys(one.request.op)) return;
@@ -65,6 +95,7 @@ void RequestOrder::admit(std::vector<Asked>& asked, EntryKind kind, bool is_last
   if (record.writes) record.kind = record.rank = kind;
   if (node_.placement.by_slots && may_share_group(one.request, node_.placement))
     note_group(one.request, record);
+  if (node_.placement.by_slots) note_unrecorded(one.request, record);
   if (record.key != record.group || record.kind != EntryKind::none || owes_lane_ || !lanes_.empty())
     hold_if_needed(record, asked, is_last);
 }
@@ -96,6 +127,7 @@ void RequestOrder::give_lanes_to_earlier() {
     if (record.is_answered || std::exchange(record.is_in_lane, true)) continue;
     Lane& lane = lanes_[record.group];
     lane.key = record.key;
+    lane.has_unrecorded |= record.unrecorded.has_value();
     ++lane.in_flight;
   }
   in_lanes_until_ = latest;
@@ -118,25 +150,35 @@ void RequestOrder::release_lane(Lane& lane, std::vector<Asked>& asked) {
   for (; !lane.held.empty(); lane.held.pop_front()) {
     const Record& next = record_of(lane.held.front());
     if (next.is_gated) return;
+    if (lane.in_flight == 0) lane.has_unrecorded = lane.is_bulk = false;
+    if (next.writes && lane.has_unrecorded && !lane.is_bulk && protects_reply(lane.held.front().request))
+      return;
     if (lane.in_flight > 0 ? next.key != lane.key || next.key == kAnyKeys : try_bundle(lane, asked)) return;
     lane.key = next.key;
+    lane.has_unrecorded |= next.unrecorded.has_value();
     ++lane.in_flight;
     asked.push_back(std::move(lane.held.front()));
   }
 }
 
-// Requests on one key need no bundle. The bundle has the slot and the number of its first member.
+// Requests on one key need a bundle only if a write follows an unrecorded request. The bundle has the slot
+// and the number of its first member.
 bool RequestOrder::try_bundle(Lane& lane, std::vector<Asked>& asked) {
   const uint64_t first_key = record_of(lane.held.front()).key;
   if (lane.held.size() == 1 || first_key == kUnordered || !node_.placement.by_slots) return false;
   Bundle bundle(*node_.access);
-  bool is_needed = first_key == kAnyKeys;
+  bool is_needed = first_key == kAnyKeys, has_unrecorded = false, saves_wait = false;
   auto end = lane.held.begin();
   for (; end != lane.held.end() && bundle.size() < lane.bundle_max; ++end) {
     const Record& record = record_of(*end);
     if (record.is_gated || !bundle.try_add(*end)) break;
     is_needed = is_needed || record.key != first_key;
+    saves_wait |= has_unrecorded && record.writes;
+    has_unrecorded |= record.unrecorded.has_value();
   }
+  lane.is_bulk = end != lane.held.end() && !record_of(*end).is_gated && record_of(*end).key == first_key &&
+                 lane.held.size() > kBundlesOfKeyMax * std::max<size_t>(bundle.size(), 1);
+  is_needed |= saves_wait && !lane.is_bulk;
   if (!is_needed || bundle.size() < 2) return false;
   asked.push_back(bundle.encode());
   lane.bundled.splice(lane.bundled.end(), lane.held, lane.held.begin(), end);

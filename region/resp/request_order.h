@@ -5,12 +5,15 @@
 // Invariants:
 // - For each group, either one request or requests on one single key are in flight. The requests that pile up
 //   meanwhile leave as a bundle (bundle.h).
+// - A write is not in flight behind an *unrecorded* request of its key, which may change nothing and then
+//   leaves no receipt. After a failover, such a request could neither be looked up nor be repeated.
 // - A queue entry waits for earlier writes of other groups (entry_gates.h). Only its own group waits with it.
 // - The oldest unanswered request is in flight after each call of release().
 //
 // A key that is the name of its group, such as any untagged key of database 0, usually needs only a record.
-// Its group gets a lane when a request arrives that could use another key of the group.
+// Its group gets a lane when a request arrives that could use another key of the group, or that has to wait.
 
+#include <array>
 #include <list>
 #include <optional>
 #include <unordered_map>
@@ -55,11 +58,15 @@ class RequestOrder {
     size_t in_flight = 0;  // A bundle counts once.
     uint64_t key = 0;      // the Record::key of the requests in flight
     size_t bundle_max = Bundle::kRequestsMax;
+    bool has_unrecorded = false;  // among the requests that have left since none was in flight
+    bool is_bulk = false;         // Writes do not wait for unrecorded requests.
   };
 
   Ticket ticket_of(uint32_t number) const;
   Record& record_of(const Asked& asked) { return gates_[ticket_of(asked.number)]; }
   void note_group(const Request& request, Record& record) const;
+  bool protects_reply(const Request& request) const;
+  void note_unrecorded(const Request& request, Record& record);
   void hold_if_needed(Record& record, std::vector<Asked>& asked, bool is_last);
   void give_lanes_to_earlier();
   void release_due(std::vector<Asked>& asked);
@@ -74,6 +81,8 @@ class RequestOrder {
   EntryGates gates_;
   std::unordered_map<uint64_t, Lane> lanes_;  // by Record::group
   std::vector<uint64_t> due_;                 // These lanes have changed since release().
+  // This hash table lists the unrecorded requests by key, latest first. A link is a ticket plus one.
+  std::array<Ticket, 32> unrecorded_{};
   Ticket in_lanes_until_ = 0;
   bool owes_lane_ = false;  // The latest request has left without a lane, because it was the only request.
 };

@@ -177,6 +177,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::cancelled_write_runs, "failover: delayed write", 1, 1},
       {Canary::receipts_not_exchanged, "failover: kept receipts", 1, 1},
       {Canary::forgotten_receipt_cancels, "failover: kept receipts", 1, 1},
+      {Canary::write_follows_unrecorded, "failover: pipelines", 1, 40},
       {Canary::overtaken_request_runs, "failover: overtaken write", 1, 1},
       {Canary::half_merged_is_read, "failover: merge, readers", 1, 1},
       {Canary::half_merged_is_kept, "failover: merge, power", 1, 1},

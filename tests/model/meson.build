@@ -30,6 +30,7 @@ test('model arrivals', python, args: [files('arrival_model.py')], suite: specifi
 test('model lists', python, args: [files('list_model.py')], suite: specifications, timeout: 120)
 test('model forms', python, args: [files('forms_model.py')], suite: specifications, timeout: 120)
 test('model transactions', python, args: [files('transaction_model.py')], suite: specifications, timeout: 120)
+test('model pipelines', python, args: [files('pipeline_model.py')], suite: specifications)
 test('model receipts', python, args: [files('receipt_model.py')], suite: specifications, timeout: 120)
 foreach name : ['group', 'order', 'scheduler', 'delegation', 'staged_sync']
   test('model ' + name, python, args: [files(name + '_model.py')], suite: specifications, timeout: 120)

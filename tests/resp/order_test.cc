@@ -63,7 +63,11 @@ TEST_CASE("order: commands are pipelined, each leaves after those that it must f
       {"SELECT 1\nSET a 1\nLPUSH q a\nRPOP q\n", "a*|q|"},
       {"SELECT 1\nATOLL.QUORUM 1 1\nSET a 1\nSET b 1\nSADD s b\n", "a b|s|"},
       {"SET job 1\nLPUSH q job\nLLEN q\nSET b 1\n", "job b|q q|"},
-      {"GET a\nLPUSH q 1\nLTRIM q 0 1\nLPUSH q 2\n", "a q q q|"},
+      {"GET a\nLPUSH q 1\nLTRIM q 0 1\nLPUSH q 2\n", "a q q|q|"},
+      {"GET a\nSET a 1\nGET a\nDEL a\nSET b 1\n", "a b|a*|"},
+      {"INCR a\nINCR a\nEXPIRE a 9\nGET a\n", "a a a a|"},
+      {"SELECT 1\nLPOP q\nLPOP q\n", "q*|"},
+      {"ATOLL.QUORUM 1 1\nGET a\nSET a 1\n", "a a|"},
       {"RPUSH job 1\nSADD s job\nZADD z 1 job\nEVAL x 1 q\n", "job|s|z|q|"},
       {"MULTI\nSET {g}a 1\nSET {g}b 1\nEXEC\nGET {g}a\nMULTI\nDEL {g}c\nEXEC\nGET d\n", "{g}a*|d|"},
       {"MULTI\nSET {g}a 1\nSET c 1\nSET {g}b 1\nEXEC\n", "c|{g}a|"},
@@ -87,6 +91,14 @@ TEST_CASE("order: a bulk load mixes jobs and entries, it takes few round trips",
     for (const char letter : record) lines += letter == '#' ? std::to_string(number) : Bytes(1, letter);
   f.send_lines(lines);
   CHECK(std::ranges::count(f.rounds(), '|') <= 4);
+}
+
+TEST_CASE("order: many pushes and pops alternate on one key, they take two round trips", "[resp]") {
+  OrderFixture f;
+  Bytes lines;
+  for (int pair = 0; pair < 50; ++pair) lines += "LPUSH q 1\nRPOP q\n";
+  f.send_lines(lines);
+  CHECK(std::ranges::count(f.rounds(), '|') == 2);
 }
 
 TEST_CASE("order: a bundle is refused, only the command that causes this fails", "[resp]") {

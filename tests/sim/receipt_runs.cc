@@ -5,6 +5,7 @@
 
 #include "region/request/request_move.h"
 #include "region/request/request_receipt.h"
+#include "region/resp/request_order.h"
 #include "tests/resp/encode.h"
 #include "tests/sim/stage.h"
 
@@ -22,6 +23,7 @@ struct Pipeline {
   std::deque<Bytes> items = {};
   std::vector<std::pair<region::Request, region::Response>> burst = {};
   size_t unanswered = 0;
+  std::shared_ptr<resp::RequestOrder> order = {};
 
   Bytes shown() const { return number ? std::to_string(*number) : Bytes(); }
   Bytes increment() {
@@ -82,6 +84,11 @@ class PipelineRun : public Stage {
                   {"Rfields", {Op::hget, Op::hadd, Op::hadd, Op::hdel}},
                   {"Rmember", {Op::scard, Op::sadd, Op::sadd, Op::srem, Op::spop}},
                   {"Rqueues", {Op::llen, Op::rpush, Op::lpop}}};
+    port_.placement = world.topology().placement;
+    port_.n = chosen.n;
+    port_.r = chosen.r;
+    port_.w = chosen.w;
+    for (Pipeline& one : pipelines_) one.order = std::make_shared<resp::RequestOrder>(port_);
   }
 
   void run() {
@@ -153,33 +160,55 @@ class PipelineRun : public Stage {
     return out;
   }
 
-  static std::string name_in_burst(const Pipeline& pipeline,
-                                   const std::pair<region::Request, region::Response>& one) {
-    return pipeline.name + " #" + std::to_string(&one - pipeline.burst.data()) + " " +
-           std::string(region::info_of(one.first.op).name);
+  static std::string name_in_burst(const Pipeline& pipeline, uint32_t slot) {
+    return pipeline.name + " #" + std::to_string(slot) + " " +
+           std::string(region::info_of(pipeline.burst[slot].first.op).name);
   }
 
   void send_burst(Pipeline& pipeline) {
     if (pipeline.unanswered > 0 || world.now() >= load_ends_) return;
     pipeline.unanswered = 1 + dice.below(6);
     pipeline.burst.assign(pipeline.unanswered, {});
-    for (auto& one : pipeline.burst) {
-      one.first = draw(pipeline, pipeline.ops[dice.below(pipeline.ops.size())]);
-      const auto heard = [this, &pipeline, &one](const region::Response* reply) {
-        one.second = reply != nullptr ? *reply : region::uncertain(Errc::io, "the client's node has ended");
-        trace(name_in_burst(pipeline, one) + " -> " +
-              (one.second.outcome == Outcome::done ? "done" : one.second.message));
-        if (--pipeline.unanswered > 0) return;
-        check_burst(pipeline);
-        send_burst(pipeline);
+    std::vector<resp::Asked> asked;
+    for (uint32_t slot = 0; slot < pipeline.burst.size(); ++slot) {
+      pipeline.burst[slot].first = draw(pipeline, pipeline.ops[dice.below(pipeline.ops.size())]);
+      trace(name_in_burst(pipeline, slot));
+      asked.emplace_back(slot, 0, region::Request(pipeline.burst[slot].first), region::Who{});
+      pipeline.order->admit(asked, resp::EntryKind::none, slot + 1 == pipeline.burst.size());
+    }
+    send_released(pipeline, std::move(asked));
+  }
+
+  void send_released(Pipeline& pipeline, std::vector<resp::Asked> asked) {
+    pipeline.order->release(asked);
+    for (resp::Asked& one : asked) {
+      const auto heard = [this, &pipeline, slot = one.slot,
+                          number = one.number](const region::Response* reply) {
+        take_answer(pipeline,
+                    {slot, number,
+                     reply != nullptr ? *reply : region::uncertain(Errc::io, "the client's node has ended")});
       };
-      trace(name_in_burst(pipeline, one));
-      world.request(0, region::Request(one.first), heard, pipeline.name);
+      world.request(0, std::move(one.request), heard, pipeline.name);
     }
   }
 
-  // A request may be rejected only if it has had no effect, and a later request of its pipeline was answered.
-  // One of the two must be a write.
+  void take_answer(Pipeline& pipeline, resp::RequestOrder::Answer answer) {
+    std::vector<resp::RequestOrder::Answer> answers;
+    if (pipeline.order->finish(answer.number, answer.response, answers)) answers.push_back(std::move(answer));
+    for (auto& [slot, number, reply] : answers) {
+      trace(name_in_burst(pipeline, slot) + " -> " +
+            (reply.outcome == Outcome::done ? "done" : reply.message));
+      pipeline.burst[slot].second = std::move(reply);
+    }
+    pipeline.unanswered -= answers.size();
+    send_released(pipeline, {});
+    if (pipeline.unanswered > 0) return;
+    check_burst(pipeline);
+    send_burst(pipeline);
+  }
+
+  // With slots, no request may fail. A cluster without slots has no bundles, and may reject a request that
+  // has had no effect if a later request of its pipeline was answered. One of the two must be a write.
   void check_burst(Pipeline& pipeline) {
     for (auto at = pipeline.burst.begin(); at != pipeline.burst.end() && wrong_.empty(); ++at) {
       const auto& [request, reply] = *at;
@@ -187,7 +216,8 @@ class PipelineRun : public Stage {
         return later.second.outcome == Outcome::done &&
                !(region::is_read(at->first.op) && region::is_read(later.first.op));
       };
-      const bool is_overtaken = reply.outcome == Outcome::rejected && reply.code == Errc::timeout &&
+      const bool is_overtaken = !world.options().by_slots && reply.outcome == Outcome::rejected &&
+                                reply.code == Errc::timeout &&
                                 std::any_of(at, pipeline.burst.end(), overtakes);
       if (is_overtaken || (reply.outcome == Outcome::done && pipeline.apply(request, reply))) continue;
       wrong_ = std::string(region::info_of(request.op).name) + " of " + pipeline.name +
@@ -196,6 +226,7 @@ class PipelineRun : public Stage {
     }
   }
 
+  resp::Node port_;
   std::vector<Pipeline> pipelines_;
   Instant load_ends_;
   std::string wrong_;
