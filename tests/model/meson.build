@@ -32,7 +32,7 @@ test('model forms', python, args: [files('forms_model.py')], suite: specificatio
 test('model transactions', python, args: [files('transaction_model.py')], suite: specifications, timeout: 120)
 test('model pipelines', python, args: [files('pipeline_model.py')], suite: specifications)
 test('model receipts', python, args: [files('receipt_model.py')], suite: specifications, timeout: 120)
-foreach name : ['group', 'order', 'scheduler', 'delegation', 'staged_sync']
+foreach name : ['group', 'order', 'scheduler', 'entry', 'delegation', 'staged_sync']
   test('model ' + name, python, args: [files(name + '_model.py')], suite: specifications, timeout: 120)
 endforeach
 foreach name : ['group', 'order']
