@@ -240,7 +240,7 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
   if (command == nullptr) {
     // These words reveal a web page's HTTP request, whose body would otherwise be run as commands.
     if (equals(words.front(), "post") || equals(words.front(), "host:")) session_.closing = true;
-    return refuse(unknown_command(words));
+    return refuse(unknown_command(words, session_.queued != nullptr));
   }
   const auto reject = [&](BytesView fault) {
     node_.statistics->reject(command->number);

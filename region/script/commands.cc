@@ -76,7 +76,8 @@ std::optional<std::string> Commands::why_not(const Run& run, const std::vector<B
   if (command == nullptr) {
     const Bytes name(words.front().substr(0, kWordShown));
     if (const char* why = resp::why_not_offered(name))
-      return "NOTOFFERED unknown command '" + name + "' called from script (not offered: " + why + ")";
+      return "NOTOFFERED unknown command '" + name +
+             "' called from script: this command is not allowed (not offered: " + why + ")";
     return "ERR Unknown Redis command called from script: '" + name + "'";
   }
   if (!resp::takes(command->arity, words.size()))

@@ -131,6 +131,15 @@ TEST_CASE("RESP CLIENT INFO: the fields that clients take apart", "[resp]") {
   CHECK(ask({"client", "info"}) == "$" + std::to_string(line.size()) + "\r\n" + line + "\r\n");
 }
 
+TEST_CASE("RESP: CONFIG RESETSTAT follows an error, INFO no longer counts it", "[resp]") {
+  Asking ask;
+  ask({"GET"});
+  CHECK(ask({"CONFIG", "RESETSTAT"}) == "+OK\r\n");
+  const Bytes found = ask.info({"commandstats", "errorstats"});
+  CHECK_FALSE(has(found, "errorstat_"));
+  CHECK_FALSE(has(found, "cmdstat_get"));
+}
+
 TEST_CASE("RESP: subcommands that are not offered are refused with the reason", "[resp]") {
   Asking ask;
   CHECK(ask({"CLIENT", "KILL"}) ==

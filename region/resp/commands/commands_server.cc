@@ -178,7 +178,15 @@ void get_settings(Call& call) {
   for (const auto& [name, value] : shown) call.reply.entry(name).bulk(value);
 }
 
-constexpr Subcommand kOfConfig[] = {{"get", -3, "<pattern> ...", get_settings}};
+void reset_statistics(Call& call) {
+  if (!call.node.access->may(call.session.who, region::Need::operate))
+    return call.reply.error("NOPERM this user has no permissions to run the 'config|resetstat' command");
+  call.node.statistics->reset();
+  call.reply.ok();
+}
+
+constexpr Subcommand kOfConfig[] = {{"get", -3, "<pattern> ...", get_settings},
+                                    {"resetstat", 2, "", reset_statistics}};
 
 void time(Call& call) {
   const uint64_t now = call.node.wall_us();
@@ -190,8 +198,8 @@ void time(Call& call) {
 constexpr Command kServerCommands[] = {
     {"command", -1, Command::kConnection, 0, 0, 0, "server", "Describes the commands.", command, nullptr,
      kOfCommand},
-    {"config", -2, Command::kAdmin, 0, 0, 0, "server", "Shows settings: GET.", run_subcommand, nullptr,
-     kOfConfig},
+    {"config", -2, Command::kAdmin, 0, 0, 0, "server", "Shows settings, or resets statistics.",
+     run_subcommand, nullptr, kOfConfig},
     {"info", -1, Command::kReadOnly, 0, 0, 0, "server", "Returns information about the node.", nullptr, info},
     {"time", 1, Command::kFast, 0, 0, 0, "server", "Returns the node's time.", time, nullptr},
 };

@@ -12,8 +12,9 @@ struct NotOffered {
 };
 
 constexpr NotOffered kNotOffered[] = {
-    {"lcs swapdb dump restore restore-asking migrate ",
+    {"lcs dump restore restore-asking migrate ",
      "these commands are not implemented; COPY copies a key, also to another database"},
+    {"swapdb ", "a key's database decides which nodes store it, so a swap would have to move every key"},
     {"bitcount bitfield bitfield_ro bitop bitpos getbit setbit ",
      "concurrent bit changes in two regions would overwrite each other"},
     {"geoadd geodist geohash geopos georadius georadiusbymember georadiusbymember_ro georadius_ro geosearch "
@@ -44,7 +45,6 @@ constexpr NotOffered kNotOffered[] = {
     {"client|pause client|unpause ", "a failover does not need clients to pause"},
     {"client|reply ", "replies cannot be turned off, because only the reply confirms a write"},
     {"command|getkeysandflags ", "use COMMAND GETKEYS for the keys and COMMAND INFO for the flags"},
-    {"config|resetstat ", "statistics are reset only when the node restarts"},
     {"config|rewrite config|set ", "change settings in the topology file or in the node's settings file"},
     {"object|freq object|idletime object|refcount ",
      "Atoll never evicts keys, so it keeps no access statistics"},

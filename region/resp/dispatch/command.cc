@@ -17,11 +17,16 @@ char lower_letter(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 
 EntryKind entry_kind_of(const Command& command) {
   if ((command.flags & Command::kPublishes) != 0) return EntryKind::message;
   if (is_named(command, {"eval", "evalsha"})) return EntryKind::script;
-  if (is_named(command, {"sadd", "smove"})) return EntryKind::set;
-  if (is_named(command, {"zadd", "zincrby"})) return EntryKind::sorted_set;
-  if (is_named(command, {"rpush", "rpushx", "linsert"})) return EntryKind::right_push;
-  const bool pushes = is_named(command, {"lpush", "lpushx"}) || (command.flags & Command::kOneGroup) != 0;
-  return pushes ? EntryKind::left_push : EntryKind::none;
+  if (is_named(command, {"sadd"})) return EntryKind::sadd;
+  if (is_named(command, {"smove"})) return EntryKind::smove;
+  if (is_named(command, {"zadd"})) return EntryKind::zadd;
+  if (is_named(command, {"zincrby"})) return EntryKind::zincrby;
+  if (is_named(command, {"lpush"})) return EntryKind::lpush;
+  if (is_named(command, {"lpushx"})) return EntryKind::lpushx;
+  if (is_named(command, {"rpush"})) return EntryKind::rpush;
+  if (is_named(command, {"rpushx"})) return EntryKind::rpushx;
+  if (is_named(command, {"linsert"})) return EntryKind::linsert;
+  return (command.flags & Command::kOneGroup) != 0 ? EntryKind::list_move : EntryKind::none;
 }
 
 // Returns the value of the last option `name` of SORT or COPY, whose options begin at the word `at`.
@@ -90,13 +95,14 @@ const Command* find_command(BytesView name) {
   return found != by_name.end() ? found->second : nullptr;
 }
 
-std::string unknown_command(const std::vector<BytesView>& words) {
+std::string unknown_command(const std::vector<BytesView>& words, bool is_queued) {
   constexpr size_t kShown = 128;
   const char* why = words.front().size() <= kShown ? why_not_offered(words.front()) : nullptr;
   std::string out = std::string(why != nullptr ? "NOTOFFERED" : "ERR") + " unknown command '" +
                     std::string(words.front().substr(0, kShown)) + "', with args beginning with: ";
   for (size_t i = 1; i < words.size() && out.size() < 2 * kShown; ++i)
     out += "'" + std::string(words[i].substr(0, kShown)) + "' ";
+  if (why != nullptr && is_queued) out += "- Command not allowed inside a transaction or outside ";
   if (why != nullptr) out += std::string("(not offered: ") + why + ")";
   return out;
 }

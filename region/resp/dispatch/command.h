@@ -99,7 +99,7 @@ const Command* find_command(BytesView name);
 const char* why_not_offered(BytesView name);
 // These return the errors for an unknown command and a wrong argument count. Unsupported Redis commands avoid
 // the prefix ERR, because some libraries turn it into `false`, which their callers mistake for a result.
-std::string unknown_command(const std::vector<BytesView>& words);
+std::string unknown_command(const std::vector<BytesView>& words, bool is_queued);
 std::string wrong_arity(BytesView name);
 // Returns an error if a multi-key command names a key that is too long or reserved for the cluster. The
 // command then runs for none of its keys. For a script, this returns the result of script_fault().

@@ -37,9 +37,22 @@ struct Session;
 struct WatchedKeys;
 
 // Says how a command can make an entry in a queue. Such a command follows the connection's earlier writes of
-// all other kinds (docs/internals/replication.md, rule 50). A job is rarely stored by a later kind than its
-// entry.
-enum class EntryKind : uint8_t { none, script, set, sorted_set, right_push, left_push, message };
+// all other kinds (docs/internals/replication.md, rule 50).
+enum class EntryKind : uint8_t {
+  none,
+  script,
+  sadd,
+  smove,
+  zadd,
+  zincrby,
+  lpush,
+  lpushx,
+  rpush,
+  rpushx,
+  linsert,
+  list_move,
+  message
+};
 inline constexpr size_t kEntryKinds = static_cast<size_t>(EntryKind::message) + 1;
 
 // The coroutine of one command. Destroying a Routine cancels the coroutine wherever it is suspended.

@@ -24,6 +24,12 @@ bool is_error_code(BytesView word) {
 
 Statistics::Statistics() : commands_(all_commands().size()) {}
 
+void Statistics::reset() {
+  std::ranges::fill(commands_, OfCommand{});
+  errors_.clear();
+  errors_total_ = 0;
+}
+
 void Statistics::fail(BytesView text) {
   ++errors_total_;
   if (current_ != kNone) ++commands_[current_].failed;

@@ -42,6 +42,8 @@ class Statistics {
   void leave() { current_ = kNone; }
   // An error reply is written.
   void fail(BytesView text);
+  // Sets the counts of commands and errors to zero.
+  void reset();
 
   // A blocking pop begins or ends its wait.
   void note_blocked() { ++blocked_clients_; }
