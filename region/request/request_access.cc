@@ -232,6 +232,21 @@ Bytes Access::key_rights(Who who) const {
 }
 
 // Without a key, a pattern has to match all keys.
+Bytes KeyRights::confined_to(const std::vector<KeyView>& keys) const {
+  std::vector<KeyView> allowed = keys;
+  std::erase_if(allowed, [&](KeyView key) { return !allow(key.bytes(), false); });
+  Bytes encoded;
+  crdt::Writer writer(encoded);
+  writer.uint(allowed.size());
+  for (const KeyView key : allowed) {
+    writer.bin(key.bytes());
+    writer.boolean(false);  // The pattern is no prefix.
+    writer.boolean(allow(key.bytes(), true));
+  }
+  writer.nil();
+  return encoded;
+}
+
 bool KeyRights::match(std::optional<BytesView> key, bool writes) const {
   crdt::Reader reader(encoded_);
   for (uint64_t left = reader.uint(); left > 0 && reader.ok(); --left) {

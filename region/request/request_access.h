@@ -80,6 +80,10 @@ class KeyRights {
   explicit KeyRights(BytesView encoded) : encoded_(encoded) {}
   bool allow(BytesView key, bool writes) const { return encoded_.empty() || match(key, writes); }
   bool allow_all(bool writes) const { return encoded_.empty() || match(std::nullopt, writes); }
+  // Returns encoded rights that allow only `keys`, as far as these rights do. They end with MessagePack's
+  // nil.
+  Bytes confined_to(const std::vector<KeyView>& keys) const;
+  bool is_confined() const { return encoded_.ends_with('\xc0'); }
 
  private:
   bool match(std::optional<BytesView> key, bool writes) const;

@@ -11,23 +11,14 @@ void EntryGates::resize(size_t size) {
   mask_ = size - 1;
 }
 
-void EntryGates::gate_ranked(Record& added) {
-  note_ranked(added);
-  if (added.kind == EntryKind::none || end_ - first_ == 1) return;
+void EntryGates::gate_entry(Record& added) {
+  if (end_ - first_ == 1) return;
   advance(added.kind);
   Gate& gate = gate_of(added.kind);
   added.is_gated = gate.write < end_ && (gate.other_group < end_ || (*this)[gate.write].group != added.group);
   if (!added.is_gated) return;
   ++gate.gated;
   ++gated_;
-}
-
-void EntryGates::note_ranked(Record& record) {
-  record.is_reversal = record.kind != EntryKind::none && last_ranked_.kind != record.kind &&
-                       last_ranked_.rank >= record.kind && last_ranked_.group != record.group;
-  if (record.is_reversal) ++reversals_;
-  if (reversals_ > kReversalsMax) bulk_until_ = end_;
-  last_ranked_ = record;
 }
 
 void EntryGates::open(std::vector<uint64_t>& groups) {
@@ -39,8 +30,7 @@ void EntryGates::open(std::vector<uint64_t>& groups) {
 
 bool EntryGates::holds_up(Ticket ticket, EntryKind kind) {
   const Record& record = (*this)[ticket];
-  return record.writes && !record.is_answered &&
-         (ticket < bulk_until_ ? record.rank < kind : record.kind != kind);
+  return record.writes && !record.is_answered && record.kind != kind;
 }
 
 void EntryGates::advance(EntryKind kind) {

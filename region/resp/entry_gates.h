@@ -2,10 +2,6 @@
 // Lists a connection's unanswered requests, and finds the queue entries among them that no longer have to
 // wait for an earlier write of another group (docs/internals/replication.md, rule 50). Owned by RequestOrder.
 //
-// A pipeline that alternates between kinds of entries would need a round trip for each entry. If more than
-// kReversalsMax of its entries follow a write of their own or a higher rank, it is a bulk load. Its entries
-// then wait only for writes of lower ranks.
-//
 // Invariant: all cursors only move forward, so a request costs constant time on average.
 
 #include <array>
@@ -18,7 +14,6 @@ namespace atolldb::resp {
 
 class EntryGates {
  public:
-  static constexpr size_t kReversalsMax = 32;
   using Ticket = uint64_t;  // Requests are numbered in their order.
 
   struct Record {
@@ -27,8 +22,7 @@ class EntryGates {
     uint64_t group = 0, key = 0;  // These are hashes of the names.
     uint32_t number = 0;          // the request's number within its command
     EntryKind kind = EntryKind::none;
-    EntryKind rank = EntryKind::none;  // It exceeds `kind` behind a waiting entry of the same key.
-    bool writes = false, is_gated = false, is_reversal = false, is_in_lane = false, is_answered = false;
+    bool writes = false, is_gated = false, is_in_lane = false, is_answered = false;
   };
 
   Ticket first() const { return first_; }
@@ -40,12 +34,11 @@ class EntryGates {
     if (end_ - first_ > mask_) resize(2 * records_.size());
     return (*this)[end_++] = {};
   }
-  // Takes the latest record if it has a rank, and sets `is_gated` if its request has to wait.
-  void gate_ranked(Record& added);
+  // Takes the latest record if it is an entry, and sets `is_gated` if its request has to wait.
+  void gate_entry(Record& added);
   void note_answered(Record& record) {
     record.is_answered = true;
     if (record.is_gated) ungate(record);
-    if (record.is_reversal) --reversals_;
     while (first_ < end_ && (*this)[first_].is_answered) ++first_;
     if (first_ == end_ && mask_ >= kIdleRecordsMax) resize(kIdleRecordsMax);
   }
@@ -64,7 +57,6 @@ class EntryGates {
 
   Gate& gate_of(EntryKind kind) { return gates_.at(static_cast<size_t>(kind)); }
   void resize(size_t size);
-  void note_ranked(Record& record);
   bool holds_up(Ticket ticket, EntryKind kind);
   void advance(EntryKind kind);
   void ungate(Record& record);
@@ -74,9 +66,7 @@ class EntryGates {
   Ticket first_ = 0, end_ = 0;
   std::array<Gate, kEntryKinds> gates_;
   std::vector<uint64_t> opened_;  // the groups that open() has yet to report
-  size_t gated_ = 0, reversals_ = 0;
-  Ticket bulk_until_ = 0;
-  Record last_ranked_;
+  size_t gated_ = 0;
 };
 
 }  // namespace atolldb::resp

@@ -40,6 +40,11 @@ bool needs_name(const std::deque<Step>& steps, const WatchedKeys& watched) {
   return !watched.tokens.empty() || std::ranges::find(steps, Step::Kind::combine, &Step::kind) != steps.end();
 }
 
+Grouping grouping_of_exec(const Node& node) {
+  if (!node.takes_transactions()) return Grouping::none;
+  return node.placement.by_slots || node.keeps_drafts_open() ? Grouping::hiding : Grouping::whole;
+}
+
 // The first step detects a coordinator of an older version before anything has taken effect. A later step
 // would detect that too late, so a transaction that combines keys later is refused in advance.
 Result<std::deque<Step>> first_steps(const TransactionPlan& plan, Grouping grouping, const Node& node) {
@@ -63,8 +68,8 @@ Bytes error_reply(const region::Response& response) {
 }  // namespace
 
 Execution::Execution(Session& session, const Node& node, Prng& random)
-    : Execution(std::move(session.queued), std::exchange(session.watched, {}), false,
-                node.takes_transactions() ? Grouping::whole : Grouping::none, session, node, random) {}
+    : Execution(std::move(session.queued), std::exchange(session.watched, {}), false, grouping_of_exec(node),
+                session, node, random) {}
 
 Execution::Execution(std::shared_ptr<const Transaction> lone, Grouping grouping, const Session& session,
                      const Node& node, Prng& random)
@@ -111,7 +116,7 @@ bool Execution::is_guarded(const Step& step) const {
 
 // Further replies are fetched only when they are next to be sent, so a slow reader costs this node no memory.
 bool Execution::is_fetch_due() const {
-  return (has_head_ || plan_.is_lone()) && !incomplete_.empty() &&
+  return (has_head_ || plan_.is_lone()) && !incomplete_.empty() && !held_keys_.hides_any() &&
          incomplete_.begin()->first == replies_.written();
 }
 
@@ -176,11 +181,11 @@ bool Execution::has_lost_writes() const {
 }
 
 bool Execution::holds_keys() const {
-  return held_keys_.holds_all() && std::ranges::any_of(steps_, awaits_commit);
+  return held_keys_.hides_any() || (held_keys_.holds_all() && std::ranges::any_of(steps_, awaits_commit));
 }
 
 std::vector<region::Request> Execution::renewals() const {
-  std::vector<region::Request> requests;
+  std::vector<region::Request> requests = held_keys_.renewals_of_hidden();
   if (!held_keys_.holds_all()) return requests;
   for (const Step& step : steps_)
     if (awaits_commit(step)) requests.push_back(held_keys_.renewal_of(step.key));
@@ -218,7 +223,7 @@ void Execution::end_combining(const Step& step) {
 bool Execution::begin_again() {
   if (any_done_ || running_.size() > 1 || !stopped_by_.empty() || !watched_.tokens.empty() ||
       plan_.is_lone() || ++combinings_repeated_ > kCombiningsRepeatedMax ||
-      !adopt(plan_.steps(Grouping::whole)))
+      !adopt(plan_.steps(grouping_of_exec(node_))))
     return false;
   steps_.push_front({.kind = Step::Kind::unhold});
   return true;
@@ -318,7 +323,13 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   const bool wrote = response.number != 0;
   const bool is_refused = response.outcome == region::Outcome::rejected && response.code == Errc::refused;
   const bool is_busy = response.outcome == region::Outcome::rejected && response.code == Errc::busy;
-  if (is_busy && held_keys_.commit_of(step) && begin_again()) co_return;
+  if (is_busy && awaits_commit(step) && begin_again()) co_return;
+  // Another transaction has taken a lost lock. A group without buffered writes can wait for its turn.
+  if (is_busy && awaits_commit(step) && !held_keys_.commit_of(step) && !step.is_continued &&
+      (step.hides || held_keys_.hides_any())) {
+    steps_.emplace_front(step).passes_holds = false;
+    co_return;
+  }
   if (is_refused && step.pieces.size() > 1 && !region::is_own(step.key)) {
     if (name_.empty()) name_ = random_place(c.random);
     split_group(step, replies);
@@ -330,6 +341,7 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
     fail_group(step, replies, region::uncertain(Errc::corrupt, kWrongReplies));
   } else {
     note_outcome({}, wrote);
+    held_keys_.note_committed(step);
     keep_if_incomplete(std::move(replies));
   }
 }
@@ -377,7 +389,7 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
       commit ? std::move(*commit) : request_of_group(step.key, step.writes, std::move(commands), name_);
   region::arg::Resp3::set(request, protocol == Protocol::resp3);
   set_flag(request, TransactionFlag::replies_later, replies_must_wait(step));
-  set_flag(request, TransactionFlag::goes_on, step.is_continued);
+  set_flag(request, TransactionFlag::goes_on, step.is_continued || step.hides);
   set_flag(request, TransactionFlag::continues, step.continues);
   request.passes_holds = step.passes_holds;
   open_to_group(request, plan_, step, rights_);

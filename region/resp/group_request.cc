@@ -77,8 +77,10 @@ region::Request request_of_group(KeyView key, bool writes, GroupCommands&& comma
 
 void open_to_group(region::Request& request, const TransactionPlan& plan, const Step& step,
                    const Bytes& rights) {
-  if (!plan.placement().by_slots || step.is_confined) return;
-  if (has_flag(request, region::TransactionFlag::continues)) return region::use_group(request, rights);
+  if (!plan.placement().by_slots) return;
+  Bytes allowed = step.confined_to.empty() ? rights : region::KeyRights(rights).confined_to(step.confined_to);
+  if (has_flag(request, region::TransactionFlag::continues))
+    return region::use_group(request, std::move(allowed));
   const std::span<const KeyView> watched = plan.watched_in_group_of(step.key);
   std::set<KeyView, KeyLess> keys(watched.begin(), watched.end());
   for (const Piece& piece : step.pieces) {
@@ -94,7 +96,7 @@ void open_to_group(region::Request& request, const TransactionPlan& plan, const 
   if (plan.is_lone() && keys.size() == 1 && region::reads_key(request.op) &&
       (plan.commands().front().command->flags & Command::kIsolated) == 0)
     return;
-  region::use_group(request, rights);
+  region::use_group(request, std::move(allowed));
   for (const KeyView key : keys) region::declare_key(request, key);
 }
 

@@ -18,6 +18,7 @@ using region::TransactionFlag;
 constexpr Duration kHoldsRenewedEvery = Duration::millis(500);
 
 bool is_combined(const Piece& piece) { return piece.combined_keys > 0; }
+bool is_delayed_commit(const Step& step) { return step.passes_holds && step.rank == Step::Rank::delayed; }
 
 region::Request open_request(KeyView key, GroupCommands&& commands, BytesView name) {
   region::Request request = request_of_group(key, true, std::move(commands), name);
@@ -32,13 +33,18 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
   const Protocol protocol = c.reply.protocol();
   find_held(step, later);
   // Locking so many keys is slow, so it is skipped if each key's commands are one update even without locks.
-  if (held_.size() > kKeysMax && plan_.steps_without_holds(step.position)) {
+  // Only the steps of locked keys can be delayed behind others.
+  if (held_.size() > kKeysMax && !step.hides && std::ranges::none_of(later, is_delayed_commit) &&
+      plan_.steps_without_holds(step.position)) {
     outcome_.gave_up = "the transaction combines too many keys";
     co_return;
   }
   // The locks are not renewed in this loop. They therefore expire while the transaction waits for a busy key,
   // and do not keep blocking the other keys.
   Instant renewed = node_.statistics->now();
+  const Instant begun = renewed;
+  // If no command combines keys, an unfit key is left to its own commands.
+  const bool needs_drafts = !step.pieces.empty();
   for (const auto& [group, held] : held_) {
     const KeyView key = held.group->key;
     // GCC 12 corrupts an aggregate temporary inside a co_await expression, so requests are built first.
@@ -48,7 +54,7 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
     open_to_group(hold, plan_, *held.group, rights_);
     const region::Response response = co_await c.ask(std::move(hold));
     taken_.push_back(key);
-    if (!accept(response, true)) co_return;
+    if (!accept(response, needs_drafts)) co_return;
   }
   for (const Piece& piece : step.pieces) {
     const QueuedCommand& queued = plan_.commands()[piece.command];
@@ -84,11 +90,15 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
   }
   // The remaining commands run before any key is committed, so that a refusal leaves all keys unchanged.
   // These requests also prove that the transaction still has its locks.
+  const bool may_have_expired = step.hides && node_.statistics->now() - begun >= kHoldsRenewedEvery;
   std::vector<region::Request> rest;
   for (auto& [group, held] : held_)
-    if (held.parts > 0) rest.push_back(part_of(held.group->key, take_pieces(held, UINT32_MAX), protocol));
+    if (held.parts > 0)
+      rest.push_back(part_of(held.group->key, take_pieces(held, UINT32_MAX), protocol));
+    else if (may_have_expired)
+      rest.push_back(part_of(held.group->key, {}, protocol));
   const std::vector<region::Response> responses = co_await c.ask_all(std::move(rest));
-  if (std::ranges::all_of(responses, [this](const region::Response& one) { return accept(one, true); }))
+  if (std::ranges::all_of(responses, [&](const region::Response& one) { return accept(one, needs_drafts); }))
     split_groups(later, may_split);
 }
 
@@ -96,8 +106,10 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
 Routine HeldKeys::release(Conversation& c) {
   std::vector<region::Request> requests;
   for (const KeyView key : std::exchange(taken_, {}))
-    requests.emplace_back(request_of_group(key, false, {}, name_)).passes_holds = true;
+    if (!held_.at(plan_.group_of(key)).is_unlocked)
+      requests.emplace_back(request_of_group(key, false, {}, name_)).passes_holds = true;
   held_.clear();
+  hidden_.clear();
   co_await c.ask_all(std::move(requests));
 }
 
@@ -106,6 +118,24 @@ region::Request HeldKeys::renewal_of(KeyView key) const {
   set_flag(renewal, TransactionFlag::continues);
   renewal.passes_holds = true;
   return renewal;
+}
+
+void HeldKeys::note_committed(const Step& group) {
+  const auto at = held_.find(plan_.group_of(group.key));
+  if (at == held_.end() || group.is_continued) return;
+  at->second.is_unlocked = !group.hides;
+  if (group.hides) hidden_.push_back(group.key);
+}
+
+std::vector<region::Request> HeldKeys::renewals_of_hidden() const {
+  std::vector<region::Request> renewals;
+  for (const KeyView key : hidden_) {
+    region::Request& renewal = renewals.emplace_back(request_of_group(key, false, {}, name_));
+    set_flag(renewal, TransactionFlag::continues);
+    set_flag(renewal, TransactionFlag::goes_on);
+    renewal.passes_holds = true;
+  }
+  return renewals;
 }
 
 std::optional<region::Request> HeldKeys::commit_of(const Step& group) const {
@@ -121,13 +151,14 @@ std::optional<region::Request> HeldKeys::commit_of(const Step& group) const {
 
 // Finds the keys to lock: those of the commands that combine keys. Other keys that are written before the
 // last of these keys are locked too, if kKeysMax allows, because waiting for such a key later could deadlock.
+// A transaction that hides entries also locks the keys that it reads, because reads wait for hidden keys.
 void HeldKeys::find_held(const Step& step, std::deque<Step>& later) {
   held_.clear();
   taken_.clear();
   size_t pieces_left = 0;
   for (const Piece& piece : step.pieces) pieces_left += piece.combined_keys;
   std::vector<Step*> others;
-  for (auto at = later.begin(); pieces_left > 0; ++at) {
+  for (auto at = later.begin(); step.hides ? at->kind != Step::Kind::unhold : pieces_left > 0; ++at) {
     const auto pieces = static_cast<size_t>(std::ranges::count_if(at->pieces, is_combined));
     if (pieces == 0) {
       if (at->has_key) others.push_back(&*at);
@@ -137,11 +168,11 @@ void HeldKeys::find_held(const Step& step, std::deque<Step>& later) {
     at->passes_holds = true;
     held_[plan_.group_of(at->key)].group = &*at;
   }
-  if (held_.size() + others.size() > kKeysMax) return;
+  if (held_.size() + others.size() > kKeysMax && !step.hides) return;
   for (Step* other : others) {
     other->kind = Step::Kind::group;
     other->passes_holds = true;
-    if (other->writes) held_[plan_.group_of(other->key)].group = other;
+    if (other->writes || step.hides) held_[plan_.group_of(other->key)].group = other;
   }
 }
 

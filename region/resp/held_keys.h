@@ -6,6 +6,8 @@
 // coordinator. The commands then run on this node, and their requests go to the drafts. A key's other
 // commands are sent along in order. Finally, each key's group (the step with its commands) commits the draft.
 //
+// A transaction that hides entries (step_order.h) holds its keys in the same way, also if it combines none.
+//
 // Invariants:
 // - Groups are locked in sorted order, each with one request for all its keys, so two transactions never wait
 // for each other.
@@ -54,6 +56,10 @@ class HeldKeys {
   region::Request renewal_of(KeyView key) const;
   // Returns the request that commits the group's buffered writes, or nothing if no command has run on them.
   std::optional<region::Request> commit_of(const Step& group) const;
+  // Notes that the step's update has ended its lock, or has turned it into a lock against reads.
+  void note_committed(const Step& group);
+  bool hides_any() const { return !hidden_.empty(); }
+  std::vector<region::Request> renewals_of_hidden() const;
 
  private:
   struct Held {
@@ -62,6 +68,7 @@ class HeldKeys {
     size_t had_texts = 0;         // The script sources of this many pieces have been sent.
     uint32_t parts = 0;           // Counts the requests that have carried commands for the key.
     size_t extra_ms = 0;          // The commands sent so far add this much to the commit's timeout.
+    bool is_unlocked = false;
   };
 
   void find_held(const Step& step, std::deque<Step>& later);
@@ -79,6 +86,7 @@ class HeldKeys {
   const Bytes& rights_;
   std::map<KeyView, Held, KeyLess> held_;  // by the name of the group
   std::vector<KeyView> taken_;             // Step::key of each locked group
+  std::vector<KeyView> hidden_;            // those among them that are locked against reads
   Outcome outcome_;
 };
 

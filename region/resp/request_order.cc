@@ -92,7 +92,7 @@ void RequestOrder::admit(std::vector<Asked>& asked, EntryKind kind, bool is_last
   record.number = std::exchange(one.number, number);
   record.group = record.key = KeyHash()(one.request.key);
   record.writes = !region::reads_key(one.request.op) && !canary(Canary::entry_overtakes_job);
-  if (record.writes) record.kind = record.rank = kind;
+  if (record.writes) record.kind = kind;
   if (node_.placement.by_slots && may_share_group(one.request, node_.placement))
     note_group(one.request, record);
   if (node_.placement.by_slots) note_unrecorded(one.request, record);
@@ -106,10 +106,7 @@ void RequestOrder::hold_if_needed(Record& record, std::vector<Asked>& asked, boo
   const bool shares_group = record.key != record.group;
   if (std::exchange(owes_lane_, shares_group && is_alone) || shares_group) give_lanes_to_earlier();
   auto lane = lanes_.empty() ? lanes_.end() : lanes_.find(record.group);
-  if (lane != lanes_.end() && record.writes && !lane->second.held.empty() &&
-      lane->second.held.back().request.key == one.request.key)
-    record.rank = std::max(record.rank, record_of(lane->second.held.back()).rank);
-  if (record.rank != EntryKind::none) gates_.gate_ranked(record);
+  if (record.kind != EntryKind::none) gates_.gate_entry(record);
   if (lane == lanes_.end()) {
     if (!record.is_gated && (!shares_group || is_alone)) return;
     lane = lanes_.try_emplace(record.group).first;

@@ -1,17 +1,30 @@
 #include "region/resp/step_order.h"
 
 #include <algorithm>
+#include <array>
+#include <iterator>
 #include <map>
+
+#include "region/resp/left_out.h"
 
 namespace atolldb::resp {
 
 namespace {
 
+bool has_combined_piece(const Step& step) {
+  return std::ranges::any_of(step.pieces, [](const Piece& one) { return one.combined_keys > 0; });
+}
+
+bool is_writing_piece(const Piece& piece, const Command& command) {
+  return piece.combined_keys > 0 ? writes_key_at(command, piece.key_word - 1)
+                                 : (command.flags & Command::kWrite) != 0;
+}
+
 struct WritingStep {
   Step* step = nullptr;
   uint32_t since =
       UINT32_MAX;  // its first write; with entries, the first stored value or else the last entry
-  uint32_t last_entry = 0;
+  uint32_t first_write = UINT32_MAX, last_entry = 0;
 };
 
 // Also sets Step::entry.
@@ -21,16 +34,17 @@ WritingStep note_writes(Step& step, const std::vector<QueuedCommand>& commands) 
   uint32_t first_value = UINT32_MAX;
   for (const Piece& piece : step.pieces) {
     const Command& command = *commands[piece.command].command;
+    if (!is_writing_piece(piece, command)) continue;
+    writing.first_write = std::min(writing.first_write, piece.command);
     if (command.entry != EntryKind::none) {
       step.entry = command.entry;
       writing.last_entry = piece.command;
-    } else if ((command.flags & Command::kWrite) != 0) {
-      writing.since = std::min(writing.since, piece.command);
-      if (BytesView(command.group) == "string" || BytesView(command.group) == "hash")
-        first_value = std::min(first_value, piece.command);
+    } else if (BytesView(command.group) == "string" || BytesView(command.group) == "hash") {
+      first_value = std::min(first_value, piece.command);
     }
   }
-  if (step.entry != EntryKind::none) writing.since = std::min(first_value, writing.last_entry);
+  writing.since =
+      step.entry == EntryKind::none ? writing.first_write : std::min(first_value, writing.last_entry);
   return writing;
 }
 
@@ -40,7 +54,7 @@ void delay_chain(std::span<const WritingStep> chain, std::span<WritingStep> fixe
   std::ranges::stable_sort(fixed, {}, &WritingStep::since);
   const Step* last = nullptr;  // the step that runs last among those that the next step follows
   auto next = fixed.begin();
-  for (const auto& [step, since, last_entry] : chain) {
+  for (const auto& [step, since, first_write, last_entry] : chain) {
     for (; next != fixed.end() && next->since < last_entry; ++next)
       if (last == nullptr || place_of(*last) < place_of(*next->step)) last = next->step;
     if (last != nullptr && (step->entry == EntryKind::none ? place_of(*step) < place_of(*last)
@@ -48,6 +62,97 @@ void delay_chain(std::span<const WritingStep> chain, std::span<WritingStep> fixe
       delay(*step, *last);
     last = step;
   }
+}
+
+// Merges two sequences of steps, and keeps the order of each.
+std::vector<WritingStep> interleave(std::span<WritingStep> combined, std::span<const WritingStep> entries) {
+  // A step that follows one combined step also follows all earlier combined steps.
+  for (size_t i = combined.size(); i > 1; --i)
+    combined[i - 2].first_write = std::min(combined[i - 2].first_write, combined[i - 1].first_write);
+  const auto precedes = [](const WritingStep& one, const WritingStep& entry) {
+    if (entry.first_write < one.last_entry) return one.since < entry.since;
+    return one.first_write < entry.last_entry || place_of(*one.step) < place_of(*entry.step);
+  };
+  std::vector<WritingStep> chain;
+  auto next = combined.begin();
+  for (const WritingStep& entry : entries) {
+    for (; next != combined.end() && precedes(*next, entry); ++next) chain.push_back(*next);
+    chain.push_back(entry);
+  }
+  chain.insert(chain.end(), next, combined.end());
+  return chain;
+}
+
+// Holds the first write of each kind among some steps.
+class FirstWrites {
+ public:
+  explicit FirstWrites(const TransactionPlan& plan) : plan_(plan) { clear(); }
+
+  void clear() { first_.fill(UINT32_MAX); }
+  void add(const Step& step) {
+    if (!step.writes) return;
+    for (const Piece& piece : step.pieces) {
+      uint32_t& first = first_.at(static_cast<size_t>(command_of(piece).entry));
+      if (is_writing_piece(piece, command_of(piece))) first = std::min(first, piece.command);
+    }
+  }
+  // Returns whether an entry of the step has to follow any of these writes.
+  bool hold_up(const Step& step) const {
+    return step.entry != EntryKind::none && std::ranges::any_of(step.pieces, [this](const Piece& piece) {
+             const EntryKind own = command_of(piece).entry;
+             for (size_t kind = 0; kind < kEntryKinds && own != EntryKind::none; ++kind)
+               if (kind != static_cast<size_t>(own) && first_.at(kind) < piece.command) return true;
+             return false;
+           });
+  }
+
+ private:
+  const Command& command_of(const Piece& piece) const { return *plan_.commands()[piece.command].command; }
+
+  const TransactionPlan& plan_;
+  std::array<uint32_t, kEntryKinds> first_{};
+};
+
+// Such a step could wait for the transaction's own locks.
+bool may_use_any_key(const Step& step, const TransactionPlan& plan) {
+  if (step.kind != Step::Kind::command || step.has_key) return false;
+  const QueuedCommand& queued = plan.commands()[step.pieces.front().command];
+  return flushes_keys(queued) ||
+         ((queued.command->flags & Command::kScript) != 0 && plan.placement().by_slots);
+}
+
+// Sets Step::hides of the steps whose entries have to follow a later step. Returns whether there are any.
+bool mark_early_entries(std::deque<Step>& steps, const TransactionPlan& plan) {
+  FirstWrites later(plan);
+  for (auto step = steps.rbegin(); step != steps.rend(); ++step) {
+    step->hides = later.hold_up(*step);
+    later.add(*step);
+    if (may_use_any_key(*step, plan)) later.clear();
+  }
+  return std::ranges::any_of(steps, &Step::hides);
+}
+
+// Puts a `combine` step before the hidden steps, unless `run` begins with one, and an `unhold` step behind
+// the last step that they may have to follow.
+void enclose_hidden(std::vector<Step>& run, bool may_hide) {
+  const bool combines = run.front().kind == Step::Kind::combine;
+  const auto first = combines ? 0 : std::ranges::find_if(run, &Step::hides) - run.begin();
+  uint32_t hidden_until = 0;
+  auto end = run.begin();
+  for (auto step = run.begin(); step != run.end(); ++step) {
+    if ((step->writes && step->pieces.front().command < hidden_until) || has_combined_piece(*step))
+      end = step + 1;
+    if (step->hides) hidden_until = std::max(hidden_until, step->pieces.back().command);
+  }
+  if (hidden_until == 0) return;
+  if (!may_hide || static_cast<size_t>(std::ranges::count_if(run.begin() + first, end, &Step::has_key)) >
+                       kHidingGroupsMax) {
+    for (Step& step : run) step.hides = false;
+    return;
+  }
+  if (end != run.end()) end->joins = false;
+  run.insert(end, Step{.kind = Step::Kind::unhold});
+  (combines ? run.begin() : run.insert(run.begin() + first, Step{.kind = Step::Kind::combine}))->hides = true;
 }
 
 }  // namespace
@@ -79,17 +184,35 @@ void delay_entries(std::deque<Step>& steps, const std::vector<QueuedCommand>& co
   for (Step& step : steps) {
     if (!step.has_key) continue;
     const WritingStep writing = note_writes(step, commands);
-    if (std::ranges::any_of(step.pieces, [](const Piece& one) { return one.combined_keys > 0; }))
+    if (has_combined_piece(step))
       combined.push_back(writing);
     else if (step.writes)
       (step.entry == EntryKind::none ? fixed : entries).push_back(writing);
   }
   // The order of the steps that commit a command on several groups keeps that command from losing data.
   std::ranges::stable_sort(combined, {}, [](const WritingStep& one) { return place_of(*one.step); });
-  delay_chain(combined, fixed, delay);
-  fixed.insert(fixed.end(), combined.begin(), combined.end());
   std::ranges::stable_sort(entries, {}, &WritingStep::since);
-  delay_chain(entries, fixed, delay);
+  delay_chain(interleave(combined, entries), fixed, delay);
+}
+
+void guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool may_hide) {
+  const bool has_early = mark_early_entries(steps, plan);
+  FirstWrites running(plan);
+  for (Step& step : steps) {
+    step.joins = step.joins && (step.hides || !running.hold_up(step));
+    if (!step.joins) running.clear();
+    running.add(step);
+  }
+  if (!has_early) return;
+  std::deque<Step> rest = std::exchange(steps, {});
+  for (auto first = rest.begin(), end = first; first != rest.end(); first = end) {
+    end = std::find_if(first + 1, rest.end(), [&](const Step& step) {
+      return step.kind == Step::Kind::combine || may_use_any_key(step, plan);
+    });
+    std::vector<Step> run(std::make_move_iterator(first), std::make_move_iterator(end));
+    enclose_hidden(run, may_hide);
+    std::ranges::move(run, std::back_inserter(steps));
+  }
 }
 
 }  // namespace atolldb::resp

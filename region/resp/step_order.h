@@ -28,4 +28,10 @@ bool delay_sources(std::span<const RenamedKey> renames, const DelayStep& delay);
 void delay_entries(std::deque<Step>& steps, const std::vector<QueuedCommand>& commands,
                    const DelayStep& delay);
 
+// A transaction locks at most this many groups to hide entries, because it renews each lock once a second.
+inline constexpr size_t kHidingGroupsMax = 4'096;
+// Takes steps in their final order. Keeps an entry from running beside an earlier write of another kind. With
+// `may_hide`, an entry that runs before such a write stays locked against reads until that write is done.
+void guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool may_hide);
+
 }  // namespace atolldb::resp

@@ -125,6 +125,7 @@ class Planner {
       for (Step& step : steps_) std::ranges::stable_sort(step.pieces, {}, &Piece::command);
     if (!std::ranges::is_sorted(steps_, {}, place_of)) std::ranges::stable_sort(steps_, {}, place_of);
     mark_joins();
+    if (steps_.size() > 1) guard_entries(steps_, plan, grouping == Grouping::hiding);
   }
 
   // A transaction that touches only its one watched group checks the watches within that group's update. That
@@ -259,7 +260,7 @@ class Planner {
     const Command& command = *commands_[index].command;
     const bool is_among_others = (command.flags & Command::kIsolated) != 0 ||
                                  std::ranges::any_of(keys, [this](KeyView key) { return needs_hold(key); });
-    if (grouping_ == Grouping::whole && (is_among_others || writes_key_at(command, 1)))
+    if (grouping_ != Grouping::without_holds && (is_among_others || writes_key_at(command, 1)))
       return add_held(index, keys);
     if (is_among_others)
       refusal_ = std::string("NOTOFFERED '") + command.name +
@@ -399,23 +400,14 @@ class Planner {
   }
 
   // A command on all keys can leave only named keys to a group, so that group must not compute further keys.
-  // The coordinator can enforce that for a single key.
   void confine_if_left_out(Step& step) {
-    const auto walk = std::ranges::find_if(step.pieces, [](const Piece& one) { return one.left_out != 0; });
-    if (walk == step.pieces.end() || plan_.placement().is_whole(step.key.database())) return;
-    const bool has_other_keys = keys_of_group(step.key).size() > 1 ||
-                                std::ranges::any_of(plan_.watched_in_group_of(step.key),
-                                                    [&](KeyView key) { return key != step.key; });
-    for (const Piece& piece : step.pieces) {
-      const QueuedCommand& queued = commands_[piece.command];
-      if (!may_compute_keys(queued)) continue;
-      step.is_confined = true;
-      if (has_other_keys || (queued.command->flags & Command::kScript) == 0 || queued.words[2] != "1" ||
-          queued.words[3] != step.key.bytes())
-        refusal_ = std::string("NOTOFFERED '") + commands_[walk->command].command->name +
-                   "' could miss the keys that '" + queued.command->name +
-                   "' computes; move it before or behind all commands on keys, or use a whole database";
-    }
+    const auto computes = [this](const Piece& one) { return may_compute_keys(commands_[one.command]); };
+    if (std::ranges::none_of(step.pieces, [](const Piece& one) { return one.left_out != 0; }) ||
+        plan_.placement().is_whole(step.key.database()) || std::ranges::none_of(step.pieces, computes))
+      return;
+    const std::set<KeyView, KeyLess>& named = keys_of_group(step.key);
+    step.confined_to.assign(named.begin(), named.end());
+    step.confined_to.emplace_back();  // Scripts declare empty keys that they do not use.
   }
 
   // Marks the steps that run concurrently: those of one command, and those of a long series with one name.
@@ -505,7 +497,7 @@ std::vector<Step> TransactionPlan::parts_of(const Step& group, size_t drafted) c
                        .key = group.key,
                        .has_key = true,
                        .position = group.position,
-                       .is_confined = group.is_confined,
+                       .confined_to = group.confined_to,
                        .passes_holds = group.passes_holds || !parts.empty(),
                        .continues = !parts.empty(),
                        .is_continued = true});
@@ -515,6 +507,7 @@ std::vector<Step> TransactionPlan::parts_of(const Step& group, size_t drafted) c
     parts.back().writes = parts.back().writes || writes_keys(command);
   }
   parts.back().is_continued = false;
+  parts.back().hides = group.hides;
   parts.back().split_by = splitter;
   return parts;
 }

@@ -45,7 +45,7 @@ struct Step {
     group,    // runs all commands of one group as one update
     combine,  // locks keys, and runs the commands that combine them (held_keys.h)
     fetch,    // fetches more replies of a group that has ended; added only during execution
-    unhold,   // unlocks the keys whose groups will not run; added only during execution
+    unhold,   // unlocks the keys that are hidden, or whose groups will not run
     publish,  // publishes the transaction's messages; added only during execution
     check,    // checks the watched keys, and claims (reserves) them if the transaction writes
     release,  // releases the watched keys that `check` has claimed
@@ -59,10 +59,13 @@ struct Step {
   bool has_key = false;   // The step is a group, or a command that can run as a group.
   uint32_t position = 0;  // the index of the command in whose place the step runs
   Rank rank = Rank::ordinary;
-  uint32_t turn = 0;                  // orders the delayed steps of one position
-  EntryKind entry = EntryKind::none;  // of the step's last queue entry
-  bool is_renamed = false;            // RENAME moves a key of this group to another group.
-  bool is_confined = false;           // The step's scripts may use only `key`.
+  uint32_t turn = 0;                      // orders the delayed steps of one position
+  EntryKind entry = EntryKind::none;      // of the step's last queue entry
+  bool is_renamed = false;                // RENAME moves a key of this group to another group.
+  std::vector<KeyView> confined_to = {};  // Unless this is empty, the step may use no other keys.
+  // The group stays locked against reads until the next `unhold` step. A `combine` step with this flag locks
+  // all groups before that step.
+  bool hides = false;
   bool writes = false;
   bool joins = false;                            // The step may begin before the previous step has ended.
   bool passes_holds = false;                     // The step does not wait for locks on its key.
@@ -76,6 +79,7 @@ enum class Grouping : uint8_t {
   none,           // Every command is a step of its own.
   without_holds,  // No key is locked. A command that combines keys runs alone, or fails if it splits a group.
   whole,
+  hiding,  // like `whole`, and entries that precede their jobs are hidden (step_order.h)
 };
 
 // Holds a transaction's commands and the database of each command, and plans the steps for them.

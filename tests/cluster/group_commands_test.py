@@ -28,6 +28,9 @@ SORT @s BY x STORE @m; LRANGE @m 0 -1; SORT @no STORE @m; EXISTS @m; SORT @l STO
 COMMAND GETKEYS SORT a BY store STORE b STORE c; COMMAND GETKEYS COPY a b DB 1
 MULTI; SADD @s d; RENAME @s @t; SADD @s e; COPY @t @u; SORT @u ALPHA STORE @v; LRANGE @v 0 -1; SCARD @s; EXEC
 MULTI; HSET @job a 1; LPUSH @q 1; DBSIZE; EXPIRE @job 99; EXEC
+MULTI; SADD @c1 a; ZADD @c2 1 a; DBSIZE; GET @no; MSET @c3 1 @c4 1; SADD @c1 b; EXEC; SCARD @c1; ZCARD @c2
+WATCH @c1; MULTI; SADD @c1 c; ZADD @c2 1 c; SADD @c1 d; EXEC; ZCARD @c2
+MULTI; INCR @c3; EVAL "return 1" 0; KEYS *c3; INCR @c3; EXEC
 MOVE @no 8; MOVE @z x; MOVE @z 16; EXPIREAT @z 4000000000; MOVE @z 8; EXISTS @z; SET @z 1; MOVE @z 8; GET @z
 COPY @h @h DB 9; SELECT 9; HGETALL @h; EXPIRETIME @h
 MULTI; MOVE @h 9; MOVE @h 8; EXISTS @h; SELECT 8; HGETALL @h; ZCARD @z; EXPIRETIME @z; EXEC
@@ -46,6 +49,8 @@ EVAL "local a = {} for i = 1, 7999 do a[i] = 1 end return redis.call('SADD', '@m
 WATCH @k; MULTI; EVAL "return redis.call('SET', '@k', 7)" 0; INCR @k; EXEC
 MULTI; EVAL "return redis.call('SET', '@k', 9)" 0; RENAME @k other; GET other; EXEC
 MULTI; EVAL "return redis.call('INCR', KEYS[1])" 1 @e; DBSIZE; INCR @e; RENAME @e other; EXEC
+MULTI; EVAL "return redis.call('INCR', KEYS[1])" 1 @e; KEYS *e; FLUSHDB; EVAL "return 1" 0; INCR @f; GET @e; EXEC
+MULTI; SADD x a; ZADD y 1 a; FLUSHDB; ZADD z 1 a; SADD x b; ZADD z 1 b; EXEC; SCARD x; ZCARD y; DEL x z
 MULTI; SET @a 1; DBSIZE; KEYS *a; FLUSHDB; GET @w1; SET @b 1; RANDOMKEY; SET @c 1; EXEC
 MULTI; DBSIZE; SET @a 1; FLUSHALL; DBSIZE; GET @b; SET @d 1; PUBLISH channel text; EXEC; KEYS *
 """
@@ -143,7 +148,7 @@ class WithSlots(SharedClusterTest):
                 for words in (["MULTI"], ["EVAL", INCREMENT_UNDECLARED, 1, "{c}declared", "{c}computed"], walk,
                               ["SET", last, 1]):
                     client.call(*words)
-                self.assertIn("NOTOFFERED", str(client.call("EXEC")))
+                self.assertIn("only the keys that it names", str(client.call("EXEC")))
                 self.assertIsNone(client.call("GET", "{c}computed"))
 
     def test_blocked_moves_are_woken_in_order(self):
@@ -210,8 +215,12 @@ class WithUsers(ClusterTest):
                      ("SORT shared GET shared*", "open"), ("SORT shared GET secret*", "NOPERM"),
                      ("SORT_RO shared BY secret*", "NOPERM"), ("SORT shared STORE shared2", "NOPERM"),
                      ("COPY shared own2", "^1$"), ("COPY shared own2 DB 2", "^1$"), ("COPY secret1 own3", "NOPERM"),
+                     ("CONFIG RESETSTAT", "NOPERM"),
                      ("RENAME shared own3", "NOPERM"), ("RPOPLPUSH own2 shared", "NOPERM"),
-                     ("MULTI", "OK"), ("KEYS secret*", "QUEUED"), ("EXEC", r"^\[\[\]\]$"))
+                     ("MULTI", "OK"), ("KEYS secret*", "QUEUED"), ("EXEC", r"^\[\[\]\]$"),
+                     ("SELECT 0", "OK"), ("MULTI", "OK"), ("GET shared{t}", "QUEUED"),
+                     ('EVAL "' + INCREMENT_UNDECLARED + '" 1 own{t} shared{t}', "QUEUED"), ("KEYS *", "QUEUED"),
+                     ("SET own{t} 1", "QUEUED"), ("EXEC", "NOPERM this user"))
             app.raw(b"".join(Client.encode(*shlex.split(line)) for line, _ in cases))
             for line, expected in cases:
                 self.assertRegex(str(app.read()), expected, line)

@@ -75,6 +75,8 @@ foreach release, name : {'0.3.0': 'From03', '0.4.0': 'From04'}
     timeout: 1800)
 endforeach
 
+test('cluster order of entries', python, args: [files('entry_order_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster commands on groups', python, args: [files('group_commands_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster commands on groups, full size', python, args: [files('group_commands_test.py')],

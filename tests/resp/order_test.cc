@@ -34,13 +34,15 @@ struct OrderFixture : Fixture {
     return response;
   }
   // Answers all requests, and returns their keys. A bar ends each round trip, and a star marks a bundle.
-  // Requests on open drafts are left out.
+  // A question mark follows a key that stays hidden. Requests on open drafts are left out.
   Bytes rounds() {
     Bytes keys;
     while (!asked.empty()) {
       const size_t before = keys.size();
       for (const Connection::Asked& one : std::exchange(asked, {})) {
-        if (!region::stays_open(one.request))
+        if (has_flag(one.request, region::TransactionFlag::goes_on))
+          keys += one.request.key.bytes() + "? ";
+        else if (!region::stays_open(one.request))
           keys += one.request.key.bytes() + (region::arg::IsBundle::of(one.request) ? "* " : " ");
         answer(one, success_of(one.request));
       }
@@ -72,7 +74,11 @@ TEST_CASE("order: commands are pipelined, each leaves after those that it must f
       {"MULTI\nSET {g}a 1\nSET {g}b 1\nEXEC\nGET {g}a\nMULTI\nDEL {g}c\nEXEC\nGET d\n", "{g}a*|d|"},
       {"MULTI\nSET {g}a 1\nSET c 1\nSET {g}b 1\nEXEC\n", "c|{g}a|"},
       {"MULTI\nHSET job a 1\nLPUSH q job\nEXPIRE job 9\nEXEC\n", "job|q|"},
-      {"MULTI\nHSET job a 1\nRENAME a q\nLPUSH q job\nEXPIRE job 9\nEXEC\n", "job|q|a|"},
+      {"MULTI\nHSET job a 1\nRENAME a q\nLPUSH q job\nEXPIRE job 9\nEXEC\n", "job|q?|a|q|"},
+      {"ZADD job 1 a\nZINCRBY q 1 job\n", "job|q|"},
+      {"MULTI\nRPUSH job 1\nRENAME a q\nSADD q job\nEXPIRE job 9\nEXEC\n", "job|q?|a|q|"},
+      {"MULTI\nRPUSH job 1\nSADD q job\nRPUSH job 2\nSET b 1\nEXEC\n", "q?|job|q|b|"},
+      {"MULTI\nSADD a 1\nSADD b 1\nSADD a 2\nEXEC\n", "b|a|"},
       {"MULTI\nRENAME a b\nRENAME b c\nEXPIRE c 9\nEXEC\n", "c|b|a|"},
       {"MULTI\nRENAME a t\nRENAME b a\nRENAME t b\nEXEC\n", ""},
   }));
@@ -82,15 +88,63 @@ TEST_CASE("order: commands are pipelined, each leaves after those that it must f
   CHECK(f.rounds() == expected);
 }
 
-TEST_CASE("order: a bulk load mixes jobs and entries, it takes few round trips", "[resp]") {
-  const Bytes record = GENERATE("HSET j# a 1\nLPUSH q #\n", "SET j# 1\nSADD s# #\nEXPIRE s# 9\n",
-                                "HSET j# a 1\nZADD z 1 #\nSADD s #\nRPUSH l# 1\n");
+TEST_CASE("order: a bulk load mixes jobs and entries, it takes only the round trips that its order needs",
+          "[resp]") {
+  const auto [record, across_groups] = GENERATE(table<Bytes, int>(
+      {{"HSET j# a 1\nLPUSH q #\n", 2}, {"SADD s# #\nEXPIRE s# 9\n", 200}, {"RPUSH j# 1\nSADD q #\n", 400}}));
+  const bool is_whole = GENERATE(false, true);
   OrderFixture f;
-  Bytes lines = GENERATE("", "SELECT 1\n");
+  Bytes lines = is_whole ? "SELECT 1\n" : "";
   for (int number = 0; number < 200; ++number)
     for (const char letter : record) lines += letter == '#' ? std::to_string(number) : Bytes(1, letter);
   f.send_lines(lines);
-  CHECK(std::ranges::count(f.rounds(), '|') <= 4);
+  CHECK(std::ranges::count(f.rounds(), '|') == (is_whole ? 1 : across_groups));
+}
+
+TEST_CASE("order: random transactions, no entry is visible before an earlier write", "[resp]") {
+  const std::vector<Bytes> forms{"SET # 1", "EXPIRE # 9", "SADD # 1", "RPUSH # 1", "COPY z # REPLACE"};
+  Prng dice(1);
+  for (int round = 0; round < 300; ++round) {
+    std::vector<std::pair<Bytes, char>> writes(2 + dice.next() % 6);
+    Bytes lines;
+    for (auto& [form, key] : writes) {
+      form = forms[dice.next() % forms.size()];
+      key = static_cast<char>('a' + dice.next() % 4);
+      lines += form + "\n";
+      std::ranges::replace(lines, '#', key);
+    }
+    OrderFixture f;
+    f.send_lines("MULTI\n" + lines + "EXEC\n");
+    const Bytes keys = f.rounds();  // A key's first request updates it, and its last request shows it.
+    INFO(lines << keys);
+    for (auto entry = writes.begin(); entry != writes.end(); ++entry)
+      for (auto job = writes.begin(); job != entry; ++job)
+        if ((entry->first == forms[2] || entry->first == forms[3]) && job->first != entry->first &&
+            job->second != entry->second)
+          REQUIRE(keys.find('|', keys.find(job->second)) < keys.rfind(entry->second));
+  }
+}
+
+TEST_CASE("order: the job of a hidden entry takes long, the entry's lock is renewed", "[resp]") {
+  OrderFixture f;
+  f.send_lines("MULTI\nRPUSH job 1\nSADD q job\nRPUSH job 2\nEXEC\n");
+  while (f.asked.front().request.value.find("RPUSH") == Bytes::npos) {
+    const Connection::Asked one = f.next();
+    f.answer(one, f.success_of(one.request));
+  }
+  f.get().tick({}, f.asked);
+  CHECK(f.rounds() == "job q?|q|");
+}
+
+TEST_CASE("order: a rival has taken the lock on a hidden entry's job, the job waits for its turn", "[resp]") {
+  OrderFixture f;
+  f.send_lines("MULTI\nRPUSH job 1\nSADD q job\nRPUSH job 2\nEXEC\n");
+  while (!f.asked.empty()) {
+    const Connection::Asked one = f.next();
+    const bool fails = one.request.passes_holds && one.request.value.find("RPUSH") != Bytes::npos;
+    f.answer(one, fails ? region::rejected(Errc::busy, "held") : f.success_of(one.request));
+  }
+  CHECK_THAT(f.output(), Catch::EndsWith("*3\r\n:1\r\n:1\r\n:1\r\n"));
 }
 
 TEST_CASE("order: many pushes and pops alternate on one key, they take two round trips", "[resp]") {

@@ -304,9 +304,9 @@ TEST_CASE("RESP transaction: commands are grouped by key, and groups run in the 
           "[resp]") {
   using Commands = std::vector<std::vector<Bytes>>;
   const auto [commands, steps] = GENERATE(table<Commands, Bytes>({
-      {{{"DEL", "a"}, {"DEL", "b"}, {"SADD", "b", "x"}, {"SADD", "a", "x"}}, "b(2) a(2) "},
+      {{{"DEL", "a"}, {"DEL", "b"}, {"SADD", "b", "x"}, {"SADD", "a", "x"}}, "a(0) b(0) b(2) a(2) b(0) "},
       {{{"SET", "a", "1"}, {"SET", "b", "1"}, {"GET", "a"}}, "a(2) b "},
-      {{{"DEL", "a", "b"}, {"PING"}, {"SADD", "a", "x"}, {"SADD", "b", "x"}}, "a(2) b(2) "},
+      {{{"DEL", "a", "b"}, {"PING"}, {"SADD", "a", "x"}, {"SADD", "b", "x"}}, "a(0) b(0) a(2) b(2) a(0) "},
       {{{"DEL", "a", "b"}, {"SET", "c", "1"}}, "a b c "},
       {{{"DEL", "a"}, {"SELECT", "1"}, {"DEL", "a"}, {"SELECT", "0"}, {"DEL", "a"}}, "a a(2) "},
       {{{"DEL", "c"}, {"SUNION", "a", "b"}, {"DEL", "c"}}, "a b c(2) "},

@@ -7,6 +7,12 @@
 
 namespace atolldb::resp {
 
+namespace {
+constexpr const char* kKeyIsNotNamed =
+    "this transaction may use only the keys that it names, because a command on all keys, such as KEYS or "
+    "FLUSHDB, would miss other keys; declare the key, move that command to the end, or use a whole database";
+}  // namespace
+
 std::string cross_slot(BytesView what) {
   return "CROSSSLOT " + Bytes(what) +
          ": give the keys the same hash tag, as in {user1}:name, or use a whole database, such as /1 in the "
@@ -20,8 +26,9 @@ Status KeyScope::check_key(KeyView key, bool writes) const {
     return {Errc::too_large, "a key has " + std::to_string(key.size()) + " bytes; at most " +
                                  std::to_string(kKeyBytesMax) + " are allowed"};
   if (region::is_own(key)) return {Errc::refused, region::kWhyOwn};
-  if (!rights_.allow(key.bytes(), writes)) return {Errc::forbidden, region::kNoRightToKey};
-  return ok();
+  if (rights_.allow(key.bytes(), writes)) return ok();
+  const bool is_unnamed = rights_.is_confined() && !rights_.allow(key.bytes(), false);
+  return {Errc::forbidden, is_unnamed ? kKeyIsNotNamed : region::kNoRightToKey};
 }
 
 std::optional<std::string> KeyScope::why_forbidden(const Command& command, std::span<const BytesView> keys,
