@@ -20,23 +20,22 @@ REQUESTS, KEYS = 3000, 10_000
 SLACK = 0.02  # allocators and the order of maps make that much of a difference
 
 
-def executed(bench: Path, requests: int, case: list[str]) -> int:
+def of_one(bench: Path, case: list[str]) -> float:
+    """Counts the second half of the requests. The start and the filling of the table run without instrumentation."""
     mix, nodes, in_flight, table = case
-    command = ["valgrind", "--tool=callgrind", "--callgrind-out-file=/dev/null",
+    command = ["valgrind", "--tool=callgrind", "--callgrind-out-file=/dev/null", "--instr-atstart=no",
                "--toggle-collect=atolldb::node::Engine::handle_*",
                "--toggle-collect=atolldb::node::Engine::take_output*", str(bench), "--mix", mix, "--nodes", nodes,
-               "--in-flight", in_flight, "--requests", str(requests), "--keys", str(KEYS)]
+               "--in-flight", in_flight, "--requests", str(2 * REQUESTS), "--counted", str(REQUESTS),
+               "--keys", str(KEYS)]
     command += {"empty": [], "full": ["--full"], "dated": ["--full", "--dated"]}[table]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     found = re.search(r"Collected : (\d+)", done.stderr)
     if done.returncode != 0 or found is None:
         sys.exit("{}: {}".format(" ".join(command), done.stderr.strip()[-500:]))
-    return int(found.group(1))
-
-
-def of_one(bench: Path, case: list[str]) -> float:
-    """Without what comes before the requests: the start, and the filling of the table."""
-    return (executed(bench, 2 * REQUESTS, case) - executed(bench, REQUESTS, case)) / REQUESTS
+    if int(found.group(1)) == 0:
+        sys.exit("{}: nothing was counted; compile it again now that valgrind is installed".format(bench))
+    return int(found.group(1)) / REQUESTS
 
 
 def main() -> int:

@@ -3,7 +3,7 @@
 // the last value: each replica's ordered map takes the same keys and values. Threads, system calls and LMDB
 // come on top (docs/reference/performance.md).
 //
-//   request_bench [--mix set|get|incr] [--requests N] [--in-flight N] [--nodes 3] [--regions 1] [--full]
+//   request_bench [--mix set|get|incr|hset] [--requests N] [--in-flight N] [--nodes 3] [--regions 1] [--full]
 //   request_bench --allocations FILE    fails where a request makes more allocations than the file says
 //
 // tests/bench/instructions.py counts the instructions of these runs.
@@ -22,6 +22,13 @@
 #include "tests/command_line.h"
 #include "tests/sim/world.h"
 
+#if __has_include(<valgrind/callgrind.h>)
+#include <valgrind/callgrind.h>
+#else
+#define CALLGRIND_START_INSTRUMENTATION
+#define CALLGRIND_STOP_INSTRUMENTATION
+#endif
+
 using namespace atolldb;
 
 void* operator new(size_t size) {
@@ -38,7 +45,7 @@ constexpr size_t kValueBytes = 100;
 
 struct Options {
   std::string mix = "set";
-  uint64_t requests = 100'000, in_flight = 800, keys = 100'000;
+  uint64_t requests = 100'000, in_flight = 800, keys = 100'000, counted = 0;
   uint32_t nodes = 3, regions = 1, partitions = 64;
   bool full = false, dated = false, unguarded_sets = false;
   std::string allocations;
@@ -85,16 +92,30 @@ class Load {
   }
 
  private:
+  // The count begins and ends under full load, so that it includes the work that follows the replies.
+  void mark_counted() const {
+    if (options_.counted == 0) return;
+    if (sent_ + options_.counted == options_.requests) {
+      CALLGRIND_START_INSTRUMENTATION;
+    }
+    if (sent_ == options_.requests) {
+      CALLGRIND_STOP_INSTRUMENTATION;
+    }
+  }
+
   void next() {
     if (sent_ == options_.requests) return;
     ++sent_;
+    mark_counted();
     region::Request request;
     request.by_user = true;
     request.key = key_of(prng_.below(options_.keys));
     request.op = options_.mix == "get"    ? region::Op::get
                  : options_.mix == "incr" ? region::Op::add
+                 : options_.mix == "hset" ? region::Op::hset
                                           : region::Op::set;
     if (request.op == region::Op::set) request.value = Bytes(kValueBytes, 'v');
+    if (request.op == region::Op::hset) request.args = {"field", Bytes(kValueBytes, 'v')};
     if (options_.dated && sent_ % 100 == 0) request.expiry = {region::Expiry::Kind::in, 1'000'000'000};
     request.amount = request.op == region::Op::add ? 1 : 0;
     world_.request(0, std::move(request), [this](const region::Response* response) {
@@ -169,6 +190,7 @@ int compare_allocations(const std::string& path) {
 void fill(Options options, sim::World& world) {
   if (options.mix == "get") options.mix = "set";
   options.requests = 2 * options.keys;
+  options.counted = 0;
   Load(options, world).run();
 }
 
@@ -202,8 +224,9 @@ void measure(const Options& options) {
 int main(int argc, char** argv) {
   CommandLine app("What the engines of a region do for a request");
   Options options;
-  app.add("--mix", options.mix).one_of({"set", "get", "incr"});
+  app.add("--mix", options.mix).one_of({"set", "get", "incr", "hset"});
   app.add("--requests", options.requests);
+  app.add("--counted", options.counted, "callgrind instruments only this many requests, the last ones");
   app.add("--in-flight", options.in_flight);
   app.add("--keys", options.keys);
   app.add("--partitions", options.partitions);
