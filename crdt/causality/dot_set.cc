@@ -233,7 +233,7 @@ const Entry* DotSet::find(const Actor& actor) const {
   return it != entries_.end() && (it->actor == actor || reaches_down_to(*it, actor)) ? &*it : nullptr;
 }
 
-bool DotSet::contains(const Dot& dot) const {
+[[gnu::flatten]] bool DotSet::contains(const Dot& dot) const {
   const Entry* entry = find(dot.actor);
   return entry != nullptr && has(*entry, dot.counter);
 }
@@ -269,7 +269,7 @@ bool DotSet::intersects(const DotSet& other) const {
 
 void DotSet::insert(const Dot& dot) { insert(dot.actor, dot.counter, dot.counter); }
 
-void DotSet::insert(const Actor& actor, uint64_t first, uint64_t last) {
+[[gnu::flatten]] void DotSet::insert(const Actor& actor, uint64_t first, uint64_t last) {
   ensure(first >= 1 && first <= last && last <= kDotCounterMax, "counters run from 1 to kDotCounterMax");
   auto it = lower(entries_, actor);
   if (it == entries_.end() || (it->actor != actor && !reaches_down_to(*it, actor)))

@@ -87,7 +87,7 @@ void write(Writer& writer, const Dot& dot) {
   writer.bin({packed.data(), packed.size()});
 }
 
-void write(Writer& writer, const DotSet& set) {
+[[gnu::flatten]] void write(Writer& writer, const DotSet& set) {
   writer.array(3 * set.entries().size());
   for (const DotSet::Entry& entry : set.entries()) {
     write(writer, entry.actor);
@@ -105,14 +105,14 @@ void write(Writer& writer, const DotSet& set) {
   }
 }
 
-Actor read_actor(Reader& reader) {
+[[gnu::flatten]] Actor read_actor(Reader& reader) {
   const BytesView packed = reader.bin();
   if (packed.size() == kActorBytes) return actor_at(packed.data());
   reader.fail("an actor has 10 bytes");
   return {};
 }
 
-Dot read_dot(Reader& reader) {
+[[gnu::flatten]] Dot read_dot(Reader& reader) {
   const BytesView packed = reader.bin();
   if (packed.size() != kDotBytes) {
     reader.fail("a dot has 16 bytes");
@@ -123,7 +123,7 @@ Dot read_dot(Reader& reader) {
   return dot;
 }
 
-DotSet read_dot_set(Reader& reader) {
+[[gnu::flatten]] DotSet read_dot_set(Reader& reader) {
   DotSet set;
   const size_t fields = reader.array();
   if (fields % 3 != 0) reader.fail("an entry of a dot set has three fields");

@@ -127,7 +127,7 @@ DotSet::Entry read_entry(Numbers& numbers, NodeNumber node, uint32_t start_befor
 
 }  // namespace
 
-void write_packed(Writer& writer, const DotSet& set) {
+[[gnu::flatten]] void write_packed(Writer& writer, const DotSet& set) {
   Bytes out;
   out.reserve(12 * set.entries().size());
   for (auto at = set.entries().begin(); at != set.entries().end();) {
@@ -141,7 +141,7 @@ void write_packed(Writer& writer, const DotSet& set) {
   writer.bin(out);
 }
 
-DotSet read_packed(Reader& reader) {
+[[gnu::flatten]] DotSet read_packed(Reader& reader) {
   Numbers numbers(reader.bin());
   DotSet out;
   while (!numbers.done() && !numbers.failed() && reader.ok()) {

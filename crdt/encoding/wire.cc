@@ -25,7 +25,7 @@ uint32_t checked(size_t size) {
 
 }  // namespace
 
-void Writer::wide_uint(uint64_t value) { Packer(out_).pack_uint64(value); }
+[[gnu::flatten]] void Writer::wide_uint(uint64_t value) { Packer(out_).pack_uint64(value); }
 
 void Writer::integer(int64_t value) { Packer(out_).pack_int64(value); }
 
@@ -39,7 +39,7 @@ void Writer::int128(Int128 value) {
 
 void Writer::bin_header(size_t size) { Packer(out_).pack_bin(checked(size)); }
 
-void Writer::bin(BytesView bytes) {
+[[gnu::flatten]] void Writer::bin(BytesView bytes) {
   bin_header(bytes.size());
   out_.append(bytes);
 }
@@ -114,7 +114,7 @@ uint64_t Reader::length(int width, uint64_t least) {
   }
 }
 
-uint64_t Reader::uint(uint64_t max) {
+[[gnu::flatten]] uint64_t Reader::uint(uint64_t max) {
   const uint64_t value = uint();
   if (value <= max) return value;
   fail("a number is over its limit");
@@ -195,7 +195,7 @@ BytesView Reader::wide_bin() {
   }
 }
 
-BytesView Reader::bin(size_t size_max) {
+[[gnu::flatten]] BytesView Reader::bin(size_t size_max) {
   const BytesView bytes = bin();
   if (bytes.size() <= size_max) return bytes;
   fail("bytes are longer than their limit");
@@ -235,7 +235,7 @@ size_t Reader::wide_array() {
   return ok() ? count : 0;
 }
 
-void Reader::array_of(size_t count) {
+[[gnu::flatten]] void Reader::array_of(size_t count) {
   if (array() != count) fail("an array has another number of elements than expected");
 }
 
@@ -269,7 +269,7 @@ bool Reader::skip_one(uint64_t& open) {
   return ok();
 }
 
-void Reader::skip() {
+[[gnu::flatten]] void Reader::skip() {
   uint64_t left[kDepthMax + 1] = {1};  // the number of values left to skip at each nesting level
   int depth = 0;
   while (depth >= 0) {

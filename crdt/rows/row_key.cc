@@ -15,7 +15,7 @@ namespace {
 constexpr size_t kBeforeKey = 2 + 8 + 2;
 constexpr size_t kAfterKey = 1 + sizeof(RowId);
 
-Bytes with_behind(BytesView prefix, char last) {
+[[gnu::flatten]] Bytes with_behind(BytesView prefix, char last) {
   Bytes out;
   out.reserve(prefix.size() + 1);
   out.append(prefix);
@@ -76,7 +76,7 @@ Bytes long_key_prefix(const KeyPlace& place, KeyView fingerprint) {
   return out.append(fingerprint.bytes());
 }
 
-Bytes key_prefix(const KeyPlace& place, KeyView key) {
+[[gnu::flatten]] Bytes key_prefix(const KeyPlace& place, KeyView key) {
   Bytes out;
   if (is_long(key)) {
     out = long_key_prefix(place, {fingerprint_of(place.hash, key), key.database()});
@@ -101,7 +101,7 @@ Bytes tag_end(BytesView prefix, RowTag tag) {
 
 Bytes items_begin(BytesView prefix) { return tag_begin(prefix, kCollections.front().tag); }
 
-Bytes row_key(BytesView prefix, const RowName& name) {
+[[gnu::flatten]] Bytes row_key(BytesView prefix, const RowName& name) {
   Bytes out;
   out.reserve(prefix.size() + kAfterKey + 2);
   out.append(prefix);

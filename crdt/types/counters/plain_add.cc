@@ -22,7 +22,7 @@ constexpr BytesView kNoBaseline("\xc0", 1);
 // If the replica has any TTLs, its counters often have one, and trying the fast path would read them twice.
 bool may_take_short_path(const Replica& replica) { return replica.is_quiet() && !replica.dated(); }
 
-void write_plain_total(Writer& writer, const PlainTotal& total) {
+[[gnu::flatten]] void write_plain_total(Writer& writer, const PlainTotal& total) {
   writer.array(3);
   writer.uint(total.counter);
   writer.uint(total.started);
@@ -65,6 +65,7 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& h
 }
 
 std::optional<PlainAdd> read_plain(BytesView delta) {
+  if (!delta.ends_with(kNoBaseline)) return std::nullopt;  // This rejects most other updates without parsing.
   Reader reader(delta);
   const std::optional<PlainHead> head = read_plain_head(reader);
   // A guarded increment has a context, which only elections use.

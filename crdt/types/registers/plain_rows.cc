@@ -33,7 +33,7 @@ Dot read_alone(Reader& reader) {
 
 }  // namespace
 
-std::optional<BytesView> read_plain_string(BytesView row) {
+[[gnu::flatten]] std::optional<BytesView> read_plain_string(BytesView row) {
   if (!row.starts_with(kPlainRowHead)) return std::nullopt;
   Reader reader(row.substr(kPlainRowHead.size()));
   if (reader.array() != 3) return std::nullopt;
@@ -83,7 +83,7 @@ PlainRow enter_plain(Replica& replica, const KeyPlace& place, Bytes&& row_key,
   return out;
 }
 
-void write(Writer& writer, const PlainHead& head) {
+[[gnu::flatten]] void write(Writer& writer, const PlainHead& head) {
   const bool names_database = head.key.database() != 0;
   writer.array(names_database ? 6 : 5);
   writer.uint(names_database ? 2 : 1);
@@ -92,7 +92,7 @@ void write(Writer& writer, const PlainHead& head) {
   write_alone(writer, head.dot);
 }
 
-std::optional<PlainHead> read_plain_head(Reader& reader) {
+[[gnu::flatten]] std::optional<PlainHead> read_plain_head(Reader& reader) {
   const size_t fields = reader.array();
   if ((fields != 5 && fields != 6) || reader.uint() != fields - 4) return std::nullopt;
   const BytesView key = reader.bin(kShortKeyBytesMax);  // A long key also needs its name entry.

@@ -15,7 +15,7 @@ namespace {
 // for other keys. A replica with expiry times skips this path, because many of its keys would be read twice.
 std::optional<Shown> show_plain(const Replica& replica, KeyView name) {
   if (replica.dated() || !replica.is_quiet()) return std::nullopt;
-  const Bytes prefix = key_prefix(replica.place_of(name), name);
+  const Bytes prefix = key_prefix(replica.placement().place_in(replica.partition(), name), name);
   Shown out;
   std::optional<Int128> sum;
   bool plain = true;

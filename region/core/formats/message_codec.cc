@@ -7,7 +7,7 @@ using crdt::decode_typed;
 using crdt::encode_typed;
 
 template <typename Io>
-void fields(Io& io, FrameHeader& h) {
+[[gnu::flatten]] void fields(Io& io, FrameHeader& h) {
   io(h.start, h.random, h.vote, h.joining, h.leaving, h.full, h.wall_ms, h.cluster, h.synced.value, h.forgot);
   io.behind(h.sessions != crdt::Hlc{} || h.revision > 0 || h.forms > 0, h.sessions);
   io.behind(h.revision > 0 || h.forms > 0, h.revision);
@@ -20,14 +20,14 @@ void fields(Io& io, FrameHeader& h) {
   io.behind(hints && h.disk_full, h.disk_full);
 }
 template <typename Io>
-void fields(Io& io, Append& m) {
+[[gnu::flatten]] void fields(Io& io, Append& m) {
   io(m.partition, m.epoch, m.entries);
   io.behind(m.over != Append::Over::unsaid || !m.before.empty(), m.over, m.replaced.high, m.replaced.low);
   io.behind(m.value_of_forward != 0 || !m.before.empty(), m.value_of_forward);
   io.behind(!m.before.empty(), m.before);
 }
 template <typename Io>
-void fields(Io& io, Ack& m) {
+[[gnu::flatten]] void fields(Io& io, Ack& m) {
   io(m.partition, m.epoch, m.dots);
   io.behind(!m.judged.empty(), m.judged);
 }
@@ -113,7 +113,7 @@ void fields(Io& io, PullGone& m) {
   io(m.partition, m.id);
 }
 template <typename Io>
-void fields(Io& io, Forward& m) {
+[[gnu::flatten]] void fields(Io& io, Forward& m) {
   io(m.token, m.request);
   const bool promised = m.promised.number != 0, weak = promised || m.weak, alone = weak || m.nobody_else;
   io.behind(alone || m.refused != 0, m.refused);
@@ -138,7 +138,7 @@ void fields(Io& io, HandedOff& m) {
   io(m.partition, m.done, m.lacks);
 }
 template <typename Io>
-void fields(Io& io, ForwardReply& m) {
+[[gnu::flatten]] void fields(Io& io, ForwardReply& m) {
   io(m.token, m.response);
 }
 template <typename Io>

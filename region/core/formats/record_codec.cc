@@ -11,13 +11,13 @@ void fields(Io& io, StartRecord& r) {
   io.behind(!r.placement.empty(), r.placement);
 }
 template <typename Io>
-void fields(Io& io, DeltaRecord& r) {
+[[gnu::flatten]] void fields(Io& io, DeltaRecord& r) {
   io(r.partition, r.epoch, r.stamp, r.request_id, r.delta);
   io.behind(r.verdict != Verdict::none || r.weak(), r.verdict, r.judged);
   io.behind(r.weak(), r.sum_before);
 }
 template <typename Io>
-void fields(Io& io, VerdictRecord& r) {
+[[gnu::flatten]] void fields(Io& io, VerdictRecord& r) {
   io(r.partition, r.dot);
 }
 template <typename Io>
