@@ -38,6 +38,18 @@ TEST_CASE("ConditionalWrites: two writes of a key wait, it is free when both are
   CHECK(writes.pending_bytes() == 0);
 }
 
+TEST_CASE("ConditionalWrites: writes arrive before and after a question, all their keys wait", "[region]") {
+  ConditionalWrites writes;
+  for (const uint64_t first : {1, 3}) {
+    writes.add({kActor, first}, write("before", ""));
+    CHECK_FALSE(writes.waits_for("after"));
+    writes.add({kActor, first + 1}, write("after", ""));
+    CHECK(writes.waits_for("before"));
+    CHECK(writes.waits_for("after"));
+    writes.remove_known(dots({first, first + 1}));
+  }
+}
+
 TEST_CASE("ConditionalWrites: a write gets another verdict, it waits once", "[region]") {
   ConditionalWrites writes;
   writes.add({kActor, 1}, write("k", "12"));

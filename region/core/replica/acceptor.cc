@@ -82,7 +82,6 @@ void Acceptor::append(NodeNumber from, const Append& m) {
 // resent. A conditional write is not in the version vector until its verdict (whether it takes effect) is
 // committed. If this epoch gave the verdict, the Ack lists the write separately.
 void Acceptor::acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dots) {
-  crdt::DotSet judged = partition_.conditional.judged_by(epoch, dots);
   crdt::DotSet whole;
   for (const auto& touched : dots.entries()) {
     const auto* entry = partition_.data().clock().find(touched.actor);
@@ -91,6 +90,7 @@ void Acceptor::acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dot
   }
   // Folded version vector entries (rule 38) cover dots that no Append carries, so the Ack adds those entries.
   if (!partition_.commits.bulk().empty()) whole.join(crdt::floors_of(partition_.data().clock()));
+  crdt::DotSet judged = partition_.conditional.judged_by(epoch, std::move(dots));
   if (!whole.empty() || !judged.empty())
     out_.ack_when(store_.log_end(), to, partition_.id, epoch, std::move(whole), std::move(judged));
 }

@@ -14,9 +14,13 @@ uint64_t ConditionalWrites::last_of(const Actor& actor) const {
   return dot.actor == actor ? dot.counter : 0;
 }
 
-crdt::DotSet ConditionalWrites::judged_by(const Epoch& epoch, const crdt::DotSet& among) const {
+crdt::DotSet ConditionalWrites::judged_by(const Epoch& epoch, crdt::DotSet among) const {
   crdt::DotSet out;
   if (pending_.empty()) return out;
+  if (among.is_one_dot()) {  // Most Appends carry one write, whose set is reused.
+    const Pending* write = find_pending({among.entries().front().actor, among.entries().front().last()});
+    return std::move(write != nullptr && write->judged == epoch ? among : out);
+  }
   for (const auto& entry : among.entries()) {
     const uint64_t first = entry.base > 0 ? 1 : entry.above.front().first;
     for (auto at = pending_.lower_bound({entry.actor, first});
@@ -26,10 +30,20 @@ crdt::DotSet ConditionalWrites::judged_by(const Epoch& epoch, const crdt::DotSet
   return out;
 }
 
-void ConditionalWrites::count(const Pending& write) {
-  pending_bytes_ += write.bytes();
+const ConditionalWrites::Counts& ConditionalWrites::counts_by_key() const {
+  if (of_key_.empty())
+    for (const auto& [dot, write] : pending_) count_keys(write);
+  return of_key_;
+}
+
+void ConditionalWrites::count_keys(const Pending& write) const {
   ++of_key_[write.key];
   for (const Key& key : write.more_keys) ++of_key_[key];
+}
+
+void ConditionalWrites::count(const Pending& write) {
+  pending_bytes_ += write.bytes();
+  if (!of_key_.empty()) count_keys(write);
   if (write.is_inherited()) ++inherited_[Key(placement_.group_of(write.key))];
 }
 
@@ -39,16 +53,19 @@ void ConditionalWrites::uncount(const Pending& write) {
     if (--at->second == 0) counts.erase(at);
   };
   pending_bytes_ -= write.bytes();
-  take_one(of_key_, write.key);
-  for (const Key& key : write.more_keys) take_one(of_key_, key);
+  if (!of_key_.empty()) {
+    take_one(of_key_, write.key);
+    for (const Key& key : write.more_keys) take_one(of_key_, key);
+  }
   if (!write.is_inherited()) return;
   take_one(inherited_, placement_.group_of(write.key));
 }
 
 void ConditionalWrites::add(const Dot& dot, Pending&& pending) {
   count(pending);
-  if (const auto at = pending_.find(dot); at != pending_.end()) uncount(at->second);
-  pending_.insert_or_assign(dot, std::move(pending));
+  const auto at = pending_.lower_bound(dot);
+  if (at != pending_.end() && at->first == dot) uncount(at->second);
+  pending_.insert_or_assign(at, dot, std::move(pending));
 }
 
 void ConditionalWrites::remove(Place place) {

@@ -59,7 +59,7 @@ class ConditionalWrites {
     return at == end() ? nullptr : &at->second;
   }
   bool waits(const Dot& dot) const { return find(dot) != end(); }
-  bool waits_for(KeyView key) const { return !pending_.empty() && of_key_.contains(key); }
+  bool waits_for(KeyView key) const { return !pending_.empty() && counts_by_key().contains(key); }
   // These two return whether an inherited write is pending, in any group or in the key's group (rule 47).
   bool has_inherited() const { return !inherited_.empty(); }
   bool has_inherited(KeyView key) const {
@@ -68,7 +68,7 @@ class ConditionalWrites {
   // Returns the total size of the pending deltas and their receipts.
   size_t pending_bytes() const { return pending_bytes_; }
   // Returns the pending writes in `among` that the coordinator of `epoch` has decided.
-  crdt::DotSet judged_by(const Epoch& epoch, const crdt::DotSet& among) const;
+  crdt::DotSet judged_by(const Epoch& epoch, crdt::DotSet among) const;
   // Returns the highest dot counter among the actor's pending writes, or 0.
   uint64_t last_of(const Actor& actor) const;
 
@@ -86,6 +86,7 @@ class ConditionalWrites {
   // Restores the applied writes that a checkpoint has kept.
   void restore_carried_out(const crdt::DotSet& dots) { carried_out_.join(dots); }
   bool carried_out(const Dot& dot) const { return carried_out_.contains(dot); }
+  bool carried_out_all(const crdt::DotSet& dots) const { return carried_out_.covers(dots); }
   // Returns the writes whose outcome was logged within `range`, so that a checkpoint can keep them.
   crdt::DotSet carried_out_in(storage::LogRange range) const;
   // Forgets the log positions before `end`, because a checkpoint has saved the writes applied there.
@@ -97,12 +98,16 @@ class ConditionalWrites {
 
  private:
   using Counts = std::unordered_map<Key, uint32_t, KeyHash, KeyEqual>;
+  const Counts& counts_by_key() const;
+  void count_keys(const Pending& write) const;
   void count(const Pending& write);
   void uncount(const Pending& write);
 
   Placement placement_;
   AllPending pending_;
-  Counts of_key_;     // the number of pending writes of each key
+  // This counts the pending writes of each key. A follower rarely asks for keys, so the map stays empty until
+  // the first question, and is then complete until no write is pending.
+  mutable Counts of_key_;
   Counts inherited_;  // the number of inherited writes of each group
   size_t pending_bytes_ = 0;
   crdt::DotSet carried_out_;

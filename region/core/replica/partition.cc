@@ -20,6 +20,22 @@ bool is_blocking(const NodeState& node, const Partition& partition, const Entry&
   return (write.epoch != Epoch{} && write.epoch != write.judged) ||
          (write.stamp.wall_ms() + kAgeMinMs < node.now.wall_ms && needs_full_disk(node, partition.members()));
 }
+
+// Returns whether a guarded write of items has seen every update of its keys that is here, so that it cannot
+// cause a conflict. Its context may lack only its actor's earlier conditional writes. Those were pending when
+// the write was made, so they have changed other keys.
+bool is_still_fresh(const Partition& partition, const ConditionalWrites::Pending& write,
+                    const crdt::Delta& delta) {
+  const auto is_no_item = [](const crdt::Part& part) { return !crdt::is_item(part.name.tag); };
+  if (write.receipts.empty() || write.epoch != partition.epochs.entered() || delta.contexts.size() != 1 ||
+      delta.omitted > 0 || delta.any_part(is_no_item) || !partition.data().is_quiet())
+    return false;
+  const crdt::DotSet unseen = crdt::minus(partition.data().clock(), delta.contexts.front());
+  const auto is_earlier = [dot = delta.dot()](const crdt::DotSet::Entry& entry) {
+    return entry.actor == dot.actor && entry.last() < dot.counter;
+  };
+  return std::ranges::all_of(unseen.entries(), is_earlier) && partition.conditional.carried_out_all(unseen);
+}
 }  // namespace
 
 bool rivals_are_judged() { return !canary(Canary::rivals_both_hold); }
@@ -203,7 +219,10 @@ void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView
 void Partition::keep(const Dot& dot, ConditionalWrites::Pending&& pending) {
   ensure(is_pending(pending.verdict, pending.judged), "only an undecided write waits for its verdict");
   dirty_ = true;
-  commits.enter(dot, pending.key, pending.stamp, pending.more_keys);
+  if (coordinator_ == nullptr && pending.more_keys.empty() && !conditional.waits(dot))
+    commits.enter_unindexed(dot, pending.key, pending.stamp);
+  else
+    commits.enter(dot, pending.key, pending.stamp, pending.more_keys);
   conditional.add(dot, std::move(pending));
 }
 
@@ -259,7 +278,8 @@ bool Partition::take_effect(ConditionalWrites::Place at, const crdt::Delta& delt
   std::optional<crdt::Delta> instead;
   if (superseded) instead = Receipts::superseded(delta, at->second.receipts);
   request_ids.remember(Receipts::kept_of(at->second.receipts, at->second.verdict), at->first, batch);
-  merge_rows(instead ? *instead : delta, instead ? BytesView() : encoded, false, batch);
+  const bool fresh = !superseded && is_still_fresh(*this, at->second, delta);
+  merge_rows(instead ? *instead : delta, instead ? BytesView() : encoded, fresh, batch);
   backlog.note_journalled(instead ? *instead : delta);
   held_.rows.drain(batch);
   conditional.remove(at);

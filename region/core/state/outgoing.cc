@@ -69,6 +69,7 @@ void Outgoing::send_acks(std::vector<PendingAck>& ripe) {
 
 void Outgoing::open_gates(storage::LogPosition durable) {
   const auto unripe = std::ranges::find_if(acks_, [&](const PendingAck& ack) { return ack.after > durable; });
+  if (unripe == acks_.begin() && gates_.empty()) return;
   std::vector<PendingAck> ripe(std::make_move_iterator(acks_.begin()), std::make_move_iterator(unripe));
   acks_.erase(acks_.begin(), unripe);
   while (!gates_.empty() && gates_.front().after <= durable) {
