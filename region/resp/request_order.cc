@@ -25,7 +25,7 @@ bool always_updates(const Request& request) {
   using namespace region;
   return has_trait(request.op, op_table::kMayBeWeak | op_table::kTakesRequestId | op_table::kAddsItems) &&
          !removes(request) && request.condition == Condition::none && !arg::OnlyIfListExists::of(request) &&
-         arg::ZaddOptions::of(request) == 0;
+         arg::ZaddOptions::of(request) == 0 && request.op != Op::linsert;
 }
 
 bool uses_keys(Op op) {
@@ -175,7 +175,8 @@ bool RequestOrder::try_bundle(Lane& lane, std::vector<Asked>& asked) {
   }
   lane.is_bulk = end != lane.held.end() && !record_of(*end).is_gated && record_of(*end).key == first_key &&
                  lane.held.size() > kBundlesOfKeyMax * std::max<size_t>(bundle.size(), 1);
-  is_needed |= saves_wait && !lane.is_bulk;
+  // Leading reads leave by themselves, because a bundle's receipt would put their replies into every log.
+  is_needed |= saves_wait && !lane.is_bulk && record_of(lane.held.front()).writes;
   if (!is_needed || bundle.size() < 2) return false;
   asked.push_back(bundle.encode());
   lane.bundled.splice(lane.bundled.end(), lane.held, lane.held.begin(), end);

@@ -69,6 +69,8 @@ TEST_CASE("order: commands are pipelined, each leaves after those that it must f
       {"GET a\nSET a 1\nGET a\nDEL a\nSET b 1\n", "a b|a*|"},
       {"INCR a\nINCR a\nEXPIRE a 9\nGET a\n", "a a a a|"},
       {"SELECT 1\nLPOP q\nLPOP q\n", "q*|"},
+      {"SELECT 1\nGET a\nEXPIRE a 9\n", "a|a|"},
+      {"LINSERT q BEFORE a b\nLSET q 0 a\n", "q|q|"},
       {"ATOLL.QUORUM 1 1\nGET a\nSET a 1\n", "a a|"},
       {"RPUSH job 1\nSADD s job\nZADD z 1 job\nEVAL x 1 q\n", "job|s|z|q|"},
       {"MULTI\nSET {g}a 1\nSET {g}b 1\nEXEC\nGET {g}a\nMULTI\nDEL {g}c\nEXEC\nGET d\n", "{g}a*|d|"},
