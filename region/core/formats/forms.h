@@ -38,11 +38,15 @@ enum class Feature : uint8_t {
   copies = 10,      // A coordinator runs RENAME, COPY and SORT, and an open draft shows its TTL.
   fast_guard = 10,  // A guarded SET or INCR takes the fast path, and has a short receipt.
   groups = 10,      // Keys may be placed by slots, and an update may then change several keys of a group.
+  streams = 11,
+  bit_operations = 11,  // These include the operations on HyperLogLogs.
+  score_bounds = 11,    // Concurrent writes of ZADD GT or LT merge by their maximum or minimum.
+  field_ttls = 11,
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }
 
-inline constexpr uint32_t kForms = 10;  // This is the newest format that this program reads.
+inline constexpr uint32_t kForms = 11;  // This is the newest format that this program reads.
 // Nodes ignore peers that read only older formats. Such peers know neither TTLs nor databases.
 inline constexpr uint32_t kFormsOfOldestPeer = 2;
 // An agreement on this format or a later one is final. The data directory gets the format's number, so that
