@@ -39,6 +39,13 @@ bool may_share_group(const Request& request, const Placement& placement) {
          BytesView(request.key.bytes()).find('{') != BytesView::npos;
 }
 
+// A TTL or a trim that directly follows an entry on its key stores no job, and counts as a part of that
+// entry. Otherwise each push of a fan-out to many keys would wait for the previous key's trim.
+EntryKind kind_after(const EntryGates::Record& previous, const EntryGates::Record& record, Op op) {
+  const bool limits_key = op == Op::expire || op == Op::ltrim || op == Op::zremrange;
+  return limits_key && previous.key == record.key ? previous.kind : EntryKind::none;
+}
+
 }  // namespace
 
 // These conditions mirror way_of() in region/core/routing/ways.cc.
@@ -92,7 +99,10 @@ void RequestOrder::admit(std::vector<Asked>& asked, EntryKind kind, bool is_last
   record.number = std::exchange(one.number, number);
   record.group = record.key = KeyHash()(one.request.key);
   record.writes = !region::reads_key(one.request.op) && !canary(Canary::entry_overtakes_job);
-  if (record.writes) record.kind = kind;
+  if (record.writes) {
+    const bool may_inherit = kind == EntryKind::none && gates_.end() - gates_.first() > 1;
+    record.kind = may_inherit ? kind_after(gates_[gates_.end() - 2], record, one.request.op) : kind;
+  }
   if (node_.placement.by_slots && may_share_group(one.request, node_.placement))
     note_group(one.request, record);
   if (node_.placement.by_slots) note_unrecorded(one.request, record);

@@ -92,8 +92,11 @@ TEST_CASE("order: commands are pipelined, each leaves after those that it must f
 
 TEST_CASE("order: a bulk load mixes jobs and entries, it takes only the round trips that its order needs",
           "[resp]") {
-  const auto [record, across_groups] = GENERATE(table<Bytes, int>(
-      {{"HSET j# a 1\nLPUSH q #\n", 2}, {"SADD s# #\nEXPIRE s# 9\n", 200}, {"RPUSH j# 1\nSADD q #\n", 400}}));
+  const auto [record, across_groups] =
+      GENERATE(table<Bytes, int>({{"HSET j# a 1\nLPUSH q #\n", 2},
+                                  {"SADD s# #\nEXPIRE s# 9\n", 1},
+                                  {"DEL l#\nLPUSH l# #\nLTRIM l# 0 9\nEXPIRE l# 9\n", 2},
+                                  {"RPUSH j# 1\nSADD q #\n", 400}}));
   const bool is_whole = GENERATE(false, true);
   OrderFixture f;
   Bytes lines = is_whole ? "SELECT 1\n" : "";
