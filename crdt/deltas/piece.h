@@ -3,6 +3,7 @@
 // and rows in which a replica stores them (docs/internals/backup.md). A dump yields pieces, and a put-back
 // writes one. An unchanged key yields the same content on every replica.
 
+#include <algorithm>
 #include <cstdint>
 #include <vector>
 
@@ -35,6 +36,7 @@ struct PieceItem {
   std::vector<PieceValue> values;
   // Names the increments that the first value includes (context_codec.h). Empty if it includes none.
   Bytes context;
+  uint64_t until_ms = 0;  // when a field of a map expires by a TTL of its own; 0: it has none
   friend bool operator==(const PieceItem&, const PieceItem&) = default;
 };
 
@@ -59,6 +61,10 @@ struct Piece {
   std::vector<PieceItem> items;  // at least one, and exactly one for a string
   friend bool operator==(const Piece&, const Piece&) = default;
 };
+
+inline bool has_field_ttls(const Piece& piece) {
+  return std::ranges::any_of(piece.items, [](const PieceItem& item) { return item.until_ms != 0; });
+}
 
 // On the wire: never renumber.
 enum class PutBackMode : uint8_t {

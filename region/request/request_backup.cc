@@ -20,6 +20,7 @@ void fields(Io& io, PieceValue& value) {
 template <typename Io>
 void fields(Io& io, PieceItem& item) {
   io(item.name, item.values, item.context);
+  io.behind(item.until_ms != 0, item.until_ms);
 }
 
 template <typename Io>
@@ -39,7 +40,8 @@ namespace atolldb::region {
 
 namespace {
 
-constexpr uint8_t kPieceVersion = 1;
+// Older programs would skip the TTLs of fields, so only pieces with such TTLs have version 2.
+constexpr uint8_t kPieceVersion = 1, kPieceVersionWithFieldTtls = 2;
 constexpr size_t kPageKeysBytes = 2;
 // Nodes of version 0.4 treat this value as the largest page size.
 constexpr uint64_t kOneKeyWithCounters = 0x8001;
@@ -52,10 +54,15 @@ template <typename Message>
 Status decode_versioned(BytesView bytes, const char* what, Message& message) {
   crdt::Reader reader(bytes);
   const size_t elements = reader.array();
-  if (const uint64_t version = reader.uint(); reader.ok() && version != kPieceVersion)
-    return {Errc::version, std::string(what) + ": version " + std::to_string(version) + ", expected 1"};
+  if (const uint64_t version = reader.uint();
+      reader.ok() && version != kPieceVersion && version != kPieceVersionWithFieldTtls)
+    return {Errc::version, std::string(what) + ": version " + std::to_string(version) + ", expected 1 or 2"};
   if (!crdt::decode_typed(reader, elements, message) || !reader.done()) return reader.error(what);
   return ok();
+}
+
+uint8_t version_of_piece(const crdt::Piece& piece) {
+  return has_field_ttls(piece) ? kPieceVersionWithFieldTtls : kPieceVersion;
 }
 
 bool is_of_known_kind(const crdt::Piece& piece) {
@@ -66,8 +73,10 @@ bool is_of_known_kind(const crdt::Piece& piece) {
 // Returns 0 if nothing in the piece expires.
 uint64_t latest_expiry_of(const crdt::Piece& piece) {
   uint64_t latest = piece.until_ms;
-  for (const crdt::PieceItem& item : piece.items)
+  for (const crdt::PieceItem& item : piece.items) {
+    latest = std::max(latest, item.until_ms);
     for (const crdt::PieceValue& value : item.values) latest = std::max(latest, value.until_ms);
+  }
   return latest;
 }
 
@@ -183,7 +192,7 @@ Request put_back_request(const crdt::PutBack& put_back) {
   Request request;
   request.op = Op::put_back;
   request.key = put_back.piece.key;
-  crdt::encode_typed(kPieceVersion, put_back, request.value);
+  crdt::encode_typed(version_of_piece(put_back.piece), put_back, request.value);
   if (const uint64_t latest = latest_expiry_of(put_back.piece); latest > 0)
     request.expiry = {Expiry::Kind::at, std::min(latest, kExpiryMsMax)};
   return request;
@@ -280,7 +289,7 @@ Bytes encode(const crdt::Piece& piece) {
   }
   Bytes out;
   out.reserve(size);
-  crdt::encode_typed(kPieceVersion, piece, out);
+  crdt::encode_typed(version_of_piece(piece), piece, out);
   return out;
 }
 
