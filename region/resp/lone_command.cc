@@ -28,7 +28,7 @@ bool is_conditional_zadd(const Command& command, const std::vector<BytesView>& w
 }
 
 bool stores_into_source(const Command& command, const std::vector<BytesView>& words) {
-  if ((command.flags & Command::kStores) == 0) return false;
+  if (writes_key_at(command, 0) == writes_key_at(command, 1)) return false;
   const std::vector<BytesView> keys = keys_of(command, words);
   return std::ranges::count(keys, keys.front()) > 1;
 }

@@ -29,13 +29,9 @@ bool can_be_split(const QueuedCommand& queued) {
 
 // Returns whether the command can name several keys, and its effect on one key depends on the others.
 bool combines_keys(const Command& command) {
-  const bool names_several = command.last_key != command.first_key ||
-                             (command.flags & (Command::kCountedKeys | Command::kIsolated)) != 0;
-  const bool is_of_sorted_sets = BytesView(command.group) == "sorted-set" &&
-                                 (command.flags & (Command::kReadOnly | Command::kStores)) != 0;
-  return names_several && (BytesView(command.group) == "set" || is_of_sorted_sets ||
-                           (command.flags & (Command::kBlocks | Command::kIsolated)) != 0 ||
-                           is_named(command, {"msetnx", "lmpop", "zmpop"}));
+  if ((command.flags & Command::kIsolated) != 0) return true;
+  return may_name_several_keys(command) && (command.flags & (Command::kScript | Command::kAtOnce)) == 0 &&
+         !is_named(command, {"del", "unlink", "exists", "touch", "mget", "mset"});
 }
 
 bool combines_groups(const TransactionPlan& plan, uint32_t index) {
@@ -521,9 +517,6 @@ std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece
   return words;
 }
 
-bool looks_at_all_keys(const Command& command) {
-  return command.routine != nullptr && command.first_key == 0 &&
-         (command.flags & (Command::kScript | Command::kCountedKeys)) == 0;
-}
+bool looks_at_all_keys(const Command& command) { return command.routine != nullptr && command.keys.empty(); }
 
 }  // namespace atolldb::resp

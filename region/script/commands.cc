@@ -27,10 +27,10 @@ constexpr int64_t kRemovedAtOnce = resp::kElementsAtOnceOnDraft;
 // ATOLL.* commands are excluded because they refer to updates by id, and buffered writes have no ids yet. The
 // commands that store sets, and those on all keys, need groups of several keys.
 bool is_for_scripts(const Command& command, bool has_groups) {
-  if (resp::walks_database(command) || (command.flags & Command::kStores) != 0) return has_groups;
+  const bool stores = writes_key_at(command, 0) && !writes_key_at(command, 1);
+  if (resp::walks_database(command) || stores) return has_groups;
   if (is_named(command, {"echo", "ping", "publish", "select", "spublish", "time"})) return true;
-  const bool has_keys = command.first_key != 0 || (command.flags & Command::kCountedKeys) != 0;
-  return has_keys && (command.flags & (Command::kAtOnce | Command::kScript)) == 0 &&
+  return !command.keys.empty() && (command.flags & (Command::kAtOnce | Command::kScript)) == 0 &&
          BytesView(command.group) != "atoll";
 }
 

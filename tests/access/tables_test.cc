@@ -182,15 +182,12 @@ std::vector<Bytes> words_of(const resp::Command& command, const Bytes& key) {
     words.resize(std::max<size_t>(2, static_cast<size_t>(std::abs(command.subcommands.front().arity))), "1");
     words[1] = command.subcommands.front().name;
   }
-  const bool counted = (command.flags & resp::Command::kCountedKeys) != 0;
-  if (counted && (command.flags & resp::Command::kStores) != 0) return {command.name, key, "1", key};
   if (names_channel(command)) words[1] = key;  // These users have the channels of their keys.
-  const auto first = counted ? resp::key_count_at(command) + 1 : static_cast<size_t>(command.first_key);
-  if (first == 0) return words;
-  const size_t last = counted || command.last_key >= 0
-                          ? std::max(first, static_cast<size_t>(command.last_key))
-                          : words.size() - 1;
-  for (size_t i = first; i <= last; i += static_cast<size_t>(std::max(1, command.key_step))) words[i] = key;
+  for (const resp::KeySpec& spec : command.keys) {
+    if (spec.find == resp::KeySpec::Find::half) words[words.size() - 3] = spec.keyword;
+    const resp::KeyRange range = find_keys(command, spec, std::vector<BytesView>(words.begin(), words.end()));
+    for (size_t i = range.begin; i < range.end; i += range.step) words[i] = key;
+  }
   return words;
 }
 
@@ -200,10 +197,9 @@ Does what(const resp::Command& command) {
   if (kOfAllKeys.contains(command.name)) return Does::all;
   if (names_channel(command))
     return (command.flags & resp::Command::kPublishes) != 0 ? Does::write : Does::read;
-  const bool has_key =
-      command.first_key != 0 || (command.flags & (resp::Command::kCountedKeys | resp::Command::kScript)) != 0;
-  if (!has_key) return Does::ask;
-  if ((command.flags & resp::Command::kSorts) != 0) return Does::read;  // words_of() adds no STORE.
+  if (command.keys.empty()) return Does::ask;
+  if (has_movable_keys(command) && !writes_key_at(command, 0))
+    return Does::read;  // words_of() adds no STORE.
   return (command.flags & resp::Command::kWrite) != 0 ? Does::write : Does::read;
 }
 

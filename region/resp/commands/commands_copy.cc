@@ -126,7 +126,7 @@ Routine rename_key(Conversation& c, const Node&) {
 constexpr uint32_t kIsolatedWrite = Command::kWrite | Command::kIsolated;
 
 constexpr Command kCopyCommands[] = {
-    {"copy", -3, kIsolatedWrite | Command::kCopies, 1, 2, 1, "generic", "Copies a key: DB, REPLACE.", nullptr,
+    {"copy", -3, kIsolatedWrite, 1, 2, 1, "generic", "Copies a key: DB, REPLACE.", nullptr,
      copy_with_options},
     {"move", 3, kIsolatedWrite, 1, 1, 1, "generic", "Moves a key to another database.", nullptr,
      move_to_database},

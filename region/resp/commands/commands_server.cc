@@ -1,6 +1,8 @@
 // The commands that describe the node and its command table, such as INFO, CONFIG and COMMAND.
 
 #include <algorithm>
+#include <array>
+#include <bit>
 
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/info.h"
@@ -18,8 +20,7 @@ std::vector<const char*> flags_of(const Command& command) {
   if (command.flags & Command::kFast) out.push_back("fast");
   if (command.flags & Command::kAdmin) out.push_back("admin");
   if (command.flags & Command::kBlocks) out.push_back("blocking");
-  if (command.flags & (Command::kCountedKeys | Command::kScript | Command::kSorts))
-    out.push_back("movablekeys");
+  if (has_movable_keys(command)) out.push_back("movablekeys");
   return out;
 }
 
@@ -35,21 +36,88 @@ std::vector<std::string> categories_of(const Command& command) {
   return out;
 }
 
-void write_info(Writer& reply, const Command* command) {
-  if (command == nullptr) return reply.null();
+void write_key_use(Writer& reply, uint16_t use) {
+  constexpr std::array kNames{
+      "RO", "RW", "OW", "RM", "access", "update", "insert", "delete", "variable_flags"};
+  reply.set(static_cast<size_t>(std::popcount(use)));
+  for (size_t bit = 0; bit < kNames.size(); ++bit)
+    if ((use & (1U << bit)) != 0) reply.simple(kNames[bit]);
+}
+
+// Begins one of the two steps of a key specification, whose `fields` the caller writes.
+void begin_spec_step(Writer& reply, const char* step, BytesView type, size_t fields) {
+  reply.entry(step).map(2);
+  reply.entry("type").bulk(type);
+  reply.entry("spec").map(fields);
+}
+
+void write_key_spec(Writer& reply, const Command& command, const KeySpec& spec) {
+  using enum KeySpec::Find;
+  reply.map(3);
+  write_key_use(reply.entry("flags"), spec.use);
+  if (spec.keyword != nullptr) {
+    begin_spec_step(reply, "begin_search", "keyword", 2);
+    reply.entry("keyword").bulk(BytesView(spec.keyword));
+    // Clients search naively, so they must begin behind the names of the group and the consumer.
+    reply.entry("startfrom").integer(is_named(command, {"xreadgroup"}) ? 4 : spec.at);
+  } else {
+    begin_spec_step(reply, "begin_search", "index", 1);
+    reply.entry("index").integer(spec.find == row ? command.first_key : spec.at);
+  }
+  begin_spec_step(reply, "find_keys", spec.find == counted ? "keynum" : "range", 3);
+  if (spec.find == counted) {
+    reply.entry("keynumidx").integer(0);
+    reply.entry("firstkey").integer(1);
+    return reply.entry("keystep").integer(1);
+  }
+  const int last_of_row = command.last_key < 0 ? command.last_key : command.last_key - command.first_key;
+  reply.entry("lastkey").integer(spec.find == row ? last_of_row : spec.find == one ? 0 : -1);
+  reply.entry("keystep").integer(spec.find == row ? command.key_step : 1);
+  reply.entry("limit").integer(spec.find == half ? 2 : 0);
+}
+
+// Writes an entry of COMMAND INFO up to its last element, which is the list of subcommands.
+void begin_info(Writer& reply, const Command& command, const Subcommand* sub) {
+  const auto specs = sub != nullptr ? key_specs_of(command, sub->name) : command.keys;
   reply.array(10);
-  reply.bulk(BytesView(command->name));
-  reply.integer(command->arity);
-  const auto flags = flags_of(*command);
+  reply.bulk(sub != nullptr ? Bytes(command.name) + "|" + sub->name : Bytes(command.name));
+  reply.integer(sub != nullptr ? sub->arity : command.arity);
+  const auto flags = flags_of(command);
   reply.set(flags.size());
   for (const char* flag : flags) reply.simple(flag);
-  reply.integer(command->first_key);
-  reply.integer(command->last_key);
-  reply.integer(command->key_step);
-  const auto categories = categories_of(*command);
+  for (const int number : {command.first_key, command.last_key, command.key_step})
+    reply.integer(specs.empty() ? 0 : number);
+  const auto categories = categories_of(command);
   reply.set(categories.size());
   for (const std::string& category : categories) reply.simple(category);
-  for (int i = 0; i < 3; ++i) reply.array(0);  // tips, key specifications, subcommands
+  reply.array(0);  // No command has tips.
+  reply.array(specs.size());
+  for (const KeySpec& spec : specs) write_key_spec(reply, command, spec);
+}
+
+void write_subcommand_info(Writer& reply, const Command& command, const Subcommand& sub) {
+  begin_info(reply, command, &sub);
+  reply.array(0);
+}
+
+void write_info(Writer& reply, const Command& command) {
+  begin_info(reply, command, nullptr);
+  if (command.subcommands.empty()) return reply.array(0);
+  reply.array(command.subcommands.size() + 1);
+  for (const Subcommand& sub : command.subcommands) write_subcommand_info(reply, command, sub);
+  write_subcommand_info(reply, command, kHelp);
+}
+
+// A name such as "object|encoding" selects a subcommand.
+void write_named_info(Writer& reply, BytesView name) {
+  const size_t bar = name.find('|');
+  const Command* command = find_command(name.substr(0, bar));
+  if (command == nullptr) return reply.null();
+  if (bar == BytesView::npos) return write_info(reply, *command);
+  const Subcommand* sub =
+      command->subcommands.empty() ? nullptr : find_subcommand(*command, name.substr(bar + 1));
+  if (sub == nullptr) return reply.null();
+  write_subcommand_info(reply, *command, *sub);
 }
 
 void write_docs(Writer& reply, const Command& command) {
@@ -71,7 +139,19 @@ void docs(Call& call) {
 
 constexpr const char* kNoKeys = "ERR The command has no key arguments";
 
+// Returns what SET or BITFIELD does to its key with these options.
+uint16_t use_with_options(const Command& command, std::span<const BytesView> words) {
+  constexpr uint16_t kChanges = KeySpec::kRW | KeySpec::kAccess | KeySpec::kUpdate;
+  const auto has = [&](size_t from, const char* option) {
+    return std::any_of(words.begin() + static_cast<ptrdiff_t>(from), words.end(),
+                       [&](BytesView word) { return equals(word, option); });
+  };
+  if (is_named(command, {"set"})) return has(3, "get") ? kChanges : KeySpec::kOW | KeySpec::kUpdate;
+  return has(2, "set") || has(2, "incrby") ? kChanges : KeySpec::kRO | KeySpec::kAccess;
+}
+
 // The arguments of COMMAND GETKEYS may name an unknown command, or give that command too few arguments.
+template <bool kWithFlags>
 void get_keys(Call& call) {
   const Words words = call.words.from(2);
   const Command* found = find_command(words[0]);
@@ -79,28 +159,38 @@ void get_keys(Call& call) {
       found == nullptr || found->subcommands.empty() ? nullptr : find_subcommand(*found, words[1]);
   if (found == nullptr || (sub == nullptr && !found->subcommands.empty()))
     return call.reply.error("ERR Invalid command specified");
-  const bool counted = (found->flags & (Command::kCountedKeys | Command::kScript)) != 0;
-  if (sub == &kHelp || (found->first_key == 0 && !counted)) return call.reply.error(kNoKeys);
+  const auto specs = sub != nullptr ? key_specs_of(*found, sub->name) : found->keys;
+  if (specs.empty()) return call.reply.error(kNoKeys);
   if (!takes(sub == nullptr ? found->arity : sub->arity, words.size()))
     return call.reply.error("ERR Invalid number of arguments specified for command");
-  const std::vector<BytesView> keys = keys_of(*found, {words.begin(), words.end()});
-  const bool is_script = (found->flags & Command::kScript) != 0;
-  const bool stores = counted && (found->flags & Command::kStores) != 0;
-  const auto count = counted ? parse_number(words[key_count_at(*found)]) : std::optional(std::ssize(keys));
-  if (count != std::ssize(keys) - (stores ? 1 : 0) || (keys.empty() && !is_script))
+  const std::span<const BytesView> all(words.begin(), words.end());
+  std::vector<std::pair<BytesView, uint16_t>> keys;
+  bool is_malformed = false;
+  for (const KeySpec& spec : specs) {
+    const KeyRange range = find_keys(*found, spec, all);
+    const uint16_t use = (spec.use & KeySpec::kVariable) != 0 ? use_with_options(*found, all) : spec.use;
+    for (size_t i = range.begin; i < range.end; i += range.step) keys.emplace_back(words[i], use);
+    is_malformed |= range.is_malformed;
+  }
+  if (is_malformed || (keys.empty() && (found->flags & Command::kScript) == 0))
     return call.reply.error("ERR Invalid arguments specified for command");
-  call.reply.strings(keys);
+  call.reply.array(keys.size());
+  for (const auto& [key, use] : keys) {
+    if (kWithFlags) call.reply.array(2);
+    call.reply.bulk(key);
+    if (kWithFlags) write_key_use(call.reply, use);
+  }
 }
 
 void write_all_infos(Call& call) {
   call.reply.array(all_commands().size());
-  for (const Command& one : all_commands()) write_info(call.reply, &one);
+  for (const Command& one : all_commands()) write_info(call.reply, one);
 }
 
 void infos(Call& call) {
   if (call.words.size() == 2) return write_all_infos(call);
   call.reply.array(call.words.size() - 2);
-  for (size_t i = 2; i < call.words.size(); ++i) write_info(call.reply, find_command(call.words[i]));
+  for (size_t i = 2; i < call.words.size(); ++i) write_named_info(call.reply, call.words[i]);
 }
 
 void count(Call& call) { call.reply.integer(static_cast<int64_t>(all_commands().size())); }
@@ -114,7 +204,8 @@ void list(Call& call) {
 constexpr Subcommand kOfCommand[] = {
     {"count", 2, "", count},
     {"docs", -2, "[<name> ...]", docs},
-    {"getkeys", -4, "<command> <word> ...", get_keys},
+    {"getkeys", -4, "<command> <word> ...", get_keys<false>},
+    {"getkeysandflags", -4, "<command> <word> ...", get_keys<true>},
     {"info", -2, "[<name> ...]", infos},
     {"list", -2, "", list},
 };

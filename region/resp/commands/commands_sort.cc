@@ -192,7 +192,7 @@ Routine sort_elements(Conversation& c, const Node& node) {
 }
 
 constexpr Command kSortCommands[] = {
-    {"sort", -2, Command::kWrite | Command::kIsolated | Command::kSorts, 1, 1, 1, "generic",
+    {"sort", -2, Command::kWrite | Command::kIsolated, 1, 1, 1, "generic",
      "Sorts a list, a set or a sorted set: BY, GET, LIMIT, ALPHA, STORE.", nullptr, sort_elements},
     {"sort_ro", -2, Command::kReadOnly | Command::kIsolated, 1, 1, 1, "generic", "SORT without STORE.",
      nullptr, sort_elements},

@@ -210,27 +210,26 @@ Routine zrangestore(Conversation& c, const Node&) {
   if (!c.failed(done)) c.reply.integer(count);
 }
 
-constexpr uint32_t kReadsSources = Command::kReadOnly | Command::kCountedKeys;
-constexpr uint32_t kStoresResult = Command::kWrite | Command::kStores | Command::kCountedKeys;
-
 constexpr Command kCombiningCommands[] = {
-    {"zdiff", -3, kReadsSources, 0, 0, 0, "sorted-set",
+    {"zdiff", -3, Command::kReadOnly, 0, 0, 0, "sorted-set",
      "Returns the members of the first sorted set and of no other.", nullptr,
      zcombine<SetOperation::difference, Destination::reply>},
-    {"zdiffstore", -4, kStoresResult, 0, 0, 0, "sorted-set", "Stores the difference of sorted sets in a key.",
-     nullptr, zcombine<SetOperation::difference, Destination::key>},
-    {"zinter", -3, kReadsSources, 0, 0, 0, "sorted-set", "Returns the members of all sorted sets.", nullptr,
-     zcombine<SetOperation::intersection, Destination::reply>},
-    {"zintercard", -3, kReadsSources, 0, 0, 0, "sorted-set", "Counts the members of all sorted sets.",
+    {"zdiffstore", -4, Command::kWrite, 1, 1, 1, "sorted-set",
+     "Stores the difference of sorted sets in a key.", nullptr,
+     zcombine<SetOperation::difference, Destination::key>},
+    {"zinter", -3, Command::kReadOnly, 0, 0, 0, "sorted-set", "Returns the members of all sorted sets.",
+     nullptr, zcombine<SetOperation::intersection, Destination::reply>},
+    {"zintercard", -3, Command::kReadOnly, 0, 0, 0, "sorted-set", "Counts the members of all sorted sets.",
      nullptr, zcombine<SetOperation::intersection, Destination::count>},
-    {"zinterstore", -4, kStoresResult, 0, 0, 0, "sorted-set",
+    {"zinterstore", -4, Command::kWrite, 1, 1, 1, "sorted-set",
      "Stores the intersection of sorted sets in a key.", nullptr,
      zcombine<SetOperation::intersection, Destination::key>},
-    {"zrangestore", -5, Command::kWrite | Command::kStores, 1, 2, 1, "sorted-set",
-     "Stores a range of a sorted set in a key.", nullptr, zrangestore},
-    {"zunion", -3, kReadsSources, 0, 0, 0, "sorted-set", "Returns the members of any of the sorted sets.",
-     nullptr, zcombine<SetOperation::all, Destination::reply>},
-    {"zunionstore", -4, kStoresResult, 0, 0, 0, "sorted-set", "Stores the union of sorted sets in a key.",
+    {"zrangestore", -5, Command::kWrite, 1, 2, 1, "sorted-set", "Stores a range of a sorted set in a key.",
+     nullptr, zrangestore},
+    {"zunion", -3, Command::kReadOnly, 0, 0, 0, "sorted-set",
+     "Returns the members of any of the sorted sets.", nullptr,
+     zcombine<SetOperation::all, Destination::reply>},
+    {"zunionstore", -4, Command::kWrite, 1, 1, 1, "sorted-set", "Stores the union of sorted sets in a key.",
      nullptr, zcombine<SetOperation::all, Destination::key>},
 };
 

@@ -44,7 +44,6 @@ constexpr NotOffered kNotOffered[] = {
      "client-side caching is not implemented"},
     {"client|pause client|unpause ", "a failover does not need clients to pause"},
     {"client|reply ", "replies cannot be turned off, because only the reply confirms a write"},
-    {"command|getkeysandflags ", "use COMMAND GETKEYS for the keys and COMMAND INFO for the flags"},
     {"config|rewrite config|set ", "change settings in the topology file or in the node's settings file"},
     {"object|freq object|idletime object|refcount ",
      "Atoll never evicts keys, so it keeps no access statistics"},

@@ -29,18 +29,6 @@ EntryKind entry_kind_of(const Command& command) {
   return (command.flags & Command::kOneGroup) != 0 ? EntryKind::list_move : EntryKind::none;
 }
 
-// Returns the value of the last option `name` of SORT or COPY, whose options begin at the word `at`.
-std::optional<BytesView> last_option(std::span<const BytesView> words, size_t at, const char* name) {
-  std::optional<BytesView> value;
-  for (; at + 1 < words.size(); ++at) {
-    if (equals(words[at], name))
-      value = words[++at];
-    else if (equals(words[at], "by") || equals(words[at], "get"))
-      ++at;
-  }
-  return value;
-}
-
 std::optional<std::string> fault_of_key(KeyView key, const Node* node) {
   if (key.size() > kKeyBytesMax)
     return std::string(kTooLarge) + "a key has " + std::to_string(key.size()) + " bytes; at most " +
@@ -69,7 +57,10 @@ std::vector<Command> sorted_commands() {
   std::sort(out.begin(), out.end(),
             [](const Command& a, const Command& b) { return BytesView(a.name) < b.name; });
   for (size_t i = 0; i < out.size(); ++i) out[i].number = static_cast<uint16_t>(i);
-  for (Command& command : out) command.entry = entry_kind_of(command);
+  for (Command& command : out) {
+    command.entry = entry_kind_of(command);
+    command.keys = key_specs_of(command);
+  }
   return out;
 }
 
@@ -108,30 +99,22 @@ std::string unknown_command(const std::vector<BytesView>& words, bool is_queued)
 }
 
 std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words) {
-  const auto end = static_cast<int64_t>(words.size());
-  int64_t first = command.first_key, last = command.last_key < 0 ? end + command.last_key : command.last_key;
   std::vector<BytesView> keys;
-  if ((command.flags & (Command::kCountedKeys | Command::kScript)) != 0) {
-    if ((command.flags & Command::kStores) != 0) keys.push_back(words[1]);
-    const size_t count_at = key_count_at(command);
-    first = static_cast<int64_t>(count_at) + 1;
-    last = first - 1 + std::clamp<int64_t>(parse_number(words[count_at]).value_or(0), 0, end);
+  for (const KeySpec& spec : command.keys) {
+    const KeyRange range = find_keys(command, spec, words);
+    for (size_t i = range.begin; i < range.end; i += range.step) keys.push_back(words[i]);
   }
-  for (int64_t i = first; first > 0 && i <= std::min(last, end - 1); i += std::max(1, command.key_step))
-    keys.push_back(words[static_cast<size_t>(i)]);
-  if ((command.flags & Command::kSorts) != 0)
-    if (const auto destination = last_option(words, 2, "store")) keys.push_back(*destination);
   return keys;
 }
 
 std::vector<KeyView> keys_in(uint8_t database, const Command& command, std::span<const BytesView> words) {
   std::vector<KeyView> keys;
   for (const BytesView key : keys_of(command, words)) keys.emplace_back(key, database);
-  const bool moves = (command.flags & Command::kIsolated) != 0 && is_named(command, {"move"});
-  if ((command.flags & Command::kCopies) == 0 && !moves) return keys;
+  if ((command.flags & Command::kIsolated) == 0 || !is_named(command, {"copy", "move"})) return keys;
+  const bool moves = is_named(command, {"move"});
   if (moves) keys.emplace_back(words[1], database);
-  const int64_t other =
-      parse_number(moves ? words[2] : last_option(words, 3, "db").value_or("")).value_or(-1);
+  const std::optional<size_t> at = moves ? 2 : find_option_value(words, 3, "db");
+  const int64_t other = at ? parse_number(words[*at]).value_or(-1) : -1;
   if (other >= 0 && other < kDatabases) keys.back() = {keys.back().bytes(), static_cast<uint8_t>(other)};
   return keys;
 }
@@ -145,14 +128,15 @@ std::optional<std::string> unfit_key(const Command& command, const std::vector<B
                                      uint8_t database, const Node* node) {
   if ((command.flags & Command::kScript) != 0) return script_fault(command, words, database, node);
   if ((command.flags & Command::kIsolated) != 0) return fault_of_isolated(command, words, database, node);
-  if (command.first_key == 0 || command.last_key == command.first_key) return std::nullopt;
+  if (!may_name_several_keys(command)) return std::nullopt;
   if ((command.flags & Command::kOneGroup) != 0 && node != nullptr &&
       !node->placement.are_in_one_group({words[1], database}, {words[2], database}))
     return across_groups("'" + Bytes(command.name) + "'", node->placement);
-  const auto count = static_cast<int>(words.size());
-  const int last = command.last_key < 0 ? count + command.last_key : std::min(command.last_key, count - 1);
-  for (int i = command.first_key; i <= last; i += std::max(1, command.key_step))
-    if (auto fault = fault_of_key({words[static_cast<size_t>(i)], database}, node)) return fault;
+  for (const KeySpec& spec : command.keys) {
+    const KeyRange range = find_keys(command, spec, words);
+    for (size_t i = range.begin; i < range.end; i += range.step)
+      if (auto fault = fault_of_key({words[i], database}, node)) return fault;
+  }
   return std::nullopt;
 }
 

@@ -10,6 +10,7 @@
 #include "region/request/request.h"
 #include "region/request/request_list.h"
 #include "region/resp/dispatch/conversation.h"
+#include "region/resp/dispatch/key_specs.h"
 #include "region/resp/dispatch/render.h"
 #include "region/resp/dispatch/session.h"
 #include "region/resp/protocol/words.h"
@@ -62,19 +63,15 @@ struct Command {
     kSubscribes = 1U << 21,  // changes the connection's subscriptions
     kConnection = 64,
     kAtOnce = 128,           // runs immediately even after MULTI, instead of being queued
-    kCountedKeys = 256,      // the first argument says how many keys follow
-    kStores = 512,           // writes its first key, which is not counted, and only reads the others
     kAllKeys = 1024,         // requires access to every key
     kAnybody = 2048,         // is allowed before authentication
-    kScript = 4096,          // the second argument says how many keys follow
+    kScript = 4096,          // runs a script
     kSetsQuorum = 1U << 15,  // the commands before it have to be answered first
-    kBlocks = 1U << 24,      // may wait; with kCountedKeys, its timeout stands before the number of keys
+    kBlocks = 1U << 24,      // may wait
     kOneGroup = 1U << 25,    // its two keys have to be in one group
     kPortions = 1U << 26,    // a coroutine that sends its arguments in batches, not in one request each
     kLooksFirst = 1U << 27,  // a write whose first round of requests either completes it or has no effect
     kIsolated = 1U << 28,    // its coroutine runs only inside a transaction or script
-    kSorts = 1U << 29,       // its option STORE names a second key
-    kCopies = 1U << 30,      // only reads its first key, and its option DB names the second key's database
     kRead = kReadOnly | kFast,
     kFastWrite = kWrite | kFast,
   };
@@ -82,7 +79,9 @@ struct Command {
   const char* name;  // lower case
   int arity;         // includes the name; -n means at least n
   uint32_t flags;
-  int first_key, last_key, key_step;  // 0 if there are no keys; a negative last_key counts from the end
+  // The keys at fixed positions, or 0. A negative last_key counts from the end. A command that has other
+  // keys, or writes only some of its keys, needs an entry in key_specs.cc.
+  int first_key, last_key, key_step;
   const char* group;
   const char* summary;
   void (*run)(Call& call);
@@ -90,6 +89,7 @@ struct Command {
   std::span<const Subcommand> subcommands = {};
   uint16_t number = 0;  // the command's index in all_commands()
   EntryKind entry = EntryKind::none;
+  std::span<const KeySpec> keys = {};  // all_commands() fills this in
 };
 
 std::span<const Command> all_commands();  // sorted by name
@@ -116,12 +116,21 @@ std::string cross_slot(BytesView what);
 std::vector<KeyView> keys_in(uint8_t database, const Command& command, std::span<const BytesView> words);
 // Returns whether the command's first argument is its only key, whatever its other arguments are.
 constexpr bool has_one_key(const Command& command) {
-  return command.first_key == 1 && command.last_key == 1 && (command.flags & Command::kSorts) == 0;
+  return command.first_key == 1 && command.last_key == 1 && command.keys.size() == 1;
+}
+// Returns whether the positions of the command's keys depend on the values of its arguments.
+constexpr bool has_movable_keys(const Command& command) {
+  return !command.keys.empty() &&
+         (command.keys.back().keyword != nullptr || command.keys.back().find == KeySpec::Find::counted);
+}
+constexpr bool may_name_several_keys(const Command& command) {
+  return command.last_key != command.first_key || has_movable_keys(command);
 }
 // Returns whether the command may write the key at index `place` of keys_of().
 constexpr bool writes_key_at(const Command& command, size_t place) {
-  const uint32_t only_reading = place == 0 ? Command::kSorts | Command::kCopies : Command::kStores;
-  return (command.flags & (Command::kWrite | only_reading)) == Command::kWrite;
+  return (command.flags & Command::kWrite) != 0 &&
+         (command.keys.empty() ||
+          ((place == 0 ? command.keys.front() : command.keys.back()).use & KeySpec::kRO) == 0);
 }
 // Returns cross_slot() for something that needs keys of one group. `what` is the subject of its sentence.
 std::string across_groups(BytesView what, const Placement& placement);
@@ -132,11 +141,6 @@ inline bool is_named(const Command& command, std::initializer_list<BytesView> na
 constexpr bool takes(int arity, size_t words) {
   const auto count = static_cast<int>(words);
   return arity >= 0 ? count == arity : count >= -arity;
-}
-
-// Returns the index of the argument that holds the number of keys, for kCountedKeys and kScript.
-constexpr size_t key_count_at(const Command& command) {
-  return (command.flags & (Command::kScript | Command::kStores | Command::kBlocks)) != 0 ? 2 : 1;
 }
 
 // -- for handlers

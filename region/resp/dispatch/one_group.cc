@@ -39,10 +39,11 @@ bool spans_one_group(const Command& command, std::span<const BytesView> words, u
   if (!placement.by_slots || words.size() < 3 || has_one_key(command) ||
       (command.flags & Command::kScript) != 0)
     return false;
-  const size_t second = 1 + static_cast<size_t>(command.key_step);
+  const auto at = static_cast<size_t>(command.first_key);
+  const size_t second = at + static_cast<size_t>(command.key_step);
   if (command.last_key == -1 &&
       (second >= words.size() ||
-       !placement.are_in_one_group({words[1], database}, {words[second], database})))
+       !placement.are_in_one_group({words[at], database}, {words[second], database})))
     return false;  // This spares most commands on untagged keys the list of their keys.
   const std::optional<KeyView> first = key_of_sole_group(command, words, database, placement);
   return first &&
