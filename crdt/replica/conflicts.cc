@@ -113,8 +113,12 @@ bool in_conflict(const Replica& replica, KeyView key, const RowName& place) {
   }
   const KeyRows rows(replica, key);
   if (is_item(place.tag)) {
-    const std::optional<Row> item = rows.get(place);
-    return item && !item->live.empty() && collection_type(place.tag).in_conflict(*item);
+    const CollectionType& items = collection_type(place.tag);
+    Bytes bytes;
+    if (!replica.rows().get(row_key(rows.prefix(), place), bytes) || items.is_plain(bytes)) return false;
+    Row item = decode_stored(place, bytes);
+    rows.strip(place, item);
+    return !item.live.empty() && items.in_conflict(item);
   }
   bool found = false;
   walk_journal(rows,

@@ -263,7 +263,7 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
   }
   if (deletes_key(delta)) release_anchors(delta);
   if (!replica.dated()) return;
-  const Row string = key.stored(string_row());
+  const Row string = key.stored_string();
   const bool overwrites = find_part(delta, string_row()) != nullptr;
   const bool begins = adds && key.type() == Type::none;
   const bool renews = !deletes_key(delta) && replica.read_time().keeps_expired();

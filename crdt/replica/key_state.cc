@@ -31,6 +31,7 @@ KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRo
   const bool sweeping = replica.sweeps().find(prefix_) != nullptr;
   const bool stored_may_differ = sweeping || replica.dated();
   bool at_journal = false;
+  RowTag first_item_tag = kCollections.front().tag;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     const std::optional<RowKeyParts> parts = parse_row_key(row_key);
     ensure(parts.has_value(), "the store holds row keys");
@@ -41,7 +42,11 @@ KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRo
     }
     if (is_item(tag)) {
       has_item_rows_ = true;
-      if (!stored_may_differ && holds_live(bytes)) first_collection_ = find_collection(&Collection::tag, tag);
+      if (sweeping) return false;
+      first_item_tag = tag;
+      has_lasting_item_ =
+          holds_live(bytes) && (!replica.dated() || (string_.row.timers.empty() && !is_dated(bytes)));
+      if (has_lasting_item_) first_collection_ = find_collection(&Collection::tag, tag);
       return false;
     }
     const bool may_skip_totals = purpose == to_find_conflicts && !stored_may_differ && !string_.present;
@@ -60,7 +65,7 @@ KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRo
     replica.rows().walk(tag_end(prefix_, RowTag::journal), key_end(prefix_), std::cref(visit));
   if (replica.dated()) apply_time();
   has_item_rows_ = has_item_rows_ || sweeping;
-  if (has_item_rows_ && first_collection_ == nullptr) find_first_collection();
+  if (has_item_rows_ && first_collection_ == nullptr) find_first_collection(first_item_tag);
 }
 
 void KeyState::apply_time() {
@@ -76,9 +81,9 @@ void KeyState::apply_time() {
   for (HeldRow& total : totals_) strip_held(total);
 }
 
-void KeyState::find_first_collection() {
+void KeyState::find_first_collection(RowTag from) {
   for (const Collection& collection : kCollections) {
-    if (!has_items(collection.tag)) continue;
+    if (collection.tag < from || !has_items(collection.tag)) continue;
     first_collection_ = &collection;
     return;
   }
@@ -88,7 +93,7 @@ void KeyState::find_first_collection() {
 uint64_t KeyState::deadline() const {
   if (!replica_.dated()) return kNever;
   if (has_value()) return value_type().deadline(*this);
-  if (first_collection_ == nullptr) return kNever;
+  if (first_collection_ == nullptr || has_lasting_item_) return kNever;
   const CollectionType& items = collection_type(first_collection_->tag);
   const uint64_t last = lifetimes().of_items().value_or(kNever);  // The first item usually expires then.
   // Items rarely outlive the collection's timer, so only the first few items are searched for a later time.

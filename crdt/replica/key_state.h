@@ -47,6 +47,8 @@ class KeyState : public KeyRows {
 
   const Row& string() const { return string_.row; }
   Row& string() { return string_.row; }
+  // Returns the string row with its expired values.
+  Row stored_string() const { return string_.present ? stored(string_row()) : Row(); }
   const std::vector<HeldRow>& totals() const { return totals_; }
   // Whether item rows are stored, with or without a live dot.
   bool has_item_rows() const { return has_item_rows_; }
@@ -75,7 +77,7 @@ class KeyState : public KeyRows {
   friend class Replica;  // takes the rows over in remember()
 
   void apply_time();
-  void find_first_collection();
+  void find_first_collection(RowTag from);
   void clear_item_rows(const Dot& dot, Part& header, Delta& delta) const;
 
   HeldRow header_;
@@ -83,6 +85,7 @@ class KeyState : public KeyRows {
   std::vector<HeldRow> totals_;
   const Collection* first_collection_ = nullptr;  // that has items
   bool has_item_rows_ = false;
+  bool has_lasting_item_ = false;  // The first item is live, and no TTL applies to it.
   bool altered_ = false;
   bool expired_ = false;
 };
