@@ -394,3 +394,41 @@ TEST_CASE("draft: a script fails between two others, it leaves no trace", "[scri
   eu.merge(draft.take_update(dot).value());
   CHECK(eu.fields("k").at("f") == "7");
 }
+
+TEST_CASE("draft: savepoints nest and share their rows, only the released writes remain", "[script]") {
+  for (uint64_t seed = 1; seed <= 2'000; ++seed) {
+    CAPTURE(seed);
+    Prng random(seed);
+    const uint64_t kind = random.below(4);
+    Writer eu(1), twin(1);
+    const Request stored = any_write(random, kind);
+    for (Writer* site : {&eu, &twin}) site->write(stored);
+    const Dot dot = eu.dot();
+    region::KeyDraft draft(eu.replica, "k",
+                           {.first_dot = dot,
+                            .stamp = crdt::Hlc::from_wall(kNowMs),
+                            .direct = seed % 2 == 0 ? &eu.replica : nullptr});
+    draft.expect_releases();
+    Writes kept;
+    std::vector<Bytes> answers;
+    std::vector<size_t> savepoints;
+    for (int step = 0; step < 20 || !savepoints.empty(); ++step) {
+      if (random.chance(1, 30)) draft.stop_sharing();
+      if (random.chance(1, 3)) {
+        answers.push_back(told(draft.perform(kept.emplace_back(any_write(random, kind)))));
+      } else if (random.below(3) >= savepoints.size()) {
+        draft.savepoint();
+        savepoints.push_back(kept.size());
+      } else {
+        const bool keeps = random.chance(3, 4);
+        keeps ? draft.release() : draft.roll_back();
+        if (!keeps) kept.resize(savepoints.back());
+        answers.resize(kept.size());
+        savepoints.pop_back();
+      }
+    }
+    if (const auto update = draft.take_update(dot)) eu.merge(sent(*update));
+    REQUIRE(twin.write_as_one(kept) == answers);
+    for (const uint64_t now_ms : {kNowMs, kNowMs + 150}) REQUIRE(eu.shown(now_ms) == twin.shown(now_ms));
+  }
+}

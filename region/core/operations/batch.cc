@@ -128,9 +128,10 @@ void Batch::cancel_script() {
 
 Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t seed, uint64_t& steps_left) {
   const bool is_first = ended_ == 0;
+  // A rollback repeats the shared writes at once, so only the writes of the first turn may be shared.
+  if (is_first) is_under_way_ ? draft_.stop_sharing() : draft_.expect_releases();
   if (!std::exchange(is_under_way_, true)) commands_ = interpreter_.begin_transaction(seed_ = seed);
   if (!script_) draft_.set_meter(this);  // A paused script keeps its own meter.
-  draft_.expect_nesting();
   if (!is_first) draft_.savepoint();
   Result<Progress> progress = run_commands(transaction, steps_left);
   const bool has_ended = progress && *progress == Progress::ended, wrote = draft_.has_writes();

@@ -77,7 +77,7 @@ KeyDraft* GroupDraft::use(KeyView key) {
   }
   KeyDraft& draft = enter(*latest_);
   if (latest_ != &first_ && ++latest_->requests > kDirectRequestsMax) draft.end_direct_access();
-  if (!shares_rows_ && draft.savepoints() == 0) draft.expect_nesting();
+  if (!shares_rows_) draft.stop_sharing();
   while (draft.savepoints() < savepoints_.size()) {
     savepoints_[draft.savepoints()].keys.push_back(latest_);
     draft.savepoint();

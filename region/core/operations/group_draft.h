@@ -60,7 +60,7 @@ class GroupDraft {
   void release() { end_savepoint(true); }
   void roll_back() { end_savepoint(false); }
   void expect_releases();
-  void expect_nesting() { shares_rows_ = false; }
+  void stop_sharing() { shares_rows_ = false; }
   // Ends a large savepoint in steps, and returns true at the end. The work is subtracted from `rows_left`. If
   // the writes are kept, the caller then has to perform those in `repeated` again.
   bool end_savepoint(bool keeps, size_t& rows_left, std::list<Request>& repeated);

@@ -29,8 +29,8 @@ KeyDraft::KeyDraft(const crdt::Replica& stored, KeyView key, const Setting& sett
 
 // Returns the highest layer with writes beneath the top layer, or nullptr.
 KeyDraft::Layer* KeyDraft::written_beneath() const {
-  const auto found =
-      std::find_if(layers_.rbegin() + 1, layers_.rend(), [](const auto& layer) { return layer->has_writes; });
+  const auto found = std::find_if(layers_.rbegin() + 1, layers_.rend(),
+                                  [](const auto& layer) { return layer->shows_writes(); });
   return found == layers_.rend() ? nullptr : found->get();
 }
 
@@ -147,12 +147,13 @@ void KeyDraft::savepoint() {
   if (layers_.back()->only_write) rows();
   const Siblings siblings = layers_.back()->siblings;
   layers_.emplace_back(std::make_unique<Layer>())->siblings = siblings;
-  if (!shares_rows_ || !layers_[0]->has_writes) return;
-  // The rows report to the meter through their layer, so the two layers change places.
-  std::swap(layers_[0], layers_[1]);
-  std::swap(layers_[0]->writes, layers_[1]->writes);
-  std::swap(layers_[0]->has_writes, layers_[1]->has_writes);
-  std::swap(layers_[0]->has_changes, layers_[1]->has_changes);
+  if (!shares_rows_ || !records_writes()) return;
+  // The rows report to the meter through the address of their layer, so that object has to stay on top.
+  std::unique_ptr<Layer>&top = layers_.back(), &beneath = layers_[layers_.size() - 2];
+  std::swap(*top, *beneath);
+  std::swap(top, beneath);
+  top->rows = std::move(beneath->rows);
+  top->has_borrowed = true;
 }
 
 std::unique_ptr<KeyDraft::Layer> KeyDraft::pop() {
@@ -163,12 +164,20 @@ std::unique_ptr<KeyDraft::Layer> KeyDraft::pop() {
   return top;
 }
 
+// Borrowed rows have held the earlier writes, too, so all remaining layers are built again.
 void KeyDraft::roll_back() {
-  pop();
-  if (!has_lent_rows()) return;
+  if (!pop()->has_borrowed) return;
   shares_rows_ = false;
-  const std::unique_ptr<Layer> earlier = std::exchange(layers_.back(), std::make_unique<Layer>());
-  for (const Request& write : earlier->writes) perform(write);
+  string_bytes_ = item_bytes_ = 0;
+  for (const std::unique_ptr<Layer>& earlier : std::exchange(layers_, {})) {
+    if (layers_.empty())
+      layers_.push_back(std::make_unique<Layer>());
+    else
+      savepoint();
+    for (const Request& write : earlier->writes) perform(write);
+    layers_.back()->siblings = earlier->siblings;
+    layers_.back()->has_changes = earlier->has_changes;
+  }
 }
 
 bool KeyDraft::prepare_roll_back(size_t rows_max) {
@@ -182,9 +191,10 @@ bool KeyDraft::prepare_roll_back(size_t rows_max) {
 void KeyDraft::release() {
   std::unique_ptr<Layer> top = pop();
   top->has_changes = layers_.back()->has_changes = top->has_changes || has_changes();
-  if (has_lent_rows() || (top->has_writes && !has_writes())) {
+  if (top->has_borrowed || (top->has_writes && !layers_.back()->shows_writes())) {
     top->writes.splice(top->writes.begin(), layers_.back()->writes);
-    top->has_writes = true;
+    top->has_writes |= has_writes();
+    top->has_borrowed = layers_.back()->has_borrowed;
     layers_.back() = std::move(top);
   } else {
     for (const Request& write : top->writes) perform(write);

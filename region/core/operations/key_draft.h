@@ -57,10 +57,10 @@ class KeyDraft {
   void release();
   void roll_back();
   // Makes release() cheap, and the first roll_back() costly, while the draft is small. Requires: nothing has
-  // been written, and savepoints will not nest.
+  // been written.
   void expect_releases() { shares_rows_ = true; }
-  // Ends the effect of expect_releases(). Requires: no savepoint is open.
-  void expect_nesting() { shares_rows_ = false; }
+  // Ends the effect of expect_releases() for the savepoints that are opened from now on.
+  void stop_sharing() { shares_rows_ = false; }
   size_t savepoints() const { return layers_.size() - 1; }
   // These three let the caller end a large savepoint in steps. If earlier writes precede the savepoint, the
   // draft records the savepoint's writes. Instead of release(), the caller may then take those writes, roll
@@ -104,10 +104,13 @@ class KeyDraft {
     Siblings siblings = Siblings::unwritten;
     bool has_writes = false;
     bool has_changes = false;
+    bool has_borrowed =
+        false;  // The layer has taken over the rows, and so the writes, of all layers beneath.
+
+    bool shows_writes() const { return has_writes || has_borrowed; }
   };
 
   Layer* written_beneath() const;
-  bool has_lent_rows() const { return has_writes() && !layers_.back()->rows && !layers_.back()->only_write; }
   void count_results(size_t bytes, const std::vector<Bytes>& values);
   size_t count_values(const crdt::Delta& delta);
   crdt::Draft& rows();
