@@ -19,6 +19,11 @@ void KeyClaim::add_whole_group() {
   set_state(state);
 }
 
+void KeyClaim::add_keys_of(const KeyClaim& other) {
+  if (other.is_whole() && !is_whole()) add_whole_group();
+  for (const Key& key : other.keys()) add(key);
+}
+
 void KeyClaim::set_state(State state) {
   if (state == state_) return;
   if (state_ == State::unlisted)

@@ -45,6 +45,7 @@ class KeyClaim {
   // Adds the key, or the whole group if there are too many keys.
   void add(KeyView key);
   void add_whole_group();
+  void add_keys_of(const KeyClaim& other);
   State state() const { return state_; }
   void set_state(State state);
 

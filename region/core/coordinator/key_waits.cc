@@ -265,10 +265,12 @@ bool KeyWaits::must_wait(Waiter& first) {
   if (is_held_back(first.request)) return true;
   if (first.batch) return false;
   claim_declared(first);
-  const KeyLocks::Asker asker = first.asker();
   KeyClaim* held = locks_.held_by(first.request);
-  return locks_.blocks(asker) || (first.claim && is_any_busy(asker, *first.claim)) ||
-         (held != nullptr && is_any_busy(asker, *held));
+  // The held and the declared keys are checked as one claim, because together they may take the whole group.
+  if (held != nullptr && first.claim) first.claim->add_keys_of(*held);
+  KeyClaim* all = first.claim ? first.claim.get() : held;
+  const KeyLocks::Asker asker = first.asker();
+  return locks_.blocks(asker) || (all != nullptr && is_any_busy(asker, *all));
 }
 
 bool KeyWaits::take_key(Waiter& running, KeyView key) {
@@ -320,9 +322,7 @@ void KeyWaits::end_hold(Waiter& transaction) {
   KeyLocks::Hold hold = locks_.end_hold(transaction.request);
   transaction.batch = std::move(hold.open);
   const std::shared_ptr<KeyClaim> own = std::exchange(transaction.claim, std::move(hold.claim));
-  if (!own) return;
-  if (own->is_whole()) transaction.claim->add_whole_group();
-  for (const Key& key : own->keys()) transaction.claim->add(key);
+  if (own) transaction.claim->add_keys_of(*own);
 }
 
 // -- Other reasons to wait
