@@ -3,6 +3,7 @@
 #include <map>
 #include <set>
 
+#include "region/request/request_list.h"
 #include "region/request/request_transaction.h"
 #include "tests/sim/replica_stage.h"
 
@@ -220,6 +221,46 @@ void hold_covers_keys(uint64_t seed) {
          "the waiting requests do not follow the holder");
 }
 
+// Neither request of the transaction names enough keys for the whole group, but both together do.
+void hold_grows_to_group(uint64_t seed) {
+  OneGroup s(seed);
+  const auto part = [](const Bytes& prefix, BytesView commands, region::TransactionFlag flag) {
+    std::vector<Bytes> keys{"a"};
+    while (keys.size() < 2'100) keys.push_back(prefix + std::to_string(keys.size()));
+    region::Request out = OneGroup::program(region::Op::transaction, keys, commands);
+    set_flag(out, flag);
+    return out;
+  };
+  s.call(s.x, part("held", "SET a 5\r\n", region::TransactionFlag::stays_open));
+  const auto script = s.script(
+      {"b"}, "local n = redis.call('GET','b') or 0" + OneGroup::pauses() + "redis.call('SET','b',n + 1)");
+  region::Request commit = part("declared", "INCR b\r\n", region::TransactionFlag::continues);
+  region::arg::PartsBefore::set(commit, 1);
+  commit.passes_holds = true;
+  s.finish({script, s.start(s.x, commit)});
+  expect(s.get(s.y, "b") == "2", "a transaction has written the key of a paused script");
+}
+
+// A client of y waits for an item. It is woken, and then either moves the item or is gone (rule 43).
+void read_follows_push(uint64_t seed) {
+  using region::Op;
+  for (const bool moves : {true, false}) {
+    OneGroup s(seed);
+    s.start(s.y, {.op = Op::await_items,
+                  .value = region::Wait{.connection = 1}.encode(),
+                  .args = {"jobs"},
+                  .by_user = true});
+    s.start(s.x, {.op = Op::rpush, .key = "jobs", .args = {"job"}}, Duration::millis(20));
+    const auto read = s.start(s.x, {.op = Op::llen, .key = "jobs"}, Duration::millis(20));
+    region::Request move =
+        OneGroup::program(Op::transaction, {"jobs", "active"}, "RPOPLPUSH jobs active\r\n");
+    region::arg::IsWoken::set(move, true);
+    if (moves) s.call(s.y, std::move(move));
+    s.finish({read});
+    expect(read->number == (moves ? 0 : 1), "a read has overtaken a woken client");
+  }
+}
+
 const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules() {
   static const std::map<std::string, void (*)(uint64_t), std::less<>> runs{
       {"schedule: pending key", script_meets_pending_key},
@@ -235,6 +276,8 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules(
       {"schedule: listing", script_lists_keys},
       {"schedule: expiry", further_key_expires},
       {"schedule: many expiries", keys_keep_expiring},
+      {"schedule: woken client", read_follows_push},
+      {"schedule: large hold", hold_grows_to_group},
       {"schedule: hold", hold_covers_keys}};
   return runs;
 }

@@ -29,6 +29,14 @@ bool yields_to_arrivals(const KeyLocks::Asker& asker) {
   return !asker.is_short_read() && (is_yielding(request) || runs_script(request.op) || uses_group(request)) &&
          !request.passes_holds && !canary(Canary::arrival_reserves_nothing);
 }
+
+// Redis serves its blocked clients before the next command, so no read finds their items. Keys outside of
+// groups do not promise that, because a waiting read also delays the pushes behind it.
+bool is_read_in_group(const Request& request, const Placement& placement) {
+  return reads_key(request.op) && (info_of(request.op).site == OpSite::value || runs_on_draft(request.op)) &&
+         request.r == 0 && !request.passes_holds &&
+         placement.group_of(request.key).size() != request.key.size();
+}
 }  // namespace
 
 // The workers of a queue may take each other's items. If their pops waited, so would the pushes behind them.
@@ -72,7 +80,8 @@ bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView 
 
 // The pops of older nodes are not marked, and would wait for their own reservations.
 bool KeyLocks::waits_for_woken(const Request& request, const Key& key) const {
-  if (!may_take_from_woken(request) || canary(Canary::woken_client_overtaken)) return false;
+  if (!may_take_from_woken(request) && !is_read_in_group(request, node_.topology.placement)) return false;
+  if (canary(Canary::woken_client_overtaken)) return false;
   const bool as_list = work_.awaited.is_reserved(key, false, node_.now.monotonic);
   const bool as_sorted_set = work_.awaited.is_reserved(key, true, node_.now.monotonic);
   if ((!as_list && !as_sorted_set) || !node_.compatibility.allows(Feature::woken_pops) ||
