@@ -30,6 +30,7 @@ struct PieceValue {
 // are the texts of scores (crdt/base/score.h).
 // An item of a list is like a field whose name is the 16 bytes of its row id (crdt/rows/list_ids.h). These
 // names sort in the order of the list, and a put-back keeps them, so that it never doubles an item.
+// The items of a stream are named by their row ids, too (crdt/types/streams/stream_items.h).
 struct PieceItem {
   Bytes name;  // of the member or field; empty for a string
   // First what GET or HGET returns, then the losing siblings in descending order. Empty for a member.
@@ -43,7 +44,7 @@ struct PieceItem {
 // A string, or up to kPieceItemsMax members or fields of a collection.
 struct Piece {
   // On the wire: never renumber.
-  enum class Kind : uint8_t { string = 1, set = 2, map = 3, zset = 4, list = 5 };
+  enum class Kind : uint8_t { string = 1, set = 2, map = 3, zset = 4, list = 5, stream = 6 };
   // On the wire: never renumber. Only pieces that are `shown` can be put back.
   enum class State : uint8_t {
     shown = 0,

@@ -41,7 +41,8 @@ LAYERS = {
 # that lie directly in the layer wire the parts together, and may include all of its sub-folders.
 SUB_FOLDERS = {
     "crdt": ["base", "causality", "encoding", "rows", "deltas", "sync", "replica", "types/registers",
-             "types/strings", "types/counters", "types/sets", "types/maps", "types/zsets", "types/lists", "types"],
+             "types/strings", "types/counters", "types/sets", "types/maps", "types/zsets", "types/lists",
+             "types/streams", "types"],
     "storage": ["interface", "files", "log", "tables"],
     "region/core": ["formats", "cluster", "state", "replica", "operations", "quorum", "coordinator", "election", "routing",
                     "repair", "folding", "healing"],

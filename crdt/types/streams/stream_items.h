@@ -1,0 +1,120 @@
+#pragma once
+// The five kinds of rows of a stream, with their row ids and values (docs/internals/formats/row.md). An item
+// of a Piece has the row id as its name, and one value. The ids sort in this order:
+//
+//   entry      lane 4, below 2^31  | position 12
+//   top        80 00 00 00 | 01    | lane 4
+//   group      80 00 00 00 | 02    | group 4
+//   consumer   80 00 00 00 | 03    | group 4 | hash of the name 7
+//   pending    group 4, above 2^31 | position 12
+//
+// A *lane* is a sequence of entries with rising ids, to which at most one region appends. A *position* is an
+// entry's id in 96 bits. Members marked as local refer to this cluster, and pieces leave them at their
+// defaults.
+
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "crdt/base/result.h"
+#include "crdt/deltas/piece.h"
+#include "crdt/rows/row_key.h"
+
+namespace atolldb::crdt::streams {
+
+struct Id {
+  uint64_t ms = 0, seq = 0;
+  // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the generated comparison with 0.
+  friend constexpr auto operator<=>(const Id&, const Id&) = default;
+};
+inline constexpr Id kLastId{UINT64_MAX, UINT64_MAX};
+
+std::string text_of(const Id& id);
+// Reads "ms-seq", or "ms" with the sequence `missing_seq`.
+std::optional<Id> parse_id(BytesView text, uint64_t missing_seq = 0);
+// These return nothing beyond the ends.
+std::optional<Id> successor(const Id& id);
+std::optional<Id> predecessor(const Id& id);
+// Returns Errc::too_large if no position holds the id, because both of its numbers are very large.
+Status check_id(const Id& id);
+
+using Lane = uint32_t;
+inline constexpr Lane kImportedLane = 0;  // for entries that come from Redis
+inline constexpr Lane kLastLane = INT32_MAX;
+
+// A group's number is a hash of its name, so regions that create a group concurrently create the same group.
+using GroupNumber = uint32_t;
+GroupNumber group_number(BytesView name);
+
+// An entry's fields and values alternate. unpack_fields() returns no strings if the bytes are invalid.
+Bytes pack_fields(std::span<const Bytes> fields);
+std::vector<BytesView> unpack_fields(BytesView packed);
+
+struct Entry {
+  Lane lane = kImportedLane;
+  Id id;
+  Bytes fields;  // packed
+};
+
+// What outlasts the entries of a lane. The stream has the maximum of each id, and the sum of `added`.
+struct Top {
+  Lane lane = kImportedLane;
+  Id last = {}, max_deleted = {};
+  uint64_t added = 0;
+  std::optional<RegionId> owner = {};  // local: the region that appends to the lane
+};
+
+// A group has begun to read a lane behind `from`, and has delivered the lane's entries up to `to`.
+struct Cursor {
+  Id from, to;
+};
+
+struct Group {
+  Bytes name;
+  Id start = {};  // Lanes without a cursor are read from behind this id.
+  Id last = {};   // XINFO shows this id as the last delivered one.
+  std::optional<uint64_t> entries_read = {};
+  std::map<Lane, Cursor> cursors = {};
+  uint64_t generation = 0;              // local: the timestamp of the latest CREATE or SETID
+  std::optional<RegionId> writer = {};  // local
+
+  Cursor cursor(Lane lane) const {
+    const auto at = cursors.find(lane);
+    return at != cursors.end() ? at->second : Cursor{start, start};
+  }
+};
+
+struct Consumer {
+  GroupNumber group = 0;
+  Bytes name;
+  uint64_t seen_ms = 0;
+};
+
+// A delivery that has not been acknowledged. Its consumer may lack a row, and so may its group.
+struct Pending {
+  GroupNumber group = 0;
+  Id id;
+  Bytes consumer = {};
+  uint64_t delivered_ms = 0, deliveries = 0;
+  std::optional<Dot> awaited = {};  // local: the entry's update, if that can arrive after this row
+};
+
+using Item = std::variant<Entry, Top, Group, Consumer, Pending>;
+
+// Returns the row id of an entry or a pending entry. An id that fails check_id() is rounded up.
+RowId positioned(uint32_t lane_or_group, const Id& id);
+uint32_t lane_or_group_in(const RowId& row);
+Id id_in(const RowId& row);
+inline bool is_entry(const RowId& row) { return lane_or_group_in(row) <= kLastLane; }
+
+RowId row_id_of(const Item& item);
+Bytes value_of(const Item& item);
+// Returns nothing unless the two are the row id and the value of an item.
+std::optional<Item> decode_item(BytesView row_id, BytesView value);
+// Requires: the id of an entry or a pending entry passes check_id().
+PieceItem piece_item(const Item& item);
+
+}  // namespace atolldb::crdt::streams
