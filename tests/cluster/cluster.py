@@ -28,7 +28,7 @@ CLUSTER_LOAD = os.environ.get("CLUSTER_LOAD", "build/tests/cluster/cluster_load"
 LOG_LINES_SHOWN = 40
 WAIT_SECONDS_MAX = 120  # Only a hang exceeds this limit.
 COMMAND_SECONDS_MAX = 300  # A topology change takes a minute on any machine.
-LONG_RUN = "ATOLL_CLUSTER_LONG" in os.environ
+LONG_RUN = "ATOLL_CLUSTER_LONG" in os.environ or "--long" in sys.argv
 STALL_MS = 1000  # less than a node waits before it takes a silent peer for dead
 
 
@@ -307,7 +307,7 @@ SKIPPED = 77  # what Meson takes for it
 
 def main():
     """Runs the tests of the file. Where all of them had to be skipped, the exit status says so."""
-    result = unittest.main(verbosity=2, exit=False).result
+    result = unittest.main(argv=[word for word in sys.argv if word != "--long"], verbosity=2, exit=False).result
     if not result.wasSuccessful():
         sys.exit(1)
     sys.exit(SKIPPED if result.testsRun == len(result.skipped) > 0 else 0)
