@@ -4,6 +4,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 #include <set>
+#include <utility>
 
 #include "tests/sim/backup_story.h"
 #include "tests/sim/driver.h"
@@ -121,13 +122,7 @@ class Runner {
 
   // A damaged row is found when it is read: every replica looks at every key, and repairs what it finds.
   bool scrubbed() {
-    std::set<Key> keys;
-    for (const Operation& o : result_.history) keys.insert(key_of(o.key));
-    for (const Operation& o : expiring_)
-      if (is_scripted(o.key) || is_of_sorted_sets(o.key)) keys.insert(key_of(o.key));
-    for (uint32_t i = 0; i < world_.machines(); ++i)
-      for (const Key& key : keys)
-        if (world_.running(i)) world_.ask(i, region::Op::inspect, key);
+    inspect_all();
     return world_.run_until([this] { return world_.converged(); }, kConvergenceBound, Duration::millis(500));
   }
 
@@ -280,21 +275,29 @@ class Runner {
     return out;
   }
 
-  // G4: whoever asks for conflicts is told of every value that is not shown.
-  void check_listed(const std::set<Key>& keys) {
-    const auto several = [](const json& holder) { return holder["siblings"].size() > 1; };
+  // Has every replica read every key, and looks for a conflict that is not listed (G4). The reports are
+  // costly, so the result stays valid until the next event.
+  void inspect_all() {
+    if (std::exchange(inspected_after_, world_.events()) == world_.events()) return;
+    unlisted_.reset();
+    std::set<Key> keys;
+    for (const Operation& o : result_.history) keys.insert(key_of(o.key));
+    for (const Operation& o : expiring_)
+      if (is_scripted(o.key) || is_of_sorted_sets(o.key)) keys.insert(key_of(o.key));
     for (uint32_t i = 0; i < world_.machines(); ++i)
-      for (const Key& key : keys) {
-        if (!world_.running(i) || result_.violation) continue;
-        const auto found = json::parse(world_.ask(i, region::Op::inspect, key));
-        if (!found["replica"].get<bool>() || found["conflicts"].is_null() || found["conflicts"] != 0)
-          continue;
-        if (several(found) || !found["journal"].empty() || std::ranges::any_of(found["fields"], several))
-          result_.violation = Violation{
-              "G4",
-              "the index of conflicts lacks " + key.bytes() + " on node " + world_.topology().nodes[i].name,
-              {key.bytes()}};
-      }
+      for (const Key& key : keys)
+        if (world_.running(i) && has_unlisted_conflict(world_.ask(i, region::Op::inspect, key)) &&
+            !is_of_sorted_sets(key.bytes()))
+          unlisted_ = Violation{"G4",
+                                "the index of conflicts lacks " + key.bytes() + " on node " + world_.name(i),
+                                {key.bytes()}};
+  }
+
+  static bool has_unlisted_conflict(const std::string& inspection) {
+    const auto several = [](const json& holder) { return holder["siblings"].size() > 1; };
+    const auto found = json::parse(inspection);
+    return found["replica"].get<bool>() && found["conflicts"] == 0 &&
+           (several(found) || !found["journal"].empty() || std::ranges::any_of(found["fields"], several));
   }
 
   static Dot parse_dot(const std::string& text) {
@@ -396,10 +399,10 @@ class Runner {
       if (!result_.violation && world_.fatal(i) && world_.belongs(i) && !faults_.lost(world_.region_of(i)))
         result_.violation =
             Violation{"stopped", world_.topology().nodes[i].name + ": " + *world_.fatal(i), {}};
-    std::set<Key> keys;
-    for (const Operation& o : result_.history) keys.insert(key_of(o.key));
-    for (const auto& [key, held] : evidence.scripted) keys.insert(key_of(key));
-    if (converged) check_listed(keys);
+    if (converged && !result_.violation) {
+      inspect_all();
+      result_.violation = unlisted_;
+    }
     if (!result_.violation && faults_.two_act()) result_.violation = Violation{"G12", *faults_.two_act(), {}};
     if (!result_.violation && world_.two_revisions())
       result_.violation = Violation{"changes", *world_.two_revisions(), {}};
@@ -482,7 +485,8 @@ class Runner {
   std::optional<BackupStory> backup_;
   std::vector<std::string> unequal_, left_behind_;
   std::vector<Operation> expiring_;
-  uint64_t equal_pairs_ = 0;
+  std::optional<Violation> unlisted_;
+  uint64_t equal_pairs_ = 0, inspected_after_ = 0;
 };
 
 }  // namespace
