@@ -4,6 +4,7 @@
 
 #include "region/core/replica/request_ids.h"
 #include "region/request/request_conflict.h"
+#include "region/request/request_transaction.h"
 #include "tests/resp/encode.h"
 #include "tests/sim/claim.h"
 #include "tests/sim/field_key.h"
@@ -31,6 +32,26 @@ void put_into_transaction(region::Request& script) {
   script.op = Op::transaction;
   script.value = resp::encode(words);
   script.args.clear();
+}
+
+// Returns the keys that the client watches before the operation. Outside a bank, a plain GET reads the key.
+BankWatch watch_before(const Operation& operation) {
+  if (begins_with_watch(operation.op, operation.key)) return {{operation.key}, {}};
+  const auto transfer = is_of_bank(operation.key) ? transfer_of(operation.elements) : std::nullopt;
+  return transfer && transfer->watches ? watch_of(bank_of(operation.key), *transfer) : BankWatch{};
+}
+
+void make_step_of_watch(region::Request& request, const BankWatch& watch, size_t tokens) {
+  if (tokens < watch.keys.size()) {
+    request.op = Op::watch;
+    request.key = key_of(watch.keys[tokens]);
+  } else if (watch.reads.empty()) {
+    request.op = Op::get;
+  } else {
+    request.op = Op::transaction_read;
+    request.value = watch.reads;
+    widen_to_group(request);
+  }
 }
 }  // namespace
 
@@ -63,7 +84,7 @@ void Driver::begin(uint32_t index, const PlannedOperation& planned) {
   client.refused = 0;
   client.dice = planned.dice;
   client.restore = {};
-  client.watch_token.clear();
+  client.watch_tokens.clear();
   Operation operation;
   operation.id = planned.id;
   operation.client = planned.client;
@@ -124,17 +145,20 @@ region::Request Driver::request_of(const Client& client, const Operation& operat
     restore.deadline_ms = kDeadlineMs;
     return restore;
   }
-  const bool watches = begins_with_watch(operation.op, operation.key);
+  const BankWatch watch = watch_before(operation);
+  const bool watches = !watch.keys.empty();
   if (watches && !client.routed) {
-    request.op = client.watch_token.empty() ? Op::watch : Op::get;
+    make_step_of_watch(request, watch, client.watch_tokens.size());
     return request;
   }
   request.op = operation.op;
   request.value = operation.value;
-  request.args = watches ? std::vector{client.watch_token} : operation.elements;
+  request.args = watches ? std::vector<Bytes>(1) : operation.elements;
   if (runs_in_transaction(plan_, operation)) put_into_transaction(request);
   request.amount = operation.amount;
   if (is_of_bank(operation.key) && is_program(request.op)) widen_to_group(request);
+  for (size_t i = 0; i < watch.keys.size(); ++i)
+    region::add_watch(request, key_of(watch.keys[i]), client.watch_tokens[i]);
   request.local = operation.local;
   request.r = operation.r;
   request.w = operation.w;
@@ -203,8 +227,7 @@ void Driver::answered(uint32_t index, const region::Response* response) {
   Client& client = clients_[index];
   const Operation& operation = history_[static_cast<size_t>(client.current)];
   if (operation.op == Op::restore && !client.routed) return answered_conflicts(index, response);
-  if (begins_with_watch(operation.op, operation.key) && !client.routed)
-    return answered_watch(index, response);
+  if (!client.routed && !watch_before(operation).keys.empty()) return answered_watch(index, response);
   if (operation.op != Op::add) return end(index, response);
   if (!client.routed) return answered_route(index, response);
   const bool has_inquired =
@@ -242,11 +265,14 @@ void Driver::answered_watch(uint32_t index, const region::Response* response) {
     if (response == nullptr) nothing.code = Errc::timeout;
     return end(index, &nothing);
   }
-  if (client.watch_token.empty()) {
-    client.watch_token = response->value;
+  Operation& operation = history_[static_cast<size_t>(client.current)];
+  if (client.watch_tokens.size() < watch_before(operation).keys.size()) {
+    client.watch_tokens.push_back(response->value);
     return send(index);
   }
-  history_[static_cast<size_t>(client.current)].shown = response->value;
+  operation.shown = response->value;
+  if (is_of_bank(operation.key))
+    for (const Bytes& reply : response->values) operation.shown += reply;
   client.routed = true;
   Prng dice(client.dice);
   client.dice = dice.next();

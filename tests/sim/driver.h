@@ -38,7 +38,7 @@ class Driver {
     bool routed = false, may_have_happened = false;
     region::RequestId id;
     region::Request restore;
-    Bytes watch_token;  // of a transaction that begins with a watch; `routed`: it has read the key, too
+    std::vector<Bytes> watch_tokens;  // `routed` says that the client has read the watched keys, too.
     uint32_t refused = 0;
     uint64_t dice = 0;
     region::Seen seen;

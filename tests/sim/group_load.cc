@@ -9,7 +9,8 @@ namespace {
 
 // A bank serves for this many operations of the plan, which bounds its lists and the checker's work.
 constexpr uint32_t kOperationsOfBank = 250;
-constexpr size_t kBitsMax = 60, kTransferArguments = 7;
+constexpr size_t kBitsMax = 60, kTransferArguments = 8;
+constexpr BytesView kWatchesFirst = "watch";
 
 // The loop makes the script pause where nodes work in small steps.
 constexpr const char* kBankTransfer = R"lua(
@@ -20,11 +21,15 @@ local function book(account, amount)
   elseif account == '2' then redis.call('INCRBY', key, amount)
   else redis.call('SET', key, (redis.call('GET', key) or 0) + amount) end
   redis.call('RPUSH', bank .. 'h' .. account, entry)
+  if account ~= '0' then return end
+  redis.call('SET', bank .. 'l0', ARGV[5], 'PX', ARGV[7])
+  redis.call('HSET', bank .. 'l1', 'by', ARGV[5])
+  redis.call('PEXPIRE', bank .. 'l1', ARGV[7])
 end
 entry = entry .. redis.call('LLEN', bank .. 'h' .. ARGV[3])
 book(ARGV[1], -ARGV[4])
 for i = 1, ARGV[6] do end
-if ARGV[7] == 'fail' then error('as planned') end
+if ARGV[8] == 'fail' then error('as planned') end
 book(ARGV[2], ARGV[4]))lua";
 
 constexpr const char* kBankMove = R"lua(
@@ -53,8 +58,9 @@ void draw_bank_read(PlannedOperation& op, const Bytes& bank, Prng& dice) {
   commands.push_back("HGET " + bank_key(bank, 'a', kAccounts - 1) + " balance");
   for (size_t i = 0; i < kAccounts; ++i) commands.push_back("LRANGE " + bank_key(bank, 'h', i) + " 0 -1");
   for (size_t i = 0; i < kJobs; ++i) commands.push_back("GET " + bank_key(bank, 'j', i));
-  commands.insert(commands.end(), {"GET " + bank + ":bits", "LRANGE " + bank + ":queue 0 -1",
-                                   "LRANGE " + bank + ":taken 0 -1"});
+  commands.insert(commands.end(),
+                  {"GET " + bank + ":bits", "LRANGE " + bank + ":queue 0 -1",
+                   "LRANGE " + bank + ":taken 0 -1", "GET " + bank + ":l0", "HGET " + bank + ":l1 by"});
   op.key = bank_key(bank, 'h', dice.below(kAccounts));
   if (dice.chance(1, 4)) {
     op.op = region::Op::script_read;
@@ -72,19 +78,29 @@ Bytes booking(const Bytes& bank, size_t account, const Bytes& amount, const Byte
          "\r\nRPUSH " + bank_key(bank, 'h', account) + " " + name + "\r\n";
 }
 
+Bytes leasing(const Bytes& bank, const Bytes& name, const Bytes& ttl_ms) {
+  return "SET " + bank + ":l0 " + name + " PX " + ttl_ms + "\r\nHSET " + bank + ":l1 by " + name +
+         "\r\nPEXPIRE " + bank + ":l1 " + ttl_ms + "\r\n";
+}
+
 void draw_bank_transfer(PlannedOperation& op, const Bytes& bank, Prng& dice) {
   std::vector<size_t> accounts{0, 1, 2, 3};
   for (size_t i = kAccounts; i > 1; --i) std::swap(accounts[i - 1], accounts[dice.below(i)]);
   const Bytes amount = std::to_string(1 + dice.below(99)), name = std::to_string(op.id);
-  const bool is_script = dice.chance(2, 3);
+  const bool is_script = dice.chance(3, 5), watches = !is_script && dice.chance(1, 2);
+  const Bytes ttl_ms = std::to_string(1 + dice.below(uint64_t{16} << dice.below(8)));
+  const BytesView manner = watches ? kWatchesFirst : "go";
   for (size_t i = 0; i < 3; ++i) op.elements.push_back(std::to_string(accounts[i]));
-  op.elements.insert(op.elements.end(), {amount, name, dice.chance(1, 6) ? "3000" : "0",
-                                         Bytes(is_script && dice.chance(1, 12) ? kFail : "go")});
+  op.elements.insert(op.elements.end(), {amount, name, dice.chance(1, 6) ? "3000" : "0", ttl_ms,
+                                         Bytes(is_script && dice.chance(1, 12) ? kFail : manner)});
   op.key = bank_key(bank, 'h', accounts[dice.below(3)]);
   op.op = is_script ? region::Op::script : region::Op::transaction;
   op.value = is_script
                  ? kBankTransfer
                  : booking(bank, accounts[0], "-" + amount, name) + booking(bank, accounts[1], amount, name);
+  if (!is_script && (accounts[0] == 0 || accounts[1] == 0)) op.value += leasing(bank, name, ttl_ms);
+  if (const auto transfer = transfer_of(op.elements); transfer && watches)
+    op.value.insert(0, watch_of(bank, *transfer).reads);
 }
 
 void draw_bank_move(PlannedOperation& op, const Bytes& bank, Prng& dice) {
@@ -98,8 +114,19 @@ void draw_bank_move(PlannedOperation& op, const Bytes& bank, Prng& dice) {
 
 std::optional<Transfer> transfer_of(const std::vector<Bytes>& elements) {
   if (elements.size() != kTransferArguments) return std::nullopt;
-  return Transfer{std::stoul(elements[0]), std::stoul(elements[1]), std::stoul(elements[2]),
-                  std::stoll(elements[3]), elements.back() == kFail};
+  return Transfer{std::stoul(elements[0]),
+                  std::stoul(elements[1]),
+                  std::stoul(elements[2]),
+                  std::stoll(elements[3]),
+                  Duration::millis(std::stoll(elements[6])),
+                  elements.back() == kFail,
+                  elements.back() == kWatchesFirst};
+}
+
+// Transfers change the first key, plain increments the second key, and its TTL the third key.
+BankWatch watch_of(const Bytes& bank, const Transfer& transfer) {
+  const std::vector<Bytes> keys{bank_key(bank, 'h', transfer.witness), bank + ":bits", bank + ":l0"};
+  return {keys, "LLEN " + keys[0] + "\r\nGET " + keys[1] + "\r\nGET " + keys[2] + "\r\n"};
 }
 
 void widen_to_group(region::Request& request) {

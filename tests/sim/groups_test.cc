@@ -11,7 +11,8 @@ namespace atolldb::sim {
 namespace {
 // Transfer 0 moves 5 from account 0 to account 1, and then transfer 1 moves 7 from account 2 to account 3.
 // Each reads the list of the other's first account. Returns the finding about a later read in the region.
-std::string judge_bank_read(uint32_t in_region, std::vector<Bytes> replies) {
+std::string judge_bank_read(uint32_t in_region, std::vector<Bytes> replies,
+                            const std::vector<Bytes>& lease = {"0", "0"}, Duration later = {}) {
   const History history;
   Probes probes;
   const topology::Topology topology;
@@ -25,12 +26,15 @@ std::string judge_bank_read(uint32_t in_region, std::vector<Bytes> replies) {
                                  .returned = Instant{id},
                                  .answered = true,
                                  .outcome = region::Outcome::done});
-  evidence.expiring[0].elements = {"0", "1", "2", "5", "0", "0", "go"};
-  evidence.expiring[1].elements = {"2", "3", "0", "7", "1", "0", "go"};
+  evidence.expiring[0].elements = {"0", "1", "2", "5", "0", "0", "500", "go"};
+  evidence.expiring[1].elements = {"2", "3", "0", "7", "1", "0", "500", "go"};
   Operation& read = evidence.expiring.back();
   read.op = region::Op::transaction_read;
   read.region = in_region;
-  replies.resize(kBankKeys);
+  read.invoked = read.returned = read.invoked + later;
+  evidence.clock_error = Duration{};
+  replies.resize(kLeaseAt);
+  replies.insert(replies.end(), lease.begin(), lease.end());
   for (const Bytes& reply : replies) read.values.push_back("$ " + reply);
   const Verdict verdict = check_groups(evidence);
   return verdict.violation ? verdict.violation->what : "judged " + std::to_string(verdict.judged);
@@ -49,6 +53,16 @@ TEST_CASE("checker of groups: a read is torn, out of order or skewed, it is repo
   CHECK_THAT(judge_bank_read(1, {"", "", "-7", "7", "", "", "1", "1"}), Contains("without the earlier"));
   CHECK_THAT(judge_bank_read(0, {"-5", "5", "-7", "7", "0/0", "0/0", "1/0", "1/0"}),
              Contains("no serial order"));
+}
+
+TEST_CASE("checker of groups: a lease is wrong, torn, early or late, it is reported (G15)", "[sim]") {
+  using Catch::Contains;
+  const std::vector<Bytes> bank{"-5", "5", "", "", "0/0", "0/0"};
+  CHECK(judge_bank_read(1, bank, {"", ""}, Duration::seconds(1)) == "judged 1");
+  CHECK_THAT(judge_bank_read(1, bank, {"0", "1"}), Contains("does not name"));
+  CHECK_THAT(judge_bank_read(1, bank, {"0", ""}), Contains("lease shows in part"));
+  CHECK_THAT(judge_bank_read(1, bank, {"", ""}), Contains("expired early"));
+  CHECK_THAT(judge_bank_read(1, bank, {"0", "0"}, Duration::seconds(1)), Contains("after its expiry"));
 }
 
 TEST_CASE("groups: coordinators fail and updates are lost, groups stay isolated and ordered (G15)", "[sim]") {

@@ -1,12 +1,14 @@
 // G15: what each read of a whole bank (group_load.h) must show, in every region.
 //
-// - Whole and once: a transfer is in the lists of both its accounts or in neither, each balance is the sum of
-// its
-//   list, and no write shows twice. The balances therefore add up to zero. A refused write does not show.
+// - Whole and once: a transfer is in the lists of both its accounts or in neither, each balance is the sum
+//   of its list, and no write shows twice. The balances therefore add up to zero. A refused write does not
+//   show, and neither does a transaction whose watch has failed.
 // - Order: with a write, the read shows all writes that the write's region had acknowledged or shown before.
 // - The read shows all writes that its own region had acknowledged or shown before.
 // - No write skew: some serial order of the transfers explains the lists, and the lengths that scripts have
-// read.
+//   read.
+// - A transaction that goes ahead finds in all its watched keys what its client has read after WATCH.
+// - The lease names the latest transfer of account 0 until its TTL ends, and never returns after that.
 
 #include <algorithm>
 #include <array>
@@ -44,13 +46,18 @@ bool has_error_reply(const Operation& o) {
 
 class BankJudge {
  public:
-  BankJudge(const Bytes& bank, Verdict& verdict) : is_shared_(is_shared_bank(bank)), verdict_(verdict) {}
+  BankJudge(const Bytes& bank, bool has_right_clocks, Verdict& verdict)
+      : is_shared_(is_shared_bank(bank)), has_right_clocks_(has_right_clocks), verdict_(verdict) {}
 
   void add(const Operation& o) {
     keys_.insert(o.key);
     const std::optional<Transfer> transfer = transfer_of(o.elements);
     if (o.rejected() || (transfer && transfer->fails)) return;
     if (has_error_reply(o)) return fail("a command has failed", o);
+    if (transfer && transfer->watches && o.done()) {
+      if (!o.found) return;
+      check_watch(o);
+    }
     if (transfer || !is_program(o.op)) {
       writes_[o.id] = {&o, transfer, {}};
       if (o.done()) writes_[o.id].known[o.region] = o.returned;
@@ -72,7 +79,9 @@ class BankJudge {
       ++verdict_.judged;
       check_order(sight);
       check_balances(sight);
-      if (!is_shared_) check_serial(sight);
+      if (is_shared_) continue;
+      check_serial(sight);
+      check_lease(sight);
     }
   }
 
@@ -103,6 +112,36 @@ class BankJudge {
     verdict_.fail(what + ": " + describe(o), {keys_.begin(), keys_.end()});
   }
 
+  void check_watch(const Operation& o) {
+    Bytes found;
+    for (size_t i = 0; i < kWatchedKeys; ++i) found += o.values.at(i);
+    if (found != o.shown) fail("a transaction went ahead although a watched key had changed", o);
+  }
+
+  // The string is written first and read first, so the hash cannot have expired while the string shows.
+  void check_lease(const Sight& sight) {
+    constexpr Duration kDrift = Duration::millis(100);
+    const Operation& read = *sight.read;
+    const std::vector<Bytes>& history = sight.replies[kHistoriesAt];
+    const Id latest = history.empty() ? -1 : std::stoll(history.back());
+    for (const size_t key : {kLeaseAt, kLeaseAt + 1})
+      if (!sight.replies.at(key).empty() && sight.number_at(key) != latest)
+        return fail("the lease does not name the latest transfer", read);
+    if (history.empty() || !has_right_clocks_) return;
+    const Write& write = writes_.at(latest);
+    const Duration ttl = write.transfer.value_or(Transfer{}).lease;
+    Instant& expired = expired_.try_emplace({latest, read.region}, Instant::never()).first->second;
+    const Instant written_by = write.by->done() ? write.by->returned : write.known.at(read.region);
+    if (sight.replies[kLeaseAt].empty()) {
+      if (read.returned + kDrift < write.by->invoked + ttl) fail("the lease has expired early", read);
+      expired = std::min(expired, read.returned);
+    } else if (sight.replies[kLeaseAt + 1].empty()) {
+      fail("the lease shows in part", read);
+    } else if (std::min(expired, written_by + ttl + kDrift) < read.invoked) {
+      fail("the lease shows after its expiry", read);
+    }
+  }
+
   void count_writes(Sight& sight) {
     const Operation& read = *sight.read;
     int64_t bits = sight.number_at(kBitsAt);
@@ -112,7 +151,7 @@ class BankJudge {
         ++sight.shown[id];
       }
     if (bits != 0) fail("an increment shows twice, or was refused", read);
-    for (size_t key = kHistoriesAt; key < kBankKeys; ++key)
+    for (size_t key = kHistoriesAt; key < kLeaseAt; ++key)
       for (const Bytes& entry : sight.replies.at(key))
         if (key != kBitsAt) ++sight.shown[std::stoll(entry)];
     for (const auto& [id, count] : sight.shown) {
@@ -191,11 +230,12 @@ class BankJudge {
     }
   }
 
-  const bool is_shared_;
+  const bool is_shared_, has_right_clocks_;
   Verdict& verdict_;
   std::set<Bytes> keys_;
   std::map<Id, Write> writes_;
   std::vector<Sight> sights_;
+  std::map<std::pair<Id, uint32_t>, Instant> expired_;  // when a region first showed a lease as expired
 };
 
 }  // namespace
@@ -204,7 +244,9 @@ Verdict check_groups(const Evidence& e) {
   Verdict verdict{"G15"};
   std::map<Bytes, BankJudge> judges;
   for (const Operation& o : e.expiring)
-    if (is_of_bank(o.key)) judges.try_emplace(bank_of(o.key), bank_of(o.key), verdict).first->second.add(o);
+    if (is_of_bank(o.key))
+      judges.try_emplace(bank_of(o.key), bank_of(o.key), e.clock_error == Duration{}, verdict)
+          .first->second.add(o);
   for (auto& [bank, judge] : judges) judge.judge(e.has_recovered_region);
   return verdict;
 }
