@@ -143,6 +143,20 @@ class Member(Replica):
     def all_reported(self) -> bool:
         return members_of(self.rings()) - {self.node} <= self.reported
 
+    def may_count(self) -> bool:
+        """An empty disk does not know the stage. After an undo, its node may count only in the stages in between."""
+        change = self.change_known()
+        if self.w.is_off("an empty disk recovers for all later stages"):
+            return self.node in self.listens_to()
+        return any(self.node in members_of(change.rings(stage)) for stage in range(self.stage(), 2 * change.number + 1))
+
+    def skip_recovery(self) -> None:
+        """A node with an empty disk learns the newest file, and fetches only the partitions in which it may count."""
+        self.learn(len(self.w.changes) - 1)
+        if self.standing == "lost" and not self.may_count():
+            self.standing = "vote"
+            self.log("standing", "vote")
+
     def is_memory_back(self) -> bool:
         return all(len(self.exchanged & r.members) >= min(len(r.members - {self.node}), max(r.w, r.promises))
                    for r in self.rings())
@@ -365,13 +379,15 @@ class ChangingWorld(World):
 
     def does(self, word: str) -> bool:
         """In scripts: `+A` the newest file comes to A, `>>A` it takes its next step, `!A` it is said to be dead,
-        `kA` a copy of its disk is kept, `oA` it starts from that copy."""
+        `kA` a copy of its disk is kept, `oA` it starts from that copy, `vA` it votes if it has nothing to recover."""
         if word in ("back", "third"):
             self.go_back() if word == "back" else self.go_on()
         elif word[0] == "+":
             self.replicas["ABCDE".index(word[1])].learn(len(self.changes) - 1)
         elif word[0] == "!":
             self.drop("ABCDE".index(word[1]))
+        elif word[0] == "v":
+            self.replicas["ABCDE".index(word[1])].skip_recovery()
         elif word[0] == "k":
             self.copy = list(self.replicas["ABCDE".index(word[1])].disk)
         elif word[0] == "o":
@@ -515,6 +531,10 @@ PARTS = {
         BEGIN + "A:nx sA A>* TB sB B>C/PRE sC C>B/PRO B:read sB tB B>C/CON sC C>B/STA B>D/PRE sD D>B/PRO B>E/PRE sE "
         "E>B/PRO >>B sB B>D/PRE sD D>B/PRO B>* TD sD D>B/PRE D>C/PRE D>E/PRE sB sC sE B>D/PRO C>D/PRO E>D/PRO >>D sD "
         "D>E/PRE sE D>* E>* TE sE E>A/PRE sA A>E/PRO",
+    # Only A and D have a write when the change is undone. D loses its disk, and B then takes over without A.
+    "an empty disk recovers for all later stages":
+        BEGIN + BOTH + NEW + "A:set A>D/APP sD sA D>A/ACK A>* back wD vD +B +C +E " + BESIDE +
+        "B:read sB tB B>C/CON sC C>B/STA B>D/CON sD D>B/STA B>E/CON sE E>B/STA",
     "who has left is not listened to": AGAIN + "C~A C>A/REP",
     "who has left forgets": AGAIN + "back +A +C tA A>C/APP C~A C>A/REP",
     "an older disk forgets when it hears of a later change":
