@@ -121,6 +121,9 @@ namespace atolldb {
   X(read_before_entered, "a coordinator answers a read before its log has its epoch")                       \
   X(verdicts_without_readers, "a takeover gives verdicts without hearing from the readers")                 \
   X(ring_forgets_entered, "a new ring need not know which epoch has entered")                               \
+  X(full_disk_refuses_pending, "a full replica refuses the pending write that blocks a key")                \
+  X(full_disk_keeps_pending, "a full replica does not apply a committed write")                             \
+  X(full_quorum_gets_writes, "a coordinator begins writes that only full replicas can commit")              \
   X(write_passes_inherited, "a write begins while an inherited write of its group is pending")              \
   X(scan_misses_inherited, "a scan misses the writes that wait for a takeover's verdicts")                  \
   X(takeover_opens_early, "a takeover tells outcomes before W logs have all its verdicts")                  \
@@ -176,6 +179,7 @@ namespace atolldb {
   X(half_merged_is_kept, "a checkpoint begins between the steps of a large update")                         \
   X(half_merged_is_scanned, "an exchange begins between the steps of a large update")                       \
   X(changed_field_not_named, "a large map's clear misses a field that has become a counter")                \
+  X(local_read_passes_pending, "a local read misses a write that its replica has acknowledged")             \
   X(behind_replica_answers, "a replica that knows that it is behind answers a read with R = 1")             \
   X(read_repair_not_asked, "a read that finds its replica behind asks for nothing")                         \
   X(write_follows_unrecorded, "a write leaves behind a request of its key that may leave no receipt")       \
@@ -277,6 +281,10 @@ namespace atolldb {
   X(paused_draft_has_one_key, "writes change the further keys of a paused draft")                           \
   X(write_passes_pending_reader, "a write changes a key that a pending update has only read")               \
   X(arrival_reserves_nothing, "scripts take turns on the keys of a deferred update")                        \
+  X(reservation_ends_early, "scripts take turns in stopping a group's stream")                              \
+  X(set_extends_life, "the expiry of an overwritten key always restarts a draft")                           \
+  X(expiry_restarts_for_ever, "a draft blocks its group until all its keys have expired")                   \
+  X(watch_covers_one_key, "a transaction ignores the watches on its further keys")                          \
   X(answer_awaits_one_key, "a read of several keys shows an uncommitted write")                             \
   X(listing_takes_no_group, "keys are added while a paused draft lists the keys")                           \
   X(further_key_never_expires, "a paused draft revives a further key that has expired")                     \

@@ -197,6 +197,53 @@ void follower_offers_sync(uint64_t seed) {
   s.expect_both_everywhere("1");
 }
 
+// The disks of both followers fill up while a write is pending. In even seeds, an election inherits the
+// write.
+void followers_fill_up(uint64_t seed) {
+  WorldOptions options = GroupStage::options(seed, 1);
+  options.disk = {.memtable_bytes = 64U << 10, .log_segment_bytes = 64U << 10};
+  GroupStage s(options);
+  for (const uint32_t machine : {s.y, s.z}) s.world.disk(machine).capacity_bytes = 0;
+  const auto write = [&s](int number) {
+    return s.start(s.x,
+                   s.script(s.kJob, "redis.call('MSET',KEYS[1]," + std::to_string(number) +
+                                        ",'{g}queue',('v'):rep(2000))"),
+                   Duration::millis(50));
+  };
+  int last = 0;
+  while (s.is_done(write(last))) expect(++last < 500, "the disks do not fill up");
+  if (seed % 2 == 0) {
+    s.world.kill(s.x, false);
+    s.world.start(s.x);
+  }
+  s.world.run_for(Duration::seconds(10));
+  const auto read = s.start(s.x, s.request(region::Op::get, s.kJob));
+  expect(s.is_done(read), "a pending write blocks its key on full disks");
+  expect(s.held(s.y, s.kJob) == read->value, "a full replica has not applied a committed write");
+  expect(write(0)->code == Errc::full, "a write is not refused although no quorum has room");
+  s.call(s.x, s.request(region::Op::del, s.kQueue));
+}
+
+// Machine y has acknowledged a write of two keys, and hears of its commit late or not at all.
+void local_read_meets_pending(uint64_t seed) {
+  GroupStage s(GroupStage::options(seed, 1));
+  region::Request read = s.request(region::Op::get, s.kQueue);
+  read.local = true;
+  const auto write = [&s](const Bytes& number) {
+    region::Request script = s.script(s.kJob, "redis.call('MSET',KEYS[1],1,'{g}queue'," + number + ")");
+    script.w = 3;
+    s.call(s.x, std::move(script));
+  };
+  for (const char* number : {"1", "2", "3"}) {
+    write(number);
+    expect(s.start(s.y, read, Duration::millis(400))->value == number,
+           "a local read misses a write that all replicas have");
+  }
+  s.withhold_outcomes();
+  write("4");
+  expect(s.start(s.y, read, Duration::millis(600))->value == "3", "a local read waits without a limit");
+}
+
 using GroupRun = void (*)(uint64_t);
 const std::map<std::string, GroupRun, std::less<>>& all_group_runs() {
   static const std::map<std::string, GroupRun, std::less<>> kRuns{
@@ -205,6 +252,8 @@ const std::map<std::string, GroupRun, std::less<>>& all_group_runs() {
       {"group: inherited write", write_meets_inherited},
       {"group: lost job", [](uint64_t seed) { job_is_lost(seed, region::Op::set); }},
       {"group: lost job, increment", [](uint64_t seed) { job_is_lost(seed, region::Op::add); }},
+      {"group: full disks", followers_fill_up},
+      {"group: local read", local_read_meets_pending},
       {"group: waiting job", job_meets_script},
       {"group: inherited job", job_is_inherited},
       {"group: uncommitted job", [](uint64_t seed) { job_is_uncommitted(seed, false); }},

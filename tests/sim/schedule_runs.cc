@@ -176,6 +176,19 @@ void update_meets_many_scripts(uint64_t seed) {
   s.finish(scripts);
 }
 
+// The updates change the two keys in turn, and each key has a queue of long scripts.
+void updates_meet_many_scripts(uint64_t seed) {
+  OneGroup s(seed, 2);
+  std::vector<OneGroup::Answer> scripts;
+  scripts.reserve(20);
+  for (int i = 0; i < 20; ++i)
+    scripts.push_back(
+        s.script({i % 2 == 0 ? "a" : "b"}, OneGroup::pauses(), Duration::millis(i == 0 ? 50 : 0)));
+  for (int i = 0; i < 20; ++i) s.set(s.world.machine(1, 0), i % 2 == 0 ? "a" : "b", std::to_string(i));
+  s.world.run_until([&] { return s.held(s.x, "b") == "19"; }, Duration::seconds(5), Duration::millis(10));
+  expect(std::ranges::count_if(scripts, OneGroup::is_done) < 12, "each update waits for another script");
+}
+
 void script_lists_keys(uint64_t seed) {
   OneGroup s(seed);
   const auto script = s.script(
@@ -196,11 +209,23 @@ void further_key_expires(uint64_t seed) {
 }
 
 // One of the script's keys expires every 50 ms, for longer than finish() waits.
-void keys_keep_expiring(uint64_t seed) {
+void keys_keep_expiring(uint64_t seed, const Bytes& command) {
   OneGroup s(seed);
   s.finish({s.script({"a"}, "for i=1,120 do redis.call('SET',i,'v','PX',200 + 50 * i) end")});
-  s.finish({s.script({"a"}, "for i=1,120 do redis.call('DEL',i) end" + OneGroup::pauses())});
-  expect(s.get(s.y, "120").empty(), "the script has not deleted its keys");
+  s.world.run_for(Duration::millis(250));
+  s.finish({s.script({"a"}, "for i=1,120 do redis.call(" + command + ") end" + OneGroup::pauses())});
+  expect(s.get(s.y, "120").empty(), "the script has not changed its keys");
+}
+
+void extended_keys_keep_expiring(uint64_t seed) {
+  OneGroup s(seed);
+  s.finish({s.script({"a"}, "for i=1,120 do redis.call('SET',i,'v','PX',200 + 50 * i) end")});
+  s.world.run_for(Duration::millis(250));
+  const auto script = s.script({"a"}, "for i=1,120 do redis.call('PERSIST',i) end" + OneGroup::pauses(),
+                               Duration::seconds(2));
+  const auto read = s.start(s.y, OneGroup::request(region::Op::get, "key"));
+  expect(script->outcome == region::Outcome::rejected && OneGroup::is_done(read),
+         "a script that cannot end blocks its group");
 }
 
 void hold_covers_keys(uint64_t seed) {
@@ -273,11 +298,14 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_schedules(
       {"schedule: reads", reads_meet_paused_script},
       {"schedule: pending reader", write_meets_pending_reader},
       {"schedule: arrival", update_meets_many_scripts},
+      {"schedule: arrivals", updates_meet_many_scripts},
       {"schedule: listing", script_lists_keys},
       {"schedule: expiry", further_key_expires},
-      {"schedule: many expiries", keys_keep_expiring},
       {"schedule: woken client", read_follows_push},
       {"schedule: large hold", hold_grows_to_group},
+      {"schedule: many expiries", [](uint64_t seed) { keys_keep_expiring(seed, "'DEL',i"); }},
+      {"schedule: overwritten expiries", [](uint64_t seed) { keys_keep_expiring(seed, "'SET',i,''"); }},
+      {"schedule: extended expiries", extended_keys_keep_expiring},
       {"schedule: hold", hold_covers_keys}};
   return runs;
 }

@@ -220,7 +220,7 @@ bool KeyLocks::defers_arrival(const crdt::Delta& update) {
   for (const auto& [key, parts] : update.sections()) {
     if (is_taken)
       arrivals_[key] = until;
-    else if (!placement.by_slots)
+    else if (!placement.by_slots || canary(Canary::reservation_ends_early))
       claims.has_freed |= arrivals_.erase(key) > 0;
   }
   // A group's updates enter in order, so its reservations end together, in the first tick in which no update

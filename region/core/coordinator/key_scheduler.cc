@@ -186,7 +186,8 @@ void KeyScheduler::start_again(const Key& key, KeyWaits::Waiter& first) {
     return fail_first(key,
                       {Errc::busy, first.batch->parts > 0 ? kDraftWasLost : why_hold_is_lost(first.request)});
   if (first.batch->has_expired() && !is_uncommitted(first.request)) ++first.expiries;
-  if (first.expiries == kExpiriesUntilFailure) return fail_first(key, {Errc::timeout, kKeysKeepExpiring});
+  if (first.expiries == kExpiriesUntilFailure && !canary(Canary::expiry_restarts_for_ever))
+    return fail_first(key, {Errc::timeout, kKeysKeepExpiring});
   if (first.expiries == KeyBatch::kExpiriesMax) {
     waits_.claim_of(first).add_whole_group();
     first.claim->blocks_reads = true;

@@ -330,7 +330,8 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
 
 Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, BytesView receipts,
                                std::span<PendingAnswer> answers) {
-  if (needs_full_disk(term_.node, term_.quorum.members()) && !crdt::only_removes(delta))
+  if (needs_full_disk(term_.node, term_.quorum.members()) && !crdt::only_removes(delta) &&
+      !canary(Canary::full_quorum_gets_writes))
     return {Errc::full, why_no_room()};
   Entry entry{term_.next_stamp(), receipts, encoded, term_.epoch, Verdict::unchanged, term_.epoch};
   if (canary(Canary::script_without_verdict) || canary(Canary::batch_without_verdict))

@@ -104,7 +104,7 @@ void GroupDraft::note_write(const Request& write) {
   if (!latest_->draft->has_writes()) return;
   (savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes) = true;
   // The value of a SET does not depend on the life of the value that it replaces.
-  const bool may_extend = !removes(write) && write.op != Op::set;
+  const bool may_extend = !removes(write) && (write.op != Op::set || canary(Canary::set_extends_life));
   if (latest_ != &first_ && may_extend && !std::exchange(latest_->may_be_extended, true))
     extended_.push_back(latest_);
 }

@@ -17,6 +17,7 @@ namespace {
 // reserve from a coordinator that still accepts writes.
 bool is_blocking(const NodeState& node, const Partition& partition, const Entry& write) {
   constexpr uint64_t kAgeMinMs = 1'000;
+  if (canary(Canary::full_disk_refuses_pending)) return false;
   return (write.epoch != Epoch{} && write.epoch != write.judged) ||
          (write.stamp.wall_ms() + kAgeMinMs < node.now.wall_ms && needs_full_disk(node, partition.members()));
 }
@@ -35,6 +36,11 @@ bool is_still_fresh(const Partition& partition, const ConditionalWrites::Pending
     return entry.actor == dot.actor && entry.last() < dot.counter;
   };
   return std::ranges::all_of(unseen.entries(), is_earlier) && partition.conditional.carried_out_all(unseen);
+}
+
+// A logged write may use the reserve, because its keys can be neither read nor deleted until it is applied.
+bool has_room_to_apply(const NodeState& node) {
+  return canary(Canary::full_disk_keeps_pending) ? node.store.has_room() : node.store.has_reserve();
 }
 }  // namespace
 
@@ -78,8 +84,8 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   if (!waits && (!data_.ready(delta) || data_.has_half_merged_key(delta))) return Merged::not_ready;
   if (delta.fold && reset_for_strays(crdt::strays_of(data_.clock(), *delta.fold))) return Merged::damaged;
   work_.large_updates.note(node_.now.monotonic, delta.rows());
-  const bool from_reserve =
-      crdt::only_removes(delta) || is_held || (waits && is_blocking(node_, *this, entry));
+  const bool from_reserve = crdt::only_removes(delta) || (is_held && has_room_to_apply(node_)) ||
+                            (waits && is_blocking(node_, *this, entry));
   if (!(from_reserve ? node_.store.has_reserve() : node_.store.has_room())) return Merged::no_room;
   DeltaRecord record{id,           entry.epoch.number == 0 ? epoch : entry.epoch,
                      entry.stamp,  entry.request_id,
@@ -244,8 +250,8 @@ bool Partition::carry_out(const Dot& dot_in) {
   if (!backlog.dots().contains(dot) || any_predecessor(*delta, is_logged_later))
     return log_outcome(ConditionalWrites::Pending(at->second), *delta);
   storage::Batch batch;
-  batch.from_reserve = true;  // The write's keys can be neither read nor deleted until it is applied.
-  if (!node_.store.has_reserve()) return false;
+  batch.from_reserve = true;
+  if (!has_room_to_apply(node_)) return false;
   batch.records.push_back(to_bytes(VerdictRecord{id, at->first}));
   const storage::LogPosition logged = at->second.at;
   if (!take_effect(at, *delta, batch, encoded) || held_.damaged.contains(id)) return false;

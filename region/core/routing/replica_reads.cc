@@ -19,17 +19,18 @@ constexpr uint32_t kPatienceDoublingsMax = 4;
 // This exceeds the longest interval between a coordinator's reports of its commits.
 constexpr Duration kVerdictAwaitedFor = Duration::millis(500);
 
-// Returns whether the key has a pending write with a timestamp up to `stamp`, which a running coordinator on
-// another node may have acknowledged already.
-bool awaits_verdict(const NodeState& node, const Partition* partition, KeyView key, crdt::Hlc stamp) {
-  if (partition == nullptr || !partition->conditional.waits_for(key) || !partition->follows_another() ||
-      !node.peers.up(partition->promised().node))
-    return false;
-  return std::ranges::any_of(partition->conditional.pending(), [&](const auto& entry) {
-    const ConditionalWrites::Pending& write = entry.second;
-    const auto is_key = [&](const Key& other) { return other == key; };
-    return write.stamp <= stamp && (is_key(write.key) || std::ranges::any_of(write.more_keys, is_key));
-  });
+bool has_running_coordinator(const NodeState& node, const Partition& partition) {
+  return partition.follows_another() && node.peers.up(partition.promised().node);
+}
+
+// Requires: the key has a pending write.
+Dot latest_pending_write(const ConditionalWrites& writes, KeyView key) {
+  const auto is_key = [&](const Key& other) { return other == key; };
+  std::pair<crdt::Hlc, Dot> latest;
+  for (const auto& [dot, write] : writes.pending())
+    if (is_key(write.key) || std::ranges::any_of(write.more_keys, is_key))
+      latest = std::max(latest, std::pair(write.stamp, dot));
+  return latest.second;
 }
 
 bool may_succeed_elsewhere(const Response& response) {
@@ -70,8 +71,7 @@ std::optional<ReplicaReads::Refusal> ReplicaReads::why_unreadable(const Partitio
 std::optional<NodeNumber> ReplicaReads::better_source(const Partition& partition, KeyView key) const {
   const bool is_behind =
       partitions_.acceptor(partition.id).is_behind() || partition.conditional.waits_for(key);
-  if (!is_behind || !partition.follows_another() || !node_.peers.up(partition.promised().node) ||
-      canary(Canary::behind_replica_answers))
+  if (!is_behind || !has_running_coordinator(node_, partition) || canary(Canary::behind_replica_answers))
     return std::nullopt;
   return partition.promised().node;
 }
@@ -97,18 +97,25 @@ std::optional<ReplicaReads::Refusal> ReplicaReads::read_here(const Job& job, boo
 void ReplicaReads::answer_local(const Job& job) {
   if (job.request.forwarded && has_many_replies(job))
     return reject(node_, work_, job.to, Errc::busy, kTooManyLargeReplies);
-  // A `local` read shows the acknowledged writes that this replica has logged, such as those with W = N.
   const Partition* partition = partitions_.peek(job.partition);
-  if (!job.request.forwarded && !job.is_repeated && partition != nullptr &&
-      awaits_verdict(node_, partition, job.request.key, partition->stamp())) {
-    if (!admit_waiting(node_, work_, job)) return;
-    // A `local` read asks no other replica, so `next` holds the timestamp of its last awaited write.
-    Read& read = paused_.emplace_back(Read{.job = job, .next = partition->stamp().value});
-    const Duration half_of_timeout{(job.deadline - node_.now.monotonic).ns / 2};
-    read.job.again = node_.now.monotonic + std::min(kVerdictAwaitedFor, half_of_timeout);
-    read.job.is_repeated = true;
-    return;
-  }
+  if (job.request.forwarded || why_unreadable(partition, job.request) ||
+      !partition->conditional.waits_for(job.request.key) || !has_running_coordinator(node_, *partition) ||
+      canary(Canary::local_read_passes_pending))
+    return answer_now(job);
+  // The coordinator may have acknowledged the pending write already. Later writes do not prolong the wait.
+  if (!admit_waiting(node_, work_, job)) return;
+  const Duration half_of_timeout{(job.deadline - node_.now.monotonic).ns / 2};
+  behind_writes_.push_back({job, latest_pending_write(partition->conditional, job.request.key),
+                            node_.now.monotonic + std::min(kVerdictAwaitedFor, half_of_timeout)});
+}
+
+bool ReplicaReads::awaits_verdict(const LocalRead& read) const {
+  const Partition* partition = partitions_.peek(read.job.partition);
+  return node_.now.monotonic < read.until && partition != nullptr &&
+         partition->conditional.waits(read.write) && has_running_coordinator(node_, *partition);
+}
+
+void ReplicaReads::answer_now(const Job& job) {
   const auto refusal = read_here(job, !job.request.forwarded || job.to.nobody_else);
   if (!refusal) return;
   if (raw(refusal->coordinator) != 0) ++work_.counted.reads_passed_on;
@@ -193,16 +200,13 @@ void ReplicaReads::on_reply(NodeNumber from, const ForwardReply& reply) {
 
 void ReplicaReads::retry() {
   waits_for_replies_ = false;
-  for (Read& read : std::exchange(paused_, {})) {
-    const Job& job = read.job;
-    if (!job.request.local || job.request.forwarded) {
-      ask(std::move(read), {});
-    } else if (node_.now.monotonic < job.again && awaits_verdict(node_, partitions_.peek(job.partition),
-                                                                 job.request.key, crdt::Hlc{read.next})) {
-      paused_.push_back(std::move(read));
+  for (Read& read : std::exchange(paused_, {})) ask(std::move(read), {});
+  for (LocalRead& read : std::exchange(behind_writes_, {})) {
+    if (awaits_verdict(read)) {
+      behind_writes_.push_back(std::move(read));
     } else {
-      forget_waiting(work_, job);
-      answer_local(job);
+      forget_waiting(work_, read.job);
+      answer_now(read.job);
     }
   }
 }

@@ -19,7 +19,7 @@ class ReplicaReads {
   ReplicaReads(const NodeState& node, Work& work, HeldPartitions& partitions, uint64_t& last_token)
       : node_(node), work_(work), partitions_(partitions), last_token_(last_token) {}
 
-  size_t size() const { return sent_.size() + paused_.size(); }
+  size_t size() const { return sent_.size() + paused_.size() + behind_writes_.size(); }
   // Whether reads have paused until large replies have left.
   bool waits_for_replies() const { return waits_for_replies_; }
 
@@ -45,6 +45,12 @@ class ReplicaReads {
     uint64_t next = 0;   // selects the next replica in turn
     uint32_t asked = 0;  // replicas since the last pause
   };
+  // A client's `local` read waits for the verdict on the latest pending write of its key.
+  struct LocalRead {
+    Job job;
+    Dot write;
+    Instant until;
+  };
   struct Refusal {
     Errc code = Errc::unavailable;
     const char* why = "";
@@ -60,6 +66,8 @@ class ReplicaReads {
   std::optional<Refusal> why_unreadable(const Partition* partition, const Request& request) const;
   std::optional<NodeNumber> better_source(const Partition& partition, KeyView key) const;
   std::optional<Refusal> read_here(const Job& job, bool insists);
+  bool awaits_verdict(const LocalRead& read) const;
+  void answer_now(const Job& job);
   std::vector<NodeNumber> sources(PartitionId partition) const;
   void ask(Read&& read, NodeNumber preferred);
   void send(Read&& read, NodeNumber to, bool insists);
@@ -70,6 +78,7 @@ class ReplicaReads {
   uint64_t& last_token_;
   std::map<uint64_t, Read> sent_;  // by token
   std::vector<Read> paused_;
+  std::vector<LocalRead> behind_writes_;
   bool waits_for_replies_ = false;
 };
 
