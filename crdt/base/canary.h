@@ -197,6 +197,9 @@ namespace atolldb {
   X(backlog_sync_unweighed, "a sync replaces a backlog although the sync is larger")                        \
   X(heir_alone_has_sync, "a coordinator hands over before W followers have a long sync")                    \
   X(delegated_sync_awaited, "a coordinator waits for ever for followers that cannot fetch a sync")          \
+  X(sync_never_postponed, "a coordinator merges a long sync while a replica restarts")                      \
+  X(sync_postponed_for_ever, "a long sync waits for ever for a failed replica")                             \
+  X(ring_moves_during_sync, "a ring change holds an election while followers fetch a sync")                 \
   X(dump_shows_later_writes, "the snapshot of a partition keeps no earlier rows")                           \
   X(spilled_row_preserved_again, "a snapshot replaces a spilled row by a later version")                    \
   X(backlog_sync_awaited, "a stream waits for ever for the sync that replaces its backlog")                 \

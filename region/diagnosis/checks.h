@@ -50,6 +50,10 @@ Lines find_differing(const Reports& nodes);
 Lines find_remarks(const Reports& nodes);
 // Names the partitions that approach a limit of their size (docs/reference/limits.md, Large partitions).
 Lines find_large_partitions(const Placement& placement, const Reports& nodes);
+// Reports the long syncs that coordinators have postponed, or have to merge themselves.
+Lines find_long_syncs(const Placement& placement, const Reports& nodes);
+// Names the regions whose quorums would make the requests of a large partition wait for every long sync.
+Lines find_regions_without_spare(const topology::Topology& topology, const Reports& nodes);
 // Names replicas that differ although no update is in flight. Any such line makes `atoll status` fail.
 Lines find_lasting_differences(const Reports& nodes);
 // Names each node and reason that keeps the version vector entries of finished processes from being folded.

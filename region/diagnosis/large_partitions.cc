@@ -11,6 +11,8 @@ namespace {
 // This is a third of the largest leaf that can be repaired (Scrub::kLeafBytesMax).
 constexpr double kLargeLeafBytes = 32U << 20;
 constexpr double kLargePartitionBytes = kLargeLeafBytes * kTreeLeaves;
+// Merging this much takes more than a second.
+constexpr double kSlowMergeBytes = 64U << 20;
 
 struct MeasuredPartition {
   double bytes = 0, leaf_bytes = 0;
@@ -56,6 +58,46 @@ Lines find_large_partitions(const Placement& placement, const Reports& nodes) {
       lines.push_back(holds + human_bytes(partition.bytes) +
                       ", and a sync may need as much free disk space; less than twice that is free on " +
                       partition.short_of_space);
+  }
+  return lines;
+}
+
+Lines find_long_syncs(const Placement& placement, const Reports& nodes) {
+  Lines lines;
+  for (const auto& node : nodes) {
+    std::string postponed, own;
+    int64_t left_ms = INT64_MAX;
+    for (const auto& sync : node.value("long_syncs", Json::array())) {
+      const int64_t ms = sync.value("postponed_ms", int64_t{0});
+      if (ms > 0) left_ms = std::min(left_ms, ms);
+      std::string& names = ms > 0 ? postponed : own;
+      names += (names.empty() ? "" : ", ") + name_with_databases(placement, sync.value("partition", 0U));
+    }
+    if (!postponed.empty())
+      lines.push_back(node.value("node", "") + " postpones a long sync of " + postponed +
+                      " until more replicas are ready: other regions' writes do not show there, and in " +
+                      std::to_string(left_ms / 1000) + " s the sync begins anyway and makes requests wait");
+    if (!own.empty())
+      lines.push_back(node.value("node", "") + " receives a long sync of " + own +
+                      " as the coordinator: requests wait while the sync is merged");
+  }
+  return lines;
+}
+
+Lines find_regions_without_spare(const topology::Topology& topology, const Reports& nodes) {
+  const auto partitions = measured_partitions(nodes);
+  const auto largest =
+      std::ranges::max_element(partitions, {}, [](const auto& one) { return one.second.bytes; });
+  if (!topology.placement.by_slots || largest == partitions.end() || largest->second.bytes < kSlowMergeBytes)
+    return {};
+  Lines lines;
+  for (const topology::Region& region : topology.regions) {
+    const bool has_neighbours = !region.nodes.empty() && region.nodes.size() < topology.nodes.size();
+    if (has_neighbours && region.w >= region.n)
+      lines.push_back(name_with_databases(topology.placement, largest->first) + " holds about " +
+                      human_bytes(largest->second.bytes) +
+                      ": after a long outage between regions, its requests in " + region.name +
+                      " will wait for a sync; give that region an n above its w");
   }
   return lines;
 }

@@ -174,6 +174,18 @@ json largest_partitions_of(const region::NodeState& state) {
   return out;
 }
 
+// Lists the long syncs that this node's coordinators could not delegate (rule 51).
+json long_syncs_of(region::Node& node) {
+  json out = json::array();
+  for (const auto& [id, partition] : node.partitions()) {
+    if (node.peek_coordinator(id) == nullptr) continue;
+    const int64_t left_ms = node.exchanges().postponed_for(*partition).as_millis();
+    if (left_ms > 0 || partition->staging.staged() > node.state().clears.own_sync_chunks_max)
+      out.push_back({{"partition", raw(id)}, {"postponed_ms", left_ms}});
+  }
+  return out;
+}
+
 json conflicts_of(const region::NodeState& state) {
   json out = json::array();
   for (const auto& [kind, count] : state.work.counted.conflicts.all()) {
@@ -336,6 +348,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"partitions_lost", state.work.counted.partitions_lost},
       {"leaves_missing", state.held.missing.size()},
       {"largest_partitions", largest_partitions_of(state)},
+      {"long_syncs", long_syncs_of(node)},
       {"leaves_mended", state.work.counted.leaves_mended},
       {"partitions_differing", state.held.differing.size()},
       {"differing", partitions_by_node(state, state.held.differing)},

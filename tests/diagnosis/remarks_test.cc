@@ -25,6 +25,32 @@ TEST_CASE("remarks: a partition approaches a limit of its size, one line names i
   CHECK(found(2, 9, 3).at(0).ends_with("is free on eu-1"));
 }
 
+TEST_CASE("remarks: long syncs are postponed or merged by a coordinator, a line each", "[diagnosis]") {
+  const Json node = Json::parse(R"({"node": "eu-1", "long_syncs": [{"partition": 1, "postponed_ms": 9000},
+      {"partition": 2, "postponed_ms": 0}, {"partition": 3, "postponed_ms": 5000}]})");
+  const Lines lines = find_long_syncs({}, {node, Json{{"node", "eu-2"}}});
+  REQUIRE(lines.size() == 2);
+  CHECK_THAT(lines[0], Catch::Contains("of partition 1, partition 3 until") && Catch::Contains("in 5 s"));
+  CHECK(lines[1].starts_with("eu-1 receives a long sync of partition 2 as"));
+}
+
+TEST_CASE("remarks: a partition grows where W = N, one line warns of syncs", "[diagnosis]") {
+  topology::Topology topology;
+  topology.placement.by_slots = true;
+  topology.regions.push_back({.name = "eu", .n = 1, .r = 1, .w = 1, .nodes = {NodeNumber{1}}});
+  topology.nodes.resize(1);
+  const auto found = [&](uint64_t mib) {
+    const Json size{{"partition", 1}, {"bytes", mib << 20}};
+    return find_regions_without_spare(topology, {Json{{"largest_partitions", Json::array({size})}}});
+  };
+  CHECK(found(100).empty());
+  topology.regions.push_back({.name = "us", .nodes = {NodeNumber{2}, NodeNumber{3}, NodeNumber{4}}});
+  topology.nodes.resize(4);
+  CHECK(found(50).empty());
+  REQUIRE(found(100).size() == 1);
+  CHECK_THAT(found(100)[0], Catch::Contains("requests in eu will wait"));
+}
+
 TEST_CASE("remarks: little room and clocks that are off, a line each; nodes that do not say, none",
           "[diagnosis]") {
   const Json well{{"node", "eu-1"}, {"disk_low", false}, {"clock_ahead_ms", -300}};

@@ -203,7 +203,8 @@ class LongSync : public CutRegions {
   static constexpr int kKeys = 200;
   static constexpr Duration kWithin = Duration::seconds(240);
 
-  explicit LongSync(uint64_t seed) : CutRegions(large_partition(seed, 3)) {
+  explicit LongSync(uint64_t seed) : LongSync(large_partition(seed, 3)) {}
+  explicit LongSync(const WorldOptions& chosen) : CutRegions(chosen) {
     coordinator = set(far, "own", "0");
     cut();
     for (int i = 0; i < kKeys; ++i) set(0, "key" + std::to_string(i), Bytes(3'000, 'v'));
@@ -216,9 +217,28 @@ class LongSync : public CutRegions {
   }
   void await_convergence() {
     expect(wait([this] { return world.converged(); }, kWithin), "the sync does not arrive");
-    expect(read(far, Op::get, "key0").found, "the sync has lost a key");
+    expect(read(coordinator, Op::get, "key0").found, "the sync has lost a key");
+  }
+  // Expects prompt answers in the second region until the condition holds.
+  void serve_until(const std::function<bool()>& condition) {
+    for (const Instant end = world.now() + kWithin; !condition(); world.run_for(Duration::millis(250))) {
+      const Instant began = world.now();
+      expect(began < end, "the sync does not go on");
+      read(coordinator, Op::add, "counter");
+      has_arrived = read(coordinator, Op::get, "key0").found;
+      expect(world.now() - began < Duration::millis(300), "requests wait for a sync");
+    }
+  }
+  uint32_t follower() const { return coordinator == far ? far + 1 : far; }
+  void postpone() {
+    world.kill(follower(), false);
+    serve_until([this] {
+      const nlohmann::json syncs = status(coordinator)["long_syncs"];
+      return !syncs.empty() && syncs[0]["postponed_ms"] > 0;
+    });
   }
 
+  bool has_arrived = false;
   uint32_t coordinator = 0, delegations = 0;
 };
 
@@ -242,6 +262,38 @@ void serve_during_a_long_sync(uint64_t seed) {
   }
   s.await_convergence();
   expect(s.delegations == 1, "the sync has taken " + std::to_string(s.delegations) + " delegations");
+}
+
+void postpone_until_a_replica_returns(uint64_t seed) {
+  LongSync s(seed);
+  s.postpone();
+  s.serve_until([&s, end = s.world.now() + Duration::seconds(10)] { return s.world.now() > end; });
+  s.world.start(s.follower());
+  s.serve_until([&] { return s.has_arrived; });
+  expect(s.status(s.coordinator)["long_syncs"].empty(), "the sync is still reported");
+}
+
+void postpone_in_vain(uint64_t seed) {
+  WorldOptions options = large_partition(seed, 3);
+  options.clears.sync_postponed_max = Duration::seconds(5);
+  LongSync s(options);
+  s.postpone();
+  s.await_convergence();
+}
+
+// The second region gets a fourth replica. In odd seeds, a follower has just merged the sync.
+void change_the_ring_during_a_long_sync(uint64_t seed) {
+  WorldOptions options = large_partition(seed, 3);
+  options.nodes = options.zones = 4;
+  LongSync s(options);
+  for (int i = 0; i < 20 && seed % 2 == 1; ++i)
+    s.serve_until([&] { return s.holders("key" + std::to_string(i), Bytes(3'000, 'v')) > 3; });
+  topology::Topology file = s.world.revision().file;
+  file.regions[1].n = 4;
+  file.regions[1].w = 3;
+  expect(s.world.apply(file, 0), "the topology file is refused");
+  s.world.apply_again();
+  s.serve_until([&] { return s.has_arrived && s.world.has_arrived(); });
 }
 
 void sync_without_the_followers(uint64_t seed) {
@@ -353,6 +405,9 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& backlog_scripts() 
       {"backlog: large leaves", stream_beside_large_leaves},
       {"large: sync", serve_during_a_long_sync},
       {"large: followers cut off", sync_without_the_followers},
+      {"large: replica down", postpone_until_a_replica_returns},
+      {"large: replica gone", postpone_in_vain},
+      {"large: ring change", change_the_ring_during_a_long_sync},
       {"large: failover", fail_over_during_a_long_sync},
       {"large: busy sender", catch_up_beside_conditional_writes},
       {"large: dump", dump_beside_writes},

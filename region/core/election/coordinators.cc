@@ -171,7 +171,7 @@ bool Coordinators::move_on(Partition& partition, Coordinator& coordinator) {
   if (moves_data) moving_.insert(id);
   coordinator.ring_change().teach();
   const auto stage = coordinator.ring_change().next_stage();
-  if (!stage) return false;
+  if (!stage || coordinator.delegation().holds_ring()) return false;
   if (!moves_data && !coordinator.handing_over()) {
     if (std::exchange(quick_steps_at_, node_.now.monotonic) != node_.now.monotonic) quick_steps_ = 0;
     if (++quick_steps_ > kQuickStepsMax) return true;

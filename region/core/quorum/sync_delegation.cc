@@ -24,15 +24,30 @@ std::vector<NodeNumber> SyncDelegation::able_followers() const {
   return out;
 }
 
-bool SyncDelegation::is_possible() const {
+bool SyncDelegation::keeps_serving() const {
   const NodeState& node = term_.node;
-  return node.region_serves() && !node.leaving && !node.full && !node.rings.moves(term_.partition.id) &&
-         able_followers().size() >= term_.quorum.members().w();
+  return term_.active && term_.verdicts.may_tell_outcomes() && node.region_serves() && !node.leaving &&
+         !node.full;
+}
+
+bool SyncDelegation::is_possible() const {
+  const Members& members = term_.quorum.members();
+  return keeps_serving() && members.rings().size() == 1 && able_followers().size() >= members.w();
+}
+
+// A follower whose promise names missing updates becomes able only after this node has fetched them.
+bool SyncDelegation::is_worth_waiting() const {
+  const RingMembers& ring = term_.node.rings.target(term_.partition.id);
+  const auto awaits_fetch = [this](const Follower& follower) {
+    return follower.open_promise && term_.node.peers.up(follower.node);
+  };
+  return keeps_serving() && !is_possible() && ring.w < ring.n() && term_.quorum.reaches() &&
+         std::ranges::none_of(term_.quorum.followers(), awaits_fetch) &&
+         !canary(Canary::sync_never_postponed);
 }
 
 bool SyncDelegation::begin(NodeNumber source, const crdt::DotSet& clock) {
-  if (!term_.active || !term_.verdicts.may_tell_outcomes() || failures_ >= kDelegationsMax || !is_possible())
-    return false;
+  if (failures_ >= kDelegationsMax || !is_possible()) return false;
   source_ = source;
   goal_ = crdt::minus(clock, term_.partition.data().clock());
   states_.clear();
@@ -89,6 +104,8 @@ void SyncDelegation::tick() {
   for (const NodeNumber follower : able)
     term_.work.out.send(follower, question_for(follower, follower == able[failures_ % able.size()]));
 }
+
+bool SyncDelegation::holds_ring() const { return is_running() && !canary(Canary::ring_moves_during_sync); }
 
 std::optional<NodeNumber> SyncDelegation::heir() const {
   std::vector<NodeNumber> holders = able_followers();

@@ -22,15 +22,20 @@ class SyncDelegation {
   bool is_running() const { return !goal_.empty(); }
   // Has the followers fetch the updates in `clock` from `source`. Returns false if the coordinator has to.
   bool begin(NodeNumber source, const crdt::DotSet& clock);
+  // Returns whether clients are served, and a delegation has to wait for a follower or for a ring change.
+  bool is_worth_waiting() const;
   void on_state(NodeNumber from, const SyncState& state);
   // The coordinator has merged a sync itself, so the next sync gets new attempts.
   void on_synced() { failures_ = 0; }
   void tick();
+  // Returns whether a ring change must wait, because its election would find the sync on too few replicas.
+  bool holds_ring() const;
   // Returns the follower that should take over, once W followers have the sync.
   std::optional<NodeNumber> heir() const;
 
  private:
   std::vector<NodeNumber> able_followers() const;
+  bool keeps_serving() const;
   bool is_possible() const;
   AskSync question_for(NodeNumber follower, bool may_fetch) const;
 

@@ -413,6 +413,9 @@ void Exchanges::finish(Partition& partition, storage::Batch&& batch) {
   else
     journal_.commit_from_reserve(std::move(batch));
   forget(partition.id);
+  std::erase_if(postponed_, [&](const auto& one) {
+    return one.first == partition.id && one.second.until <= node_.now.monotonic;
+  });
   partition.recount();
   done_({partition.id, running.from, running.vote, running.lost});
   start_next();

@@ -98,6 +98,8 @@ class Exchanges {
   // is skipped if another pull brings those updates first.
   void want(PartitionId partition, NodeNumber from, bool lost, crdt::DotSet lacks = {});
   bool wanted(PartitionId partition) const;
+  // Returns how much longer a sync of the partition may wait for followers (rule 51), or zero.
+  Duration postponed_for(const Partition& partition) const;
   // Returns false if `from` has left repeated requests for the partition unanswered.
   bool answers(PartitionId partition, NodeNumber from) const;
   // Returns whether the partition is merging a sync from a node of this region that may not be a replica in
@@ -187,7 +189,8 @@ class Exchanges {
   bool is_from_former_replica(const Partition& partition, NodeNumber from, const Chunk& chunk) const;
   // These are in exchange_delegation.cc.
   bool is_delegated(PartitionId partition) const;
-  bool is_long_sync(const Partition& partition, const Chunk& chunk) const;
+  bool is_long_sync(const Partition& partition, const Chunk& chunk, size_t factor = 1) const;
+  bool try_postpone(const Partition& partition, const Chunk& chunk);
   bool try_delegate(Partition& partition, NodeNumber from, const Chunk& chunk);
 
   void start_next();
@@ -261,6 +264,12 @@ class Exchanges {
     size_t weight = 0;
   };
   std::map<PartitionId, Merged> merged_;
+  // An entry outlasts its coordinator, so that repeated elections cannot postpone a sync for ever.
+  struct Postponed {
+    crdt::DotSet clock;  // the sender's version vector
+    Instant until;
+  };
+  std::map<PartitionId, Postponed> postponed_;
   Scans scans_;
   // Updates that a sync has sent to another region or a future replica, but that did not commit in time.
   // Further syncs to such receivers wait until these updates commit.

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 
+#include "crdt/base/time.h"
 #include "crdt/encoding/sizes.h"
 
 namespace atolldb::region {
@@ -27,6 +28,8 @@ struct ClearSteps {
   size_t sync_chunk_bytes = 256U << 10;
   size_t own_sync_chunks_max = 16;       // A coordinator leaves a longer sync to its followers (rule 51).
   size_t spilled_from_bytes = 2U << 20;  // A partition's snapshot then moves its earlier rows to the store.
+  // A sync waits this long for missing followers. Self-healing usually begins after ten minutes.
+  Duration sync_postponed_max = Duration::seconds(900);
 };
 
 }  // namespace atolldb::region
