@@ -143,17 +143,13 @@ class Member(Replica):
     def all_reported(self) -> bool:
         return members_of(self.rings()) - {self.node} <= self.reported
 
-    def may_count(self) -> bool:
-        """An empty disk does not know the stage. After an undo, its node may count only in the stages in between."""
-        change = self.change_known()
-        if self.w.is_off("an empty disk recovers for all later stages"):
-            return self.node in self.listens_to()
-        return any(self.node in members_of(change.rings(stage)) for stage in range(self.stage(), 2 * change.number + 1))
-
     def skip_recovery(self) -> None:
-        """A node with an empty disk learns the newest file, and fetches only the partitions in which it may count."""
+        """A node recovers a partition only if it may count there. After an undo, that may be in a middle stage."""
         self.learn(len(self.w.changes) - 1)
-        if self.standing == "lost" and not self.may_count():
+        stages = list(range(self.stage(), 2 * self.change_known().number + 1))
+        if self.w.is_off("an empty disk recovers for all later stages"):
+            del stages[1:-1]
+        if not any(self.node in members_of(self.change_known().rings(stage)) for stage in stages):
             self.standing = "vote"
             self.log("standing", "vote")
 
