@@ -160,8 +160,9 @@ size_t bound_journal_of(const Replica& replica, const Delta& delta, KeyView of_k
   std::sort(stamped.begin(), stamped.end(), is_newer);
   std::sort(others.begin(), others.end(), is_newer);
   size_t gone = 0;
-  while ((records > kJournalRecordsMax || bytes > kJournalBytesMax) && gone < kGoneAtOnceMax &&
-         stamped.size() + others.size() > 0) {
+  // The last record stays at any size, or the loser of a conflict between large bitmaps would go at once.
+  while ((records > kJournalRecordsMax || (bytes > kJournalBytesMax && records > 1)) &&
+         gone < kGoneAtOnceMax && stamped.size() + others.size() > 0) {
     std::vector<BoundedRecord>& more = stamped.size() >= others.size() ? stamped : others;
     const BoundedRecord& oldest = more.back();
     if (const auto row = key.get(oldest.name)) parts.push_back(key.seen_part(oldest.name, *row));
