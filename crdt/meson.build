@@ -30,6 +30,8 @@ crdt_with_canaries_lib = static_library('crdt_with_canaries', crdt_with_canaries
   dependencies: [xxhash_dep])
 crdt_lib = static_library('crdt',
   'base/decimal.cc',
+  'bits/bitmap.cc',
+  'bits/sketch.cc',
   'causality/dot_set.cc',
   'causality/hlc.cc',
   'deltas/common_rows.cc',

@@ -74,6 +74,8 @@ namespace atolldb {
   X(set_leaves_totals, "a set does not say which adds it has seen")                                         \
   X(baseline_of_another_start, "a baseline counts for a total that started after it")                       \
   X(journal_dropped, "an overwritten sibling that nobody was shown is not written down")                    \
+  X(sketch_of_winner_alone, "of concurrent HyperLogLogs, only the latest counts")                           \
+  X(sketch_expires_alone, "a HyperLogLog ignores the later TTL of a concurrent write")                      \
   X(restore_drops_others, "what is written back takes siblings along that nobody was shown")                \
   X(restore_leaves_no_mark, "a lost sum that is written back can be written back again")                    \
   X(removed_returns, "a dot that the clock covers and no row holds is taken for new")                       \

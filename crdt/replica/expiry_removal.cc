@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "crdt/base/canary.h"
+#include "crdt/bits/sketch.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
 
@@ -209,7 +210,9 @@ class Removal {
     const auto is_void = [&](const Dot& dot) {
       return string_.find(dot) != nullptr ? removed.contains(dot) : !is_awaited(key_, string_, dot);
     };
+    const bool has_sketch = std::ranges::any_of(key_.string().live, is_sketch, &Live::value);
     for (const Timer& timer : string_.timers) {
+      if (has_sketch && !timer.names.empty() && key_.lifetimes().is_in_force(timer)) continue;
       const bool goes = timer.names.empty()
                             ? is_due(timer.until_ms) && (from_ms_ != 0 || string_.context.empty())
                             : std::ranges::all_of(timer.names, is_void);

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "crdt/base/canary.h"
+#include "crdt/bits/sketch.h"
 
 namespace atolldb::crdt {
 
@@ -144,10 +145,30 @@ Lifetimes::Expiry Lifetimes::expiry_of_value(RowTag tag, const Live& l) const {
   return *given;
 }
 
+// Concurrent HyperLogLogs are one value, so each lasts as long as the others that were written during its
+// life (docs/internals/replication.md, rule 53). A timer extends it too, even if an addition has replaced the
+// sibling that the timer names.
+uint64_t Lifetimes::end_of_sketch(const Row& string, uint64_t until_ms) const {
+  for (uint64_t before = 0; before != until_ms && !canary(Canary::sketch_expires_alone);) {
+    before = until_ms;
+    for (const Timer& timer : timers_)
+      if (!timer.names.empty() && is_before(timer.since, until_ms))
+        until_ms = std::max(until_ms, timer.until_ms);
+    for (const Live& other : string.live)
+      if (const uint64_t its_ms = expiry_of_value(RowTag::string, other).until_ms;
+          its_ms > until_ms && is_before(other.hlc, until_ms) && other.renewed_ms < until_ms &&
+          is_sketch(other.value))
+        until_ms = its_ms;
+  }
+  return until_ms;
+}
+
 // If the TTL of an earlier life turns out to have been extended, the key had not expired. All later
 // increments then count on top of that life, and last at least as long.
 Lifetimes::Expiry Lifetimes::expiry_of(RowTag tag, const Row& row, const Live& l) const {
   Expiry out = expiry_of_value(tag, l);
+  if (tag == RowTag::string && row.live.size() + timers_.size() > 1 && is_sketch(l.value))
+    out.until_ms = end_of_sketch(row, out.until_ms);
   if (l.earlier.empty()) return out;
   const std::optional<Baseline> baseline = row.baseline_of(l.dot.actor);
   bool is_extended = false;

@@ -83,6 +83,7 @@ class Lifetimes {
   std::optional<Expiry> latest_timer(RowTag tag, const Live& l, uint64_t shortened_to_ms) const;
   std::optional<Expiry> given_by_timers(RowTag tag, const Live& l) const;
   Expiry expiry_of_value(RowTag tag, const Live& l) const;
+  uint64_t end_of_sketch(const Row& string, uint64_t until_ms) const;
 
   uint64_t now_ms_ = 0, passed_ = 0;
   std::vector<Timer> timers_;

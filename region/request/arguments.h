@@ -65,6 +65,8 @@ using Descending = Flag<kDescending, Op::zrange, Op::zrank>;
 // The page has up to kWholeRangeBytes, and a larger range is refused. Older nodes ignore this flag.
 using InOnePage = Flag<2, Op::zrange>;
 using OntoSource = Flag<kOntoSource, Op::sreplace, Op::zreplace>;
+using RangeInBits = Flag<1, Op::bitcount, Op::bitpos>;
+using FindsOne = Flag<2, Op::bitpos>;
 using OnlyIfListExists = Flag<1, Op::lpush, Op::rpush>;
 using BehindPivot = Flag<1, Op::linsert>;
 using FromRight = Flag<1, Op::lmove>;

@@ -89,6 +89,8 @@ inline constexpr uint32_t kNeedsUnchanged = 1U << 5;
 inline constexpr uint32_t kBlindReply = 1U << 6;
 // In a script or transaction, the update replaces all earlier updates of the key.
 inline constexpr uint32_t kReplacesKey = 1U << 7;
+// In a draft, the operation works in place on a copy of the key's string (operations/bit_operations.h).
+inline constexpr uint32_t kOnStringBytes = 1U << 27;
 // The write removes the key's TTL, unless Request::expiry says otherwise.
 inline constexpr uint32_t kResetsTtl = 1U << 8;
 // The handler writes the key's TTL itself.
@@ -120,6 +122,7 @@ inline constexpr uint32_t kMayBeWeak = 1U << 30;
 inline constexpr uint32_t kReadsPartition = 1U << 17;
 
 inline constexpr const char* kSortedSets = "sorted sets can be used";
+inline constexpr const char* kBitmaps = "bitmaps and HyperLogLogs can be used";
 inline constexpr const char* kDecimals = "decimal increments can be used";
 inline constexpr const char* kRangeArgs = "a range consists of its kind and two bounds; found {} arguments";
 inline constexpr const char* kTransactions = "transactions run as one update, and keys can be watched,";

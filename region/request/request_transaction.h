@@ -151,6 +151,8 @@ class TransactionCommands {
   // Requires: next() has returned a request.
   virtual void answer(Response&& response) = 0;
   virtual size_t reply_bytes() const = 0;
+  // Returns the steps that the commands have spent on their own computations since the previous call.
+  virtual uint64_t take_steps() = 0;
   virtual std::vector<Bytes> take_replies() = 0;
   // Ends an uncommitted transaction request, and returns the replies to the encoded requests in it.
   virtual std::vector<Bytes> end_part() = 0;

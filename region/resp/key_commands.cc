@@ -237,6 +237,7 @@ void KeyCommands::begin_routine(const region::Request& transaction, const Comman
 void KeyCommands::take_asked() {
   if (!conversation_) return;
   asked_ = conversation_->take_asked();
+  steps_ += std::exchange(conversation_->steps, 0);
   answered_ = 0;
   if (!conversation_->done()) return;
   end_command(std::move(conversation_->output));

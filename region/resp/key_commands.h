@@ -34,6 +34,7 @@ class KeyCommands final : public region::TransactionCommands {
   Result<const region::Request*> next(const region::Request& transaction) override;
   void answer(region::Response&& response) override;
   size_t reply_bytes() const override { return reply_bytes_; }
+  uint64_t take_steps() override { return std::exchange(steps_, 0); }
   std::vector<Bytes> take_replies() override { return std::move(replies_); }
   std::vector<Bytes> end_part() override;
 
@@ -67,6 +68,7 @@ class KeyCommands final : public region::TransactionCommands {
   std::vector<Bytes> replies_;
   std::vector<Bytes> replies_of_part_;  // responses to encoded requests, while the transaction stays open
   size_t reply_bytes_ = 0;
+  uint64_t steps_ = 0;
   std::optional<size_t> last_large_;  // the index in replies_ of the last large reply that was kept
 };
 

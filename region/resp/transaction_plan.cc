@@ -85,7 +85,7 @@ bool ends_all_groups(const QueuedCommand& queued, const Contents& contents) {
 // Returns whether the command needs a group even if it is its key's only command. Outside a group, it would
 // read in pages or write in batches and so not be isolated, or it would block its node for a long time.
 bool takes_several_requests(const Command& command, const std::vector<BytesView>& words) {
-  const bool may_ask_again = BytesView(command.group) == "sorted-set";
+  const bool may_ask_again = BytesView(command.group) == "sorted-set" || is_named(command, {"geoadd"});
   return command.routine != nullptr
              ? (command.flags & Command::kOneStep) == 0 || may_ask_again || repeats_its_key(command, words)
              : comes_in_portions(words) || pops_in_portions(words);

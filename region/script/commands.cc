@@ -175,9 +175,11 @@ void Commands::run_routine(Run& run, const Command& command, const std::vector<B
   const auto of_large_write = resp::pops_in_portions(words) ? resp::pop_in_portions : resp::in_portions;
   conversation.run((command.routine != nullptr ? command.routine : of_large_write)(conversation, node_));
   while (!conversation.done())
-    for (resp::Conversation::Asked& asked : conversation.take_asked())
+    for (resp::Conversation::Asked& asked : conversation.take_asked()) {
       conversation.answer(asked.number,
                           perform(run, asked.request, passes, copies, conversation.names_databases));
+      run.budget.spend(std::exchange(conversation.steps, 0));
+    }
   out = std::move(conversation.output);
 }
 

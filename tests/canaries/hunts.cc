@@ -139,6 +139,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::anchor_not_kept, "expiry: anchor written again", 1, 3},
       {Canary::baseline_without_anchor, "expiry: anchor incremented again", 1, 3},
       {Canary::kept_anchor_extended, "expiry: anchor written again", 1, 3},
+      {Canary::sketch_of_winner_alone, "expiry: concurrent sketches", 1, 1},
+      {Canary::sketch_expires_alone, "expiry: concurrent sketches", 1, 1},
       {Canary::heard_life_removed, "expiry: one-way cut", 1, 3},
       {Canary::expiry_not_journalled, "expiry: concurrent TTL", 1, 3},
       {Canary::removal_stops_waiting, "expiry: silent region", 1, 3},

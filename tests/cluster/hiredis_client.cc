@@ -62,7 +62,7 @@ void use(Connection& connection, int port) {
     freeReplyObject(sum);
   }
   freeReplyObject(connection.call(REDIS_REPLY_NIL, "GET hi:nothing"));
-  freeReplyObject(connection.call(REDIS_REPLY_ERROR, "PFADD hi:visitors x"));
+  freeReplyObject(connection.call(REDIS_REPLY_ERROR, "SWAPDB 0 1"));
 }
 
 }  // namespace

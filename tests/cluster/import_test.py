@@ -68,7 +68,7 @@ class Files(OneNode):
             self.assert_refused(source, 'streams: 1\n    "events"', "keys of more than 65536 bytes: 1", '"late"',
                                 '"huge" (16777217 bytes)', '"atoll:topology:9"', '"long member"', '"eternal"',
                                 "libraries of functions: 1", '"far" in database 16',
-                                '1 HyperLogLog, such as "visitors"', "--skip-unsupported")
+                                "--skip-unsupported")
             self.assertEqual(self.held(), {})
             self.imported(source, "--prefix", "pl")
             self.assertEqual(list(self.held()), [(0, b"plain")])

@@ -46,18 +46,18 @@ def with_text(script, text):
 
 def calls_of(library, key):
     """Each call, and how its answer begins."""
-    append, pfcount = ["append", key, "x"], ["pfcount", "visitors"]
+    append, lastsave = ["append", key, "x"], ["lastsave"]
     return [
         (library.script, "1$"),
         (with_text(library.script, "return string.rep('x', 2^30)"), "raised .*TOOLARGE"),
-        (pfcount, "raised .*NOTOFFERED"),
+        (lastsave, "raised .*NOTOFFERED"),
         (["dump", "old"], "raised .*NOTOFFERED"),
         (["set", "large", LARGE], "raised .*TOOLARGE"),
         (["get", "k" * 65537], "raised .*TOOLARGE"),
         (append, "1$"),
         (["sadd", key, "x"], "false" if library.false else "raised .*WRONGTYPE"),
         (library.typo, "false" if library.false else ".*unknown command 'GETT'"),
-        (["pipeline", append, pfcount, append], "raised .*NOTOFFERED"),
+        (["pipeline", append, lastsave, append], "raised .*NOTOFFERED"),
         (["pipeline", append, ["set", "large", LARGE], append], "raised .*TOOLARGE"),
         (["strlen", key], "5$"),
     ]

@@ -87,7 +87,7 @@ class RedisClientsTest(SharedClusterTest):
         self.assertEqual(answers[:2] + answers[3:], [True, 6, ["6", "Ada"]])
         self.assertIn("WRONGTYPE", str(answers[2]))
         with self.assertRaises(redis.exceptions.ResponseError) as aborted:
-            eu.pipeline().incr("visits").execute_command("PFADD", "z", "m").execute()
+            eu.pipeline().incr("visits").execute_command("SWAPDB", 0, 1).execute()
         self.assertIn("NOTOFFERED", str(aborted.exception))
         self.assertEqual(eu.get("visits"), "100")  # nothing was done, and the connection goes on
         with self.assertRaises(redis.ResponseError) as raised:

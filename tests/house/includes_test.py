@@ -27,7 +27,7 @@ LAYERS = {
     "wan/core": ["crdt/base", "crdt", "topology", *STORE],
     "region/pubsub": ["crdt/base", "crdt", "region/request"],
     "region/node": [*CORES, *STORE, "region/pubsub"],
-    "region/resp": ["crdt/base", "region/request", "region/pubsub"],
+    "region/resp": ["crdt/base", "crdt/bits/bitmap.h", "crdt/bits/sketch.h", "region/request", "region/pubsub"],
     "region/script": ["crdt/base", "region/request", "region/pubsub", "region/resp"],
     "region/http": ["crdt/base", "topology", "region/request", "region/diagnosis"],
     "client": FORMS,
@@ -40,13 +40,13 @@ LAYERS = {
 # The sub-folders of a layer, lowest first. A sub-folder may include itself and the sub-folders before it. The files
 # that lie directly in the layer wire the parts together, and may include all of its sub-folders.
 SUB_FOLDERS = {
-    "crdt": ["base", "causality", "encoding", "rows", "deltas", "sync", "replica", "types/registers",
+    "crdt": ["base", "bits", "causality", "encoding", "rows", "deltas", "sync", "replica", "types/registers",
              "types/strings", "types/counters", "types/sets", "types/maps", "types/zsets", "types/lists",
              "types/streams", "types"],
     "storage": ["interface", "files", "log", "tables"],
     "region/core": ["formats", "cluster", "state", "replica", "operations", "quorum", "coordinator", "election", "routing",
                     "repair", "folding", "healing"],
-    "region/resp": ["protocol", "dispatch", "commands"],
+    "region/resp": ["protocol", "dispatch", "commands", "commands/bits", "commands/geo"],
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "net", "ring", "ports"],
     "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "deploy", "keys", "status", "bench",

@@ -26,6 +26,7 @@ test('model expiry, more runs', python, args: [files('expiry_model.py'), '--runs
 test('model backup', python, args: [files('backup_model.py'), '300'], suite: specifications, timeout: 120)
 test('model backup, more runs', python, args: [files('backup_model.py'), '9000'], suite: ['long'], timeout: 900)
 test('model sorted sets', python, args: [files('zset_model.py')], suite: specifications, timeout: 120)
+test('model sketches', python, args: [files('sketch_model.py')], suite: specifications, timeout: 120)
 test('model arrivals', python, args: [files('arrival_model.py')], suite: specifications, timeout: 120)
 test('model lists', python, args: [files('list_model.py')], suite: specifications, timeout: 120)
 test('model forms', python, args: [files('forms_model.py')], suite: specifications, timeout: 120)

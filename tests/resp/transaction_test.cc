@@ -110,7 +110,7 @@ TEST_CASE("RESP transaction: what cannot be queued makes EXEC do nothing, as in 
   Transactions at;
   const std::vector<Bytes> fault = GENERATE(std::vector<Bytes>{"NONSENSE"}, std::vector<Bytes>{"GET"},
                                             std::vector<Bytes>{"DEL", "b", Bytes(kKeyBytesMax + 1, 'k')},
-                                            std::vector<Bytes>{"PFADD", "z", "m"});
+                                            std::vector<Bytes>{"SWAPDB", "0", "1"});
   at.queue({{"SET", "a", "1"}, fault, {"SET", "b", "1"}});
   at.send({"EXEC"});
   CHECK(at.asked.empty());

@@ -242,7 +242,7 @@ TEST_CASE("sandbox: a command names another key, nothing of it is done", "[scrip
         "'atoll.siblings', KEYS[1]", "'sunionstore', KEYS[1], KEYS[1]"})
     CHECK_THAT(rig.run("return redis.call(" + words + ")"),
                StartsWith("-NOTOFFERED This Redis command is not allowed"));
-  CHECK_THAT(rig.run("return redis.call('pfadd', KEYS[1], 'a')"), StartsWith("-NOTOFFERED"));
+  CHECK_THAT(rig.run("return redis.call('pfdebug', KEYS[1], 'a')"), StartsWith("-NOTOFFERED"));
   CHECK(rig.site.get("k") == "mine");
   CHECK(rig.site.get("k2") == "theirs");
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "crdt/bits/sketch.h"
 #include "tests/sim/checkers/checker.h"
 #include "tests/sim/dated_key.h"
 #include "tests/sim/stage.h"
@@ -311,6 +312,43 @@ void one_way_cut(uint64_t seed) {
   expect(stage.count_holders(0, "item 22", -1) == kTtlKeys.size() - 1, "an extended life has been removed");
 }
 
+// One region adds to two HyperLogLogs. The other extends their TTLs, and then adds to the first (rule 53).
+void concurrent_sketches(uint64_t seed) {
+  TtlStage stage(seed, 2, 1);
+  const auto add = [&](uint32_t machine, const char* key, BytesView element) {
+    region::Request request = TtlStage::request_of(Op::pfadd, key);
+    crdt::Sketch::append_mark(request.value, element);
+    stage.call(machine, std::move(request));
+  };
+  const auto expect_count = [&](const char* key, int64_t count) {
+    for (const uint32_t machine : {0U, 1U}) {
+      const region::Response read = stage.call(machine, TtlStage::request_of(Op::get, key));
+      crdt::Sketch sketch;
+      if (read.found) sketch.merge(read.value);
+      expect(sketch.estimate() == count && read.hidden == 0, "G4: a HyperLogLog has a wrong count");
+    }
+  };
+  for (const char* key : {"d1", "d2"}) add(0, key, "a");
+  stage.expire(0, kShortTtl);
+  stage.world.run_for(Duration::seconds(2));
+  stage.isolate(0, true);
+  for (const char* key : {"d1", "d2"}) add(0, key, "b");
+  stage.expire(1, kLongTtl);
+  add(1, "d1", "c");
+  stage.world.run_for(kShortTtl);
+  stage.isolate(0, false);
+  stage.settle();
+  expect_count("d1", 3);
+  expect_count("d2", 2);
+  // A shorter TTL ends all siblings, and a later addition does not bring them back.
+  stage.expire(0, Duration::seconds(1));
+  stage.world.run_for(Duration::millis(1'100));
+  add(0, "d1", "d");
+  stage.settle();
+  expect_count("d1", 1);
+  expect_count("d2", 0);
+}
+
 struct ExpiryRun {
   std::string_view name;
   void (*run)(uint64_t seed);
@@ -321,6 +359,7 @@ constexpr std::array kExpiryRuns{
     ExpiryRun{"expiry: late EXPIRE", late_expire},
     ExpiryRun{"expiry: TTL of a deleted key", ttl_of_deleted_key},
     ExpiryRun{"expiry: concurrent TTL", concurrent_ttl},
+    ExpiryRun{"expiry: concurrent sketches", concurrent_sketches},
     ExpiryRun{"expiry: silent region", silent_region},
     ExpiryRun{"expiry: many lives", many_lives},
     ExpiryRun{"expiry: anchor written again", anchor_written_again},

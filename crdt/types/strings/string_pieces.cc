@@ -22,6 +22,7 @@ class StringPieces final : public PieceType {
   }
 
   ItemContent content_of(Row&& row, KeyView key) const override {
+    unite_sketches(row);
     return register_content(std::move(row), key, true);
   }
 

@@ -77,7 +77,7 @@ class StringType final : public ValueType {
     if (row.live.size() < 2) return part;
     const Register shown = register_of(row);
     for (const Live& l : row.live) {
-      if (shown.shows(l)) continue;
+      if (is_shown(shown, l)) continue;
       if (canary(Canary::siblings_left)) let_stand(part, l.dot);
       if (!canary(Canary::journal_dropped)) journal.push_back(journal_part(dot, record_of(l, key)));
     }
@@ -115,13 +115,19 @@ class StringType final : public ValueType {
 
   // -- Conflicts
 
-  bool in_conflict(const KeyState& key) const override { return register_of(key).hidden() > 0; }
+  bool in_conflict(const KeyState& key) const override {
+    const Register shown = register_of(key);
+    bool hides_any = false;
+    if (shown.hidden() > 0)
+      for_each_live(key, [&](const Live& l) { hides_any = hides_any || !is_shown(shown, l); });
+    return hides_any;
+  }
 
   std::vector<Conflict> list_conflicts(const KeyState& key) const override {
     std::vector<Conflict> out;
     const Register shown = register_of(key);
     for_each_live(key, [&](const Live& l) {
-      if (!shown.shows(l)) add_open_conflict(shown, record_of(l, key), out);
+      if (!is_shown(shown, l)) add_open_conflict(shown, record_of(l, key), out);
     });
     return out;
   }
@@ -141,7 +147,7 @@ class StringType final : public ValueType {
     const Register shown = register_of(key);
     if (has_seen_winner(request, shown)) return out;
     for_each_live(key, [&](const Live& l) {
-      if (shown.shows(l)) out.push_back(journal_part(request.dot, record_of(l, key)));
+      if (is_shown(shown, l)) out.push_back(journal_part(request.dot, record_of(l, key)));
     });
     return out;
   }

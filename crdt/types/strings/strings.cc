@@ -1,6 +1,9 @@
 #include "crdt/types/strings/strings.h"
 
+#include <algorithm>
+
 #include "crdt/base/canary.h"
+#include "crdt/bits/sketch.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/registers/folded_totals.h"
@@ -41,6 +44,42 @@ std::optional<Shown> show_plain(const Replica& replica, KeyView name) {
 
 }  // namespace
 
+bool is_shown(const Register& shown, const Live& l) {
+  return shown.shows(l) || (is_sketch(l.value) && is_sketch(shown.winner->value));
+}
+
+void unite_sketches(Row& row) {
+  if (row.live.size() < 2) return;
+  const Live* winner = register_of(row).winner;
+  if (winner == nullptr || !is_sketch(winner->value)) return;
+  Sketch all;
+  Live united = *winner;
+  all.merge(united.value);
+  const size_t others = std::erase_if(row.live, [&](const Live& l) {
+    if (l.dot == united.dot || !is_sketch(l.value)) return false;
+    if (!canary(Canary::sketch_of_winner_alone)) all.merge(l.value);
+    return true;
+  });
+  if (others == 0) return;
+  united.value = all.encode();
+  Live& place = *std::ranges::find(row.live, united.dot, &Live::dot);
+  place = std::move(united);
+}
+
+bool view_plain(const Replica& replica, KeyView name, const std::function<void(BytesView)>& visit) {
+  if (!check_key(name) || !replica.is_quiet()) return false;
+  const Bytes prefix = key_prefix(replica.place_of(name), name);
+  bool is_plain = false;
+  const auto visit_row = [&](BytesView row_key, BytesView row) {
+    const auto tag = static_cast<RowTag>(row_key[prefix.size()]);
+    const auto value = tag == RowTag::string ? read_plain_string(row) : std::nullopt;
+    if (value) visit(*value);
+    return is_plain = value.has_value();
+  };
+  replica.rows().walk(prefix, tag_begin(prefix, RowTag::journal), std::cref(visit_row));
+  return is_plain;
+}
+
 Result<Shown> read(Replica& replica, KeyView name) {
   if (Status checked = check_key(name); !checked) return checked.error();
   if (std::optional<Shown> plain = show_plain(replica, name)) return std::move(*plain);
@@ -49,6 +88,7 @@ Result<Shown> read(Replica& replica, KeyView name) {
   out.type = key.type();
   for (const Collection& collection : kCollections) out.hidden += key.hides(collection) ? 1 : 0;
   if (out.type != Type::string) return out;
+  unite_sketches(key.string());
   const Register shown = register_of(key);
   if (replica.dated()) out.until_ms = key.deadline();
   out.hidden += shown.hidden();
@@ -71,10 +111,15 @@ Result<Siblings> siblings(Replica& replica, KeyView name) {
   for (const Collection& collection : kCollections)
     if (key.hides(collection)) hidden_types.push_back(collection.type);
   std::optional<Bytes> added = added_to(register_of(key));
+  // The first value is what a plain read returns, so a client that writes it back loses no addition.
+  std::optional<Row> united;
+  if (const Live* winner = register_of(key).winner; winner != nullptr && is_sketch(winner->value))
+    unite_sketches(united.emplace(key.string()));
   std::vector<Live> live = std::move(key.string().live);
   for (const HeldRow& total : key.totals())
     live.insert(live.end(), total.row.live.begin(), total.row.live.end());
   Siblings out = siblings_of(std::move(live), std::move(added));
+  if (united) out.values.front() = register_of(*united).winner->value;
   out.hidden_types = std::move(hidden_types);
   return out;
 }

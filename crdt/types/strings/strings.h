@@ -12,6 +12,12 @@ namespace atolldb::crdt::strings {
 extern const ValueType& kType;
 extern const PieceType& kPieces;
 
+// If the winning sibling is a HyperLogLog, the key's value is the union of all siblings that are HyperLogLogs
+// (docs/internals/replication.md, rule 53). These siblings are no conflict.
+bool is_shown(const Register& shown, const Live& l);
+// Replaces those siblings by the winner, which gets their union as its value.
+void unite_sketches(Row& row);
+
 // What a plain read shows.
 struct Shown {
   Type type = Type::none;
@@ -23,6 +29,9 @@ struct Shown {
 };
 // Of a collection, this returns only the type. Errc::overflow if the sum exceeds 64 bits.
 Result<Shown> read(Replica& replica, KeyView name);
+// Passes the stored value to `visit` without copying it. If this returns false, the key is not just one
+// string without a TTL: the caller must discard what `visit` has computed, and use read().
+bool view_plain(const Replica& replica, KeyView name, const std::function<void(BytesView)>& visit);
 // Errc::wrong_type.
 Result<Siblings> siblings(Replica& replica, KeyView name);
 

@@ -60,6 +60,7 @@ Result<Batch::Ran> Batch::run(const Request& request, uint64_t seed, uint64_t& s
   if (is_transaction(request.op)) return run_transaction(request, seed, steps_left);
   if (runs_script(request.op)) return run_script(request, seed, steps_left);
   ++ended_;
+  if (has_trait(request.op, op_table::kOnStringBytes)) return run_on_string_bytes(request);
   return reads_key(request.op) ? run_read(request) : run_write(request);
 }
 
@@ -67,6 +68,18 @@ Batch::Ran Batch::run_read(const Request& read) {
   Response response = draft_.perform(read);
   weight_ += response.values.size() + bytes_of_values(response) / kBytesOfBatchedRow;
   return {Progress::ended, std::move(response)};
+}
+
+// The first copy of the string has no weight, because sharing that copy is the purpose of the batch.
+Batch::Ran Batch::run_on_string_bytes(const Request& request) {
+  const KeyDraft* key = draft_.use(request.key);
+  if (key == nullptr) return {Progress::blocked};
+  const size_t loaded = key->loaded_bytes();
+  const uint64_t changes = key->buffered_changes();
+  Response response = draft_.perform(request);
+  const size_t passed = key->loaded_bytes() - (reads_key(request.op) && response.values.empty() ? 0 : loaded);
+  weight_ += (bytes_of(request) + (ended_ > 1 ? passed : 0)) / kBytesOfBatchedRow;
+  return {Progress::ended, std::move(response), key->buffered_changes() != changes};
 }
 
 Batch::Ran Batch::run_write(const Request& write) {
@@ -177,7 +190,8 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
       return {Errc::too_large, "the transaction changes more than " + std::to_string(LargeUpdates::kRowsMax) +
                                    " members or fields of one key, and nothing was done to that key; send "
                                    "smaller transactions"};
-    steps_ += kStepsOfRequest + (reply_bytes() - bytes_before) / ScriptBudget::kBytesInStep;
+    steps_ += kStepsOfRequest + commands_->take_steps() +
+              (reply_bytes() - bytes_before) / ScriptBudget::kBytesInStep;
     steps_left -= std::min(steps_left, std::exchange(steps_, 0));
   }
 }

@@ -55,6 +55,7 @@ class Batch final : KeyDraft::Meter {
 
  private:
   Ran run_read(const Request& read);
+  Ran run_on_string_bytes(const Request& request);
   Ran run_write(const Request& write);
   Ran run_script(const Request& script, uint64_t seed, uint64_t& steps_left);
   std::optional<Response> resume_script(const Request& script, uint64_t seed, uint64_t& steps_left);

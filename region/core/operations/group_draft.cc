@@ -73,6 +73,7 @@ KeyDraft* GroupDraft::use(KeyView key) {
   if (is_blocked_) return nullptr;
   if (latest_->key != key) {
     passed_ = passed();  // A write that has failed has not been accounted for.
+    if (latest_->draft) latest_->draft->trim_buffer();
     latest_ = &find_or_add(key);
   }
   KeyDraft& draft = enter(*latest_);

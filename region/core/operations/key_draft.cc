@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "crdt/types/strings/strings.h"
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
@@ -14,6 +15,9 @@ namespace {
 // A rollback repeats at most this much of earlier writes, which takes a few milliseconds.
 constexpr size_t kSharedBytesMax = 512U << 10;
 constexpr size_t kBytesOfResultRow = 2'048;
+// Storing this many bytes of the string buffer costs as much as writing a row, and scanning them as reading
+// one.
+constexpr size_t kBytesOfBufferRow = 256;
 
 // Returns whether the update sets or deletes the whole key. EXPIRE deletes the key if the time has passed.
 bool replaces_key(const Request& request, const crdt::Delta& delta) {
@@ -51,6 +55,7 @@ crdt::Draft& KeyDraft::rows() {
 }
 
 crdt::Replica& KeyDraft::data() {
+  flush_buffer();
   return setting_.direct != nullptr && !has_any_writes() ? *setting_.direct : rows().data();
 }
 
@@ -80,12 +85,14 @@ size_t KeyDraft::count_values(const crdt::Delta& delta) {
 
 // The second bound applies if a few items are overwritten again and again.
 size_t KeyDraft::value_bytes() const {
+  if (has_buffered_changes()) return buffer_->value.size();
   return has_any_writes() ? string_bytes_ + std::min(item_bytes_, rows_changed() * largest_item_) : 0;
 }
 
 // A read of siblings returns a context, which identifies updates by their dots. The writes of a draft have no
 // final dots yet, so siblings cannot be read after a write.
 Response KeyDraft::perform(const Request& request) {
+  if (has_trait(request.op, op_table::kOnStringBytes)) return perform_on_buffer(request);
   Siblings& siblings = layers_.back()->siblings;
   if (request.op == Op::siblings && siblings != Siblings::unwritten) siblings = Siblings::impossible;
   if (reads_key(request.op)) {
@@ -100,6 +107,40 @@ Response KeyDraft::perform(const Request& request) {
   return response_of(request, *mutation);
 }
 
+// A change pays in advance for the flush, which may happen when no meter is set.
+Response KeyDraft::perform_on_buffer(const Request& request) {
+  if (!buffer_) {
+    Result<StringBuffer> loaded = StringBuffer::load(data(), key_);
+    if (!loaded) return rejected(loaded.error());
+    buffer_ = std::make_unique<StringBuffer>(std::move(*loaded));
+    loaded_bytes_ += buffer_->value.size();
+    count_results(buffer_->value.size(), {});
+  }
+  const uint64_t changes = buffer_->changes;
+  const size_t paid_rows = changes > 0 ? buffer_->value.size() / kBytesOfBufferRow : 0;
+  Response response = buffer_->perform(request);
+  const size_t all_rows = buffer_->value.size() / kBytesOfBufferRow;
+  // An operation without a result for each field may have scanned the whole string.
+  count_results(response.values.empty() ? all_rows * kBytesOfResultRow : 0, response.values);
+  if (buffer_->changes == changes) return response;
+  for (size_t row = paid_rows; meter_ != nullptr && row <= all_rows; ++row) meter_->count({}, true);
+  layers_.back()->has_changes = true;
+  record(request);
+  return response;
+}
+
+void KeyDraft::flush_buffer() {
+  const std::unique_ptr<StringBuffer> buffer = std::move(buffer_);
+  if (!buffer || buffer->changes == 0) return;
+  Meter* const meter = std::exchange(meter_, nullptr);
+  crdt::Replica& shown = data();
+  const Dot dot = &shown == &stored_ ? setting_.first_dot : rows().next_dot();
+  auto mutation = crdt::strings::set(shown, key_, buffer->value, dot, setting_.stamp);
+  enter_delta({.op = Op::bitfield, .key = key_}, *mutation);
+  shared_bytes_ += buffer->value.size();
+  meter_ = meter;
+}
+
 Result<crdt::Mutation> KeyDraft::prepare(const Request& write) {
   crdt::Replica& shown = data();
   const bool is_faulty = canary(Canary::batch_on_stored_rows) && setting_.direct != nullptr && removes(write);
@@ -110,6 +151,11 @@ Result<crdt::Mutation> KeyDraft::prepare(const Request& write) {
 void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
   layers_.back()->has_changes |= ends_watches(write, mutation);
   if (!mutation.delta || (canary(Canary::batch_drops_guarded_write) && write.id && has_writes())) return;
+  enter_delta(write, mutation);
+  record(write);
+}
+
+void KeyDraft::enter_delta(const Request& write, crdt::Mutation& mutation) {
   crdt::Replica& shown = data();
   if (shown.dated() || write.expiry.gives_deadline()) give_deadline(shown, write, setting_.stamp, mutation);
   crdt::Delta& delta = mutation.update();
@@ -122,6 +168,9 @@ void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
     replaces_key(write, delta) ? rows().replace(delta) : rows().apply(delta);
   }
   layers_.back()->has_writes = true;
+}
+
+void KeyDraft::record(const Request& write) {
   shares_rows_ = shares_rows_ && (shared_bytes_ += bytes_of(write)) <= kSharedBytesMax;
   if (shares_rows_ || records_writes()) layers_.back()->writes.push_back(write);
   note_siblings(write);
@@ -144,6 +193,7 @@ void KeyDraft::note_siblings(const Request& write) {
 }
 
 void KeyDraft::savepoint() {
+  flush_buffer();
   if (layers_.back()->only_write) rows();
   const Siblings siblings = layers_.back()->siblings;
   layers_.emplace_back(std::make_unique<Layer>())->siblings = siblings;
@@ -166,6 +216,7 @@ std::unique_ptr<KeyDraft::Layer> KeyDraft::pop() {
 
 // Borrowed rows have held the earlier writes, too, so all remaining layers are built again.
 void KeyDraft::roll_back() {
+  buffer_.reset();
   if (!pop()->has_borrowed) return;
   shares_rows_ = false;
   string_bytes_ = item_bytes_ = 0;
@@ -189,6 +240,7 @@ bool KeyDraft::prepare_roll_back(size_t rows_max) {
 // Keeps the top layer's writes by repeating them on the layer beneath, where they find the same rows as
 // before. If the layer beneath has no rows of its own, the top layer simply replaces it.
 void KeyDraft::release() {
+  flush_buffer();
   std::unique_ptr<Layer> top = pop();
   top->has_changes = layers_.back()->has_changes = top->has_changes || has_changes();
   if (top->has_borrowed || (top->has_writes && !layers_.back()->shows_writes())) {
@@ -202,7 +254,7 @@ void KeyDraft::release() {
 }
 
 size_t KeyDraft::rows_changed() const {
-  size_t count = 0;
+  size_t count = has_buffered_changes() ? 1 : 0;
   for (const auto& layer : layers_)
     count += layer->rows ? layer->rows->rows_changed() : layer->only_write ? layer->only_write->rows() : 0;
   return count;
@@ -215,11 +267,13 @@ uint64_t KeyDraft::passed() const {
 }
 
 bool KeyDraft::prepare_update(size_t rows_max) {
+  flush_buffer();
   return !layers_.back()->rows || rows().prepare_update(rows_max);
 }
 
 std::optional<crdt::Delta> KeyDraft::take_update(const Dot& dot) {
   ensure(layers_.size() == 1, "the draft is complete");
+  flush_buffer();
   std::optional<crdt::Delta> only = std::exchange(layers_.back()->only_write, std::nullopt);
   if (!only && has_writes()) return rows().update(dot);
   if (only && dot != setting_.first_dot) crdt::give_final_dot(*only, setting_.first_dot, dot);
@@ -227,6 +281,7 @@ std::optional<crdt::Delta> KeyDraft::take_update(const Dot& dot) {
 }
 
 bool KeyDraft::only_removes() {
+  flush_buffer();
   const std::optional<crdt::Delta> update = has_writes() ? rows().update() : std::nullopt;
   return !update || crdt::only_removes(*update);
 }

@@ -6,6 +6,7 @@
 // - The stored replica is never changed. Its owner merges no update of the key while the draft exists.
 // - All requests see the same time, which is that of the draft's timestamp.
 // - After roll_back(), the draft is as it was at the matching savepoint().
+// - Changes in the string buffer belong to the top layer, and enter its rows before anything else uses them.
 
 #include <list>
 #include <memory>
@@ -14,6 +15,7 @@
 #include <vector>
 
 #include "crdt/replica/draft.h"
+#include "region/core/operations/bit_operations.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {
@@ -52,6 +54,15 @@ class KeyDraft {
   Result<crdt::Mutation> prepare(const Request& write);
   void apply(const Request& write, crdt::Mutation& mutation);
 
+  // Frees the string buffer unless it has changes.
+  void trim_buffer() {
+    if (!has_buffered_changes()) buffer_.reset();
+  }
+  // These count the bytes that have been copied into the string buffer, and the requests that have changed
+  // it.
+  size_t loaded_bytes() const { return loaded_bytes_; }
+  uint64_t buffered_changes() const { return buffer_ ? buffer_->changes : 0; }
+
   // Savepoints nest. Each ends with release(), which keeps its writes, or roll_back(), which drops them.
   void savepoint();
   void release();
@@ -69,7 +80,7 @@ class KeyDraft {
   std::list<Request> take_writes() { return std::exchange(layers_.back()->writes, {}); }
   bool prepare_roll_back(size_t rows_max);
   // Returns whether anything was written since the latest open savepoint, or at all if there is none.
-  bool has_writes() const { return layers_.back()->has_writes; }
+  bool has_writes() const { return layers_.back()->has_writes || has_buffered_changes(); }
   bool has_any_writes() const { return has_writes() || records_writes(); }
   // Returns whether any write so far makes the transactions fail that watch the key.
   bool has_changes() const { return layers_.back()->has_changes; }
@@ -110,6 +121,11 @@ class KeyDraft {
     bool shows_writes() const { return has_writes || has_borrowed; }
   };
 
+  bool has_buffered_changes() const { return buffered_changes() > 0; }
+  Response perform_on_buffer(const Request& request);
+  void flush_buffer();
+  void enter_delta(const Request& write, crdt::Mutation& mutation);
+  void record(const Request& write);
   Layer* written_beneath() const;
   void count_results(size_t bytes, const std::vector<Bytes>& values);
   size_t count_values(const crdt::Delta& delta);
@@ -123,6 +139,9 @@ class KeyDraft {
   Meter* meter_ = nullptr;
   std::vector<std::unique_ptr<Layer>> layers_;  // This is never empty.
   uint64_t passed_ = 0;                         // the value of passed() for the layers that have been popped
+  // Consecutive operations with the trait kOnStringBytes share this copy of the key's string.
+  std::unique_ptr<StringBuffer> buffer_;
+  size_t loaded_bytes_ = 0;
   bool shares_rows_ = false;
   size_t shared_bytes_ = 0;  // the size of the writes that have been kept because of `shares_rows_`
   size_t string_bytes_ = 0, item_bytes_ = 0, largest_item_ = 0;  // See value_bytes().

@@ -56,6 +56,13 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
     changes_ttl_ = has_trait(request.op, op_table::kChangesTtl);
     budget.spend(kRequestSteps);
     if (reads_key(request.op)) return draft_.perform(request);
+    if (has_trait(request.op, op_table::kOnStringBytes)) {
+      Response response = draft_.perform(request);
+      budget.take_memory(bytes_of(request));
+      if (draft_.further_bytes() > ScriptBudget::kMemoryBytesMax)
+        budget.require_memory(draft_.further_bytes());
+      return response;
+    }
     // SETRANGE is charged in advance, because it pads the value in memory before any row is written.
     if (request.op == Op::setrange && !request.value.empty() &&
         !budget.spend_bytes(

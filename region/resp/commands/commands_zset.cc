@@ -70,8 +70,11 @@ std::optional<Request> parse_zadd(Conversation& c) {
   return request;
 }
 
-Routine zadd(Conversation& c, const Node&) {
-  std::optional<Request> request = parse_zadd(c);
+Routine zadd(Conversation& c, const Node&) { return add_scores(c, parse_zadd(c)); }
+
+}  // namespace
+
+Routine add_scores(Conversation& c, std::optional<Request> request) {
   if (!request) co_return;
   if (request->op == Op::zincrby || (region::arg::ZaddOptions::of(*request) & region::kIncrement) != 0) {
     const bool has_conditions = request->op == Op::zadd_if;
@@ -97,6 +100,8 @@ Routine zadd(Conversation& c, const Node&) {
   }
   c.reply.integer(count);
 }
+
+namespace {
 
 // -- Removing
 

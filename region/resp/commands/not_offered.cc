@@ -12,21 +12,15 @@ struct NotOffered {
 };
 
 constexpr NotOffered kNotOffered[] = {
-    {"lcs dump restore restore-asking migrate ",
+    {"dump restore restore-asking migrate ",
      "these commands are not implemented; COPY copies a key, also to another database"},
     {"swapdb ", "a key's database decides which nodes store it, so a swap would have to move every key"},
-    {"bitcount bitfield bitfield_ro bitop bitpos getbit setbit ",
-     "concurrent bit changes in two regions would overwrite each other"},
-    {"geoadd geodist geohash geopos georadius georadiusbymember georadiusbymember_ro georadius_ro geosearch "
-     "geosearchstore ",
-     "geospatial indexes are not implemented"},
-    {"pfadd pfcount pfmerge pfdebug pfselftest ", "HyperLogLog is not implemented"},
     {"xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid "
      "xtrim ",
      "streams need one global order of entries, which independent regions cannot provide"},
     {"monitor ", "no node sees all commands; atoll hot shows which keys are used most"},
     {"fcall fcall_ro function ", "Redis functions are not implemented; use EVAL instead"},
-    {"module debug lolwut ", "these commands are specific to redis-server"},
+    {"module debug lolwut pfdebug pfselftest ", "these commands are specific to redis-server"},
     {"wait ",
      "every acknowledged write is already on W disks; use ATOLL.QUORUM for a larger quorum, or a session "
      "to read the write in another region"},

@@ -20,6 +20,7 @@ EntryKind entry_kind_of(const Command& command) {
   if (is_named(command, {"sadd"})) return EntryKind::sadd;
   if (is_named(command, {"smove"})) return EntryKind::smove;
   if (is_named(command, {"zadd"})) return EntryKind::zadd;
+  if (is_named(command, {"geoadd"})) return EntryKind::geoadd;
   if (is_named(command, {"zincrby"})) return EntryKind::zincrby;
   if (is_named(command, {"lpush"})) return EntryKind::lpush;
   if (is_named(command, {"lpushx"})) return EntryKind::lpushx;

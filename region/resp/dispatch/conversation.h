@@ -45,6 +45,7 @@ enum class EntryKind : uint8_t {
   smove,
   zadd,
   zincrby,
+  geoadd,
   lpush,
   lpushx,
   rpush,
@@ -126,6 +127,8 @@ class Conversation {
   uint8_t database = 0;               // the connection's database
   std::span<const KeyView> left_out;  // sorted; pages of keys arrive without these keys (left_out.h)
   Prng& random;
+  // A command that computes much adds its work here, so that its script or transaction pauses in time.
+  uint64_t steps = 0;
   // The connection sends this request once a second while the routine runs, and drops the responses.
   std::optional<region::Request> renewal;
 

@@ -27,7 +27,9 @@ const char* prefix_of(const region::Response& response) {
     case Errc::forbidden:
       return "NOPERM ";
     default:
-      return response.message.starts_with("CROSSSLOT ") ? "" : "ERR ";
+      return response.message.starts_with("CROSSSLOT ") || response.message.starts_with("INVALIDOBJ ")
+                 ? ""
+                 : "ERR ";
   }
 }
 

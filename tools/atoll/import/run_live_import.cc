@@ -203,7 +203,6 @@ class LiveImport {
 
   Status visit_key(const Entry& entry, BytesView payload, const backup::LineVisitor& visit) {
     const auto unfit = read_dump(payload, entry, limits_of(cluster_), [&](crdt::Piece&& piece, bool more) {
-      if (!is_checked_) findings_.inspect(piece);
       return visit({std::move(piece), more});
     });
     if (!unfit) return unfit.error();

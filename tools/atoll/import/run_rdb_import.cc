@@ -74,9 +74,8 @@ class RdbImport {
                                    return selects(entry);
                                  },
                              .piece =
-                                 [&](crdt::Piece&& piece, bool) {
+                                 [&](crdt::Piece&&, bool) {
                                    has_pieces = true;
-                                   findings.inspect(piece);
                                    return ok();
                                  },
                              .unfit =

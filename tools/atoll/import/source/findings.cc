@@ -58,14 +58,6 @@ void Findings::add(const Entry* entry, const Unfit& unfit) {
     group.examples.push_back(example_of(entry, unfit));
 }
 
-void Findings::inspect(const crdt::Piece& piece) {
-  constexpr size_t kHeaderBytes = 16;
-  if (piece.kind != crdt::Piece::Kind::string) return;
-  const Bytes& value = piece.items.front().values.front().value;
-  const bool is_hyperloglog = value.size() >= kHeaderBytes && value.starts_with("HYLL") && value[4] <= 1;
-  if (is_hyperloglog && hyperloglogs_++ == 0) first_hyperloglog_ = backup::key_text(piece.key);
-}
-
 uint64_t Findings::keys() const {
   uint64_t all = 0;
   for (const auto& [obstacle, group] : groups_) all += obstacle < Obstacle::functions ? group.count : 0;
@@ -73,9 +65,6 @@ uint64_t Findings::keys() const {
 }
 
 Status Findings::judge(const backup::Arguments& arguments, const std::string& source, bool skips) const {
-  if (hyperloglogs_ > 0)
-    arguments.warn("found " + counted(hyperloglogs_, "HyperLogLog") + ", such as " + first_hyperloglog_ +
-                   "; Atoll stores their bytes as strings, and does not offer PFADD or PFCOUNT");
   if (groups_.empty()) return ok();
   std::string list;
   for (const auto& [obstacle, group] : groups_) {

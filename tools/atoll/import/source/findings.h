@@ -15,8 +15,6 @@ class Findings {
  public:
   // `entry` is nullptr for content that is no key. A key that has expired is not counted.
   void add(const Entry* entry, const Unfit& unfit);
-  // Notices strings that Atoll can hold, but cannot use as Redis does.
-  void inspect(const crdt::Piece& piece);
 
   // Returns the number of keys that Atoll cannot hold.
   uint64_t keys() const;
@@ -30,8 +28,6 @@ class Findings {
   };
 
   std::map<Obstacle, Group> groups_;
-  uint64_t hyperloglogs_ = 0;
-  std::string first_hyperloglog_;
 };
 
 // Describes one key that Atoll cannot hold, in a sentence.
