@@ -85,6 +85,7 @@ namespace atolldb {
   X(context_of_the_future, "what a client's context names counts as seen, held or not")                     \
   X(index_keeps_old_score, "a member whose score changes keeps its place in the index")                     \
   X(index_shows_removed, "ranges show members that have expired or were cleared")                           \
+  X(latest_bound_wins, "a later ZADD GT lowers a concurrent higher score")                                  \
   X(decimal_baseline_ignored, "decimal increments that were removed count again")                           \
   X(field_keeps_totals, "a field that is set does not say which adds it has seen")                          \
   X(promise_asked_once, "a candidate asks once for each promise")                                           \

@@ -35,6 +35,9 @@ struct EarlierSum {
   friend bool operator==(const EarlierSum&, const EarlierSum&) = default;
 };
 
+// A score of ZADD GT or LT is a bound for concurrent scores. On disk and on the wire: never renumber.
+enum class ScoreBound : uint8_t { none = 0, at_least = 1, at_most = 2 };
+
 // One live dot and what it says. Of an element and a journal record that is the row's subject alone.
 struct Live {
   Dot dot;
@@ -45,6 +48,7 @@ struct Live {
   // True for an expired member or sibling that a write has replaced, and that stays only as a timer's anchor.
   // No timer extends it. A delta carries such a value under the value's own dot.
   bool superseded = false;
+  ScoreBound bound = ScoreBound::none;
   Hlc hlc;                     // of a sibling
   Bytes value;                 // of a sibling
   uint64_t started = 0;        // of a total: the counter it started at

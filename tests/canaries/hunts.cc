@@ -80,6 +80,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::context_of_the_future, "model", 1, 8000},  // hazard 42
       {Canary::index_keeps_old_score, "sorted_sets", 1, 20},
       {Canary::index_shows_removed, "sorted_sets", 1, 20},
+      {Canary::latest_bound_wins, "expiry: high scores with a TTL", 1, 3},
       {Canary::decimal_baseline_ignored, "sorted_sets", 1, 100},
       {Canary::field_keeps_totals, "model", 1, 8000},
       {Canary::promise_asked_once, "conditional", 1, 150},

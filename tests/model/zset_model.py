@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Sorted sets and decimal totals (docs/internals/data-model.md, rules 17 to 19).
+"""Sorted sets and decimal totals (docs/internals/data-model.md, rules 17 to 19; replication.md, rule 54).
 
 Three replicas write one sorted set, and pass their updates on in causal order; data_model.py covers the other orders.
 The oracle keeps every write with what its replica knew, and computes the scores from that. Then each rule is left out
@@ -19,9 +19,14 @@ MUTATIONS = {
     "index_by_winner": "an increment does not move a member in the index",
     "index_while_clearing": "a read uses the index while a clear in steps runs",
     "rounds_away": "a total with too few digits takes every increment",
+    "latest_bound_wins": "the latest score wins, even over a higher one of ZADD GT",
+    "bounds_by_arrival": "ZADD GT and LT apply in the order of their arrival",
+    "bounds_conflict": "a score of ZADD GT that a higher one has beaten is a conflict",
+    "bounds_never_conflict": "a score of ZADD LT that a higher one has beaten is no conflict",
 }
 DIGITS, DIGITS_KEPT, DIGITS_OF_REDIS = 5, 2, 3  # The product has 33, 9 and 20.
 MEMBERS = "abc"
+WRITES = ("set", "lt", "gt")
 
 # `seen` is the version vector. `baselines` maps members to {actor: (counter, sum)}, and `total` is (started, sum).
 Update = namedtuple("Update", "dot kind member number stamp seen baselines total")
@@ -44,17 +49,41 @@ def add_to_total(total, amount, shown, mutation):
 
 
 class Row:
-    def __init__(self):
-        self.siblings = {}  # dot -> (stamp, score)
+    def __init__(self, mutation):
+        self.mutation = mutation
+        self.siblings = {}  # dot -> (stamp, score, kind)
         self.totals = {}  # actor -> (counter, started, sum)
         self.baselines = {}  # actor -> (counter, sum)
 
+    def winner(self, cleared):
+        """Rule 54: the latest plain score is lowered by all LT scores, and then raised by all GT scores."""
+        held = [(stamp, dot, score, kind) for dot, (stamp, score, kind) in self.siblings.items() if dot not in cleared]
+        if self.mutation == "latest_bound_wins":
+            return max(held, default=None)
+        if self.mutation != "bounds_by_arrival":
+            held.sort(key=lambda one: WRITES.index(one[3]))
+        best = max((one for one in held if one[3] == "set"), default=None)
+        for one in held:
+            if best is None or (one[3] == "gt" and one[2] > best[2]) or (one[3] == "lt" and one[2] < best[2]):
+                best = one
+        return best
+
+    def conflicts(self, cleared):
+        best = self.winner(cleared)
+
+        def is_met(score, kind):
+            if kind == "set" or self.mutation == "bounds_conflict":
+                return False
+            return kind == "gt" or best[2] <= score or self.mutation == "bounds_never_conflict"
+        return {dot for dot, (_, score, kind) in self.siblings.items()
+                if dot not in cleared and dot != best[1] and not is_met(score, kind)}
+
     def score(self, cleared=frozenset()):
         """Rule 17. Returns None if the member is absent."""
-        siblings = [(stamp, dot, score) for dot, (stamp, score) in self.siblings.items() if dot not in cleared]
-        if not siblings and not self.totals:
+        best = self.winner(cleared)
+        if not best and not self.totals:
             return None
-        score = max(siblings)[2] if siblings else 0
+        score = best[2] if best else 0
         for actor, (_, started, total) in self.totals.items():
             counter, removed = self.baselines.get(actor, (0, 0))
             score += total - (removed if counter >= started else 0)
@@ -67,7 +96,7 @@ class Row:
 class Replica:
     def __init__(self, actor, mutation):
         self.actor, self.mutation, self.counter = actor, mutation, 0
-        self.clock, self.rows, self.index = set(), {member: Row() for member in MEMBERS}, set()
+        self.clock, self.rows, self.index = set(), {member: Row(mutation) for member in MEMBERS}, set()
         self.cleared = frozenset()  # what the clears in steps have seen
 
     def mutate(self, kind, member, number, stamp):
@@ -89,11 +118,11 @@ class Replica:
             self.change(member, lambda row: self.merge_row(row, update, baselines), update.kind)
 
     def merge_row(self, row, update, baselines):
-        if update.kind in ("set", "remove"):
+        if update.kind in (*WRITES, "remove"):
             takes_all = update.kind == "remove" and self.mutation == "removal_wins"
             row.siblings = {dot: held for dot, held in row.siblings.items() if dot not in update.seen and not takes_all}
-        if update.kind == "set":
-            row.siblings[update.dot] = (update.stamp, update.number)
+        if update.kind in WRITES:
+            row.siblings[update.dot] = (update.stamp, update.number, update.kind)
         if update.total:
             row.totals[update.dot[0]] = (update.dot[1], *update.total)
         for actor, baseline in baselines.items():
@@ -131,14 +160,18 @@ def oracle(updates):
     def counts(write):
         return not any(by.kind != "increment" and write.member in by.baselines and write.dot in by.seen
                        for by in updates)
-    members = []
+    members, conflicts = [], set()
     for member in MEMBERS:
-        writes = [u for u in updates if u.member == member and u.kind in ("set", "increment") and counts(u)]
+        writes = [u for u in updates if u.member == member and u.kind in (*WRITES, "increment") and counts(u)]
         scores = [(u.stamp, u.dot, u.number) for u in writes if u.kind == "set"]
         added = sum(u.number for u in writes if u.kind == "increment")
+        ceilings = [u.number for u in writes if u.kind == "lt"] + [score for _, _, score in sorted(scores)[-1:]]
+        base = max([u.number for u in writes if u.kind == "gt"] + sorted(ceilings)[:1], default=0)
         if writes:
-            members.append(((max(scores)[2] if scores else 0) + added, member))
-    return sorted(members)
+            members.append((base + added, member))
+        conflicts |= {u.dot for u in writes if u.kind == "lt" and u.number < base}
+        conflicts |= {one[1] for one in scores if one != max(scores) or one[2] != base or min(ceilings) < base}
+    return sorted(members), conflicts
 
 
 def run_history(dice, mutation):
@@ -146,7 +179,7 @@ def run_history(dice, mutation):
     for _ in range(30):
         replica, other = dice.sample(replicas, 2)
         kind = dice.choice(["set", "set", "increment", "increment", "increment", "remove", "clear", "sweep"] +
-                           ["learn"] * 4)
+                           ["learn"] * 4 + ["gt", "lt"] * 2)
         if kind == "sweep":
             replica.sweep()
         elif kind == "learn":
@@ -155,11 +188,18 @@ def run_history(dice, mutation):
                     replica.merge(update)
         else:
             number = Decimal(dice.randint(-9, 9)) / 10
-            updates.append(replica.mutate(kind, dice.choice(MEMBERS), number, dice.randint(1, 3)))
+            member = dice.choice(MEMBERS)
+            shown = replica.rows[member].score(replica.cleared)
+            if shown is not None and ((kind == "gt" and number <= shown) or (kind == "lt" and number >= shown)):
+                continue
+            updates.append(replica.mutate(kind, member, number, dice.randint(1, 3)))
             replica.merge(updates[-1])
-        expected = oracle([update for update in updates if update.dot in replica.clock])
+        expected, conflicts = oracle([update for update in updates if update.dot in replica.clock])
         if replica.read() != expected:
             return f"found {replica.read()}, expected {expected}"[:150]
+        found = {dot for row in replica.rows.values() for dot in row.conflicts(replica.cleared)}
+        if found != conflicts:
+            return f"found the conflicts {found}, expected {conflicts}"
     return None
 
 

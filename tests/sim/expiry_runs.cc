@@ -4,6 +4,7 @@
 #include <array>
 
 #include "crdt/bits/sketch.h"
+#include "region/request/arguments.h"
 #include "tests/sim/checkers/checker.h"
 #include "tests/sim/dated_key.h"
 #include "tests/sim/stage.h"
@@ -154,6 +155,28 @@ void extension_behind_paused_coordinator(uint64_t seed) {
   stage.isolate(old, false);
   stage.settle();
   stage.expect_kept(other, "old", 2);
+}
+
+void high_scores_with_ttl(uint64_t seed) {
+  TtlStage stage(seed, 2, 1);
+  const auto raise = [&](uint32_t machine, const char* score) {
+    region::Request request = TtlStage::request_of(Op::zadd_if, "board", {"ada", score});
+    region::arg::ZaddOptions::set(request, region::kOnlyGreater);
+    stage.call(machine, std::move(request));
+    stage.call(machine, TtlStage::expire_of("board", kLongTtl));
+    stage.world.run_for(Duration::seconds(2));
+  };
+  stage.settle();
+  raise(0, "1");
+  stage.isolate(1, true);
+  raise(0, "900");
+  raise(1, "100");
+  stage.isolate(1, false);
+  stage.settle();
+  for (const uint32_t machine : {0U, 1U})
+    expect(stage.call(machine, TtlStage::request_of(Op::zscore, "board", {"ada"})).values ==
+               std::vector<Bytes>{"900"},
+           "a high score has gone down");
 }
 
 void late_expire(uint64_t seed) {
@@ -360,6 +383,7 @@ constexpr std::array kExpiryRuns{
     ExpiryRun{"expiry: TTL of a deleted key", ttl_of_deleted_key},
     ExpiryRun{"expiry: concurrent TTL", concurrent_ttl},
     ExpiryRun{"expiry: concurrent sketches", concurrent_sketches},
+    ExpiryRun{"expiry: high scores with a TTL", high_scores_with_ttl},
     ExpiryRun{"expiry: silent region", silent_region},
     ExpiryRun{"expiry: many lives", many_lives},
     ExpiryRun{"expiry: anchor written again", anchor_written_again},

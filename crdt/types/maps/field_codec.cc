@@ -65,12 +65,12 @@ void write_dots(Writer& writer, BytesView field, const std::vector<Live>& live, 
 }
 
 // Only a part may name siblings as left standing.
-std::vector<Live> read_dots(Reader& reader, Bytes& field, Baselines* baselines) {
+std::vector<Live> read_dots(Reader& reader, RowTag tag, Bytes& field, Baselines* baselines) {
   const size_t fields = reader.array();
   if (fields == 0) return {};
   if (fields != 3) reader.fail("a field has a name, siblings and totals");
   field = reader.bin(kElementBytesMax);
-  std::vector<Live> live = read_siblings(reader, baselines == nullptr);
+  std::vector<Live> live = read_siblings(reader, baselines == nullptr, tag == RowTag::scored);
   read_totals(reader, live, baselines);
   if (live.empty()) reader.fail("a field without dots");
   return live;
@@ -107,7 +107,7 @@ void MapType::write_live(Writer& writer, const Row& row) const {
 }
 
 void MapType::read_live(Reader& reader, const RowName& name, Row& row) const {
-  row.live = read_dots(reader, row.subject, &row.baselines);
+  row.live = read_dots(reader, tag_, row.subject, &row.baselines);
   if (!row.live.empty() && field_row(row.subject, name.tag) != name) reader.fail(kForeignSubject);
 }
 
@@ -157,7 +157,7 @@ void MapType::write_part(Writer& writer, const Part& part) const {
 void MapType::read_part(Reader& reader, size_t contexts, Part& part) const {
   const bool has_id = read_hashed_id(reader, part);
   read_context(reader, contexts, part);
-  part.live = read_dots(reader, part.subject, nullptr);
+  part.live = read_dots(reader, tag_, part.subject, nullptr);
   const size_t after = reader.array();
   for (size_t i = 0; i < after && reader.ok(); ++i) {
     part.after.push_back(read_dot(reader));

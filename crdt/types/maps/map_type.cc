@@ -154,13 +154,14 @@ void MapType::inspect(Row&& row, size_t items_max, Inspection& out) const {
   if (out.fields.size() >= items_max) return;
   InspectedField& field = out.fields.emplace_back();
   field.name = std::move(row.subject);
+  order_siblings(row);
   for (Live& l : row.live) {
     if (l.is_total())
       field.totals.push_back(inspected(l, baseline_of(row.baselines, l.dot.actor)));
     else
       field.siblings.push_back({l.dot, l.hlc, std::move(l.value)});
   }
-  sort_winner_first(field.siblings);
+  std::ranges::sort(field.totals, {}, &RunningTotal::dot);
 }
 
 // -- Conflicts

@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "crdt/base/canary.h"
+#include "crdt/base/score.h"
 
 namespace atolldb::crdt {
 
@@ -79,7 +80,31 @@ bool wins_over(const Value& a, const Value& b) {
   return a.hlc != b.hlc ? a.hlc > b.hlc : a.dot > b.dot;
 }
 
+// Whether the score `bounded` would replace the score `other`.
+bool exceeds(const Live& bounded, const Live& other) {
+  const std::optional<double> own = parse_score(bounded.value), theirs = parse_score(other.value);
+  return bounded.bound == ScoreBound::at_least ? own > theirs : own < theirs;
+}
+
+// The latest plain score is lowered by all LT scores, and then raised by all GT scores (rule 54 of
+// docs/internals/replication.md).
+void apply_bounds(const Row& row, Register& shown) {
+  const Live* best = nullptr;
+  for (const ScoreBound bound : {ScoreBound::none, ScoreBound::at_most, ScoreBound::at_least})
+    for (const Live& l : row.live) {
+      if (l.is_total() || l.bound != bound) continue;
+      if (best == nullptr || (bound == ScoreBound::none ? wins_over(l, *best) : exceeds(l, *best))) best = &l;
+    }
+  if (best == nullptr || canary(Canary::latest_bound_wins)) return;
+  shown.winner = best;
+  shown.number = parse_integer(best->value);
+  for (const Live& l : row.live)
+    if (&l != best && shown.meets(l)) --shown.siblings;
+}
+
 }  // namespace
+
+bool Register::meets(const Live& l) const { return l.bound != ScoreBound::none && !exceeds(l, *winner); }
 
 void Register::count(const Live& l, const std::optional<Baseline>& baseline) {
   if (l.is_total()) {
@@ -113,6 +138,8 @@ Result<Bytes> Register::value() const {
 Register register_of(const Row& row) {
   Register out;
   for (const Live& l : row.live) out.count(l, baseline_of(row.baselines, l.dot.actor));
+  const auto has_bound = [](const Live& l) { return l.bound != ScoreBound::none; };
+  if (out.siblings > 1 && std::ranges::any_of(row.live, has_bound)) apply_bounds(row, out);
   return out;
 }
 
@@ -208,11 +235,27 @@ std::optional<Bytes> added_to(const Register& shown) {
   return shown.decimals ? text_with_point(shown.added()) : to_decimal(shown.sum);
 }
 
+std::vector<Dot> order_siblings(Row& row) {
+  const Register shown = register_of(row);
+  const Dot winner = shown.winner != nullptr ? shown.winner->dot : Dot();
+  std::vector<Dot> met;
+  for (const Live& l : row.live)
+    if (&l != shown.winner && shown.meets(l)) met.push_back(l.dot);
+  std::erase_if(row.live,
+                [&](const Live& l) { return !l.is_total() && std::ranges::binary_search(met, l.dot); });
+  std::sort(row.live.begin(), row.live.end(), wins_over<Live>);
+  const auto first =
+      std::ranges::find_if(row.live, [&](const Live& l) { return !l.is_total() && l.dot == winner; });
+  if (first != row.live.end()) std::rotate(row.live.begin(), first, first + 1);
+  return met;
+}
+
 Siblings siblings_of(std::vector<Live>&& live, std::optional<Bytes> added) {
   Siblings out;
   out.added = std::move(added);
-  std::sort(live.begin(), live.end(), wins_over<Live>);
-  for (Live& l : live) {
+  Row row{.live = std::move(live)};
+  for (const Dot& met : order_siblings(row)) out.context.dots.push_back({met, std::nullopt, 0});
+  for (Live& l : row.live) {
     if (l.is_total()) {
       out.context.dots.push_back({l.dot, l.started, l.sum});
       continue;

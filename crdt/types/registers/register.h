@@ -20,17 +20,19 @@ namespace atolldb::crdt {
 
 // A register as a read sees it. The struct points into the rows that it was made from.
 struct Register {
-  const Live* winner = nullptr;      // the sibling with the highest (HLC, dot)
-  std::optional<int64_t> number{0};  // the winner's integer; 0 without a winner; nothing if it is no integer
-  Int128 sum = 0;                    // the sum of the integer totals, minus their baselines
-  std::optional<Decimal> decimals;   // the same sum for the decimal totals, if there are any
-  uint32_t siblings = 0, totals = 0;
+  const Live* winner = nullptr;       // the sibling with the highest (HLC, dot), unless bounds apply
+  std::optional<int64_t> number{0};   // the winner's integer; 0 without a winner; nothing if it is no integer
+  Int128 sum = 0;                     // the sum of the integer totals, minus their baselines
+  std::optional<Decimal> decimals;    // the same sum for the decimal totals, if there are any
+  uint32_t siblings = 0, totals = 0;  // Bounds that the winner meets do not count as siblings.
 
   bool empty() const { return siblings == 0 && totals == 0; }
   // If false, a read returns only the winner, because there are no increments or the winner is not a number.
   bool is_sum() const { return totals > 0 && takes_increments(); }
   bool takes_increments() const { return number.has_value() || (decimals && base().has_value()); }
-  bool shows(const Live& l) const { return l.is_total() ? takes_increments() : &l == winner; }
+  // Whether `l` is a score of ZADD GT or LT, and the winner is at least as high or low.
+  bool meets(const Live& l) const;
+  bool shows(const Live& l) const { return l.is_total() ? takes_increments() : &l == winner || meets(l); }
   // Returns the number of siblings and totals that do not contribute to the value that a read returns.
   uint32_t hidden() const {
     return siblings - (winner == nullptr ? 0 : 1) + (takes_increments() ? 0 : totals);
@@ -96,6 +98,9 @@ struct Siblings {
   std::vector<Type> hidden_types;  // the collections that the key's string or counter hides
   NamedContext context;            // identifies all these values and increments
 };
+// Sorts the winner first, and the other siblings by descending timestamp. Takes out the bounds that the
+// winner meets, and returns their dots.
+std::vector<Dot> order_siblings(Row& row);
 // `live` are all live dots of the register, and `added` is Siblings::added.
 Siblings siblings_of(std::vector<Live>&& live, std::optional<Bytes> added);
 std::optional<Bytes> added_to(const Register& shown);

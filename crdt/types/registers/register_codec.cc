@@ -17,13 +17,17 @@ void write_siblings(Writer& writer, const std::vector<Live>& live) {
       writer.nil();
       writer.nil();
     } else {
+      if (l.bound != ScoreBound::none) {
+        writer.array(2);
+        writer.uint(static_cast<uint64_t>(l.bound));
+      }
       writer.uint(l.hlc.value);
       writer.bin(l.value);
     }
   }
 }
 
-std::vector<Live> read_siblings(Reader& reader, bool standing_allowed) {
+std::vector<Live> read_siblings(Reader& reader, bool standing_allowed, bool are_scores) {
   std::vector<Live> live;
   const size_t fields = reader.array();
   if (fields % 3 != 0) reader.fail("a sibling has three fields");
@@ -34,6 +38,11 @@ std::vector<Live> read_siblings(Reader& reader, bool standing_allowed) {
       reader.nil();
       item.standing = true;
     } else {
+      if (are_scores && reader.is_array()) {
+        reader.array_of(2);
+        item.bound = static_cast<ScoreBound>(reader.uint(static_cast<uint64_t>(ScoreBound::at_most)));
+        if (item.bound == ScoreBound::none) reader.fail("a bound of no kind");
+      }
       item.hlc.value = reader.uint();
       item.value = reader.bin(kValueBytesMax);
     }

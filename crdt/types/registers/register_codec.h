@@ -10,9 +10,9 @@
 namespace atolldb::crdt {
 
 // The dot, HLC and value of each sibling, or its dot and two nils if a part names it as left standing. Totals
-// in `live` are skipped.
+// in `live` are skipped. A score with a bound has the pair of its bound and its HLC in place of the HLC.
 void write_siblings(Writer& writer, const std::vector<Live>& live);
-std::vector<Live> read_siblings(Reader& reader, bool standing_allowed);
+std::vector<Live> read_siblings(Reader& reader, bool standing_allowed, bool are_scores = false);
 
 // The counter, start and sum of a total.
 void write_total(Writer& writer, const Live& total);

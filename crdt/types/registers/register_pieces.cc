@@ -113,7 +113,7 @@ ItemContent register_content(Row&& row, KeyView key, bool has_own_times) {
   for (const Live& l : row.live)
     if (l.is_total()) totals.dots.push_back({l.dot, l.started, l.sum});
   std::erase_if(row.live, [](const Live& l) { return l.is_total(); });
-  std::ranges::sort(row.live, std::greater(), [](const Live& l) { return std::pair(l.hlc, l.dot); });
+  if (row.live.size() > 1) order_siblings(row);
   std::vector<PieceValue>& values = out.item.values;
   for (Live& l : row.live) {
     if (is_repeated(values, l)) continue;

@@ -45,6 +45,16 @@ Result<Mutation> add_to_score(Replica& replica, KeyView name, const Scored& amou
 
 }  // namespace
 
+void give_bound(Delta& delta, ScoreBound bound) {
+  const auto give = [bound](std::vector<Part>& parts) {
+    for (Part& part : parts)
+      for (Live& l : part.live)
+        if (part.name.tag == kTag && l.is_added() && !l.is_total()) l.bound = bound;
+  };
+  give(delta.parts);
+  for (Section& section : delta.more) give(section.parts);
+}
+
 bool Conditions::allow(const std::optional<double>& before, double after) const {
   if (!before) return !only_existing;
   return !only_new && (!only_greater || after > *before) && (!only_less || after < *before);
@@ -70,7 +80,10 @@ Result<Mutation> set(Replica& replica, KeyView name, const std::vector<Scored>& 
     allowed.push_back(pairs[i]);
   }
   Result<Mutation> out = write_scores(replica, name, allowed, dot, hlc);
-  if (out) out->count = counted;
+  if (!out) return out;
+  out->count = counted;
+  if (out->delta && (conditions.only_greater || conditions.only_less))
+    give_bound(out->update(), conditions.only_greater ? ScoreBound::at_least : ScoreBound::at_most);
   return out;
 }
 

@@ -1,7 +1,7 @@
 #pragma once
-// Sorted sets. A sorted set is a map (crdt/types/maps) from members to scores: the latest score wins, the
-// increments of all actors add up, and a write survives a concurrent removal. Each replica orders the members
-// with an index of its own (ranking.h).
+// Sorted sets. A sorted set is a map (crdt/types/maps) from members to scores: the latest score wins unless
+// ZADD GT or LT has written a higher or lower one, the increments of all actors add up, and a write survives
+// a concurrent removal. Each replica orders the members with an index of its own (ranking.h).
 //
 // Every function returns Errc::too_large for a key that exceeds its limit, and mutators also for a member.
 // Every function returns Errc::wrong_type if the key has another type. A mutator changes nothing; it returns
@@ -63,6 +63,9 @@ struct Conditions {
   bool any() const { return only_new || only_existing || only_greater || only_less; }
   bool allow(const std::optional<double>& before, double after) const;
 };
+
+// Sets the bound of all scores that the update writes.
+void give_bound(Delta& delta, ScoreBound bound);
 
 struct Scored {
   BytesView member;

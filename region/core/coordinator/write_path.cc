@@ -8,6 +8,7 @@
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/expiry.h"
 #include "crdt/replica/journal.h"
+#include "crdt/types/zsets/zsets.h"
 #include "region/core/coordinator/retries.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/mutate_expiry.h"
@@ -307,6 +308,9 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
     return {Errc::version, node.why_not_agreed("sorted sets, lists and decimal increments can be used")};
   if (!node.compatibility.has_agreed() && has_ttl(delta))
     return {Errc::version, node.why_not_agreed("keys can have TTLs")};
+  // Older nodes cannot read bounds, so ZADD GT and LT write plain scores until the upgrade is complete.
+  if (!node.compatibility.allows(Feature::score_bounds))
+    crdt::zsets::give_bound(delta, crdt::ScoreBound::none);
   if (Status fits = check_value_share(node, partition.data(), delta); !fits) return fits.error();
   for (const auto& [key, parts] : delta.sections())
     if (const auto* before = partition.backlog.prune_journalled(key); before != nullptr && !parts.empty())

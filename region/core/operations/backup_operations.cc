@@ -7,6 +7,7 @@
 #include "crdt/base/ensure.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
+#include "crdt/types/registers/register.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
@@ -245,8 +246,15 @@ class DumpWalk {
     if (std::ranges::none_of(piece.items, is_sum)) return;
     const crdt::KeyState key(partition_.data(), piece.key, crdt::KeyState::to_read);
     const crdt::PieceType& type = crdt::piece_type(static_cast<crdt::Type>(piece.kind));
-    for (crdt::PieceItem& item : piece.items)
-      if (is_sum(item)) item.context = encode_counter(type.held(key, type.row_of(item.name)));
+    for (crdt::PieceItem& item : piece.items) {
+      if (!is_sum(item)) continue;
+      // The encoding has no bounds of scores, so readers could not tell the winner from its siblings.
+      crdt::Row row = type.held(key, type.row_of(item.name));
+      if (const crdt::Live* winner = crdt::register_of(row).winner)
+        std::erase_if(row.live,
+                      [dot = winner->dot](const crdt::Live& l) { return !l.is_total() && l.dot != dot; });
+      item.context = encode_counter(row);
+    }
   }
 
   const NodeState& node_;
