@@ -10,6 +10,7 @@
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/journal.h"
+#include "crdt/rows/field_ttls.h"
 #include "crdt/rows/totals.h"
 
 namespace atolldb::crdt {
@@ -86,6 +87,23 @@ void leave_expired_item(const KeyState& key, Part& part) {
   if (!part.live.empty() && part.subject.empty()) part.subject = stored.subject;
 }
 
+// A write that keeps some values of a field also keeps their timers, which its mutator has not seen.
+void leave_field_timers(const KeyState& key, Part& part) {
+  const bool keeps_totals = part.context == Part::kNoContext && !part.extra.empty();
+  if (!keeps_totals && std::ranges::none_of(part.live, &Live::standing)) return;
+  if (std::ranges::any_of(part.live, &Live::is_field_timer)) return;
+  const Row stored = key.stored(part.name);
+  for (const Live& timer : stored.live) {
+    const auto needs_it = [&](const Live& l) {
+      return ((keeps_totals && l.is_total()) || find(part.live, l.dot) != nullptr) &&
+             decides_about(timer, stored, l);
+    };
+    if (!timer.is_field_timer || std::ranges::none_of(stored.live, needs_it)) continue;
+    let_stand(part, timer.dot);
+    part.subject = stored.subject;
+  }
+}
+
 // Returns a + b, or nothing if a counter's total cannot hold the exact sum.
 std::optional<Int128> add_sums(Int128 a, Int128 b) {
   if (!is_decimal_sum(a) && !is_decimal_sum(b)) return a + b;
@@ -118,12 +136,13 @@ void continue_total(const KeyState& key, RowName name, Delta& delta) {
   const Lifetimes::Expiry expiry = key.lifetimes().expiry_of(name.tag, stored, *old);
   if (expiry.until_ms > key.replica().time()) return;
   // With a later time than the total's own, the sum would be extended by timers of a later life.
-  const uint64_t end_ms = std::min(old->until_ms, expiry.until_ms);
+  const bool by_field_ttl = expiry.of_field_ms <= expiry.of_key_ms;
+  const uint64_t end_ms = by_field_ttl ? expiry.until_ms : std::min(old->until_ms, expiry.until_ms);
   // An earlier sum does not record which timers had ended it, so a concurrent timer could still bring it
   // back.
   const Live as_sum{.dot = old->dot, .until_ms = end_ms, .renewed_ms = end_ms - 1};
   const bool stays_expired =
-      key.lifetimes().expiry_of(name.tag, stored, as_sum).until_ms <= key.replica().time();
+      by_field_ttl || key.lifetimes().expiry_of(name.tag, stored, as_sum).of_key_ms <= key.replica().time();
   const std::optional<Int128> sum = stays_expired ? add_sums(old->sum, total.sum) : std::nullopt;
   if (!sum || (expiry.is_concurrent && old->until_ms > key.replica().time())) {
     Live lost = *old;
@@ -139,7 +158,7 @@ void continue_total(const KeyState& key, RowName name, Delta& delta) {
     return !removed || earlier.counter > removed->counter;
   });
   if (total.earlier.size() >= kExpiredLivesKept) total.earlier.erase(total.earlier.begin() + 1);
-  total.earlier.push_back({old->dot.counter, old->sum, end_ms});
+  total.earlier.push_back({old->dot.counter, old->sum, end_ms, by_field_ttl});
   if (is_item(name.tag))
     part.after = {old->dot};
   else
@@ -164,7 +183,7 @@ void renew(const KeyState& key, const Row& string, bool begins, Delta& delta) {
       leave_expired_sum(key, key.stored(part.name), actor_of(part.name), part);
     for (Live& l : part.live) {
       if (l.is_total()) incremented.push_back(part.name);
-      if (is_renewed && !l.standing) l.renewed_ms = key.replica().time();
+      if (is_renewed && !l.standing && !l.is_field_timer) l.renewed_ms = key.replica().time();
     }
   }
   for (const RowName& name : incremented) continue_total(key, name, delta);
@@ -244,7 +263,10 @@ void spare_expired(const Replica& replica, Delta& delta) {
     return;
   }
   for (Part& part : delta.parts)
-    if (items_have_ended && is_item_with_value(part.name.tag)) leave_expired_item(key, part);
+    if (items_have_ended ? is_item_with_value(part.name.tag)
+                         : part.name.tag == RowTag::field && replica.passed() != 0 &&
+                               any_field_ttl(key.stored(part.name).live))
+      leave_expired_item(key, part);
 }
 
 void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms, bool with_context) {
@@ -254,8 +276,9 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
   bool increments = false;
   for (Part& part : delta.parts) {
     if (part.name.tag == RowTag::journal) continue;
+    if (part.name.tag == RowTag::field) leave_field_timers(key, part);
     for (Live& l : part.live) {
-      if (l.standing) continue;
+      if (l.standing || l.is_field_timer) continue;
       l.until_ms = until;
       adds = adds || part.name.tag != RowTag::string;
       increments = increments || (l.is_total() && !is_item(part.name.tag));

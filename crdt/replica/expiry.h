@@ -34,6 +34,7 @@ void add_timer(const Replica& replica, Delta& delta, uint64_t until_ms, Hlc hlc)
 struct Expired {
   std::optional<Delta> delta;  // the update that removes the expired values, if there are any
   uint64_t next_ms = kNever;   // when to check the key for expired values again
+  bool has_more = false;       // Further fields can be removed at once.
 };
 // Builds the removal of the key's expired values. Requires: no coordinator can still extend their TTL.
 Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot);

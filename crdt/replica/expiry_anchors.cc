@@ -13,7 +13,7 @@ namespace atolldb::crdt {
 namespace {
 
 // choose_anchor() considers at most this many items of a collection.
-constexpr size_t kAnchorSample = 8;
+constexpr size_t kAnchorSample = 8, kExpiredFieldsOfSample = 1'000;
 // may_have_dependents() examines at most this many rows.
 constexpr size_t kRowsSearchedForDependents = 64;
 
@@ -89,7 +89,8 @@ Baseline* baseline_over(Part& part, const Dot& anchor) {
 // total from its start, so the baseline keeps the increment's counter.
 void keep_anchor(const KeyState& key, const Timer& timer, const Dot& anchor, Part& part) {
   const Row stored = key.stored(part.name);
-  if (const Live* value = stored.find(anchor); value == nullptr || value->is_total()) {
+  if (const Live* value = stored.find(anchor);
+      value == nullptr || value->is_total() || value->is_field_timer) {
     Baseline* baseline = baseline_over(part, anchor);
     if (baseline != nullptr && may_have_dependents(key, timer) && !canary(Canary::baseline_without_anchor))
       baseline->anchors.insert(std::ranges::lower_bound(baseline->anchors, anchor.counter), anchor.counter);
@@ -121,9 +122,9 @@ void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope) {
   AnchorChoice choice(own);
   for (const HeldRow& total : key.totals())
     for (const Live& l : total.row.live) choice.consider(total.name, total.row, l);
-  size_t left = kAnchorSample;
+  size_t left = kAnchorSample, expired = 0;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
-    if (!holds_live(bytes)) return true;
+    if (!holds_live(bytes)) return bytes != kExpiredField || ++expired < kExpiredFieldsOfSample;
     const RowName name = name_in(row_key);
     const Row row = decode_stored(name, bytes);
     for (const Live& l : row.live) choice.consider(name, row, l);

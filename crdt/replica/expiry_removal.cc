@@ -7,6 +7,7 @@
 #include "crdt/bits/sketch.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
+#include "crdt/rows/field_index.h"
 
 namespace atolldb::crdt {
 
@@ -21,6 +22,9 @@ constexpr uint64_t kPortionPauseMs = 50;
 // the old format then checks this many items, and a background removal checks kItemsOfRemoval items. The
 // remaining items go when the whole key expires.
 constexpr size_t kItemsOfWrite = 100;
+constexpr size_t kFieldsOfPortion = 256;
+// A hash stays in the expiry index for as long as it has field timers (see index_field_deadline()).
+constexpr uint64_t kLookAtFieldsMs = 86'400'000;
 
 // A clear must list every item that holds a counter total, but an update's size is limited. Returns an update
 // that removes the first kItemsOfRemoval such items of an expired collection, or nothing if fewer are left,
@@ -103,9 +107,11 @@ class Removal {
     take_row(string_row(), string_);
     take_rows(RowTag::total, SIZE_MAX);
     const bool is_whole = from_ms_ == 0 && key_.type() == Type::none;
+    const bool has_all_fields = from_ms_ == 0 && key_.has_item_rows() && take_due_fields();
     if (key_.has_item_rows() && !(is_whole && needs_no_item_records())) {
       const bool has_ended = key_.lifetimes().items_ended_at() != 0;
-      for (const Collection& one : kCollections) take_rows(one.tag, has_ended ? SIZE_MAX : items_max);
+      for (const Collection& one : kCollections)
+        if (one.tag != RowTag::field || !has_all_fields) take_rows(one.tag, has_ended ? SIZE_MAX : items_max);
     }
     if (is_full()) return;
     for (const auto& [name, row] : anchors_) take_row(name, row);
@@ -127,7 +133,7 @@ class Removal {
     if (!removes_any_) return {std::nullopt, next_ms_};
     if (delta_.contexts.empty()) delta_.contexts.push_back(key_.clock());
     sort_parts(delta_.parts);
-    return {std::move(delta_), next_ms_};
+    return {std::move(delta_), next_ms_, has_more_};
   }
 
  private:
@@ -150,18 +156,57 @@ class Removal {
         string_.timers, [&](const Timer& timer) { return timer.scope && timer.scope->anchor_row == name; });
   }
 
+  // Removes a portion of the fields whose own TTL has ended. Returns false if other fields may have expired.
+  bool take_due_fields() {
+    const FieldIndex index(replica_.rows(), key_.prefix());
+    if (index.empty()) return false;
+    std::optional<std::vector<RowId>> due = index.due(to_ms_, kFieldsOfPortion);
+    const std::optional<uint64_t> next_ms = index.next_after(to_ms_);
+    // The time of the next look is rounded, so that several entries of the key in the expiry index become
+    // one.
+    const uint64_t pause_ms = !due || !next_ms || !due->empty() ? kLookAgainMs : kLookAtFieldsMs;
+    next_ms_ = std::min({next_ms_, next_ms.value_or(kNever), (to_ms_ / pause_ms + 2) * pause_ms});
+    if (!due || !next_ms) {
+      key_.note_broken_index();
+      return false;
+    }
+    due_fields_ = std::move(*due);
+    for (const RowId& id : due_fields_) take_item({RowTag::field, id}, key_.stored({RowTag::field, id}));
+    has_more_ = due_fields_.size() >= kFieldsOfPortion / 2;
+    const auto by_key = replica_.counts().first_expiry(replica_, key_.prefix(), RowTag::field);
+    next_ms_ = std::min(next_ms_, by_key.value_or(kNever));
+    return by_key.has_value();
+  }
+
+  void take_item(const RowName& name, Row&& row) {
+    replica_.sweeps().strip(key_.prefix(), name, row);
+    if (is_anchor(name))
+      anchors_.emplace_back(name, std::move(row));
+    else
+      take_row(name, row);
+  }
+
+  // Makes the part remove the timers that the rest of the field does not need, unless their values may still
+  // arrive. A timer beside unexpired totals stays, because it may have to extend increments in flight.
+  void take_field_timers(Row rest, Part& part) const {
+    if (part.extra.empty() && part.baselines.empty() && std::ranges::any_of(rest.live, &Live::is_total))
+      return;
+    const Row stored = rest;
+    std::erase_if(rest.live, [&](const Live& l) { return !l.is_total() && part.extra.contains(l.dot); });
+    row_type(RowTag::field).merge(part, rest);
+    const auto may_arrive = [&](const Dot& named) { return is_awaited(key_, stored, named); };
+    for (const Live& timer : take_idle_timers(rest))
+      if (std::ranges::none_of(names_in(timer), may_arrive)) part.extra.insert(timer.dot);
+  }
+
   void take_rows(RowTag tag, size_t rows_max) {
     const bool has_timers = !key_.lifetimes().timers().empty();
     const auto visit = [&](BytesView row_key, BytesView bytes) {
       if (rows_max-- == 0 || is_full()) return false;
       if (!has_timers && !is_dated(bytes)) return true;
       const RowName name = name_in(row_key);
-      Row row = decode_stored(name, bytes);
-      replica_.sweeps().strip(key_.prefix(), name, row);
-      if (is_anchor(name))
-        anchors_.emplace_back(name, std::move(row));
-      else
-        take_row(name, row);
+      if (tag != RowTag::field || !std::binary_search(due_fields_.begin(), due_fields_.end(), name.id))
+        take_item(name, decode_stored(name, bytes));
       return true;
     };
     key_.walk_stored(tag, std::cref(visit));
@@ -186,6 +231,7 @@ class Removal {
       l.is_total() ? part.raise_baseline(l.dot.actor, {l.dot.counter, l.sum}) : part.extra.insert(l.dot);
       if (expiry.is_concurrent) record_bytes_ += record_expiry(key_, name, row, l, delta_);
     }
+    if (std::ranges::any_of(row.live, &Live::is_field_timer)) take_field_timers(row, part);
     if (part.extra.empty() && !part.baseline && part.baselines.empty()) return;
     removes_any_ = true;
     delta_.parts.push_back(std::move(part));
@@ -229,9 +275,10 @@ class Removal {
   std::optional<Lifetimes> remaining_;  // the timers that survive the removal; set by take_lives()
   // Rows with a timer's anchor go in the last batch, because the timer needs them to expire the other items.
   std::vector<std::pair<RowName, Row>> anchors_;
+  std::vector<RowId> due_fields_;
   uint64_t next_ms_ = kNever;
   size_t record_bytes_ = 0;
-  bool removes_any_ = false, may_be_extended_ = false;
+  bool removes_any_ = false, may_be_extended_ = false, has_more_ = false;
 };
 
 }  // namespace

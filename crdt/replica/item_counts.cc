@@ -4,6 +4,7 @@
 
 #include "crdt/encoding/wire.h"
 #include "crdt/replica/replica.h"
+#include "crdt/rows/field_index.h"
 
 namespace atolldb::crdt {
 
@@ -72,10 +73,15 @@ bool extends_all(const Lifetimes& of_key, uint64_t first_deadline) {
   });
 }
 
+bool has_due_fields(const Replica& replica, BytesView prefix) {
+  return FieldIndex(replica.rows(), prefix).next_after(0).value_or(0) <= replica.time();
+}
+
 }  // namespace
 
 void ItemCounts::Count::add(const Row& row) {
   items += row.live.empty() ? 0 : 1;
+  may_have_field_ttls = may_have_field_ttls || any_field_ttl(row.live);
   first_deadline = std::min(first_deadline, row.first_deadline());
   // No timer extends a superseded value, which therefore counts as expired before all timers.
   if (std::ranges::any_of(row.live, &Live::superseded)) first_deadline = 0;
@@ -89,13 +95,31 @@ std::optional<uint64_t> ItemCounts::count(const Replica& replica, BytesView pref
   if (has_passed_timer && !extends_all(of_key(), kNever)) {
     const std::shared_ptr<NewLife> life = new_life(replica, prefix, tag);
     if (life == nullptr || !life->is_exact(of_key())) return std::nullopt;
+    if (tag == RowTag::field && has_due_fields(replica, prefix)) return std::nullopt;
     replica.read_time().note_passed(life->from_ms());
     return life->size();
   }
   const Bytes collection = tag_begin(prefix, tag);
   const Count count = complete_count(replica, collection);
   if (!none_has_expired(replica, collection, count)) return std::nullopt;
-  return static_cast<uint64_t>(count.items);
+  const auto items = static_cast<uint64_t>(count.items);
+  if (!count.may_have_field_ttls || !replica.dated()) return items;
+  if (replica.sweeps().find(prefix) != nullptr)
+    return has_due_fields(replica, prefix) ? std::nullopt : std::optional(items);
+  const std::optional<FieldIndex::Absent> absent = FieldIndex(replica.rows(), prefix).absent(replica.time());
+  if (!absent || absent->fields > items) return std::nullopt;
+  replica.read_time().note_passed(absent->latest_ms);
+  return items - absent->fields;
+}
+
+std::optional<uint64_t> ItemCounts::first_expiry(const Replica& replica, BytesView prefix, RowTag tag) {
+  const Count count = complete_count(replica, tag_begin(prefix, tag));
+  const Lifetimes& of_key = replica.read_time().lifetimes(replica, prefix);
+  const Live earliest{.dot = {{}, 1}, .until_ms = count.first_deadline};
+  uint64_t first_ms = of_key.expiry_of(tag, {}, earliest).until_ms;
+  for (const Timer& timer : of_key.timers())
+    if (timer.of_items) first_ms = std::min(first_ms, timer.until_ms);
+  return of_key.has_passed(first_ms) ? std::nullopt : std::optional(first_ms);
 }
 
 std::shared_ptr<NewLife> ItemCounts::new_life(const Replica& replica, BytesView prefix, RowTag tag) {
@@ -209,8 +233,10 @@ ItemCounts::Count ItemCounts::complete_count(const Replica& replica, BytesView c
   }
   if (count.stage == Stage::relative) {
     const Count stored = base_->counts().complete_count(*base_, collection);
-    count = {Stage::complete, count.items + stored.items,
-             std::min(count.first_deadline, stored.first_deadline)};
+    count = {.stage = Stage::complete,
+             .items = count.items + stored.items,
+             .first_deadline = std::min(count.first_deadline, stored.first_deadline),
+             .may_have_field_ttls = count.may_have_field_ttls || stored.may_have_field_ttls};
   } else {
     advance(replica, collection, count, SIZE_MAX);
     // Building the ItemWrites summary takes a second walk, which is worthwhile only for a small collection.
@@ -424,8 +450,9 @@ Status ItemCounts::restore(const Replica& replica, BytesView bytes) {
   for (size_t i = 0; i < fields && reader.ok(); i += kCountFields) {
     const BytesView collection = reader.bin();
     if (!is_collection_of(replica.partition(), collection)) reader.fail("a count of no collection here");
-    const Count count{reader.boolean() ? Stage::complete : Stage::counting,
-                      static_cast<int64_t>(reader.uint(INT64_MAX)), reader.uint(), reader.boolean()};
+    Count count{reader.boolean() ? Stage::complete : Stage::counting,
+                static_cast<int64_t>(reader.uint(INT64_MAX)), reader.uint(), reader.boolean()};
+    count.may_have_field_ttls = reader.ok() && tag_of(collection) == RowTag::field;
     if (count.stage == Stage::complete)
       read.counts_.emplace(collection, count);
     else

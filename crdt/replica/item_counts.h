@@ -36,6 +36,9 @@ class ItemCounts {
   // count is not complete yet, this call completes it.
   std::optional<uint64_t> count(const Replica& replica, BytesView prefix, RowTag tag);
 
+  // Returns a time before which the key's TTLs end no item, or nothing if they may have ended one already.
+  std::optional<uint64_t> first_expiry(const Replica& replica, BytesView prefix, RowTag tag);
+
   // Returns the index of what was written to a large collection since its latest passed timer, or null. The
   // index is built on demand, which takes a walk over the rows if such writes exist already. A draft
   // indexes small collections, too, because a script pays for each row that it reads.
@@ -96,6 +99,7 @@ class ItemCounts {
     Bytes cursor = {};                   // while counting: the key of the last row that is included
     // Describes the rows that are included, if it is not null. Checkpoints do not keep it.
     std::shared_ptr<ItemWrites> writes = {};
+    bool may_have_field_ttls = false;
 
     void add(const Row& row);
   };

@@ -5,6 +5,7 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
 #include "crdt/replica/replica.h"
+#include "crdt/rows/field_ttls.h"
 
 namespace atolldb::crdt {
 
@@ -38,7 +39,9 @@ void KeyRows::walk_range(RowTag tag, BytesView after, const Rows::Visitor& visit
     if (plain && !is_dated(bytes)) return visit(key, bytes);
     const RowName item = name_in(key);
     Row row = decode_stored(item, bytes);
+    const bool has_own_ttl = any_field_ttl(row.live);
     if (!strip(item, row)) return visit(key, bytes);
+    if (has_own_ttl && row.live.empty()) return visit(key, kExpiredField);
     return row.empty() || visit(key, encode(row, item));
   };
   Bytes bytes;
@@ -78,7 +81,14 @@ void KeyRows::walk_items_back(RowTag tag, const Rows::Visitor& visit) const {
 
 bool KeyRows::has_items(RowTag tag) const {
   bool found = false;
-  const auto visit = [&](BytesView, BytesView bytes) { return !(found = holds_live(bytes)); };
+  size_t expired = 0;
+  const auto visit = [&](BytesView, BytesView bytes) {
+    return bytes == kExpiredField ? ++expired != kExpiredFieldsSearched : !(found = holds_live(bytes));
+  };
+  walk_items(tag, {}, std::cref(visit));
+  if (expired < kExpiredFieldsSearched) return found;
+  if (const std::optional<uint64_t> known = replica_.counts().count(replica_, prefix_, tag))
+    return *known > 0;
   walk_items(tag, {}, std::cref(visit));
   return found;
 }

@@ -17,6 +17,12 @@ namespace atolldb::crdt {
 
 class Replica;
 
+// A walk shows this empty row in place of each expired field that has a TTL of its own. Such fields stay
+// while a region is away, so a visitor may count them and stop.
+inline constexpr BytesView kExpiredField("\x95\x01\x00\x90\xc0\x90", 6);
+// After so many of them, a search for any live field consults the hash's count.
+inline constexpr size_t kExpiredFieldsSearched = 16;
+
 class KeyRows {
  public:
   // Both arguments must outlive the object. Requires: the key passes check_key(), and is in this partition.

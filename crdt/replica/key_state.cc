@@ -100,7 +100,9 @@ uint64_t KeyState::deadline() const {
   const bool may_outlive = lifetimes().items_may_outlive();
   size_t left = may_outlive ? kItemsSearchedForTtl : 1;
   uint64_t latest = 0;
+  size_t expired = 0;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
+    if (bytes == kExpiredField) return ++expired != kExpiredFieldsSearched;
     const RowName item = name_in(row_key);
     Row row = decode_stored(item, bytes);
     strip(item, row);  // This also applies the timers to each dot's expiry time.
@@ -110,6 +112,12 @@ uint64_t KeyState::deadline() const {
     return latest < last || (left > 0 && latest != kNever);
   };
   walk_items(first_collection_->tag, {}, std::cref(visit));
+  if (expired == kExpiredFieldsSearched) {
+    if (replica_.counts().first_expiry(replica_, prefix_, RowTag::field) == last)
+      latest = std::max(latest, last);
+    else
+      walk_items(RowTag::field, {}, std::cref(visit));
+  }
   // A coordinator whose clock is ahead may have seen the key expire, and added items with a later expiry
   // time. Here, the key still expires with its timer.
   return may_outlive ? latest : std::min(latest, last);

@@ -20,8 +20,9 @@ bool is_rare_sample(BytesView row_key) {
 }
 
 bool must_be_named(const Row& row) {
-  return !row.empty() && (row.live.size() != 1 || row.live.front().is_total() || !row.context.empty() ||
-                          !row.baselines.empty());
+  return !row.empty() &&
+         (std::ranges::count(row.live, false, &Live::is_field_timer) != 1 ||
+          std::ranges::any_of(row.live, &Live::is_total) || !row.context.empty() || !row.baselines.empty());
 }
 
 }  // namespace

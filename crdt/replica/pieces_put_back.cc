@@ -21,6 +21,8 @@ constexpr uint64_t kStampAheadMaxMs = uint64_t{24} * 3'600'000;
 Status check_piece(const Piece& piece) {
   if (Status checked = check_key(piece.key); !checked) return checked;
   if (piece.state != Piece::State::shown) return {Errc::invalid, "hidden and lost values cannot be put back"};
+  if (piece.kind != Piece::Kind::map && has_field_ttls(piece))
+    return {Errc::invalid, "only the fields of a hash can have TTLs of their own"};
   const size_t items_max = piece.kind == Piece::Kind::string ? 1 : kPieceItemsMax;
   if (piece.items.empty() || piece.items.size() > items_max)
     return {Errc::invalid, "found " + std::to_string(piece.items.size()) + " items, expected 1 to " +
@@ -44,7 +46,9 @@ Result<Hlc> stamp_of(const PieceValue& value, const PutBack& put, Hlc now) {
 // Each value keeps its timestamp (rule 1), raised if needed so that siblings keep their order under new dots.
 Result<std::vector<Live>> values_of(PieceItem& item, const PutBack& put, const Dot& dot, Hlc now) {
   std::vector<Live> out(std::max<size_t>(1, item.values.size()),
-                        {.dot = dot, .until_ms = from_piece_time(put.piece.until_ms)});
+                        {.dot = dot,
+                         .until_ms = from_piece_time(put.piece.until_ms),
+                         .field_until_ms = from_piece_time(item.until_ms)});
   for (size_t i = item.values.size(); i-- > 0;) {
     const Result<Hlc> stamp = stamp_of(item.values[i], put, now);
     if (!stamp) return stamp.error();
@@ -53,7 +57,7 @@ Result<std::vector<Live>> values_of(PieceItem& item, const PutBack& put, const D
     if (i > 0 && put.piece.kind == Piece::Kind::string)
       out[i].until_ms = from_piece_time(item.values[i].until_ms);
   }
-  std::erase_if(out, [&](const Live& l) { return l.until_ms <= now.wall_ms(); });
+  std::erase_if(out, [&](const Live& l) { return std::min(l.until_ms, l.field_until_ms) <= now.wall_ms(); });
   return out;
 }
 
@@ -130,7 +134,9 @@ class PutBackUpdate {
   bool reads_alike(const WantedItem& wanted) const {
     Row row = piece_type(type_).held(key_, wanted.row);
     if (row.live.empty()) return false;
-    const auto values = piece_type(type_).content_of(std::move(row), key_.name()).item.values;
+    const PieceItem item = piece_type(type_).content_of(std::move(row), key_.name()).item;
+    if (from_piece_time(item.until_ms) != wanted.values.front().field_until_ms) return false;
+    const std::vector<PieceValue>& values = item.values;
     if (values.empty()) return true;  // A member of a set has no value to compare.
     if (!std::ranges::equal(values, wanted.values, {}, &PieceValue::value, &Live::value)) return false;
     for (size_t i = 1; i < values.size() && type_ == Type::string; ++i)

@@ -6,6 +6,7 @@
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/key_state.h"
+#include "crdt/rows/field_ttls.h"
 
 namespace atolldb::crdt {
 
@@ -192,6 +193,7 @@ std::optional<Type> Replica::type_by(const RowKeyParts& row, BytesView bytes) {
     return Type::none;
   }
   Row decoded = decode_stored(row.name, bytes);
+  if (any_field_ttl(decoded.live)) return std::nullopt;  // Very many expired fields may follow.
   if (tag == RowTag::string) time_.enter_key(*this, row.prefix, decoded);
   time_.strip(*this, row.prefix, row.name, decoded);
   return decoded.live.empty() ? Type::none : type_of(tag);

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "crdt/replica/replica.h"
+#include "crdt/rows/field_ttls.h"
 #include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
@@ -188,7 +189,7 @@ bool Replica::repair_rows(uint32_t leaf, const DotSet& clock, bool whole,
     if (one.row.empty()) continue;
     if (!one.row.context.empty()) waiting_.wait_for_last(one.key, one.row.context);
     tell_checks(one.key, one.own, one.digest);
-    if (const uint64_t first = one.row.first_deadline(); first != kNever) {
+    if (const uint64_t first = any_field_ttl(one.row.live) ? 1 : one.row.first_deadline(); first != kNever) {
       rows_.note_deadline(parse_row_key(one.key)->prefix, first);
       time_.note_dated();
     }

@@ -8,6 +8,7 @@
 #include "crdt/causality/restrict.h"
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/replica.h"
+#include "crdt/rows/field_index.h"
 #include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
@@ -116,10 +117,26 @@ void merge_timers(HeldRow& held, const Part& part, const Seen& seen,
   }
 }
 
+void note_stored_times(HeldRow& held) {
+  held.first_deadline = held.row.first_deadline();
+  if (const std::optional<FieldTimes> times = field_times(held.row)) held.first_field_ms = times->first_ms;
+}
+
+// Only the field that is due first gives its hash an entry in the expiry index. A hash has an entry even if
+// all of its timers are those of HPERSIST, because a restarted replica learns from the index that it has
+// timers.
+void index_field_deadline(Rows& rows, BytesView prefix, const HeldRow& held) {
+  const std::optional<FieldTimes> times = field_times(held.row);
+  if (!times || (held.first_field_ms != 0 && held.first_field_ms <= times->first_ms)) return;
+  if (FieldIndex(rows, prefix).next_after(0).value_or(kNever) >= times->first_ms)
+    rows.note_deadline(prefix, times->first_ms == kNever ? 1 : times->first_ms);
+}
+
 // Adds the key to the expiry index if the row's earliest expiry time has become earlier. The time 1 requests
 // an immediate check of a row that has too many timers, or timers without values.
 void index_deadline(Rows& rows, BytesView prefix, const HeldRow& held) {
   if (canary(Canary::deadline_not_indexed)) return;
+  if (held.name.tag == RowTag::field) index_field_deadline(rows, prefix, held);
   const uint64_t first = held.row.first_deadline();
   if (first < held.first_deadline) rows.note_deadline(prefix, first);
   const bool has_many_lives = held.row.timers.size() > 2 * kExpiredLivesKept;
@@ -137,7 +154,7 @@ HeldRow held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, b
   held.row_key = row_key;
   held.digest = digest_of_row(row_key, parts.name.tag, bytes);
   held.context_before = held.row.context;
-  if (is_dated(bytes)) held.first_deadline = held.row.first_deadline();
+  if (is_dated(bytes)) note_stored_times(held);
   held.old_baselines = old_baselines(held.row);
   return held;
 }
@@ -172,7 +189,7 @@ HeldRow Replica::hold(const At& at, const RowName& name) const {
   held.row = decode_stored(name, bytes);
   held.digest = digest_of_row(held.row_key, name.tag, bytes);
   held.context_before = held.row.context;
-  if (is_dated(bytes)) held.first_deadline = held.row.first_deadline();
+  if (is_dated(bytes)) note_stored_times(held);
   held.old_baselines = old_baselines(held.row);
   held.changed = sweeps_.strip(at.prefix, name, held.row);
   return held;
@@ -328,7 +345,9 @@ void Replica::store(const At& at, HeldRow& held) {
     counts_.note_change(*this, {held.row_key, row, held.digest.has_value(), held.first_deadline});
   if (is_item_with_value(held.name.tag) && !(held.present && canary(Canary::changed_field_not_named)))
     named_.note_change(held.row_key, row, held.present);
-  if (is_sorted_item(held.name.tag)) sort_indexes_.note_change(rows_, held.row_key, row, held.present);
+  if (is_sorted_item(held.name.tag) ||
+      (held.name.tag == RowTag::field && (held.first_field_ms != 0 || any_field_ttl(row.live))))
+    sort_indexes_.note_change(rows_, held.row_key, row, held.present);
   digests_.account_idle(at.leaf, held.row_key, held.old_baselines, old_baselines(row));
   note_item(rows_, at.prefix, held.name, held.present, row);
   if (!sweeps_.empty() && is_item(held.name.tag)) sweeps_.note_item(at.prefix, held.name, !row.live.empty());

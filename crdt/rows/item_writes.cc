@@ -21,6 +21,7 @@ bool ItemWrites::Bound::is_seen_by(const TimerScope& scope) const {
 
 // An actor usually has two bounds: one for its values from before the key had a TTL, and one for the others.
 void ItemWrites::add(const Live& l) {
+  if (l.is_field_timer) return;
   renewed_ms = std::max(renewed_ms, l.renewed_ms);
   const Bound added{l.dot, l.until_ms};
   if (!is_complete || std::ranges::any_of(bounds, [&](const Bound& bound) { return covers(bound, added); }))

@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/bits/sketch.h"
+#include "crdt/rows/field_ttls.h"
 
 namespace atolldb::crdt {
 
@@ -165,7 +166,7 @@ uint64_t Lifetimes::end_of_sketch(const Row& string, uint64_t until_ms) const {
 
 // If the TTL of an earlier life turns out to have been extended, the key had not expired. All later
 // increments then count on top of that life, and last at least as long.
-Lifetimes::Expiry Lifetimes::expiry_of(RowTag tag, const Row& row, const Live& l) const {
+Lifetimes::Expiry Lifetimes::expiry_by_key(RowTag tag, const Row& row, const Live& l) const {
   Expiry out = expiry_of_value(tag, l);
   if (tag == RowTag::string && row.live.size() + timers_.size() > 1 && is_sketch(l.value))
     out.until_ms = end_of_sketch(row, out.until_ms);
@@ -177,13 +178,25 @@ Lifetimes::Expiry Lifetimes::expiry_of(RowTag tag, const Row& row, const Live& l
     const Live then{.dot = {l.dot.actor, earlier.counter},
                     .until_ms = earlier.until_ms,
                     .renewed_ms = earlier.until_ms - 1};
-    const uint64_t until_ms = expiry_of_value(tag, then).until_ms;
-    out.until_ms = std::max(out.until_ms, until_ms);
+    const uint64_t until_ms =
+        earlier.by_field_ttl ? field_deadline(row, l, earlier) : expiry_of_value(tag, then).until_ms;
+    if (!earlier.by_field_ttl) out.until_ms = std::max(out.until_ms, until_ms);
     is_extended = is_extended || until_ms > now_ms_;
     if (is_extended) continue;
     out.expired_sum = Baseline{earlier.counter, earlier.sum};
     out.expired_sum_ms = std::max(out.expired_sum_ms, until_ms);
   }
+  return out;
+}
+
+// A field timer is no value, and never expires by itself.
+Lifetimes::Expiry Lifetimes::expiry_of(RowTag tag, const Row& row, const Live& l) const {
+  Expiry out = l.is_field_timer ? Expiry() : expiry_by_key(tag, row, l);
+  out.of_key_ms = out.until_ms;
+  if (tag != RowTag::field || l.is_field_timer) return out;
+  out.of_field_ms = field_deadline(row, l);
+  out.is_concurrent = out.is_concurrent && out.of_key_ms < out.of_field_ms;
+  out.until_ms = std::min(out.of_key_ms, out.of_field_ms);
   return out;
 }
 
@@ -246,7 +259,8 @@ bool Lifetimes::strip(const RowName& name, Row& row, const DotSet& clock) {
   row.timers.clear();
   for (Live& l : row.live) {
     const Expiry expiry = expiry_of(name.tag, row, l);
-    l.until_ms = expiry.until_ms;
+    l.until_ms = expiry.of_key_ms;
+    if (!l.is_field_timer) l.field_until_ms = expiry.of_field_ms;
     if (l.earlier.empty()) continue;
     changed = true;
     passed_ = std::max(passed_, expiry.expired_sum_ms);
@@ -255,8 +269,9 @@ bool Lifetimes::strip(const RowName& name, Row& row, const DotSet& clock) {
     std::erase_if(l.earlier, [&](const EarlierSum& earlier) { return !is_removed(earlier, baseline); });
   }
   const auto has_expired = [&](const Live& l) {
-    if (l.until_ms > now_ms_) return false;
-    passed_ = std::max(passed_, l.until_ms);
+    const uint64_t until_ms = l.is_field_timer ? 0 : std::min(l.until_ms, l.field_until_ms);
+    if (until_ms > now_ms_) return false;
+    passed_ = std::max(passed_, until_ms);
     if (l.is_total())
       raise_baseline(name.tag, row, l.dot.actor, {l.dot.counter, l.sum});
     else

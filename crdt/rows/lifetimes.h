@@ -56,6 +56,8 @@ class Lifetimes {
     // A total can include increments from earlier lives. These fields give their sum and their expiry time.
     std::optional<Baseline> expired_sum = {};
     uint64_t expired_sum_ms = 0;
+    // `until_ms` is the earlier of these times, which the TTLs of the key and of the field give.
+    uint64_t of_key_ms = kNever, of_field_ms = kNever;
   };
   // `l` is a live dot of the stored row.
   Expiry expiry_of(RowTag tag, const Row& row, const Live& l) const;
@@ -82,6 +84,7 @@ class Lifetimes {
   Reach reach(size_t timer, RowTag tag, const Live& l) const;
   std::optional<Expiry> latest_timer(RowTag tag, const Live& l, uint64_t shortened_to_ms) const;
   std::optional<Expiry> given_by_timers(RowTag tag, const Live& l) const;
+  Expiry expiry_by_key(RowTag tag, const Row& row, const Live& l) const;
   Expiry expiry_of_value(RowTag tag, const Live& l) const;
   uint64_t end_of_sketch(const Row& string, uint64_t until_ms) const;
 

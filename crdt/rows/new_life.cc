@@ -41,6 +41,7 @@ NewLife::NewLife(std::shared_ptr<NewLife> base)
 // -- Writing
 
 bool NewLife::is_new(const Live& l) const {
+  if (l.is_field_timer) return false;
   return l.renewed_ms >= from_ms_ || (seen_ && l.until_ms > from_ms_ && !seen_->contains(l.dot));
 }
 

@@ -140,7 +140,8 @@ uint64_t Row::first_deadline() const {
   for (const Live& l : live) {
     out = std::min(out, l.until_ms);
     for (const EarlierSum& earlier : l.earlier)
-      if (const auto removed = baseline_of(l.dot.actor); !removed || removed->counter < earlier.counter)
+      if (const auto removed = baseline_of(l.dot.actor);
+          !earlier.by_field_ttl && (!removed || removed->counter < earlier.counter))
         out = std::min(out, earlier.until_ms);
   }
   for (const Timer& timer : timers) out = std::min(out, timer.until_ms);

@@ -32,6 +32,7 @@ struct EarlierSum {
   uint64_t counter = 0;
   Int128 sum = 0;
   uint64_t until_ms = 0;
+  bool by_field_ttl = false;  // The TTL of the field has ended the sum, and not that of the key.
   friend bool operator==(const EarlierSum&, const EarlierSum&) = default;
 };
 
@@ -49,6 +50,8 @@ struct Live {
   // No timer extends it. A delta carries such a value under the value's own dot.
   bool superseded = false;
   ScoreBound bound = ScoreBound::none;
+  // A field stores each HEXPIRE or HPERSIST like a sibling, which no reader sees (field_ttls.h).
+  bool is_field_timer = false;
   Hlc hlc;                     // of a sibling
   Bytes value;                 // of a sibling
   uint64_t started = 0;        // of a total: the counter it started at
@@ -58,6 +61,7 @@ struct Live {
   // that end by this time do not apply to the value.
   uint64_t renewed_ms = 0;
   std::vector<EarlierSum> earlier = {};  // of a total that continues expired totals; the oldest comes first
+  uint64_t field_until_ms = kNever;  // the expiry time of its field, whereas `until_ms` is that of its key
   bool is_total() const { return started > 0; }
   // Whether a delta's part adds the value, as opposed to keeping an older one.
   bool is_added() const { return !standing && !superseded; }
@@ -160,7 +164,7 @@ struct Row {
   bool empty() const {
     return live.empty() && !baseline && baselines.empty() && context.empty() && timers.empty();
   }
-  // The first of the deadlines that it has, or kNever.
+  // Returns the earliest expiry time that the row has from its key, or kNever.
   uint64_t first_deadline() const;
   const Live* find(const Dot& dot) const;
   // Returns the baseline of the actor's total, in a row of either kind.

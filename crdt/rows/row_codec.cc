@@ -46,23 +46,36 @@ Timer read_timer(Reader& reader) {
 bool has_scope(const Timer& timer) { return timer.scope.has_value(); }
 
 void write_life(Writer& writer, const Live& l) {
-  writer.array(1 + kEarlierSumFields * l.earlier.size());
+  const bool has_field_time = l.is_field_timer || l.field_until_ms != kNever;
+  writer.array((has_field_time ? 2 : 1) + kEarlierSumFields * l.earlier.size());
   writer.uint(l.renewed_ms);
+  if (has_field_time) write_deadline(writer, l.field_until_ms, l.is_field_timer);
   for (const EarlierSum& earlier : l.earlier) {
     writer.uint(earlier.counter);
     writer.int128(earlier.sum);
-    writer.uint(earlier.until_ms);
+    write_deadline(writer, earlier.until_ms, earlier.by_field_ttl);
   }
+}
+
+void read_field_time(Reader& reader, Live& l) {
+  const uint64_t coded = reader.uint(kDeadlineMax | kTimedBit);
+  l.is_field_timer = (coded & kTimedBit) != 0;
+  l.field_until_ms = (coded & kDeadlineMax) == 0 ? kNever : coded & kDeadlineMax;
+  if (coded == 0 || (l.is_field_timer && (l.is_total() || l.superseded || l.value.size() % kDotBytes != 0)))
+    reader.fail("an invalid TTL of a field");
 }
 
 void read_life(Reader& reader, Live& l) {
   const size_t fields = reader.array();
-  if (fields % kEarlierSumFields != 1)
-    reader.fail("a value's life has a time, and three fields for each sum");
+  if (fields % kEarlierSumFields == 0)
+    reader.fail("a value's life has one or two times, and three fields for each sum");
   l.renewed_ms = reader.uint(kDeadlineMax);
-  for (size_t i = 1; i < fields && reader.ok(); i += kEarlierSumFields) {
+  if (fields % kEarlierSumFields == 2) read_field_time(reader, l);
+  for (size_t i = fields % kEarlierSumFields; i < fields && reader.ok(); i += kEarlierSumFields) {
     const uint64_t lowest = l.earlier.empty() ? l.started : l.earlier.back().counter + 1;
-    const EarlierSum earlier{reader.uint(kDotCounterMax), reader.int128(), reader.uint(kDeadlineMax)};
+    EarlierSum earlier{reader.uint(kDotCounterMax), reader.int128(), reader.uint(kDeadlineMax | kTimedBit)};
+    earlier.by_field_ttl = (earlier.until_ms & kTimedBit) != 0;
+    earlier.until_ms &= kDeadlineMax;
     if (!l.is_total() || earlier.counter < lowest || earlier.counter >= l.dot.counter ||
         earlier.until_ms == 0)
       reader.fail("an earlier sum that is not of its total");
@@ -110,7 +123,7 @@ bool read_lives(Reader& reader, std::vector<Live>& live, std::vector<Timer>& tim
   for (Live& l : live)
     if (!l.standing) read_life(reader, l);
   for (Timer& timer : timers) timer.scope = read_scope(reader);
-  return std::ranges::any_of(live, is_of_later_life) || std::ranges::any_of(timers, has_scope);
+  return std::ranges::any_of(live, has_life_fields) || std::ranges::any_of(timers, has_scope);
 }
 
 // Returns what is wrong, or nullptr.
@@ -140,6 +153,7 @@ const char* take_deadlines(BytesView bytes, RowTag tag, std::vector<Live>& live,
   }
   const bool has_lives = sections == 3 && read_lives(reader, live, timers);
   if (!reader.done() || has_lives != (sections == 3)) return "deadlines that cannot be read";
+  if (has_lives && tag != RowTag::field && any_field_ttl(live)) return "the TTL of a field outside a hash";
   return any || has_lives || !timers.empty() ? nullptr : "deadlines that say nothing";
 }
 
@@ -149,7 +163,7 @@ void Deadlines::write(Writer& writer) const {
   const auto of_value = [](const Live& l) { return !l.standing; };
   const bool own = std::ranges::any_of(live_, [](const Live& l) { return l.until_ms != kNever || l.timed; });
   const bool has_lives =
-      std::ranges::any_of(live_, is_of_later_life) || std::ranges::any_of(timers_, has_scope);
+      std::ranges::any_of(live_, has_life_fields) || std::ranges::any_of(timers_, has_scope);
   const auto values = static_cast<size_t>(std::ranges::count_if(live_, of_value));
   writer.array(has_lives ? 3 : 2);
   writer.array(own ? values : 0);

@@ -6,14 +6,19 @@
 
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/wire.h"
+#include "crdt/rows/field_ttls.h"
 #include "crdt/rows/row.h"
 
 namespace atolldb::crdt {
 
-// Set in the encoded deadline of a string's sibling that is Live::timed, and of a Live::superseded item.
+// Set in the encoded deadline of a string's sibling that is Live::timed, and of a Live::superseded item. It
+// also marks a field timer, and an earlier sum that the TTL of its field has ended.
 inline constexpr uint64_t kTimedBit = kDeadlineMax + 1;
 
-inline bool is_of_later_life(const Live& l) { return l.renewed_ms != 0 || !l.earlier.empty(); }
+// Whether the value needs the third field of the deadlines.
+inline bool has_life_fields(const Live& l) {
+  return l.renewed_ms != 0 || !l.earlier.empty() || has_field_ttl(l);
+}
 
 // The deadlines of what is live, in its order, and the timers of a string row.
 class Deadlines {
@@ -22,7 +27,7 @@ class Deadlines {
   bool any() const {
     if (!timers_.empty()) return true;
     for (const Live& l : live_)
-      if (l.until_ms != kNever || l.timed || is_of_later_life(l)) return true;
+      if (l.until_ms != kNever || l.timed || has_life_fields(l)) return true;
     return false;
   }
   void write(Writer& writer) const;

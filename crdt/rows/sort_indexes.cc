@@ -4,14 +4,16 @@
 #include <map>
 
 #include "crdt/base/canary.h"
+#include "crdt/rows/field_index.h"
 #include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
 
 namespace {
 
-std::optional<Bytes> sort_key_of(RowTag tag, const Row& row) {
-  return row.live.empty() ? std::nullopt : std::optional(row_type(tag).sort_key(row));
+IndexEntries index_entries(const RowName& name, const Row& row) {
+  if (name.tag == RowTag::field) return FieldIndex::entries_of(name.id, row);
+  return {row.live.empty() ? Bytes() : row_type(name.tag).sort_key(row), Bytes()};
 }
 
 // Rebuilds the index of each sorted collection that has rows with `from` <= key < `to`.
@@ -19,10 +21,11 @@ void index_rows(Rows& rows, BytesView from, BytesView to) {
   std::map<std::pair<Bytes, RowTag>, std::vector<Bytes>> collections;
   const auto collect = [&](BytesView key, BytesView bytes) {
     const std::optional<RowKeyParts> parts = parse_row_key(key);
-    if (!parts || !is_sorted_item(parts->name.tag)) return true;
+    if (!parts || !(is_sorted_item(parts->name.tag) || (parts->name.tag == RowTag::field && is_dated(bytes))))
+      return true;
     std::vector<Bytes>& sort_keys = collections[{Bytes(parts->prefix), parts->name.tag}];
-    if (auto sort_key = sort_key_of(parts->name.tag, decode_stored(parts->name, bytes)))
-      sort_keys.push_back(std::move(*sort_key));
+    for (Bytes& entry : index_entries(parts->name, decode_stored(parts->name, bytes)))
+      if (!entry.empty()) sort_keys.push_back(std::move(entry));
     return true;
   };
   rows.walk(from, to, std::cref(collect));
@@ -42,13 +45,19 @@ SortTree SortIndexes::tree_of(Rows& rows, BytesView prefix, RowTag tag) {
 void SortIndexes::note_change(Rows& rows, BytesView row_key, const Row& row, bool was_stored) {
   const RowName name = name_in(row_key);
   const BytesView prefix = row_key.substr(0, row_key.size() - 1 - sizeof(RowId));
-  std::optional<Bytes> before;
+  IndexEntries before;
   if (Bytes stored; was_stored && rows.get(row_key, stored))
-    before = sort_key_of(name.tag, decode_stored(name, stored));
-  const std::optional<Bytes> after = sort_key_of(name.tag, row);
-  if (before == after || (before && after && canary(Canary::index_keeps_old_score))) return;
+    before = index_entries(name, decode_stored(name, stored));
+  const IndexEntries after = index_entries(name, row);
+  if (before == after || (!before[0].empty() && !after[0].empty() && canary(Canary::index_keeps_old_score)))
+    return;
   SortTree tree = tree_of(rows, prefix, name.tag);
-  const auto change = [&] { return (!before || tree.erase(*before)) && (!after || tree.insert(*after)); };
+  const auto change = [&] {
+    return std::ranges::all_of(before,
+                               [&](const Bytes& entry) { return entry.empty() || tree.erase(entry); }) &&
+           std::ranges::all_of(after,
+                               [&](const Bytes& entry) { return entry.empty() || tree.insert(entry); });
+  };
   const bool is_broken = !broken_.empty() && broken_.erase(Bytes(prefix)) > 0;
   if (!is_broken && change()) return;
   tree.assign({});

@@ -6,7 +6,7 @@
 // Invariant: a key's index holds RowType::sort_key() of each *stored* row of the collection that has a live
 // dot. It knows nothing of expiry or of clears in steps, so KeyRows::sort_index() decides whether a read may
 // use it. Replica::store() reports each change of such a row. Whatever else changes rows rebuilds the
-// indexes.
+// indexes. A hash whose fields have TTLs has an index, too (field_index.h).
 
 #include <set>
 

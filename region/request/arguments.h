@@ -59,8 +59,10 @@ using DatabasePlusOne = Number<Op::dump>;
 // This is `scard`, `hlen`, `zcard` or `llen`. The key is deleted only if it has that operation's type.
 using OnlyTypeOf = Choice<Op{UINT8_MAX}, Op::del>;
 // These two are sets of the public flags that begin with kIfNone, and with kOnlyNew.
-using TtlConditions = Number<Op::expire, Op::getex>;
+using TtlConditions = Number<Op::expire, Op::getex, Op::hexpire>;
 using ZaddOptions = Number<Op::zadd, Op::zadd_if>;
+using IfNoField = Flag<1, Op::hsetex>;
+using IfAllFields = Flag<2, Op::hsetex>;
 using Descending = Flag<kDescending, Op::zrange, Op::zrank>;
 // The page has up to kWholeRangeBytes, and a larger range is refused. Older nodes ignore this flag.
 using InOnePage = Flag<2, Op::zrange>;

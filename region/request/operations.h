@@ -95,6 +95,8 @@ inline constexpr uint32_t kOnStringBytes = 1U << 27;
 inline constexpr uint32_t kResetsTtl = 1U << 8;
 // The handler writes the key's TTL itself.
 inline constexpr uint32_t kChangesTtl = 1U << 9;
+// Request::expiry applies to the fields that the write names, and not to its key.
+inline constexpr uint32_t kExpiresFields = 1U << 22;
 inline constexpr uint32_t kScript = 1U << 10;
 inline constexpr uint32_t kTransaction = 1U << 11;
 // The write depends on the order of the key's items. It carries the verdict that the key was unchanged, and
@@ -123,6 +125,7 @@ inline constexpr uint32_t kReadsPartition = 1U << 17;
 
 inline constexpr const char* kSortedSets = "sorted sets can be used";
 inline constexpr const char* kBitmaps = "bitmaps and HyperLogLogs can be used";
+inline constexpr const char* kFieldTtls = "the TTLs of hash fields, and HGETDEL, can be used";
 inline constexpr const char* kDecimals = "decimal increments can be used";
 inline constexpr const char* kRangeArgs = "a range consists of its kind and two bounds; found {} arguments";
 inline constexpr const char* kTransactions = "transactions run as one update, and keys can be watched,";

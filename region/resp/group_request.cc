@@ -23,8 +23,8 @@ constexpr size_t kLargeValuesMax = region::kTransactionReplyBytesMax / (16U << 2
 
 // DEL and UNLINK are listed, because the deletion of a hash reads all of its values.
 bool reads_values(const Command& command) {
-  return is_named(command,
-                  {"del", "unlink", "get", "getdel", "getex", "getrange", "getset", "hget", "hmget", "mget"});
+  return is_named(command, {"del", "unlink", "get", "getdel", "getex", "getrange", "getset", "hget",
+                            "hgetdel", "hgetex", "hmget", "mget"});
 }
 
 bool walks_collection(const Command& command, const std::vector<BytesView>& words) {

@@ -139,6 +139,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::timer_takes_unseen, "expiry: late EXPIRE", 1, 3},            // hazard 112
       {Canary::anchor_not_kept, "expiry: anchor written again", 1, 3},
       {Canary::baseline_without_anchor, "expiry: anchor incremented again", 1, 3},
+      {Canary::field_timer_takes_unseen, "expiry: TTLs of fields", 1, 3},
       {Canary::kept_anchor_extended, "expiry: anchor written again", 1, 3},
       {Canary::sketch_of_winner_alone, "expiry: concurrent sketches", 1, 1},
       {Canary::sketch_expires_alone, "expiry: concurrent sketches", 1, 1},

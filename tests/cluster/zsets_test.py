@@ -6,6 +6,7 @@ import json
 import os
 import random
 import shlex
+import tempfile
 
 from cluster import ATOLL, LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, long_only, main, wait_until
 from redis_server import RedisServer
@@ -137,6 +138,39 @@ class TwoRegions(SharedClusterTest):
                 self.check_merged(client)
             self.check_conflicts(eu)
 
+    def test_a_high_score_never_goes_down(self):
+        script = "return redis.call('ZADD', KEYS[1], 'GT', ARGV[1], 'scripted')"
+        expected = b"low 3 mixed 7 reset 50 scripted 800 high 900 bonus 905".split()
+        with Client(self.cluster.port("eu-1")) as eu, Client(self.cluster.port("us-1")) as us:
+            for client in (eu, us):
+                insist(client, "HTTL", "nothing", "FIELDS", 1, "a")  # This waits for the same format as bounds do.
+            self.cluster.cut("eu", "us")
+            eu.call("ZADD", "board", "GT", 900, "high", 900, "bonus", 50, "reset", 7, "mixed")
+            eu.call("ZADD", "board", "LT", 3, "low")
+            eu.call("EVAL", script, 1, "board", 800)
+            us.call("ZADD", "board", "GT", 100, "high", 100, "bonus")
+            us.call("ZINCRBY", "board", 5, "bonus")
+            us.call("ZADD", "board", "LT", 4, "low", 6, "mixed")
+            us.call("ZADD", "board", 0, "reset")
+            us.call("EVAL", script, 1, "board", 200)
+            self.cluster.heal()
+            self.equal()
+            for client in (eu, us):
+                self.assertEqual(client.call("ZRANGE", "board", 0, -1, "WITHSCORES"), expected)
+            folder = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "backup")
+            self.cluster.atoll("backup", "--to", folder)
+            self.assertEqual(self.members_in_conflict("board"), ["mixed", "reset"])
+            eu.call("DEL", "board")
+            self.assertEqual(self.members_in_conflict("board"), ["mixed", "reset"])
+            self.equal()
+            self.cluster.atoll("restore", folder, "--yes")
+            self.equal()
+            self.assertEqual(us.call("ZRANGE", "board", 0, -1, "WITHSCORES"), expected)
+
+    def members_in_conflict(self, key):
+        listed = map(json.loads, self.cluster.atoll("conflicts", "--json").split("\n"))
+        return sorted(one["field"] for one in listed if one["key"] == key)
+
     def check_merged(self, client):
         expected = {"added": [("m", 1)], "incremented": [("other", 9), ("m", 10)], "removed": [("m", 2), ("other", 9)],
                     "readded": [("m", 4.1), ("other", 9)], "deleted": [("new", 1)], "popped": [("m", 4.1)],
@@ -149,7 +183,7 @@ class TwoRegions(SharedClusterTest):
 
     def check_conflicts(self, client):
         listed = {one["key"]: one for one in map(json.loads, self.cluster.atoll("conflicts", "--json").split("\n"))}
-        self.assertEqual(set(listed), {"added", "infinite", "mixed"})
+        self.assertEqual(set(listed) - {"board"}, {"added", "infinite", "mixed"})
         self.assertEqual((listed["added"]["value"], listed["added"]["shown"]), ("2", "1"))
         siblings = client.call("ATOLL.SIBLINGS", "added", "m")
         siblings = dict(zip(siblings[::2], siblings[1::2]))

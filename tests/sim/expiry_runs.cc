@@ -179,6 +179,37 @@ void high_scores_with_ttl(uint64_t seed) {
            "a high score has gone down");
 }
 
+void ttls_of_fields(uint64_t seed) {
+  TtlStage stage(seed, 2, 1);
+  const auto send = [&](uint32_t machine, Op op, std::vector<Bytes> args) {
+    return stage.call(machine, TtlStage::request_of(op, "hash", std::move(args)));
+  };
+  const auto expire = [&](uint32_t machine, Duration ttl, std::vector<Bytes> fields) {
+    region::Request request = TtlStage::expire_of("hash", ttl);
+    request.op = Op::hexpire;
+    request.args = std::move(fields);
+    stage.call(machine, std::move(request));
+    stage.world.run_for(Duration::seconds(2));
+  };
+  send(0, Op::hset, {"expired", "old", "extended", "old", "written", "old"});
+  stage.settle();
+  expire(0, kShortTtl, {"expired", "extended"});
+  stage.isolate(1, true);
+  expire(1, kLongTtl, {"extended"});
+  send(1, Op::hset, {"written", "new"});
+  expire(0, kShortTtl, {"written"});
+  stage.world.run_for(Duration::seconds(60));
+  expect(!send(0, Op::type, {}).found, "a hash outlives its fields");
+  stage.isolate(1, false);
+  stage.settle();
+  for (const uint32_t machine : {0U, 1U}) {
+    expect(send(machine, Op::hmget, {"expired", "extended", "written"}).values ==
+               std::vector<Bytes>{"", "=old", "=new"},
+           "a field has expired at the wrong time");
+    expect(stage.inspect(machine, "hash")["fields"].size() == 2, "an expired field keeps its row");
+  }
+}
+
 void late_expire(uint64_t seed) {
   TtlStage stage(seed, 1, 3);
   stage.world.use_old_clients();  // A guarded write never appears late.
@@ -384,6 +415,7 @@ constexpr std::array kExpiryRuns{
     ExpiryRun{"expiry: concurrent TTL", concurrent_ttl},
     ExpiryRun{"expiry: concurrent sketches", concurrent_sketches},
     ExpiryRun{"expiry: high scores with a TTL", high_scores_with_ttl},
+    ExpiryRun{"expiry: TTLs of fields", ttls_of_fields},
     ExpiryRun{"expiry: silent region", silent_region},
     ExpiryRun{"expiry: many lives", many_lives},
     ExpiryRun{"expiry: anchor written again", anchor_written_again},

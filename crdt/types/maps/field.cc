@@ -1,5 +1,7 @@
 #include "crdt/types/maps/field.h"
 
+#include <algorithm>
+
 #include "crdt/replica/journal.h"
 #include "crdt/types/registers/folded_totals.h"
 #include "crdt/types/registers/register_conflicts.h"
@@ -14,6 +16,7 @@ JournalRecord field_record(RowTag tag, const Live& l, const std::vector<Live>& l
   JournalRecord out = record_of(l, live);
   out.row = tag;
   out.field = field;
+  out.until_ms = std::min(l.until_ms, l.field_until_ms);
   return out;
 }
 

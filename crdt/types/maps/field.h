@@ -17,6 +17,10 @@ JournalRecord field_record(RowTag tag, const Live& l, const Row& row);
 // A read shows nothing of the field unless `map_shown`.
 Part remove_field(const KeyState& key, const RowName& name, const Row& row, bool map_shown, const Dot& dot,
                   std::vector<Part>& journal);
+// Returns the expiry time that HTTL answers for a field in its visible form, or kNever.
+uint64_t own_deadline(const Row& row);
+// Makes the timer that a script or transaction has given to a field fit under the update's one dot.
+void share_dot_with_timer(const DraftWrites& writes, Part& part);
 // Returns a part that removes the field's siblings, and keeps its totals.
 Part remove_siblings(const KeyState& key, const RowName& name, const Row& row);
 

@@ -27,7 +27,10 @@ Status MapPieces::check(const PieceItem& item) const {
 RowName MapPieces::row_of(BytesView item_name) const { return field_row(item_name, tag_); }
 
 ItemContent MapPieces::content_of(Row&& row, KeyView key) const {
-  return register_content(std::move(row), key, false);
+  const uint64_t until_ms = to_piece_time(own_deadline(row));
+  ItemContent content = register_content(std::move(row), key, false);
+  content.item.until_ms = until_ms;
+  return content;
 }
 
 size_t MapPieces::add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const {

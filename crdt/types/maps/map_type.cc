@@ -5,6 +5,7 @@
 
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
+#include "crdt/rows/field_ttls.h"
 #include "crdt/types/maps/field.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/registers/register_codec.h"
@@ -54,7 +55,7 @@ Result<Mutation> write_back_value(Replica& replica, const WriteBack& request) {
   const KeyRows key(replica, request.key);
   std::vector<Part> unseen = journal_unseen(key.get(row_of(conflict)).value_or(Row{}), request);
   Result<Mutation> out = set(replica, request.key, {{field_of(conflict), conflict.value}}, request.dot,
-                             request.hlc, conflict.row);
+                             request.hlc, conflict.row, std::nullopt);
   if (!out) return out;
   finish_write_back(key, request, std::move(unseen), *out);
   // A field of an existing map expires with the map.
@@ -131,12 +132,15 @@ Part MapType::remove_row(const KeyState& key, const RowName& name, const Row& ro
 }
 
 void MapType::share_dot(const DraftWrites& writes, Part& part, std::vector<Part>&) const {
-  fold_total(writes, part.live, part.live, writes.sharing == DotSharing::within_rows);
+  share_dot_with_timer(writes, part);
+  if (std::ranges::none_of(part.live, &Live::is_field_timer))
+    fold_total(writes, part.live, part.live, writes.sharing == DotSharing::within_rows);
 }
 
 void MapType::journal_superseded(const Part& part, std::vector<Part>& journal) const {
   for (const Live& l : part.live)
-    if (l.is_added()) journal.push_back(journal_part(l.dot, field_record(tag_, l, part.live, part.subject)));
+    if (l.is_added() && !l.is_field_timer)
+      journal.push_back(journal_part(l.dot, field_record(tag_, l, part.live, part.subject)));
 }
 
 // -- Reading
@@ -158,7 +162,7 @@ void MapType::inspect(Row&& row, size_t items_max, Inspection& out) const {
   for (Live& l : row.live) {
     if (l.is_total())
       field.totals.push_back(inspected(l, baseline_of(row.baselines, l.dot.actor)));
-    else
+    else if (!l.is_field_timer)
       field.siblings.push_back({l.dot, l.hlc, std::move(l.value)});
   }
   std::ranges::sort(field.totals, {}, &RunningTotal::dot);
@@ -166,7 +170,15 @@ void MapType::inspect(Row&& row, size_t items_max, Inspection& out) const {
 
 // -- Conflicts
 
-bool MapType::in_conflict(const Row& item) const { return register_of(item).hidden() > 0; }
+// A value whose own TTL had ended before the winner was written is no conflict. An extension of that TTL
+// changes the row, which is then examined again.
+bool MapType::in_conflict(const Row& item) const {
+  const Register shown = register_of(item);
+  return shown.hidden() > 0 && std::ranges::any_of(item.live, [&](const Live& l) {
+           return !l.is_field_timer && !shown.shows(l) &&
+                  field_deadline(item, l) > shown.winner->hlc.wall_ms();
+         });
+}
 
 std::vector<Conflict> MapType::list_conflicts(const Row& item) const {
   std::vector<Conflict> out;

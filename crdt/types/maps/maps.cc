@@ -7,6 +7,7 @@
 #include "crdt/base/score.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
+#include "crdt/rows/field_ttls.h"
 #include "crdt/types/maps/field.h"
 #include "crdt/types/maps/map_type.h"
 #include "crdt/types/registers/folded_totals.h"
@@ -18,6 +19,8 @@ RowName field_row(BytesView field, RowTag tag) { return {tag, hashed_id(field)};
 namespace maps {
 
 namespace {
+
+constexpr size_t kExpiredFieldsOfPage = 10'000;
 
 struct NamedField {
   RowName name;
@@ -95,15 +98,19 @@ Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t li
   if (key.is_other_than(type_of(tag))) return wrong_type();
   Fields out;
   Bytes last;
-  size_t size = 0;
+  size_t size = 0, expired = 0;
   std::optional<Error> failed;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
-    if (!holds_live(bytes)) return true;
+    const bool is_live = holds_live(bytes);
+    if (!is_live && (bytes != kExpiredField || ++expired < kExpiredFieldsOfPage)) return true;
     const RowName item = name_in(row_key);
-    if ((out.fields.size() >= limit || size >= bytes_max) && may_end_page(last, item)) {
+    if ((out.fields.size() >= limit || size >= bytes_max || expired > kExpiredFieldsOfPage) &&
+        may_end_page(last, item)) {
       out.next = last;
       return false;
     }
+    last.assign(item.id.data(), item.id.size());
+    if (!is_live) return true;
     Row row = decode_stored(item, bytes);
     Result<Bytes> value = register_of(row).value();
     if (!value) {
@@ -113,7 +120,6 @@ Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t li
     }
     size += row.subject.size() + value->size();
     out.fields.emplace_back(std::move(row.subject), std::move(value).value());
-    last.assign(item.id.data(), item.id.size());
     return true;
   };
   key.walk_items(tag, after, std::cref(visit));
@@ -124,7 +130,7 @@ Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t li
 // -- Writing
 
 Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValue>& values, const Dot& dot,
-                     Hlc hlc, RowTag tag) {
+                     Hlc hlc, RowTag tag, std::optional<uint64_t> field_until_ms) {
   if (Status checked = check_key(name); !checked) return checked.error();
   const Result<std::vector<NamedField>> named = named_fields(values, tag);
   if (!named) return named.error();
@@ -142,6 +148,7 @@ Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValu
     Part part = remove_field(key, item.name, row, true, dot, delta.parts);
     if (canary(Canary::field_keeps_totals)) part.baselines.clear();
     part.live.push_back(sibling(dot, hlc, item.value));
+    part.live.back().field_until_ms = field_until_ms ? *field_until_ms : own_deadline(row);
     part.subject = item.field;
     delta.parts.push_back(std::move(part));
   }
@@ -185,6 +192,7 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldVal
   if (Status whole = check_folded_totals(row, named, key.clock()); !whole) return whole.error();
   Part part = remove_siblings(key, item, row);
   part.live.push_back(sibling(dot, hlc, value.second));
+  part.live.back().field_until_ms = own_deadline(row);
   part.subject = value.first;
   if (Status few = leave_standing(row.live, named, part); !few) return few.error();
   for (const Live& l : row.live)
@@ -242,8 +250,11 @@ Result<Mutation> add(Replica& replica, KeyView name, BytesView field, const Amou
   if (const auto held = baseline_of(row.baselines, dot.actor)) part.baselines.push_back({dot.actor, *held});
   Result<Incremented> next = increment(register_of(row), previous, dot, amount, true);
   if (!next) return next.error();
-  if (row.live.size() > 1 && !replica.stable_floors().empty() && !key.altered())
-    join_baselines(part.baselines, fold_totals(row, replica.stable_floors()));
+  if (row.live.size() > 1 && !replica.stable_floors().empty() && !key.altered()) {
+    const Baselines folded = fold_totals(row, replica.stable_floors());
+    if (!folded.empty() && !any_field_ttl(key.stored(part.name).live)) join_baselines(part.baselines, folded);
+  }
+  next->total.field_until_ms = own_deadline(row);
   part.live.push_back(std::move(next->total));
   part.subject = field;
   delta.parts.push_back(std::move(part));

@@ -33,14 +33,16 @@ struct Fields {
 };
 // Returns a page of fields in row order, from behind the position `after`, or from the start if that is
 // empty. The page ends with `limit` fields, or once they have `bytes_max` bytes (but see may_end_page()).
+// A page also ends after very many expired fields, and may then be empty.
 // Errc::overflow if a field's sum exceeds 64 bits.
 Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t limit, size_t bytes_max,
                       RowTag tag = RowTag::field);
 
 using FieldValue = std::pair<BytesView, BytesView>;
-// If `values` names a field twice, the later value counts.
+// If `values` names a field twice, the later value counts. Without `field_until_ms`, each field keeps its
+// TTL.
 Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValue>& values, const Dot& dot,
-                     Hlc hlc, RowTag tag = RowTag::field);
+                     Hlc hlc, RowTag tag = RowTag::field, std::optional<uint64_t> field_until_ms = kNever);
 // Like set(), but first removes whatever the key holds, of any type.
 Result<Mutation> replace(Replica& replica, KeyView name, const std::vector<FieldValue>& values,
                          const Dot& dot, Hlc hlc, RowTag tag);
@@ -53,6 +55,20 @@ Result<Mutation> remove(Replica& replica, KeyView name, const std::vector<BytesV
 // Errc::overflow, and Errc::invalid if the field's value is no number.
 Result<Mutation> add(Replica& replica, KeyView name, BytesView field, const Amount& amount, const Dot& dot,
                      Hlc hlc, RowTag tag = RowTag::field);
+
+// -- The TTLs of a hash's fields
+
+struct FieldLife {
+  bool present = false;
+  bool has_ttl = false;  // Any value of the field has a TTL, even if a concurrent write makes the field last.
+  uint64_t until_ms = kNever;
+};
+Result<std::vector<FieldLife>> lives(Replica& replica, KeyView name,
+                                     const std::vector<BytesView>& field_names);
+// Implements HEXPIRE, or HPERSIST if `until_ms` is kNever. A past time removes the fields. Requires: the
+// names are distinct.
+Result<Mutation> expire(Replica& replica, KeyView name, const std::vector<BytesView>& field_names,
+                        uint64_t until_ms, const Dot& dot, Hlc hlc);
 
 }  // namespace maps
 

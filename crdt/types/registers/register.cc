@@ -115,6 +115,7 @@ void Register::count(const Live& l, const std::optional<Baseline>& baseline) {
       sum += contribution(l, baseline);
     return;
   }
+  if (l.is_field_timer) return;
   ++siblings;
   if (winner != nullptr && wins_over(*winner, l)) return;
   if (winner != nullptr && l.hlc == winner->hlc && canary(Canary::stamps_alone)) return;

@@ -34,8 +34,13 @@ struct KeyBatch final : private GroupDraft::Gate {
   }
   // Other regions may remove an expired key, even if the draft is about to extend the key's TTL.
   bool has_expired() const { return expires_ms && term_.next_stamp().wall_ms() >= *expires_ms; }
+  // The same holds for a field of a hash.
+  bool has_expired_field() const {
+    const uint64_t first_ms = batch.draft().first_field_expiry();
+    return first_ms != crdt::kNever && term_.next_stamp().wall_ms() >= first_ms;
+  }
   // A sync may have changed any key.
-  bool is_outdated() const { return syncs_ != term_.syncs || has_expired(); }
+  bool is_outdated() const { return syncs_ != term_.syncs || has_expired() || has_expired_field(); }
 
   Batch batch;
   const Bytes name;  // This name identifies the transaction across its requests and keys.

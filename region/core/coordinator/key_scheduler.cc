@@ -151,7 +151,8 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   if (!ran) return fail_first(key, ran.error());
   // A draft whose time stands still may just have met a key that has expired in an earlier pause.
   if (open->expires_ms && has_whole_group(*first)) open->note_expiry(*first);
-  if (ran->progress == Batch::Progress::blocked || (has_whole_group(*first) && open->has_expired()))
+  if (ran->progress == Batch::Progress::blocked || (has_whole_group(*first) && open->has_expired()) ||
+      open->has_expired_field())
     return start_again(key, *first);
   if (!term_.work.kept_replies.has_room_for(first->request, batch.reply_bytes()))
     return fail_first(key, {Errc::busy, kNoRoomToKeepReplies});

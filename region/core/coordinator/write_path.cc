@@ -8,6 +8,7 @@
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/expiry.h"
 #include "crdt/replica/journal.h"
+#include "crdt/rows/field_ttls.h"
 #include "crdt/types/zsets/zsets.h"
 #include "region/core/coordinator/retries.h"
 #include "region/core/operations/conditions.h"
@@ -36,7 +37,8 @@ constexpr size_t kUncommittedOfKeyMax = 16'384;
 
 bool follows_expiry(const crdt::Delta& delta) {
   return delta.any_part([](const crdt::Part& part) {
-    return std::ranges::any_of(part.live, [](const crdt::Live& l) { return l.renewed_ms != 0; });
+    return std::ranges::any_of(part.live,
+                               [](const crdt::Live& l) { return l.renewed_ms != 0 || !l.earlier.empty(); });
   });
 }
 
@@ -308,6 +310,9 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
     return {Errc::version, node.why_not_agreed("sorted sets, lists and decimal increments can be used")};
   if (!node.compatibility.has_agreed() && has_ttl(delta))
     return {Errc::version, node.why_not_agreed("keys can have TTLs")};
+  const auto has_field_ttls = [](const crdt::Part& part) { return crdt::any_field_ttl(part.live); };
+  if (!node.compatibility.has_agreed_on(Feature::field_ttls) && delta.any_part(has_field_ttls))
+    return {Errc::version, node.why_not_agreed(op_table::kFieldTtls)};
   // Older nodes cannot read bounds, so ZADD GT and LT write plain scores until the upgrade is complete.
   if (!node.compatibility.allows(Feature::score_bounds))
     crdt::zsets::give_bound(delta, crdt::ScoreBound::none);
@@ -374,7 +379,7 @@ uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
   if (committer_.commit({key, dot, {stamp, {}, *bytes}, &*found.delta, false}) != Merged::merged)
     return stamp.wall_ms() + kSoonMs;
   ++term_.work.counted.expired;
-  return found.next_ms;
+  return found.has_more ? covered_ms : found.next_ms;
 }
 
 }  // namespace atolldb::region

@@ -45,6 +45,7 @@ class Batch final : KeyDraft::Meter {
   bool is_full() const;
 
   GroupDraft& draft() { return draft_; }
+  const GroupDraft& draft() const { return draft_; }
   // Returns the size of the replies of the running transaction, or else of the latest transaction.
   size_t reply_bytes() const { return commands_ ? commands_->reply_bytes() : 0; }
   // Returns the script in which the request has paused, or nullptr.

@@ -120,6 +120,7 @@ void GroupDraft::account(Used& used) {
   needing_several_ -= std::exchange(used.needs_several, draft.needs_several_updates()) ? 1 : 0;
   needing_several_ += used.needs_several ? 1 : 0;
   passed_ = std::max({passed_, draft.passed(), stored_.passed()});
+  first_field_expiry_ = std::min(first_field_expiry_, draft.first_field_expiry());
   used.has_changes = draft.has_changes();
   if (used.has_changes && &used != &first_ && !std::exchange(used.is_listed_as_changed, true))
     changed_.push_back(&used);

@@ -71,6 +71,7 @@ class GroupDraft {
   size_t further_bytes() const { return bytes_ - first_.bytes; }
   size_t further_keys() const { return further_.size(); }
   uint64_t passed() const;
+  uint64_t first_field_expiry() const { return first_field_expiry_; }
 
   // Returns the earliest stored expiry time of the first key, and of the further keys that have been used.
   // With `only_extended`, a further key counts only if a write may have extended its life.
@@ -133,7 +134,7 @@ class GroupDraft {
   std::multimap<uint64_t, Used*> by_hash_;  // Listings need the keys in this order.
   std::vector<crdt::Delta> sections_;       // These updates of further keys still have provisional dots.
   size_t rows_ = 0, bytes_ = 0, needing_several_ = 0;
-  uint64_t passed_ = 0;
+  uint64_t passed_ = 0, first_field_expiry_ = crdt::kNever;
   std::optional<uint64_t> expires_ms_;
   bool has_writes_ = false, is_blocked_ = false, shares_rows_ = false, has_advanced_ = false;
 };

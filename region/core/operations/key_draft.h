@@ -92,6 +92,8 @@ class KeyDraft {
   size_t value_bytes() const;
   // Returns the latest expiry time whose passing has affected the result of a request, or 0.
   uint64_t passed() const;
+  // Returns when the first stored field expires whose TTL the draft has changed.
+  uint64_t first_field_expiry() const { return first_field_expiry_; }
 
   // The next three functions require that no savepoint is open. prepare_update() builds `rows_max` more rows
   // of the update ahead of take_update(), and returns true when all are built. No request may run after it.
@@ -142,6 +144,7 @@ class KeyDraft {
   // Consecutive operations with the trait kOnStringBytes share this copy of the key's string.
   std::unique_ptr<StringBuffer> buffer_;
   size_t loaded_bytes_ = 0;
+  uint64_t first_field_expiry_ = crdt::kNever;
   bool shares_rows_ = false;
   size_t shared_bytes_ = 0;  // the size of the writes that have been kept because of `shares_rows_`
   size_t string_bytes_ = 0, item_bytes_ = 0, largest_item_ = 0;  // See value_bytes().

@@ -1,12 +1,15 @@
 #include "region/core/operations/mutate_expiry.h"
 
 #include <algorithm>
+#include <map>
 
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
+#include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
 #include "region/request/request_zset.h"
 
@@ -60,6 +63,17 @@ void remove_only_unexpired(const crdt::Replica& data, crdt::Delta& delta) {
   crdt::sort_parts(delta.parts);
 }
 
+constexpr BytesView kNoSuchField = "-2", kFieldHasNoTtl = "-1";
+
+// Changes `life` as HEXPIRE or HPERSIST does, and returns the command's reply for the field.
+BytesView change_life(crdt::maps::FieldLife& life, int64_t conditions, uint64_t until_ms, uint64_t now_ms) {
+  if (!life.present) return kNoSuchField;
+  if (until_ms == crdt::kNever && !life.has_ttl) return kFieldHasNoTtl;
+  if (!holds(conditions, life.until_ms, until_ms)) return "0";
+  life = {until_ms > now_ms, until_ms != crdt::kNever, until_ms};
+  return life.present ? "1" : "2";
+}
+
 }  // namespace
 
 Result<crdt::Mutation> mutate_expiry(crdt::Replica& data, const Request& request, const Dot& dot,
@@ -85,6 +99,71 @@ Result<crdt::Mutation> mutate_expiry(crdt::Replica& data, const Request& request
   return out;
 }
 
+Response get_field_ttls(crdt::Replica& data, const Request& request) {
+  const auto lives = crdt::maps::lives(data, request.key, {request.args.begin(), request.args.end()});
+  if (!lives) return rejected(lives.error());
+  Response response;
+  response.number = static_cast<int64_t>(data.time());
+  for (const crdt::maps::FieldLife& life : *lives)
+    response.values.push_back(life.until_ms != crdt::kNever
+                                  ? std::to_string(life.until_ms)
+                                  : Bytes(life.present ? kFieldHasNoTtl : kNoSuchField));
+  return response;
+}
+
+// If a field is named twice, the second mention finds what the first has done.
+Result<crdt::Mutation> expire_fields(crdt::Replica& data, const Request& request, const Dot& dot,
+                                     crdt::Hlc stamp) {
+  const auto lives = crdt::maps::lives(data, request.key, {request.args.begin(), request.args.end()});
+  if (!lives) return lives.error();
+  uint64_t until_ms = request.expiry.gives_deadline() ? deadline_of(request.expiry, stamp) : crdt::kNever;
+  if (removes(request)) until_ms = 0;
+  std::map<BytesView, crdt::maps::FieldLife> current;
+  std::vector<BytesView> changed;
+  std::vector<Bytes> replies;
+  for (size_t i = 0; i < lives->size(); ++i) {
+    const auto [field, is_first] = current.try_emplace(request.args[i], (*lives)[i]);
+    const Bytes& reply = replies.emplace_back(
+        change_life(field->second, arg::TtlConditions::of(request), until_ms, stamp.wall_ms()));
+    if (is_first && (reply == "1" || reply == "2")) changed.push_back(field->first);
+  }
+  Result<crdt::Mutation> out = crdt::maps::expire(data, request.key, changed, until_ms, dot, stamp);
+  if (out) out->values = std::move(replies);
+  return out;
+}
+
+Result<crdt::Mutation> get_and_expire_fields(crdt::Replica& data, const Request& request, const Dot& dot,
+                                             crdt::Hlc stamp) {
+  Response read = get_fields(data, request);
+  if (read.outcome != Outcome::done) return {read.code, std::move(read.message)};
+  Result<crdt::Mutation> out = expire_fields(data, request, dot, stamp);
+  for (size_t i = 0; out && i < read.values.size(); ++i)
+    out->values[i] = out->values[i] == kNoSuchField ? Bytes() : std::move(read.values[i]);
+  return out;
+}
+
+Result<crdt::Mutation> set_expiring_fields(crdt::Replica& data, const Request& request, const Dot& dot,
+                                           crdt::Hlc stamp) {
+  std::vector<BytesView> names;
+  std::vector<crdt::maps::FieldValue> fields;
+  for (size_t i = 0; i < request.args.size(); i += 2)
+    fields.emplace_back(names.emplace_back(request.args[i]), request.args[i + 1]);
+  if (const bool must_exist = arg::IfAllFields::of(request); must_exist || arg::IfNoField::of(request)) {
+    const auto lives = crdt::maps::lives(data, request.key, names);
+    if (!lives) return lives.error();
+    if (std::ranges::count(*lives, !must_exist, &crdt::maps::FieldLife::present) > 0) return crdt::Mutation{};
+  }
+  const uint64_t until_ms =
+      request.expiry.gives_deadline() ? deadline_of(request.expiry, stamp) : crdt::kNever;
+  const auto given = request.expiry.kind == Expiry::Kind::keep ? std::nullopt : std::optional(until_ms);
+  Result<crdt::Mutation> out =
+      until_ms > stamp.wall_ms()
+          ? crdt::maps::set(data, request.key, fields, dot, stamp, crdt::RowTag::field, given)
+          : crdt::maps::remove(data, request.key, names, dot, stamp);
+  if (out) out->count = 1;
+  return out;
+}
+
 bool stores_beside_expired(const crdt::Replica& data, const Request& request) {
   if (!arg::OntoSource::of(request) || !data.dated()) return false;
   const crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
@@ -96,12 +175,13 @@ bool stores_beside_expired(const crdt::Replica& data, const Request& request) {
 void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp, crdt::Mutation& mutation) {
   if (has_trait(request.op, op_table::kChangesTtl)) return;
   std::optional<uint64_t> until_ms = mutation.until_ms;
-  if (request.expiry.gives_deadline())
+  if (request.expiry.gives_deadline() && !has_trait(request.op, op_table::kExpiresFields))
     until_ms = deadline_of(request.expiry, stamp);
   else if (replaces_all(request) && request.expiry.kind == Expiry::Kind::none)
     until_ms = crdt::kNever;
-  const bool reads_first =
-      has_trait(request.op, op_table::kReadsFirst) && !crdt::only_removes(*mutation.delta);
+  const bool reads_first = has_trait(request.op, op_table::kReadsFirst) &&
+                           !crdt::only_removes(*mutation.delta) &&
+                           (request.op != Op::hsetex || arg::IfNoField::of(request));
   if (reads_first || request.condition == Condition::absent) crdt::spare_expired(data, *mutation.delta);
   if (stores_beside_expired(data, request)) remove_only_unexpired(data, *mutation.delta);
   crdt::date(data, *mutation.delta, until_ms, request.op == Op::set_context && request.args.size() == 1);

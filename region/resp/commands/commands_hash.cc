@@ -1,6 +1,7 @@
 // Maps, which Redis calls hashes.
 
 #include <algorithm>
+#include <utility>
 
 #include "region/request/arguments.h"
 #include "region/resp/commands/zset_words.h"
@@ -51,6 +52,149 @@ void hincrbyfloat(Call& call) {
   request.value = std::move(*amount);
   call.ask(std::move(request), render_sum);
 }
+
+// -- The TTLs of fields
+
+using region::Expiry;
+
+constexpr int64_t kMsOfSecond = 1000;
+
+// Returns the error for an invalid time. Redis limits the expiry times of fields to 46 bits.
+std::optional<std::string> read_field_time(BytesView command, BytesView word, Expiry::Kind kind,
+                                           int64_t unit_ms, Expiry& out) {
+  constexpr int64_t kLatestMs = (int64_t{1} << 46) - 1, kBeforeNowMs = 1'700'000'000'000;
+  const auto amount = parse_number(word);
+  if (!amount) return kNotANumber;
+  if (*amount < 0) return "ERR invalid expire time, must be >= 0";
+  if (*amount > (kLatestMs - (kind == Expiry::Kind::in ? kBeforeNowMs : 0)) / unit_ms)
+    return "ERR invalid expire time in '" + lower(command) + "' command";
+  out = *amount > 0 ? Expiry{kind, static_cast<uint64_t>(*amount * unit_ms)} : Expiry{Expiry::Kind::at, 1};
+  return std::nullopt;
+}
+
+// Parses the options and the list of fields of HEXPIRE, HGETEX and HSETEX, which may come in any order.
+class FieldOptions {
+ public:
+  using Fault = std::optional<std::string>;
+
+  FieldOptions(const Words<BytesView>& words, Request& request) : words_(words), request_(request) {}
+
+  Fault read(size_t from) {
+    for (next_ = from; next_ < words_.size();)
+      if (Fault fault = take(words_[next_++])) return fault;
+    return request_.args.empty() ? Fault("ERR missing FIELDS argument") : std::nullopt;
+  }
+  bool has_time() const { return has_time_; }
+
+ private:
+  Fault take(BytesView word) {
+    constexpr std::pair<const char*, int64_t> kTests[] = {{"nx", region::kIfNone},
+                                                          {"xx", region::kIfAny},
+                                                          {"gt", region::kIfLater},
+                                                          {"lt", region::kIfEarlier}};
+    const Bytes name = lower(word);
+    if (name == "fields") return take_fields();
+    if (request_.op == Op::hexpire) {
+      for (const auto& [option, condition] : kTests) {
+        if (name != option) continue;
+        if (std::exchange(has_condition_, true)) return "ERR Multiple condition flags specified";
+        region::arg::TtlConditions::set(request_, condition);
+        return std::nullopt;
+      }
+    } else if (sets() && (name == "fnx" || name == "fxx")) {
+      if (std::exchange(has_condition_, true)) return "ERR Only one of FXX or FNX arguments can be specified";
+      region::arg::IfNoField::set(request_, name == "fnx");
+      region::arg::IfAllFields::set(request_, name == "fxx");
+      return std::nullopt;
+    } else if (name == "ex" || name == "px" || name == "exat" || name == "pxat" ||
+               name == (sets() ? "keepttl" : "persist")) {
+      return take_time(name);
+    }
+    return "ERR unknown argument: " + std::string(word.substr(0, kShownBytes));
+  }
+
+  Fault take_time(BytesView name) {
+    if (std::exchange(has_time_, true))
+      return std::string("ERR Only one of EX, PX, EXAT, PXAT or ") + (sets() ? "KEEPTTL" : "PERSIST") +
+             " arguments can be specified";
+    if (name == "keepttl") request_.expiry.kind = Expiry::Kind::keep;
+    if (name == "keepttl" || name == "persist") return std::nullopt;
+    if (next_ == words_.size()) return "ERR missing expire time";
+    return read_field_time(words_[0], words_[next_++],
+                           name.ends_with("at") ? Expiry::Kind::at : Expiry::Kind::in,
+                           name.starts_with('e') ? kMsOfSecond : 1, request_.expiry);
+  }
+
+  Fault take_fields() {
+    if (!request_.args.empty()) return "ERR FIELDS keyword specified multiple times";
+    if (next_ == words_.size()) return wrong_arity(words_[0]);
+    const int64_t count = parse_number(words_[next_++]).value_or(0);
+    if (count <= 0)
+      return request_.op == Op::hexpire ? "ERR Parameter `numFields` should be greater than 0"
+                                        : "ERR invalid number of fields";
+    const size_t arguments = static_cast<size_t>(count) * (sets() ? 2 : 1);
+    if (arguments > words_.size() - next_) return "ERR wrong number of arguments";
+    while (request_.args.size() < arguments) request_.args.emplace_back(words_[next_++]);
+    return std::nullopt;
+  }
+
+  bool sets() const { return request_.op == Op::hsetex; }
+
+  static constexpr size_t kShownBytes = 128;
+  const Words<BytesView>& words_;
+  Request& request_;
+  size_t next_ = 0;
+  bool has_time_ = false, has_condition_ = false;
+};
+
+// As in Redis, the times of fields are rounded up to `unit_ms`.
+template <bool kFromNow>
+void render_field_numbers(Writer& reply, Response&& response, int64_t unit_ms) {
+  reply.array(response.values.size());
+  for (const Bytes& value : response.values) {
+    const int64_t number = parse_number(value).value_or(0);
+    reply.integer(number <= 0 ? number : (number - (kFromNow ? response.number : 0) - 1) / unit_ms + 1);
+  }
+}
+
+template <Expiry::Kind kKind, int64_t kUnitMs>
+void hexpire(Call& call) {
+  Request request = request_of(Op::hexpire, call.words[1]);
+  auto fault = read_field_time(call.words[0], call.words[2], kKind, kUnitMs, request.expiry);
+  if (!fault) fault = FieldOptions(call.words, request).read(3);
+  if (fault) return call.reply.error(*fault);
+  call.ask(std::move(request), render_field_numbers<false>, 1);
+}
+
+void hgetex(Call& call) {
+  Request request = request_of(Op::hgetex, call.words[1]);
+  FieldOptions options(call.words, request);
+  if (const auto fault = options.read(2)) return call.reply.error(*fault);
+  if (!options.has_time()) request.op = Op::hmget;
+  call.ask(std::move(request), render_fields);
+}
+
+void hsetex(Call& call) {
+  Request request = request_of(Op::hsetex, call.words[1]);
+  if (const auto fault = FieldOptions(call.words, request).read(2)) return call.reply.error(*fault);
+  call.ask(std::move(request), render_number);
+}
+
+// Handles the commands that take nothing but FIELDS, a count and the fields.
+template <Op kOp, Render kRender, int64_t kUnitMs = 1>
+void on_fields(Call& call) {
+  if (!equals(call.words[2], "fields"))
+    return call.reply.error("ERR Mandatory argument FIELDS is missing or not at the right position");
+  const int64_t count = parse_number(call.words[3]).value_or(0);
+  if (count <= 0) return call.reply.error("ERR Number of fields must be a positive integer");
+  if (static_cast<size_t>(count) != call.words.size() - 4)
+    return call.reply.error("ERR The `numfields` parameter must match the number of arguments");
+  Request request = request_of(kOp, call.words[1]);
+  add_args(request, call.words.from(4));
+  call.ask(std::move(request), kRender, kUnitMs);
+}
+
+// -- Reading many fields
 
 enum class Show { all, fields, values };
 
@@ -181,10 +325,22 @@ constexpr Command kHashCommands[] = {
      plain<Op::hdel, render_number>, nullptr},
     {"hexists", 3, Command::kRead, 1, 1, 1, "hash", "Returns whether a hash has a field.",
      plain<Op::hget, render_found>, nullptr},
+    {"hexpire", -6, Command::kFastWrite, 1, 1, 1, "hash",
+     "Sets the TTL of fields in seconds: NX, XX, GT, LT.", hexpire<Expiry::Kind::in, kMsOfSecond>, nullptr},
+    {"hexpireat", -6, Command::kFastWrite, 1, 1, 1, "hash",
+     "Sets the expiry time of fields as a Unix time in seconds.", hexpire<Expiry::Kind::at, kMsOfSecond>,
+     nullptr},
+    {"hexpiretime", -5, Command::kRead, 1, 1, 1, "hash",
+     "Returns the expiry times of fields as Unix times in seconds.",
+     on_fields<Op::httl, render_field_numbers<false>, kMsOfSecond>, nullptr},
     {"hget", 3, Command::kRead, 1, 1, 1, "hash", "Returns the value of a field.",
      plain<Op::hget, render_value>, nullptr},
     {"hgetall", 2, Command::kReadOnly, 1, 1, 1, "hash", "Returns all fields of a hash and their values.",
      nullptr, show_map<Show::all>},
+    {"hgetdel", -5, Command::kFastWrite, 1, 1, 1, "hash", "Returns the values of fields and deletes them.",
+     on_fields<Op::hgetdel, render_fields>, nullptr},
+    {"hgetex", -5, Command::kFastWrite, 1, 1, 1, "hash",
+     "Returns the values of fields and changes their TTL: EX, PX, EXAT, PXAT, PERSIST.", hgetex, nullptr},
     {"hincrby", 4, Command::kFastWrite, 1, 1, 1, "hash", "Adds a number to a field.", hincrby, nullptr},
     {"hincrbyfloat", 4, Command::kFastWrite, 1, 1, 1, "hash", "Adds a decimal number to a field.",
      hincrbyfloat, nullptr},
@@ -195,14 +351,29 @@ constexpr Command kHashCommands[] = {
     {"hmget", -3, Command::kRead, 1, 1, 1, "hash", "Returns the values of several fields.",
      plain<Op::hmget, render_fields>, nullptr},
     {"hmset", -4, Command::kFastWrite, 1, 1, 1, "hash", "Sets fields of a hash.", hset<render_ok>, nullptr},
+    {"hpersist", -5, Command::kFastWrite, 1, 1, 1, "hash", "Removes the TTL of fields.",
+     on_fields<Op::hexpire, render_field_numbers<false>>, nullptr},
+    {"hpexpire", -6, Command::kFastWrite, 1, 1, 1, "hash", "HEXPIRE in milliseconds.",
+     hexpire<Expiry::Kind::in, 1>, nullptr},
+    {"hpexpireat", -6, Command::kFastWrite, 1, 1, 1, "hash", "HEXPIREAT in milliseconds.",
+     hexpire<Expiry::Kind::at, 1>, nullptr},
+    {"hpexpiretime", -5, Command::kRead, 1, 1, 1, "hash", "HEXPIRETIME in milliseconds.",
+     on_fields<Op::httl, render_field_numbers<false>>, nullptr},
+    {"hpttl", -5, Command::kRead, 1, 1, 1, "hash", "HTTL in milliseconds.",
+     on_fields<Op::httl, render_field_numbers<true>>, nullptr},
     {"hrandfield", -2, Command::kReadOnly, 1, 1, 1, "hash", "Returns fields at random.", nullptr, hrandfield},
     {"hscan", -3, Command::kReadOnly, 1, 1, 1, "hash", "Iterates over the fields of a hash.", nullptr, hscan},
     {"hset", -4, Command::kFastWrite, 1, 1, 1, "hash", "Sets fields of a hash, and returns how many are new.",
      hset<render_number>, nullptr},
+    {"hsetex", -6, Command::kFastWrite, 1, 1, 1, "hash",
+     "Sets fields and their TTL: FNX, FXX, EX, PX, EXAT, PXAT, KEEPTTL.", hsetex, nullptr},
     {"hsetnx", 4, Command::kFastWrite, 1, 1, 1, "hash", "Sets a field if it does not exist.", hsetnx,
      nullptr},
     {"hstrlen", 3, Command::kRead, 1, 1, 1, "hash", "Returns the length of a field's value.",
      plain<Op::hget, render_length>, nullptr},
+    {"httl", -5, Command::kRead, 1, 1, 1, "hash",
+     "Returns the remaining TTLs of fields in seconds; -1 without a TTL, -2 for a missing field.",
+     on_fields<Op::httl, render_field_numbers<true>, kMsOfSecond>, nullptr},
     {"hvals", 2, Command::kReadOnly, 1, 1, 1, "hash", "Returns the values of all fields.", nullptr,
      show_map<Show::values>},
 };

@@ -1,0 +1,117 @@
+#include "crdt/rows/field_ttls.h"
+
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/encoding/codec.h"
+
+namespace atolldb::crdt {
+
+namespace {
+
+bool is_named_by(const Live& timer, const Dot& dot) {
+  for (size_t at = 0; at < timer.value.size(); at += kDotBytes)
+    if (unpack_dot(BytesView(timer.value).substr(at, kDotBytes)) == dot) return true;
+  return canary(Canary::field_timer_takes_unseen);
+}
+
+std::optional<uint64_t> latest_that_names(const Row& row, const Dot& dot) {
+  std::optional<uint64_t> latest;
+  for (const Live& timer : row.live)
+    if (timer.is_field_timer && is_named_by(timer, dot))
+      latest = std::max(latest.value_or(0), timer.field_until_ms);
+  return latest;
+}
+
+// A timer also extends unexpired increments that it had not seen, unless their key has expired in between.
+uint64_t extended_by_timers(const Row& row, const Live& total, uint64_t until_ms) {
+  for (uint64_t before = 0; std::exchange(before, until_ms) != until_ms;)
+    for (const Live& timer : row.live)
+      if (timer.is_field_timer && total.renewed_ms <= timer.hlc.wall_ms() && timer.hlc.wall_ms() < until_ms)
+        until_ms = std::max(until_ms, timer.field_until_ms);
+  return until_ms;
+}
+
+// Visits the expiry times of the total's earlier sums that the field's TTL has ended, and that are still
+// stored.
+template <typename Visit>
+void visit_ended_sums(const Row& row, const Live& total, const Visit& visit) {
+  for (const EarlierSum& earlier : total.earlier)
+    if (earlier.by_field_ttl &&
+        row.baseline_of(total.dot.actor).value_or(Baseline{}).counter < earlier.counter)
+      visit(field_deadline(row, total, earlier));
+}
+
+std::vector<uint64_t> all_field_deadlines(const Row& row) {
+  std::vector<uint64_t> out;
+  for (const Live& l : row.live) {
+    if (!l.is_field_timer) out.push_back(field_deadline(row, l));
+    visit_ended_sums(row, l, [&](uint64_t until_ms) { out.push_back(until_ms); });
+  }
+  return out;
+}
+
+bool names_any_value(const Live& timer, const Row& row) {
+  return std::ranges::any_of(row.live,
+                             [&](const Live& l) { return !l.is_field_timer && is_named_by(timer, l.dot); });
+}
+
+}  // namespace
+
+std::vector<Dot> names_in(const Live& timer) {
+  std::vector<Dot> out;
+  for (size_t at = 0; at < timer.value.size(); at += kDotBytes)
+    out.push_back(unpack_dot(BytesView(timer.value).substr(at, kDotBytes)));
+  return out;
+}
+
+void set_names(Live& timer, std::vector<Dot> names) {
+  std::ranges::sort(names);
+  names.erase(std::unique(names.begin(), names.end()), names.end());
+  timer.value.clear();
+  for (const Dot& name : names) timer.value.append(pack(name).data(), kDotBytes);
+}
+
+// The increments after an extended sum last at least as long as that sum.
+uint64_t field_deadline(const Row& row, const Live& l) {
+  uint64_t until_ms = latest_that_names(row, l.dot).value_or(l.field_until_ms);
+  if (!l.is_total()) return until_ms;
+  visit_ended_sums(row, l, [&](uint64_t of_sum) { until_ms = std::max(until_ms, of_sum); });
+  return extended_by_timers(row, l, until_ms);
+}
+
+uint64_t field_deadline(const Row& row, const Live& total, const EarlierSum& earlier) {
+  const uint64_t given = latest_that_names(row, {total.dot.actor, earlier.counter}).value_or(0);
+  return extended_by_timers(row, total, std::max(given, earlier.until_ms));
+}
+
+bool decides_about(const Live& timer, const Row& row, const Live& l) {
+  return !l.is_field_timer &&
+         (is_named_by(timer, l.dot) || (l.is_total() && field_deadline(row, l) == timer.field_until_ms));
+}
+
+std::vector<Live> take_idle_timers(Row& row) {
+  const std::vector<uint64_t> deadlines = all_field_deadlines(row);
+  std::vector<Live> idle;
+  for (size_t i = row.live.size(); i-- > 0;) {
+    if (!row.live[i].is_field_timer || names_any_value(row.live[i], row)) continue;
+    Live timer = std::move(row.live[i]);
+    row.live.erase(row.live.begin() + static_cast<ptrdiff_t>(i));
+    insert_sorted(all_field_deadlines(row) == deadlines ? idle : row.live, std::move(timer));
+  }
+  return idle;
+}
+
+// A timer whose values are gone is due at once, which the time 1 stands for.
+std::optional<FieldTimes> field_times(const Row& row) {
+  if (!any_field_ttl(row.live)) return std::nullopt;
+  FieldTimes out{kNever, 1};
+  for (const uint64_t until_ms : all_field_deadlines(row))
+    out = {std::min(out.first_ms, until_ms), std::max(out.last_ms, until_ms)};
+  const auto is_idle = [&](const Live& l) { return l.is_field_timer && !names_any_value(l, row); };
+  if (std::ranges::none_of(row.live, &Live::is_total) && std::ranges::any_of(row.live, is_idle))
+    out.first_ms = 1;
+  return out;
+}
+
+}  // namespace atolldb::crdt
