@@ -17,7 +17,8 @@ void write_head(std::ostream& out, const Topology& t) {
   out << "[cluster]\n"
       << "name = \"" << t.cluster << "\"\n"
       << "seed = \"" << hex_word(t.placement.seed.k0) << hex_word(t.placement.seed.k1) << "\"\n"
-      << format_placement(t.placement) << "strict_disks = " << (t.strict_disks ? "true" : "false") << "\n\n"
+      << format_placement(t.placement, t.first_format)
+      << "strict_disks = " << (t.strict_disks ? "true" : "false") << "\n\n"
       << "[defaults]\n"
       << "durability = \"" << (t.durability == Durability::strict ? "strict" : "periodic") << "\"\n"
       << "outbox_bytes_max = " << t.outbox_bytes_max << "\n"
@@ -81,11 +82,12 @@ std::vector<uint32_t> whole_databases_in(const Placement& placement) {
   return whole;
 }
 
-std::string format_placement(const Placement& placement) {
+std::string format_placement(const Placement& placement, uint8_t first_format) {
   std::string text = "partitions = " + std::to_string(placement.partitions) + "\n";
   if (!placement.by_slots) return text;
   return text + "placement = \"slots\"\nwhole_databases = [" +
-         joined(whole_databases_in(placement), [](uint32_t one) { return std::to_string(one); }) + "]\n";
+         joined(whole_databases_in(placement), [](uint32_t one) { return std::to_string(one); }) + "]\n" +
+         (first_format == 0 ? "" : "first_format = " + std::to_string(first_format) + "\n");
 }
 
 std::string describe_placement(const Placement& placement) {
@@ -108,7 +110,9 @@ std::string why_another_cluster(const Topology& cluster, const Topology& file) {
       " of [cluster] stay for the cluster's life: undo the edit, or copy the data into a new cluster "
       "(docs/operations/backup.md#changing-the-placement)";
   if (has.by_slots == found.by_slots && has.whole_databases == found.whole_databases)
-    return "name, seed and partitions" + remedy;
+    return (cluster.first_format == file.first_format ? "name, seed and partitions"
+                                                      : "first_format, name, seed and partitions") +
+           remedy;
   return "found " + describe_placement(found) + "; expected " + describe_placement(has) +
          ". The keys placement and whole_databases" + remedy;
 }

@@ -18,7 +18,13 @@ std::string format_to_edit(const Topology& topology);
 std::vector<uint32_t> whole_databases_in(const Placement& placement);
 // Returns the placement's lines of [cluster], without the seed. Placement by hash gets no line, because older
 // programs refuse unknown keys.
-std::string format_placement(const Placement& placement);
+std::string format_placement(const Placement& placement, uint8_t first_format);
+
+inline constexpr uint8_t kFirstFormatMax = 11;
+// Returns Topology::first_format for a new cluster. Older programs may join a cluster without slots.
+inline uint8_t first_format_of_new(const Placement& placement) {
+  return placement.by_slots ? kFirstFormatMax : 0;
+}
 // Returns a text such as "256 partitions, placement by slots, whole databases 1-15".
 std::string describe_placement(const Placement& placement);
 // Says why a file with another digest cannot be applied to the cluster, and what to do.

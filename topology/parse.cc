@@ -67,9 +67,15 @@ class Parser {
   void read_cluster() {
     const auto section = document_.section("cluster");
     if (!section) document_.fail(document_.at(), "no [cluster]", "a [cluster] section with name and seed");
-    section->allow({"name", "seed", "partitions", "placement", "whole_databases", "strict_disks"});
+    section->allow(
+        {"name", "seed", "partitions", "placement", "whole_databases", "first_format", "strict_disks"});
     topology_.cluster = name_of(*section);
     topology_.placement = placement_in(*section);
+    topology_.first_format =
+        static_cast<uint8_t>(section->number("first_format", Range{11, kFirstFormatMax}).value_or(0));
+    if (topology_.first_format != 0 && !topology_.placement.by_slots)
+      section->fail(section->at("first_format"), "first_format without placement = \"slots\" in [cluster]",
+                    "both keys, or no first_format");
     topology_.strict_disks = section->flag("strict_disks").value_or(false);
   }
 
@@ -360,6 +366,7 @@ class Parser {
     for (int shift = 0; shift < 32; shift += 8)
       hashed += static_cast<char>(topology_.placement.partitions >> shift);
     if (topology_.placement.by_slots) hashed += "slots" + hex_word(topology_.placement.whole_databases);
+    if (topology_.first_format != 0) hashed += "format" + std::to_string(topology_.first_format);
     const SipKey& seed = topology_.placement.seed;
     return hex_word(siphash24(seed, hashed + '\1')) + hex_word(siphash24(seed, hashed + '\2'));
   }

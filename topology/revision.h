@@ -173,6 +173,7 @@ void fields(Io& io, Topology& t) {
   io(t.cluster, t.placement.seed.k0, t.placement.seed.k1, t.placement.partitions, t.durability,
      t.strict_disks, t.outbox_bytes_max, t.memtable_bytes, t.regions, t.nodes, t.links, t.digest);
   io.behind(t.placement.by_slots, t.placement.by_slots, t.placement.whole_databases);
+  io.behind(t.first_format != 0, t.first_format);
 }
 template <typename Io>
 void fields(Io& io, RegionState& s) {

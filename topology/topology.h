@@ -54,12 +54,15 @@ struct Topology {
   Placement placement;
   Durability durability = Durability::strict;
   bool strict_disks = false;
+  // All nodes read this data format from the cluster's start, or it is 0. The value is a part of `digest`, so
+  // it cannot be added later, and programs that do not know it cannot join.
+  uint8_t first_format = 0;
   uint64_t outbox_bytes_max = uint64_t{1} << 30;
   uint64_t memtable_bytes = uint64_t{32} << 20;  // the size of each of the two memtables
   std::vector<Region> regions;                   // index = RegionId
   std::vector<Node> nodes;                       // sorted by number
   std::vector<Link> links;
-  std::string digest;  // a hexadecimal hash of the immutable settings: the name and the placement
+  std::string digest;  // a hexadecimal hash of the immutable settings: name, placement and first format
   // A further field here or in Placement needs a new ABI version of libatoll (client/meson.build).
 
   const Node* find(std::string_view node_name) const;

@@ -95,8 +95,9 @@ std::vector<Inbox::WanMessage> Node::handle_frame(Now now, NodeNumber from, Byte
     return {};
   }
   if (header->cluster != signs_.cluster()) {
-    versions_.disagree(from,
-                       "its cluster name, seed or partitions differ, or its placement or whole_databases");
+    versions_.disagree(
+        from,
+        "its cluster name, seed or partitions differ, or its placement, whole_databases or first_format");
     return {};
   }
   if (versions_.refuse_if_too_old(from, *header)) {

@@ -164,11 +164,12 @@ Status Directory::check(const std::string& text, const DirectoryIdentity& identi
                                ", this version reads up to " + std::to_string(kDirectoryFormatMax) +
                                "; start the version that wrote it"};
   if (cluster != identity.cluster)
-    return {Errc::refused, "the data directory " + path_ + " belongs to cluster " + cluster + ", expected " +
-                               identity.cluster +
-                               ": cluster name, seed or partitions differ, or placement or whole_databases, "
-                               "and none of them can change. Check --data and --topology, or copy the data "
-                               "into a new cluster (docs/operations/backup.md#changing-the-placement)"};
+    return {Errc::refused,
+            "the data directory " + path_ + " belongs to cluster " + cluster + ", expected " +
+                identity.cluster +
+                ": cluster name, seed or partitions differ, or placement, whole_databases or first_format, "
+                "and none of them can change. Check --data and --topology, or copy the data "
+                "into a new cluster (docs/operations/backup.md#changing-the-placement)"};
   if (node != std::to_string(raw(identity.node)))
     return {Errc::refused, "the data directory " + path_ + " belongs to node number " + node + ", expected " +
                                std::to_string(raw(identity.node)) + "; check --data and --node"};

@@ -21,7 +21,7 @@ from resp_client import Client
 def without_slots(cluster):
     """Returns the path of a copy of the cluster's topology file that lacks the keys of slots."""
     edited = Path(cluster.root, "edited.toml")
-    edited.write_text(re.sub("(?m)^(placement|whole_databases) = .*$", "", Path(cluster.topology).read_text()))
+    edited.write_text(re.sub("(?m)^(placement|whole_databases|first_format) = .*$", "", Path(cluster.topology).read_text()))
     return str(edited)
 
 
@@ -72,7 +72,7 @@ class NewClusters(PlacementTest):
             file = site.topology("topology.toml", "eu-1", "eu-2", "eu-3")
             for node in ("eu-1", "eu-2"):
                 site.start(node, file)
-                self.assertIn("format 10", Path(site.path(node, "identity")).read_text())
+                self.assertIn("format 11", Path(site.path(node, "identity")).read_text())
             site.wait_until_ready("eu-1", "eu-2")
             with Client(site.port("eu-1"), timeout=120) as client, Client(site.port("eu-2"), timeout=120) as listener:
                 pipeline(client, [*every_kind(3), *ordered_kinds(3), ("SET", "k" * 1000, 1)])
@@ -81,6 +81,21 @@ class NewClusters(PlacementTest):
                 pipeline(listener, [("SUBSCRIBE", "news")])
                 pipeline(client, [("PUBLISH", "news", "first")])
                 self.assertEqual(listener.read(), [b"message", b"news", b"first"])
+
+    def test_without_a_first_format_all_nodes_have_to_report_theirs(self):
+        with Installation(first_format=None) as site:
+            file, identity = site.topology("topology.toml", "eu-1", "us-1"), Path(site.path("eu-1", "identity"))
+            site.start("eu-1", file)
+            site.wait_until_ready("eu-1")
+            self.assertIn("format 10", identity.read_text())
+            site.first_format = 11
+            edited = site.path(site.topology("edited.toml", "eu-1", "us-1"))
+            site.start("us-1", file)
+            wait_until("the nodes agree", lambda: "format 11" in identity.read_text())
+            self.assert_refused("first_format", ATOLL, "topology", "apply", edited, "-t", site.path(file))
+            site.kill("eu-1")
+            self.assert_refused("first_format", ATOLL + "d", "--topology", edited, "--node", "eu-1", "--data",
+                                site.path("eu-1"))
 
     def test_walks_of_a_whole_database_need_only_its_partition(self):
         keys = sorted(b"key:%d" % i for i in range(700))
@@ -114,6 +129,7 @@ class NewClusters(PlacementTest):
             self.move(new, old)
             self.assertEqual(write(new, [("FLUSHALL",), ("DBSIZE",), ("SELECT", 15), ("DBSIZE",)])[1::2], [0, 0])
 
+            self.assertIn("first_format = 11", Path(new.topology).read_text())
             old.dev("up")
             self.assertEqual(json.loads(old.atoll("status", "--json"))["placement"], "hash")
             self.assertIn("placement by slots, whole databases 0-15", new.atoll("status", check=False))
@@ -179,7 +195,7 @@ class Releases(PlacementTest):
             cluster.kill("eu")
             for old in self.releases:
                 self.assert_node_refused("unknown key ..placement", old, cluster, cluster.topology)
-                self.assert_node_refused("has format 10", old, cluster, edited)
+                self.assert_node_refused("has format 11", old, cluster, edited)
 
     def test_their_commands_use_a_new_cluster_without_slots(self):
         with Cluster("eu", 1, partitions=8, placement="hash") as cluster:

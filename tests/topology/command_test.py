@@ -49,7 +49,7 @@ class Check(unittest.TestCase):
             status, out, err = atoll("topology", "check", file.name)
             self.assertEqual((status, out), (1, ""))
             self.assertEqual(err, file.name + ':2:1: found unknown key "nmae" in [cluster], expected name, seed, '
-                             'partitions, placement, whole_databases or strict_disks; did you mean "name"?\n')
+                             'partitions, placement, whole_databases, first_format or strict_disks; did you mean "name"?\n')
             status, out, _ = atoll("topology", "check", file.name, "--json")
             self.assertEqual(status, 1)
             self.assertFalse(json.loads(out)["valid"])

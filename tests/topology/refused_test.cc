@@ -64,11 +64,11 @@ TEST_CASE("refused topology: wrong cluster, place and remedy named", "[topology]
        "node for ever"},
       {"0e0f\"\n", "0e0f\"\npartitons = 16\n",
        "t.toml:4:1: found unknown key \"partitons\" in [cluster], expected name, seed, partitions, "
-       "placement, whole_databases or "
+       "placement, whole_databases, first_format or "
        "strict_disks; did you mean \"partitions\"?"},
       {"0e0f\"\n", "0e0f\"\nzzzz = 16\n",
        "t.toml:4:1: found unknown key \"zzzz\" in [cluster], expected name, seed, partitions, placement, "
-       "whole_databases or "
+       "whole_databases, first_format or "
        "strict_disks"},
       {"0e0f\"\n", "0e0f\"\npartitions = 0\n",
        "t.toml:4:14: found partitions = 0 in [cluster], expected an integer from 1 to 65536"},
@@ -373,7 +373,7 @@ TEST_CASE("refused topology: parts missing, the first one named", "[topology][G1
 TEST_CASE("refused topology: two unknown keys, the first in the file's order named", "[topology][G10]") {
   check_refused(small_with("0e0f\"\n", "0e0f\"\nzz = 1\naa = 2\n"),
                 "t.toml:4:1: found unknown key \"zz\" in [cluster], expected name, seed, partitions, "
-                "placement, whole_databases or strict_disks");
+                "placement, whole_databases, first_format or strict_disks");
 }
 
 TEST_CASE("refused topology: a key used by two nodes, the first one's line named", "[topology][G10]") {

@@ -2,7 +2,11 @@
 
 #include <algorithm>
 
+#include "topology/format.h"
+
 namespace atolldb::region {
+
+static_assert(kForms == topology::kFirstFormatMax, "a new cluster has all features from its start");
 
 // If the agreed format is the last one without transactions, the cluster has run version 0.3. In such a
 // cluster, a coordinator of version 0.4 refuses transactions until the nodes agree on a newer format.

@@ -51,6 +51,12 @@ struct Compatibility {
   bool keeps_drafts_open(const Peers& peers, bool is_joining) const;
 };
 
+// Returns the format that every program reads which accepts this topology, or 0 if nothing is known.
+inline uint32_t format_implied_by(const topology::Topology& topology) {
+  if (topology.first_format != 0) return topology.first_format;
+  return topology.placement.by_slots ? format_of(Feature::groups) : 0;
+}
+
 inline bool has_feature(const Peer& peer, Feature feature) { return peer.forms >= format_of(feature); }
 
 }  // namespace atolldb::region

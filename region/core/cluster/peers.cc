@@ -40,7 +40,7 @@ void Peers::adopt(const topology::Topology& topology, NodeNumber self) {
     peer.node = node.number;
     peer.region = node.region;
     peer.local = node.region == home;
-    if (topology.placement.by_slots) peer.forms = std::max(peer.forms, format_of(Feature::groups));
+    peer.forms = std::max(peer.forms, format_implied_by(topology));
   }
   by_number_.clear();
   for (auto& [number, peer] : peers_) {

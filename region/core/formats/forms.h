@@ -2,8 +2,8 @@
 // The format versions of rows, deltas, log records and requests, and the features that depend on them. A
 // program reads all formats up to kForms.
 //
-// To add a format, name its features here, raise kForms and storage::kDirectoryFormatMax, and use each
-// feature only where Compatibility allows it.
+// To add a format, name its features here, raise kForms, storage::kDirectoryFormatMax and
+// topology::kFirstFormatMax, and use each feature only where Compatibility allows it.
 
 #include <cstdint>
 

@@ -105,10 +105,9 @@ Status NodeDisk::check_epochs() const {
 
 Status NodeDisk::recover() {
   // Older programs cannot join a cluster with slots, so its topology stands for a logged agreement.
-  if (node_.topology.placement.by_slots) {
-    constexpr uint32_t kFirst = format_of(Feature::groups);
-    if (Status marked = node_.host.refuse_older(kFirst); !marked) return marked;
-    compatibility_.agreed = compatibility_.logged = compatibility_.required = kFirst;
+  if (const uint32_t first = format_implied_by(node_.topology); first != 0) {
+    if (Status marked = node_.host.refuse_older(first); !marked) return marked;
+    compatibility_.agreed = compatibility_.logged = compatibility_.required = first;
   }
   bool restored = false;
   Status failed = ok();

@@ -117,6 +117,7 @@ Result<topology::Topology> plan_cluster(const std::string& name, const ClusterSh
   topology::Topology cluster;
   cluster.cluster = name;
   cluster.placement = *placement;
+  cluster.first_format = topology::first_format_of_new(*placement);
   cluster.placement.seed = {std::stoull(seed->substr(0, 16), nullptr, 16),
                             std::stoull(seed->substr(16), nullptr, 16)};
   return reshape(std::move(cluster), shape, naming, NodeNumber{0});

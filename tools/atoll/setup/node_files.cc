@@ -73,8 +73,9 @@ std::string region_of_one(const std::string& region) {
 std::string cluster_of_one(const std::string& cluster, const std::string& region, const std::string& seed,
                            const Placement& placement, const topology::Node& node) {
   return "# Every node and every client of the cluster reads the same file.\n[cluster]\nname = \"" + cluster +
-         "\"\nseed = \"" + seed + "\"\n" + topology::format_placement(placement) + region_of_one(region) +
-         topology::format(topology::Region{region, {}, 1, 1, 1, {}}, node);
+         "\"\nseed = \"" + seed + "\"\n" +
+         topology::format_placement(placement, topology::first_format_of_new(placement)) +
+         region_of_one(region) + topology::format(topology::Region{region, {}, 1, 1, 1, {}}, node);
 }
 
 Status write_new_settings(const NodeFiles& files) {
