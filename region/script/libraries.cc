@@ -344,8 +344,11 @@ void set_global(lua_State* lua, const char* name) {
 // Read-only tables tell people of their mistakes, as in Redis. Runs are kept apart by their heap.
 void open_libraries(lua_State* lua) {
   open_standard(lua);
-  const std::pair<const char*, void (*)(lua_State*)> libraries[] = {
-      {"redis", open_redis}, {"cjson", open_json}, {"cmsgpack", open_msgpack}, {"bit", open_bit}};
+  const std::pair<const char*, void (*)(lua_State*)> libraries[] = {{"redis", open_redis},
+                                                                    {"cjson", open_json},
+                                                                    {"cmsgpack", open_msgpack},
+                                                                    {"bit", open_bit},
+                                                                    {"struct", open_struct}};
   for (const auto& [name, open] : libraries) {
     open(lua);
     set_read_only(lua, -1, true);

@@ -23,6 +23,7 @@ void open_redis(lua_State* lua);
 void open_json(lua_State* lua);
 void open_msgpack(lua_State* lua);
 void open_bit(lua_State* lua);
+void open_struct(lua_State* lua);
 
 // The number of entries of the table, and its highest key if all are whole numbers from 1 on.
 struct Shape {
