@@ -164,6 +164,8 @@ class Caller {
   Reply<bool> restore(const Conflict& conflict) { return run(calls::restore(conflict)); }
   Reply<bool> drop(const Conflict& conflict) { return run(calls::drop(conflict)); }
 
+  Reply<RedisValue> redis(std::vector<Bytes> command) { return run(calls::redis(std::move(command))); }
+
   // Batches: each key by itself, nothing is atomic over several. A key that is named twice by mset gets one
   // of the two values.
   std::vector<Reply<Got>> mget(const std::vector<Bytes>& keys);

@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "client/make_call.h"
+#include "crdt/base/redis_reply.h"
 #include "crdt/causality/hlc.h"
 #include "crdt/encoding/codec.h"
 #include "region/request/request_conflict.h"
@@ -160,6 +161,16 @@ Call<std::optional<int64_t>> hadd(BytesView key, BytesView field, int64_t amount
   auto call = make(Op::hadd, key, take_sum, {Bytes(field)});
   call.request.amount = amount;
   return call;
+}
+
+// The first argument is usually the key, so the call goes to the node that coordinates such a key.
+Call<RedisValue> redis(std::vector<Bytes> command) {
+  constexpr size_t kHintBytesMax = 256;
+  const Bytes hint = command.size() > 1 ? command[1].substr(0, kHintBytesMax) : Bytes();
+  const auto take = [](region::Response& response, RedisValue& value) {
+    value = parse_redis_reply(response.value);
+  };
+  return make<RedisValue>(region::Op::command, hint, take, std::move(command));
 }
 
 Call<ConflictPage> conflicts(BytesView from) {

@@ -19,6 +19,7 @@
 
 #include "client/reply.h"
 #include "crdt/base/bytes.h"
+#include "crdt/base/redis_value.h"
 #include "crdt/base/result.h"
 #include "region/request/request.h"
 #include "region/request/request_zset.h"
@@ -177,6 +178,11 @@ Call<int64_t> linsert_after(BytesView key, BytesView pivot, BytesView item);
 // number of removed items.
 Call<int64_t> lrem(BytesView key, BytesView item, int64_t count = 0);
 Call<int64_t> ltrim(BytesView key, int64_t first, int64_t last);  // keeps that range; counts removed items
+
+// ---- any Redis command that needs no connection of its own, such as {"XADD", "events", "*", "a", "1"}
+// An error reply rejects the call, and becomes its message. Only the error of a command that has run, such as
+// a script, becomes a value. If the node that was asked fails, the outcome is unknown, even for a read.
+Call<RedisValue> redis(std::vector<Bytes> command);
 
 // ---- conflicts, of all keys
 Call<ConflictPage> conflicts(BytesView from = {});  // Reads one page. `from` is the previous page's `next`.

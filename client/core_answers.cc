@@ -204,7 +204,8 @@ void Core::handle_refused_frame(Instant now, LinkId link, const Response& respon
 bool Core::repeats_blindly(const Slot& slot) const {
   const Op op = slot.request.op;
   const bool pops = region::has_trait(op, region::op_table::kReadsFirst) && region::removes(slot.request);
-  return config_.retry_unknown_writes && !region::is_batched(op) && !pops && !region::takes_request_id(op);
+  return config_.retry_unknown_writes && !region::is_batched(op) && !pops && !region::takes_request_id(op) &&
+         op != Op::command;
 }
 
 bool Core::may_repeat(const Slot& slot) const {

@@ -30,6 +30,7 @@ crdt_with_canaries_lib = static_library('crdt_with_canaries', crdt_with_canaries
   override_options: batch_options,
   dependencies: [xxhash_dep])
 crdt_lib = static_library('crdt',
+  'base/redis_reply.cc',
   'base/decimal.cc',
   'bits/bitmap.cc',
   'bits/sketch.cc',

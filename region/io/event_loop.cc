@@ -300,7 +300,10 @@ void EventLoop::hand_over(Now now, ClientServer::Accepted& accepted) {
   const uint64_t correlation = accepted.request.correlation;
   auto admitted = gate_.admit(now.monotonic, accepted);
   if (!admitted) return refuse(accepted.client, correlation, admitted.error(), now.monotonic);
-  parts_.engine.handle_request(now, accepted.client, *std::move(admitted));
+  if (accepted.request.op != Op::command)
+    return parts_.engine.handle_request(now, accepted.client, *std::move(admitted));
+  if (const Status begun = parts_.resp.relay(accepted, now.monotonic); !begun)
+    refuse(accepted.client, correlation, begun.error(), now.monotonic);
 }
 
 void EventLoop::refuse(const node::ClientId& client, uint64_t correlation, const Error& why, Instant now) {
@@ -343,6 +346,10 @@ void EventLoop::carry_out(Now now) {
   for (const pubsub::Message& message : output.messages) parts_.resp.deliver(message);
   for (auto& reply : output.replies) answer(std::move(reply), answered);
   parts_.resp.flush(now.monotonic);
+  for (auto& reply : parts_.resp.take_relayed_replies()) {
+    reply.response.node = parts_.node.number;
+    answer(std::move(reply), answered);
+  }
   parts_.clients.flush(now.monotonic);
   if (parts_.keyed_clients != nullptr) parts_.keyed_clients->flush(now.monotonic);
   if (syncs) parts_.store.sync();  // The replies have left, so clients send more during the sync.

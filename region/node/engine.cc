@@ -220,6 +220,9 @@ class Engine::Impl {
     response.number = static_cast<int64_t>(region::guarding_of(state));
     response.stamp_ms = state.peers.clamped_wall(state.now);
   }
+  static void refuse_command(const region::Request& /*request*/, region::Response& response) {
+    response = region::rejected(Errc::invalid, "this node has no Redis port");
+  }
   void answer_status(const region::Request& request, region::Response& response) {
     response.value = status();
     if (!request.args.empty())

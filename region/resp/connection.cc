@@ -83,7 +83,8 @@ bool Connection::is_unread() const {
 bool Connection::blocked() const {
   return wrong_password_ || barrier_ != nullptr || is_in_transaction() || (awaits_all_ && !slots_.empty()) ||
          slots_.size() >= pipeline_max() || items_in_work_ >= limits_.pipeline_items_max || is_unread() ||
-         postponed_.any() || slowed_until_;
+         postponed_.any() || slowed_until_ ||
+         (is_muted_ == (session_.replies == Replies::on) && !slots_.empty());
 }
 
 size_t Connection::pipeline_max() const {
@@ -141,6 +142,7 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
       begun += parser_.pass_over();
       break;
     }
+    is_muted_ = session_.replies != Replies::on;
     if (parsed == Parsed::error) {
       reply_error("ERR " + parser_.error());
       session_.closing = true;
@@ -148,6 +150,7 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
     }
     if (parsed == Parsed::refused) {
       ++commands_;
+      apply_reply_mode(nullptr, {});
       refuse(kTooLarge + parser_.error());
     } else if (const std::vector<BytesView>& words = parser_.words(); !words.empty()) {
       const Command* command = find_command(words.front());
@@ -156,6 +159,7 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
         parser_.next();  // The command is parsed again when it may begin.
         break;
       }
+      apply_reply_mode(command, words);
       is_last_input_ = begun + parser_.size() == bytes.size();
       failed_.note_command_at(received_ - (bytes.size() - begun));
       begin_command(command, words, asked);
@@ -196,7 +200,7 @@ void Connection::resume(std::vector<Asked>& asked) {
 
 // A reply goes straight to the output if no earlier reply is pending. Otherwise it waits in its slot.
 Output& Connection::output_for_new_slot(Slot& slot) {
-  return slots_.empty() && !execution_ ? output_ : slot.reply;
+  return slots_.empty() && !execution_ ? replies() : slot.reply;
 }
 
 // Records a finished command, whose reply has already been written to output_for_new_slot().
@@ -253,6 +257,8 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
     node_.note_refused(session_, command->name);
     return reject(*fault);
   }
+  if (session_.queued && is_named(*command, {"client"}) && equals(words[1], "reply"))
+    return reject("NOTOFFERED 'client|reply' cannot be part of a transaction; send it before MULTI");
   if (session_.subscriber || session_.queued)
     if (const auto fault = why_not_with_messages(*command)) return reject(*fault);
   session_.is_default |=
@@ -279,7 +285,7 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
     slot.later = call.later;
     slot.protocol = session_.protocol;
     if (call.later != nullptr && slots_.empty() && !execution_) {
-      Writer reply = writer(output_, session_.protocol);
+      Writer reply = writer(replies(), session_.protocol);
       call.later(reply, session_, node_);
     }
     return push_done(std::move(slot));
@@ -326,7 +332,7 @@ void Connection::tick(Instant now, std::vector<Asked>& asked) {
   const bool direct = index == 0 && !execution_;
   const size_t before = output_.size();
   node_.statistics->leave();
-  writer(direct ? output_ : slot.reply, slot.protocol)
+  writer(direct ? replies() : slot.reply, slot.protocol)
       .error("WRONGPASS invalid username-password pair or user is disabled.");
   slot.reply_bytes = direct ? output_.size() - before : slot.reply.size();
   note_done(slot);
@@ -362,7 +368,7 @@ void Connection::begin_routine(const Command& command, const std::vector<BytesVi
   if (execution_)
     conversation.left_out = execution_->keys_left_out();
   else if ((command.flags & Command::kBlocks) != 0)
-    conversation.blocking = {.connection = session_.id, .is_abandoned = ended_};
+    conversation.blocking = {.connection = session_.id, .is_abandoned = ended_ && session_.id != 0};
   if ((command.flags & Command::kScript) != 0) let_publish(conversation);
   const auto own = command.routine != nullptr ? command.routine : in_portions;
   Routine routine = (isolation == Isolation::one_request ? run_at_coordinator : own)(conversation, node_);
@@ -434,6 +440,7 @@ void Connection::prepare(region::Request& request, bool names_database) const {
   request.w = session_.w;
   request.needs_quorum = execution_ || (!session_.watched.tokens.empty() && region::is_read(request.op));
   request.deadline_ms = std::max(request.deadline_ms, region::default_deadline_ms(request));
+  if (session_.timeout_ms != 0) request.deadline_ms = session_.timeout_ms;
   request.session = true;
   request.by_user = true;
   request.on_behind = session_.on_behind;
@@ -483,7 +490,7 @@ void Connection::deliver(uint32_t number, uint32_t part, region::Response&& resp
     if (!fits(slot, response))
       response = region::rejected(Errc::busy, "this node's buffer for unread replies is full");
     slot.held.shrink_to(0);
-    Writer reply = writer(direct ? output_ : slot.reply, slot.protocol);
+    Writer reply = writer(direct ? replies() : slot.reply, slot.protocol);
     if (!has_hung_up_ || &slot != &slots_.back())
       render_outcome(reply, std::move(response), slot.render, slot.option);
     slot.reply_bytes = slot.reply.size();
@@ -504,16 +511,18 @@ void Connection::finish_slots() {
       slot.later(reply, session_, node_);
     } else {
       session_.behind = slot.behind;
+      session_.has_run_despite_error = slot.of_script && !execution_;
     }
     if (execution_)
       execution_->end_step(std::move(slot.reply), slot.of_script);
     else
-      output_.append(std::move(slot.reply));
+      replies().append(std::move(slot.reply));
     slots_.pop_front();
     if (first_slot_ == exec_slot_) exec_group_.reset();
     postponed_.forget(first_slot_++);
   }
   failed_.note_written(first_slot_, received_);
+  if (is_muted_) dropped_ = {};
   output_bytes_ = output_.size();
 }
 

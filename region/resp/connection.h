@@ -58,6 +58,9 @@ class Connection {
 
   // By a certificate, before the first command.
   void sign_in(region::Who who);
+  // Runs the only command of this connection, with the database, quorums, session and timeout of `options`.
+  void run_alone(const region::Request& options, const std::vector<BytesView>& words, region::Who who,
+                 std::vector<Asked>& asked);
   // Bytes that have arrived.
   void receive(BytesView bytes, std::vector<Asked>& asked);
   // The answer to what was asked. Another one to the same is ignored.
@@ -162,6 +165,7 @@ class Connection {
   void deliver(uint32_t slot, uint32_t number, region::Response&& response, std::vector<Asked>& asked);
   uint32_t next_slot() const { return first_slot_ + static_cast<uint32_t>(slots_.size()); }
   // connection_order.cc
+  void apply_reply_mode(const Command* command, const std::vector<BytesView>& words);
   bool follows_all(const Command* command, const std::vector<BytesView>& words) const;
   bool follows_pipelined_exec(const Command& command, const std::vector<BytesView>& words) const;
   bool escapes_order(const Command& command, const std::vector<BytesView>& words) const;
@@ -193,6 +197,7 @@ class Connection {
   void refuse(BytesView text);
   void reply_error(BytesView text);
   Writer writer(Output& output, Protocol protocol) { return Writer(output, protocol, *node_.statistics); }
+  Output& replies() { return is_muted_ ? dropped_ : output_; }
   Output& output_for_new_slot(Slot& slot);
   void push_done(Slot&& slot);
   void note_done(Slot& slot);
@@ -223,7 +228,8 @@ class Connection {
   bool is_last_input_ = false;  // No input follows the command that begins.
   HangUp hang_up_;
   bool has_hung_up_ = false;  // The rest of the latest command's reply is dropped.
-  Output output_;
+  Output output_, dropped_;
+  bool is_muted_ = false;  // Replies go to `dropped_`. This changes only while no command is in flight.
   size_t output_bytes_ = 0, ahead_bytes_ = 0, unwritten_ = 0;
   size_t items_in_work_ = 0;
   size_t awaiting_turn_ = 0;  // conversations

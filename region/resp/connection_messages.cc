@@ -49,6 +49,7 @@ void Connection::take_turn(std::vector<Asked>& asked) {
   Conversation* first = slots_.front().conversation.get();
   if (first == nullptr || !first->awaits_turn || (!first->output.empty() && is_backed_up())) return;
   first->awaits_turn = false;
+  if (is_muted_) first->output = {};
   output_.append(std::move(first->output));
   output_bytes_ = output_.size();
   --awaiting_turn_;

@@ -12,6 +12,40 @@
 
 namespace atolldb::resp {
 
+namespace {
+// Returns whether the command replies even after CLIENT REPLY OFF or SKIP.
+bool is_always_answered(const Command* command, const std::vector<BytesView>& words, const Session& session) {
+  if (command == nullptr || !takes(command->arity, words.size())) return false;
+  if (is_named(*command, {"reset"})) return true;
+  const bool turns_on = is_named(*command, {"client"}) && words.size() == 3 && equals(words[1], "reply") &&
+                        equals(words[2], "on");
+  return !session.queued && (turns_on || (command->flags & Command::kSubscribes) != 0);
+}
+}  // namespace
+
+// Requires: the command begins next. It is nullptr if it is unknown.
+void Connection::apply_reply_mode(const Command* command, const std::vector<BytesView>& words) {
+  if (!is_muted_) return;
+  is_muted_ = !is_always_answered(command, words, session_);
+  if (session_.replies == Replies::skip_next) session_.replies = Replies::on;
+}
+
+void Connection::run_alone(const region::Request& options, const std::vector<BytesView>& words,
+                           region::Who who, std::vector<Asked>& asked) {
+  session_.protocol = Protocol::resp3;
+  session_.who = who;
+  session_.database = options.key.database();
+  session_.r = options.local ? 1 : options.r;
+  session_.w = options.w;
+  session_.timeout_ms = options.deadline_ms;
+  session_.seen = options.seen;
+  session_.continued = !options.seen.empty();
+  session_.on_behind = options.on_behind;
+  ended_ = is_last_input_ = true;
+  begin_command(find_command(words.front()), words, asked);
+  go_on(asked);
+}
+
 // All answers are delivered before further commands begin, so that these commands can share a bundle.
 void Connection::answer(uint32_t slot, uint32_t number, region::Response&& response,
                         std::vector<Asked>& asked) {
@@ -29,6 +63,7 @@ void Connection::answer(uint32_t slot, uint32_t number, region::Response&& respo
 // - A blocking pop must not leave after its client has gone.
 // - An entry of several requests, such as SMOVE, must not wait halfway.
 bool Connection::follows_all(const Command* command, const std::vector<BytesView>& words) const {
+  if (is_muted_ && is_always_answered(command, words, session_)) return true;
   if (session_.queued)
     return equals(words.front(), "exec") &&
            (!exec_group_ || group_of_pipelined_exec(session_, node_) != KeyView(*exec_group_));

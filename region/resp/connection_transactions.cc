@@ -36,7 +36,7 @@ void Connection::run_transaction(std::vector<Asked>& asked) {
     }
     Output reply;
     if (!is_unread() && execution_->write_next(reply)) {
-      if (has_hung_up_) continue;
+      if (has_hung_up_ || is_muted_) continue;
       output_bytes_ += reply.size();
       output_.append(std::move(reply));
     } else if (execution_->is_written()) {
@@ -69,7 +69,7 @@ void Connection::end_execution() {
   if (lone_ && !has_hung_up_ && ended->has_failed_without_effect()) {
     if (lone_->retries_after(ended->error())) return;
     node_.statistics->go_on(lone_->command().number);
-    writer(output_, session_.protocol).error(ended->error());
+    writer(replies(), session_.protocol).error(ended->error());
     output_bytes_ = output_.size();
   }
   if (ended->has_lost_writes()) {

@@ -18,6 +18,9 @@ class OrderedPaths:
             found += page[name]
         return found
 
+    def test_a_redis_command(self):
+        self.assertEqual(self.said("POST", "/v1/redis", ["ECHO", 1.5]), {"type": "string", "value": "1.5"})
+
     def test_sorted_sets(self):
         def members(query):
             return [(one["member"], one["score"]) for one in self.all_pages("/v1/zset/board?" + query, "members")]

@@ -56,6 +56,16 @@ bool select_by_name(SortedSet words) {
          yields("no names", words.count(MemberRange::names("[f", "[g")), 0);
 }
 
+bool use_redis_commands(Caller& caller) {
+  const Bytes key = "library:any", member("\0\xff", 2);
+  const bool is_right = caller.redis({"ZADD", key, "2.5", member}).value.integer == 1 &&
+                        caller.redis({"ZSCORE", key, member}).value.real == 2.5 &&
+                        caller.redis({"GET", key}).code == Errc::wrong_type &&
+                        caller.redis({"ZPOPMIN", key}).value.items.at(0).text == member &&
+                        caller.redis({}).rejected();
+  return yields("Redis commands", Reply<bool>{.value = is_right}, true);
+}
+
 bool use_list(List jobs) {
   std::vector<Bytes> all;
   all.reserve(kMany);
@@ -77,5 +87,5 @@ int main(int argc, char** argv) {
   const bool passed = atolldb::client::select_by_name({session, "library:words"}) &&
                       atolldb::client::use_sorted_set({session, "library:board"}) &&
                       atolldb::client::use_list({**client, "library:jobs"});
-  return passed && atolldb::client::resolve_late(session) ? 0 : 1;
+  return passed && atolldb::client::resolve_late(session) && use_redis_commands(session) ? 0 : 1;
 }

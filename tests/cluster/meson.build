@@ -77,6 +77,8 @@ endforeach
 
 test('cluster order of entries', python, args: [files('entry_order_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster any command', python, args: [files('any_command_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster commands on groups', python, args: [files('group_commands_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster commands on groups, full size', python, args: [files('group_commands_test.py')],

@@ -142,13 +142,11 @@ TEST_CASE("RESP: CONFIG RESETSTAT follows an error, INFO no longer counts it", "
 
 TEST_CASE("RESP: subcommands that are not offered are refused with the reason", "[resp]") {
   Asking ask;
-  CHECK(ask({"CLIENT", "KILL"}) ==
-        "-NOTOFFERED unknown subcommand 'KILL'. Try CLIENT HELP. (not offered: a client cannot close "
-        "other connections; remove their password from the users file)\r\n");
-  for (const std::vector<Bytes>& words :
-       std::vector<std::vector<Bytes>>{{"OBJECT", "IDLETIME", "x"},
-                                       {"CONFIG", "SET", "port", "1"},
-                                       {"COMMAND", "GETKEYSANDFLAGS", "GET", "x"}})
+  CHECK(ask({"CLIENT", "PAUSE"}) ==
+        "-NOTOFFERED unknown subcommand 'PAUSE'. Try CLIENT HELP. (not offered: a failover does not need "
+        "clients to pause)\r\n");
+  for (const std::vector<Bytes>& words : std::vector<std::vector<Bytes>>{
+           {"OBJECT", "IDLETIME", "x"}, {"CONFIG", "SET", "port", "1"}, {"MEMORY", "STATS"}})
     CHECK(has(ask(words), "(not offered: "));
   CHECK(ask({"client", "tracking", "on"}).starts_with("-NOTOFFERED "));
   CHECK(ask({"CONFIG", "SET", "port", "1"}).starts_with("-ERR "));

@@ -29,7 +29,7 @@ double seconds_of(const timeval& time) {
 std::vector<resp::ClientState> RespServer::clients() const {
   std::vector<resp::ClientState> out;
   for (const auto& peer : peers_)
-    if (peer && peer->is_open())
+    if (peer && peer->is_open() && !peer->connection.closing())
       out.push_back({&peer->connection.session(), now_ - peer->heard, peer->input_bytes, peer->output_bytes});
   return out;
 }

@@ -38,7 +38,8 @@ void RespServer::end_reading(Peer& peer, ssize_t result) {
 // Discards the output after a failed write. Reading continues, because the kernel may still hold commands.
 void RespServer::drop_output(Peer& peer) {
   peer.is_deaf = true;
-  peer.connection.take_output();
+  const std::vector<Bytes> output = peer.connection.take_output();
+  if (peer.relayed) peer.relayed->append(output);
   peer.writing.clear();
   peer.written = peer.unwritten = 0;
   peer.waiting_to_write = false;
@@ -83,6 +84,7 @@ void RespServer::close(Peer& peer) {
   }
   note_slowed(peer);
   if (!peer.connection.finished()) return queue(peer);
+  if (peer.relayed) end_relay(peer);
   input_.count(peer, 0);
   output_bytes_ -= peer.output_bytes;
   node_.room->set_unread(output_bytes_);
@@ -133,7 +135,7 @@ void RespServer::begin_drain() {
   draining_ = true;
   pipelines_until_.reset();
   for (const auto& peer : peers_) {
-    if (!peer || peer->connection.closing()) continue;
+    if (!peer || peer->relayed || peer->connection.closing()) continue;
     peer->connection.stop();
     took(*peer);
   }
@@ -150,7 +152,7 @@ void RespServer::stop_finished_pipelines() {
   if (pipelines_until_ <= now_) return begin_drain();
   bool are_all_stopped = true;
   for (const auto& peer : peers_) {
-    if (!peer || peer->connection.closing()) continue;
+    if (!peer || peer->relayed || peer->connection.closing()) continue;
     resp::Connection& connection = peer->connection;
     const bool is_finished = connection.idle() && now_ - peer->heard >= kPipelineGapMax &&
                              (!peer->is_open() || peer->readable_bytes() == 0);
@@ -172,7 +174,9 @@ void RespServer::end_drain() {
 }
 
 bool RespServer::is_finishing() const {
-  const auto is_half_done = [](const auto& peer) { return peer && peer->connection.is_half_done(); };
+  const auto is_half_done = [](const auto& peer) {
+    return peer && (peer->relayed || peer->connection.is_half_done());
+  };
   return pipelines_until_ || has_requests() || std::ranges::any_of(peers_, is_half_done);
 }
 

@@ -31,6 +31,17 @@ struct RespPeer {
   // The connections that wait for their user's rate limit, by the time at which they may continue.
   using Slowed = std::multimap<Instant, Name>;
 
+  // The reply so far to a command from another port (resp_relay.cc).
+  struct Relayed {
+    void note(const Response& part);
+    void append(const std::vector<Bytes>& output);
+
+    Bytes route;
+    Response response;
+    size_t reply_bytes = 0;
+    bool is_in_session = false, writes = false;
+  };
+
   RespPeer(int f, const Name& n, resp::Connection&& c) : fd(f), name(n), connection(std::move(c)) {}
   ~RespPeer() {
     if (is_open()) ::close(fd);
@@ -73,6 +84,7 @@ struct RespPeer {
   std::optional<Instant> left;     // when the server closed its sending side, after the last reply
   bool waiting_to_write = false, queued = false, paused = false, ready = false;
   std::optional<Slowed::iterator> slowed;  // its entry in RespServer::slowed_
+  std::unique_ptr<Relayed> relayed;        // Such a connection never had a socket.
 };
 
 // The table of connections, by number. A connection stays here after its socket is closed, until its work is
@@ -102,7 +114,7 @@ class RespPeers {
     generation_ = (generation_ + 1) & kGenerationMax;
     const RespPeer::Name name{free_.back(), generation_};
     free_.pop_back();
-    ++open_;
+    if (fd >= 0) ++open_;
     return *(places_[name.number] = std::make_unique<RespPeer>(fd, name, connect(name)));
   }
   void close_socket(RespPeer& peer) {

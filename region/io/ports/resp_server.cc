@@ -46,6 +46,11 @@ RespServer::RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, co
       scratch_(std::make_unique_for_overwrite<char[]>(kScratchBytes)) {
   node_.figures = [this] { return figures(); };
   node_.clients = [this] { return clients(); };
+  node_.end_client = [this](const resp::Session& session) {
+    Peer& peer = *peers_.find(Name::unpack(session.endpoint.handle));
+    peer.connection.stop();
+    took(peer);
+  };
   node_.wall_us = [] { return static_cast<uint64_t>(read_clock(CLOCK_REALTIME).ns / 1'000); };
   node_.note_refused = [this](const resp::Session& session, const char* command) {
     note_refused(session, command);
@@ -223,6 +228,7 @@ void RespServer::reply(const node::ClientId& to, Response&& response) {
   const RespTurns::Route route = RespTurns::decode(to.route);
   Peer* peer = peers_.find(route.name);
   if (peer == nullptr) return;
+  if (peer->relayed) peer->relayed->note(response);
   peer->connection.answer(route.slot, route.part, std::move(response), peer->asked);
   took(*peer);
 }

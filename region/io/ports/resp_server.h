@@ -70,6 +70,9 @@ class RespServer {
   // The duration of a command is measured up to the latest set_now().
   void reply(const node::ClientId& to, Response&& response);
   void set_now(Instant now);
+  // Begins an Op::command of another port. Unless this fails, a later flush() produces exactly one reply.
+  Status relay(const ClientServer::Accepted& accepted, Instant now);
+  std::vector<node::ClientReply> take_relayed_replies() { return std::exchange(relayed_replies_, {}); }
   // Gives the message to its subscribers, and disconnects subscribers that have too many unread messages.
   void deliver(const pubsub::Message& message);
   // Sends the waiting output, and begins the next round of requests.
@@ -138,6 +141,9 @@ class RespServer {
     return pipelines_until_ && peer.connection.idle() && !peer.connection.closing() && !peer.has_ended;
   }
 
+  // -- resp_relay.cc
+  void end_relay(Peer& peer);
+
   // -- resp_subscribers.cc
   void push(Peer& peer, BytesView message);
   void bound_unread_messages();
@@ -172,6 +178,7 @@ class RespServer {
   RespTurns turns_;
   RespInputBudget input_;
   Peer::Slowed slowed_;
+  std::vector<node::ClientReply> relayed_replies_;
   std::vector<uint32_t> to_write_, writing_;  // connection ids: queued for write(), and being written by it
   size_t output_bytes_ = 0;                   // the sum of `output_bytes` over all connections
   size_t pushed_bytes_ = 0;                   // bytes published since the last bound_unread_messages()

@@ -1,6 +1,7 @@
 // CLIENT: what a connection says of itself, and is told.
 
 #include <algorithm>
+#include <map>
 #include <set>
 
 #include "region/resp/dispatch/commands.h"
@@ -86,15 +87,20 @@ std::string describe(const Call& call, const ClientState& client) {
 
 void info(Call& call) { call.reply.verbatim(describe(call, {&call.session, {}, 0, 0})); }
 
+std::optional<std::string> fault_of_client_type(BytesView type) {
+  constexpr std::array<BytesView, 5> kTypes{"normal", "pubsub", "master", "replica", "slave"};
+  if (std::ranges::count(kTypes, lower(type)) > 0) return std::nullopt;
+  return "ERR Unknown client type '" + Bytes(type.substr(0, 128)) + "'";
+}
+
 // A user who may not see the node's state sees only its own connections.
 void list_clients(Call& call) {
   const bool by_type = call.words.size() == 4 && equals(call.words[2], "type");
   const bool by_id = call.words.size() > 3 && equals(call.words[2], "id");
   if (call.words.size() > 2 && !by_type && !by_id) return call.reply.error(kSyntax);
   const Bytes type = by_type ? lower(call.words[3]) : Bytes();
-  constexpr std::array<BytesView, 5> kTypes{"normal", "pubsub", "master", "replica", "slave"};
-  if (by_type && std::ranges::count(kTypes, type) == 0)
-    return call.reply.error("ERR Unknown client type '" + Bytes(call.words[3].substr(0, 128)) + "'");
+  if (const auto fault = by_type ? fault_of_client_type(call.words[3]) : std::nullopt)
+    return call.reply.error(*fault);
   std::set<uint64_t> ids;
   for (const BytesView word : call.words.from(by_id ? 3 : call.words.size())) {
     const auto number = parse_number(word);
@@ -112,6 +118,71 @@ void list_clients(Call& call) {
       out += describe(call, client);
   }
   call.reply.verbatim(out);
+}
+
+// Returns whether the connection passes one filter of CLIENT KILL.
+Result<bool> passes_filter(const Call& call, const Session& session, BytesView name, BytesView value) {
+  if (equals(name, "addr")) return session.endpoint.peer == value;
+  if (equals(name, "laddr")) return session.endpoint.local == value;
+  if (equals(name, "skipme") && (equals(value, "yes") || equals(value, "no"))) return true;
+  if (equals(name, "user")) {
+    const region::User* user = call.node.access->user_of(session.who);
+    return value == (user != nullptr ? BytesView(user->name) : BytesView(region::kDefaultUser));
+  }
+  if (equals(name, "type")) {
+    if (auto fault = fault_of_client_type(value)) return {Errc::invalid, std::move(*fault)};
+    return equals(value, session.subscriber ? "pubsub" : "normal");
+  }
+  const bool by_id = equals(name, "id");
+  if (!by_id && !equals(name, "maxage")) return {Errc::invalid, kSyntax};
+  const int64_t number = parse_number(value).value_or(0);
+  if (number <= 0)
+    return {Errc::invalid, Bytes(by_id ? "ERR client-id" : "ERR maxage") + " should be greater than 0"};
+  if (by_id) return session.id == static_cast<uint64_t>(number);
+  return (call.node.statistics->now() - session.since).as_millis() / 1000 >= number;
+}
+
+void kill_clients(Call& call) {
+  if (!call.node.access->may(call.session.who, region::Need::operate))
+    return call.reply.error("NOPERM this user has no permissions to run the 'client|kill' command");
+  const bool is_old_form = call.words.size() == 3;
+  if (!is_old_form && call.words.size() % 2 != 0) return call.reply.error(kSyntax);
+  std::map<Bytes, BytesView> filters{{"skipme", is_old_form ? "no" : "yes"}};
+  if (is_old_form) filters["addr"] = call.words[2];
+  for (size_t i = 2; i + 1 < call.words.size(); i += 2) {
+    const Result<bool> is_valid = passes_filter(call, call.session, call.words[i], call.words[i + 1]);
+    if (!is_valid) return call.reply.error(is_valid.error().message);
+    filters[lower(call.words[i])] = call.words[i + 1];
+  }
+  int64_t killed = 0;
+  for (const ClientState& client : call.node.clients()) {
+    const bool is_own = client.session == &call.session;
+    const auto passes = [&](const auto& filter) {
+      return *passes_filter(call, *client.session, filter.first, filter.second);
+    };
+    if ((is_own && equals(filters["skipme"], "yes")) || !std::ranges::all_of(filters, passes)) continue;
+    ++killed;
+    if (is_own)
+      call.session.closing = true;
+    else
+      call.node.end_client(*client.session);
+  }
+  if (!is_old_form) return call.reply.integer(killed);
+  return killed > 0 ? call.reply.ok() : call.reply.error("ERR No such client");
+}
+
+void set_reply_mode(Call& call) {
+  Replies& replies = call.session.replies;
+  if (equals(call.words[2], "on")) {
+    replies = Replies::on;
+    call.reply.ok();
+  } else if (equals(call.words[2], "off")) {
+    replies = Replies::off;
+  } else if (!equals(call.words[2], "skip")) {
+    call.reply.error(kSyntax);
+  } else if (replies == Replies::on) {
+    replies = Replies::skip_next;
+  }
 }
 
 // Nothing is evicted here, and nobody asks when a key was read.
@@ -142,6 +213,8 @@ constexpr Subcommand kSubcommands[] = {
     {"info", 2, "", info},
     {"unblock", -3, "<id> [timeout|error]", unblock},
     {"list", -2, "[TYPE normal|pubsub] | [ID <id> ...]", list_clients},
+    {"kill", -3, "<address> | ID|ADDR|LADDR|USER|TYPE|MAXAGE|SKIPME <value> ...", kill_clients},
+    {"reply", 3, "on|off|skip", set_reply_mode},
     {"no-evict", 3, "on|off", on_or_off},
     {"no-touch", 3, "on|off", on_or_off},
 };

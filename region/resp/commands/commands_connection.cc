@@ -32,6 +32,7 @@ void reset(Call& call) {
   call.session.watched = {};
   call.session.subscriber.reset();
   call.session.name.clear();
+  call.session.replies = Replies::on;
   call.session.r = call.session.w = call.session.database = 0;
   call.session.seen.clear();
   call.session.continued = call.session.has_lost_history = false;

@@ -286,12 +286,21 @@ void time(Call& call) {
   call.reply.bulk(std::to_string(now % 1'000'000));
 }
 
+// Every node accepts writes, and has no replicas in the sense of Redis.
+void role(Call& call) {
+  call.reply.array(3);
+  call.reply.bulk(BytesView("master"));
+  call.reply.integer(0);
+  call.reply.array(0);
+}
+
 constexpr Command kServerCommands[] = {
     {"command", -1, Command::kConnection, 0, 0, 0, "server", "Describes the commands.", command, nullptr,
      kOfCommand},
     {"config", -2, Command::kAdmin, 0, 0, 0, "server", "Shows settings, or resets statistics.",
      run_subcommand, nullptr, kOfConfig},
     {"info", -1, Command::kReadOnly, 0, 0, 0, "server", "Returns information about the node.", nullptr, info},
+    {"role", 1, Command::kFast, 0, 0, 0, "server", "Says that the node accepts writes.", role, nullptr},
     {"time", 1, Command::kFast, 0, 0, 0, "server", "Returns the node's time.", time, nullptr},
 };
 

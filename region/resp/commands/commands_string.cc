@@ -157,6 +157,7 @@ Routine msetnx(Conversation& c, const Node&) {
   if (c.any_write_failed(done)) co_return;
   const auto set = static_cast<size_t>(
       std::count_if(done.begin(), done.end(), [](const Response& one) { return one.number == 1; }));
+  c.is_scripts_reply = true;  // As with a script, the following error does not mean that nothing was done.
   if (set == keys)
     c.reply.integer(1);
   else if (set == 0)

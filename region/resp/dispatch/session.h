@@ -32,8 +32,10 @@ struct Endpoint {
   uint64_t handle = 0;  // The socket's owner uses this to find a subscriber.
 };
 
+enum class Replies : uint8_t { on, off, skip_next };
+
 struct Session {
-  uint64_t id = 0;
+  uint64_t id = 0;  // This is 0 for a command from another port, which must not block.
   Endpoint endpoint;
   Instant since;
   std::string name, lib_name, lib_version;
@@ -44,6 +46,9 @@ struct Session {
   region::Seat seat;        // counts this connection against its user's limit
   uint8_t r = 0, w = 0;     // 0 selects the topology's quorum; w may have region::kSloppy added
   uint8_t database = 0;
+  Replies replies = Replies::on;        // CLIENT REPLY sets this.
+  uint32_t timeout_ms = 0;              // If this is not 0, it replaces the timeouts of all requests.
+  bool has_run_despite_error = false;   // If the last reply is an error, its command may have had effects.
   bool closing = false;                 // The connection closes once its output has been sent.
   std::unique_ptr<Transaction> queued;  // the commands queued since MULTI
   WatchedKeys watched;
@@ -98,6 +103,8 @@ struct Node {
   std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
   pubsub::Audience audience = [](pubsub::Kind, BytesView) { return Result<int64_t>(0); };
   std::function<std::vector<ClientState>()> clients = [] { return std::vector<ClientState>(); };
+  // Closes another connection of clients(), after the commands that it has begun.
+  std::function<void(const Session&)> end_client = [](const Session&) {};
   size_t lua_bytes = 0;  // Lua's memory use between script runs
   std::shared_ptr<Statistics> statistics = std::make_shared<Statistics>();
   std::shared_ptr<const region::Access> access = std::make_shared<region::Access>();

@@ -8,8 +8,8 @@ namespace atolldb::tools {
 namespace {
 
 // Values are any bytes, and nodes refuse empty keys. --region "" is the nearest region, as without it.
-constexpr std::array kMayBeEmpty{"--value", "--region", "key",     "keys",   "value", "elements",
-                                 "fields",  "field",    "members", "member", "items", "item"};
+constexpr std::array kMayBeEmpty{"--value", "--region", "key",    "keys",  "value", "elements", "fields",
+                                 "field",   "members",  "member", "items", "item",  "arguments"};
 
 std::string not_empty(const std::string& word) {
   if (!word.empty()) return word;

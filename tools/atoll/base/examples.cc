@@ -60,6 +60,8 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll lset", "jobs -1 replaced"},
     {"atoll lrem", "jobs 0 cancelled"},
     {"atoll ltrim", "jobs 0 999"},
+    {"atoll redis", "XADD events '*' kind login"},
+    {"atoll redis", "--database 1 -- ZCOUNT board -inf 100"},
     {"atoll keys", "'user:*'"},
     {"atoll keys", "--type set --count"},
     {"atoll status", "-t /etc/atoll/topology.toml"},

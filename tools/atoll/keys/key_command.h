@@ -25,8 +25,9 @@ struct KeyArgs {
   int64_t start = 0, stop = -1;         // The indexes or ranks of a range.
   std::optional<std::string> min, max;  // The scores of a range.
   client::RangeOrder order;
-  uint64_t lives_ms = 0;  // This is the TTL, or 0 for none.
-  bool raw = false;       // Only the value's bytes are printed.
+  uint64_t lives_ms = 0;     // This is the TTL, or 0 for none.
+  bool raw = false;          // Only the value's bytes are printed.
+  bool reads_input = false;  // Standard input is the last argument.
   Whom whom;
 };
 
@@ -76,6 +77,11 @@ class KeyCommand {
         ->check(CLI::Range(int64_t{1}, INT64_MAX));
     return *this;
   }
+  KeyCommand& may_write_input() {
+    add_write_quorum(command_, args_->whom.quorum);
+    command_.add_flag("--stdin", args_->reads_input, "Add all of standard input as the last argument");
+    return *this;
+  }
   void raw() {
     command_.add_flag("--raw", args_->raw, "Print only the value's bytes, without a trailing newline");
   }
@@ -100,6 +106,7 @@ struct KeyCommands {
 
 void register_sorted_sets(const KeyCommands& add);
 void register_lists(const KeyCommands& add);
+void register_redis(const KeyCommands& add);
 
 // Returns the exit status of a command that fails if it finds nothing.
 inline int if_found(int status, bool found) { return status != 0 || found ? status : kFailedStatus; }

@@ -318,6 +318,7 @@ void register_keys(CLI::App& app, Globals& globals) {
   register_decimals(add);
   register_sorted_sets(add);
   register_lists(add);
+  register_redis(add);
 }
 
 }  // namespace atolldb::tools

@@ -27,6 +27,7 @@ constexpr size_t kKeysMax = 1'000;  // Tab completion remembers at most this man
 
 constexpr const char* kHelp =
     R"(Type any `atoll` command without the word `atoll`. "COMMAND --help" shows a command's usage.
+Any Redis command can follow the word `redis`, as in: redis XRANGE events - +
 Quotes ('...' or "...") and backslashes keep an argument together, and # begins a comment.
 
   use REGION | NODE      Send requests to this region, or to this node only

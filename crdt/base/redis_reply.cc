@@ -1,0 +1,123 @@
+#include "crdt/base/redis_reply.h"
+
+#include <array>
+#include <charconv>
+
+#include "crdt/base/base64.h"
+#include "crdt/base/utf8.h"
+
+namespace atolldb {
+namespace {
+
+constexpr int kReplyDepthMax = 500;
+
+// A scalar, or the beginning of an aggregate.
+struct ReplyHead {
+  RedisValue::Type type = RedisValue::Type::null;
+  BytesView text;
+  size_t items = 0;
+};
+
+ReplyHead unreadable_reply(BytesView& rest) {
+  rest = {};
+  return {RedisValue::Type::error, "ERR the rest of the reply is malformed, or nested too deeply"};
+}
+
+ReplyHead take_reply_head(BytesView& rest, int depth) {
+  using enum RedisValue::Type;
+  const size_t end = rest.find("\r\n");
+  if (end == 0 || end == BytesView::npos || depth > kReplyDepthMax) return unreadable_reply(rest);
+  const char mark = rest.front();
+  const BytesView line = rest.substr(1, end - 1);
+  rest.remove_prefix(end + 2);
+  constexpr std::array kOfLines{null, status, error, integer, real, boolean, string};
+  if (const size_t at = BytesView("_+-:,#(").find(mark); at != BytesView::npos) return {kOfLines[at], line};
+  if (line == "-1") return {};
+  size_t size = SIZE_MAX;
+  std::from_chars(line.data(), line.data() + line.size(), size);
+  if (size > rest.size()) return unreadable_reply(rest);
+  if (mark == '*' || mark == '~') return {mark == '*' ? array : set, {}, size};
+  if (mark == '%') return {map, {}, 2 * size};
+  const size_t prefix = mark == '=' ? 4 : 0;  // A verbatim string begins with its format, such as "txt:".
+  if ((mark != '$' && mark != '=') || size < prefix || size + 2 > rest.size()) return unreadable_reply(rest);
+  const BytesView text = rest.substr(prefix, size - prefix);
+  rest.remove_prefix(size + 2);
+  return {string, text};
+}
+
+RedisValue take_reply_value(BytesView& rest, int depth) {
+  using enum RedisValue::Type;
+  const ReplyHead head = take_reply_head(rest, depth);
+  RedisValue value{.type = head.type, .text = Bytes(head.text)};
+  const char* const end = head.text.data() + head.text.size();
+  if (head.type == integer) std::from_chars(head.text.data(), end, value.integer);
+  if (head.type == integer || head.type == real) std::from_chars(head.text.data(), end, value.real);
+  if (head.type == boolean) value.integer = head.text == "t" ? 1 : 0;
+  for (size_t i = 0; i < head.items && (!rest.empty() || (head.type == map && i % 2 == 1)); ++i)
+    value.items.push_back(take_reply_value(rest, depth + 1));
+  return value;
+}
+
+void append_json_bytes(std::string& out, BytesView bytes) {
+  if (!is_utf8(bytes)) {
+    out.append(R"({"base64":")").append(base64(bytes)).append("\"}");
+    return;
+  }
+  out += '"';
+  for (const char c : bytes) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (c == '"' || c == '\\') out += '\\';
+    if (byte < ' ') out += byte < 16 ? "\\u000" : "\\u001";
+    out += byte < ' ' ? "0123456789abcdef"[byte % 16] : c;
+  }
+  out += '"';
+}
+
+void append_json_scalar(std::string& out, const ReplyHead& head) {
+  using enum RedisValue::Type;
+  if (head.type == null) {
+    out += "null";
+  } else if (head.type == boolean) {
+    out += head.text == "t" ? "true" : "false";
+  } else if (head.type == integer || (head.type == real && head.text.find('n') == BytesView::npos)) {
+    out += head.text;  // JSON has no numbers for inf and nan, so these become strings.
+  } else {
+    if (head.type == error) out += R"({"error":)";
+    append_json_bytes(out, head.text);
+    if (head.type == error) out += '}';
+  }
+}
+
+void append_json_reply(std::string& out, BytesView& rest, int depth) {
+  const ReplyHead head = take_reply_head(rest, depth);
+  if (head.type < RedisValue::Type::array) return append_json_scalar(out, head);
+  const bool has_pairs = head.type == RedisValue::Type::map;
+  out += '[';
+  for (size_t i = 0; i < head.items && !rest.empty(); i += has_pairs ? 2 : 1) {
+    if (i > 0) out += ',';
+    if (has_pairs) out += '[';
+    append_json_reply(out, rest, depth + 1);
+    if (!has_pairs) continue;
+    out += ',';
+    append_json_reply(out, rest, depth + 1);
+    out += ']';
+  }
+  out += ']';
+}
+
+}  // namespace
+
+RedisValue parse_redis_reply(BytesView reply) { return take_reply_value(reply, 0); }
+
+std::string redis_reply_as_json(BytesView reply) {
+  constexpr std::array kNames{"null", "status",  "error", "string", "integer",
+                              "real", "boolean", "array", "set",    "map"};
+  BytesView first = reply;
+  std::string out = R"({"type":")";
+  out.append(kNames[static_cast<size_t>(take_reply_head(first, 0).type)]).append(R"(","value":)");
+  append_json_reply(out, reply, 0);
+  out += '}';
+  return out;
+}
+
+}  // namespace atolldb

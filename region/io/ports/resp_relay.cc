@@ -1,0 +1,131 @@
+// Runs the Redis commands that arrive at the HTTP port and at the port for C++ clients (Op::command). Each
+// command gets a connection without a socket, so it behaves exactly as it does at the Redis port.
+
+#include <algorithm>
+#include <utility>
+
+#include "region/io/ports/resp_server.h"
+#include "region/request/refusals.h"
+#include "region/request/request_codec.h"
+
+namespace atolldb::region {
+namespace {
+
+constexpr size_t kRelayedReplyBytesMax = kClientFrameBytesMax - (1U << 20);
+
+// XREAD and XREADGROUP wait only with the option BLOCK.
+bool would_block(const resp::Command& command, const std::vector<BytesView>& words) {
+  return (command.flags & resp::Command::kBlocks) != 0 &&
+         (!is_named(command, {"xread", "xreadgroup"}) || resp::find_option_value(words, 1, "block"));
+}
+
+// Returns what to do instead, if the command needs a connection that lasts. Otherwise, returns nullptr.
+const char* remedy_without_connection(const resp::Command& command, const std::vector<BytesView>& words) {
+  if (is_named(command, {"multi", "exec", "discard", "watch", "unwatch"}))
+    return "send a script with EVAL, which is atomic too";
+  if (is_named(command, {"select"})) return "name the database in the request's options";
+  if (is_named(command, {"auth", "hello"})) return "send the request with a user's password or key";
+  if (is_named(command, {"atoll.quorum"})) return "name the quorums in the request's options";
+  if (is_named(command, {"atoll.token"})) return "send the request in a session";
+  if (would_block(command, words))
+    return "use a form that does not wait, such as LPOP, or XREAD without BLOCK";
+  const auto is_second = [&](const char* name) { return words.size() > 1 && resp::equals(words[1], name); };
+  const bool is_on_itself = is_named(command, {"client"}) &&
+                            std::ranges::none_of(std::array{"list", "kill", "unblock", "help"}, is_second);
+  const bool subscribes = (command.flags & resp::Command::kSubscribes) != 0;
+  return is_on_itself || subscribes || is_named(command, {"quit", "reset"}) ? "use a Redis client" : nullptr;
+}
+
+Status check_relayed(const std::vector<BytesView>& words, const resp::ParserLimits& limits) {
+  if (words.empty()) return {Errc::invalid, "ERR found no command, expected its name and its arguments"};
+  if (std::ranges::any_of(words, [&](BytesView word) { return word.size() > limits.bulk_bytes_max; }))
+    return {Errc::too_large,
+            "TOOLARGE an argument has more than " + std::to_string(limits.bulk_bytes_max) + " bytes"};
+  const resp::Command* command = resp::find_command(words.front());
+  const char* remedy = command != nullptr ? remedy_without_connection(*command, words) : nullptr;
+  if (remedy == nullptr) return ok();
+  return {Errc::invalid,
+          "NOTOFFERED '" + Bytes(command->name) + "' needs a connection to the Redis port; " + remedy};
+}
+
+// Turns an error reply back into an outcome and a code. resp::failure_text() does the opposite.
+void move_error_to_outcome(Response& response) {
+  constexpr std::pair<BytesView, Errc> kCodes[] = {{"WRONGTYPE ", Errc::wrong_type},
+                                                   {"TOOLARGE ", Errc::too_large},
+                                                   {"BUSY ", Errc::busy},
+                                                   {"FULL ", Errc::full},
+                                                   {"UNAVAILABLE ", Errc::unavailable},
+                                                   {"BEHIND ", Errc::behind},
+                                                   {"TIMEOUT ", Errc::timeout},
+                                                   {"UNKNOWN ", Errc::timeout},
+                                                   {"NOPERM ", Errc::forbidden},
+                                                   {"NOAUTH ", Errc::forbidden},
+                                                   {"NOSCRIPT ", Errc::not_found}};
+  response.message = response.value.substr(1, response.value.find('\r') - 1);
+  response.value.clear();
+  response.outcome = response.message.starts_with("UNKNOWN ") ? Outcome::unknown : Outcome::rejected;
+  for (const auto& [prefix, code] : kCodes)
+    if (response.message.starts_with(prefix)) response.code = code;
+}
+
+}  // namespace
+
+Status RespServer::relay(const ClientServer::Accepted& accepted, Instant now) {
+  if (draining_) return {Errc::unavailable, "this node is stopping; use another one"};
+  // The other half of the table remains for Redis clients that have left.
+  if (peers_.closed_count() > limits_.connections_max / 2) return {Errc::busy, resp::kNoRoomForCommands};
+  const Request& request = accepted.request;
+  const std::vector<BytesView> words(request.args.begin(), request.args.end());
+  if (Status fit = check_relayed(words, limits_.connection.parser); !fit) return fit;
+  set_now(std::max(now, now_));
+  Peer& peer = peers_.add(-1, [&](const Name&) {
+    return resp::Connection(0, {.peer = accepted.from}, node_, random_, limits_.connection);
+  });
+  peer.has_ended = peer.is_deaf = true;
+  peer.relayed = std::make_unique<Peer::Relayed>();
+  peer.relayed->route = accepted.client.route;
+  peer.relayed->response.correlation = request.correlation;
+  peer.relayed->is_in_session = request.session;
+  if (const resp::Command* command = resp::find_command(words.front())) {
+    peer.relayed->writes = (command->flags & resp::Command::kWrite) != 0;
+    // The request's own port has charged for the first key.
+    if (const auto& allowance = node_.access->allowance_of(accepted.who);
+        allowance && allowance->has_limits())
+      allowance->charge(now_, std::max<size_t>(1, keys_of(*command, words).size()) - 1, 0);
+  }
+  peer.connection.run_alone(request, words, accepted.who, peer.asked);
+  took(peer);
+  return ok();
+}
+
+void RespPeer::Relayed::note(const Response& part) {
+  response.stale |= part.stale;
+  if (part.behind) response.behind = part.behind;
+  if (is_in_session) response.seen = std::max(response.seen, part.seen);
+}
+
+void RespPeer::Relayed::append(const std::vector<Bytes>& output) {
+  for (const Bytes& buffer : output) {
+    reply_bytes += buffer.size();
+    if (reply_bytes <= kRelayedReplyBytesMax) response.value += buffer;
+  }
+}
+
+// An error of a command that has run stays a value, because clients repeat some rejected requests.
+void RespServer::end_relay(Peer& peer) {
+  Peer::Relayed& relayed = *peer.relayed;
+  Response& response = relayed.response;
+  if (relayed.reply_bytes > kRelayedReplyBytesMax) {
+    response.value = Bytes();
+    response.outcome = relayed.writes ? Outcome::unknown : Outcome::rejected;
+    response.code = Errc::too_large;
+    response.message = "TOOLARGE the reply has more than " + std::to_string(kRelayedReplyBytesMax >> 20) +
+                       " MiB; read less at once";
+  } else if (response.value.starts_with('-') && !response.value.starts_with("-COUNTED ") &&
+             !peer.connection.session().has_run_despite_error) {
+    move_error_to_outcome(response);
+  }
+  relayed_replies_.push_back({{std::move(relayed.route)}, std::move(response)});
+}
+
+}  // namespace atolldb::region
