@@ -1,0 +1,209 @@
+#!/usr/bin/env python3
+"""The executable specification of streams and consumer groups (rule 52 of docs/internals/replication.md).
+
+Three regions add, trim, read, claim and acknowledge entries. They also delete the key, let it expire, and create,
+rewind and destroy one group. Updates arrive in any order, consumers crash, and one region is given up. Ids are
+small and are used again after a DEL, as explicit ids can be. The two remaining regions must converge, and the
+group must process every surviving entry that it is owed. Each mutation drops one rule, and must fail."""
+
+import random
+import sys
+from typing import Any, NamedTuple
+
+REGIONS, STEPS, SEEDS, HUNTED_SEEDS = 3, 50, 300, 20_000
+NEVER = 10**9
+MUTATIONS = ["one cursor", "additions in any order", "deliveries in any order", "no arrival check", "lane reused",
+             "highest cursor wins"]
+
+Dot = tuple[int, int]
+Row = tuple[Any, ...]  # ("entry", id, lane), ("top", lane), ("group",) or ("pending", id)
+GROUP: Row = ("group",)
+
+
+class Update(NamedTuple):
+    dot: Dot
+    after: frozenset[Dot]
+    seen: frozenset[Dot]
+    writes: dict[Row, Any]  # None removes the row.
+    until: int
+    clears: bool
+
+
+class Group(NamedTuple):
+    generation: int
+    cursors: dict[Any, tuple[int, int]]  # For each lane, the ids in (from, to] have been delivered.
+
+
+class World:
+    def __init__(self, mutation: str) -> None:
+        self.mutation, self.now = mutation, 0
+        self.updates: list[Update] = []
+        self.processed: dict[Dot, int] = {}  # the time at which each entry was last processed
+        self.excused: set[Dot] = set()  # Users have skipped these entries, or have removed their deliveries.
+
+
+class Region:
+    def __init__(self, number: int, world: World) -> None:
+        self.number, self.world, self.count = number, world, 0
+        self.clock: set[Dot] = set()
+        self.cleared: set[Dot] = set()
+        self.void: dict[Row, set[Dot]] = {}
+        self.rows: dict[Row, dict[Dot, tuple[Any, int]]] = {}
+
+    # -- The common merge rules
+
+    def merge(self, update: Update) -> bool:
+        if update.dot in self.clock or not update.after <= self.clock:
+            return False
+        self.clock.add(update.dot)
+        if update.clears:
+            self.cleared |= update.seen
+        for row, value in update.writes.items():
+            self.void.setdefault(row, set()).update(update.seen)
+            if value is not None:
+                self.rows.setdefault(row, {})[update.dot] = (value, update.until)
+        return True
+
+    def live(self, row: Row) -> dict[Dot, Any]:
+        return {dot: value for dot, (value, until) in self.rows.get(row, {}).items()
+                if until > self.world.now and dot not in self.cleared and dot not in self.void[row]}
+
+    def names(self, kind: str) -> list[Row]:
+        return sorted(row for row in self.rows if row[0] == kind and self.live(row))
+
+    def write(self, writes: dict[Row, Any], after: Any = (), until: int = NEVER, clears: bool = False) -> None:
+        self.count += 1
+        update = Update((self.number, self.count), frozenset(after), frozenset(self.clock), writes, until, clears)
+        self.merge(update)
+        self.world.updates.append(update)
+
+    # -- Entries
+
+    def add(self, until: int = NEVER) -> None:
+        """A region begins a new lane whenever it finds no top of its own. A TTL can end a top before older entries."""
+        tops = self.names("top")
+        fresh = (self.number, 0 if self.world.mutation == "lane reused" else self.world.now)
+        lane = next((row[1] for row in tops if row[1][0] == self.number), fresh)
+        last = max([0] + [max(self.live(row).values()) for row in tops] + [row[1] for row in self.names("entry")])
+        new = (last // REGIONS + 1) * REGIONS + self.number
+        after = () if self.world.mutation == "additions in any order" else self.live(("top", lane))
+        self.write({("entry", new, lane): True, ("top", lane): new}, after, until)
+
+    def trim(self) -> None:
+        self.write(dict.fromkeys(self.names("entry")[:-2]))
+
+    def delete(self) -> None:
+        self.excuse_pending()
+        self.write({}, clears=True)
+
+    # -- The group
+
+    def lane_of(self, entry: Row) -> Any:
+        return 0 if self.world.mutation == "one cursor" else entry[2]
+
+    def group(self) -> Group | None:
+        """A cursor of an older generation only says from where on entries are still owed."""
+        siblings = list(self.live(GROUP).values())
+        if not siblings:
+            return None
+        merged = Group(max(one.generation for one in siblings), {})
+        for lane in {lane for one in siblings for lane in one.cursors}:
+            cursors = [(one.generation, *one.cursors.get(lane, (0, 0))) for one in siblings]
+            spans = sorted((low if generation == merged.generation else high, high) for generation, low, high in cursors)
+            first, last = spans[0]
+            for low, high in spans:
+                if low <= last or self.world.mutation == "highest cursor wins":
+                    last = max(last, high)
+            merged.cursors[lane] = (first, last)
+        return merged
+
+    def write_group(self, group: Group, more: dict[Row, Any]) -> None:
+        own = [dot for dot in self.live(GROUP) if dot[0] == self.number]
+        self.write({GROUP: group, **more}, () if self.world.mutation == "deliveries in any order" else own)
+
+    def start(self, at_end: bool) -> None:
+        """This is XGROUP CREATE, or SETID, with $ or 0."""
+        skipped = self.names("entry") if at_end else []
+        self.world.excused.update(dot for row in skipped for dot in self.live(row))
+        self.write_group(Group(self.world.now, {self.lane_of(row): (row[1], row[1]) for row in skipped}), {})
+
+    def excuse_pending(self) -> None:
+        self.world.excused.update(entry for update in self.world.updates if update.dot in self.clock
+                                  for row, entry in update.writes.items() if row[0] == "pending")
+
+    def destroy(self) -> None:
+        self.excuse_pending()
+        self.write(dict.fromkeys([GROUP, *self.names("pending")]))
+
+    def read(self) -> bool:
+        """The consumer always crashes, so only a claim processes the entry."""
+        group = self.group()
+        for row in self.names("entry") if group else []:
+            assert group
+            low, high = group.cursors.get(self.lane_of(row), (0, 0))
+            if row[1] > high:
+                group.cursors[self.lane_of(row)] = (low, row[1])
+                self.write_group(group, {("pending", row[1]): max(self.live(row))})
+                return True
+        return False
+
+    def claim_and_acknowledge(self) -> bool:
+        for pending in self.names("pending"):
+            found = [dot for row in self.names("entry") if row[1] == pending[1] for dot in self.live(row)]
+            if set(self.live(pending).values()) <= self.clock or self.world.mutation == "no arrival check":
+                self.world.processed.update(dict.fromkeys(found, self.world.now))
+                self.write({pending: None})
+                return True
+        return False
+
+
+def take_step(region: Region, dice: random.Random) -> None:
+    world = region.world
+    world.now += 1
+    steps: list[tuple[int, Any]] = [
+        (16, region.add), (3, lambda: region.add(world.now + dice.randrange(1, 15))), (20, region.read),
+        (8, region.claim_and_acknowledge), (1, region.trim), (2, region.delete), (1, region.destroy),
+        (4, lambda: region.start(dice.random() < .3)),
+        (45, lambda: [region.merge(dice.choice(world.updates[-8:])) for _ in range(2)])]
+    dice.choices([step for _, step in steps], [weight for weight, _ in steps])[0]()
+
+
+def run(seed: int, mutation: str) -> bool:
+    dice, world = random.Random(seed), World(mutation)
+    regions = [Region(number, world) for number in range(REGIONS)]
+    regions[0].start(False)
+    for region in regions:
+        region.merge(world.updates[0])
+    for _ in range(STEPS):
+        take_step(dice.choice(regions), dice)
+    regions.pop(dice.randrange(REGIONS))
+    first, second = regions
+    world.now += 1
+    is_rewound = dice.random() < .2
+    if is_rewound:  # A rewind owes every entry again, whatever the other region has read meanwhile.
+        first.start(False)
+        world.processed.clear()
+        world.excused.clear()
+    kept = [update for update in world.updates if update.dot in first.clock | second.clock]
+    while sum(region.merge(update) for region in regions for update in kept):
+        pass
+    assert all(first.live(row) == second.live(row) for row in first.rows), "the regions differ"
+    while first.read() or first.claim_and_acknowledge():
+        pass
+    owed = {dot for row in first.names("entry") for dot in first.live(row)} - world.excused
+    return first.group() is None or owed <= set(world.processed)
+
+
+def main() -> int:
+    seeds = int(sys.argv[1]) if len(sys.argv) > 1 else SEEDS
+    failed = [seed for seed in range(seeds) if not run(seed, "")]
+    print(f"{len(failed)} of {seeds} runs miss an entry", *failed[:10])
+    found = {mutation: next((seed for seed in range(HUNTED_SEEDS) if not run(seed, mutation)), None)
+             for mutation in MUTATIONS}
+    for mutation, seed in found.items():
+        print(f"{mutation}: " + ("not caught" if seed is None else f"caught by seed {seed}"))
+    return 1 if failed or None in found.values() else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
