@@ -301,6 +301,9 @@ namespace atolldb {
   X(batch_without_verdict, "a push or pop that comes to light late takes effect")                           \
   X(batch_on_stored_rows, "the pops of a batch do not see each other")                                      \
   X(push_by_clock_alone, "a push ignores an item whose region's clock is ahead")                            \
+  X(stream_has_one_cursor, "a consumer group reads all lanes from its last delivered id")                   \
+  X(stream_in_any_order, "a region's additions and deliveries overtake each other")                         \
+  X(pending_dropped_early, "a claim takes an entry that has not arrived for deleted")                       \
   X(woken_client_overtaken, "a later pop takes the item for which a client was woken")                      \
   X(batch_hides_pushed_item, "a push and a pop share an update although a client waits")                    \
   X(put_back_without_baselines, "a restored sum leaves the increments that it includes")                    \

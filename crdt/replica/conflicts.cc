@@ -28,7 +28,7 @@ Dot any_item(const KeyRows& key, RowTag tag) {
 std::vector<Conflict> conflicts_of_key(const KeyState& key) {
   std::vector<Conflict> out = value_type().list_conflicts(key);
   for (const Collection& collection : kCollections) {
-    if (!key.hides(collection)) continue;
+    if (!key.hides(collection) || (!out.empty() && out.back().what == collection.hidden)) continue;
     Conflict whole{.row = collection.tag, .what = collection.hidden, .dot = any_item(key, collection.tag)};
     if (const Collection* shown = find_collection(&Collection::type, key.type()))
       whole.shown_dot = any_item(key, shown->tag);

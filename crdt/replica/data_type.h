@@ -9,6 +9,7 @@
 // A key has at most one *value*, its string or counter, which a ValueType reads. The key may also have items
 // of each CollectionType. A new type is normally a CollectionType; CONTRIBUTING.md lists the steps.
 
+#include <span>
 #include <vector>
 
 #include "crdt/deltas/conflict.h"
@@ -111,6 +112,10 @@ class CollectionType : public DataType {
   virtual uint64_t deadline(const Row& item) const;
   virtual bool in_conflict(const Row& /*item*/) const { return false; }
   virtual std::vector<Conflict> list_conflicts(const Row& /*item*/) const { return {}; }
+  // Counts the new items among `merged` that readers may have passed already. `rows` are not changed yet.
+  virtual size_t count_late(Rows& /*rows*/, BytesView /*prefix*/, std::span<const HeldRow> /*merged*/) const {
+    return 0;
+  }
 
  protected:
   using DataType::DataType;

@@ -134,7 +134,10 @@ void Draft::apply(const Delta& delta) {
   ensure(delta.dot() == next_dot(), "a draft's writes take its dots in their order");
   data_->apply(delta);
   ++writes_;
-  after_.join(delta.after);
+  delta.after.each([this](const Dot& earlier) {
+    if (!is_own(earlier)) after_.insert(earlier);
+    return true;
+  });
   for (const Part& part : delta.parts) {
     Part& seen = seen_[part.name];
     seen.name = part.name;

@@ -130,8 +130,8 @@ void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope) {
     for (const Live& l : row.live) choice.consider(name, row, l);
     return --left > 0;
   };
-  if (!key.has_value())
-    key.walk_items(find_collection(&Collection::type, key.type())->tag, {}, std::cref(visit));
+  for (const Collection& one : kCollections)
+    if (one.type == key.type() && left == kAnchorSample) key.walk_items(one.tag, {}, std::cref(visit));
   choice.give_to(scope);
 }
 

@@ -19,8 +19,8 @@ BytesView prefix_of(BytesView collection) { return collection.substr(0, collecti
 RowTag tag_of(BytesView collection) { return static_cast<RowTag>(collection.back()); }
 
 // A write does not know its collection's size, so the replica starts counting when a *sample* item is added.
-// Row ids are hashes, so one item in 32 is a sample, and a large collection almost surely has one.
-bool is_sample(BytesView row_key) { return static_cast<uint8_t>(row_key.back()) % 32 == 0; }
+// One item in 32 is a sample, and a large collection almost surely has one.
+bool is_sample(BytesView row_key) { return sample_bits(row_key) % 32 == 0; }
 
 // Returns the row without the dots that a background clear has yet to erase.
 Row without_cleared(const Sweep* sweep, RowTag tag, Row row) {

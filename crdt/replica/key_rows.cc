@@ -23,12 +23,12 @@ std::optional<Row> KeyRows::get(const RowName& row_name) const {
 }
 
 template <bool kBack>
-void KeyRows::walk_range(RowTag tag, BytesView after, const Rows::Visitor& visit) const {
+void KeyRows::walk_range(RowTag tag, BytesView after, BytesView up_to, const Rows::Visitor& visit) const {
   Bytes begin = tag_begin(prefix_, tag);
   if (!after.empty()) begin.append(after).push_back('\0');
   Rows& rows = replica_.rows();
   const bool dated = replica_.dated();
-  const Bytes end = tag_end(prefix_, tag);
+  const Bytes end = up_to.empty() ? tag_end(prefix_, tag) : tag_begin(prefix_, tag).append(up_to) + '\0';
   const auto walk_live = [&](const Rows::Visitor& each) {
     kBack ? rows.walk_live_back(prefix_, begin, end, each) : rows.walk_live(prefix_, begin, end, each);
   };
@@ -47,12 +47,14 @@ void KeyRows::walk_range(RowTag tag, BytesView after, const Rows::Visitor& visit
   Bytes bytes;
   const auto visit_listed = [&](const RowId& id) {
     const Bytes key = row_key(prefix_, {tag, id});
-    return key < begin || !rows.get(key, bytes) || visit_counting(key, bytes);
+    if (key < begin || key >= end) return kBack == (key >= end);
+    return !rows.get(key, bytes) || visit_counting(key, bytes);
   };
   if (sweep != nullptr && sweep->live) {
     RowName first{tag, {}}, last{tag, {}};
     after.copy(first.id.data(), first.id.size());
     last.id.fill('\xff');
+    up_to.copy(last.id.data(), last.id.size());
     const auto low = sweep->live->lower_bound(first), high = sweep->live->upper_bound(last);
     const auto goes_on = [&](const RowName& item) { return visit_listed(item.id); };
     static_cast<void>(
@@ -64,7 +66,7 @@ void KeyRows::walk_range(RowTag tag, BytesView after, const Rows::Visitor& visit
     const std::shared_ptr<NewLife> life = replica_.counts().new_life(replica_, prefix_, tag);
     if (life != nullptr && life->lists_all(lifetimes())) {
       replica_.read_time().note_passed(ended_ms);
-      return kBack ? life->walk_ids_back(std::cref(visit_listed))
+      return kBack ? life->walk_ids_back(up_to, std::cref(visit_listed))
                    : life->walk_ids(after, std::cref(visit_listed));
     }
   }
@@ -72,11 +74,18 @@ void KeyRows::walk_range(RowTag tag, BytesView after, const Rows::Visitor& visit
 }
 
 void KeyRows::walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit) const {
-  walk_range<false>(tag, after, visit);
+  walk_range<false>(tag, after, {}, visit);
 }
 
 void KeyRows::walk_items_back(RowTag tag, const Rows::Visitor& visit) const {
-  walk_range<true>(tag, {}, visit);
+  walk_range<true>(tag, {}, {}, visit);
+}
+
+void KeyRows::walk_items_between(RowTag tag, const RowId& first, const RowId& last, bool descending,
+                                 const Rows::Visitor& visit) const {
+  const BytesView up_to(last.data(), last.size());
+  descending ? walk_range<true>(tag, id_before(first), up_to, visit)
+             : walk_range<false>(tag, id_before(first), up_to, visit);
 }
 
 bool KeyRows::has_items(RowTag tag) const {

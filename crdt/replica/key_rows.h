@@ -43,6 +43,9 @@ class KeyRows {
   void walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit) const;
   // Like walk_items(), but visits all items from the last to the first.
   void walk_items_back(RowTag tag, const Rows::Visitor& visit) const;
+  // Visits the items from `first` up to and including `last`. Requires: `first` does not lie behind `last`.
+  void walk_items_between(RowTag tag, const RowId& first, const RowId& last, bool descending,
+                          const Rows::Visitor& visit) const;
   bool has_items(RowTag tag) const;
   // Takes constant time, unless some items have expired (item_counts.h).
   uint64_t count_items(RowTag tag) const;
@@ -92,7 +95,7 @@ class KeyRows {
 
  private:
   template <bool kBack>
-  void walk_range(RowTag tag, BytesView after, const Rows::Visitor& visit) const;
+  void walk_range(RowTag tag, BytesView after, BytesView up_to, const Rows::Visitor& visit) const;
 };
 
 // Returns Errc::invalid unless a client's cursor `after` is valid for walk_items().

@@ -89,6 +89,13 @@ void KeyState::find_first_collection(RowTag from) {
   }
 }
 
+std::vector<Type> KeyState::hidden_types() const {
+  std::vector<Type> types;
+  for (const Collection& one : kCollections)
+    if ((types.empty() || types.back() != one.type) && hides(one)) types.push_back(one.type);
+  return types;
+}
+
 // A collection expires with its last item.
 uint64_t KeyState::deadline() const {
   if (!replica_.dated()) return kNever;

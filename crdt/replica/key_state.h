@@ -41,7 +41,8 @@ class KeyState : public KeyRows {
     return collection.tag == first_collection_->tag || has_items(collection.tag);
   }
   // Whether the collection has items that stand behind another type.
-  bool hides(const Collection& collection) const { return holds(collection) && collection.type != type(); }
+  bool hides(const Collection& collection) const { return collection.type != type() && holds(collection); }
+  std::vector<Type> hidden_types() const;
 
   // -- The rows before the items. A row that is not stored is empty.
 

@@ -13,11 +13,9 @@ constexpr size_t kListedBytesOfRow = 1024;  // So many bytes take as long to rea
 
 BytesView without_id(BytesView row_key) { return row_key.substr(0, row_key.size() - sizeof(RowId)); }
 
-// A write does not know how large its map is. Row ids are hashes, so one row in 1,024 is a sample, and a map
+// A write does not know how large its map is. One row in 1,024 is a sample, and a map
 // that takes long to walk has one almost surely.
-bool is_rare_sample(BytesView row_key) {
-  return row_key.back() == 0 && static_cast<uint8_t>(row_key[row_key.size() - 2]) % 4 == 0;
-}
+bool is_rare_sample(BytesView row_key) { return sample_bits(row_key) % 1024 == 0; }
 
 bool must_be_named(const Row& row) {
   return !row.empty() &&

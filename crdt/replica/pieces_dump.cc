@@ -13,6 +13,7 @@ namespace {
 constexpr size_t kDumpedBytesMax = 256U << 10;
 
 // A key is dumped in stages: first its string and collections, numbered by their Type, and then its journal.
+// The collections of one type share a stage, so their row ids must ascend from one collection to the next.
 constexpr uint8_t kJournalStage = UINT8_MAX;
 
 struct DumpPosition {
@@ -37,13 +38,6 @@ struct DumpPosition {
     return out;
   }
 };
-
-// Returns the id after which a walk must begin in order to include `id`.
-Bytes id_before(RowId id) {
-  for (size_t i = id.size(); i-- > 0;)
-    if (std::exchange(id[i], static_cast<char>(id[i] - 1)) != 0) return {id.data(), id.size()};
-  return {};
-}
 
 size_t bytes_in(const PieceItem& item) {
   size_t bytes = item.name.size() + item.context.size();

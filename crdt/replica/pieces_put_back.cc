@@ -119,9 +119,14 @@ class PutBackUpdate {
   Mutation without_update() const {
     if (!is_equal()) return with_result(PutBackResult::differs);
     Mutation out = with_result(PutBackResult::equal);
-    if (const RowTag tag = wanted_.front().row.tag; is_item(tag))
-      out.value = std::to_string(key_.count_items(tag));
+    if (type_ != Type::string) out.value = std::to_string(count_items());
     return out;
+  }
+
+  uint64_t count_items() const {
+    uint64_t count = 0;
+    for (const Collection& one : kCollections) count += one.type == type_ ? key_.count_items(one.tag) : 0;
+    return count;
   }
 
   Mutation with_update(Delta&& delta) {
@@ -154,8 +159,7 @@ class PutBackUpdate {
 
   bool is_equal() const {
     if (key_.type() != type_ || key_.deadline() != until_ms_) return false;
-    const RowTag tag = wanted_.front().row.tag;
-    if (replaces_ && is_item(tag) && key_.count_items(tag) != wanted_.size()) return false;
+    if (replaces_ && type_ != Type::string && count_items() != wanted_.size()) return false;
     return std::ranges::all_of(wanted_, [this](const WantedItem& wanted) { return reads_alike(wanted); });
   }
 

@@ -51,6 +51,12 @@ namespace atolldb::crdt {
 class KeyState;
 struct Units;
 
+// The region for which mutators write, and the number of region ids that the cluster has given out.
+struct Origin {
+  RegionId region{};
+  size_t regions = 1;
+};
+
 class Replica {
  public:
   // `rows` must outlive the replica. The replica is empty until restore(). A collection of more than
@@ -100,6 +106,8 @@ class Replica {
   Result<Mutation> del(KeyView key, const Dot& dot, Hlc hlc);
   // Caches the rows that a mutator has read, so that the merge of its delta need not read them again.
   void remember(KeyState&& key);
+  const Origin& origin() const { return origin_; }
+  void set_origin(const Origin& origin) { origin_ = origin; }
 
   // -- Shortcuts for the members of read_time() that every request uses
   void set_time(uint64_t now_ms) { time_.set(now_ms); }
@@ -290,6 +298,7 @@ class Replica {
   Rows& rows_;
   const size_t cleared_at_once_max_;
 
+  Origin origin_;
   DotSet clock_;
   WaitingRows waiting_;
   std::vector<NodeNumber> retired_;  // sorted

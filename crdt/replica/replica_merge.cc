@@ -6,6 +6,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
+#include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/field_index.h"
@@ -130,6 +131,14 @@ void index_field_deadline(Rows& rows, BytesView prefix, const HeldRow& held) {
   if (!times || (held.first_field_ms != 0 && held.first_field_ms <= times->first_ms)) return;
   if (FieldIndex(rows, prefix).next_after(0).value_or(kNever) >= times->first_ms)
     rows.note_deadline(prefix, times->first_ms == kNever ? 1 : times->first_ms);
+}
+
+void note_late_items(Rows& rows, BytesView prefix, const std::vector<HeldRow>& merged) {
+  const auto added = std::ranges::find_if(merged, [](const HeldRow& held) {
+    return is_item(held.name.tag) && !held.digest && !held.row.live.empty();
+  });
+  if (added != merged.end())
+    rows.note_late(collection_type(added->name.tag).count_late(rows, prefix, merged));
 }
 
 // Adds the key to the expiry index if the row's earliest expiry time has become earlier. The time 1 requests
@@ -325,6 +334,8 @@ void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const
   if (joins == nullptr || std::ranges::any_of(parts, has_anchor)) ahead_.add(clock_, at.leaf, parts);
   // This comes later, so that `ahead_` still has the update's dot when a further section is merged.
   if (joins != nullptr) clock_.join(*joins);
+  if (!is_copy_ && !parts.empty() && (joins == nullptr || parts.front().name.tag != RowTag::header))
+    note_late_items(rows_, at.prefix, rows);
   for (HeldRow& row : rows) store(at, row);
   keep_name(at.prefix, at.key);
 }

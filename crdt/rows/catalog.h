@@ -10,19 +10,21 @@ namespace atolldb::crdt {
 
 // The kinds of rows, in the order in which a key stores them. On disk and on the wire: never renumber.
 enum class RowTag : uint8_t {
-  header = 1,   // what a clear has excluded; id zero
-  string = 2,   // the siblings of a string, and the timers of the key; id zero
-  total = 3,    // one actor's running total and its baseline; id: the actor packed, 6 zero bytes
-  element = 4,  // one element of a set; id: XXH3-128 of the element, big-endian
-  journal = 5,  // a value that was overwritten unseen; id: its dot packed, or see journal_row()
-  field = 6,    // one field of a map: siblings and totals; id: XXH3-128 of the field's name, big-endian
-  scored = 7,   // one member of a sorted set, stored like a field whose values are scores
-  item = 8,     // one item of a list: siblings; id: its place in the list (list_ids.h)
+  header = 1,         // what a clear has excluded; id zero
+  string = 2,         // the siblings of a string, and the timers of the key; id zero
+  total = 3,          // one actor's running total and its baseline; id: the actor packed, 6 zero bytes
+  element = 4,        // one element of a set; id: XXH3-128 of the element, big-endian
+  journal = 5,        // a value that was overwritten unseen; id: its dot packed, or see journal_row()
+  field = 6,          // one field of a map: siblings and totals; id: XXH3-128 of the field's name, big-endian
+  scored = 7,         // one member of a sorted set, stored like a field whose values are scores
+  item = 8,           // one item of a list: siblings; id: its place in the list (list_ids.h)
+  entry = 9,          // one entry of a stream; id: its lane and its id (crdt/types/streams/stream_items.h)
+  stream_state = 10,  // a top, group, consumer or pending entry of a stream
 };
 
 // The type of a key, as clients see it. A counter is a string. If concurrent updates have given a key several
 // types, a plain read returns the first one in this order.
-enum class Type : uint8_t { none = 0, string = 1, set = 2, map = 3, zset = 4, list = 5 };
+enum class Type : uint8_t { none = 0, string = 1, set = 2, map = 3, zset = 4, list = 5, stream = 6 };
 
 // What a conflict holds. On the wire: never renumber.
 enum class Hidden : uint8_t {
@@ -33,9 +35,10 @@ enum class Hidden : uint8_t {
   map = 5,      // likewise
   zset = 6,     // likewise
   list = 7,     // likewise
+  stream = 8,   // likewise
 };
 
-// A type that stores each of its items in a row of its own.
+// A type that stores each of its items in a row of its own. A type may consist of several collections.
 struct Collection {
   Type type;
   RowTag tag;
@@ -54,6 +57,8 @@ inline constexpr std::array kCollections{
     Collection{Type::map, RowTag::field, Hidden::map, "map", true},
     Collection{Type::zset, RowTag::scored, Hidden::zset, "zset", true, true},
     Collection{Type::list, RowTag::item, Hidden::list, "list", true},
+    Collection{Type::stream, RowTag::entry, Hidden::stream, "stream", true},
+    Collection{Type::stream, RowTag::stream_state, Hidden::stream, "stream", true, true},
 };
 
 inline constexpr RowTag kLastRowTag = kCollections.back().tag;

@@ -134,9 +134,10 @@ void NewLife::walk_ids(BytesView after, const std::function<bool(const RowId&)>&
   entries().walk(after.empty() ? 0 : entries().rank(after).value_or(0), false, std::cref(visit_entry));
 }
 
-void NewLife::walk_ids_back(const std::function<bool(const RowId&)>& visit) {
+void NewLife::walk_ids_back(BytesView last, const std::function<bool(const RowId&)>& visit) {
   const auto visit_entry = [&](BytesView entry) { return visit(id_in(entry)); };
-  entries().walk(0, true, std::cref(visit_entry));
+  const uint64_t not_before = last.empty() ? 0 : size() - entries().rank(last).value_or(0);
+  entries().walk(not_before > 0 ? not_before - 1 : 0, true, std::cref(visit_entry));
 }
 
 // -- The nodes

@@ -50,7 +50,8 @@ class NewLife final : private Rows {
   uint64_t size();
   // Visits the listed rows in row order, from behind the id `after` on, until the visitor returns false.
   void walk_ids(BytesView after, const std::function<bool(const RowId&)>& visit);
-  void walk_ids_back(const std::function<bool(const RowId&)>& visit);
+  // Begins at the last row, or at the first row that does not lie before `last`.
+  void walk_ids_back(BytesView last, const std::function<bool(const RowId&)>& visit);
   // The sort keys of the listed rows of a sorted collection. The tree is valid as long as this object.
   SortTree order() { return {*this, "o"}; }
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <utility>
 
 #include "crdt/base/big_endian.h"
 #include "crdt/encoding/codec.h"
@@ -35,6 +36,19 @@ RowId id_of(const XXH128_hash_t& hash) {
 }  // namespace
 
 RowId hashed_id(BytesView item) { return id_of(XXH3_128bits(item.data(), item.size())); }
+
+Bytes id_before(RowId id) {
+  for (size_t i = id.size(); i-- > 0;)
+    if (std::exchange(id[i], static_cast<char>(id[i] - 1)) != 0) return {id.data(), id.size()};
+  return {};
+}
+
+uint16_t sample_bits(BytesView row_key) {
+  const BytesView name = row_key.substr(row_key.size() - kAfterKey);
+  const bool ends_with_hash = static_cast<RowTag>(name.front()) <= RowTag::item;
+  return static_cast<uint16_t>(ends_with_hash ? read_big_endian(name.substr(kAfterKey - 2))
+                                              : XXH3_64bits(name.data(), name.size()));
+}
 
 RowName journal_row(const Dot& loser) { return {RowTag::journal, padded_id(pack(loser))}; }
 

@@ -31,6 +31,10 @@ using RowId = std::array<char, 16>;
 
 // The id of an item that is named by its bytes: their XXH3-128, big-endian.
 RowId hashed_id(BytesView item);
+// Returns the id after which a walk must begin in order to include `id`.
+Bytes id_before(RowId id);
+// Returns evenly distributed bits of an item's row key, by which a collection can be sampled.
+uint16_t sample_bits(BytesView row_key);
 // The id of a row that is named by a packed actor or dot.
 template <size_t kSize>
 RowId padded_id(const std::array<char, kSize>& packed) {

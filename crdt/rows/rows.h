@@ -33,6 +33,8 @@ class Rows {
   virtual void note_deadline(BytesView, uint64_t) {}
   // The row has baselines that bear on no total. `which`: see old_baselines().
   virtual void note_old_baselines(BytesView /*row_key*/, uint64_t /*which*/) {}
+  // A merge adds so many items behind the position of readers (CollectionType::count_late()).
+  virtual void note_late(size_t /*items*/) {}
 
   // -- The rest serves an index of the live items of a key (crdt/replica/indexed_rows.h). The defaults keep
   // none.

@@ -6,6 +6,7 @@
 #include "crdt/types/lists/lists.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/sets/sets.h"
+#include "crdt/types/streams/stream.h"
 #include "crdt/types/strings/strings.h"
 #include "crdt/types/zsets/zsets.h"
 
@@ -29,6 +30,10 @@ const RowType& row_type(RowTag tag) {
       return zsets::kType;
     case RowTag::item:
       return lists::kType;
+    case RowTag::entry:
+      return streams::kEntryType;
+    case RowTag::stream_state:
+      return streams::kStateType;
   }
   ensure_failed("is_row_tag(tag)", "tags are checked when they are read", __FILE__, __LINE__);
 }
@@ -57,6 +62,8 @@ const PieceType& piece_type(Type type) {
       return zsets::kPieces;
     case Type::list:
       return lists::kPieces;
+    case Type::stream:
+      return streams::kPieces;
     case Type::none:
       break;
   }

@@ -388,6 +388,9 @@ void add_node(Families& families, const json& status) {
   families.counter("atoll_conflicts_dropped_total",
                    "Records dropped from the conflict journal because a key's journal was full.",
                    number(status, "conflicts_dropped"));
+  families.counter("atoll_stream_entries_late_total",
+                   "Stream entries that reached this replica after a higher id, so that XREAD may miss them.",
+                   number(status, "stream_entries_late"));
   families.counter("atoll_rows_checked_total",
                    "Rows that the background scrub has verified against their digests.",
                    number(status, "rows_checked"));

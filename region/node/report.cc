@@ -341,6 +341,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"baselines_waiting", state.held.old_baselines.size()},
       {"superseded", state.work.counted.superseded},
       {"slowed", state.work.counted.slowed},
+      {"stream_entries_late", state.held.rows.late_items()},
       {"conflicts_dropped", state.work.counted.conflicts_dropped},
       {"conflicts_open", conflicts_open},
       {"conflicts", conflicts_of(state)},

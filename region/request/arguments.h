@@ -70,6 +70,7 @@ using OntoSource = Flag<kOntoSource, Op::sreplace, Op::zreplace>;
 using RangeInBits = Flag<1, Op::bitcount, Op::bitpos>;
 using FindsOne = Flag<2, Op::bitpos>;
 using OnlyIfListExists = Flag<1, Op::lpush, Op::rpush>;
+using StreamResp3 = Flag<1, Op::xreadgroup, Op::xpending, Op::xinfo>;
 using BehindPivot = Flag<1, Op::linsert>;
 using FromRight = Flag<1, Op::lmove>;
 using ToRight = Flag<2, Op::lmove>;

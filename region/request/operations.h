@@ -116,6 +116,8 @@ inline constexpr uint32_t kListsKeys = 1U << 15;
 inline constexpr uint32_t kNamesDatabase = 1U << 16;
 // The reply shows siblings, so a user may go on to resolve them (request_resolve.h).
 inline constexpr uint32_t kShowsSiblings = 1U << 24;
+// The reply depends on the present time, even if the key has no TTL.
+inline constexpr uint32_t kReadsTime = 1U << 26;
 // No user's limits apply, so that clients can always find the nodes, and monitoring goes on.
 inline constexpr uint32_t kFreeOfLimits = 1U << 28;
 // Without a condition, the write can be acknowledged with W = 1 or a sloppy quorum.
@@ -130,6 +132,7 @@ inline constexpr const char* kDecimals = "decimal increments can be used";
 inline constexpr const char* kRangeArgs = "a range consists of its kind and two bounds; found {} arguments";
 inline constexpr const char* kTransactions = "transactions run as one update, and keys can be watched,";
 inline constexpr const char* kLists = "lists can be used";
+inline constexpr const char* kStreams = "streams can be used";
 inline constexpr const char* kOneIndex = "an item of a list is named by one index; found {} arguments";
 inline constexpr const char* kTwoIndexes = "a range of a list has two indexes; found {} arguments";
 

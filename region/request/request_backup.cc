@@ -66,7 +66,7 @@ uint8_t version_of_piece(const crdt::Piece& piece) {
 }
 
 bool is_of_known_kind(const crdt::Piece& piece) {
-  return piece.kind >= crdt::Piece::Kind::string && piece.kind <= crdt::Piece::Kind::list &&
+  return piece.kind >= crdt::Piece::Kind::string && piece.kind <= crdt::Piece::Kind::stream &&
          piece.state <= crdt::Piece::State::lost;
 }
 

@@ -14,20 +14,25 @@ namespace atolldb::region {
 struct Wait {
   uint64_t connection = 0;  // A connection has at most one wait.
   uint64_t since_us = 0;    // when its command began to wait; earlier waits are woken first
-  bool for_sorted_set = false;
+  enum class For : uint8_t { list, sorted_set, stream };
+  For kind = For::list;
 
   Bytes encode() const {
     Bytes out;
     append_big_endian(out, connection);
     append_big_endian(out, since_us);
-    out.push_back(for_sorted_set ? 1 : 0);
+    out.push_back(static_cast<char>(kind));
     return out;
   }
   static std::optional<Wait> decode(BytesView bytes) {
     if (bytes.size() != 2 * sizeof(uint64_t) + 1) return std::nullopt;
-    return Wait{read_big_endian(bytes.substr(0, 8)), read_big_endian(bytes.substr(8, 8)), bytes.back() != 0};
+    return Wait{read_big_endian(bytes.substr(0, 8)), read_big_endian(bytes.substr(8, 8)),
+                static_cast<For>(bytes.back())};
   }
 };
+
+// A *reader* of a stream is one of these letters, followed by the id behind which it reads, or by its group.
+inline constexpr char kPlainReader = 'i', kGroupReader = 'g';
 
 // Request::value of a pop whose command waits if the pop finds nothing. Older nodes ignore the value.
 inline constexpr BytesView kPopMayBlock = "b";

@@ -52,7 +52,8 @@ bool survives_reconnect(const Session& session) {
 void HangUp::note_command(const Command& command, const std::vector<BytesView>& words,
                           const Session& session) {
   const bool executes = session.queued && is_named(command, {"exec"});
-  const bool pops = (command.flags & (Command::kBlocks | Command::kOneGroup)) == Command::kBlocks;
+  const bool pops = (command.flags & (Command::kBlocks | Command::kOneGroup)) == Command::kBlocks &&
+                    BytesView(command.group) != "stream";
   is_safe_ = (executes ? is_harmless_to_repeat(*session.queued)
                        : (pops && only_pops_) || is_celery_bookkeeping(command, words)) &&
              !has_pipeline_written_ && survives_reconnect(session);

@@ -42,7 +42,7 @@ bool may_share_group(const Request& request, const Placement& placement) {
 // A TTL or a trim that directly follows an entry on its key stores no job, and counts as a part of that
 // entry. Otherwise each push of a fan-out to many keys would wait for the previous key's trim.
 EntryKind kind_after(const EntryGates::Record& previous, const EntryGates::Record& record, Op op) {
-  const bool limits_key = op == Op::expire || op == Op::ltrim || op == Op::zremrange;
+  const bool limits_key = op == Op::expire || op == Op::ltrim || op == Op::xtrim || op == Op::zremrange;
   return limits_key && previous.key == record.key ? previous.kind : EntryKind::none;
 }
 

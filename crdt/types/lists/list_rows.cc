@@ -1,39 +1,17 @@
 #include "crdt/types/lists/list_rows.h"
 
 #include <algorithm>
-#include <charconv>
 
-#include "crdt/base/printable.h"
 #include "crdt/replica/journal.h"
-#include "crdt/rows/row_codec.h"
-#include "crdt/types/registers/register_conflicts.h"
 
 namespace atolldb::crdt::lists {
 
 namespace {
 
-// Finds the winning sibling without copying any value. Returns false if the row has no live dot.
-bool read_winner(Item& item) {
-  Reader reader(item.row);
-  skip_to_live(reader);
-  const size_t fields = reader.array();
-  for (size_t i = 0; i < fields; i += 3) {
-    const Dot dot = read_dot(reader);
-    const Hlc hlc{reader.uint()};
-    const BytesView value = reader.bin();
-    if (hlc < item.hlc) continue;  // The dots ascend, so the last of equal timestamps wins.
-    item.dot = dot;
-    item.hlc = hlc;
-    item.value = value;
-  }
-  ensure(reader.ok(), "the store hands out rows as they were put");
-  return fields > 0;
-}
-
 auto over_live_items(const std::function<bool(const Item&)>& visit) {
   return [&visit](BytesView row_key, BytesView row) {
-    Item item{.name = name_in(row_key), .row = row};
-    return !read_winner(item) || visit(item);
+    const std::optional<Winner> winner = winner_in(row);
+    return !winner || visit({name_in(row_key), row, winner->value, winner->hlc, winner->dot});
   };
 }
 
@@ -75,31 +53,13 @@ Span span_of(const Range& range, uint64_t length) {
   return {static_cast<uint64_t>(first), static_cast<uint64_t>(last - first + 1)};
 }
 
-Bytes field_of(BytesView subject) { return hex_digits_of(subject); }
-
-std::optional<RowName> row_of_field(BytesView field) {
-  RowName name{RowTag::item, {}};
-  if (field.size() != 2 * name.id.size()) return std::nullopt;
-  for (size_t i = 0; i < name.id.size(); ++i) {
-    uint8_t byte = 0;
-    std::from_chars(field.data() + 2 * i, field.data() + 2 * i + 2, byte, 16);
-    name.id[i] = static_cast<char>(byte);
-  }
-  return field_of(subject_of(name)) == field ? std::optional(name) : std::nullopt;
-}
-
-JournalRecord item_record(const Live& l, BytesView subject) {
-  JournalRecord record = record_of(l, std::vector<Live>());
-  record.row = RowTag::item;
-  record.field = field_of(subject);
-  return record;
-}
+std::optional<RowName> row_of_field(BytesView field) { return placed_row_of(RowTag::item, field); }
 
 Part remove_item(const KeyState& key, const RowName& name, const Row& row, const Dot& dot,
                  std::vector<Part>& journal) {
   const Live* shown = key.type() == Type::list ? register_of(row).winner : nullptr;
   for (const Live& l : row.live)
-    if (&l != shown) journal.push_back(journal_part(dot, item_record(l, row.subject)));
+    if (&l != shown) journal.push_back(journal_part(dot, kType.record(row, l)));
   return key.seen_item(name, row);
 }
 

@@ -1,6 +1,6 @@
 #pragma once
 // The items of one list as rows, and the parts that change them. Only the files of this folder include this
-// header. The subject of an item's row is its id, which the encoded row does not repeat.
+// header.
 
 #include <functional>
 #include <optional>
@@ -8,6 +8,7 @@
 
 #include "crdt/rows/list_ids.h"
 #include "crdt/types/lists/lists.h"
+#include "crdt/types/registers/placed_items.h"
 
 namespace atolldb::crdt::lists {
 
@@ -33,10 +34,6 @@ struct Span {
 };
 Span span_of(const Range& range, uint64_t length);
 
-inline BytesView subject_of(const RowName& name) { return {name.id.data(), name.id.size()}; }
-Bytes field_of(BytesView subject);  // the inverse of row_of_field()
-
-JournalRecord item_record(const Live& l, BytesView subject);
 // Returns the part that removes the item, and journals the values that a read does not show (rule 6).
 Part remove_item(const KeyState& key, const RowName& name, const Row& row, const Dot& dot,
                  std::vector<Part>& journal);

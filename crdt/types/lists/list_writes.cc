@@ -194,7 +194,7 @@ Result<Mutation> set_with_context(Replica& replica, const Writing& by, BytesView
   delta.contexts.push_back(key.clock());
   delta.parts.push_back(std::move(part));
   for (const Live& l : row.live)
-    if (goes_to_journal(l, named)) delta.parts.push_back(journal_part(by.dot, item_record(l, row.subject)));
+    if (goes_to_journal(l, named)) delta.parts.push_back(journal_part(by.dot, kType.record(row, l)));
   sort_parts(delta.parts);
   return Mutation{std::move(delta)};
 }

@@ -12,6 +12,7 @@
 // entry's id in 96 bits. Members marked as local refer to this cluster, and pieces leave them at their
 // defaults.
 
+#include <algorithm>
 #include <map>
 #include <optional>
 #include <span>
@@ -65,6 +66,12 @@ struct Top {
   Id last = {}, max_deleted = {};
   uint64_t added = 0;
   std::optional<RegionId> owner = {};  // local: the region that appends to the lane
+
+  void include(const Top& other) {
+    last = std::max(last, other.last);
+    max_deleted = std::max(max_deleted, other.max_deleted);
+    added += other.added;
+  }
 };
 
 // A group has begun to read a lane behind `from`, and has delivered the lane's entries up to `to`.

@@ -86,7 +86,7 @@ Result<Shown> read(Replica& replica, KeyView name) {
   KeyState key(replica, name, KeyState::to_read);
   Shown out;
   out.type = key.type();
-  for (const Collection& collection : kCollections) out.hidden += key.hides(collection) ? 1 : 0;
+  if (key.has_item_rows()) out.hidden += static_cast<uint32_t>(key.hidden_types().size());
   if (out.type != Type::string) return out;
   unite_sketches(key.string());
   const Register shown = register_of(key);
@@ -107,9 +107,7 @@ Result<Siblings> siblings(Replica& replica, KeyView name) {
   if (Status checked = check_key(name); !checked) return checked.error();
   KeyState key(replica, name, KeyState::to_read);
   if (key.is_other_than(Type::string)) return wrong_type();
-  std::vector<Type> hidden_types;
-  for (const Collection& collection : kCollections)
-    if (key.hides(collection)) hidden_types.push_back(collection.type);
+  std::vector<Type> hidden_types = key.hidden_types();
   std::optional<Bytes> added = added_to(register_of(key));
   // The first value is what a plain read returns, so a client that writes it back loses no addition.
   std::optional<Row> united;

@@ -42,6 +42,10 @@ bool follows_expiry(const crdt::Delta& delta) {
   });
 }
 
+bool writes_stream(const crdt::Delta& delta) {
+  return delta.any_part([](const crdt::Part& part) { return type_of(part.name.tag) == crdt::Type::stream; });
+}
+
 bool has_ttl(const crdt::Delta& delta) {
   const auto expires = [](const crdt::Live& live) { return live.until_ms != crdt::kNever; };
   return delta.any_part([&](const crdt::Part& part) {
@@ -308,6 +312,8 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
   // error is Errc::version, because the router would retry Errc::unavailable.
   if (!node.compatibility.has_agreed_on(Feature::ordered_types) && needs_ordered_types(delta))
     return {Errc::version, node.why_not_agreed("sorted sets, lists and decimal increments can be used")};
+  if (!node.compatibility.has_agreed_on(Feature::streams) && writes_stream(delta))
+    return {Errc::version, node.why_not_agreed(op_table::kStreams)};
   if (!node.compatibility.has_agreed() && has_ttl(delta))
     return {Errc::version, node.why_not_agreed("keys can have TTLs")};
   const auto has_field_ttls = [](const crdt::Part& part) { return crdt::any_field_ttl(part.live); };

@@ -471,6 +471,7 @@ struct ItemWait {
   Key key;
   uint64_t connection = 0, since_us = 0;
   bool for_sorted_set = false;
+  Bytes reader = {};  // This is set if the client reads a stream (request_list.h).
 };
 // Asks the other nodes of the region for script sources (script_lookups.h).
 struct AskScripts {

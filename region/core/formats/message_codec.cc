@@ -275,6 +275,7 @@ void fields(Io& io, SyncState& m) {
 template <typename Io>
 void fields(Io& io, ItemWait& m) {
   io(m.step, m.key, m.connection, m.since_us, m.for_sorted_set);
+  io.behind(!m.reader.empty(), m.reader);
 }
 template <typename Io>
 void fields(Io& io, AskScripts& m) {

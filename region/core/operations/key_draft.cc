@@ -159,6 +159,7 @@ void KeyDraft::flush_buffer() {
 
 Result<crdt::Mutation> KeyDraft::prepare(const Request& write) {
   crdt::Replica& shown = data();
+  shown.set_origin(setting_.origin);
   const bool is_faulty = canary(Canary::batch_on_stored_rows) && setting_.direct != nullptr && removes(write);
   return mutate_value(is_faulty ? *setting_.direct : shown, write,
                       &shown == &stored_ ? setting_.first_dot : rows().next_dot(), setting_.stamp);

@@ -29,6 +29,7 @@ class KeyDraft {
     // If this points to the stored replica, the requests up to the first write run on that replica, which is
     // faster than on a copy. The Meter then counts only their results.
     crdt::Replica* direct = nullptr;
+    crdt::Origin origin = {};
   };
   class Meter {
    public:

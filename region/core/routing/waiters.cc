@@ -26,7 +26,8 @@ void Waiters::begin(const ReplyTo& to, const Request& request) {
   if (const auto earlier = waiters_.find(wait->connection); earlier != waiters_.end())
     end(earlier, WaitEnd::abandoned);
   size_t weight = 0;
-  for (const Bytes& key : request.args) weight += key_weight(key);
+  const size_t step = wait->kind == Wait::For::stream ? 2 : 1;
+  for (size_t i = 0; i < request.args.size(); i += step) weight += key_weight(request.args[i]);
   if (keys_ + weight > kKeysMax)
     return reject(
         node_, work_, to, Errc::busy,
@@ -36,8 +37,10 @@ void Waiters::begin(const ReplyTo& to, const Request& request) {
   const bool is_timed = timeout_ms > 0 && timeout_ms < kWaitMsMax;
   Waiter& waiter = waiters_[wait->connection];
   waiter = {to, *wait, {}, is_timed ? node_.now.monotonic + Duration::millis(timeout_ms) : Instant::never()};
-  for (const Bytes& key : request.args) waiter.keys.emplace(KeyView(key, request.key.database()));
-  for (const Key& key : waiter.keys) keys_ += key_weight(key);
+  for (size_t i = 0; i + step <= request.args.size(); i += step)
+    waiter.keys.emplace(KeyView(request.args[i], request.key.database()),
+                        step == 2 ? request.args[i + 1] : Bytes());
+  for (const auto& [key, reader] : waiter.keys) keys_ += key_weight(key);
   timeouts_.emplace(waiter.until, wait->connection);
   tell_replicas(waiter, ItemWait::Step::waits);
 }
@@ -55,7 +58,7 @@ void Waiters::end(All::iterator at, WaitEnd how, BytesView key) {
   const Waiter& waiter = at->second;
   tell_replicas(waiter, ItemWait::Step::ended);
   respond(node_, work_, waiter.to, {.value = Bytes(key), .number = static_cast<int64_t>(how)});
-  for (const Key& awaited : waiter.keys) keys_ -= key_weight(awaited);
+  for (const auto& [awaited, reader] : waiter.keys) keys_ -= key_weight(awaited);
   timeouts_.erase({waiter.until, at->first});
   waiters_.erase(at);
 }
@@ -79,8 +82,10 @@ void Waiters::send(NodeNumber to, const ItemWait& wait) {
 }
 
 void Waiters::tell_replicas(const Waiter& waiter, ItemWait::Step step) {
-  for (const Key& key : waiter.keys) {
-    const ItemWait wait{step, key, waiter.wait.connection, waiter.wait.since_us, waiter.wait.for_sorted_set};
+  for (const auto& [key, reader] : waiter.keys) {
+    const ItemWait wait{
+        step,  key, waiter.wait.connection, waiter.wait.since_us, waiter.wait.kind == Wait::For::sorted_set,
+        reader};
     for (const NodeNumber replica : node_.replicas(node_.topology.placement.place(key).partition))
       send(replica, wait);
   }

@@ -1,9 +1,32 @@
 #include "region/core/routing/wake_ups.h"
 
-#include "crdt/replica/key_state.h"
+#include "crdt/types/streams/stream.h"
 #include "region/core/coordinator/coordinator.h"
+#include "region/request/request_list.h"
 
 namespace atolldb::region {
+
+namespace {
+
+// All plain readers of a stream can read the same entry. The readers of a group that is gone get an error.
+std::vector<AwaitedKeys::Place> take_ready(AwaitedKeys& awaited, const crdt::Replica& data, const Key& key) {
+  crdt::streams::Stream stream(data, key);
+  const crdt::streams::Id last = stream.end_id(true);
+  auto ready = awaited.take_readers(key, [&](BytesView reader, uint64_t waiting) -> uint64_t {
+    if (reader.front() == kPlainReader)
+      return crdt::streams::parse_id(reader.substr(1)).value_or(last) < last ? waiting : 0;
+    const auto group = stream.exists() ? stream.group(reader.substr(1)) : std::nullopt;
+    return group ? stream.count_unread(*group, waiting) : waiting;
+  });
+  const crdt::KeyState& state = stream.key();
+  const bool is_sorted_set = state.type() == crdt::Type::zset;
+  if (!is_sorted_set && state.type() != crdt::Type::list) return ready;
+  const uint64_t items = state.count_items(is_sorted_set ? crdt::RowTag::scored : crdt::RowTag::item);
+  std::ranges::move(awaited.take_first(key, is_sorted_set, items), std::back_inserter(ready));
+  return ready;
+}
+
+}  // namespace
 
 bool WakeUps::coordinates(PartitionId id) const {
   const Partition* partition = partitions_.peek(id);
@@ -12,7 +35,7 @@ bool WakeUps::coordinates(PartitionId id) const {
 }
 
 void WakeUps::on(NodeNumber from, const ItemWait& wait) {
-  const AwaitedKeys::Place place{wait.since_us, from, wait.connection, wait.for_sorted_set};
+  const AwaitedKeys::Place place{wait.reader, wait.since_us, from, wait.connection, wait.for_sorted_set};
   if (wait.step == ItemWait::Step::declined) work_.awaited.end_reservation(wait.key);
   if (wait.step == ItemWait::Step::ended)
     work_.awaited.remove(wait.key, place);
@@ -30,15 +53,12 @@ void WakeUps::run(const std::function<void(NodeNumber to, const ItemWait& ready)
     Partition& partition = *partitions_.wake(id);
     if (partition.staging.is_merging() || partition.data().is_half_merged(*key)) continue;
     partition.tell_time();
-    const crdt::KeyState state(partition.data(), *key, crdt::KeyState::to_read);
-    const bool is_sorted_set = state.type() == crdt::Type::zset;
-    if (!is_sorted_set && state.type() != crdt::Type::list) continue;
-    const uint64_t items = state.count_items(is_sorted_set ? crdt::RowTag::scored : crdt::RowTag::item);
-    for (const AwaitedKeys::Place& place : work_.awaited.take_first(*key, is_sorted_set, items)) {
+    for (const AwaitedKeys::Place& place : take_ready(work_.awaited, partition.data(), *key)) {
       const Peer* peer = node_.peers.find(place.node);
       if (place.node == node_.self || (peer != nullptr && peer->up)) {
-        work_.awaited.reserve(*key, node_.now.monotonic);
-        send(place.node, {ItemWait::Step::ready, *key, place.connection, place.since_us, is_sorted_set});
+        if (place.reader.empty()) work_.awaited.reserve(*key, node_.now.monotonic);
+        send(place.node,
+             {ItemWait::Step::ready, *key, place.connection, place.since_us, place.for_sorted_set});
       } else {
         work_.awaited.note_change(*key);  // The waiter's node is down, so the next waiter is woken.
       }

@@ -19,7 +19,23 @@ std::vector<AwaitedKeys::Place> AwaitedKeys::take_first(const Key& key, bool for
   const auto line = lines_.find(key);
   if (line == lines_.end()) return taken;
   for (auto at = line->second.begin(); at != line->second.end() && taken.size() < count; ++at)
-    if (at->first.for_sorted_set == for_sorted_set) taken.push_back(at->first);
+    if (at->first.reader.empty() && at->first.for_sorted_set == for_sorted_set) taken.push_back(at->first);
+  for (const Place& place : taken) remove(key, place);
+  return taken;
+}
+
+std::vector<AwaitedKeys::Place> AwaitedKeys::take_readers(const Key& key, const CountReady& count) {
+  std::vector<Place> taken;
+  const auto line = lines_.find(key);
+  if (line == lines_.end()) return taken;
+  const auto behind = [&line](const Bytes& reader) { return line->second.lower_bound({reader + '\0'}); };
+  for (auto at = behind({}); at != line->second.end();) {
+    const auto end = behind(at->first.reader);
+    for (uint64_t left = count(at->first.reader, static_cast<uint64_t>(std::distance(at, end)));
+         left > 0 && at != end; --left)
+      taken.push_back(at++->first);
+    at = end;
+  }
   for (const Place& place : taken) remove(key, place);
   return taken;
 }

@@ -6,6 +6,7 @@
 // wait therefore only delays its client, and a wait that is not renewed expires.
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -23,6 +24,7 @@ class AwaitedKeys {
   static constexpr Duration kReservedFor = Duration::millis(250);
 
   struct Place {
+    Bytes reader;  // This is empty for a pop, so the pops of a key come before its readers.
     uint64_t since_us = 0;
     NodeNumber node{};
     uint64_t connection = 0;
@@ -36,6 +38,9 @@ class AwaitedKeys {
   void remove(const Key& key, const Place& place);
   // Removes and returns the key's `count` oldest waits for a sorted set, or else for a list.
   std::vector<Place> take_first(const Key& key, bool for_sorted_set, uint64_t count);
+  // Removes and returns the oldest waits of each reader of a stream. `count` says how many of them.
+  using CountReady = std::function<uint64_t(BytesView reader, uint64_t waiting)>;
+  std::vector<Place> take_readers(const Key& key, const CountReady& count);
   void expire(Instant now);
 
   // Most writes call this function, so it is made to cost nothing while no client waits.
@@ -46,7 +51,11 @@ class AwaitedKeys {
   bool any_changed() const { return !changed_.empty(); }
   std::optional<Key> take_changed();
 
-  bool has_waits(KeyView key) const { return !lines_.empty() && lines_.contains(key); }
+  // Returns whether pops wait for the key. Nothing is kept for the readers of streams.
+  bool has_waits(KeyView key) const {
+    const auto line = lines_.find(key);
+    return line != lines_.end() && line->second.begin()->first.reader.empty();
+  }
   // A client has been woken. Its reservation ends when it pops or declines.
   void reserve(const Key& key, Instant now);
   void end_reservation(const Key& key);

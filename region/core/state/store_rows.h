@@ -40,6 +40,8 @@ class StoreRows final : public crdt::IndexedRows {
 
   void note_deadline(BytesView prefix, uint64_t at_ms) override { deadlines_.note(prefix, at_ms); }
   void note_old_baselines(BytesView row_key, uint64_t which) override { old_baselines_.note(row_key, which); }
+  void note_late(size_t items) override { late_items_ += items; }
+  uint64_t late_items() const { return late_items_; }
 
   DumpSnapshots& snapshots() { return snapshots_; }
 
@@ -53,6 +55,7 @@ class StoreRows final : public crdt::IndexedRows {
   DeadlineIndex& deadlines_;
   OldBaselines& old_baselines_;
   crdt::ChangedRows pending_;
+  uint64_t late_items_ = 0;
   DumpSnapshots snapshots_{store_};
   std::set<PartitionId>& damaged_;
 };

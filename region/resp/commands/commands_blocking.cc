@@ -8,19 +8,13 @@
 #include <string>
 
 #include "region/request/arguments.h"
+#include "region/resp/commands/blocked_command.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/one_group.h"
 
 namespace atolldb::resp {
 namespace {
-
-using region::WaitEnd;
-
-constexpr const char* kPopAbandoned =
-    "UNAVAILABLE nothing was popped, because the connection is closing: the client has closed its side, or "
-    "this "
-    "node is stopping; connect again";
 
 // One of these commands, parsed.
 struct PopCommand {
@@ -145,51 +139,6 @@ PopCommand pop_and_push(const Words<Bytes>& words, BytesView from, BytesView to,
 
 // -- Popping and waiting
 
-// The state of a blocked command. The command keeps its place among the waiting clients and its timeout,
-// however often other clients take the items for which it was woken.
-class BlockedPop {
- public:
-  BlockedPop(Conversation& conversation, const Node& node, const PopCommand& command)
-      : conversation_(conversation),
-        statistics_(*node.statistics),
-        command_(command),
-        wait_{conversation.blocking.connection, node.wall_us(), command.pop.op == Op::zpop},
-        began_(statistics_.now()) {
-    statistics_.note_blocked();
-  }
-  ~BlockedPop() { statistics_.note_unblocked(); }
-  BlockedPop(const BlockedPop&) = delete;
-  BlockedPop& operator=(const BlockedPop&) = delete;
-
-  bool has_timed_out() const { return command_.timeout_ms != 0 && ms_left() <= 0; }
-
-  Request next_wait() const {
-    Request request = request_of(Op::await_items, {});
-    for (size_t i = 0; i < command_.keys; ++i)
-      request.args.push_back(conversation_.words[command_.first_key + i]);
-    request.value = wait_.encode();
-    region::arg::TimeoutMs::set(request, command_.timeout_ms == 0 ? 0 : ms_left());
-    return request;
-  }
-
- private:
-  int64_t ms_left() const { return command_.timeout_ms - (statistics_.now() - began_).as_millis(); }
-
-  Conversation& conversation_;
-  Statistics& statistics_;
-  const PopCommand& command_;
-  const region::Wait wait_;
-  const Instant began_;
-};
-
-// Replies and returns true if the connection is closed or closing. A pop that cannot wait is carried out
-// nevertheless, like any other command that the client has sent.
-bool gives_up(Conversation& c) {
-  c.blocking.gave_up = c.blocking.is_abandoned && c.blocking.connection != 0;
-  if (c.blocking.gave_up) c.reply.error(kPopAbandoned);
-  return c.blocking.gave_up;
-}
-
 Request pop_of_key(const PopCommand& command, BytesView key) {
   Request pop = command.pop;
   pop.key = Key(key);
@@ -224,13 +173,6 @@ Routine move_between_lists(Conversation& c, bool from_right, bool to_right) {
     c.reply.bulk(std::move(item.value));
 }
 
-// Returns whether the command has run at the coordinator of its keys, and has replied with null.
-bool has_found_nothing(const Response& tried) {
-  if (tried.values.empty()) return false;
-  const BytesView reply = tried.values.back();
-  return reply.starts_with('_') || reply.starts_with("$-1") || reply.starts_with("*-1");
-}
-
 // The first reply shows whether the source is still a list. If it is not, the client goes on waiting.
 Request woken_move(const Conversation& c, const Node& node) {
   Request move = as_transaction(c, node);
@@ -263,15 +205,13 @@ Routine pop_or_wait(Conversation& c, const Node& node, const PopCommand command)
   }
   if (c.blocking.connection == 0)
     co_return command.pop.op == Op::lmove ? c.reply.null() : c.reply.null_array();
-  const BlockedPop blocked(c, node, command);
+  const auto keys = std::span(words).subspan(command.first_key, command.keys);
+  BlockedCommand blocked(c, node,
+                         command.pop.op == Op::zpop ? region::Wait::For::sorted_set : region::Wait::For::list,
+                         std::vector<Bytes>(keys.begin(), keys.end()), command.timeout_ms);
   while (!blocked.has_timed_out()) {
-    c.blocking.is_waiting = true;
-    const Response ended = co_await c.ask(blocked.next_wait());
-    c.blocking.is_waiting = false;
-    if (gives_up(c) || c.failed(ended)) co_return;
-    const auto how = static_cast<WaitEnd>(ended.number);
-    if (how == WaitEnd::unblocked) co_return c.reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
-    if (how != WaitEnd::woken) break;
+    const Response ended = co_await c.ask(blocked.begin_wait());
+    if (!blocked.end_wait(ended)) co_return;
     if (moves_to_other_list(c, command)) {
       Request move = woken_move(c, node);
       Response tried = co_await c.ask_replies(std::move(move));

@@ -193,9 +193,10 @@ Routine object(Conversation& c, const Node&) {
   if (c.failed(type)) co_return;
   if (!type.found || type.value != "string") {
     if (type.found)
-      c.reply.bulk(BytesView(type.value == "zset"   ? "skiplist"
-                             : type.value == "list" ? "quicklist"
-                                                    : "hashtable"));
+      c.reply.bulk(BytesView(type.value == "zset"     ? "skiplist"
+                             : type.value == "list"   ? "quicklist"
+                             : type.value == "stream" ? "stream"
+                                                      : "hashtable"));
     else
       c.reply.null();
     co_return;

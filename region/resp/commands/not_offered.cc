@@ -15,9 +15,6 @@ constexpr NotOffered kNotOffered[] = {
     {"dump restore restore-asking migrate ",
      "these commands are not implemented; COPY copies a key, also to another database"},
     {"swapdb ", "a key's database decides which nodes store it, so a swap would have to move every key"},
-    {"xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid "
-     "xtrim ",
-     "streams need one global order of entries, which independent regions cannot provide"},
     {"monitor ", "no node sees all commands; atoll hot shows which keys are used most"},
     {"fcall fcall_ro function ", "Redis functions are not implemented; use EVAL instead"},
     {"module debug lolwut pfdebug pfselftest ", "these commands are specific to redis-server"},

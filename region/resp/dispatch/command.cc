@@ -27,6 +27,7 @@ EntryKind entry_kind_of(const Command& command) {
   if (is_named(command, {"rpush"})) return EntryKind::rpush;
   if (is_named(command, {"rpushx"})) return EntryKind::rpushx;
   if (is_named(command, {"linsert"})) return EntryKind::linsert;
+  if (is_named(command, {"xadd"})) return EntryKind::xadd;
   return (command.flags & Command::kOneGroup) != 0 ? EntryKind::list_move : EntryKind::none;
 }
 

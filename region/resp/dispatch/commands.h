@@ -17,6 +17,7 @@ std::span<const Command> key_commands();
 std::span<const Command> copy_commands();
 std::span<const Command> sort_commands();
 std::span<const Command> list_commands();
+std::span<const Command> stream_commands();
 std::span<const Command> blocking_commands();  // and the other pops from several keys
 std::span<const Command> expiry_commands();
 std::span<const Command> string_commands();
@@ -34,10 +35,12 @@ std::span<const Command> acl_commands();
 std::span<const Command> atoll_commands();  // what Redis has no words for
 
 inline constexpr std::array kCommandGroups{
-    connection_commands, client_commands,   server_commands,      memory_commands, key_commands,
-    expiry_commands,     bitmap_commands,   hyperloglog_commands, lcs_commands,    geo_commands,
-    string_commands,     set_commands,      hash_commands,        zset_commands,   zset_combining_commands,
-    list_commands,       blocking_commands, transaction_commands, script_commands, acl_commands,
-    atoll_commands,      pubsub_commands,   copy_commands,        sort_commands};
+    connection_commands, client_commands, server_commands,         memory_commands,
+    key_commands,        expiry_commands, bitmap_commands,         hyperloglog_commands,
+    lcs_commands,        geo_commands,    string_commands,         set_commands,
+    hash_commands,       zset_commands,   zset_combining_commands, list_commands,
+    blocking_commands,   stream_commands, transaction_commands,    script_commands,
+    acl_commands,        atoll_commands,  pubsub_commands,         copy_commands,
+    sort_commands};
 
 }  // namespace atolldb::resp

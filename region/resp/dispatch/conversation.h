@@ -52,6 +52,7 @@ enum class EntryKind : uint8_t {
   rpushx,
   linsert,
   list_move,
+  xadd,
   message
 };
 inline constexpr size_t kEntryKinds = static_cast<size_t>(EntryKind::message) + 1;

@@ -27,9 +27,9 @@ const char* prefix_of(const region::Response& response) {
     case Errc::forbidden:
       return "NOPERM ";
     default:
-      return response.message.starts_with("CROSSSLOT ") || response.message.starts_with("INVALIDOBJ ")
-                 ? ""
-                 : "ERR ";
+      for (const char* own_code : {"CROSSSLOT ", "INVALIDOBJ ", "NOGROUP ", "BUSYGROUP "})
+        if (response.message.starts_with(own_code)) return "";
+      return "ERR ";
   }
 }
 

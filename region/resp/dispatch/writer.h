@@ -43,6 +43,7 @@ class Writer {
   }
   void real(BytesView digits);    // a double
   void verbatim(BytesView text);  // text for people
+  void encoded(Bytes&& reply) { out_->append(std::move(reply)); }
   void null();
   void null_array() { out_->append(three() ? BytesView("_\r\n") : BytesView("*-1\r\n")); }
   void boolean(bool value);

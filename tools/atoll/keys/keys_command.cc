@@ -69,7 +69,7 @@ void register_key_list(CLI::App& app, Globals& globals) {
       ->capture_default_str();
   command
       .add_option("--type", asked->type, "Only keys of this type; map means hash, and zset means sorted set")
-      ->check(CLI::IsMember({"string", "set", "map", "zset", "list"}));
+      ->check(CLI::IsMember({"string", "set", "map", "zset", "list", "stream"}));
   command.add_flag("--types", asked->types, "Print the type and a tab before each key");
   command.add_flag("--count", asked->count, "Print only the number of keys");
   command.add_option("--region", asked->whom.region,

@@ -1,0 +1,195 @@
+#include "crdt/types/streams/stream.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "crdt/base/canary.h"
+#include "crdt/types/registers/placed_items.h"
+
+namespace atolldb::crdt::streams {
+
+namespace {
+
+template <typename Kind>
+std::vector<std::pair<Kind, const Live*>> decoded_siblings(const Row& row) {
+  std::vector<std::pair<Kind, const Live*>> out;
+  for (const Live& l : row.live)
+    if (auto item = decode_item(row.subject, l.value)) out.emplace_back(std::get<Kind>(std::move(*item)), &l);
+  return out;
+}
+
+// A top has siblings only after an XSETID or a put-back in a region that does not own the lane.
+std::optional<std::pair<Top, const Live*>> highest_top(const Row& row) {
+  const auto all = decoded_siblings<Top>(row);
+  if (all.empty()) return std::nullopt;
+  return std::ranges::max(all, {}, [](const auto& one) {
+    return std::tuple(one.first.last, one.first.owner.has_value(), one.second->hlc);
+  });
+}
+
+// The merged cursor begins where the earliest one does, and ends before the first id that no sibling has
+// delivered. The deliveries of an older generation do not count, because a rewind asks for them again.
+Cursor merge_cursors(const std::vector<Group>& siblings, uint64_t generation, Lane lane) {
+  std::vector<Cursor> cursors;
+  for (const Group& one : siblings) {
+    Cursor& cursor = cursors.emplace_back(one.cursor(lane));
+    if (one.generation != generation) cursor.from = cursor.to;
+  }
+  std::ranges::sort(cursors, {}, &Cursor::from);
+  Cursor merged = cursors.front();
+  for (const Cursor& next : cursors)
+    if (next.from <= merged.to) merged.to = std::max(merged.to, next.to);
+  return merged;
+}
+
+Group merge_groups(const Row& row, BytesView name) {
+  std::vector<Group> siblings;
+  for (auto& [group, l] : decoded_siblings<Group>(row)) {
+    if (group.generation == 0) group.generation = l->hlc.value;  // A put-back has written this sibling.
+    if (group.name == name) siblings.push_back(std::move(group));
+  }
+  Group merged = *std::ranges::max_element(
+      siblings, {}, [](const Group& one) { return std::pair(one.generation, one.last); });
+  for (const Group& one : siblings) {
+    merged.start = std::min(merged.start, one.start);
+    for (const auto& [lane, cursor] : one.cursors)
+      merged.cursors[lane] = merge_cursors(siblings, merged.generation, lane);
+  }
+  return merged;
+}
+
+}  // namespace
+
+std::optional<Item> item_in(const Row& row) {
+  if (row.live.empty()) return std::nullopt;
+  std::optional<Item> item = decode_item(row.subject, register_of(row).winner->value);
+  if (!item) return item;
+  if (const auto* group = std::get_if<Group>(&*item);
+      group != nullptr && (row.live.size() > 1 || group->generation == 0))
+    return merge_groups(row, group->name);
+  if (std::holds_alternative<Top>(*item))
+    if (const auto highest = highest_top(row)) return highest->first;
+  return item;
+}
+
+std::optional<Item> Stream::item_like(const Item& item) const {
+  const std::optional<Row> row = key_.get(row_named(row_id_of(item)));
+  return row ? item_in(*row) : std::nullopt;
+}
+
+void Stream::walk_named(const Item& like, size_t bytes, const std::function<bool(const Row&)>& visit) const {
+  RowId first = row_id_of(like), last = first;
+  std::fill(first.begin() + bytes, first.end(), '\0');
+  std::fill(last.begin() + bytes, last.end(), '\xff');
+  const auto decode = [&](BytesView row_key, BytesView row) {
+    return visit(decode_stored(name_in(row_key), row));
+  };
+  if (exists()) key_.walk_items_between(RowTag::stream_state, first, last, false, std::cref(decode));
+}
+
+// -- Lanes
+
+std::vector<Stream::HeldTop>& Stream::tops() {
+  if (tops_) return *tops_;
+  std::vector<HeldTop>& all = tops_.emplace();
+  walk_named(Top{}, kKindBytes, [&all](const Row& row) {
+    if (const auto highest = highest_top(row)) all.push_back({highest->first, highest->second->dot});
+    return true;
+  });
+  return all;
+}
+
+Top Stream::sum_of_tops() {
+  Top sum;
+  for (const HeldTop& held : tops()) sum.include(held.top);
+  return sum;
+}
+
+Top Stream::totals() {
+  Top sum = sum_of_tops();
+  sum.last = std::max(sum.last, end_id(true));
+  return sum;
+}
+
+// A lane may have lost its top, so the entries themselves are searched, with one seek for each lane.
+const std::map<Lane, Id>& Stream::lanes() {
+  if (lanes_) return *lanes_;
+  std::map<Lane, Id>& all = lanes_.emplace();
+  Lane next = 0;
+  const auto note_first = [&](BytesView row_key, BytesView row) {
+    if (!holds_live(row)) return true;
+    const RowId id = name_in(row_key).id;
+    all.emplace(lane_or_group_in(id), id_in(id));
+    next = lane_or_group_in(id) + 1;
+    return false;
+  };
+  while (exists() && next <= kLastLane)
+    key_.walk_items_between(RowTag::entry, positioned(std::exchange(next, kLastLane + 1), {}),
+                            positioned(kLastLane, kLastId), false, std::cref(note_first));
+  return all;
+}
+
+void Stream::walk_lane(Lane lane, const IdRange& range, bool descending, const EntryVisitor& visit) const {
+  const auto visit_row = [&](BytesView row_key, BytesView row) {
+    const RowName name = name_in(row_key);
+    const Id id = id_in(name.id);
+    const std::optional<Winner> winner = winner_in(row);
+    return !winner || id > range.last || visit({name, row, id, winner->value, winner->dot});
+  };
+  if (range.first <= range.last)
+    key_.walk_items_between(RowTag::entry, positioned(lane, range.first), positioned(lane, range.last),
+                            descending, std::cref(visit_row));
+}
+
+// `heads` says from which id on each lane is still to be read. The leading lane is read until it passes
+// another.
+void Stream::merge_lanes(Heads heads, const Id& end, bool descending, const EntryVisitor& visit) const {
+  const auto is_behind = [descending](const auto& a, const auto& b) { return descending ? a < b : b < a; };
+  bool goes_on = true;
+  const auto visit_leading = [&](const FoundEntry& entry) {
+    if (heads.empty() || !is_behind(std::pair(entry.id, entry.lane()), heads.back()))
+      return goes_on = visit(entry);
+    heads.emplace_back(entry.id, entry.lane());
+    return false;
+  };
+  while (goes_on && !heads.empty()) {
+    std::ranges::sort(heads, is_behind);
+    const auto [head, lane] = heads.back();
+    heads.pop_back();
+    walk_lane(lane, descending ? IdRange{end, head} : IdRange{head, end}, descending,
+              std::cref(visit_leading));
+  }
+}
+
+void Stream::walk(const IdRange& range, bool descending, const EntryVisitor& visit) {
+  Heads heads;
+  for (const auto& [lane, first] : lanes())
+    heads.emplace_back(descending ? range.last : std::max(first, range.first), lane);
+  merge_lanes(std::move(heads), descending ? range.first : range.last, descending, visit);
+}
+
+void Stream::walk_unread(const Group& group, const EntryVisitor& visit) {
+  Heads heads;
+  for (const auto& [lane, first] : lanes())
+    if (const auto next =
+            successor(canary(Canary::stream_has_one_cursor) ? group.last : group.cursor(lane).to))
+      heads.emplace_back(std::max(first, *next), lane);
+  merge_lanes(std::move(heads), kLastId, false, visit);
+}
+
+uint64_t Stream::count_unread(const Group& group, uint64_t at_most) {
+  uint64_t count = 0;
+  walk_unread(group, [&](const FoundEntry&) { return ++count < at_most; });
+  return count;
+}
+
+Id Stream::end_id(bool of_last) {
+  Id id;
+  walk({}, of_last, [&id](const FoundEntry& entry) {
+    id = entry.id;
+    return false;
+  });
+  return id;
+}
+
+}  // namespace atolldb::crdt::streams

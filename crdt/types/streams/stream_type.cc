@@ -1,0 +1,143 @@
+// Implements the interfaces of crdt/replica/data_type.h and piece_type.h for streams. No row of a stream is
+// ever in conflict. An entry is lost, and journalled, if its stream is removed while another type hides it.
+#include <algorithm>
+
+#include "crdt/replica/journal.h"
+#include "crdt/replica/piece_type.h"
+#include "crdt/types/registers/placed_items.h"
+#include "crdt/types/registers/register_conflicts.h"
+#include "crdt/types/streams/stream_update.h"
+
+namespace atolldb::crdt::streams {
+
+namespace {
+
+class EntryType final : public PlacedItems {
+ public:
+  constexpr EntryType() : PlacedItems(RowTag::entry) {}
+
+  Part remove_row(const KeyState& key, const RowName& name, const Row& row, const Dot& dot,
+                  std::vector<Part>& journal) const override {
+    if (key.type() != Type::stream)
+      for (const Live& l : row.live) journal.push_back(journal_part(dot, record(row, l)));
+    return key.seen_item(name, row);
+  }
+
+  // An entry is late if the stream has had a higher id before. The tops are read as they are stored.
+  size_t count_late(Rows& rows, BytesView prefix, std::span<const HeldRow> merged) const override {
+    Id last;
+    const auto note_top = [&last](BytesView key, BytesView row) {
+      const RowName name = name_in(key);
+      if (const auto top = decode_item(subject_of(name), winner_in(row).value_or(Winner()).value))
+        last = std::max(last, std::get<Top>(*top).last);
+      return true;
+    };
+    rows.walk(row_key(prefix, row_named(row_id_of(Top{}))),
+              row_key(prefix, row_named(row_id_of(Top{kLastLane + 1}))), std::cref(note_top));
+    return static_cast<size_t>(std::ranges::count_if(merged, [&last](const HeldRow& held) {
+      return held.name.tag == RowTag::entry && !held.digest && !held.row.live.empty() &&
+             id_in(held.name.id) <= last;
+    }));
+  }
+
+  void inspect(Row&& row, size_t items_max, Inspection& out) const override {
+    ++out.element_count;
+    if (out.elements.size() >= items_max) return;
+    const Live& winner = *register_of(row).winner;
+    Bytes text = text_of(id_in(kPieces.row_of(row.subject).id));
+    for (const BytesView field : unpack_fields(winner.value)) text.append(" ").append(field);
+    out.elements.emplace_back(std::move(text), std::vector{winner.dot});
+  }
+
+  Result<Mutation> write_back(Replica& replica, const WriteBack& request) const override {
+    const KeyState key(replica, request.key, KeyState::to_read);
+    if (key.is_other_than(Type::stream)) return wrong_type();
+    const RowName name = row_of(request.conflict);
+    const std::optional<Item> entry = decode_item(subject_of(name), request.conflict.value);
+    if (!entry) return conflict_gone();
+    StreamUpdate update(replica, request.key, request.dot, request.hlc);
+    update.put(*entry);
+    Mutation out = update.finish({});
+    finish_write_back(key, request, {}, out);
+    if (key.type() == Type::none) out.until_ms = request.conflict.until_ms;
+    return out;
+  }
+};
+
+class StateType final : public PlacedItems {
+ public:
+  constexpr StateType() : PlacedItems(RowTag::stream_state) {}
+
+  Bytes sort_key(const Row& row) const override {
+    if (lane_or_group_in(kPieces.row_of(row.subject).id) <= kLastLane + 1) return row.subject;
+    const std::optional<Item> pending = item_in(row);
+    return pending ? sort_key_of(std::get<Pending>(*pending)) : row.subject;
+  }
+
+  Part remove_row(const KeyState& key, const RowName& name, const Row& row, const Dot&,
+                  std::vector<Part>&) const override {
+    return key.seen_item(name, row);
+  }
+  bool is_loss(const JournalRecord&, const std::vector<Live>&) const override { return false; }
+  Result<Mutation> write_back(Replica&, const WriteBack&) const override { return conflict_gone(); }
+  void inspect(Row&&, size_t, Inspection&) const override {}
+};
+
+// Nobody owns a lane that is put back, because the lane may have gone on elsewhere.
+Bytes value_for_piece(Item&& item) {
+  if (auto* top = std::get_if<Top>(&item)) top->owner.reset();
+  if (auto* pending = std::get_if<Pending>(&item)) pending->awaited.reset();
+  if (auto* group = std::get_if<Group>(&item)) {
+    group->generation = 0;
+    group->writer.reset();
+  }
+  return value_of(item);
+}
+
+class StreamPieces final : public PieceType {
+ public:
+  Status check(const PieceItem& item) const override {
+    auto decoded = item.values.size() == 1 ? decode_item(item.name, item.values.front().value) : std::nullopt;
+    if (!decoded || value_for_piece(std::move(*decoded)) != item.values.front().value)
+      return {Errc::invalid, "an item of a stream is no entry, top, group, consumer or pending entry"};
+    return check_value(item.values.front().value);
+  }
+
+  RowName row_of(BytesView item_name) const override {
+    RowId id{};
+    item_name.copy(id.data(), id.size());
+    return row_named(id);
+  }
+
+  ItemContent content_of(Row&& row, KeyView) const override {
+    const Live& winner = *register_of(row).winner;
+    std::optional<Item> item = is_entry(row_of(row.subject).id) ? std::nullopt : item_in(row);
+    ItemContent out{{.name = row.subject}, {}};
+    out.item.values.push_back({item ? value_for_piece(std::move(*item)) : winner.value, winner.hlc.value});
+    return out;
+  }
+
+  // A higher top becomes a sibling, because new ids have to lie above the entries that are put back.
+  size_t add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const override {
+    if (const std::optional<Item> present = item_in(held(key, wanted.row))) {
+      const Top* top = std::get_if<Top>(&*present);
+      const auto other =
+          top != nullptr ? decode_item(wanted.name, wanted.values.front().value) : std::nullopt;
+      if (!other || std::get<Top>(*other).last <= top->last) return 0;
+    }
+    parts.push_back({.name = wanted.row, .live = wanted.values, .subject = wanted.name});
+    return 1;
+  }
+};
+
+constexpr EntryType kStreamEntryType;
+constexpr StateType kStreamStateType;
+constexpr StreamPieces kStreamPieces;
+
+}  // namespace
+
+constinit const CollectionType& kEntryType = kStreamEntryType;
+constinit const CollectionType& kStateType = kStreamStateType;
+constinit const PieceType& kPieces = kStreamPieces;
+
+}  // namespace atolldb::crdt::streams

@@ -1,0 +1,74 @@
+#pragma once
+// Collects one update of a stream. The reads of Stream do not show the collected changes. The result depends
+// only on the rows and the arguments, and not on the dot's counter, because a draft may repeat a write.
+
+#include "crdt/types/streams/stream.h"
+
+namespace atolldb::crdt::streams {
+
+// One call removes at most this many entries, pending entries or consumers without naming them.
+inline constexpr uint64_t kRemovedMax = 10'000;
+
+struct Trim {
+  std::optional<uint64_t> max_length;
+  std::optional<Id> min_id;
+  bool is_approximate = false;
+  uint64_t limit = kRemovedMax;
+};
+
+// The id of a new entry. The missing numbers are generated.
+struct WantedId {
+  std::optional<uint64_t> ms, seq;
+};
+
+class StreamUpdate : public Stream {
+ public:
+  StreamUpdate(Replica& replica, KeyView name, const Dot& dot, Hlc hlc)
+      : Stream(replica, name, KeyState::to_write), replica_(replica), dot_(dot), hlc_(hlc) {}
+
+  uint64_t now_ms() const { return hlc_.wall_ms(); }
+  // Adds the update to `result`, unless it changes nothing. The object cannot be used afterwards.
+  Mutation finish(Mutation&& result);
+
+  // -- Entries
+
+  void create() { own_top(); }
+  // Errc::invalid: the id is not above all others. Errc::too_large.
+  Result<Id> add(const WantedId& wanted, Bytes fields);
+  // These return the number of removed entries. A trim also sees the entry of an earlier add().
+  uint64_t trim(const Trim& trim);
+  uint64_t remove_entries(const Id& id);
+  // Requires: no entry lies above `last`.
+  void set_totals(const Id& last, std::optional<uint64_t> added, std::optional<Id> max_deleted);
+
+  // -- Groups
+
+  // Creates or repositions a group, which then reads behind `id`, or behind the present entries.
+  // Errc::invalid.
+  Status start_group(BytesView name, std::optional<Id> id, std::optional<uint64_t> entries_read);
+  // Delivers unread entries until the visitor returns false, after the last one that it wants.
+  void deliver(Group group, BytesView consumer, bool stays_pending, const EntryVisitor& visit);
+  // Writes a pending entry. `entry` is the dot of its entry.
+  void put_pending(Pending pending, const Dot& entry);
+  void put(const Item& item);
+  // Returns false if this update has removed the row already.
+  bool remove(const Item& item);
+
+ private:
+  Top& own_top();
+  HeldTop& begin_lane();
+  Result<Id> choose_id(const WantedId& wanted, const Id& last) const;
+  uint64_t round_to_blocks(uint64_t excess, uint64_t entries, uint64_t limit);
+  bool remove_row(const RowName& name, const Row& row);
+  void put_group(Group&& group);
+  void follow(const Dot& earlier);
+
+  Replica& replica_;
+  const Dot dot_;
+  const Hlc hlc_;
+  std::map<RowName, Part> parts_;
+  DotSet after_;
+  std::optional<Entry> added_;
+};
+
+}  // namespace atolldb::crdt::streams

@@ -1,0 +1,207 @@
+// The handlers that add, remove and read the entries of streams.
+
+#include <algorithm>
+
+#include "region/core/operations/handlers.h"
+#include "region/core/operations/stream_calls.h"
+
+namespace atolldb::region {
+
+namespace stream_calls {
+namespace {
+
+void take_threshold(Arguments& args, bool is_length, Trim& trim) {
+  args.require(!trim.max_length && !trim.min_id,
+               "syntax error, MAXLEN and MINID options at the same time are not compatible");
+  trim.is_approximate = args.take("~", 1);
+  if (!trim.is_approximate) args.take("=", 1);
+  if (is_length) {
+    const int64_t length = args.number();
+    args.require(length >= 0, "The MAXLEN argument must be >= 0.");
+    trim.max_length = static_cast<uint64_t>(length);
+  } else {
+    trim.min_id = args.id();
+  }
+}
+
+WantedId take_wanted_id(Arguments& args) {
+  if (args.take("*")) return {};
+  const BytesView text = args.word();
+  const bool has_no_seq = text.ends_with("-*");
+  const std::optional<Id> id =
+      has_no_seq ? parse_id(Bytes(text.substr(0, text.size() - 1)) + '0') : parse_id(text);
+  args.require(id.has_value(), Arguments::kNoId);
+  return id ? WantedId{id->ms, has_no_seq ? std::nullopt : std::optional(id->seq)} : WantedId{};
+}
+
+// The arguments of XTRIM, or those of XADD before its fields.
+struct AddOptions {
+  Trim trim;
+  bool may_create = true;
+  WantedId id;
+};
+
+AddOptions take_add_options(Arguments& args, bool adds) {
+  AddOptions options;
+  Trim& trim = options.trim;
+  std::optional<int64_t> limit;
+  while (args.has_more()) {
+    if (const bool is_length = args.take("maxlen", 1); is_length || args.take("minid", 1)) {
+      take_threshold(args, is_length, trim);
+    } else if (args.take("limit", 1)) {
+      args.require(limit.emplace(args.number()) >= 0, "The LIMIT argument must be >= 0.");
+    } else if (adds && args.take("nomkstream")) {
+      options.may_create = false;
+    } else {
+      args.require(adds, Arguments::kSyntax);
+      options.id = take_wanted_id(args);
+      break;
+    }
+  }
+  const bool trims = trim.max_length || trim.min_id;
+  args.require(trims || limit.value_or(0) == 0,
+               "syntax error, LIMIT cannot be used without specifying a trimming strategy");
+  args.require(trims || adds, "syntax error, XTRIM must be called with a trimming strategy");
+  args.require(!limit || trim.is_approximate,
+               "syntax error, LIMIT cannot be used without the special ~ option");
+  trim.limit = std::min(trim.limit, all_unless_positive(limit.value_or(0)));
+  return options;
+}
+
+// Two lanes can have the same explicit id. A page does not end between such entries, where no cursor can
+// point.
+Response page_of_entries(Stream& stream, const Request& request, IdRange range, uint64_t wanted) {
+  const bool descending = request.op == Op::xrevrange;
+  Page page{wanted};
+  page.resume(request.args.front(), descending ? range.last : range.first);
+  Response response{.found = true};
+  Id previous;
+  stream.walk(range, descending, [&](const FoundEntry& entry) {
+    if (std::exchange(previous, entry.id) != entry.id && !page.has_room()) {
+      response.value = page.cursor_at(entry.id);
+      return false;
+    }
+    page.add(Reply(request).entry(entry));
+    return !page.is_complete();
+  });
+  response.values = std::move(page.values);
+  return response;
+}
+
+}  // namespace
+}  // namespace stream_calls
+
+// -- Reads
+
+Response count_entries(crdt::Replica& data, const Request& request) {
+  return read_stream(data, request, stream_calls::Arguments(request), [](stream_calls::Stream& stream) {
+    return Response{.number = static_cast<int64_t>(stream.length())};
+  });
+}
+
+Response get_range_of_entries(crdt::Replica& data, const Request& request) {
+  stream_calls::Arguments args(request);
+  args.word();
+  const bool descending = request.op == Op::xrevrange;
+  stream_calls::IdRange range{args.bound(descending), args.bound(!descending)};
+  if (descending) std::swap(range.first, range.last);
+  int64_t count = INT64_MAX;
+  while (args.take("count", 1)) count = args.number();
+  args.expect_end();
+  return read_stream(data, request, args, [&](stream_calls::Stream& stream) {
+    if (count <= 0) return Response{.found = !stream.exists()};
+    return stream_calls::page_of_entries(stream, request, range, static_cast<uint64_t>(count));
+  });
+}
+
+Response get_later_entries(crdt::Replica& data, const Request& request) {
+  stream_calls::Arguments args(request);
+  args.word();
+  return read_stream(data, request, args, [&](stream_calls::Stream& stream) {
+    const auto first = successor(take_read_position(args, false).value_or(stream_calls::kLastId));
+    const uint64_t wanted = stream_calls::all_unless_positive(args.number());
+    return first ? stream_calls::page_of_entries(stream, request, {*first}, wanted) : Response();
+  });
+}
+
+Response get_read_position(crdt::Replica& data, const Request& request) {
+  stream_calls::Arguments args(request);
+  return read_stream(data, request, args, [&](stream_calls::Stream& stream) -> Result<Response> {
+    const bool of_group = request.args.size() > 1;
+    if (of_group && !stream.group(request.args[1]))
+      return stream_calls::no_key_or_group(stream, request.args[1], true);
+    const auto id = take_read_position(args, of_group);
+    return Response{.value = id ? text_of(*id) : of_group ? ">" : text_of(stream.totals().last)};
+  });
+}
+
+// -- Writes
+
+Result<crdt::Mutation> add_entry(crdt::Replica& data, const Request& request, const Dot& dot,
+                                 crdt::Hlc stamp) {
+  stream_calls::Arguments args(request);
+  const auto options = stream_calls::take_add_options(args, true);
+  args.require(!args.rest().empty() && args.rest().size() % 2 == 0,
+               "wrong number of arguments for 'xadd' command");
+  args.require(options.id.ms != 0U || options.id.seq != 0U,
+               "The ID specified in XADD must be greater than 0-0");
+  return write_stream({data, request, dot, stamp}, args,
+                      [&](stream_calls::StreamUpdate& stream) -> Result<crdt::Mutation> {
+                        if (!stream.exists() && !options.may_create) return crdt::Mutation{};
+                        const auto id = stream.add(options.id, stream_calls::pack_fields(args.rest()));
+                        if (!id) return id.error();
+                        stream.trim(options.trim);
+                        return crdt::Mutation{.value = text_of(*id), .found = true};
+                      });
+}
+
+Result<crdt::Mutation> trim_entries(crdt::Replica& data, const Request& request, const Dot& dot,
+                                    crdt::Hlc stamp) {
+  stream_calls::Arguments args(request);
+  const stream_calls::Trim trim = stream_calls::take_add_options(args, false).trim;
+  return write_stream({data, request, dot, stamp}, args, [&](stream_calls::StreamUpdate& stream) {
+    const uint64_t removed = stream.trim(trim);
+    return crdt::Mutation{.count = static_cast<int64_t>(removed),
+                          .found = !trim.is_approximate && removed == trim.limit};
+  });
+}
+
+Result<crdt::Mutation> remove_entries(crdt::Replica& data, const Request& request, const Dot& dot,
+                                      crdt::Hlc stamp) {
+  stream_calls::Arguments args(request);
+  return write_stream({data, request, dot, stamp}, args, [&](stream_calls::StreamUpdate& stream) {
+    crdt::Mutation out;
+    while (stream.exists() && args.has_more())
+      out.count += static_cast<int64_t>(stream.remove_entries(args.id()));
+    return out;
+  });
+}
+
+Result<crdt::Mutation> set_last_id(crdt::Replica& data, const Request& request, const Dot& dot,
+                                   crdt::Hlc stamp) {
+  stream_calls::Arguments args(request);
+  const stream_calls::Id last = args.id();
+  std::optional<uint64_t> added;
+  std::optional<stream_calls::Id> max_deleted;
+  while (args.has_more()) {
+    if (args.take("entriesadded", 1))
+      args.require(added.emplace(args.number()) <= INT64_MAX, "entries_added must be positive");
+    else if (args.take("maxdeletedid", 1))
+      args.require(max_deleted.emplace(args.id()) <= last,
+                   "The ID specified in XSETID is smaller than the provided max_deleted_entry_id");
+    else
+      args.expect_end();
+  }
+  if (max_deleted == stream_calls::Id{}) max_deleted.reset();
+  return write_stream({data, request, dot, stamp}, args, [&](stream_calls::StreamUpdate& stream) {
+    args.require(stream.exists(), "no such key");
+    args.require(stream.end_id(true) <= last,
+                 "The ID specified in XSETID is smaller than the target stream top item");
+    args.require(!added || *added >= stream.length(),
+                 "The entries_added specified in XSETID is smaller than the target stream length");
+    if (!args.has_failed()) stream.set_totals(last, added, max_deleted);
+    return crdt::Mutation{};
+  });
+}
+
+}  // namespace atolldb::region

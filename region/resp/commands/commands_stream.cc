@@ -1,0 +1,308 @@
+// Streams. The key's coordinator parses most arguments, because Redis checks some of them only after the key.
+
+#include <algorithm>
+
+#include "region/resp/commands/blocked_command.h"
+#include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/one_group.h"
+#include "region/resp/dispatch/portions.h"
+#include "region/resp/dispatch/subcommands.h"
+
+namespace atolldb::resp {
+namespace {
+
+// The request's arguments are all words but the command's name and its key.
+template <typename Word>
+Request stream_request(Op op, const Words<Word>& words, size_t key_at, const Writer& reply) {
+  Request request = request_of(op, words[key_at]);
+  request.args.reserve(words.size());
+  for (size_t i = 1; i < words.size(); ++i)
+    if (i != key_at) request.args.emplace_back(words[i]);
+  if (region::arg::StreamResp3::belongs_to(op)) region::arg::StreamResp3::set(request, reply.three());
+  return request;
+}
+
+void render_elements(Writer& reply, Response&& response, int64_t) {
+  reply.array(response.values.size());
+  for (Bytes& element : response.values) reply.encoded(std::move(element));
+}
+
+void xinfo(Call& call) {
+  call.ask(stream_request(Op::xinfo, call.words, 2, call.reply),
+           [](Writer& reply, Response&& response, int64_t) { reply.encoded(std::move(response.value)); });
+}
+
+template <Op kOp>
+Routine read_stream_pages(Conversation& c, const Node&) {
+  Request request = stream_request(kOp, c.words, 1, c.reply);
+  request.args.emplace(request.args.begin());
+  c.asks_again = kOp == Op::xpending ? c.words.size() > 3 : c.words.size() != 6 || c.words[5] != "1";
+  Response all = co_await c.ask_pages(std::move(request));
+  if (c.failed(all)) co_return;
+  all.found ? render_elements(c.reply, std::move(all), 0) : c.reply.null_array();
+}
+
+// Repeats a write until it has removed all that it has to.
+Routine change_stream(Conversation& c, Op op, size_t key_at, Render render) {
+  if (c.words.size() <= key_at) co_return write_help(c.reply, *find_command(c.words[0]));
+  for (int64_t count = 0;;) {
+    Response done = co_await c.ask(stream_request(op, c.words, key_at, c.reply));
+    if (portion_failed(c, done, static_cast<size_t>(count))) co_return;
+    count = done.number += count;
+    if (!done.found) co_return render(c.reply, std::move(done), 0);
+  }
+}
+
+Routine xtrim(Conversation& c, const Node&) {
+  c.asks_again = c.words[3] != "~";
+  return change_stream(c, Op::xtrim, 1, render_number);
+}
+
+Routine xgroup(Conversation& c, const Node&) {
+  return change_stream(
+      c, Op::xgroup, 2,
+      equals(c.words[1], "create") || equals(c.words[1], "setid") ? render_ok : render_number);
+}
+
+// -- XREAD and XREADGROUP
+
+class StreamRead {
+ public:
+  StreamRead(Conversation& c, bool of_group) : c_(c), of_group_(of_group) {}
+
+  // Returns the error for a malformed command, or nullptr.
+  const char* parse() {
+    for (size_t at = 1; at < c_.words.size(); ++at) {
+      const size_t left = c_.words.size() - at - 1;
+      if (left > 0 && equals(c_.words[at], "streams")) return parse_streams(at + 1, left);
+      if (const char* fault = parse_option(at, left)) return fault;
+    }
+    return kSyntax;
+  }
+
+  size_t size() const { return ids_.size(); }
+  bool may_wait() const { return timeout_ms_ >= 0 && c_.blocking.connection != 0; }
+  int64_t timeout_ms() const { return timeout_ms_; }
+  size_t index_of(BytesView wanted) const {
+    size_t index = 0;
+    while (index + 1 < size() && key(index) != wanted) ++index;
+    return index;
+  }
+
+  // A wait needs the id for which `$` stands. A group must not read one stream if another one would fail.
+  std::vector<Request> position_requests() const {
+    std::vector<Request> all;
+    if (of_group_ ? size() == 1 : !may_wait() || std::ranges::count(ids_, "$") == 0) return all;
+    for (size_t i = 0; i < size(); ++i) {
+      all.emplace_back(request_of(Op::xposition, key(i))).args.push_back(ids_[i]);
+      if (of_group_) all.back().args.push_back(c_.words[group_at_]);
+    }
+    return all;
+  }
+  void set_positions(const std::vector<Response>& positions) {
+    std::ranges::transform(positions, ids_.begin(), &Response::value);
+  }
+
+  Request request(size_t index, BytesView cursor = {}) const {
+    Request read = request_of(of_group_ ? Op::xreadgroup : Op::xread, key(index));
+    if (of_group_)
+      read.args = {c_.words[group_at_], c_.words[group_at_ + 1]};
+    else
+      read.args.emplace_back(cursor);
+    read.args.insert(read.args.end(), {ids_[index], std::to_string(count_)});
+    if (has_noack_) read.args.emplace_back("noack");
+    if (of_group_) region::arg::StreamResp3::set(read, c_.reply.three());
+    return read;
+  }
+
+  // Returns the arguments of the wait. As in Redis, a woken read without COUNT gets at most 1,000 entries.
+  std::vector<Bytes> begin_waiting() {
+    if (count_ <= 0) count_ = 1'000;
+    std::vector<Bytes> args;
+    for (size_t i = 0; i < size(); ++i)
+      args.insert(args.end(), {key(i), of_group_ ? region::kGroupReader + c_.words[group_at_]
+                                                 : region::kPlainReader + ids_[i]});
+    return args;
+  }
+
+  // Replies and returns true, unless the reads of the streams from `first` on have found nothing. Entries
+  // that a group has delivered are returned even if the read of another stream was refused.
+  bool answer(std::vector<Response>& reads, size_t first) {
+    std::vector<size_t> shown;
+    bool has_delivered = false;
+    for (size_t i = 0; i < reads.size(); ++i) {
+      const bool is_history = of_group_ && ids_[first + i] != ">";
+      if (reads[i].outcome == region::Outcome::done && (is_history || !reads[i].values.empty()))
+        shown.push_back(i);
+      has_delivered = has_delivered || (of_group_ && !is_history && !reads[i].values.empty());
+    }
+    const bool is_unsure = std::ranges::count(reads, region::Outcome::unknown, &Response::outcome) > 0;
+    if ((!has_delivered || is_unsure) && c_.any_failed(reads)) return true;
+    if (shown.empty()) return false;
+    c_.reply.three() ? c_.reply.map(shown.size()) : c_.reply.array(shown.size());
+    for (const size_t i : shown) {
+      if (!c_.reply.three()) c_.reply.array(2);
+      c_.reply.bulk(BytesView(key(first + i)));
+      render_elements(c_.reply, std::move(reads[i]), 0);
+    }
+    return true;
+  }
+
+  // Like answer(), for the one read after a wake-up. A plain read outwaits a key of another type.
+  bool answer_woken(Response&& read, size_t index) {
+    const bool is_gone = read.outcome == region::Outcome::rejected &&
+                         (read.code == Errc::wrong_type || read.code == Errc::not_found);
+    if (is_gone || read.message.starts_with("NOGROUP ")) {
+      if (of_group_)
+        c_.reply.error(is_gone ? "UNBLOCKED the stream key no longer exists"
+                               : "NOGROUP the consumer group this client was blocked on no longer exists");
+      return of_group_;
+    }
+    std::vector<Response> reads;
+    reads.push_back(std::move(read));
+    return answer(reads, index);
+  }
+
+ private:
+  const Bytes& key(size_t index) const { return c_.words[keys_at_ + index]; }
+
+  const char* parse_option(size_t& at, size_t left) {
+    const BytesView option = c_.words[at];
+    if (left > 0 && equals(option, "block")) {
+      const std::optional<int64_t> ms = parse_number(c_.words[++at]);
+      timeout_ms_ = ms.value_or(0);
+      return !ms       ? "ERR timeout is not an integer or out of range"
+             : *ms < 0 ? "ERR timeout is negative"
+                       : nullptr;
+    }
+    if (left > 0 && equals(option, "count")) {
+      const std::optional<int64_t> count = parse_number(c_.words[++at]);
+      count_ = count.value_or(0);
+      return count ? nullptr : kNotANumber;
+    }
+    if (left > 1 && equals(option, "group")) {
+      group_at_ = std::exchange(at, at + 2) + 1;
+      return of_group_ ? nullptr
+                       : "ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.";
+    }
+    if (!equals(option, "noack")) return kSyntax;
+    has_noack_ = true;
+    return of_group_ ? nullptr
+                     : "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.";
+  }
+
+  const char* parse_streams(size_t at, size_t words) {
+    if (words % 2 != 0)
+      return "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.";
+    if (of_group_ && group_at_ == 0) return "ERR Missing GROUP option for XREADGROUP";
+    keys_at_ = at;
+    ids_.assign(c_.words.from(at + words / 2).begin(), c_.words.end());
+    return nullptr;
+  }
+
+  Conversation& c_;
+  const bool of_group_;
+  bool has_noack_ = false;
+  size_t group_at_ = 0, keys_at_ = 0;
+  int64_t count_ = 0, timeout_ms_ = -1;
+  std::vector<Bytes> ids_;
+};
+
+Routine read_or_wait(Conversation& c, const Node& node, bool of_group) {
+  StreamRead read(c, of_group);
+  if (const char* fault = read.parse()) co_return c.reply.error(fault);
+  c.may_restart = c.may_restart && !read.may_wait();
+  const std::vector<BytesView> words(c.words.begin(), c.words.end());
+  const bool reads_all_at_once = c.blocking.connection != 0 &&
+                                 spans_one_group(*find_command(words[0]), words, c.database, node.placement);
+  if (!reads_all_at_once || !of_group) {
+    const std::vector<Response> positions = co_await c.ask_all(read.position_requests());
+    if (c.any_failed(positions)) co_return;
+    read.set_positions(positions);
+    c.disregard_answers();
+  }
+  if (read.may_wait() && gives_up(c)) co_return;
+  if (reads_all_at_once) {
+    Response tried = co_await c.ask_replies(as_transaction(c, node));
+    if (!has_found_nothing(tried)) co_return write_last_reply(c, std::move(tried));
+  } else {
+    std::vector<Request> requests;
+    for (size_t i = 0; i < read.size(); ++i) requests.push_back(read.request(i));
+    std::vector<Response> reads = co_await c.ask_all(std::move(requests));
+    for (const Response& one : reads) c.keep(one);
+    for (size_t i = 0; i < reads.size(); ++i) {
+      if (reads[i].value.empty()) continue;
+      Response rest = co_await c.ask_pages(read.request(i, reads[i].value));
+      if (c.failed(rest)) co_return;
+      std::ranges::move(rest.values, std::back_inserter(reads[i].values));
+    }
+    if (read.answer(reads, 0)) co_return;
+  }
+  if (!read.may_wait()) co_return c.reply.null_array();
+  BlockedCommand blocked(c, node, region::Wait::For::stream, read.begin_waiting(), read.timeout_ms());
+  while (!blocked.has_timed_out()) {
+    const Response ended = co_await c.ask(blocked.begin_wait());
+    if (!blocked.end_wait(ended)) co_return;
+    const size_t index = read.index_of(ended.value);
+    Response woken = co_await c.ask(read.request(index));
+    if (read.answer_woken(std::move(woken), index)) co_return;
+  }
+  c.reply.null_array();
+}
+
+Routine xread(Conversation& c, const Node& node) { return read_or_wait(c, node, false); }
+Routine xreadgroup(Conversation& c, const Node& node) { return read_or_wait(c, node, true); }
+
+constexpr Subcommand kOfXgroup[] = {
+    {"create", -5, "<key> <group> <id>|$ [MKSTREAM] [ENTRIESREAD <count>]", nullptr},
+    {"createconsumer", 5, "<key> <group> <consumer>", nullptr},
+    {"delconsumer", 5, "<key> <group> <consumer>", nullptr},
+    {"destroy", 4, "<key> <group>", nullptr},
+    {"setid", -5, "<key> <group> <id>|$ [ENTRIESREAD <count>]", nullptr},
+};
+constexpr Subcommand kOfXinfo[] = {
+    {"consumers", 4, "<key> <group>", xinfo},
+    {"groups", 3, "<key>", xinfo},
+    {"stream", -3, "<key> [FULL [COUNT <count>]]", xinfo},
+};
+
+constexpr uint32_t kReadsStreamPages = Command::kReadOnly | Command::kOneStep;
+
+constexpr Command kStreamCommands[] = {
+    {"xack", -4, Command::kFastWrite, 1, 1, 1, "stream", "Acknowledges pending entries of a consumer group.",
+     plain<Op::xack, render_number>, nullptr},
+    {"xadd", -5, Command::kFastWrite, 1, 1, 1, "stream", "Appends an entry to a stream.",
+     plain<Op::xadd, render_value>, nullptr},
+    {"xautoclaim", -6, Command::kFastWrite, 1, 1, 1, "stream", "Gives idle pending entries to a consumer.",
+     plain<Op::xautoclaim, render_elements>, nullptr},
+    {"xclaim", -6, Command::kFastWrite, 1, 1, 1, "stream", "Gives the named pending entries to a consumer.",
+     plain<Op::xclaim, render_elements>, nullptr},
+    {"xdel", -3, Command::kFastWrite, 1, 1, 1, "stream", "Removes entries from a stream.",
+     plain<Op::xdel, render_number>, nullptr},
+    {"xgroup", -2, Command::kWrite, 2, 2, 1, "stream", "Manages the consumer groups of a stream.", nullptr,
+     xgroup, kOfXgroup},
+    {"xinfo", -2, Command::kReadOnly, 2, 2, 1, "stream", "Describes a stream, its groups or their consumers.",
+     run_subcommand, nullptr, kOfXinfo},
+    {"xlen", 2, Command::kRead, 1, 1, 1, "stream", "Returns the number of entries of a stream.",
+     plain<Op::xlen, render_number>, nullptr},
+    {"xpending", -3, kReadsStreamPages, 1, 1, 1, "stream", "Returns the pending entries of a consumer group.",
+     nullptr, read_stream_pages<Op::xpending>},
+    {"xrange", -4, kReadsStreamPages, 1, 1, 1, "stream", "Returns the entries in a range of ids.", nullptr,
+     read_stream_pages<Op::xrange>},
+    {"xread", -4, Command::kReadOnly | Command::kBlocks, 0, 0, 0, "stream",
+     "Returns the entries of streams behind given ids, and can wait for them.", nullptr, xread},
+    {"xreadgroup", -7, Command::kWrite | Command::kBlocks, 0, 0, 0, "stream",
+     "Delivers entries to a consumer of a group, and can wait for them.", nullptr, xreadgroup},
+    {"xrevrange", -4, kReadsStreamPages, 1, 1, 1, "stream",
+     "Returns the entries in a range of ids, the last one first.", nullptr, read_stream_pages<Op::xrevrange>},
+    {"xsetid", -3, Command::kFastWrite, 1, 1, 1, "stream", "Sets the last id of a stream.",
+     plain<Op::xsetid, render_ok>, nullptr},
+    {"xtrim", -4, Command::kWrite | Command::kOneStep, 1, 1, 1, "stream",
+     "Removes the oldest entries of a stream.", nullptr, xtrim},
+};
+
+}  // namespace
+
+std::span<const Command> stream_commands() { return kStreamCommands; }
+
+}  // namespace atolldb::resp
