@@ -5,6 +5,7 @@
 #include <stdexcept>
 
 #include "tests/crdt/random_history.h"
+#include "tests/crdt/stream_history.h"
 #include "tests/sim/absence_runs.h"
 #include "tests/sim/backlog_runs.h"
 #include "tests/sim/commit_runs.h"
@@ -238,6 +239,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where == "model") {
     const auto wrong = crdt::random_history(seed);
     return wrong ? Catch{"model", wrong->substr(0, wrong->find('\n'))} : Catch{};
+  }
+  if (where == "stream model") {
+    const std::string wrong = crdt::run_stream_history(seed);
+    return wrong.empty() ? Catch{} : Catch{"model", wrong};
   }
   if (where.starts_with("weak: ")) {
     const auto wrong = sim::run_weak(where, seed);

@@ -15,7 +15,7 @@ from pathlib import Path
 from cluster import Cluster, insist
 from resp_client import Client
 
-UNITS = ["multi", "scripting", "keyspace", "sort", "type/list"]
+UNITS = ["multi", "scripting", "keyspace", "sort", "type/list", "type/stream", "type/stream-cgroups"]
 UNITS += ["bitops", "bitfield", "hyperloglog", "geo"]
 SILENCE_SECONDS_MAX = 300  # The unit sort makes 30,000 durable writes between two tests.
 
@@ -25,7 +25,7 @@ ADAPTER = """
 rename ::redis::__dispatch__ ::redis::send_to_server
 proc ::redis::__dispatch__ {id method args} {
     set start [string tolower "$method [lrange $args 0 1]"]
-    if {[regexp {^(function flush|config set (save|list-|set-max-|zset-max-|hash-max-))} $start]} {return OK}
+    if {[regexp {^(function flush|config set (save|stream-|list-|set-max-|zset-max-|hash-max-))} $start]} {return OK}
     tailcall ::redis::send_to_server $id $method {*}$args
 }
 proc assert_refcount {count key} {}
@@ -35,6 +35,7 @@ proc debug_digest_value {key} {
         set {lsort [r smembers $key]}
         zset {r zrange $key 0 -1 withscores}
         hash {lsort -stride 2 [r hgetall $key]}
+        stream {r xrange $key - +}
         default {r get $key}
     }
 }

@@ -30,6 +30,7 @@ test('model sorted sets', python, args: [files('zset_model.py')], suite: specifi
 test('model sketches', python, args: [files('sketch_model.py')], suite: specifications, timeout: 120)
 test('model arrivals', python, args: [files('arrival_model.py')], suite: specifications, timeout: 120)
 test('model lists', python, args: [files('list_model.py')], suite: specifications, timeout: 120)
+test('model streams', python, args: [files('stream_model.py')], suite: specifications, timeout: 120)
 test('model forms', python, args: [files('forms_model.py')], suite: specifications, timeout: 120)
 test('model transactions', python, args: [files('transaction_model.py')], suite: specifications, timeout: 120)
 test('model pipelines', python, args: [files('pipeline_model.py')], suite: specifications)

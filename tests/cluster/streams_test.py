@@ -1,0 +1,178 @@
+#!/usr/bin/env python3
+"""Streams: their commands against redis-server, consumers while coordinators die, and consumer groups over real cuts
+between three regions."""
+
+import json
+import os
+import random
+import shlex
+from concurrent.futures import ThreadPoolExecutor
+
+from cluster import LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, long_only, main, wait_until
+from redis_server import RedisServer
+from resp_client import Client
+from stream_commands import LISTED, RandomCommands, without_times
+
+ROUNDS = int(os.environ.get("ATOLL_RESP_ROUNDS", "4000" if LONG_RUN else "200"))
+SEED = int(os.environ.get("ATOLL_RESP_SEED", "1"))
+
+
+def connect(test, cluster, node):
+    client = test.enterContext(Client(cluster.port(node)))
+    test.assertEqual(insist(client, "XLEN", "nothing"), 0)
+    return client
+
+
+def values(entries):
+    return [fields[1].decode() for _, fields in entries]
+
+
+def deliver(client, key, *options):
+    reply = client.call("XREADGROUP", "GROUP", "g", "c", *options, "STREAMS", key, ">")
+    return reply[0][1] if reply else []
+
+
+def await_blocked(client, count):
+    wait_until("the clients are blocked", lambda: b"blocked_clients:%d\r" % count in client.call("INFO", "clients"))
+
+
+class OneRegion(SharedClusterTest):
+    regions, nodes = "eu", 1
+
+    def compare(self, protocol, database, pipelines):
+        own = connect(self, self.cluster, "eu-1")
+        with RedisServer() as redis, Client(redis.port) as reference:
+            for client in (reference, own):
+                for words in (["HELLO", protocol], ["FLUSHALL"], ["SELECT", database]):
+                    client.call(*words)
+            differences = []
+            for commands in pipelines:
+                for client in (reference, own):
+                    client.raw(b"".join(Client.encode(*words) for words in commands))
+                for words in commands:
+                    expected, found = (without_times(words, client.read()) for client in (reference, own))
+                    if found != expected:
+                        differences.append(f"{words!s:.600}\n  found    {found!s:.900}\n  expected {expected!s:.900}")
+            self.assertEqual(len(differences), 0, "\n".join(differences[:6]))
+
+    def test_listed_commands_agree_with_redis(self):
+        for protocol in (2, 3):
+            self.compare(protocol, 0, [[shlex.split(line)] for line in LISTED.strip().split("\n")])
+
+    def test_random_commands_agree_with_redis(self):
+        draw = RandomCommands(random.Random(SEED))
+        for protocol, database in ((2, 0), (3, 1)):
+            self.compare(protocol, database, [draw.next() for _ in range(ROUNDS)])
+
+    def test_a_long_stream_is_read_and_removed_in_portions(self):
+        additions = [[["XADD", "x", f"{ms}-{seq}", "f", seq] for seq in range(500)] for ms in range(1, 22)]
+        self.compare(2, 0, additions + [[line.split()] for line in (
+            "XRANGE x - +", "XREVRANGE x 20 2 COUNT 5000", "XREAD STREAMS none x 0 9", "XREAD BLOCK 1 STREAMS x 9",
+            "XGROUP CREATE x g 0", *(f"XREADGROUP GROUP g {name} COUNT 2100 STREAMS x >" for name in "abab"),
+            "XPENDING x g", "XPENDING x g - + 9000 b", "XGROUP DELCONSUMER x g a", "XGROUP DESTROY x g",
+            "XGROUP CREATE x g 0", "XTRIM x MAXLEN 3", "XINFO STREAM x FULL")])
+
+    def test_a_stream_begins_again_after_it_was_deleted_or_has_expired(self):
+        client = connect(self, self.cluster, "eu-1")
+        for ending in (["DEL", "again"], ["PEXPIRE", "again", 1], ["DEL", "again"]):
+            self.assertEqual(client.call("XGROUP", "CREATE", "again", "g", "$", "MKSTREAM"), "OK")
+            client.call("EVAL", "for i = 1, 1100 do redis.call('XADD', KEYS[1], i, 'f', i) end", 1, "again")
+            self.assertEqual(values(deliver(client, "again", "COUNT", 100))[-1], "100")
+            self.assertEqual(values(client.call("XREVRANGE", "again", 7, 6)), ["7", "6"])
+            self.assertEqual(client.call("XPENDING", "again", "g"), [100, b"1-0", b"100-0", [[b"c", b"100"]]])
+            client.call(*ending)
+            wait_until("the key is gone", lambda: client.call("EXISTS", "again") == 0)
+
+    def test_an_entry_wakes_all_plain_readers_and_one_consumer(self):
+        client, *readers = (connect(self, self.cluster, "eu-1") for _ in range(5))
+        client.call("XGROUP", "CREATE", "w", "g", "$", "MKSTREAM")
+        for blocked, line in enumerate(["XREAD BLOCK 0 STREAMS none w $ $", "XREADGROUP GROUP g c BLOCK 0 STREAMS w >"] * 2):
+            readers[blocked].send(*line.split())
+            await_blocked(client, blocked + 1)
+        client.call("XADD", "w", "*", "f", "job")
+        self.assertEqual([values(reader.read()[0][1]) for reader in readers[:3]], [["job"]] * 3)
+        client.call("DEL", "w")
+        self.assertRegex(readers[3].read().args[0], "^UNBLOCKED")
+
+
+class Failures(ClusterTest):
+    def test_a_group_misses_no_entry_of_regions_that_are_cut_off_or_given_up(self):
+        with Cluster(regions="eu,us,ap", nodes=1, partitions=8) as cluster:
+            eu, us, ap, worker = (connect(self, cluster, region + "-1") for region in ("eu", "us", "ap", "eu"))
+            for key in ("jobs", "reused"):
+                eu.call("XGROUP", "CREATE", key, "g", "$", "MKSTREAM")
+            eu.call("XADD", "reused", 9, "f", "old")
+            cluster.atoll("digest", "--wait", "100")
+            for pair in (("eu", "us"), ("eu", "ap"), ("us", "ap")):
+                cluster.cut(*pair)
+            for ms in (1, 2):
+                for name, client in (("ap", ap), ("us", us), ("eu", eu)):
+                    client.call("XADD", "jobs", f"{ms}-*", "f", f"{name}{ms}")
+            eu.call("XADD", "jobs", "*", "f", "eu3")
+            self.assertEqual(values(deliver(eu, "jobs", "NOACK")), ["eu1", "eu2", "eu3"])
+            self.assertEqual(values(deliver(ap, "jobs")), ["ap1", "ap2"])
+            self.assertEqual(values(deliver(us, "reused")), ["old"])
+            for line in ("DEL reused", "XGROUP CREATE reused g 0 MKSTREAM", "XADD reused 1 f new", "SET hidden text"):
+                eu.call(*line.split())
+            us.call("XADD", "hidden", 1, "f", "behind")
+            cluster.heal("eu", "ap")
+            wait_until("the deliveries of ap arrive", lambda: eu.call("XPENDING", "jobs", "g")[0] == 2)
+            worker.send("XREADGROUP", "GROUP", "g", "w", "BLOCK", 0, "COUNT", 1, "NOACK", "STREAMS", "jobs", ">")
+            cluster.kill("ap")
+            cluster.heal("eu", "us")
+            self.assertEqual(values(worker.read()[0][1]), ["us1"])
+            cluster.dev("remove", "ap", "--dead")
+            cluster.atoll("digest", "--wait", "100")
+            self.assertEqual(cluster.status("eu-1")["stream_entries_late"], 4)
+            cluster.kill("us")
+            cluster.start("us")
+            us = connect(self, cluster, "us-1")
+            ordered = "eu1 us1 ap1 eu2 us2 ap2 eu3".split()
+            self.assertEqual(values(insist(us, "XRANGE", "jobs", "-", "+")), ordered)
+            self.assertEqual(values(us.call("XREVRANGE", "jobs", "+", "-")), ordered[::-1])
+            self.assertEqual(us.call("XINFO", "GROUPS", "jobs")[0][-2:], [b"lag", 1])
+            self.assertEqual(values(us.call("XAUTOCLAIM", "jobs", "g", "heir", 0, 0)[1]), ["ap1", "ap2"])
+            self.assertEqual(values(deliver(us, "jobs")), ["us2"])
+            self.assertEqual(values(deliver(eu, "reused")), ["new"])
+            self.assertEqual(eu.call("XAUTOCLAIM", "reused", "g", "heir", 0, 0)[2], [b"9-0"])
+            self.assertEqual(json.loads(cluster.atoll("conflicts", "--json", "--region", "eu"))["key"], "hidden")
+            eu.call("DEL", "hidden")
+            lost = json.loads(cluster.atoll("conflicts", "--json", "--region", "eu"))
+            self.assertEqual(eu.call("ATOLL.CONFLICTS", "RESTORE", lost["id"]), 1)
+            self.assertEqual(values(eu.call("XRANGE", "hidden", "-", "+")), ["behind"])
+
+    @long_only
+    def test_each_entry_is_added_and_delivered_once_while_coordinators_die(self):
+        keys = [f"jobs{number}" for number in range(6)]
+        with Cluster(regions="eu", nodes=3, partitions=8) as cluster, ThreadPoolExecutor(2 * len(keys)) as pool:
+            running, added, delivered = True, {key: [] for key in keys}, {key: [] for key in keys}
+
+            def produce(client, key):
+                while running:
+                    added[key].append(client.call("XADD", key, "*", "f", "job"))
+
+            def work(client, key):
+                while (entries := deliver(client, key, "BLOCK", 500)) or running:
+                    delivered[key] += [entry[0] for entry in entries]
+
+            first = connect(self, cluster, "eu-1")
+            for key in keys:
+                insist(first, "XGROUP", "CREATE", key, "g", 0, "MKSTREAM")
+            clients = [pool.submit(step, connect(self, cluster, "eu-1"), key) for key in keys for step in (produce, work)]
+            try:
+                for node in ("eu-2", "eu-3"):
+                    for change in (cluster.kill, cluster.start):
+                        change(node)
+                        goals = {key: len(delivered[key]) + 50 for key in keys}
+                        wait_until("workers get jobs", lambda: all(len(delivered[key]) > goals[key] for key in keys))
+            finally:
+                running = False
+            for client in clients:
+                client.result()
+            for key in keys:
+                work(first, key)
+                self.assertEqual(delivered[key], added[key])
+
+
+if __name__ == "__main__":
+    main()
