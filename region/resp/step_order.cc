@@ -113,12 +113,11 @@ class FirstWrites {
   std::array<uint32_t, kEntryKinds> first_{};
 };
 
-// Such a step could wait for the transaction's own locks.
-bool may_use_any_key(const Step& step, const TransactionPlan& plan) {
+// A flush would wait for the transaction's own locks, and a locked group may have another step behind a
+// barrier.
+bool ends_hiding(const Step& step, const TransactionPlan& plan) {
   if (step.kind != Step::Kind::command || step.has_key) return false;
-  const QueuedCommand& queued = plan.commands()[step.pieces.front().command];
-  return flushes_keys(queued) ||
-         ((queued.command->flags & Command::kScript) != 0 && plan.placement().by_slots);
+  return step.is_barrier || flushes_keys(plan.commands()[step.pieces.front().command]);
 }
 
 // Sets Step::hides of the steps whose entries have to follow a later step. Returns whether there are any.
@@ -127,7 +126,7 @@ bool mark_early_entries(std::deque<Step>& steps, const TransactionPlan& plan) {
   for (auto step = steps.rbegin(); step != steps.rend(); ++step) {
     step->hides = later.hold_up(*step);
     later.add(*step);
-    if (may_use_any_key(*step, plan)) later.clear();
+    if (ends_hiding(*step, plan)) later.clear();
   }
   return std::ranges::any_of(steps, &Step::hides);
 }
@@ -207,7 +206,7 @@ void guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool ma
   std::deque<Step> rest = std::exchange(steps, {});
   for (auto first = rest.begin(), end = first; first != rest.end(); first = end) {
     end = std::find_if(first + 1, rest.end(), [&](const Step& step) {
-      return step.kind == Step::Kind::combine || may_use_any_key(step, plan);
+      return step.kind == Step::Kind::combine || ends_hiding(step, plan);
     });
     std::vector<Step> run(std::make_move_iterator(first), std::make_move_iterator(end));
     enclose_hidden(run, may_hide);

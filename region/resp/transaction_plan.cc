@@ -112,6 +112,8 @@ class Planner {
       else
         add(index);
     }
+    if (std::ranges::any_of(steps_, [](const Step& step) { return step.split_by != nullptr; }))
+      refuse_split_keys(first);
     if (!refusal_ && steps_.size() > 1) delay_dependent_steps();
     if (!refusal_ && passed_groups_ > 0 && plan.placement().by_slots)
       for (Step& step : steps_) confine_if_left_out(step);
@@ -225,8 +227,9 @@ class Planner {
   void add_without_keys(uint32_t index) {
     const Command& command = *commands_[index].command;
     const bool may_use_any_group = (command.flags & Command::kScript) != 0 && plan_.placement().by_slots;
-    if (may_use_any_group || ends_all_groups(commands_[index], contents_)) {
-      for (const auto& [key, step] : open_) closed_[key] = &command;
+    const bool is_barrier = may_use_any_group || ends_all_groups(commands_[index], contents_);
+    if (is_barrier) {
+      for (const auto& [group, step] : open_) closed_[group] = &command;
       if (!open_.empty()) open_ = {};
       place_tokens(index);
       combining_.reset();
@@ -240,7 +243,7 @@ class Planner {
     } else if (is_named(command, {"atoll.token"})) {
       tokens_.push_back(steps_.size());
     }
-    add_alone(index);
+    add_alone(index).is_barrier = is_barrier;
   }
 
   // A session token must cover all earlier writes, so ATOLL.TOKEN moves behind all groups before `end`.
@@ -318,12 +321,38 @@ class Planner {
       step.rank = rank;
     }
     step.writes = step.writes || writes;
-    if (closed_.empty()) return;
+    if (!is_new || closed_.empty()) return;
     if (const auto closed = closed_.find(plan_.group_of(key)); closed != closed_.end())
-      refusal_ =
-          std::string("NOTOFFERED found '") + closed->second->name +
-          "' between two commands on one key, which have to run as one update; move it before or behind "
-          "all commands on that key";
+      step.split_by = closed->second;
+  }
+
+  // A barrier may split a group, because programs that were written before groups rely on that. It must not
+  // split the commands on one key, unless these only read the key in order to combine it with others.
+  void refuse_split_keys(uint32_t first) {
+    struct Use {
+      const Step* barrier = nullptr;  // the last barrier before the key's first command
+      bool is_only_source = true;
+    };
+    std::unordered_map<KeyView, Use, KeyHash, KeyEqual> uses;
+    const Step* barrier = nullptr;
+    auto next = std::ranges::find_if(steps_, &Step::is_barrier);
+    for (uint32_t index = first; index < commands_.size(); ++index) {
+      if (next != steps_.end() && next->position == index) {
+        barrier = &*next;
+        next = std::ranges::find_if(next + 1, steps_.end(), &Step::is_barrier);
+      }
+      const Command& command = *commands_[index].command;
+      const std::vector<KeyView> keys = plan_.keys_of(index);
+      for (size_t place = 0; place < keys.size(); ++place) {
+        Use& use = uses.try_emplace(keys[place], Use{barrier}).first->second;
+        use.is_only_source &= combines_keys(command) && !writes_key_at(command, place);
+        if (barrier == nullptr || use.barrier == barrier || use.is_only_source) continue;
+        refusal_ = std::string("NOTOFFERED found '") + commands_[barrier->position].command->name +
+                   "' between two commands on one key, which have to run as one update; move it before or "
+                   "behind all commands on that key";
+        return;
+      }
+    }
   }
 
   void delay_dependent_steps() {

@@ -62,6 +62,7 @@ struct Step {
   uint32_t turn = 0;                      // orders the delayed steps of one position
   EntryKind entry = EntryKind::none;      // of the step's last queue entry
   bool is_renamed = false;                // RENAME moves a key of this group to another group.
+  bool is_barrier = false;                // No step moves past this command, and no lock outlasts it.
   std::vector<KeyView> confined_to = {};  // Unless this is empty, the step may use no other keys.
   // The group stays locked against reads until the next `unhold` step. A `combine` step with this flag locks
   // all groups before that step.

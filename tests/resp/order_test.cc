@@ -81,6 +81,11 @@ TEST_CASE("order: commands are pipelined, each leaves after those that it must f
       {"MULTI\nRPUSH job 1\nRENAME a q\nSADD q job\nEXPIRE job 9\nEXEC\n", "job|q?|a|q|"},
       {"MULTI\nRPUSH job 1\nSADD q job\nRPUSH job 2\nSET b 1\nEXEC\n", "q?|job|q|b|"},
       {"MULTI\nSADD a 1\nSADD b 1\nSADD a 2\nEXEC\n", "b|a|"},
+      {"SELECT 1\nMULTI\nSET a 1\nATOLL.QUORUM 0 0\nSET b 1\nEXEC\n", "a|b|"},
+      {"SELECT 1\nMULTI\nSUNION a b\nHELLO 2\nSINTER b a\nEXEC\n", "a|b|"},
+      {"SELECT 1\nMULTI\nMSET a 1 b 1\nHELLO 2\nSET c 1\nGET b\nEXEC\n", ""},
+      {"MULTI\nDEL j\nSADD q j\nRPUSH j 1\nHELLO 2\nDEL {j}2\nSADD {q}2 j\nRPUSH {j}2 1\nEXEC\n",
+       "q?|j|q|{q}2?|{j}2|{q}2|"},
       {"MULTI\nRENAME a b\nRENAME b c\nEXPIRE c 9\nEXEC\n", "c|b|a|"},
       {"MULTI\nRENAME a t\nRENAME b a\nRENAME t b\nEXEC\n", ""},
   }));
