@@ -214,4 +214,15 @@ void guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool ma
   }
 }
 
+bool uses_unlocked_keys(const std::deque<Step>& steps, const TransactionPlan& plan) {
+  bool has_locks = false;
+  for (const Step& step : steps) {
+    has_locks = step.hides || (has_locks && step.kind != Step::Kind::unhold);
+    if (has_locks && step.kind == Step::Kind::command && !step.has_key &&
+        !plan.keys_of(step.pieces.front().command).empty())
+      return true;
+  }
+  return false;
+}
+
 }  // namespace atolldb::resp

@@ -33,5 +33,8 @@ inline constexpr size_t kHidingGroupsMax = 4'096;
 // Takes steps in their final order. Keeps an entry from running beside an earlier write of another kind. With
 // `may_hide`, an entry that runs before such a write stays locked against reads until that write is done.
 void guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool may_hide);
+// Returns whether a command such as MGET uses keys without locking them while the transaction hides entries.
+// Two such transactions could wait for each other.
+bool uses_unlocked_keys(const std::deque<Step>& steps, const TransactionPlan& plan);
 
 }  // namespace atolldb::resp

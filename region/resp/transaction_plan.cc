@@ -97,11 +97,13 @@ bool may_join_in_series(const Step& previous, const Step& step) {
 
 class Planner {
  public:
-  Planner(const TransactionPlan& plan, Grouping grouping, uint32_t first)
+  // With `groups_all`, even a key that only one command on several groups names gets a step of its group.
+  Planner(const TransactionPlan& plan, Grouping grouping, uint32_t first, bool groups_all = false)
       : plan_(plan),
         commands_(plan.commands()),
         contents_(contents_of(plan)),
         grouping_(grouping),
+        groups_all_(groups_all),
         segment_(first) {
     if (grouping != Grouping::none && (contents_.combines_keys || contents_.splits_by_key)) count_keys(first);
     const auto end = static_cast<uint32_t>(commands_.size());
@@ -181,12 +183,12 @@ class Planner {
            uses_its_database(*commands_[index].command);
   }
   bool is_shared(KeyView key) const {
-    return uses_.at(plan_.group_of(key)).count > 1 || plan_.watches_group_of(key);
+    return groups_all_ || uses_.at(plan_.group_of(key)).count > 1 || plan_.watches_group_of(key);
   }
   // Returns whether a command that combines keys must lock this key, and join the key's other commands.
   bool needs_hold(KeyView key) const {
     const Uses& uses = uses_.at(plan_.group_of(key));
-    return uses.by_itself || (uses.written && is_shared(key));
+    return groups_all_ || uses.by_itself || (uses.written && is_shared(key));
   }
 
   void add(uint32_t index) {
@@ -457,6 +459,7 @@ class Planner {
   const std::vector<QueuedCommand>& commands_;
   const Contents contents_;
   const Grouping grouping_;
+  const bool groups_all_;
   std::deque<Step> steps_;
   std::vector<RenamedKey> renames_;
   KeyView latest_key_;
@@ -501,9 +504,16 @@ std::span<const KeyView> TransactionPlan::watched_in_group_of(KeyView key) const
 }
 
 Result<std::deque<Step>> TransactionPlan::steps(Grouping grouping) const {
-  Planner planner(*this, grouping, 0);
-  planner.add_watches();
-  return planner.take_steps();
+  const auto plan = [&](bool groups_all) {
+    Planner planner(*this, grouping, 0, groups_all);
+    planner.add_watches();
+    return planner.take_steps();
+  };
+  Result<std::deque<Step>> usual = plan(false);
+  if (!usual || !uses_unlocked_keys(*usual, *this)) return usual;
+  // If the keys are too many to be hidden, the usual plan at least keeps the order.
+  Result<std::deque<Step>> locked = plan(true);
+  return std::move(locked && std::ranges::any_of(*locked, &Step::hides) ? locked : usual);
 }
 
 Result<std::deque<Step>> TransactionPlan::steps_without_holds(uint32_t first) const {

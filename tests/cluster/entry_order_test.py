@@ -94,6 +94,17 @@ class EntryOrder(SharedClusterTest):
             list(pool.map(run, range(6)))
         self.assertEqual([self.connect().call("LLEN", key) for key in "xy"], [90, 90])
 
+    def test_transactions_use_each_others_hidden_keys_in_one_command(self):
+        def run(own, other):
+            client = self.connect()
+            for command in ("MGET # none", "SUNION # none", "SUNIONSTORE copy# # none", "DEL # none") * 3:
+                lines = [f"RPUSH job{own} 1", f"SADD {own} 1", command.replace("#", other), f"RPUSH job{own} 2"]
+                send_transaction(client, lines)
+                self.assertNotIn("Error", repr(result_of_transaction(client, lines)))
+
+        with ThreadPoolExecutor(2) as pool:
+            list(pool.map(run, "uv", "vu"))
+
 
 if __name__ == "__main__":
     main()
