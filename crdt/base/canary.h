@@ -239,6 +239,7 @@ namespace atolldb {
   X(leaver_is_synced, "a sync with a replica goes on after that replica has left the ring")                 \
   X(old_disk_of_leaver_stays, "an older disk keeps what its node had before it left the ring")              \
   X(empty_disks_vouch, "an empty disk joins on the word of another empty disk")                             \
+  X(pending_write_stays_fresh, "the conflict index overlooks what arrives while a write is pending")        \
   X(deposed_write_unexpected, "the conflict index overlooks a write that follows a later epoch's Progress") \
   X(who_has_left_remembers, "a replica that comes back goes on with what it had")                           \
   X(lost_disk_after_an_undo, "a replica that loses its disk while its arrival is undone votes at once")     \
@@ -278,6 +279,7 @@ namespace atolldb {
   X(transaction_on_unsettled_rows, "a transaction does not wait for its key's uncommitted writes")          \
   X(watch_on_unsettled_rows, "WATCH is answered at once, and not like a read")                              \
   X(group_order_by_key, "a pipeline keeps its order only on each key of a group")                           \
+  X(hidden_key_is_read, "a key that a transaction has updated and still locks can be read")                 \
   X(entry_overtakes_job, "a pipelined push does not wait for earlier writes of other groups")               \
   X(entry_follows_failure, "a pipelined push goes ahead after an earlier write has failed")                 \
   X(held_member_is_free, "requests do not wait for the move that holds their member")                       \

@@ -268,6 +268,25 @@ void deposed_coordinator_writes(uint64_t seed) {
   expect(found["conflicts"] == 1, "the index of conflicts lacks a key with siblings");
 }
 
+// Another region's write of a field arrives while a guarded write of that field waits for its quorum.
+void pending_field_meets_arrival(uint64_t seed) {
+  ReplicaStage s(ReplicaStage::options(seed, 2));
+  const auto write = [](const Bytes& value) {
+    return region::Request{.op = region::Op::hset, .key = "hash", .args = {"field", value}, .by_user = true};
+  };
+  s.call(s.x, write("first"));
+  s.converge();
+  s.withhold("pending value");
+  const auto pending = s.start(s.x, write("pending value"));
+  s.start(s.world.machine(s.world.ring(1).replicas(PartitionId{})[0]), write("remote"),
+          Duration::millis(300));
+  s.converge();
+  expect(ReplicaStage::is_done(pending), "the guarded write has failed");
+  for (const uint32_t machine : {s.x, s.y, s.z})
+    expect(nlohmann::json::parse(s.world.ask(machine, region::Op::inspect, "hash"))["conflicts"] == 1,
+           "the index of conflicts lacks a field with siblings");
+}
+
 // Returns the request that restores the present state of "counter". As in `atoll restore` for the region that
 // has taken the backup, the request has no token.
 region::Request back_up_counter(ReplicaStage& s, uint32_t machine) {
@@ -346,6 +365,7 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: sum", sum_waits},
       {"commit: safe moment", acknowledged_write_is_not_shipped},
       {"commit: deposed coordinator", deposed_coordinator_lacks_updates},
+      {"commit: pending field", pending_field_meets_arrival},
       {"commit: deposed writer", deposed_coordinator_writes},
       {"commit: deposed restorer", deposed_coordinator_restores},
       {"commit: lost put-back", [](uint64_t seed) { restoring_coordinator_dies(seed, false); }},

@@ -32,9 +32,11 @@ class PipelineStage : public ReplicaStage {
     asked_.erase(asked_.begin());
     connection_.answer(lost.slot, lost.number, region::uncertain(Errc::timeout, "no reply"), asked_);
   }
-  // Returns the replies that arrive in this time.
-  Bytes serve(Duration time) {
-    const auto pump = [this] {
+  // Returns the replies that arrive in this time. A request that contains `delayed` waits for the next call.
+  Bytes serve(Duration time, BytesView delayed = {}) {
+    const auto pump = [this, delayed] {
+      if (!delayed.empty() && !asked_.empty() && asked_.front().request.value.find(delayed) != Bytes::npos)
+        return false;
       for (resp::Asked& one : std::exchange(asked_, {})) {
         const auto answer = [this, slot = one.slot, number = one.number](const region::Response* response) {
           if (response != nullptr) connection_.answer(slot, number, region::Response(*response), asked_);
@@ -82,6 +84,19 @@ void entry_waits_for_job(uint64_t seed) {
   expect(s.serve(Duration::seconds(5)) == "+OK\r\n:1\r\n+OK\r\n", "the writes do not succeed");
 }
 
+// The queue is updated first, and the job's update does not reach the coordinator for a while.
+void entry_is_hidden(uint64_t seed) {
+  PipelineStage s(seed, true);
+  s.send_lines("MULTI\nSADD job a\nLPUSH queue job\nSADD job b\nEXEC\n");
+  Bytes replies = s.serve(Duration::millis(200), "SADD");
+  const auto read = s.start(s.z, s.request(region::Op::llen, "queue"), Duration::millis(100));
+  expect(!s.is_done(read), "a hidden entry is read before its job is written");
+  replies += s.serve(Duration::seconds(10));
+  expect(replies.ends_with("*3\r\n:1\r\n:1\r\n:1\r\n"), "the writes do not succeed");
+  s.world.run_for(Duration::millis(100));
+  expect(read->number == 1, "the entry stays hidden");
+}
+
 void entry_fails_with_job(uint64_t seed) {
   PipelineStage s(seed, seed % 2 == 0);
   s.send_lines("SET job 1\nLPUSH queue job\n");
@@ -103,12 +118,26 @@ void bundle_survives_failover(uint64_t seed) {
          "the commands do not run once and in order: " + replies);
 }
 
+// The read's reply would not fit a receipt. The coordinator dies as soon as it has applied the increment.
+void bundle_reads_much(uint64_t seed) {
+  PipelineStage s(seed, true);
+  s.set(s.x, "{g}large", Bytes(2'200'000, 'v'));
+  s.world.run_for(Duration::seconds(1));
+  s.send_lines("INCR {g}a\nGET {g}large\n");
+  Bytes replies;
+  for (int step = 0; step < 5'000 && s.held(s.x, "{g}a").empty(); ++step)
+    replies += s.serve(Duration::micros(100));
+  expect(replies.empty(), "the increment is answered before the failover");
+  s.world.kill(s.x, false);
+  replies = s.serve(Duration::seconds(10));
+  expect(replies.starts_with(":1\r\n$2200000\r\n"), "a reply is lost: " + replies.substr(0, 200));
+}
+
 const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_pipelines() {
   static const std::map<std::string, void (*)(uint64_t), std::less<>> runs{
-      {"pipeline: group", group_keeps_order},
-      {"pipeline: entry", entry_waits_for_job},
-      {"pipeline: failed job", entry_fails_with_job},
-      {"pipeline: failover", bundle_survives_failover}};
+      {"pipeline: group", group_keeps_order},         {"pipeline: entry", entry_waits_for_job},
+      {"pipeline: hidden entry", entry_is_hidden},    {"pipeline: large read", bundle_reads_much},
+      {"pipeline: failed job", entry_fails_with_job}, {"pipeline: failover", bundle_survives_failover}};
   return runs;
 }
 

@@ -158,7 +158,7 @@ bool KeyLocks::blocks_reads(KeyView key) const {
 void KeyLocks::begin_hold(const Request& transaction, std::shared_ptr<KeyClaim> claim,
                           std::shared_ptr<KeyBatch> open) {
   claim->holder = name_of_transaction(transaction);
-  claim->blocks_reads = !is_uncommitted(transaction);
+  claim->blocks_reads = !is_uncommitted(transaction) && !canary(Canary::hidden_key_is_read);
   claim->set_state(KeyClaim::State::held);
   holds_[transaction.key] = {node_.now.monotonic + kHeldFor, std::move(claim), std::move(open)};
 }

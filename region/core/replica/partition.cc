@@ -31,6 +31,7 @@ bool is_still_fresh(const Partition& partition, const ConditionalWrites::Pending
   if (write.receipts.empty() || write.epoch != partition.epochs.entered() || delta.contexts.size() != 1 ||
       delta.omitted > 0 || delta.any_part(is_no_item) || !partition.data().is_quiet())
     return false;
+  if (canary(Canary::pending_write_stays_fresh)) return true;
   const crdt::DotSet unseen = crdt::minus(partition.data().clock(), delta.contexts.front());
   const auto is_earlier = [dot = delta.dot()](const crdt::DotSet::Entry& entry) {
     return entry.actor == dot.actor && entry.last() < dot.counter;
