@@ -3,6 +3,7 @@
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_transaction.h"
+#include "region/resp/bundle.h"
 #include "tests/resp/fixture.h"
 
 namespace atolldb::resp {
@@ -108,7 +109,8 @@ TEST_CASE("order: a bulk load mixes jobs and entries, it takes only the round tr
   for (int number = 0; number < 200; ++number)
     for (const char letter : record) lines += letter == '#' ? std::to_string(number) : Bytes(1, letter);
   f.send_lines(lines);
-  CHECK(std::ranges::count(f.rounds(), '|') == (is_whole ? 1 : across_groups));
+  const int bundles = 1 + static_cast<int>(std::ranges::count(lines, '\n') / Bundle::kRequestsMax);
+  CHECK(std::ranges::count(f.rounds(), '|') == (is_whole ? bundles : across_groups));
 }
 
 TEST_CASE("order: random transactions, no entry is visible before an earlier write", "[resp]") {
