@@ -28,7 +28,7 @@ GEOSEARCHSTORE g g FROMMEMBER c BYRADIUS 1 km; ZRANGE g 0 -1; GEOSEARCHSTORE g n
 
 class RandomCommands(random.Random):
     def key(self, family: str) -> str:
-        return family + self.choice("123")
+        return family + self.choice("111123")
 
     def some(self, *options: str) -> Words:
         return [word for option in options if self.random() < 0.4 for word in option.split()]
@@ -54,6 +54,7 @@ class RandomCommands(random.Random):
 
     def on_any(self, key: str) -> Words:
         return self.choice([["DEL", key], ["EXPIREAT", key, 5_000_000_000 + self.randrange(9)], ["EXPIRETIME", key],
+                            ["EXPIREAT", key, self.choice([1, 5_000_000_004]), self.choice(["NX", "XX", "GT", "LT"])],
                             ["EXPIRETIME", key], ["PERSIST", key]])
 
     def sketch(self) -> Words:

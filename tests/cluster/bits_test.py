@@ -60,11 +60,14 @@ class OneRegion(SharedClusterTest):
             with_scripts = database != 0 and self.placement != "hash"
             self.compare((draw.pipeline(with_scripts) for _ in range(ROUNDS)), protocol, database)
 
+    @long_only
     def test_large_values_agree_with_redis(self):
         dice = random.Random(SEED)
         places = [word for n in range(5000) for word in (dice.uniform(10, 11), dice.uniform(50, 51), n)]
         self.compare([
             [["SETBIT", "users", dice.randrange(50_000_000), 1] for _ in range(500)],
+            [words for n in range(300) for words in (["SETBIT", "users", n // 2, 1], ["GETBIT", "users", n],
+                                                     ["EXPIREAT", "users", LATER + n])] + [["EXPIRETIME", "users"]],
             [["BITOP", "NOT", "others", "users"], ["BITOP", "XOR", "others", "others", "users"], ["BITCOUNT", "others"]],
             [["SETBIT", "users", (1 << 27) - 1, 1], ["BITCOUNT", "users"], ["BITPOS", "users", 1, 7_000_000]],
             [["PFADD", "h", *range(150_000)], ["GET", "h"], ["PFCOUNT", *range(300), "h"]],
@@ -100,6 +103,11 @@ class OneRegion(SharedClusterTest):
 @long_only
 class WithoutSlots(OneRegion):
     placement = "hash"
+
+
+@long_only
+class WithReplicas(OneRegion):
+    nodes = 3  # With replicas, pipelines travel in bundles.
 
 
 class SeveralNodes(BackupTest):

@@ -365,7 +365,12 @@ bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits:
   if (may_be_cancelled(term_, last) || may_be_cancelled(term_, request)) return false;
   if (batch.draft().has_writes() && waits_.must_wake_between(last, request)) return false;
   if (open.feeds_blocked_clients && may_take_from_woken(request)) return false;
-  // Only a batch that may use its whole group mixes the kinds of requests.
+  // Each update of a bitmap writes the whole value, so reads of bits and renewals of the TTL do not end a
+  // batch.
+  if (has_trait(earlier.front().waiter.request.op, op_table::kOnStringBytes))
+    return (request.op == Op::expire || has_trait(request.op, op_table::kOnStringBytes)) &&
+           (is_batched(request.op) || waits_.may_join_guarded(next));
+  // Otherwise, only a batch that may use its whole group mixes the kinds of requests.
   const Op kind = uses_group(earlier.front().waiter.request) ? request.op : last.op;
   if (is_batched(kind)) return is_batched(request.op);
   if (!runs_on_draft(kind)) return waits_.may_join_guarded(next);

@@ -85,6 +85,7 @@ Batch::Ran Batch::run_on_string_bytes(const Request& request) {
 Batch::Ran Batch::run_write(const Request& write) {
   KeyDraft* key = draft_.use(write.key);
   if (key == nullptr) return {Progress::blocked};
+  if (key->uses_buffer(write)) return run_on_string_bytes(write);
   weight_ += items_searched_by(write, key->data()) / kReadsOfBatchedRow;
   auto mutation = key->prepare(write);
   if (!mutation) {

@@ -8,6 +8,7 @@
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/reads.h"
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
@@ -109,7 +110,7 @@ Result<StringBuffer> StringBuffer::load(crdt::Replica& data, KeyView key) {
   auto shown = crdt::strings::read(data, key);
   if (!shown) return shown.error();
   if (shown->type != crdt::Type::none && shown->type != crdt::Type::string) return crdt::wrong_type();
-  return StringBuffer{std::move(shown->value), shown->type == crdt::Type::string};
+  return StringBuffer{std::move(shown->value), shown->type == crdt::Type::string, shown->until_ms};
 }
 
 Response StringBuffer::perform(const Request& request) {
@@ -120,6 +121,19 @@ Response StringBuffer::perform(const Request& request) {
       request.op == Op::pfadd ? add_to_sketch(*this, request) : write_bit_fields(*this, request);
   exists = exists || changes > 0;
   return response;
+}
+
+bool StringBuffer::takes_expire(const Request& request, crdt::Hlc stamp) const {
+  return request.op == Op::expire && exists && !has_condition(request) && request.expiry.gives_deadline() &&
+         expiry_time_of(request.expiry, stamp) > stamp.wall_ms();
+}
+
+Response StringBuffer::expire(const Request& request, crdt::Hlc stamp) {
+  const uint64_t wanted_ms = expiry_time_of(request.expiry, stamp);
+  if (!may_change_ttl(request, until_ms, wanted_ms)) return {};
+  until_ms = wanted_ms;
+  ++ttl_changes;
+  return {.number = 1};
 }
 
 Response read_string_bytes(crdt::Replica& data, const Request& request) {

@@ -11,11 +11,16 @@ namespace atolldb::region {
 struct StringBuffer {
   Bytes value;
   bool exists = false;
-  uint64_t changes = 0;  // the number of requests that have changed the value
+  uint64_t until_ms = crdt::kNever;
+  uint64_t changes = 0,
+           ttl_changes = 0;  // These count the requests that have changed the value, and the TTL.
 
   static Result<StringBuffer> load(crdt::Replica& data, KeyView key);
   // A request that fails changes nothing.
   Response perform(const Request& request);
+  // Programs often renew the TTL after each write, so the buffer also takes an EXPIRE that keeps the key.
+  bool takes_expire(const Request& request, crdt::Hlc stamp) const;
+  Response expire(const Request& request, crdt::Hlc stamp);
 };
 
 }  // namespace atolldb::region

@@ -108,7 +108,7 @@ size_t KeyDraft::value_bytes() const {
 // A read of siblings returns a context, which identifies updates by their dots. The writes of a draft have no
 // final dots yet, so siblings cannot be read after a write.
 Response KeyDraft::perform(const Request& request) {
-  if (has_trait(request.op, op_table::kOnStringBytes)) return perform_on_buffer(request);
+  if (uses_buffer(request)) return perform_on_buffer(request);
   Siblings& siblings = layers_.back()->siblings;
   if (request.op == Op::siblings && siblings != Siblings::unwritten) siblings = Siblings::impossible;
   if (reads_key(request.op)) {
@@ -132,13 +132,14 @@ Response KeyDraft::perform_on_buffer(const Request& request) {
     loaded_bytes_ += buffer_->value.size();
     count_results(buffer_->value.size(), {});
   }
-  const uint64_t changes = buffer_->changes;
+  const uint64_t changes = buffered_changes();
   const size_t paid_rows = changes > 0 ? buffer_->value.size() / kBytesOfBufferRow : 0;
-  Response response = buffer_->perform(request);
+  const bool is_expire = request.op == Op::expire;
+  Response response = is_expire ? buffer_->expire(request, stamp()) : buffer_->perform(request);
   const size_t all_rows = buffer_->value.size() / kBytesOfBufferRow;
   // An operation without a result for each field may have scanned the whole string.
-  count_results(response.values.empty() ? all_rows * kBytesOfResultRow : 0, response.values);
-  if (buffer_->changes == changes) return response;
+  count_results(response.values.empty() && !is_expire ? all_rows * kBytesOfResultRow : 0, response.values);
+  if (buffered_changes() == changes) return response;
   for (size_t row = paid_rows; meter_ != nullptr && row <= all_rows; ++row) meter_->count({}, true);
   layers_.back()->has_changes = true;
   record(request);
@@ -147,12 +148,15 @@ Response KeyDraft::perform_on_buffer(const Request& request) {
 
 void KeyDraft::flush_buffer() {
   const std::unique_ptr<StringBuffer> buffer = std::move(buffer_);
-  if (!buffer || buffer->changes == 0) return;
+  if (!buffer || buffer->changes + buffer->ttl_changes == 0) return;
   Meter* const meter = std::exchange(meter_, nullptr);
   crdt::Replica& shown = data();
   const Dot dot = &shown == &stored_ ? setting_.first_dot : rows().next_dot();
-  auto mutation = crdt::strings::set(shown, key_, buffer->value, dot, setting_.stamp);
-  enter_delta({.op = Op::bitfield, .key = key_}, *mutation);
+  Request write{.op = buffer->changes > 0 ? Op::bitfield : Op::expire, .key = key_};
+  if (buffer->ttl_changes > 0) write.expiry = {Expiry::Kind::at, buffer->until_ms};
+  auto mutation = buffer->changes > 0 ? crdt::strings::set(shown, key_, buffer->value, dot, stamp())
+                                      : mutate_value(shown, write, dot, stamp());
+  if (mutation->delta) enter_delta(write, *mutation);
   shared_bytes_ += buffer->value.size();
   meter_ = meter;
 }

@@ -55,6 +55,11 @@ class KeyDraft {
   Result<crdt::Mutation> prepare(const Request& write);
   void apply(const Request& write, crdt::Mutation& mutation);
 
+  // Returns whether perform() runs the request on the string buffer, which is cheaper than its two halves.
+  bool uses_buffer(const Request& request) const {
+    return has_trait(request.op, op_table::kOnStringBytes) ||
+           (buffer_ && buffer_->takes_expire(request, stamp()));
+  }
   // Frees the string buffer unless it has changes.
   void trim_buffer() {
     if (!has_buffered_changes()) buffer_.reset();
@@ -62,7 +67,7 @@ class KeyDraft {
   // These count the bytes that have been copied into the string buffer, and the requests that have changed
   // it.
   size_t loaded_bytes() const { return loaded_bytes_; }
-  uint64_t buffered_changes() const { return buffer_ ? buffer_->changes : 0; }
+  uint64_t buffered_changes() const { return buffer_ ? buffer_->changes + buffer_->ttl_changes : 0; }
 
   // Savepoints nest. Each ends with release(), which keeps its writes, or roll_back(), which drops them.
   void savepoint();

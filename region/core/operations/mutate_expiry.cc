@@ -164,6 +164,12 @@ Result<crdt::Mutation> set_expiring_fields(crdt::Replica& data, const Request& r
   return out;
 }
 
+uint64_t expiry_time_of(const Expiry& expiry, crdt::Hlc stamp) { return deadline_of(expiry, stamp); }
+
+bool may_change_ttl(const Request& request, uint64_t before, uint64_t after) {
+  return holds(arg::TtlConditions::of(request), before, after);
+}
+
 bool stores_beside_expired(const crdt::Replica& data, const Request& request) {
   if (!arg::OntoSource::of(request) || !data.dated()) return false;
   const crdt::KeyState key(data, request.key, crdt::KeyState::to_read);

@@ -56,13 +56,6 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
     changes_ttl_ = has_trait(request.op, op_table::kChangesTtl);
     budget.spend(kRequestSteps);
     if (reads_key(request.op)) return draft_.perform(request);
-    if (has_trait(request.op, op_table::kOnStringBytes)) {
-      Response response = draft_.perform(request);
-      budget.take_memory(bytes_of(request));
-      if (draft_.further_bytes() > ScriptBudget::kMemoryBytesMax)
-        budget.require_memory(draft_.further_bytes());
-      return response;
-    }
     // SETRANGE is charged in advance, because it pads the value in memory before any row is written.
     if (request.op == Op::setrange && !request.value.empty() &&
         !budget.spend_bytes(
@@ -70,6 +63,13 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
       return {};
     KeyDraft* key = draft_.use(request.key);
     if (key == nullptr) return {};
+    if (key->uses_buffer(request)) {
+      Response response = draft_.perform(request);
+      budget.take_memory(bytes_of(request));
+      if (draft_.further_bytes() > ScriptBudget::kMemoryBytesMax)
+        budget.require_memory(draft_.further_bytes());
+      return response;
+    }
     auto mutation = key->prepare(request);
     if (!mutation) return rejected(mutation.error());
     const size_t rows_before = draft_.rows_changed();
