@@ -100,7 +100,7 @@ std::optional<double> Area::meters_to(Point point) const {
 std::vector<ScoreRange> Area::cover() const {
   const Point extent = extent_of(*this);
   const double cells_max = std::min(2 * kLongitudeMax / extent.longitude, 2 * kLatitudeMax / extent.latitude);
-  const int level = std::clamp(std::ilogb(cells_max), 0, kLevels), shift = 2 * (kLevels - level);
+  const int level = std::clamp(std::ilogb(cells_max), 1, kLevels), shift = 2 * (kLevels - level);
   const int64_t cells = int64_t{1} << level;
   const auto column_at = [&](int side) {
     return cell_of(centre.longitude + side * extent.longitude, kLongitudeMax, level);
