@@ -83,15 +83,25 @@ std::vector<WritingStep> interleave(std::span<WritingStep> combined, std::span<c
   return chain;
 }
 
-// Holds the first write of each kind among some steps.
+// A transaction on more groups may delete and refill many keys. Locking all of them would take seconds, and
+// fail under contention. A deletion stores no job, so entries are not hidden for its sake there.
+constexpr ptrdiff_t kGroupsWithOrderedDeletesMax = 64;
+
+// Holds the first write of each kind among some of a transaction's `steps`.
 class FirstWrites {
  public:
-  explicit FirstWrites(const TransactionPlan& plan) : plan_(plan) { clear(); }
+  FirstWrites(const TransactionPlan& plan, const std::deque<Step>& steps)
+      : plan_(plan),
+        skips_deletes_(std::ranges::count_if(steps, &Step::has_key) > kGroupsWithOrderedDeletesMax) {
+    clear();
+  }
 
   void clear() { first_.fill(UINT32_MAX); }
   void add(const Step& step) {
     if (!step.writes) return;
     for (const Piece& piece : step.pieces) {
+      if (skips_deletes_ && step.entry != EntryKind::none && is_named(command_of(piece), {"del", "unlink"}))
+        continue;
       uint32_t& first = first_.at(static_cast<size_t>(command_of(piece).entry));
       if (is_writing_piece(piece, command_of(piece))) first = std::min(first, piece.command);
     }
@@ -110,6 +120,7 @@ class FirstWrites {
   const Command& command_of(const Piece& piece) const { return *plan_.commands()[piece.command].command; }
 
   const TransactionPlan& plan_;
+  const bool skips_deletes_;
   std::array<uint32_t, kEntryKinds> first_{};
 };
 
@@ -122,7 +133,7 @@ bool ends_hiding(const Step& step, const TransactionPlan& plan) {
 
 // Sets Step::hides of the steps whose entries have to follow a later step. Returns whether there are any.
 bool mark_early_entries(std::deque<Step>& steps, const TransactionPlan& plan) {
-  FirstWrites later(plan);
+  FirstWrites later(plan, steps);
   for (auto step = steps.rbegin(); step != steps.rend(); ++step) {
     step->hides = later.hold_up(*step);
     later.add(*step);
@@ -196,7 +207,7 @@ void delay_entries(std::deque<Step>& steps, const std::vector<QueuedCommand>& co
 
 void guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool may_hide) {
   const bool has_early = mark_early_entries(steps, plan);
-  FirstWrites running(plan);
+  FirstWrites running(plan, steps);
   for (Step& step : steps) {
     step.joins = step.joins && (step.hides || !running.hold_up(step));
     if (!step.joins) running.clear();

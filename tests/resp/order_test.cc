@@ -113,6 +113,17 @@ TEST_CASE("order: a bulk load mixes jobs and entries, it takes only the round tr
   CHECK(std::ranges::count(f.rounds(), '|') == (is_whole ? bundles : across_groups));
 }
 
+TEST_CASE("order: a transaction deletes and refills many keys, it takes one round trip", "[resp]") {
+  Bytes deletes, adds;
+  for (int number = 0; number < 100; ++number) {
+    deletes += "DEL " + std::to_string(number) + "\n";
+    adds += "SADD " + std::to_string(number) + " a\n";
+  }
+  OrderFixture f;
+  f.send_lines("MULTI\n" + deletes + adds + "EXEC\n");
+  CHECK(std::ranges::count(f.rounds(), '|') == 1);
+}
+
 TEST_CASE("order: random transactions, no entry is visible before an earlier write", "[resp]") {
   const std::vector<Bytes> forms{"SET # 1", "EXPIRE # 9", "SADD # 1", "RPUSH # 1", "COPY z # REPLACE"};
   Prng dice(1);
