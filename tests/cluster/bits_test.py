@@ -47,7 +47,7 @@ class OneRegion(SharedClusterTest):
             for commands in pipelines:
                 for words, found, expected in zip(commands, run(self.client, commands), run(reference, commands)):
                     if found != expected:
-                        differences.append("{!s:.300}\n  found    {!s:.900}\n  expected {!s:.900}".format(words, found, expected))
+                        differences.append(f"{words!s:.300}\n  found    {found!s:.900}\n  expected {expected!s:.900}")
             self.assertEqual(len(differences), 0, "\n".join(differences[:8]))
 
     def test_listed_commands_agree_with_redis(self):
@@ -68,12 +68,12 @@ class OneRegion(SharedClusterTest):
             [["SETBIT", "users", dice.randrange(50_000_000), 1] for _ in range(500)],
             [words for n in range(300) for words in (["SETBIT", "users", n // 2, 1], ["GETBIT", "users", n],
                                                      ["EXPIREAT", "users", LATER + n])] + [["EXPIRETIME", "users"]],
-            [["BITOP", "NOT", "others", "users"], ["BITOP", "XOR", "others", "others", "users"], ["BITCOUNT", "others"]],
+            [["BITOP", "NOT", "rest", "users"], ["BITOP", "XOR", "rest", "rest", "users"], ["BITCOUNT", "rest"]],
             [["SETBIT", "users", (1 << 27) - 1, 1], ["BITCOUNT", "users"], ["BITPOS", "users", 1, 7_000_000]],
             [["PFADD", "h", *range(150_000)], ["GET", "h"], ["PFCOUNT", *range(300), "h"]],
             [["MSET", "a", dice.randbytes(3000), "b", dice.randbytes(2000)], ["LCS", "a", "b"]],
             [["GEOADD", "g", *places], ["GEORADIUS", "g", 10, 50, 90, "km", "ASC"],
-             ["GEORADIUS", "g", 10, 50, 900, "km", "STORE", "near"], ["GEORADIUS", "near", 0, 0, 1e9, "km", "COUNT", 5]]])
+             ["GEORADIUS", "g", 10, 50, 900, "km", "STORE", "to"], ["GEORADIUS", "to", 0, 0, 1e9, "m", "COUNT", 5]]])
 
     def test_limits_are_refused_without_an_effect(self):
         self.client.call("SET", "long", "x" * 20_000)
