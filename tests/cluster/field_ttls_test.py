@@ -169,6 +169,16 @@ class TwoRegions(SharedClusterTest):
             self.assertEqual(client.call("HEXPIRETIME", "h", *fields(*names)), [-1, LATER, -1, -1, -2, -1])
             self.assertEqual(client.call("HLEN", "h"), 5)
 
+    def test_a_counter_keeps_its_ttl_and_starts_again_after_it(self):
+        script = "local n = redis.call('HINCRBY', KEYS[1], 'a', 1) " \
+                 "redis.call('HPEXPIRE', KEYS[1], ARGV[1], 'NX', 'FIELDS', 1, 'a') return n"
+        for _ in range(12):
+            self.assertEqual(self.eu.call("EVAL", script, 1, "h", 1), 1)
+            wait_until("the field expires", lambda: self.eu.call("HLEN", "h") == 0)
+        self.assertEqual([self.eu.call("EVAL", script, 1, "h", ms) for ms in (900_000, 1)], [1, 2])
+        self.assertEqual(self.eu.call("HINCRBY", "h", "a", 1), 3)
+        self.assert_ttl(self.eu.call("HTTL", "h", *fields("a"))[0], 900)
+
     def test_a_restore_brings_the_ttls_back(self):
         self.eu.call("HSET", "h", "a", 1, "b", 2)
         self.eu.call("HEXPIREAT", "h", LATER, *fields("a"))
