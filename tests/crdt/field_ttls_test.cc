@@ -5,6 +5,7 @@
 
 #include "crdt/base/prng.h"
 #include "crdt/replica/draft.h"
+#include "crdt/replica/pieces.h"
 #include "crdt/rows/field_index.h"
 #include "tests/crdt/key_writer.h"
 
@@ -150,6 +151,24 @@ TEST_CASE("field TTLs: syncs and unordered updates, the replicas converge and fr
     }
     check_hash_frees_its_rows(sites[0]);
   }
+}
+
+TEST_CASE("field TTLs: a piece is put back later, the unexpired fields have their TTLs") {
+  KeyWriter source(1), target(2);
+  source.write(
+      maps::set(source.replica, "k", {{"a", "1"}, {"b", "2"}, {"c", "3"}}, source.next(), source.stamp()));
+  source.write(maps::expire(source.replica, "k", {"a"}, kFirstEnd, source.next(), source.stamp()));
+  source.write(maps::expire(source.replica, "k", {"b"}, kExtendedEnd, source.next(), source.stamp()));
+  const Piece piece = dump_key(source.replica, "k", {})->pieces.at(0);
+  for (KeyWriter* site : {&source, &target}) site->replica.set_time(kFirstEnd);
+  const auto put = [&] {
+    return put_back(target.replica, {piece, PutBackMode::replace, 1}, target.next(), target.stamp()).value();
+  };
+  target.commit(put().update());
+  CHECK(plain_hash_in(target.replica).fields == plain_hash_in(source.replica).fields);
+  CHECK(!put().delta);
+  target.write(maps::expire(target.replica, "k", {"b"}, kNever, target.next(), target.stamp()));
+  CHECK(put().delta);
 }
 
 TEST_CASE("field TTLs: a large hash whose fields have expired, requests read few rows") {
