@@ -272,6 +272,22 @@ std::optional<crdt::Row> decode_counter(BytesView bytes) {
   return reader.done() ? std::optional(std::move(row)) : std::nullopt;
 }
 
+Request request_to_add(crdt::Piece&& piece) {
+  using enum crdt::Piece::Kind;
+  const auto kind = piece.kind;
+  if (kind == string) return {.op = Op::set, .value = std::move(piece.items.front().values.front().value)};
+  if (kind == stream || has_field_ttls(piece)) return {.op = Op::add_piece, .args = {encode(piece)}};
+  Request request{.op = kind == set    ? Op::sadd
+                        : kind == map  ? Op::hset
+                        : kind == zset ? Op::zadd
+                                       : Op::rpush};
+  for (crdt::PieceItem& item : piece.items) {
+    if (kind != list) request.args.push_back(std::move(item.name));
+    if (kind != set) request.args.push_back(std::move(item.values.front().value));
+  }
+  return request;
+}
+
 Result<crdt::Piece> decode_piece(BytesView bytes) {
   crdt::Piece piece;
   if (Status read = decode_versioned(bytes, "dumped key", piece); !read) return read.error();

@@ -80,6 +80,12 @@ Bytes encode_counter(const crdt::Row& row);
 // Returns nothing for any other bytes, such as a context.
 std::optional<crdt::Row> decode_counter(BytesView bytes);
 
+// If `type` has this argument, it replies with this name for each type whose copies need `pieces` and
+// `add_piece`. Older nodes ignore the argument, and hold no such keys.
+inline constexpr BytesView kCopiedInPieces = "pieces";
+// Returns a write without a key that adds the piece's items as new values. A list's items are appended.
+Request request_to_add(crdt::Piece&& piece);
+
 // The form of a piece in Response::values.
 Bytes encode(const crdt::Piece& piece);
 // Errc::corrupt, Errc::version.

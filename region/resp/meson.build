@@ -9,6 +9,7 @@ resp_lib = static_library('resp',
   'commands/commands_client.cc',
   'commands/commands_connection.cc',
   'commands/commands_copy.cc',
+  'commands/commands_dump.cc',
   'commands/commands_expiry.cc',
   'commands/commands_hash.cc',
   'commands/commands_key.cc',
@@ -72,7 +73,7 @@ resp_lib = static_library('resp',
   'transaction_replies.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [request_dep, pubsub_dep, json_dep, openssl_dep])
+  dependencies: [request_dep, pubsub_dep, rdb_dep, json_dep, openssl_dep])
 # These hold canaries: tests/canaries compiles all of them once more, and takes none from here.
 resp_with_canaries = files(
   'request_order.cc',
@@ -81,4 +82,4 @@ resp_with_canaries_lib = static_library('resp_with_canaries', resp_with_canaries
   include_directories: root_inc,
   dependencies: [request_dep, pubsub_dep])
 resp_dep = declare_dependency(link_with: [resp_lib, resp_with_canaries_lib],
-  include_directories: root_inc, dependencies: [request_dep, pubsub_dep])
+  include_directories: root_inc, dependencies: [request_dep, pubsub_dep, rdb_dep])

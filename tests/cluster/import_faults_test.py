@@ -8,9 +8,9 @@ import subprocess
 import tempfile
 import unittest
 
-from backups import YEAR_2200_MS
+from backups import YEAR_2200_MS, write
 from cluster import SharedClusterTest, main, wait_until
-from imports import STREAM, ImportTest, content, every_encoding
+from imports import UNSUPPORTED, ImportTest, carry, content, every_encoding, every_stream, timed_hashes
 from redis_server import unused_port
 from resp_client import Client
 
@@ -68,10 +68,10 @@ class Faults(ImportTest, SharedClusterTest):
 
     def test_keys_that_expire_or_become_unsupported_do_not_hinder_the_cut_over(self):
         server = self.redis()
-        server.run(("SET", "events", "a string at first"), ("SET", "lease", "v", "PX", 60_000))
+        server.run(("SET", "eternal", "supported at first"), ("SET", "lease", "v", "PX", 60_000))
         follower = self.follow(server.url, "--skip-unsupported")
         follower.hear("all keys are copied")
-        server.run(("DEL", "events"), *STREAM, ("PEXPIREAT", "lease", YEAR_2200_MS),
+        server.run(UNSUPPORTED, ("PEXPIREAT", "lease", YEAR_2200_MS),
                    *(("SET", "session:{}".format(n), "v", "PX", 20 * n + 1) for n in range(500)))
         self.cut_over(follower)
         self.assertEqual(follower.states[-1]["skipped"], 1)
@@ -105,25 +105,25 @@ class Faults(ImportTest, SharedClusterTest):
 class OtherServers(ImportTest, SharedClusterTest):
     nodes = 1
 
-    def check(self, package, more_unsupported=()):
+    def check(self, package, newer_commands=()):
         folder = os.path.join(os.environ.get("ATOLL_RELEASE_DIR", tempfile.gettempdir()), package)
         program = os.path.join(folder, "bin", package)
         if not os.path.exists(program):
             subprocess.run(["micromamba", "create", "-qy", "-p", folder, "-c", "conda-forge", package], check=True)
         server = self.redis(program=program)
-        server.run(*every_encoding())
+        server.run(*every_encoding(), *every_stream(), *timed_hashes())
+        for command in newer_commands:  # Older versions refuse these commands.
+            server.call(*command)
         expected = content(server.port)
-        server.run(*STREAM, ("HSET", "small timed", 1, 2, 3, 4), ("HSET", "large timed", *range(2000)),
-                   ("HEXPIRE", "small timed", 3600, "FIELDS", 1, 1), ("HEXPIRE", "large timed", 3600, "FIELDS", 1, 0))
-        with Client(server.port) as client:
-            for command in more_unsupported:  # Older versions refuse these commands.
-                client.call(*command)
-        for source in (server.save(), server.url):
+        for source in (server.save(), server.url, None):
             self.flush()
-            self.assert_refused(source, "streams: 1", "hashes whose fields have TTLs: 2")
-            self.imported(source, "--skip-unsupported")
+            self.imported(source, "--skip-unsupported") if source else carry(server.port, self.cluster.port("eu-1"))
             self.assert_same(self.held(), expected)
-        server.run(("DEL", "small timed", "large timed"))
+        if package == "valkey-server":  # Valkey does not read the encoding of Redis for TTLs of fields.
+            write(self.cluster, [("DEL", "all timed", "small timed", "large timed")])
+        target = self.redis("--sanitize-dump-payload", "yes", program=program)
+        carry(self.cluster.port("eu-1"), target.port)
+        self.assert_copied(target)
         writer, follower = self.writer(server.port, rate=2000), self.follow(server.url, "--yes", "--skip-unsupported")
         follower.hear("all keys are copied")
         writer.wait(3000)

@@ -12,7 +12,7 @@ import unittest
 import rdb_files as rdb
 from backups import write
 from cluster import Cluster, main
-from imports import MANUAL_RIGHTS, STREAM, OneNode, Redis, content, every_encoding
+from imports import MANUAL_RIGHTS, UNSUPPORTED, OneNode, Redis, content, every_encoding
 from redis_server import unused_port
 from pages import BUILD, PageTest
 
@@ -58,26 +58,29 @@ class Files(OneNode):
         server = self.redis("--databases", 17)
         server.run(("SET", "plain", "v"), ("PFADD", "visitors", "a"))
         expected = content(server.port)
-        server.run(*STREAM, ("SET", "k" * 65537, "v"), ("SETRANGE", "huge", 16 << 20, "v"),
+        server.run(("SET", "k" * 65537, "v"), ("SETRANGE", "huge", 16 << 20, "v"),
                    ("SET", "atoll:topology:9", "v"), ("SADD", "long member", "m" * ((16 << 20) + 1)),
-                   ("SET", "eternal", "v", "PXAT", 1 << 48), ("RPUSH", "late", *range(1500), "i" * ((16 << 20) + 1)),
+                   UNSUPPORTED, ("RPUSH", "late", *range(1500), "i" * ((16 << 20) + 1)),
                    ("FUNCTION", "LOAD", "#!lua name=tools\nredis.register_function('f', function() return 1 end)"),
                    ("SELECT", 16), ("SET", "far", "v"))
         for source in (server.save(), server.url):
             self.flush()
-            self.assert_refused(source, 'streams: 1\n    "events"', "keys of more than 65536 bytes: 1", '"late"',
+            self.assert_refused(source, "keys of more than 65536 bytes: 1", '"late"',
                                 '"huge" (16777217 bytes)', '"atoll:topology:9"', '"long member"', '"eternal"',
                                 "libraries of functions: 1", '"far" in database 16',
                                 "--skip-unsupported")
             self.assertEqual(self.held(), {})
             self.imported(source, "--prefix", "pl")
             self.assertEqual(list(self.held()), [(0, b"plain")])
-            self.assertIn('"events"', self.imported(source, "--skip-unsupported"))
+            self.assertIn('"eternal"', self.imported(source, "--skip-unsupported"))
             self.assert_same(self.held(), expected)
 
-    def test_fields_with_ttls_are_unsupported_until_they_have_expired(self):
-        for data, count in zip(rdb.timed_hashes(rdb.LATER_MS), (4, 1)):
-            self.assert_refused(data, "hashes whose fields have TTLs: {}".format(count))
+    def test_fields_keep_their_ttls_unless_they_have_expired(self):
+        for data in rdb.timed_hashes(rdb.LATER_MS):
+            self.imported(data)
+        self.assertEqual(list(self.held().values()),
+                         [("hash", -1, {b"plain": b"2", b"timed": (b"1", rdb.LATER_MS)})] * 5)
+        self.flush()
         for data in rdb.timed_hashes(1000):
             self.imported(data)
         self.assertEqual(list(self.held().values()), [("hash", -1, {b"plain": b"2"})] * 5)
@@ -204,7 +207,7 @@ class Servers(OneNode):
             follower.press_enter()
 
         server = self.redis()
-        for event, text, value in ((lambda: server.run(*STREAM), 'cannot hold the key "events"', b"v"),
+        for event, text, value in ((lambda: server.run(UNSUPPORTED), 'cannot hold the key "eternal"', b"v"),
                                    (lambda: follower.process.terminate(), "stopped without a cut-over", b"v"),
                                    (restart_without_data, "has restarted with 0 of its 1 keys", b"v"),
                                    (switch_too_early, "1 key in which the cluster differs", b"written to Atoll")):
@@ -234,7 +237,8 @@ class Manual(PageTest):
         self.server = Redis()
         self.addCleanup(self.server.close)
         self.server.run(("SET", "greeting", "hello"), ("INCRBY", "visits", 1000), ("RPUSH", "jobs", "a", "b"),
-                        STREAM[0], ("EVAL", "return 1", 0), ("SAVE",))
+                        ("FUNCTION", "LOAD", "#!lua name=tools\nredis.register_function('f', function() return 1 end)"),
+                        ("EVAL", "return 1", 0), ("SAVE",))
         shutil.copy(self.server.file, self.dir)
         with Cluster(regions="eu", nodes=1) as cluster:
             self.environment.update(ATOLL_TOPOLOGY=cluster.topology, PATH=BUILD + ":" + self.environment["PATH"])

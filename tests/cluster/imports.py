@@ -16,7 +16,7 @@ from redis_server import RedisServer, unused_port
 from resp_client import Client, Error
 
 READS = {"string": ("GET",), "set": ("SMEMBERS",), "hash": ("HGETALL",), "list": ("LRANGE", 0, -1),
-         "zset": ("ZRANGE", 0, -1, "WITHSCORES")}
+         "zset": ("ZRANGE", 0, -1, "WITHSCORES"), "stream": ("XRANGE", "-", "+")}
 MANUAL_RIGHTS = "~* +@connection +scan +dump +pttl +pexpiretime +info +memory|usage +config|get".split()
 SYNCS_AT_ONCE = ("--repl-diskless-sync-delay", 0)
 
@@ -118,6 +118,34 @@ def fill(count, prefix="key:"):
     return [("SET", "{}{}".format(prefix, n), n) for n in range(count)]
 
 
+def stream_state(client, key):
+    """Returns what Redis 7.0 stores of a stream beside its entries, without the times of consumers."""
+    def pick(reply, *names):
+        return [dict(zip(reply[::2], reply[1::2]))[name.encode()] for name in names]
+
+    *state, groups = pick(client.call("XINFO", "STREAM", key, "FULL", "COUNT", 0),
+                          "length", "last-generated-id", "max-deleted-entry-id", "entries-added", "groups")
+    return state, [(pick(group, "name", "last-delivered-id", "entries-read", "pending"),
+                    [pick(one, "name", "pending") for one in pick(group, "consumers")[0] if pick(one, "name")[0]])
+                   for group in groups]
+
+
+def with_field_ttls(client, key, fields):
+    """Pairs the value of each field that has a TTL with its expiry time."""
+    times = client.call("HPEXPIRETIME", key, "FIELDS", len(fields), *fields)
+    if isinstance(times, Error):
+        return fields
+    return {name: value if until < 0 else (value, until) for (name, value), until in zip(fields.items(), times)}
+
+
+def carry(source_port, target_port):
+    """Copies all keys with DUMP and RESTORE."""
+    with Client(source_port) as source, Client(target_port) as target:
+        for (database, key), (_, until, _) in content(source_port).items():
+            payload = pipeline(source, [("SELECT", database), ("DUMP", key)])[1]
+            pipeline(target, [("SELECT", database), ("RESTORE", key, max(0, until), payload, "ABSTTL")])
+
+
 def content(port, databases=(0, 3, 15)):
     """Returns {(database, key): (type, expiry time, value)}, without the types that Atoll lacks."""
     found = {}
@@ -133,6 +161,10 @@ def content(port, databases=(0, 3, 15)):
             for (key, kind), until, value in zip(kinds.items(), times, values):
                 if kind in ("hash", "zset"):
                     value = dict(zip(value[::2], value[1::2] if kind == "hash" else map(float, value[1::2])))
+                if kind == "hash":
+                    value = with_field_ttls(client, key, value)
+                if kind == "stream":
+                    value = (value, stream_state(client, key))
                 found[database, key] = (kind, until, set(value) if kind == "set" else value)
     return found
 
@@ -158,6 +190,26 @@ def every_encoding(large=1200):
 
 STREAM = [("XADD", "events", "1-1", "a", "b"), ("XADD", "events", "2-1", "c", "d"),
           ("XGROUP", "CREATE", "events", "g", 0), ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "events", ">")]
+UNSUPPORTED = ("SET", "eternal", "v", "PXAT", 1 << 48)
+
+
+def every_stream(large=1200):
+    """Returns commands that write streams in each state that the RDB format tells apart."""
+    return [*STREAM, ("XGROUP", "CREATE", "never filled", b"\xff", "$", "MKSTREAM"),
+            ("XADD", "emptied", "7-7", "a", "b"), ("XDEL", "emptied", "7-7"),
+            *(("XADD", "sizes", "*", b"\0\xff", "v" * size, -size, "") for size in (63, 64, 125, 126, 4096, 16378)),
+            *(("XADD", "large stream", "{}-{}".format(1 + n // 7 * 999, n % 7), n % 3, n) for n in range(large)),
+            ("XGROUP", "CREATE", "large stream", "half", 0), ("XGROUP", "CREATE", "large stream", "new", "$"),
+            *(("XREADGROUP", "GROUP", "half", name, "COUNT", large // 4, "STREAMS", "large stream", ">") for name in "ab"),
+            ("XCLAIM", "large stream", "half", "b", 0, "1-2"), ("XDEL", "large stream", "1-3"),
+            ("XGROUP", "CREATECONSUMER", "large stream", "new", "idle"), ("PEXPIREAT", "large stream", YEAR_2200_MS)]
+
+
+def timed_hashes():
+    return [("HSET", "all timed", 1, 2), ("HPEXPIREAT", "all timed", YEAR_2200_MS, "FIELDS", 1, 1),
+            ("HSET", "small timed", 1, 2, 3, 4), ("HSET", "large timed", *range(2400)),
+            ("HPEXPIREAT", "small timed", YEAR_2200_MS, "FIELDS", 1, 1), ("PEXPIREAT", "large timed", YEAR_2200_MS + 9),
+            *(("HPEXPIREAT", "large timed", YEAR_2200_MS + n, "FIELDS", 1, n) for n in range(0, 40, 2))]
 
 
 class Writer(threading.Thread):

@@ -51,7 +51,6 @@ def calls_of(library, key):
         (library.script, "1$"),
         (with_text(library.script, "return string.rep('x', 2^30)"), "raised .*TOOLARGE"),
         (lastsave, "raised .*NOTOFFERED"),
-        (["dump", "old"], "raised .*NOTOFFERED"),
         (["set", "large", LARGE], "raised .*TOOLARGE"),
         (["get", "k" * 65537], "raised .*TOOLARGE"),
         (append, "1$"),

@@ -208,6 +208,8 @@ foreach name : ['Files', 'Servers', 'Manual']
   test('cluster import ' + name, python, args: [files('import_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},
     depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 endforeach
+test('cluster dump', python, args: [files('dump_test.py')], env: {'ATOLL': atoll_exe.full_path()},
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster import safety', python, args: [files('import_safety_test.py')], env: {'ATOLL': atoll_exe.full_path()},
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster import failovers', python, args: [files('import_failovers_test.py')], env: {'ATOLL': atoll_exe.full_path()},

@@ -23,6 +23,23 @@ def file(header, *records):
     return header + b"".join(records) + b"\xff" + (bytes(8) if int(header[-3:]) >= 5 else b"")
 
 
+def crc_of_byte(crc):
+    for _ in range(8):
+        crc = crc >> 1 ^ (crc & 1) * 0x95ac9329ac4bc9b5
+    return crc
+
+
+CRC_TABLE = [crc_of_byte(byte) for byte in range(256)]
+
+
+def payload(kind, *parts):
+    """Returns a reply to DUMP, with its checksum."""
+    data, crc = bytes([kind]) + b"".join(parts) + b"\x0a\0", 0
+    for byte in data:
+        crc = CRC_TABLE[(crc ^ byte) & 0xff] ^ crc >> 8
+    return data + struct.pack("<Q", crc)
+
+
 def ziplist(*elements):
     body, previous = b"", b""
     for element in elements:

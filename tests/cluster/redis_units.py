@@ -16,7 +16,7 @@ from cluster import Cluster, insist
 from resp_client import Client
 
 UNITS = ["multi", "scripting", "keyspace", "sort", "type/list", "type/stream", "type/stream-cgroups"]
-UNITS += ["bitops", "bitfield", "hyperloglog", "geo"]
+UNITS += ["bitops", "bitfield", "hyperloglog", "geo", "dump"]
 SILENCE_SECONDS_MAX = 300  # The unit sort makes 30,000 durable writes between two tests.
 
 # The suite chooses encodings and removes functions between its tests, and would stop at a refusal. Its tests of COPY
@@ -25,7 +25,7 @@ ADAPTER = """
 rename ::redis::__dispatch__ ::redis::send_to_server
 proc ::redis::__dispatch__ {id method args} {
     set start [string tolower "$method [lrange $args 0 1]"]
-    if {[regexp {^(function flush|config set (save|stream-|list-|set-max-|zset-max-|hash-max-))} $start]} {return OK}
+    if {[regexp {^(function flush|config set (save|sanitize-|stream-|list-|set-max-|zset-max-|hash-max-))} $start]} {return OK}
     tailcall ::redis::send_to_server $id $method {*}$args
 }
 proc assert_refcount {count key} {}

@@ -2,14 +2,15 @@
 // that the reader yields is within Atoll's limits, and the pieces of a key end properly.
 
 #include "crdt/base/score.h"
+#include "region/rdb/output.h"
+#include "region/rdb/payload_reader.h"
+#include "region/rdb/rdb_file.h"
 #include "tests/fuzz/input.h"
-#include "tools/atoll/import/rdb/rdb_file.h"
-#include "tools/atoll/import/rdb/value.h"
 
 namespace {
 
 using namespace atolldb;
-using namespace atolldb::tools::migration;
+using namespace atolldb::rdb;
 using fuzz::check;
 
 // Short inputs can exceed this limit on values.
@@ -45,6 +46,12 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (!begins_as_rdb(bytes)) {
     const auto unfit = read_dump(bytes, {0, "key"}, kLimits, take);
     check(unfit && !*unfit ? !is_within_key : pieces == 0, "a reply to DUMP yields a whole key or nothing");
+    Bytes payload(bytes.substr(0, size - std::min(size, sizeof(uint64_t))));
+    append_little_endian(payload, extend_crc64(0, payload));
+    const PieceVisitor ignore = [](crdt::Piece&&, bool) { return ok(); };
+    Status status = ok();
+    read_untrusted(payload, 1, ignore, status).finish();
+    check(!status || unfit.has_value(), "RESTORE accepts nothing that an import finds damaged");
     return 0;
   }
   Input in(size, [bytes](uint64_t offset, size_t count, Bytes& out) {

@@ -13,7 +13,7 @@ STORE = ["storage/interface/store.h", "storage/interface/outbox.h", "storage/int
 FORMS = ["crdt/base", "crdt", "topology", "region/request"]
 CORES = [*FORMS, "region/core", "wan/core"]
 DAEMON = [*CORES, "storage", "region/node", "wan/io", "region/resp", "region/script", "region/http",
-          "region/diagnosis", "region/pubsub"]
+          "region/diagnosis", "region/pubsub", "region/rdb"]
 
 # Layer -> what it may include besides itself. A name ending in ".h" is one header.
 LAYERS = {
@@ -22,12 +22,14 @@ LAYERS = {
     "topology": ["crdt/base"],
     "storage": ["crdt/base", "crdt"],
     "region/request": ["crdt/base", "crdt", "topology"],
+    "region/rdb": ["crdt/base", "crdt", "region/request"],
     "region/diagnosis": ["crdt/base", "topology"],
     "region/core": FORMS + STORE,
     "wan/core": ["crdt/base", "crdt", "topology", *STORE],
     "region/pubsub": ["crdt/base", "crdt", "region/request"],
     "region/node": [*CORES, *STORE, "region/pubsub"],
-    "region/resp": ["crdt/base", "crdt/bits/bitmap.h", "crdt/bits/sketch.h", "region/request", "region/pubsub"],
+    "region/resp": ["crdt/base", "crdt/bits/bitmap.h", "crdt/bits/sketch.h", "region/request", "region/pubsub",
+                    "region/rdb"],
     "region/script": ["crdt/base", "region/request", "region/pubsub", "region/resp"],
     "region/http": ["crdt/base", "topology", "region/request", "region/diagnosis"],
     "client": FORMS,
@@ -50,7 +52,7 @@ SUB_FOLDERS = {
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "net", "ring", "ports"],
     "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "deploy", "keys", "status", "bench",
-                    "drill", "backup/format", "backup", "import/rdb", "import/source", "import/follow", "import"],
+                    "drill", "backup/format", "backup", "import/source", "import/follow", "import"],
 }
 
 # Library header -> files that may include it. Tests and benchmarks may include any.
@@ -63,7 +65,7 @@ LIBRARIES = [
     (r"openssl", r"(wan|region)/io/.*|tools/.*|region/resp/protocol/script_digest\.cc"),
     (r"lua", r"region/script/run\.h"),
     (r"zstd", r"tools/atoll/backup/format/backup_(file|writer)\.cc|wan/io/zstd_stream\.cc"),
-    (r"lzf", r"tools/atoll/import/rdb/input\.cc"),
+    (r"lzf", r"region/rdb/input\.cc"),
     (r"CLI/", r"(region/io|tools)/.*"),
     (r"histedit", r"tools/atoll/base/line_editor\.cc"),
     (r"nlohmann", r"(region/node|region/io|region/resp|region/http|region/diagnosis|client|tools)/.*"),
@@ -75,7 +77,7 @@ LIBRARIES = [
 
 # Protocol logic owns no thread, socket, file, clock or dice.
 PURE_LAYERS = ("crdt/base", "crdt", "region/request", "region/core", "wan/core", "region/node", "region/resp",
-               "region/script", "region/http", "region/diagnosis", "region/pubsub")
+               "region/script", "region/http", "region/diagnosis", "region/pubsub", "region/rdb")
 IMPURE = re.compile(r"^(thread|mutex|shared_mutex|condition_variable|future|semaphore|barrier|latch|chrono|ctime|"
                     r"random|iostream|fstream|filesystem|csignal|time\.h|unistd\.h|fcntl\.h|poll\.h|pthread\.h|"
                     r"sys/.*|netinet/.*|arpa/.*)$")

@@ -109,19 +109,6 @@ dev_tools_lib = static_library('dev_tools',
   override_options: command_options,
   dependencies: dev_tools_deps)
 dev_tools_dep = declare_dependency(link_with: dev_tools_lib, include_directories: root_inc, dependencies: dev_tools_deps)
-# The reader of RDB data. It is a library of its own, so that its fuzz target needs nothing else.
-rdb_lib = static_library('rdb',
-  'import/rdb/entry.cc',
-  'import/rdb/foreign.cc',
-  'import/rdb/input.cc',
-  'import/rdb/packed.cc',
-  'import/rdb/piece_builder.cc',
-  'import/rdb/rdb_file.cc',
-  'import/rdb/value.cc',
-  include_directories: root_inc,
-  override_options: batch_options,
-  dependencies: lzf_dep)
-rdb_dep = declare_dependency(link_with: rdb_lib, include_directories: root_inc)
 # `atoll backup`, `restore`, `export` and `import`, apart from their command lines.
 backup_deps = [dev_tools_dep, openssl_dep, openssl_tls_dep, rdb_dep, zstd_dep]
 backup_lib = static_library('backup',
@@ -136,6 +123,7 @@ backup_lib = static_library('backup',
   'backup/format/import_file.cc',
   'backup/format/json_writer.cc',
   'backup/format/line_parser.cc',
+  'backup/format/stream_json.cc',
   'backup/load_steps.cc',
   'backup/loader.cc',
   'backup/metrics_file.cc',

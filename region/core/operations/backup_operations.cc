@@ -1,4 +1,4 @@
-// The handlers of `dump` and `put_back` (docs/internals/backup.md).
+// The handlers of the operations on pieces (docs/internals/backup.md).
 
 #include <algorithm>
 #include <utility>
@@ -9,6 +9,7 @@
 #include "crdt/replica/pieces.h"
 #include "crdt/types/registers/register.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/replies.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 #include "region/request/request_backup.h"
@@ -316,7 +317,44 @@ Result<Response> page_at_one_moment(const NodeState& node, Partition& partition,
   return page;
 }
 
+// Leaves only what a read of the items returns.
+void keep_shown_values(crdt::Piece& piece, uint64_t stamp) {
+  piece.until_ms = 0;
+  for (crdt::PieceItem& item : piece.items) {
+    item.context.clear();
+    item.values.resize(std::min<size_t>(1, item.values.size()));
+    for (crdt::PieceValue& value : item.values) value.stamp = stamp;
+  }
+}
+
 }  // namespace
+
+Response get_page_of_pieces(crdt::Replica& data, const Request& request) {
+  auto dumped = crdt::dump_key(data, request.key, request.args.empty() ? BytesView() : request.args.front());
+  if (!dumped) return rejected(dumped.error());
+  Response page{.value = std::move(dumped->next)};
+  for (crdt::Piece& piece : dumped->pieces) {
+    if (piece.state == crdt::Piece::State::lost) page.value.clear();  // The journal comes last.
+    if (piece.state != crdt::Piece::State::shown) continue;
+    piece.key = Key();
+    keep_shown_values(piece, 0);
+    page.values.push_back(encode(piece));
+  }
+  return page;
+}
+
+Result<crdt::Mutation> add_items_of_piece(crdt::Replica& data, const Request& request, const Dot& dot,
+                                          crdt::Hlc stamp) {
+  if (request.args.empty()) return crdt::Mutation{};
+  auto piece = decode_piece(request.args.front());
+  const auto is_too_late = [](const crdt::PieceItem& item) { return item.until_ms > kExpiryMsMax; };
+  if (!piece || (piece->kind != crdt::Piece::Kind::map && piece->kind != crdt::Piece::Kind::stream) ||
+      std::ranges::any_of(piece->items, is_too_late))
+    return {Errc::invalid, "found other bytes, expected a piece of a hash or a stream"};
+  piece->key = request.key;
+  keep_shown_values(*piece, stamp.value);
+  return crdt::put_back(data, {.piece = std::move(*piece)}, dot, stamp);
+}
 
 Result<Response> dump_page(const NodeState& node, Partition& partition, const Request& request) {
   const auto query = dump_query_of(request);

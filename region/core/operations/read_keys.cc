@@ -11,6 +11,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
+#include "region/request/request_backup.h"
 #include "region/request/request_own_keys.h"
 
 namespace atolldb::region {
@@ -266,6 +267,9 @@ Response read_type(crdt::Replica& data, const Request& request) {
   const crdt::Type type = data.type(request.key);
   response.found = type != crdt::Type::none;
   if (response.found) response.value = name_of(type);
+  if ((type == crdt::Type::map || type == crdt::Type::stream) && !request.args.empty() &&
+      request.args.front() == kCopiedInPieces)
+    response.value = kCopiedInPieces;
   const uint64_t until_ms = response.found ? crdt::life_of(data, request.key).until_ms : crdt::kNever;
   if (until_ms == crdt::kNever) return response;
   response.number = static_cast<int64_t>(until_ms - data.time());

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "region/request/request_backup.h"
 #include "region/resp/commands/item_pages.h"
 #include "region/resp/dispatch/commands.h"
 
@@ -17,7 +18,8 @@ struct CopiedType {
 constexpr CopiedType kCopiedTypes[] = {{"set", Op::smembers, Op::sadd},
                                        {"map", Op::hgetall, Op::hset},
                                        {"zset", Op::zscan, Op::zadd},
-                                       {"list", Op::lrange, Op::rpush}};
+                                       {"list", Op::lrange, Op::rpush},
+                                       {region::kCopiedInPieces, Op::pieces, Op::add_piece}};
 
 struct Copying {
   uint8_t database = 0;  // of the destination
@@ -60,6 +62,16 @@ Copying options_of_copy(const Conversation& c) {
 
 Request request_on(Op op, KeyView key) { return {.op = op, .key = Key(key)}; }
 
+// A hash without field TTLs is written with `hset`, which the coordinator of any version knows.
+Request request_to_copy(Op add, KeyView destination, std::vector<Bytes>&& page) {
+  Request request{.op = add, .args = std::move(page)};
+  if (add == Op::add_piece && request.args.size() == 1)
+    if (auto piece = region::decode_piece(request.args.front()))
+      request = region::request_to_add(std::move(*piece));
+  request.key = Key(destination);
+  return request;
+}
+
 region::Expiry expiry_of(const Response& type) {
   if (type.values.empty()) return {};
   return {region::Expiry::Kind::at, static_cast<uint64_t>(parse_number(type.values.front()).value_or(1))};
@@ -75,6 +87,7 @@ Routine copy_key(Conversation& c, const Copying how) {
   c.names_databases = true;
   const KeyView source(c.words[1], c.database), destination(c.words[how.name_at], how.database);
   std::vector<Request> requests{request_on(Op::type, source), request_on(Op::type, destination)};
+  requests.front().args.emplace_back(region::kCopiedInPieces);
   const std::vector<Response> types = co_await c.ask_all(std::exchange(requests, {}));
   if (c.any_failed(types)) co_return;
   if (!types[0].found && how.renames && how.database == c.database)
@@ -97,8 +110,7 @@ Routine copy_key(Conversation& c, const Copying how) {
       if (std::exchange(must_delete, false))
         if (const Response gone = co_await c.ask(request_on(Op::del, destination)); c.failed(gone)) co_return;
       if (page.values.empty()) continue;
-      Request add = request_on(type->add, destination);
-      add.args = std::move(page.values);
+      Request add = request_to_copy(type->add, destination, std::move(page.values));
       if (const Response added = co_await c.ask(std::move(add)); c.failed(added)) co_return;
     }
   }

@@ -7,12 +7,12 @@ namespace atolldb::resp {
 
 class ItemPages {
  public:
-  // `read` is `smembers`, `hgetall`, `zscan`, `zrange` or `lrange`.
+  // `read` is `smembers`, `hgetall`, `zscan`, `zrange`, `lrange` or `pieces`.
   ItemPages(const Conversation& c, Op read, KeyView key) : next_{.op = read, .key = Key(key)} {
     if (is_range()) next_.args = {"0", "-1"};
     if (read == Op::zrange)
       next_.args.insert(next_.args.begin(), region::kByRank);
-    else if (c.is_in_group)
+    else if (c.is_in_group && read != Op::pieces)
       region::arg::PageSize::set(next_, kElementsAtOnceOnDraft);
   }
 

@@ -12,8 +12,7 @@ struct NotOffered {
 };
 
 constexpr NotOffered kNotOffered[] = {
-    {"dump restore restore-asking migrate ",
-     "these commands are not implemented; COPY copies a key, also to another database"},
+    {"restore-asking migrate ", "a node does not connect to other servers; use DUMP and RESTORE"},
     {"swapdb ", "a key's database decides which nodes store it, so a swap would have to move every key"},
     {"monitor ", "no node sees all commands; atoll hot shows which keys are used most"},
     {"fcall fcall_ro function ", "Redis functions are not implemented; use EVAL instead"},

@@ -15,6 +15,7 @@ std::span<const Command> server_commands();
 std::span<const Command> memory_commands();
 std::span<const Command> key_commands();
 std::span<const Command> copy_commands();
+std::span<const Command> dump_commands();
 std::span<const Command> sort_commands();
 std::span<const Command> list_commands();
 std::span<const Command> stream_commands();
@@ -41,6 +42,6 @@ inline constexpr std::array kCommandGroups{
     hash_commands,       zset_commands,   zset_combining_commands, list_commands,
     blocking_commands,   stream_commands, transaction_commands,    script_commands,
     acl_commands,        atoll_commands,  pubsub_commands,         copy_commands,
-    sort_commands};
+    dump_commands,       sort_commands};
 
 }  // namespace atolldb::resp

@@ -53,6 +53,18 @@ Status check_ordered_types(const Cluster& cluster, const Key& key) {
   return {response.code, "cannot write the sorted set or list " + key_text(key) + ": " + response.message};
 }
 
+// A node that does not know the operation says that it is invalid.
+Status check_newer_types(const Cluster& cluster, const Key& key) {
+  const region::Response response =
+      cluster.client().call({.op = region::Op::add_piece,
+                             .key = key,
+                             .deadline_ms = std::min(cluster.retry_limit_ms(), kTypeProbeMsMax)});
+  if (response.outcome == region::Outcome::done || is_forbidden(response)) return ok();
+  return {response.code,
+          "cannot write " + key_text(key) +
+              ", which needs nodes that support streams and TTLs of fields: " + response.message};
+}
+
 // Long members come with the same format as long keys, so the probe's key is padded if it is short.
 Status check_long_names(const Cluster& cluster, const Key& key) {
   Bytes padded = key.bytes();
@@ -107,11 +119,12 @@ bool Survey::add(const Line& line) {
   };
   if (!long_name_key && (is_long(piece.key) || std::ranges::any_of(piece.items, has_long_name)))
     long_name_key = piece.key;
+  if (!newer_key && (piece.kind == crdt::Piece::Kind::stream || has_field_ttls(piece))) newer_key = piece.key;
   if (!is_first) return false;
   if (!ordered_key && piece.kind >= crdt::Piece::Kind::zset) ordered_key = piece.key;
   if (keys() == 1) common_prefix = piece.key.bytes();
   common_prefix.erase(std::ranges::mismatch(common_prefix, piece.key.bytes()).in1, common_prefix.end());
-  if (has_expired(piece, now_ms_)) ++expired;
+  if (has_expired(piece, now_ms_) && !(line.more && has_field_ttls(piece))) ++expired;
   witnesses.add(piece.key);
   return true;
 }
@@ -128,6 +141,8 @@ Status check_write_rights(const Cluster& cluster, const Survey& survey, const So
     if (Status stored = check_long_names(cluster, *survey.long_name_key); !stored) return stored;
   const auto may = may_write_prefix(cluster, survey.common_prefix);
   if (!may) return may.error();
+  if (survey.newer_key)
+    if (Status stored = check_newer_types(cluster, *survey.newer_key); !stored) return stored;
   if (survey.ordered_key)
     if (Status stored = check_ordered_types(cluster, *survey.ordered_key); !stored) return stored;
   if (*may) return ok();

@@ -32,6 +32,7 @@ class Survey {
   uint64_t hidden = 0, lost = 0;     // The lines that cannot be written back.
   std::optional<Key> ordered_key;    // The first sorted set or list.
   std::optional<Key> long_name_key;  // The first key that is long, or has a long member or field name.
+  std::optional<Key> newer_key;      // The first stream, or hash with TTLs of fields.
   Bytes common_prefix;
   Witnesses witnesses;
 

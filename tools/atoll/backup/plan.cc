@@ -21,7 +21,7 @@ uint64_t chained_hash(uint64_t before, uint64_t number, BytesView bytes) {
 // Siblings are summed, because a restore may order the siblings of a counter differently.
 uint64_t hash_of_item(const crdt::PieceItem& item, uint64_t of_name, uint64_t now_ms) {
   if (item.values.empty()) return of_name;
-  const uint64_t of_winner = chained_hash(of_name, 0, item.values.front().value);
+  const uint64_t of_winner = chained_hash(of_name, item.until_ms, item.values.front().value);
   uint64_t sum = of_winner;
   for (auto sibling = item.values.begin() + 1; sibling != item.values.end(); ++sibling)
     if (!is_past(sibling->until_ms, now_ms))
@@ -30,7 +30,10 @@ uint64_t hash_of_item(const crdt::PieceItem& item, uint64_t of_name, uint64_t no
 }
 
 bool has_expired(const crdt::Piece& piece, uint64_t now_ms) {
-  if (!is_past(piece.until_ms, now_ms)) return false;
+  if (!is_past(piece.until_ms, now_ms))
+    return !piece.items.empty() && std::ranges::all_of(piece.items, [now_ms](const crdt::PieceItem& item) {
+      return is_past(item.until_ms, now_ms);
+    });
   if (piece.kind != crdt::Piece::Kind::string) return true;
   const std::vector<crdt::PieceValue>& values = piece.items.front().values;
   return std::all_of(values.begin() + 1, values.end(),
@@ -44,8 +47,10 @@ std::optional<Plan::Content> Plan::sum_up(const Line& line) {
     if (!current_) list_index_ = 0;
     if (!current_)
       current_ = Content{chained_hash(0, piece.until_ms << 8 | static_cast<uint8_t>(piece.kind), {}), false,
-                         piece.until_ms != 0, has_expired(piece, now_ms_) ? State::expired : State::missing};
+                         piece.until_ms != 0, State::expired};
+    if (!has_expired(piece, now_ms_)) current_->state = State::missing;
     for (const crdt::PieceItem& item : piece.items) {
+      if (is_past(item.until_ms, now_ms_)) continue;
       // A list that was built again has other positions, and must not get its items a second time.
       const uint64_t of_name = piece.kind == crdt::Piece::Kind::list ? chained_hash(0, list_index_++, {})
                                                                      : chained_hash(0, 0, item.name);

@@ -21,10 +21,13 @@ constexpr uint64_t kExpiryMarginMs = 60'000;
 }  // namespace
 
 struct ItemHashes {
-  uint64_t name = 0, content = 0;
+  uint64_t name = 0, content = 0, until_ms = 0;
+  bool is_found = false;
 
   explicit ItemHashes(const crdt::PieceItem& item)
-      : name(crdt::hash_of({}, item.name).low), content(hash_of_item(item, name, 0)) {}
+      : name(crdt::hash_of({}, item.name).low),
+        content(hash_of_item(item, name, 0)),
+        until_ms(item.until_ms) {}
 };
 
 // Holds one key of the backup, and what has been read back so far. A key without items must be absent.
@@ -39,7 +42,6 @@ struct ReadBack::Check {
   size_t bytes = 0;
 
   bool exists = false, has_other_type = false, has_other_content = false, has_wrong_counter = false;
-  size_t items_found = 0;
 
   void note_expiry(uint64_t at_ms) {
     first_expiry_ms = std::min(first_expiry_ms, at_ms == 0 ? UINT64_MAX : at_ms);
@@ -62,7 +64,7 @@ struct ReadBack::Check {
       const ItemHashes hashes(item);
       const auto saved = std::ranges::lower_bound(items, hashes.name, {}, &ItemHashes::name);
       const bool is_saved = saved != items.end() && saved->name == hashes.name;
-      items_found += is_saved ? 1 : 0;
+      if (is_saved) saved->is_found = true;
       has_other_content = has_other_content || !is_saved || saved->content != hashes.content;
       if (item.context.empty() || has_other_type) continue;
       const auto number = numbers.find(hashes.name);
@@ -71,14 +73,22 @@ struct ReadBack::Check {
     }
   }
 
-  bool is_equal() const { return !has_other_content && !has_wrong_counter && items_found == items.size(); }
+  bool has_all_items(uint64_t expired_by_ms) const {
+    return std::ranges::all_of(items, [expired_by_ms](const ItemHashes& item) {
+      return item.is_found || (item.until_ms != 0 && item.until_ms <= expired_by_ms);
+    });
+  }
+
+  bool is_equal(uint64_t expired_by_ms) const {
+    return !has_other_content && !has_wrong_counter && has_all_items(expired_by_ms);
+  }
 
   bool fails_duty(uint64_t expired_by_ms) const {
     if (items.empty()) return exists;
     if (has_wrong_counter && first_expiry_ms > expired_by_ms) return true;
     if (duty == Duty::nothing || last_expiry_ms <= expired_by_ms) return false;
-    if (duty == Duty::content && first_expiry_ms > expired_by_ms) return !is_equal();
-    return !has_other_type && items_found < items.size();
+    if (duty == Duty::content && first_expiry_ms > expired_by_ms) return !is_equal(expired_by_ms);
+    return !has_other_type && !has_all_items(expired_by_ms);
   }
 };
 
@@ -137,7 +147,7 @@ void ReadBack::expect(const crdt::Piece& piece, Duty duty) {
   }
   for (const crdt::PieceItem& item : piece.items) {
     next_->items.emplace_back(item);
-    if (sums_time_ms_ && duty != Duty::content && piece.kind != crdt::Piece::Kind::list)
+    if (sums_time_ms_ && duty != Duty::content && piece.kind < crdt::Piece::Kind::list)
       next_->note_number(item, *sums_time_ms_);
     next_->bytes += item.name.size() + value_bytes(item);
     for (size_t i = 1; i < item.values.size() && piece.kind == crdt::Piece::Kind::string; ++i)
@@ -196,11 +206,12 @@ Status ReadBack::judge(const Check& check) {
   --keys_;
   items_ -= check.items.size();
   bytes_ -= check.bytes;
-  if (check.fails_duty(wall_now_ms() + nodes_ahead_ms_ + kExpiryMarginMs)) {
+  const uint64_t expired_by_ms = wall_now_ms() + nodes_ahead_ms_ + kExpiryMarginMs;
+  if (check.fails_duty(expired_by_ms)) {
     note_failed(check.key);
     return failed_.add_key(check.key);
   }
-  if (check.is_equal()) {
+  if (check.is_equal(check.exists ? expired_by_ms : 0)) {
     ++counts_.equal;
   } else if (!check.exists) {
     ++counts_.expired;

@@ -21,7 +21,7 @@ constexpr std::array kSupportNames = {"not offered", "in part", "tools only", "o
 // Replicas, monitoring tools, operators and the import itself send these commands, and applications rarely
 // do.
 constexpr BytesView kToolCommands =
-    " acl bgrewriteaof bgsave client|kill client|list client|tracking cluster commandlog config debug dump "
+    " acl bgrewriteaof bgsave client|kill client|list client|tracking cluster commandlog config debug "
     "failover lastsave latency memory module monitor psync replconf replicaof role save shutdown slaveof "
     "slowlog "
     "sync ";

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <memory>
 
+#include "region/rdb/rdb_file.h"
 #include "tools/atoll/backup/backup_command.h"
 #include "tools/atoll/backup/run_import.h"
 #include "tools/atoll/import/imports.h"
-#include "tools/atoll/import/rdb/rdb_file.h"
 
 namespace atolldb::tools {
 namespace {
@@ -19,10 +19,10 @@ Status import_file(const backup::Arguments& arguments, const migration::ImportOp
   Bytes head;
   if (Status read = file->read(0, std::min(file->size(), kSniffedBytes), head); !read)
     return backup::unwritten(read.error());
-  if (const auto mistake = migration::mistaken_for_rdb(head))
+  if (const auto mistake = rdb::mistaken_for_rdb(head))
     return backup::unwritten({Errc::invalid, file->name() + ": " + *mistake});
   // An RDB file whose beginning is lost must not pass for JSON lines without keys.
-  if (migration::begins_as_rdb(head) || (arguments.path.ends_with(".rdb") && head.find('{') == Bytes::npos))
+  if (rdb::begins_as_rdb(head) || (arguments.path.ends_with(".rdb") && head.find('{') == Bytes::npos))
     return migration::run_rdb_import(arguments, options, *file);
   return backup::run_import(arguments, *file);
 }
@@ -82,7 +82,7 @@ void register_import(CLI::App& app, Globals& globals) {
           "A file, - for standard input, or redis://[[USER]:PASSWORD@]HOST[:PORT]; rediss:// uses TLS")
       ->required();
   command.app.add_flag("--skip-unsupported", options->skips_unsupported,
-                       "Leave out what Atoll cannot hold, such as streams, instead of writing nothing");
+                       "Leave out what Atoll cannot hold, such as functions, instead of writing nothing");
   command.check_with(
       [&path = command.arguments().path, for_servers = add_server_options(command.app, *options)] {
         for (const CLI::Option* option : for_servers)

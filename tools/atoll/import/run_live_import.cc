@@ -5,12 +5,12 @@
 #include <utility>
 
 #include "crdt/base/edited_line.h"
+#include "region/rdb/payload_reader.h"
+#include "region/rdb/repeats.h"
 #include "tools/atoll/backup/run_import.h"
 #include "tools/atoll/import/follow/census.h"
 #include "tools/atoll/import/follow/follower.h"
 #include "tools/atoll/import/imports.h"
-#include "tools/atoll/import/rdb/repeats.h"
-#include "tools/atoll/import/rdb/value.h"
 #include "tools/atoll/import/source/listener.h"
 #include "topology/wording.h"
 
@@ -145,11 +145,11 @@ class LiveImport {
                                         [&](uint64_t database, Names found) {
                                           for (const Bytes& name : found)
                                             if (missing++ < kMissingShown)
-                                              names += "\n  " + Entry{database, name}.text();
+                                              names += "\n  " + rdb::Entry{database, name}.text();
                                           return ok();
                                         },
                                     .unfit =
-                                        [this](const Entry& entry, const Unfit& unfit) {
+                                        [this](const rdb::Entry& entry, const rdb::Unfit& unfit) {
                                           return options_.skips_unsupported ? ok()
                                                                             : appeared_unfit(entry, unfit);
                                         },
@@ -183,11 +183,11 @@ class LiveImport {
     const auto all = source_.count_keys();
     if (!all) return all.error();
     backup::Meter meter("checking", 0, is_checked_ ? backup::Meter::Shown::no : backup::Meter::Shown::yes);
-    Repeats repeats;
+    rdb::Repeats repeats;
     uint64_t keys = 0;
     lasting_keys_ = 0;
     Status walked = source_.scan([&](uint64_t database, Names names) {
-      return source_.fetch(database, names, [&](size_t, const Entry& entry, BytesView payload) {
+      return source_.fetch(database, names, [&](size_t, const rdb::Entry& entry, BytesView payload) {
         if (payload.empty() || repeats.add(database, entry.name)) return ok();
         lasting_keys_ += is_about_to_expire(entry.until_ms) ? 0 : 1;
         meter.count_key();
@@ -201,12 +201,13 @@ class LiveImport {
     return walked;
   }
 
-  Status visit_key(const Entry& entry, BytesView payload, const backup::LineVisitor& visit) {
-    const auto unfit = read_dump(payload, entry, limits_of(cluster_), [&](crdt::Piece&& piece, bool more) {
-      return visit({std::move(piece), more});
-    });
+  Status visit_key(const rdb::Entry& entry, BytesView payload, const backup::LineVisitor& visit) {
+    const auto unfit =
+        rdb::read_dump(payload, entry, limits_of(cluster_), [&](crdt::Piece&& piece, bool more) {
+          return visit({std::move(piece), more});
+        });
     if (!unfit) return unfit.error();
-    const std::optional<Unfit>& reason = *unfit;
+    const std::optional<rdb::Unfit>& reason = *unfit;
     if (!reason) return ok();
     if (!is_checked_) findings_.add(&entry, *reason);
     return is_checked_ && !options_.skips_unsupported ? appeared_unfit(entry, *reason) : ok();
@@ -217,7 +218,7 @@ class LiveImport {
     checked_lasting_keys_ = lasting_keys_;
     const uint64_t libraries = source_.servers().front().info().number("number_of_libraries");
     for (uint64_t i = 0; i < libraries && source_.selection().is_everything(); ++i)
-      findings_.add(nullptr, {Obstacle::functions});
+      findings_.add(nullptr, {rdb::Obstacle::functions});
     if (Status judged = findings_.judge(arguments_, source_.name(), options_.skips_unsupported); !judged)
       return judged.error();
     return findings_.keys();

@@ -3,10 +3,10 @@
 #include <set>
 #include <utility>
 
+#include "region/rdb/rdb_file.h"
 #include "tools/atoll/backup/run_import.h"
 #include "tools/atoll/import/follow/copier.h"
 #include "tools/atoll/import/imports.h"
-#include "tools/atoll/import/rdb/rdb_file.h"
 #include "tools/atoll/import/source/findings.h"
 
 namespace atolldb::tools::migration {
@@ -31,12 +31,12 @@ class RdbImport {
   }
 
  private:
-  Input open() const {
+  rdb::Input open() const {
     return {file_.size(),
             [this](uint64_t offset, size_t bytes, Bytes& out) { return file_.read(offset, bytes, out); }};
   }
 
-  bool selects(const Entry& entry) const {
+  bool selects(const rdb::Entry& entry) const {
     const backup::Selection& selection = arguments_.selection;
     return entry.name.starts_with(selection.prefix) &&
            (!selection.database || *selection.database == entry.database);
@@ -60,52 +60,53 @@ class RdbImport {
     return findings.judge(arguments_, file_.name(), options_.skips_unsupported);
   }
 
-  Result<RdbFacts> find(Findings& findings) {
-    Input in = open();
+  Result<rdb::RdbFacts> find(Findings& findings) {
+    rdb::Input in = open();
     backup::Meter meter("checking");
     uint64_t key_offset = 0;
     bool has_pieces = false;
-    const RdbVisitor visitor{.wants =
-                                 [&](const Entry& entry) {
-                                   key_offset = in.offset();
-                                   has_pieces = false;
-                                   meter.count_key();
-                                   meter.advance(key_offset, file_.size());
-                                   return selects(entry);
-                                 },
-                             .piece =
-                                 [&](crdt::Piece&&, bool) {
-                                   has_pieces = true;
-                                   return ok();
-                                 },
-                             .unfit =
-                                 [&](const Entry* entry, const Unfit& unfit) {
-                                   if (entry != nullptr || arguments_.selection.is_everything())
-                                     findings.add(entry, unfit);
-                                   if (entry != nullptr && has_pieces) partly_fit_.insert(key_offset);
-                                 }};
-    auto facts = walk_rdb(in, limits_, visitor);
+    const rdb::RdbVisitor visitor{.wants =
+                                      [&](const rdb::Entry& entry) {
+                                        key_offset = in.offset();
+                                        has_pieces = false;
+                                        meter.count_key();
+                                        meter.advance(key_offset, file_.size());
+                                        return selects(entry);
+                                      },
+                                  .piece =
+                                      [&](crdt::Piece&&, bool) {
+                                        has_pieces = true;
+                                        return ok();
+                                      },
+                                  .unfit =
+                                      [&](const rdb::Entry* entry, const rdb::Unfit& unfit) {
+                                        if (entry != nullptr || arguments_.selection.is_everything())
+                                          findings.add(entry, unfit);
+                                        if (entry != nullptr && has_pieces) partly_fit_.insert(key_offset);
+                                      }};
+    auto facts = rdb::walk_rdb(in, limits_, visitor);
     if (facts) meter.finish();
     return facts;
   }
 
   Status walk_lines(const backup::LineVisitor& visit) const {
-    Input in = open();
-    const RdbVisitor visitor{
-        .wants = [&](const Entry& entry) { return selects(entry) && !partly_fit_.contains(in.offset()); },
+    rdb::Input in = open();
+    const rdb::RdbVisitor visitor{
+        .wants =
+            [&](const rdb::Entry& entry) { return selects(entry) && !partly_fit_.contains(in.offset()); },
         .piece =
             [&](crdt::Piece&& piece, bool more) {
               return visit({std::move(piece), more});
             },
-        .unfit = [](const Entry*, const Unfit&) {}};
-    const auto facts = walk_rdb(in, limits_, visitor);
+        .unfit = [](const rdb::Entry*, const rdb::Unfit&) {}};
+    const auto facts = rdb::walk_rdb(in, limits_, visitor);
     return facts ? ok() : facts.error();
   }
 
   const backup::Arguments& arguments_;
   const ImportOptions& options_;
   const backup::File& file_;
-  Limits limits_{wall_now_ms()};  // The time stays the same, so that every walk yields the same lines.
+  rdb::Limits limits_{wall_now_ms()};  // The time stays the same, so that every walk yields the same lines.
   // The offsets of large keys whose first pieces Atoll could hold. Such a key is skipped whole.
   std::set<uint64_t> partly_fit_;
   uint64_t skipped_ = 0;

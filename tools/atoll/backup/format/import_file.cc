@@ -2,12 +2,14 @@
 
 #include <algorithm>
 #include <iterator>
+#include <map>
 #include <optional>
 #include <utility>
 
 #include "crdt/base/edited_line.h"
 #include "crdt/base/score.h"
 #include "crdt/encoding/sizes.h"
+#include "crdt/types/streams/stream_items.h"
 #include "region/request/request_own_keys.h"
 #include "tools/atoll/backup/format/line_parser.h"
 
@@ -118,6 +120,8 @@ std::optional<std::string> drop_repeats(crdt::Piece& piece) {
   std::vector<crdt::PieceItem>& items = piece.items;
   std::ranges::sort(items, {}, &crdt::PieceItem::name);
   const auto twice = std::ranges::adjacent_find(items, {}, &crdt::PieceItem::name);
+  if (twice != items.end() && piece.kind == crdt::Piece::Kind::stream)
+    return R"(found two records of one id, lane, group or consumer in "stream", expected one)";
   if (twice != items.end() && piece.kind != crdt::Piece::Kind::set)
     return (piece.kind == crdt::Piece::Kind::map ? "found the field \"" : "found the member \"") +
            printable_name(twice->name) + "\" twice, expected it once";
@@ -125,11 +129,18 @@ std::optional<std::string> drop_repeats(crdt::Piece& piece) {
   return std::nullopt;
 }
 
+std::optional<std::string> mistake_in_expiry(uint64_t until_ms) {
+  if (until_ms == 0 || until_ms >= kExpiryMsMin) return std::nullopt;
+  return "found " + std::to_string(until_ms) +
+         R"( for "expires_ms", expected a time in milliseconds since 1970, such as 1798300000000)";
+}
+
 // Drops repeated members, contexts and positions. Returns the mistake in the piece, if it has one.
 std::optional<std::string> tidy_items(crdt::Piece& piece) {
   const bool is_list = piece.kind == crdt::Piece::Kind::list;
   if (auto mistake = is_list ? std::nullopt : drop_repeats(piece)) return mistake;
   for (crdt::PieceItem& item : piece.items) {
+    if (auto mistake = mistake_in_expiry(item.until_ms)) return mistake;
     item.context.clear();
     if (is_list) item.name.clear();
     if (piece.kind == crdt::Piece::Kind::zset)
@@ -141,7 +152,7 @@ std::optional<std::string> tidy_items(crdt::Piece& piece) {
              std::to_string(crdt::kSiblingsBytesMax) + " bytes";
     const auto expires = [](const crdt::PieceValue& value) { return value.until_ms != 0; };
     if (piece.kind != crdt::Piece::Kind::string && std::ranges::any_of(item.values, expires))
-      return R"(found "expires_ms" in a field, member or item, expected it beside "key": only keys have TTLs)";
+      return R"(found "expires_ms" in a sibling, expected it beside "key" or "field")";
   }
   return std::nullopt;
 }
@@ -156,12 +167,11 @@ class KeyLines {
     if (region::is_own(piece.key)) return "found the key " + key_text(piece.key) + ", but " + region::kWhyOwn;
     if (continues_ && piece.key != key_) return "found another key, expected " + continuation();
     if (!continues_) has_content_ = false;
+    if (!continues_) lanes_.clear();
     key_ = piece.key;
     continues_ = line.more;
     if (!line.is_shown()) return std::nullopt;
-    if (piece.until_ms != 0 && piece.until_ms < kExpiryMsMin)
-      return "found " + std::to_string(piece.until_ms) +
-             R"( for "expires_ms", expected a time in milliseconds since 1970, such as 1798300000000)";
+    if (auto mistake = mistake_in_expiry(piece.until_ms)) return mistake;
     if (!std::exchange(has_content_, true)) {
       kind_ = piece.kind;
       until_ms_ = piece.until_ms;
@@ -171,6 +181,7 @@ class KeyLines {
       return R"(found another "expires_ms" than in the key's first line, expected the same)";
     }
     piece.until_ms = until_ms_;
+    if (kind_ == crdt::Piece::Kind::stream) add_missing_tops(line);
     return tidy_items(piece);
   }
   bool continues() const { return continues_; }
@@ -179,6 +190,30 @@ class KeyLines {
   }
 
  private:
+  struct LaneSoFar {
+    crdt::streams::Top top;
+    bool has_own_top = false;
+  };
+
+  // A file may list only the entries of a stream. Each lane then gets its top in the key's last line.
+  void add_missing_tops(Line& line) {
+    namespace streams = crdt::streams;
+    for (const crdt::PieceItem& item : line.piece.items) {
+      const auto record =
+          streams::decode_item(item.name, item.values.front().value).value_or(streams::Group());
+      if (const auto* top = std::get_if<streams::Top>(&record)) lanes_[top->lane].has_own_top = true;
+      if (const auto* entry = std::get_if<streams::Entry>(&record)) {
+        streams::Top& top = lanes_[entry->lane].top;
+        top = {.lane = entry->lane, .last = std::max(top.last, entry->id), .added = top.added + 1};
+      }
+    }
+    if (line.more) return;
+    if (lanes_.empty()) lanes_.try_emplace(streams::kImportedLane);
+    for (const auto& [number, lane] : lanes_)
+      if (!lane.has_own_top) line.piece.items.push_back(streams::piece_item(lane.top));
+  }
+
+  std::map<crdt::streams::Lane, LaneSoFar> lanes_;
   Key key_;
   bool continues_ = false, has_content_ = false;
   crdt::Piece::Kind kind_{};

@@ -8,6 +8,7 @@
 #include "crdt/base/printable.h"
 #include "crdt/base/score.h"
 #include "crdt/rows/row_key.h"
+#include "tools/atoll/backup/format/stream_json.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -60,16 +61,6 @@ void append_text(std::string& out, std::string_view text) {
     text.remove_prefix(plain + 1);
   }
   out += '"';
-}
-
-void append_bytes(std::string& out, BytesView bytes) {
-  const size_t plain = plain_length(bytes);
-  if (plain == bytes.size())
-    (out += '"').append(bytes) += '"';
-  else if (is_readable_text(bytes.substr(plain)))
-    append_text(out, bytes);
-  else
-    out.append(R"({"base64":")").append(base64(bytes)).append("\"}");
 }
 
 void append_number(std::string& out, uint64_t number) {
@@ -134,9 +125,19 @@ void put_values(JsonObject& object, const crdt::PieceItem& item, Piece::Kind kin
   });
 }
 
+void put_item(JsonObject& object, const crdt::PieceItem& item, Piece::Kind kind, LineForm form) {
+  if (kind != Piece::Kind::list)
+    object.bytes(kind == Piece::Kind::map ? "field" : "member", item.name);
+  else if (form == LineForm::backup && !item.name.empty())
+    put_position(object, item.name);
+  put_values(object, item, kind, form);
+  if (item.until_ms != 0) object.number("expires_ms", item.until_ms);
+}
+
 const char* content_name(Piece::Kind kind) {
   if (kind == Piece::Kind::set) return "members";
   if (kind == Piece::Kind::map) return "fields";
+  if (kind == Piece::Kind::stream) return "stream";
   return kind == Piece::Kind::zset ? "scores" : "items";
 }
 
@@ -145,18 +146,24 @@ void put_content(JsonObject& object, const Piece& piece, LineForm form) {
   if (piece.kind == Piece::Kind::string) return put_values(object, piece.items.front(), piece.kind, form);
   std::string& out = object.open(content_name(piece.kind));
   append_array(out, piece.items.begin(), piece.items.end(), [&](const crdt::PieceItem& item) {
-    if (piece.kind == Piece::Kind::set) return append_bytes(out, item.name);
+    if (piece.kind == Piece::Kind::set) return append_json_bytes(out, item.name);
     JsonObject one(out);
-    if (piece.kind != Piece::Kind::list)
-      one.bytes(piece.kind == Piece::Kind::map ? "field" : "member", item.name);
-    else if (form == LineForm::backup && !item.name.empty())
-      put_position(one, item.name);
-    put_values(one, item, piece.kind, form);
+    piece.kind == Piece::Kind::stream ? put_stream_record(one, item) : put_item(one, item, piece.kind, form);
     one.close();
   });
 }
 
 }  // namespace
+
+void append_json_bytes(std::string& out, BytesView bytes) {
+  const size_t plain = plain_length(bytes);
+  if (plain == bytes.size())
+    (out += '"').append(bytes) += '"';
+  else if (is_readable_text(bytes.substr(plain)))
+    append_text(out, bytes);
+  else
+    out.append(R"({"base64":")").append(base64(bytes)).append("\"}");
+}
 
 std::string& JsonObject::open(std::string_view name) {
   if (!empty_) out_ += ',';
@@ -185,7 +192,7 @@ JsonObject& JsonObject::text(std::string_view name, std::string_view value) {
 }
 
 JsonObject& JsonObject::bytes(std::string_view name, BytesView value) {
-  append_bytes(open(name), value);
+  append_json_bytes(open(name), value);
   return *this;
 }
 

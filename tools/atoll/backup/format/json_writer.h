@@ -31,6 +31,9 @@ class JsonObject {
   bool empty_ = true;
 };
 
+// Appends what JsonObject::bytes() writes as the value.
+void append_json_bytes(std::string& out, BytesView bytes);
+
 // An export leaves out the hash, the contexts and the positions of a list's items, which only mean something
 // in the cluster that made them.
 enum class LineForm : uint8_t { backup, exported };

@@ -12,6 +12,7 @@
 #include "crdt/encoding/sizes.h"
 #include "crdt/rows/row_key.h"
 #include "region/request/request.h"
+#include "tools/atoll/backup/format/stream_json.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -25,6 +26,7 @@ enum class Name : uint8_t {
   fields,
   scores,
   items,
+  stream,
   database,
   expires_ms,
   field,
@@ -41,9 +43,9 @@ enum class Name : uint8_t {
   base64,
 };
 constexpr auto kNames = std::to_array<std::string_view>(
-    {"key",        "value", "members", "fields", "scores",   "items", "database",
-     "expires_ms", "field", "member",  "score",  "position", "stamp", "siblings",
-     "context",    "more",  "state",   "hash",   "deleted",  "base64"});
+    {"key",      "value",      "members", "fields", "scores", "items",    "stream",
+     "database", "expires_ms", "field",   "member", "score",  "position", "stamp",
+     "siblings", "context",    "more",    "state",  "hash",   "deleted",  "base64"});
 
 template <typename... Names>
 constexpr uint32_t bits(Names... names) {
@@ -52,12 +54,12 @@ constexpr uint32_t bits(Names... names) {
 
 constexpr uint32_t kOfString = bits(Name::value, Name::stamp, Name::siblings, Name::context);
 constexpr uint32_t kOfContent =
-    bits(Name::value, Name::members, Name::fields, Name::scores, Name::items, Name::deleted);
+    bits(Name::value, Name::members, Name::fields, Name::scores, Name::items, Name::stream, Name::deleted);
 constexpr uint32_t kOfHead = bits(Name::hash, Name::key, Name::database, Name::deleted);
 
 // The arrays and objects of a line. An `entry` is a field of a hash, a member of a sorted set or an item of a
 // list. An `entry_map` is the short form of fields and scores, such as {"name":"Ada"}.
-enum class Within : uint8_t { line, members, entries, entry_map, entry, siblings, sibling, base64 };
+enum class Within : uint8_t { line, members, entries, entry_map, entry, siblings, sibling, base64, stream };
 
 // How the entries of a collection are written.
 struct EntryForm {
@@ -72,19 +74,6 @@ constexpr std::array kEntryForms{EntryForm{Name::fields, Piece::Kind::map, Name:
                                            R"(an object such as {"member":"a","score":1.5})"},
                                  EntryForm{Name::items, Piece::Kind::list, Name::position, Name::value,
                                            R"(an object such as {"value":"1"})"}};
-
-// Returns the 16 bytes that 32 hexadecimal digits stand for.
-std::optional<Bytes> position_of(std::string_view digits) {
-  if (digits.size() != 2 * sizeof(crdt::RowId)) return std::nullopt;
-  Bytes out;
-  for (; !digits.empty(); digits.remove_prefix(2)) {
-    uint8_t byte = 0;
-    if (std::from_chars(digits.data(), digits.data() + 2, byte, 16).ptr != digits.data() + 2)
-      return std::nullopt;
-    out += static_cast<char>(byte);
-  }
-  return out;
-}
 
 std::string in_quotes(std::string_view text) {
   const BytesView beginning = utf8_beginning(text, 40);
@@ -149,6 +138,7 @@ class LineBuilder {
   bool binary(nlohmann::json::binary_t&) { return unexpected("binary data"); }
 
   bool start_object(size_t) {
+    if (is_in(Name::stream)) return open_node(JsonNode::Type::object);
     if (depth_ == 0) return enter(Within::line);
     if (top().within == Within::entries) {
       line_.piece.items.emplace_back();
@@ -163,6 +153,8 @@ class LineBuilder {
   }
 
   bool start_array(size_t) {
+    if (is_in(Name::stream)) return open_node(JsonNode::Type::array);
+    if (is_at(Name::stream)) return enter(Within::stream);
     if (is_at(Name::members)) return enter(Within::members);
     if (is_at(Name::fields) || is_at(Name::scores) || is_at(Name::items))
       return enter_entries(Within::entries);
@@ -172,6 +164,10 @@ class LineBuilder {
   }
 
   bool key(std::string& text) {
+    if (!nodes_.empty()) {
+      node_name_ = std::move(text);
+      return true;
+    }
     Level& level = top();
     if (level.within == Within::entry_map) return add_item(std::move(text));
     if (level.within == Within::entry && is_in(Name::items) && level.named == 0 && text == "base64") {
@@ -193,11 +189,13 @@ class LineBuilder {
   }
 
   bool end_array() {
+    if (!nodes_.empty()) return close_node();
     --depth_;
     return true;
   }
 
   bool end_object() {
+    if (!nodes_.empty()) return close_node();
     const Level level = levels_[--depth_];
     if (level.within == Within::line) return finish_line(level) && !head_only_;
     if (level.within == Within::entry)
@@ -245,7 +243,8 @@ class LineBuilder {
     if (within == Within::line)
       return ~bits(Name::field, Name::member, Name::score, Name::position, Name::base64);
     if (within == Within::entry)
-      return bits(form_->name, form_->value, Name::stamp, Name::siblings, Name::context);
+      return bits(form_->name, form_->value, Name::stamp, Name::siblings, Name::context) |
+             (is_in(Name::fields) ? bits(Name::expires_ms) : 0);
     return within == Within::sibling ? bits(value_name(), Name::stamp, Name::expires_ms) : bits(Name::base64);
   }
   bool has_names() {
@@ -274,8 +273,33 @@ class LineBuilder {
     return true;
   }
 
+  // A record of a stream is collected whole, because its names tell its kind.
+  bool open_node(JsonNode::Type type, std::string text = {}) {
+    constexpr size_t kRecordDepthMax = 4;
+    nodes_.push_back({type, std::exchange(node_name_, {}), std::move(text)});
+    return nodes_.size() <= kRecordDepthMax ||
+           fail(R"(found deeply nested values in "stream", expected records)");
+  }
+  bool close_node() {
+    JsonNode node = std::move(nodes_.back());
+    nodes_.pop_back();
+    if (!nodes_.empty()) {
+      nodes_.back().children.push_back(std::move(node));
+      return true;
+    }
+    auto record = parse_stream_record(std::move(node));
+    if (record) line_.piece.items.push_back(std::move(*record));
+    return record || fail(R"(in "stream": )" + record.error().message);
+  }
+  bool take_node(const Scalar& scalar) {
+    const auto other = scalar.type == Scalar::Type::null ? JsonNode::Type::null : JsonNode::Type::flag;
+    return open_node(scalar.is_bytes() ? JsonNode::Type::text : other, std::move(scalar.text)) &&
+           close_node();
+  }
+
   bool take(Scalar::Type type, std::string text) { return take({type, text}); }
   bool take(const Scalar& scalar) {
+    if (is_in(Name::stream)) return take_node(scalar);
     if (wants_bytes()) return scalar.is_bytes() ? take_bytes(scalar.text) : unexpected(scalar.shown());
     if (wants_score()) return take_score(scalar) || unexpected(scalar.shown());
     if (depth_ > 0 && top().within == Within::base64) return take_base64(scalar, decoded_);
@@ -326,7 +350,9 @@ class LineBuilder {
         return true;
       }
       case Name::expires_ms: {
-        uint64_t& until_ms = top().within == Within::sibling ? value().until_ms : line_.piece.until_ms;
+        uint64_t& until_ms = top().within == Within::sibling ? value().until_ms
+                             : top().within == Within::entry ? item().until_ms
+                                                             : line_.piece.until_ms;
         until_ms = expiry_ms_of(scalar.text);
         return until_ms != 0;
       }
@@ -359,12 +385,14 @@ class LineBuilder {
     Piece& piece = line_.piece;
     const uint32_t content = level.given & kOfContent;
     if (content == 0 || (content & (content - 1)) != 0)
-      return fail("found " + (content == 0 ? "no content" : names_text(content)) +
-                  R"(, expected exactly one of "value", "members", "fields", "scores" and "items")");
+      return fail(
+          "found " + (content == 0 ? "no content" : names_text(content)) +
+          R"(, expected exactly one of "value", "members", "fields", "scores", "items" and "stream")");
     if (content != bits(Name::value) && (level.given & kOfString) != 0)
       return fail("found " + names_text(level.given & kOfString) + R"( without "value", expected both)");
     if (content == bits(Name::value)) piece.items.push_back(std::move(string_));
     if (content == bits(Name::members)) piece.kind = Piece::Kind::set;
+    if (content == bits(Name::stream)) piece.kind = Piece::Kind::stream;
     if (content == bits(form_->content)) piece.kind = form_->kind;
     if (piece.items.empty() && !line_.deleted)
       return fail("found empty " + names_text(content) +
@@ -444,6 +472,8 @@ class LineBuilder {
   Line line_;
   crdt::PieceItem string_;
   Bytes decoded_;
+  std::vector<JsonNode> nodes_;  // the open arrays and objects of a stream's record
+  std::string node_name_;
   std::string mistake_;
 };
 

@@ -6,10 +6,10 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/encoding/digest.h"
+#include "region/rdb/payload_reader.h"
 #include "tools/atoll/backup/dump.h"
 #include "tools/atoll/import/follow/copier.h"
 #include "tools/atoll/import/follow/presence.h"
-#include "tools/atoll/import/rdb/value.h"
 
 namespace atolldb::tools::migration {
 namespace {
@@ -19,6 +19,8 @@ constexpr size_t kComparedAtOnce = 500;
 // What clients read from a key. The hash does not depend on how the key is cut into pieces.
 struct Fingerprint {
   uint64_t hash = 0, items = 0, until_ms = 0;
+  // Fields with TTLs are left out of the numbers above. These are their expiry times and hashes.
+  std::vector<std::pair<uint64_t, uint64_t>> expiring;
 
   void add(const crdt::Piece& piece) {
     until_ms = piece.until_ms;
@@ -28,11 +30,28 @@ struct Fingerprint {
       head.assign(1, static_cast<char>(piece.kind));
       append_big_endian(head, is_list ? items : item.name.size());
       if (!is_list) head += item.name;
-      hash += crdt::hash_of(head, item.values.empty() ? BytesView() : item.values.front().value).low;
-      ++items;
+      append_big_endian(head, item.until_ms);
+      const uint64_t of_item =
+          crdt::hash_of(head, item.values.empty() ? BytesView() : item.values.front().value).low;
+      if (item.until_ms != 0) {
+        expiring.emplace_back(item.until_ms, of_item);
+      } else {
+        hash += of_item;
+        ++items;
+      }
     }
   }
-  bool exists() const { return items > 0; }
+  bool exists() const { return items > 0 || !expiring.empty(); }
+
+  // Returns the fingerprint of the items that outlast this time.
+  Fingerprint after(uint64_t time_ms) const {
+    Fingerprint rest{hash, items, until_ms, {}};
+    for (const auto& [field_ms, of_field] : expiring) {
+      rest.hash += field_ms > time_ms ? of_field : 0;
+      rest.items += field_ms > time_ms ? 1 : 0;
+    }
+    return rest.exists() ? rest : Fingerprint();
+  }
 };
 
 class Comparison {
@@ -97,33 +116,41 @@ class Comparison {
 
   Status judge(const NamesVisitor& visit, uint64_t database, const Batch& batch) {
     std::vector<Bytes> different;
-    const Status fetched = source_.fetch(database, batch.names,
-                                         [&](size_t index, const Entry& entry, BytesView payload) -> Status {
-                                           const auto original = fingerprint_of(entry, payload);
-                                           if (!original) return original.error();
-                                           if (differ(*original, batch.held[index]))
-                                             different.push_back(entry.name);
-                                           else if (original->exists())
-                                             ++compared_.equal;
-                                           return ok();
-                                         });
+    const Status fetched = source_.fetch(
+        database, batch.names, [&](size_t index, const rdb::Entry& entry, BytesView payload) -> Status {
+          const auto original = fingerprint_of(entry, payload);
+          if (!original) return original.error();
+          if (differ(*original, batch.held[index]))
+            different.push_back(entry.name);
+          else if (original->exists())
+            note_equal(entry, payload);
+          return ok();
+        });
     return fetched ? report(visit, database, different, batch.names.size()) : fetched;
   }
 
-  Result<Fingerprint> fingerprint_of(const Entry& entry, BytesView payload) const {
+  void note_equal(const rdb::Entry& entry, BytesView payload) {
+    ++compared_.equal;
+    if (visitor_.equal) visitor_.equal(entry, payload);
+  }
+
+  Result<Fingerprint> fingerprint_of(const rdb::Entry& entry, BytesView payload) const {
     Fingerprint print;
     if (payload.empty()) return print;
-    const auto unfit = read_dump(payload, entry, limits_of(cluster_), [&print](crdt::Piece&& piece, bool) {
-      print.add(piece);
-      return ok();
-    });
+    const auto unfit =
+        rdb::read_dump(payload, entry, limits_of(cluster_), [&print](crdt::Piece&& piece, bool) {
+          print.add(piece);
+          return ok();
+        });
     if (!unfit) return unfit.error();
-    if (const std::optional<Unfit>& reason = *unfit)
+    if (const std::optional<rdb::Unfit>& reason = *unfit)
       if (Status skipped = visitor_.unfit(entry, *reason); !skipped) return skipped.error();
     return print;
   }
 
-  bool differ(const Fingerprint& a, const Fingerprint& b) const {
+  bool differ(const Fingerprint& original, const Fingerprint& held) const {
+    const uint64_t time_ms = wall_now_ms() + (purpose_ == Purpose::copy ? 0 : kTimeSlackMs);
+    const Fingerprint a = original.after(time_ms), b = held.after(time_ms);
     if (purpose_ != Purpose::copy && a.exists() != b.exists() &&
         (is_about_to_expire(a.until_ms) || is_about_to_expire(b.until_ms)))
       return false;

@@ -16,9 +16,11 @@ struct ComparisonVisitor {
   NamesVisitor different;  // The cluster has these keys, and the source has other values or none.
   NamesVisitor missing;    // The cluster lacks these keys.
   // If this succeeds, the key counts as absent from the source.
-  std::function<Status(const Entry&, const Unfit&)> unfit;
+  std::function<Status(const rdb::Entry&, const rdb::Unfit&)> unfit;
   // Comes after each batch, with the number of keys that have been handled so far. It may use the source.
   std::function<Status(uint64_t keys)> progress;
+  // Learns of each key that both sides have alike. It may be empty.
+  std::function<void(const rdb::Entry&, BytesView payload)> equal = {};
 };
 
 enum class Purpose : uint8_t {

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "region/rdb/payload_reader.h"
 #include "tools/atoll/backup/format/line.h"
-#include "tools/atoll/import/rdb/value.h"
 
 namespace atolldb::tools::migration {
 namespace {
@@ -15,7 +15,7 @@ constexpr int64_t kNanosPerByte = 50;
 
 }  // namespace
 
-Limits limits_of(const backup::Cluster& cluster) {
+rdb::Limits limits_of(const backup::Cluster& cluster) {
   return {wall_now_ms(),
           std::min(crdt::kValueBytesMax, crdt::kRowValuesBytesMax / cluster.topology().regions.size())};
 }
@@ -39,13 +39,13 @@ backup::Loader& Copier::loader() {
 Status Copier::copy(uint64_t database, Names names) {
   const auto found = look_up(cluster_, database, names, "write");
   if (!found) return found.error();
-  return source_.fetch(database, names, [&](size_t index, const Entry& entry, BytesView payload) {
+  return source_.fetch(database, names, [&](size_t index, const rdb::Entry& entry, BytesView payload) {
     return copy_key(entry, payload, (*found)[index]);
   });
 }
 
 Status Copier::copy_missing(uint64_t database, Names names) {
-  return source_.fetch(database, names, [this](size_t, const Entry& entry, BytesView payload) {
+  return source_.fetch(database, names, [this](size_t, const rdb::Entry& entry, BytesView payload) {
     return copy_key(entry, payload, kAbsent);
   });
 }
@@ -59,14 +59,14 @@ Status Copier::admit(const Key& key) {
   return ok();
 }
 
-Status Copier::copy_key(const Entry& entry, BytesView payload, uint64_t end_before) {
+Status Copier::copy_key(const rdb::Entry& entry, BytesView payload, uint64_t end_before) {
   const std::optional<Key> key = entry.key();
   if (Status admitted = key ? admit(*key) : ok(); !admitted) return admitted;
   const Instant began = monotonic_now();
   const uint64_t now_ms = wall_now_ms(), end_after = end_of(entry.until_ms);
   size_t pieces = 0;
   if (!payload.empty()) {
-    const auto unfit = read_dump(payload, entry, limits_of(cluster_), [&](crdt::Piece&& piece, bool) {
+    const auto unfit = rdb::read_dump(payload, entry, limits_of(cluster_), [&](crdt::Piece&& piece, bool) {
       ++pieces;
       if (!is_cut_short(end_before, end_after, now_ms)) return loader().put(std::move(piece));
       for (const crdt::PieceItem& item : piece.items)
@@ -75,12 +75,13 @@ Status Copier::copy_key(const Entry& entry, BytesView payload, uint64_t end_befo
       return ok();
     });
     if (!unfit) return unfit.error();
-    if (const std::optional<Unfit>& reason = *unfit)
+    if (const std::optional<rdb::Unfit>& reason = *unfit)
       if (Status skipped = observer_.unfit(entry, *reason); !skipped) return skipped;
   }
   if (pieces > 1 || payload.size() > kLargeKeyBytes)
     observer_.large(entry.name, std::max(monotonic_now() - began, Duration::nanos(kNanosPerByte) *
                                                                       static_cast<int64_t>(payload.size())));
+  if (observer_.copied) observer_.copied(entry, pieces == 0 ? BytesView() : payload);
   if (pieces == 0 && key) absent_.push_back(*key);
   if (key) guard_.note(*key, end_before, pieces == 0 ? kAbsent : end_after, now_ms);
   return ok();

@@ -24,11 +24,12 @@ class Copier {
  public:
   struct Observer {
     // If this succeeds, the key counts as absent from the source.
-    std::function<Status(const Entry&, const Unfit&)> unfit;
+    std::function<Status(const rdb::Entry&, const rdb::Unfit&)> unfit;
     // Reports a key that needs several requests or is larger than a megabyte, and how long its copy takes.
     std::function<void(const Bytes& name, Duration cost)> large;
     std::function<void(KeyView)> unanswered;
     std::function<void(const std::string&)> warn;
+    std::function<void(const rdb::Entry&, BytesView payload)> copied = {};  // It may be empty.
   };
 
   Copier(const backup::Cluster& cluster, RedisSource& source, LossGuard& guard, backup::Witnesses& witnesses,
@@ -48,7 +49,7 @@ class Copier {
   uint64_t written() const { return written_; }
 
  private:
-  Status copy_key(const Entry& entry, BytesView payload, uint64_t end_before);
+  Status copy_key(const rdb::Entry& entry, BytesView payload, uint64_t end_before);
   Status admit(const Key& key);
   backup::Loader& loader();
 
@@ -67,6 +68,6 @@ class Copier {
 };
 
 // Returns the limits of the cluster, now.
-Limits limits_of(const backup::Cluster& cluster);
+rdb::Limits limits_of(const backup::Cluster& cluster);
 
 }  // namespace atolldb::tools::migration

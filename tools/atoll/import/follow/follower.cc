@@ -38,10 +38,11 @@ Follower::Follower(const backup::Arguments& arguments, bool skips_unsupported, c
       console_(backlog_, arguments.json),
       copier_(
           cluster, source, guard, witnesses, arguments.rate,
-          {[this](const Entry& entry, const Unfit& unfit) { return meet_unfit(entry, unfit); },
+          {[this](const rdb::Entry& entry, const rdb::Unfit& unfit) { return meet_unfit(entry, unfit); },
            [this](const Bytes& name, Duration cost) { large_keys_.note_copy(name, cost, monotonic_now()); },
            [this](KeyView key) { doubts_.add(Bytes(key.bytes())); },
-           [this](const std::string& warning) { console_.say("warning: " + warning); }}) {
+           [this](const std::string& warning) { console_.say("warning: " + warning); },
+           std::bind_front(&StreamWatch::note, &streams_)}) {
   source.retry_for({});
 }
 
@@ -69,6 +70,7 @@ Result<Follower::Outcome> Follower::run_session() {
   if (Status connected = source_.connect(); !connected) return connected.error();
   backlog_.reset(source_.servers().size());
   large_keys_ = {};
+  streams_ = {};
   heard_until_ = copied_until_ = monotonic_now();
   is_cutting_over_ = false;
   std::vector<std::unique_ptr<Listener>> listeners;
@@ -87,6 +89,8 @@ Result<Follower::Outcome> Follower::run_session() {
         "Enter or run: kill -USR1 " +
         std::to_string(getpid()));
   for (;; sleep_for(kChangesEvery)) {
+    if (Status polled = streams_.is_due() ? streams_.poll(source_, backlog_) : ok(); !polled)
+      return polled.error();
     if (Status copied = copy_changes(); !copied) return copied.error();
     console_.show(Phase::following);
     if (!console_.wants_cut_over()) continue;
@@ -108,12 +112,13 @@ Status Follower::copy_differences() {
   const ComparisonVisitor visitor{
       .different = [this](uint64_t database, Names names) { return copier_.copy(database, names); },
       .missing = [this](uint64_t database, Names names) { return copier_.copy_missing(database, names); },
-      .unfit = [this](const Entry& entry, const Unfit& unfit) { return meet_unfit(entry, unfit); },
+      .unfit = [this](const rdb::Entry& entry, const rdb::Unfit& unfit) { return meet_unfit(entry, unfit); },
       .progress =
           [&](uint64_t keys) {
             console_.show(Phase::copying, keys, *all);
             return copy_changes_in_between();
-          }};
+          },
+      .equal = std::bind_front(&StreamWatch::note, &streams_)};
   const auto compared = compare(cluster_, source_, Purpose::copy, visitor);
   return compared ? copier_.flush() : compared.error();
 }
@@ -145,7 +150,7 @@ Result<std::optional<Follower::Outcome>> Follower::try_cut_over() {
   const ComparisonVisitor visitor{.different = suspect,
                                   .missing = suspect,
                                   .unfit =
-                                      [&](const Entry& entry, const Unfit& unfit) {
+                                      [&](const rdb::Entry& entry, const rdb::Unfit& unfit) {
                                         outcome.skipped.add(&entry, unfit);
                                         return meet_unfit(entry, unfit);
                                       },
@@ -180,7 +185,7 @@ Error Follower::unexplained_differences(const std::string& shortfall) const {
                         source_.name() + ":";
   size_t shown = 0;
   for (const auto& [name, database] : suspects_)
-    if (shown++ < kSuspectsShown) message += "\n  " + Entry{database, name}.text();
+    if (shown++ < kSuspectsShown) message += "\n  " + rdb::Entry{database, name}.text();
   return {Errc::corrupt,
           message + shortfall +
               "\nCheck whether clients already write to Atoll. The differences were left as they are; "
@@ -232,11 +237,15 @@ Status Follower::copy_changes_in_between() {
 }
 
 Status Follower::catch_up(Instant until) {
-  for (;; sleep_for(kChangesEvery))
-    if (Status copied = copy_changes(); !copied || copied_until_ >= until) return copied;
+  for (;; sleep_for(kChangesEvery)) {
+    if (Status copied = copy_changes(); !copied) return copied;
+    if (copied_until_ < until) continue;
+    const Status polled = streams_.poll(source_, backlog_);
+    return polled ? copy_changes() : polled;
+  }
 }
 
-Status Follower::meet_unfit(const Entry& entry, const Unfit& unfit) {
+Status Follower::meet_unfit(const rdb::Entry& entry, const rdb::Unfit& unfit) {
   if (!skips_unsupported_) return appeared_unfit(entry, unfit);
   if (mentioned_.insert(unfit.obstacle).second)
     console_.say("warning: " + unfit_text(entry, unfit) + "; all such keys are left out of the copy");

@@ -11,11 +11,12 @@
 #include <set>
 #include <string>
 
+#include "region/rdb/repeats.h"
 #include "tools/atoll/import/follow/console.h"
 #include "tools/atoll/import/follow/copier.h"
 #include "tools/atoll/import/follow/doubts.h"
 #include "tools/atoll/import/follow/large_keys.h"
-#include "tools/atoll/import/rdb/repeats.h"
+#include "tools/atoll/import/follow/stream_watch.h"
 #include "tools/atoll/import/source/findings.h"
 
 namespace atolldb::tools::migration {
@@ -48,7 +49,7 @@ class Follower {
   // Does so now and then, so that a comparison keeps at least half of the time.
   Status copy_changes_in_between();
   Status catch_up(Instant until);
-  Status meet_unfit(const Entry& entry, const Unfit& unfit);
+  Status meet_unfit(const rdb::Entry& entry, const rdb::Unfit& unfit);
 
   const bool skips_unsupported_;
   const backup::Cluster& cluster_;
@@ -58,14 +59,15 @@ class Follower {
   Console console_;
   Copier copier_;
   LargeKeys large_keys_;
+  StreamWatch streams_;
   Doubts doubts_{cluster_};
   Instant heard_until_, copied_until_, next_changes_at_, next_count_at_, next_discovery_at_;
   Instant cut_over_fails_at_ = Instant::never();
   bool is_cutting_over_ = false, has_invited_ = false, is_first_session_ = true;
   // Keys that the last comparison has found to differ, and that have not changed since it began.
   std::map<Bytes, uint64_t> suspects_;  // the database of each name
-  Repeats changed_;                     // The names that the source has reported since then.
-  std::set<Obstacle> mentioned_;
+  rdb::Repeats changed_;                // The names that the source has reported since then.
+  std::set<rdb::Obstacle> mentioned_;
   std::string trouble_;  // The reason why the latest session has ended.
 };
 

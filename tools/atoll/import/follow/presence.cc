@@ -2,9 +2,9 @@
 
 #include <utility>
 
+#include "region/rdb/entry.h"
 #include "tools/atoll/backup/calls.h"
 #include "tools/atoll/base/clock.h"
-#include "tools/atoll/import/rdb/entry.h"
 
 namespace atolldb::tools::migration {
 namespace {
@@ -28,7 +28,7 @@ Result<std::vector<uint64_t>> look_up(const backup::Cluster& cluster, uint64_t d
   std::vector<uint64_t> found(names.size(), kAbsent);
   backup::Calls calls(cluster.client());
   for (size_t i = 0; i < names.size(); ++i) {
-    std::optional<Key> key = Entry{database, names[i]}.key();
+    std::optional<Key> key = rdb::Entry{database, names[i]}.key();
     if (!key) continue;
     calls.start({.op = region::Op::type, .key = std::move(*key), .deadline_ms = cluster.retry_limit_ms()},
                 cluster.region().id, [&, i](region::Response&& response) -> Status {
@@ -38,7 +38,7 @@ Result<std::vector<uint64_t>> look_up(const backup::Cluster& cluster, uint64_t d
                   }
                   const Error error = cluster.failure(response);
                   return {error.code, "cannot " + std::string(verb) + " the key " +
-                                          Entry{database, names[i]}.text() + " in region " +
+                                          rdb::Entry{database, names[i]}.text() + " in region " +
                                           cluster.region().name + ": " + error.message};
                 });
     if (Status ran = calls.run_until_at_most(kLookUpsInFlight); !ran) return ran.error();

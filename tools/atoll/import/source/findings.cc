@@ -1,6 +1,5 @@
 #include "tools/atoll/import/source/findings.h"
 
-#include "region/request/request_own_keys.h"
 #include "tools/atoll/base/clock.h"
 #include "topology/wording.h"
 
@@ -9,49 +8,14 @@ namespace {
 
 constexpr size_t kExamplesMax = 20;
 
-std::string heading_of(Obstacle obstacle) {
-  switch (obstacle) {
-    case Obstacle::stream:
-      return "streams";
-    case Obstacle::array:
-      return "arrays";
-    case Obstacle::module_type:
-      return "values of modules";
-    case Obstacle::unknown_type:
-      return "values of a type or encoding that this program does not know";
-    case Obstacle::field_ttl:
-      return "hashes whose fields have TTLs";
-    case Obstacle::database:
-      return "keys in databases above " + std::to_string(kDatabases - 1);
-    case Obstacle::long_key:
-      return "keys of more than " + std::to_string(kKeyBytesMax) + " bytes";
-    case Obstacle::reserved_key:
-      return "keys with the reserved prefix \"" + std::string(region::kOwnKeys) + "\"";
-    case Obstacle::long_name:
-      return "members or field names of more than " + std::to_string(kElementBytesMax >> 20) + " MiB";
-    case Obstacle::large_value:
-      return "values of more than " + std::to_string(crdt::kValueBytesMax >> 20) +
-             " MiB, or less in a cluster of more than seven regions";
-    case Obstacle::late_expiry:
-      return "expiry times after the year 10889";
-    case Obstacle::moving_slot:
-      return "unfinished copies of keys whose slots were moving to this node, while another node owned them";
-    case Obstacle::functions:
-      return "libraries of functions";
-    case Obstacle::module_data:
-      break;
-  }
-  return "data that modules keep outside of keys";
-}
-
-std::string example_of(const Entry* entry, const Unfit& unfit) {
+std::string example_of(const rdb::Entry* entry, const rdb::Unfit& unfit) {
   if (entry == nullptr) return unfit.detail;
   return entry->text() + (unfit.detail.empty() ? "" : " (" + unfit.detail + ")");
 }
 
 }  // namespace
 
-void Findings::add(const Entry* entry, const Unfit& unfit) {
+void Findings::add(const rdb::Entry* entry, const rdb::Unfit& unfit) {
   if (entry != nullptr && entry->has_expired(wall_now_ms())) return;
   Group& group = groups_[unfit.obstacle];
   if (++group.count <= kExamplesMax && (entry != nullptr || !unfit.detail.empty()))
@@ -60,7 +24,7 @@ void Findings::add(const Entry* entry, const Unfit& unfit) {
 
 uint64_t Findings::keys() const {
   uint64_t all = 0;
-  for (const auto& [obstacle, group] : groups_) all += obstacle < Obstacle::functions ? group.count : 0;
+  for (const auto& [obstacle, group] : groups_) all += obstacle < rdb::Obstacle::functions ? group.count : 0;
   return all;
 }
 
@@ -80,12 +44,12 @@ Status Findings::judge(const backup::Arguments& arguments, const std::string& so
   return ok();
 }
 
-std::string unfit_text(const Entry& entry, const Unfit& unfit) {
+std::string unfit_text(const rdb::Entry& entry, const rdb::Unfit& unfit) {
   return "Atoll cannot hold the key " + example_of(&entry, unfit) + ", because it supports no " +
          heading_of(unfit.obstacle);
 }
 
-Error appeared_unfit(const Entry& entry, const Unfit& unfit) {
+Error appeared_unfit(const rdb::Entry& entry, const rdb::Unfit& unfit) {
   return {Errc::refused,
           unfit_text(entry, unfit) + ". Delete the key at the source, or pass --skip-unsupported."};
 }

@@ -6,15 +6,15 @@
 #include <string>
 #include <vector>
 
+#include "region/rdb/entry.h"
 #include "tools/atoll/backup/arguments.h"
-#include "tools/atoll/import/rdb/entry.h"
 
 namespace atolldb::tools::migration {
 
 class Findings {
  public:
   // `entry` is nullptr for content that is no key. A key that has expired is not counted.
-  void add(const Entry* entry, const Unfit& unfit);
+  void add(const rdb::Entry* entry, const rdb::Unfit& unfit);
 
   // Returns the number of keys that Atoll cannot hold.
   uint64_t keys() const;
@@ -27,12 +27,12 @@ class Findings {
     std::vector<std::string> examples;
   };
 
-  std::map<Obstacle, Group> groups_;
+  std::map<rdb::Obstacle, Group> groups_;
 };
 
 // Describes one key that Atoll cannot hold, in a sentence.
-std::string unfit_text(const Entry& entry, const Unfit& unfit);
+std::string unfit_text(const rdb::Entry& entry, const rdb::Unfit& unfit);
 // Returns the error for such a key if it has appeared after the check.
-Error appeared_unfit(const Entry& entry, const Unfit& unfit);
+Error appeared_unfit(const rdb::Entry& entry, const rdb::Unfit& unfit);
 
 }  // namespace atolldb::tools::migration

@@ -105,7 +105,7 @@ Result<std::optional<Bytes>> KeyReader::read_if_large(const Wanted& key) {
   if (may_be_dumped) return std::optional<Bytes>();
   return {Errc::refused,
           "found " + std::to_string(key.bytes) + " bytes in the key " +
-              Entry{database_, names_[key.index]}.text() + ", expected at most " + std::to_string(room) +
+              rdb::Entry{database_, names_[key.index]}.text() + ", expected at most " + std::to_string(room) +
               ": a larger reply could take " + server_.address().text() +
               " beyond its maxmemory, where it evicts keys or refuses writes. The key cannot be read in "
               "portions (" +
@@ -137,7 +137,7 @@ Result<bool> KeyReader::dump(Batch keys, const std::optional<Bytes>& portions, c
       return strange_reply(server_.address(), "DUMP or PTTL");
     const bool exists = !payload.is_null() && time != kNoKey;
     const uint64_t until_ms = !exists || time == kNoTtl ? 0 : base_ms + static_cast<uint64_t>(time);
-    const Entry entry{database_, names_[keys[i].index], until_ms};
+    const rdb::Entry entry{database_, names_[keys[i].index], until_ms};
     const Bytes& content = portions ? *portions : payload.text;
     if (Status visited = visit(keys[i].index, entry, exists ? BytesView(content) : BytesView()); !visited)
       return visited.error();
@@ -148,7 +148,7 @@ Result<bool> KeyReader::dump(Batch keys, const std::optional<Bytes>& portions, c
 Error KeyReader::undeliverable(const Wanted& key) const {
   return {Errc::refused,
           server_.address().text() + " has closed the connection " + std::to_string(kBreaksMax) +
-              " times instead of sending the key " + Entry{database_, names_[key.index]}.text() +
+              " times instead of sending the key " + rdb::Entry{database_, names_[key.index]}.text() +
               ", which probably exceeds its client-output-buffer-limit or maxmemory-clients. Raise that "
               "limit, or import an RDB file."};
 }

@@ -10,13 +10,13 @@
 #include <span>
 #include <vector>
 
-#include "tools/atoll/import/rdb/entry.h"
+#include "region/rdb/entry.h"
 #include "tools/atoll/import/source/server.h"
 
 namespace atolldb::tools::migration {
 
 // `index` is the position of the key among the names. `payload` is its DUMP, and empty if it does not exist.
-using KeyVisitor = std::function<Status(size_t index, const Entry& entry, BytesView payload)>;
+using KeyVisitor = std::function<Status(size_t index, const rdb::Entry& entry, BytesView payload)>;
 
 class KeyReader {
  public:

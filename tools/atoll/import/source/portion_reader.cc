@@ -5,7 +5,7 @@
 #include <unordered_set>
 #include <utility>
 
-#include "crdt/base/big_endian.h"
+#include "region/rdb/output.h"
 
 namespace atolldb::tools::migration {
 namespace {
@@ -24,18 +24,11 @@ constexpr std::array<CollectionForm, 4> kCollectionForms{{{"list", "LLEN", "LRAN
                                                           {"zset", "ZCARD", "ZSCAN", 3, 16},
                                                           {"hash", "HLEN", "HSCAN", 4, 16}}};
 
-void append_rdb_length(Bytes& out, uint64_t length) {
-  constexpr uint64_t kOneByteMax = 63;
-  if (length <= kOneByteMax) return out.push_back(static_cast<char>(length));
-  out.push_back('\x81');
-  append_big_endian(out, length);
-}
-
 // Nobody reads the format version and the checksum at the end of a DUMP.
 Bytes as_dump(char rdb_code, uint64_t length, BytesView content) {
   constexpr size_t kTrailerBytes = 10;
   Bytes out(1, rdb_code);
-  append_rdb_length(out, length);
+  rdb::append_number(out, length);
   return out.append(content).append(kTrailerBytes, '\0');
 }
 
@@ -113,10 +106,7 @@ class PortionReader {
     return std::clamp<uint64_t>(server_.limits().batch_bytes() / item_bytes_, 1, kPortionItemsMax);
   }
 
-  void add_string(const Bytes& text) {
-    append_rdb_length(content_, text.size());
-    content_ += text;
-  }
+  void add_string(const Bytes& text) { rdb::append_string(content_, text); }
 
   Status read_list() {
     for (;;) {

@@ -9,7 +9,7 @@
 
 #include "crdt/base/bytes.h"
 
-namespace atolldb::tools::migration {
+namespace atolldb::rdb {
 
 class Repeats {
  public:
@@ -31,4 +31,4 @@ class Repeats {
   std::vector<uint64_t> hashes_ = std::vector<uint64_t>(size_t{1} << 17);
 };
 
-}  // namespace atolldb::tools::migration
+}  // namespace atolldb::rdb

@@ -10,7 +10,7 @@
 #include "crdt/deltas/piece.h"
 #include "crdt/encoding/sizes.h"
 
-namespace atolldb::tools::migration {
+namespace atolldb::rdb {
 
 struct Entry {
   uint64_t database = 0;
@@ -29,7 +29,6 @@ enum class Obstacle : uint8_t {
   array,
   module_type,
   unknown_type,
-  field_ttl,
   database,
   long_key,
   reserved_key,
@@ -42,6 +41,9 @@ enum class Obstacle : uint8_t {
   module_data,
 };
 
+// Describes all content that has the obstacle, such as "values of modules".
+std::string heading_of(Obstacle obstacle);
+
 struct Unfit {
   Obstacle obstacle = Obstacle::unknown_type;
   std::string detail;  // such as a size, or the name of a module
@@ -53,9 +55,11 @@ std::optional<Unfit> unfit_of(const Entry& entry);
 struct Limits {
   uint64_t now_ms = 0;  // Hash fields that have expired by then are left out.
   size_t value_bytes_max = crdt::kValueBytesMax;
+  // A packed string is held in memory whole. Redis packs a few kilobytes, unless its settings are extreme.
+  size_t packed_bytes_max = 256U << 20;
 };
 
 // `more` says that further pieces of the key follow. The items of a list come in their order, without names.
 using PieceVisitor = std::function<Status(crdt::Piece&& piece, bool more)>;
 
-}  // namespace atolldb::tools::migration
+}  // namespace atolldb::rdb

@@ -1,4 +1,4 @@
-#include "tools/atoll/import/rdb/rdb_file.h"
+#include "region/rdb/rdb_file.h"
 
 #include <algorithm>
 #include <bitset>
@@ -6,10 +6,11 @@
 
 #include "crdt/base/printable.h"
 #include "crdt/base/slots.h"
-#include "tools/atoll/import/rdb/foreign.h"
-#include "tools/atoll/import/rdb/value.h"
+#include "region/rdb/foreign.h"
+#include "region/rdb/repeats.h"
+#include "region/rdb/value.h"
 
-namespace atolldb::tools::migration {
+namespace atolldb::rdb {
 namespace {
 
 constexpr BytesView kRedisMagic = "REDIS", kValkeyMagic = "VALKEY";
@@ -133,9 +134,10 @@ class RdbWalk {
       in_.fail_as_damaged("found the key " + entry_.text() + " twice");
     if (!in_.is_ok()) return;
     const bool is_wanted = visitor_.wants(entry_);
-    PieceBuilder builder(in_, entry_, limits_, is_wanted ? visitor_.piece : no_visitor_, &items_);
+    PieceBuilder builder(in_, entry_, limits_, is_wanted ? visitor_.piece : no_visitor_,
+                         [this, scope = in_.offset()](BytesView name) { return items_.add(scope, name); });
     if (has_moving_slots_ && moving_slots_[slot_of(entry_.name)]) builder.reject(Obstacle::moving_slot);
-    read_value(in_, type, dialect_, builder);
+    read_value(in_, type, dialect_, builder).finish();
     const std::optional<Unfit> unfit = builder.finish();
     if (unfit && is_wanted && in_.is_ok()) visitor_.unfit(&entry_, *unfit);
     entry_.until_ms = 0;
@@ -249,4 +251,4 @@ Result<RdbFacts> walk_rdb(Input& in, const Limits& limits, const RdbVisitor& vis
   return RdbWalk(in, limits, visitor).run();
 }
 
-}  // namespace atolldb::tools::migration
+}  // namespace atolldb::rdb

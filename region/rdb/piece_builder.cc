@@ -1,12 +1,13 @@
-#include "tools/atoll/import/rdb/piece_builder.h"
+#include "region/rdb/piece_builder.h"
 
 #include <utility>
 
 #include "crdt/base/printable.h"
 #include "crdt/base/score.h"
 #include "crdt/encoding/sizes.h"
+#include "region/request/request.h"
 
-namespace atolldb::tools::migration {
+namespace atolldb::rdb {
 namespace {
 
 constexpr size_t kPieceBytes = 256u << 10, kShownNameBytesMax = 100;
@@ -25,8 +26,19 @@ void PieceBuilder::add_scored(Bytes&& name, std::optional<double> score) {
 }
 
 void PieceBuilder::add_field(Bytes&& name, Bytes&& value, uint64_t until_ms) {
-  if (until_ms > limits_.now_ms) reject(Obstacle::field_ttl);
-  if (until_ms == 0) add_named(crdt::Piece::Kind::map, std::move(name), std::move(value));
+  if (until_ms > region::kExpiryMsMax) reject(Obstacle::late_expiry);
+  if (until_ms == 0 || until_ms > limits_.now_ms)
+    add_named(crdt::Piece::Kind::map, std::move(name), std::move(value), until_ms);
+}
+
+void PieceBuilder::add_of_stream(crdt::PieceItem&& item) {
+  add_named(crdt::Piece::Kind::stream, std::move(item.name), std::move(item.values.front().value));
+}
+
+Bytes PieceBuilder::read_bounded(uint64_t bytes_max, Obstacle obstacle) {
+  Bytes text;
+  if (const uint64_t size = input_.string(text, bytes_max); size > bytes_max) reject_size(obstacle, size);
+  return text;
 }
 
 void PieceBuilder::reject(Obstacle obstacle, std::string detail) {
@@ -37,23 +49,28 @@ void PieceBuilder::reject_size(Obstacle obstacle, uint64_t bytes) {
   reject(obstacle, std::to_string(bytes) + " bytes");
 }
 
-void PieceBuilder::add_named(crdt::Piece::Kind kind, Bytes&& name, std::optional<Bytes>&& value) {
+void PieceBuilder::add_named(crdt::Piece::Kind kind, Bytes&& name, std::optional<Bytes>&& value,
+                             uint64_t until_ms) {
   if (name.size() > kElementBytesMax) reject_size(Obstacle::long_name, name.size());
-  if (!unfit_ && repeats_ != nullptr && repeats_->add(scope_, name))
+  if (!unfit_ && is_repeated_ && is_repeated_(name))
     input_.fail_as_damaged("found \"" + printable(utf8_beginning(name, kShownNameBytesMax)) +
                            "\" twice in one collection");
-  add(kind, std::move(name), std::move(value));
+  add(kind, std::move(name), std::move(value), until_ms);
 }
 
-void PieceBuilder::add(crdt::Piece::Kind kind, Bytes&& name, std::optional<Bytes>&& value) {
+void PieceBuilder::add(crdt::Piece::Kind kind, Bytes&& name, std::optional<Bytes>&& value,
+                       uint64_t until_ms) {
   const size_t value_bytes = value ? value->size() : 0, bytes = name.size() + value_bytes;
   const size_t counted = value_bytes + crdt::counted_name_bytes(name.size());
   if (counted > limits_.value_bytes_max) reject_size(Obstacle::large_value, counted);
+  ++all_items_;
+  all_bytes_ += bytes;
   if (unfit_ || !visit_) return;
   if (piece_.items.size() == crdt::kPieceItemsMax || bytes_ + bytes > kPieceBytes) release(true);
   piece_.kind = kind;
   crdt::PieceItem& item = piece_.items.emplace_back();
   item.name = std::move(name);
+  item.until_ms = until_ms;
   if (value) item.values.push_back({std::move(*value)});
   bytes_ += bytes;
 }
@@ -72,4 +89,4 @@ std::optional<Unfit> PieceBuilder::finish() {
   return unfit_;
 }
 
-}  // namespace atolldb::tools::migration
+}  // namespace atolldb::rdb

@@ -5,16 +5,16 @@
 #include <cstdint>
 #include <string>
 
-#include "tools/atoll/import/rdb/input.h"
+#include "region/rdb/input.h"
 
-namespace atolldb::tools::migration {
+namespace atolldb::rdb {
 
-// `layout` is 1 for the streams of Redis 5, and 2 to 5 for their later extensions.
-void skip_stream(Input& in, int layout);
 void skip_array(Input& in);
 // Steps over a module's annotated numbers and strings, and their end marker.
 void skip_module_fields(Input& in);
+// Reads a module's id, and returns the name of the module's type.
+std::string read_module_name(Input& in);
 // Steps over a module's id and its fields. Returns the name of the module's type.
 std::string skip_module_value(Input& in);
 
-}  // namespace atolldb::tools::migration
+}  // namespace atolldb::rdb

@@ -12,11 +12,13 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/result.h"
+#include "region/rdb/steps.h"
 
-namespace atolldb::tools::migration {
+namespace atolldb::rdb {
 
 // Continues the CRC-64 with which Redis ends its files. The checksum of no bytes is 0.
 uint64_t extend_crc64(uint64_t crc, BytesView bytes);
+Steps extend_crc64_in_steps(uint64_t& crc, BytesView bytes);
 
 class Input {
  public:
@@ -37,6 +39,8 @@ class Input {
 
   uint64_t offset() const { return window_offset_ + used_; }
   uint64_t left() const { return size_ - offset(); }
+  // Returns the size of all strings that have been decompressed.
+  uint64_t expanded_bytes() const { return expanded_bytes_; }
   // Returns the checksum of all bytes that have been read or skipped.
   uint64_t checksum() const { return extend_crc64(crc_, window_.substr(0, used_)); }
 
@@ -65,10 +69,10 @@ class Input {
   const ReadAt read_;
   Bytes buffer_, compressed_;
   BytesView window_;
-  uint64_t window_offset_ = 0;
+  uint64_t window_offset_ = 0, expanded_bytes_ = 0;
   size_t used_ = 0;   // of the window
   uint64_t crc_ = 0;  // of the bytes before the window
   std::optional<Error> error_;
 };
 
-}  // namespace atolldb::tools::migration
+}  // namespace atolldb::rdb

@@ -5,10 +5,10 @@
 #include <cstdint>
 #include <functional>
 
-#include "tools/atoll/import/rdb/entry.h"
-#include "tools/atoll/import/rdb/input.h"
+#include "region/rdb/entry.h"
+#include "region/rdb/input.h"
 
-namespace atolldb::tools::migration {
+namespace atolldb::rdb {
 
 struct RdbVisitor {
   // Comes before each key. The walk steps over a key for which this returns false.
@@ -33,4 +33,4 @@ std::optional<std::string> mistaken_for_rdb(BytesView head);
 // Errc::corrupt, Errc::version, Errc::invalid, and the errors of the input and the visitor.
 Result<RdbFacts> walk_rdb(Input& in, const Limits& limits, const RdbVisitor& visitor);
 
-}  // namespace atolldb::tools::migration
+}  // namespace atolldb::rdb

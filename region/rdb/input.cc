@@ -1,4 +1,4 @@
-#include "tools/atoll/import/rdb/input.h"
+#include "region/rdb/input.h"
 
 #include <lzf.h>
 
@@ -6,7 +6,7 @@
 #include <array>
 #include <utility>
 
-namespace atolldb::tools::migration {
+namespace atolldb::rdb {
 namespace {
 
 constexpr size_t kWindowBytes = 256u << 10;
@@ -33,6 +33,15 @@ uint64_t extend_crc64(uint64_t crc, BytesView bytes) {
   static constexpr std::array<uint64_t, 256> kTable = make_crc_table();
   for (const char next : bytes) crc = kTable[(crc ^ static_cast<uint8_t>(next)) & 0xff] ^ crc >> 8;
   return crc;
+}
+
+Steps extend_crc64_in_steps(uint64_t& crc, BytesView bytes) {
+  while (!bytes.empty()) {
+    const BytesView part = bytes.substr(0, kWindowBytes);
+    bytes.remove_prefix(part.size());
+    crc = extend_crc64(crc, part);
+    co_yield part.size();
+  }
 }
 
 void Input::fail(Error error) {
@@ -126,6 +135,7 @@ uint64_t Input::compressed_string(Bytes& out, uint64_t bytes_max) {
   if (is_possible) raw(stored, compressed_);
   if (is_possible && is_ok()) {
     out.resize(size);
+    expanded_bytes_ += size;
     const auto room = static_cast<unsigned>(size);
     if (room > 0 &&
         lzf_decompress(compressed_.data(), static_cast<unsigned>(stored), out.data(), room) == room)
@@ -141,4 +151,4 @@ void Input::skip_string() {
   string(nothing, 0);
 }
 
-}  // namespace atolldb::tools::migration
+}  // namespace atolldb::rdb

@@ -1,0 +1,50 @@
+#pragma once
+// The numbers of the RDB format that its readers and writers share.
+
+#include <cstdint>
+
+namespace atolldb::rdb {
+
+enum class TypeCode : uint8_t {
+  string = 0,
+  list = 1,
+  set = 2,
+  zset_with_text_scores = 3,
+  hash = 4,
+  zset = 5,
+  module = 7,
+  hash_zipmap = 9,
+  list_ziplist = 10,
+  set_intset = 11,
+  zset_ziplist = 12,
+  hash_ziplist = 13,
+  list_of_ziplists = 14,
+  stream_1 = 15,
+  hash_listpack = 16,
+  zset_listpack = 17,
+  list_of_listpacks = 18,
+  stream_2 = 19,
+  set_listpack = 20,
+  stream_3 = 21,
+  hash_with_times = 22,
+  hash_listpack_with_times = 23,
+  hash_with_earliest_time = 24,
+  hash_listpack_with_earliest_time = 25,
+  stream_4 = 26,
+  stream_5 = 27,
+  array = 28,
+};
+
+constexpr bool is_stream(TypeCode type) {
+  using enum TypeCode;
+  return type == stream_1 || type == stream_2 || type == stream_3 || type == stream_4 || type == stream_5;
+}
+
+// These are the flags of a stream's entry.
+inline constexpr uint64_t kDeletedEntry = 1, kSharesFieldNames = 2;
+
+// A payload names its format version in this many bytes.
+inline constexpr int kVersionBytes = 2;
+inline constexpr uint64_t kFirstValkeyVersion = 80;
+
+}  // namespace atolldb::rdb

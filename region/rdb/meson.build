@@ -1,0 +1,18 @@
+# The RDB format of Redis, for DUMP, RESTORE and `atoll import`.
+rdb_lib = static_library('rdb',
+  'entry.cc',
+  'foreign.cc',
+  'input.cc',
+  'output.cc',
+  'packed.cc',
+  'payload_reader.cc',
+  'payload_writer.cc',
+  'piece_builder.cc',
+  'rdb_file.cc',
+  'stream_reader.cc',
+  'stream_writer.cc',
+  'value.cc',
+  include_directories: root_inc,
+  override_options: batch_options,
+  dependencies: [crdt_dep, lzf_dep])
+rdb_dep = declare_dependency(link_with: rdb_lib, include_directories: root_inc, dependencies: crdt_dep)

@@ -1,0 +1,32 @@
+#pragma once
+// Writes the numbers, strings and listpacks of which RDB data consists.
+
+#include <cstdint>
+
+#include "crdt/base/bytes.h"
+
+namespace atolldb::rdb {
+
+void append_little_endian(Bytes& out, uint64_t value, int bytes = 8);
+// Appends a number in RDB's variable-length encoding.
+void append_number(Bytes& out, uint64_t number);
+void append_string(Bytes& out, BytesView text);
+
+class Listpack {
+ public:
+  void add_integer(uint64_t twos_complement);
+  void add_text(BytesView text);
+  void add_all(const Listpack& other);
+
+  size_t bytes() const { return elements_.size(); }
+  // Appends the listpack as one string.
+  void append_to(Bytes& out) const;
+
+ private:
+  void end_element(size_t begin);
+
+  Bytes elements_;
+  uint64_t count_ = 0;
+};
+
+}  // namespace atolldb::rdb

@@ -1,0 +1,101 @@
+#include "region/rdb/payload_writer.h"
+
+#include <algorithm>
+#include <bit>
+
+#include "crdt/base/score.h"
+#include "region/rdb/codes.h"
+#include "region/rdb/input.h"
+#include "region/rdb/output.h"
+
+namespace atolldb::rdb {
+namespace {
+
+using Kind = crdt::Piece::Kind;
+
+constexpr uint64_t kVersionOfRedis5 = 9, kVersionOfRedis70 = 10, kVersionOfRedis74 = 12;
+
+TypeCode plain_code_of(Kind kind) {
+  if (kind == Kind::string) return TypeCode::string;
+  if (kind == Kind::set) return TypeCode::set;
+  if (kind == Kind::map) return TypeCode::hash;
+  return kind == Kind::zset ? TypeCode::zset : TypeCode::list;
+}
+
+}  // namespace
+
+Status PayloadWriter::add(const crdt::Piece& piece) {
+  if (kind_ && (kind_ != piece.kind || piece.kind == Kind::string))
+    return {Errc::busy, "the key has changed while it was read; try again"};
+  kind_ = piece.kind;
+  for (const crdt::PieceItem& item : piece.items) {
+    if (item.values.empty() && kind_ != Kind::set) return {Errc::corrupt, "an item of the key has no value"};
+    if (kind_ != Kind::stream)
+      add_plain(item);
+    else if (Status added = stream_.add(item); !added)
+      return added;
+  }
+  return status_;
+}
+
+void PayloadWriter::add_plain(const crdt::PieceItem& item) {
+  if (kind_ != Kind::string && kind_ != Kind::list) append_string(items_, item.name);
+  if (kind_ == Kind::zset) {
+    const std::optional<double> score = parse_score(item.values.front().value);
+    if (!score) status_ = {Errc::overflow, "the key has a score that no payload can hold"};
+    append_little_endian(items_, std::bit_cast<uint64_t>(score.value_or(0)));
+  } else if (kind_ != Kind::set) {
+    append_string(items_, item.values.front().value);
+  }
+  if (item.until_ms != 0) {
+    field_times_.emplace_back(count_, item.until_ms);
+    earliest_ms_ = std::min(earliest_ms_, item.until_ms);
+  }
+  ++count_;
+}
+
+// Before each field stands 0, or else its expiry time, counted so that 1 means the earliest time.
+Steps PayloadWriter::write_timed_hash() {
+  append_little_endian(payload_, earliest_ms_);
+  append_number(payload_, count_);
+  Input fields(items_);
+  for (uint64_t index = 0; index < count_; ++index) {
+    const bool has_ttl = !field_times_.empty() && field_times_.front().first == index;
+    append_number(payload_, has_ttl ? field_times_.front().second - earliest_ms_ + 1 : 0);
+    if (has_ttl) field_times_.pop_front();
+    const uint64_t begin = fields.offset();
+    fields.skip_string();
+    fields.skip_string();
+    payload_.append(items_, begin, fields.offset() - begin);
+    co_yield fields.offset() - begin;
+  }
+}
+
+Steps PayloadWriter::finish() {
+  constexpr size_t kFrameBytesMax = 32;
+  payload_.reserve(items_.size() + kFrameBytesMax);
+  if (kind_ == Kind::stream) {
+    payload_ += static_cast<char>(TypeCode::stream_2);
+    co_yield stream_.write(payload_, status_);
+    append_little_endian(payload_, kVersionOfRedis70, kVersionBytes);
+  } else if (!field_times_.empty()) {
+    payload_ += static_cast<char>(TypeCode::hash_with_earliest_time);
+    co_yield write_timed_hash();
+    append_little_endian(payload_, kVersionOfRedis74, kVersionBytes);
+  } else {
+    payload_ += static_cast<char>(plain_code_of(kind_.value_or(Kind::string)));
+    if (kind_ != Kind::string) append_number(payload_, count_);
+    append_little_endian(payload_ += items_, kVersionOfRedis5, kVersionBytes);
+  }
+  uint64_t crc = 0;
+  const BytesView content = payload_;
+  co_yield extend_crc64_in_steps(crc, content);
+  append_little_endian(payload_, crc);
+}
+
+Result<Bytes> PayloadWriter::take_payload() {
+  if (!status_) return status_.error();
+  return std::move(payload_);
+}
+
+}  // namespace atolldb::rdb

@@ -1,0 +1,35 @@
+#pragma once
+// Turns the pieces of one key into a reply to DUMP. The payload uses plain encodings, and names the oldest
+// format version that has them, because a server refuses versions above its own.
+
+#include <optional>
+
+#include "region/rdb/stream_writer.h"
+
+namespace atolldb::rdb {
+
+class PayloadWriter {
+ public:
+  // Takes the shown pieces in the order of a dump.
+  Status add(const crdt::Piece& piece);
+  bool is_empty() const { return !kind_; }
+  // Requires: !is_empty().
+  Steps finish();
+  // Requires: finish() has taken all its steps.
+  Result<Bytes> take_payload();
+
+ private:
+  void add_plain(const crdt::PieceItem& item);
+  Steps write_timed_hash();
+
+  std::optional<crdt::Piece::Kind> kind_;
+  uint64_t count_ = 0;
+  Bytes items_, payload_;
+  std::deque<std::pair<uint64_t, uint64_t>>
+      field_times_;  // the index and expiry time of each field with a TTL
+  uint64_t earliest_ms_ = UINT64_MAX;
+  StreamWriter stream_;
+  Status status_ = ok();
+};
+
+}  // namespace atolldb::rdb
