@@ -5,6 +5,7 @@
 
 #include "crdt/base/base64.h"
 #include "crdt/base/utf8.h"
+#include "crdt/bits/sketch.h"
 #include "crdt/encoding/digest.h"
 #include "crdt/replica/expiry.h"
 #include "crdt/types/maps/maps.h"
@@ -430,10 +431,16 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
   const crdt::Inspection found = crdt::inspect(partition->data(), key, limits.items, limits.budget);
   out["type"] = crdt::name_of(found.type);
   if (found.type == crdt::Type::string) {
-    if (auto shown = crdt::strings::read(partition->data(), key))
+    if (auto shown = crdt::strings::read(partition->data(), key)) {
       put_bytes(out, "value", shown->value, limits.value_bytes);
-    else
+      if (crdt::is_sketch(shown->value)) {
+        crdt::Sketch sketch;
+        sketch.merge(shown->value);
+        out["hyperloglog_count"] = sketch.estimate();
+      }
+    } else {
       out["error"] = shown.error().message;
+    }
   }
   out["siblings"] = json::array();
   for (const auto& sibling : found.siblings)
@@ -443,8 +450,9 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
   out["elements"] = json::array();
   for (const auto& [element, dots] : found.elements) {
     json item;
+    const bool is_value = found.type == crdt::Type::list || found.type == crdt::Type::stream;
     put_bytes(item, "element", element,
-              found.type == crdt::Type::list ? limits.item_bytes : shown_of_name(element, limits.item_bytes));
+              is_value ? limits.item_bytes : shown_of_name(element, limits.item_bytes));
     for (const Dot& dot : dots) item["dots"].push_back(to_string(dot));
     out["elements"].push_back(item);
   }
@@ -455,6 +463,9 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
     json item = field_json(field, limits.item_bytes);
     if (const auto shown = crdt::maps::get(partition->data(), key, field.name, field_tag); shown && *shown)
       put_bytes(item, "value", **shown, limits.item_bytes);
+    if (const auto lives = crdt::maps::lives(partition->data(), key, {field.name});
+        lives && lives->front().until_ms != crdt::kNever)
+      item["expires_ms"] = lives->front().until_ms;
     out["fields"].push_back(std::move(item));
   }
   out["field_count"] = std::min(found.field_count, limits.counted);

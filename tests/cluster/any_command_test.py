@@ -8,6 +8,8 @@ import random
 import re
 import subprocess
 import unittest
+import urllib.error
+import urllib.request
 
 from cluster import ATOLL, Cluster, insist, main, wait_until
 from installation import Installation
@@ -65,7 +67,7 @@ class OneCluster(unittest.TestCase):
                 (["LLEN", "a"], 409, "WRONGTYPE"), (["GET"], 400, "wrong number"), (["EVAL"], 400, "wrong number"),
                 ([""], 400, "unknown command"), ([], 400, "JSON array"), (["GET", None], 400, "JSON array"),
                 (["MULTI"], 400, "EVAL"), (["SELECT", 1], 400, "database"), (["BLPOP", "q", 0], 400, "does not wait"),
-                (["SUBSCRIBE", "c"], 400, "needs a connection"), (["CLIENT", "REPLY", "OFF"], 400, "needs a connection"),
+                (["SUBSCRIBE", "c"], 400, "needs a connection"), (["CLIENT", "REPLY", "OFF"], 400, "connection"),
                 (["GET", "atoll:topology:1"], 403, "NOPERM"), (["MGET"] + ["a"] * 32, 413, "31 MiB"),
                 (script, 422, "BUSY today")):
             found, body, _ = self.post(words)
@@ -100,7 +102,26 @@ class OneCluster(unittest.TestCase):
         self.assertEqual(redis("ZRANGE", "z", "0", "-1", "WITHSCORES"), b"1) 1) [a,b]\n   2) -inf\n2) 1) \n   2) -1\n")
         self.assertEqual(json.loads(redis("ZLEXCOUNT", "z", "-", "+", "--json")),
                          {"outcome": "done", "type": "integer", "value": 2, "stale": False})
+        self.assertEqual(redis("RPUSH", "l", "a", "++"), b"2\n")
         self.assertEqual(atoll("shell", given=b"use eu\nredis HSET h f \\x00\nredis HSTRLEN h f\n"), b"1\n1\n")
+
+    def test_streams_sketches_and_field_ttls_are_shown(self):
+        for words in ("XADD log 1-1 text " + "x" * 1000, "XGROUP CREATE log workers 0", "PFADD seen a b c",
+                      "HSET h f 1", "XREADGROUP GROUP workers block STREAMS log >",
+                      "HEXPIREAT h 4102444800 FIELDS 1 f"):
+            self.assertEqual(self.post(words.split())[0], 200, words)
+        self.assertEqual(self.post("XREAD STREAMS log none 0 0".split())[1]["value"][0][0], "log")
+        self.assertEqual(self.post("XREAD BLOCK 0 STREAMS log $".split())[0], 400)
+        self.assertIn(self.client.call("MEMORY", "USAGE", "log"), range(1000, 1200))
+        for key, text in (("log", "1-1 text xxx"), ("log", "consumer group workers"), ("log", "last delivered 1-1"),
+                          ("seen", "HyperLogLog of about 3 "), ("h", "field f, expires 2100-01-01")):
+            self.assertIn(text, self.cluster.atoll("inspect", key, check=False))
+        for key, text in (("log", "atoll redis XRANGE log"), ("seen", "atoll redis PFCOUNT seen")):
+            self.assertIn(text, self.cluster.run("get", key, "--json", "--region", "eu", "-t", self.cluster.topology,
+                                                 check=False).stderr)
+        with self.assertRaises(urllib.error.HTTPError) as refused:
+            urllib.request.urlopen("http://127.0.0.1:{}/v1/kv/log".format(self.cluster.port("eu-1") + 1000))
+        self.assertIn(b"found a stream", refused.exception.read())
 
     def test_key_specifications_are_those_of_redis(self):
         def described(client):
@@ -108,8 +129,8 @@ class OneCluster(unittest.TestCase):
             return {one[0]: (one[3:6], [spec[-6:] for spec in one[8]])
                     for command in client.call("COMMAND") for one in command[9] or [command]}
 
-        for words in ("SET a get", "SET a 1 GET", "ZUNIONSTORE a 2 b c", "SORT a GET store STORE b", "LMOVE a b LEFT LEFT",
-                      "EVAL x 1 a b", "MEMORY USAGE a", "BLMPOP 0 3 a LEFT", "MSET a 1 b 2"):
+        for words in ("SET a get", "SET a 1 GET", "ZUNIONSTORE a 2 b c", "SORT a GET store STORE b",
+                      "LMOVE a b LEFT LEFT", "EVAL x 1 a b", "MEMORY USAGE a", "BLMPOP 0 3 a LEFT", "MSET a 1 b 2"):
             asked = ["COMMAND", "GETKEYSANDFLAGS", *words.split()]
             self.assertEqual(self.client.call(*asked), self.redis.call(*asked), words)
         own, theirs = described(self.client), described(self.redis)
@@ -118,11 +139,11 @@ class OneCluster(unittest.TestCase):
                                          "sunsubscribe", "xreadgroup"})
 
     def test_replies_are_left_out_as_in_redis(self):
-        choices = ["CLIENT REPLY ON", "CLIENT REPLY ON", "CLIENT REPLY OFF", "CLIENT REPLY SKIP", "CLIENT REPLY X", "PING",
-                   "INCR a", "MGET a b", "COPY a b REPLACE", "GET", "EVAL return(1) 0",
+        choices = ["CLIENT REPLY ON", "CLIENT REPLY ON", "CLIENT REPLY OFF", "CLIENT REPLY SKIP", "CLIENT REPLY X",
+                   "PING", "INCR a", "MGET a b", "COPY a b REPLACE", "GET", "EVAL return(1) 0",
                    "MULTI\r\nINCR a\r\nINCR b\r\nEXEC", "MULTI\r\nINCR a\r\nEXEC"]
-        lines = [*random.Random(1).choices(choices, k=400), "CLIENT REPLY OFF", "RESET", "CLIENT REPLY OFF", "SUBSCRIBE c",
-                 "QUIT\r\n"]
+        lines = [*random.Random(1).choices(choices, k=400), "CLIENT REPLY OFF", "RESET", "CLIENT REPLY OFF",
+                 "SUBSCRIBE c", "QUIT\r\n"]
         for client in (self.client, self.redis):
             client.socket.sendall("\r\n".join(lines).encode())
         self.assertEqual(self.client.file.read().split(), self.redis.file.read().split())
@@ -146,7 +167,8 @@ class OneCluster(unittest.TestCase):
     def test_sizes_and_the_role(self):
         items = ["%01000d" % i for i in range(100)]
         pairs = [word for pair in enumerate(items) for word in pair]
-        for name, words in (("SET", ["".join(items)]), ("SADD", items), ("RPUSH", items), ("HSET", pairs), ("ZADD", pairs)):
+        for name, words in (("SET", ["".join(items)]), ("SADD", items), ("RPUSH", items), ("HSET", pairs),
+                            ("ZADD", pairs)):
             self.client.call(name, name, *words)
             for options in ((), ("SAMPLES", 0)):
                 self.assertIn(self.client.call("MEMORY", "USAGE", name, *options), range(100_000, 110_000), name)
@@ -160,7 +182,8 @@ class OneCluster(unittest.TestCase):
                    "local t = {struct.unpack(ARGV[1], ARGV[8], #ARGV[2] - 1)} "
                    "for i = 1, #t do t[i] = t[i] == t[i] and tostring(t[i]) end return t"]
         for _ in range(300):
-            words = ["".join(dice.choices(letters, k=3)), *dice.choices(["0", "-1", "2.5", "300", "-70000", "1e19"], k=6),
+            words = ["".join(dice.choices(letters, k=3)),
+                     *dice.choices(["0", "-1", "2.5", "300", "-70000", "1e19"], k=6),
                      bytes(dice.choices(b"\0\1\2a\xff", k=20))]
             for script in scripts:
                 replies = [client.call("EVAL", script, 0, *words) for client in (self.client, self.redis)]

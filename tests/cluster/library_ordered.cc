@@ -87,5 +87,6 @@ int main(int argc, char** argv) {
   const bool passed = atolldb::client::select_by_name({session, "library:words"}) &&
                       atolldb::client::use_sorted_set({session, "library:board"}) &&
                       atolldb::client::use_list({**client, "library:jobs"});
-  return passed && atolldb::client::resolve_late(session) && use_redis_commands(session) ? 0 : 1;
+  return passed && atolldb::client::resolve_late(session) && atolldb::client::use_redis_commands(session) ? 0
+                                                                                                          : 1;
 }

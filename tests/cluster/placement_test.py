@@ -21,7 +21,8 @@ from resp_client import Client
 def without_slots(cluster):
     """Returns the path of a copy of the cluster's topology file that lacks the keys of slots."""
     edited = Path(cluster.root, "edited.toml")
-    edited.write_text(re.sub("(?m)^(placement|whole_databases|first_format) = .*$", "", Path(cluster.topology).read_text()))
+    text = Path(cluster.topology).read_text()
+    edited.write_text(re.sub("(?m)^(placement|whole_databases|first_format) = .*$", "", text))
     return str(edited)
 
 
@@ -76,6 +77,7 @@ class NewClusters(PlacementTest):
             site.wait_until_ready("eu-1", "eu-2")
             with Client(site.port("eu-1"), timeout=120) as client, Client(site.port("eu-2"), timeout=120) as listener:
                 pipeline(client, [*every_kind(3), *ordered_kinds(3), ("SET", "k" * 1000, 1)])
+                self.assertEqual(pipeline(client, [("XADD", "log", "1-1", "a", 1), ("PFADD", "seen", 1)]), [b"1-1", 1])
                 replies = pipeline(client, [("MULTI",), ("SADD", "a", 1), ("SMOVE", "a", "b", 1), ("EXEC",)])
                 self.assertEqual(replies[-1], [1, 1])
                 pipeline(listener, [("SUBSCRIBE", "news")])

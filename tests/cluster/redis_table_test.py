@@ -25,7 +25,8 @@ OFFERED = ("same", "with differences", "in part")
 # What the subcommands that are offered need to be answered.
 ARGUMENTS = {"SETNAME": ["me"], "SETINFO": ["LIB-NAME", "me"], "NO-EVICT": ["off"], "NO-TOUCH": ["off"],
              "GET": ["port"], "ENCODING": ["key"], "GETKEYS": ["GET", "key"], "LOAD": ["return"], "EXISTS": ["0"],
-             "UNBLOCK": ["0"]}
+             "UNBLOCK": ["0"], "GETKEYSANDFLAGS": ["GET", "key"], "REPLY": ["ON"], "USAGE": ["key"],
+             "CLIENT KILL": ["TYPE", "pubsub"]}
 
 
 def cli(*args):
@@ -108,11 +109,12 @@ class RedisTableTest(ClusterTest):
     def test_subcommands_that_the_notes_name_are_there_and_no_others(self):
         cli("-p", self.port, "SET", "key", "value")
         listed, refused = [line.upper() for line in cli("-p", self.redis_port, "COMMAND", "LIST")], set()
-        for container in ("ACL", "CLIENT", "CONFIG", "OBJECT", "COMMAND", "SCRIPT"):
+        for container in ("ACL", "CLIENT", "CONFIG", "OBJECT", "COMMAND", "SCRIPT", "MEMORY"):
             named = set(re.search(r"`([A-Z -]+)`", table()[container][1]).group(1).split())
             known = {line.split("|")[1] for line in listed if line.startswith(container + "|")} - {"HELP"}
             for subcommand in named | known:
-                answer = self.ask(container, subcommand, *ARGUMENTS.get(subcommand, []))
+                arguments = ARGUMENTS.get(container + " " + subcommand, ARGUMENTS.get(subcommand, []))
+                answer = self.ask(container, subcommand, *arguments)
                 failed = answer.startswith("-") and not answer.startswith("-NOTBUSY")  # what SCRIPT KILL always finds
                 self.assertEqual(failed, subcommand not in named, container + " " + subcommand + answer)
                 if subcommand not in named:

@@ -288,6 +288,19 @@ class Acceptance(BrowserTest):
             self.browser.wait_for("Overwritten score")
             self.assertEqual(self.redis("eu-1", "ZSCORE", "board", "ten"), b"1")
 
+    def test_4_streams_sketches_and_field_ttls_show(self):
+        with Cluster(regions="eu", nodes=1, partitions=4) as self.cluster:
+            self.redis("eu-1", "XADD", "log", "1-1", "text", MARKUP)
+            for words in ("XGROUP CREATE log workers $", "PFADD seen a b", "HSET h f 1", "HEXPIRE h 9000 FIELDS 1 f"):
+                self.redis("eu-1", *words.split())
+            self.open("#/keys?key=log")
+            self.browser.wait_for("1 entry", "h4")
+            self.assertEqual(self.browser.texts(".fields pre"), ["1-1 text " + MARKUP, "last delivered 1-1"])
+            self.browser.go("#/keys?key=seen")
+            self.browser.wait_for("about 2 distinct elements")
+            self.browser.go("#/keys?key=h")
+            self.browser.wait_for("expires in", ".fields")
+
     def sign_in(self, user, password, fragment):
         self.open(fragment)
         self.browser.wait_for("Sign in", "h2")

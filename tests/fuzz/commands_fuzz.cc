@@ -95,6 +95,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   size_t commands = 0;
   while (!input.at_end() && !connection.closing()) {
     connection.receive(some_words(input), asked);
+    if (connection.session().replies != resp::Replies::on) return 0;  // The replies cannot be counted.
     ++commands;
     while (!asked.empty()) {
       const resp::Connection::Asked one = std::move(asked.back());

@@ -107,18 +107,18 @@ std::string misplaced_options(const CLI::App& app, const std::vector<std::string
          "\" before the command, expected options after the command: " + meant;
 }
 
-// CLI11 splits an argument in brackets as a list if the option takes several values. Appending this byte
-// prevents the split, and every option removes the byte again before the argument is used.
+// CLI11 splits an argument in brackets as a list if the option takes several values, and drops ++.
+// Appending this byte prevents both, and every option removes the byte again before the argument is used.
 constexpr char kKeepsWhole = '\0';
 
 std::vector<std::string> kept_whole(std::vector<std::string> words) {
   for (std::string& word : words)
-    if (word.starts_with('[')) word += kKeepsWhole;
+    if (word.starts_with('[') || word == "++") word += kKeepsWhole;
   return words;
 }
 
 std::string as_typed(std::string word) {
-  if (word.starts_with('[') && word.back() == kKeepsWhole) word.pop_back();
+  if ((word.starts_with('[') || word.starts_with("++")) && word.back() == kKeepsWhole) word.pop_back();
   return word;
 }
 
@@ -157,7 +157,8 @@ std::string usage_error(const CLI::App& app, const CLI::ParseError& error) {
   }
   const bool extra = !app.remaining(true).empty();
   return path + ": " + without_marks(error.what()) +
-         (extra ? "\nTo pass an argument that begins with -, put it last, after the separator --" : "") +
+         (extra ? "\nTo pass an argument that begins with -, put all arguments last, after the separator --"
+                : "") +
          "\nRun \"" + path + " --help\" for its usage.";
 }
 

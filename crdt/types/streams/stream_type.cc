@@ -80,7 +80,16 @@ class StateType final : public PlacedItems {
   }
   bool is_loss(const JournalRecord&, const std::vector<Live>&) const override { return false; }
   Result<Mutation> write_back(Replica&, const WriteBack&) const override { return conflict_gone(); }
-  void inspect(Row&&, size_t, Inspection&) const override {}
+  // An inspection shows each consumer group as a field.
+  void inspect(Row&& row, size_t items_max, Inspection& out) const override {
+    const std::optional<Item> item = item_in(row);
+    const Group* group = item ? std::get_if<Group>(&*item) : nullptr;
+    if (group == nullptr || out.field_count++ >= items_max) return;
+    const Live& winner = *register_of(row).winner;
+    InspectedField& field = out.fields.emplace_back();
+    field.name = group->name;
+    field.siblings.push_back({winner.dot, winner.hlc, "last delivered " + text_of(group->last)});
+  }
 };
 
 // Nobody owns a lane that is put back, because the lane may have gone on elsewhere.

@@ -20,6 +20,12 @@ function siblingView(sibling, label) {
 
 /** @param {KeyVersion} version @returns {Child} */
 function stringView(version) {
+  // Concurrent HyperLogLogs read as their union, so none of them is a winning value.
+  if (version.hyperloglog_count !== undefined)
+    return [
+      h("p", null, `A HyperLogLog of about ${plural(version.hyperloglog_count, "distinct element")}.`),
+      version.siblings.length > 1 && version.siblings.map((sibling) => siblingView(sibling, badge("Concurrent write"))),
+    ];
   // A counter's value is its winning sibling plus its totals. A plain string's value is the winning sibling.
   const isCounter = version.totals.length > 0;
   return [
@@ -102,12 +108,32 @@ function itemsView({ type, elements, element_count, fields, field_count, more_it
             itemName(item.field, item.field_bytes, noun),
             [
               item.value !== undefined && valueView(item.value, item.value_bytes),
+              !!item.expires_ms && h("p.small.muted", null, ttlText(item.expires_ms)),
               item.siblings.slice(1).map((sibling) => siblingView(sibling, badge("Sibling", "warning"))),
             ],
           ]),
         ),
       ),
     ],
+  ];
+}
+
+/**
+ * A node reports the entries of a stream as elements, and its consumer groups as fields.
+ * @param {KeyVersion} version @returns {Child}
+ */
+function streamView({ elements, element_count, fields, more_items }) {
+  const entries = elements.map((entry) => [valueView(entry.element, entry.element_bytes)]),
+    groups = fields.map((group) => [
+      itemName(group.field, group.field_bytes, "group"),
+      group.siblings.map((sibling) => valueView(sibling.value, sibling.value_bytes)),
+    ]),
+    part = more_items ? `${entries.length} of at least ` : entries.length < element_count ? `${entries.length} of ` : "";
+  return [
+    h("h4", null, `${part}${element_count} ${element_count === 1 ? "entry" : "entries"}`),
+    entries.length > 0 && h("div.fields", null, table(["ID, fields and values"], entries)),
+    groups.length > 0 && h("div.fields", null, table(["Consumer group", "Position"], groups)),
+    h("p.small.muted", null, "Entries are listed region by region. Consumers and pending entries are not compared."),
   ];
 }
 
@@ -153,7 +179,7 @@ function versionView(version) {
       version.replicas.some((replica) => replica.coordinates) && h("span.small.muted", null, "coordinators in bold"),
     ),
     stringView(version),
-    itemsView(version),
+    version.type === "stream" ? streamView(version) : itemsView(version),
     version.journal.length > 0 && h("h4", null, "Conflict journal"),
     version.journal.map((lost) =>
       siblingView(lost, [

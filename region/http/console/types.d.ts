@@ -95,13 +95,21 @@ type KeyVersion = {
   type: string;
   value?: Bytes;
   value_bytes?: number;
+  hyperloglog_count?: number;
   error?: string;
   expires_ms?: number;
   siblings: Sibling[];
   totals: Total[];
   elements: { element: Bytes; element_bytes?: number }[];
   element_count: number;
-  fields: { field: Bytes; field_bytes?: number; value?: Bytes; value_bytes?: number; siblings: Sibling[] }[];
+  fields: {
+    field: Bytes;
+    field_bytes?: number;
+    value?: Bytes;
+    value_bytes?: number;
+    expires_ms?: number;
+    siblings: Sibling[];
+  }[];
   field_count: number;
   more_items?: boolean;
   journal: Sibling[];

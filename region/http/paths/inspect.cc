@@ -62,7 +62,7 @@ bool lists_all_items(const OrderedJson& content) {
 
 OrderedJson version_json(const KeyVersion& version, const Gathered& cluster, const Door& door) {
   OrderedJson content = version.content;
-  for (const char* name : {"value", "value_base64", "value_bytes", "error"})
+  for (const char* name : {"value", "value_base64", "value_bytes", "hyperloglog_count", "error"})
     if (version.report->contains(name)) content[name] = version.report->at(name);
   OrderedJson out = in_api_form(content, cluster, door);
   out["replicas"] = version.replicas;

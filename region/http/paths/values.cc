@@ -35,6 +35,16 @@ Answer siblings_of(const Response& siblings) {
   return answer;
 }
 
+// Adds to an error of type wrong_type what the key holds, and how to read that.
+Answer failure_of_get(const Exchange& exchange, Response& refusal) {
+  if (refusal.code != Errc::wrong_type) return failure(refusal);
+  if (const Response type = exchange.ask(Op::type); !failed(type) && type.found && type.value != "string")
+    refusal.message +=
+        ": found a " + type.value + "; read it with " +
+        (type.value == "stream" ? "XRANGE at POST /v1/redis" : "GET /v1/" + type.value + "/{key}");
+  return failure(refusal);
+}
+
 Answer get(const Exchange& exchange) {
   const auto all = flag(exchange.target, "siblings"), with_context = flag(exchange.target, "context");
   if (!all || !with_context) return invalid(all ? with_context.error().message : all.error().message);
@@ -50,7 +60,7 @@ Answer get(const Exchange& exchange) {
   // The value is read after its context. A write between the two reads is thus not in the context, and
   // survives the client's next write.
   value = exchange.ask(Op::get);
-  if (failed(value)) return failure(value);
+  if (failed(value)) return failure_of_get(exchange, value);
   if (value.found && value.hidden > 0 && context.empty()) {
     const Response siblings = exchange.ask(Op::siblings);
     if (failed(siblings)) return failure(siblings);

@@ -22,12 +22,16 @@ struct MeasuredType {
 constexpr MeasuredType kMeasuredTypes[] = {{"set", Op::scard, Op::smembers, 1},
                                            {"map", Op::hlen, Op::hgetall, 2},
                                            {"zset", Op::zcard, Op::zscan, 2},
-                                           {"list", Op::llen, Op::lrange, 1}};
+                                           {"list", Op::llen, Op::lrange, 1},
+                                           {"stream", Op::xlen, Op::xrange, 1}};
 
 Request first_items(const MeasuredType& type, BytesView key, int64_t count) {
   Request request = request_of(type.page, key);
   if (type.page == Op::lrange) request.args = {"0", "-1"};
-  region::arg::PageSize::set(request, count);
+  if (type.page == Op::xrange)
+    request.args = {"", "-", "+", "COUNT", std::to_string(count)};
+  else
+    region::arg::PageSize::set(request, count);
   return request;
 }
 

@@ -19,6 +19,7 @@
 
 #include "crdt/base/base64.h"
 #include "crdt/base/utf8.h"
+#include "crdt/bits/sketch.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/times.h"
@@ -35,6 +36,22 @@ using client::Caller;
 using client::Reply;
 using Json = nlohmann::ordered_json;
 
+void suggest_reading(const KeyArgs& args, BytesView what, BytesView command, BytesView rest = {}) {
+  std::cerr << "note: the key holds a " << what << "; read it with: atoll " << command << " "
+            << shell_word(args.key) << rest << database_option(args.whom.database) << "\n";
+}
+
+void suggest_reading_by_type(Caller& client, const KeyArgs& args) {
+  client::Call<Bytes> call{client::calls::life(args.key).request,
+                           [](region::Response& response, Bytes& name) { name = response.value; }};
+  const Bytes type = client.run(std::move(call)).value;
+  if (type == "set") suggest_reading(args, type, "smembers");
+  if (type == "map") suggest_reading(args, "hash", "hgetall");
+  if (type == "zset") suggest_reading(args, "sorted set", "zrange");
+  if (type == "list") suggest_reading(args, type, "lrange");
+  if (type == "stream") suggest_reading(args, type, "redis XRANGE", " - + COUNT 10");
+}
+
 int run_get(Caller& client, const Globals& globals, const KeyArgs& args) {
   const Reply<client::Got> reply = client.get(args.key);
   const client::Got& got = reply.value;
@@ -43,7 +60,10 @@ int run_get(Caller& client, const Globals& globals, const KeyArgs& args) {
   more["hidden"] = got.hidden;
   more["stale"] = reply.stale;
   const int status = tell_value("get", globals, args, reply, got.value, more);
+  if (reply.rejected() && reply.code == Errc::wrong_type) suggest_reading_by_type(client, args);
   if (status != 0) return status;
+  if (got.value && !args.raw && crdt::is_sketch(*got.value))
+    suggest_reading(args, "HyperLogLog", "redis PFCOUNT");
   if (got.hidden > 0)
     std::cerr << "note: " << got.hidden << (got.hidden == 1 ? " more sibling exists" : " more siblings exist")
               << " besides this value; \"atoll inspect " << shell_word(args.key)

@@ -182,8 +182,11 @@ std::string element_text(const Json& element) {
 void print_elements(const Json& content) {
   const auto elements = content.find("elements");
   if (elements == content.end() || !elements->is_array() || elements->empty()) return;
+  const std::string type = text_of(content, "type");
   std::cout << "  " << text_of(content, "element_count")
-            << (text_of(content, "type") == "list" ? " items from left to right" : " elements")
+            << (type == "list"     ? " items from left to right"
+                : type == "stream" ? " entries, region by region"
+                                   : " elements")
             << ", each with its dots:\n";
   for (size_t i = 0; i < std::min(kShownElementsMax, elements->size()); ++i)
     std::cout << "    " << element_text((*elements)[i]) << "\n";
@@ -194,9 +197,13 @@ void print_fields(const Json& content) {
   const Json fields = content.value("fields", Json::array());
   if (!fields.is_array() || fields.empty()) return;
   const bool has_scores = text_of(content, "type") == "zset";
-  std::cout << "  " << text_of(content, "field_count") << (has_scores ? " members:\n" : " fields:\n");
+  const char* noun = has_scores                             ? "member"
+                     : text_of(content, "type") == "stream" ? "consumer group"
+                                                            : "field";
+  std::cout << "  " << text_of(content, "field_count") << " " << noun << "s:\n";
   for (size_t i = 0; i < std::min(kShownElementsMax, fields.size()); ++i) {
-    std::cout << (has_scores ? "  member " : "  field ") << bytes_text(fields[i], "field");
+    std::cout << "  " << noun << " " << bytes_text(fields[i], "field");
+    if (fields[i].contains("expires_ms")) std::cout << ", expires " << wall_time(fields[i], "expires_ms");
     std::cout << (has_scores ? ", score " + bytes_text(fields[i], "value") : "") << "\n";
     print_siblings(has_scores ? "score" : "value", fields[i].value("siblings", Json()));
     print_totals(fields[i].value("totals", Json()));
@@ -210,6 +217,8 @@ void print_groups(const std::vector<Group>& groups) {
     std::cout << "\n" << letter(i, 'A') << ": " << text_of(content, "type") << "\n";
     if (const std::string until = wall_time(content, "expires_ms"); until != "-")
       std::cout << "  expires " << until << "\n";
+    if (const Json& answer = groups[i].replicas.front()->answer; answer.contains("hyperloglog_count"))
+      std::cout << "  a HyperLogLog of about " << text_of(answer, "hyperloglog_count") << " elements\n";
     print_siblings("value", content.value("siblings", Json()));
     print_totals(content.value("totals", Json()));
     print_elements(content);
