@@ -305,6 +305,10 @@ namespace atolldb {
   X(push_by_clock_alone, "a push ignores an item whose region's clock is ahead")                            \
   X(stream_has_one_cursor, "a consumer group reads all lanes from its last delivered id")                   \
   X(stream_in_any_order, "a region's additions and deliveries overtake each other")                         \
+  X(stream_reuses_lane, "a region has the same lane again after a DEL")                                     \
+  X(stream_cursors_span_gaps, "concurrent cursors of a group merge by their maximum")                       \
+  X(stream_rewind_undone, "the deliveries before an XGROUP SETID still count")                              \
+  X(stream_wakes_by_last_id, "a late entry wakes no reader of a group")                                     \
   X(pending_dropped_early, "a claim takes an entry that has not arrived for deleted")                       \
   X(woken_client_overtaken, "a later pop takes the item for which a client was woken")                      \
   X(batch_hides_pushed_item, "a push and a pop share an update although a client waits")                    \

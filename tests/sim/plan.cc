@@ -10,6 +10,7 @@
 #include "tests/sim/group_load.h"
 #include "tests/sim/list_load.h"
 #include "tests/sim/script_load.h"
+#include "tests/sim/stream_story.h"
 #include "tests/sim/transaction_load.h"
 #include "tests/sim/zset_load.h"
 
@@ -54,7 +55,7 @@ WorldOptions draw_world(const Scenario& scenario, Prng& dice) {
   out.w = quorum.w;
   out.zones = 1 + static_cast<uint32_t>(dice.below(out.nodes));
   out.partitions = static_cast<uint32_t>(scenario.partitions.draw(dice));
-  out.by_slots = scenario.by_slots;
+  out.by_slots = scenario.by_slots && (!scenario.streams || dice.chance(2, 3));
   out.whole_databases = scenario.whole_databases;
   out.strict_disks = dice.chance(1, 4);
   // Small ones make checkpoints and cut outboxes common.
@@ -515,6 +516,7 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   Prng operations(dice.next()), faults(dice.next());
   plan.clocks_off_s = scenario.clocks_off_s;
   plan.backup = scenario.backup;
+  plan.streams = scenario.streams;
   // Two seeds of three have no old clients.
   plan.old_clients_percent =
       scenario.old_clients_percent.value_or(seed % 3 == 0 ? 25 * (1 + seed / 6 % 4) : 0);
@@ -527,6 +529,7 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   if (scenario.weak_percent > 0) draw_weak_clients(scenario, plan);
   draw_deadlines(plan);
   draw_faults(scenario, plan, faults);
+  if (plan.streams) plan_stream_story(plan);
   return plan;
 }
 

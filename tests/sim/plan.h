@@ -89,6 +89,7 @@ struct Plan {
   uint32_t clients = 0;
   uint64_t clocks_off_s = 0;     // what a jump of a wall clock is at most
   bool backup = false;           // see Scenario::backup
+  bool streams = false;          // see Scenario::streams
   uint32_t lasting_regions = 0;  // With a backup, the first so many regions serve from beginning to end.
   bool forgets_disks = false;  // The operator gives lost disks up at any time, even if they come back later.
   uint64_t old_clients_percent = 0;      // see Scenario::old_clients_percent

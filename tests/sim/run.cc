@@ -9,6 +9,7 @@
 #include "tests/sim/backup_story.h"
 #include "tests/sim/driver.h"
 #include "tests/sim/field_key.h"
+#include "tests/sim/stream_story.h"
 #include "tests/sim/zset_reads.h"
 
 namespace atolldb::sim {
@@ -56,15 +57,14 @@ class Runner {
     compare_later();
     forget_disks_later();
     if (plan_.backup) backup_.emplace(world_, plan_);
+    const auto judge_streams = plan_.streams ? begin_stream_story(world_, plan_, faults_) : nullptr;
     world_.run_until(plan_.ends);
     faults_.heal();
     const bool changes = takes_another_change();
     const bool finished =
         world_.run_until([this] { return driver_.idle(); }, Duration::seconds(240), Duration::millis(500));
-    if (backup_) {
-      result_.verdicts.push_back(backup_->finish());
-      result_.violation = result_.verdicts.back().violation;
-    }
+    if (backup_) add_verdict(backup_->finish());
+    if (judge_streams) add_verdict(judge_streams());
     const bool converged =
         world_.run_until([this] { return world_.converged(); }, kConvergenceBound + time_on_slow_links(plan_),
                          Duration::millis(500));
@@ -84,6 +84,11 @@ class Runner {
   }
 
  private:
+  void add_verdict(Verdict verdict) {
+    if (!result_.violation) result_.violation = verdict.violation;
+    result_.verdicts.push_back(std::move(verdict));
+  }
+
   // The change that is under way ends: before, no other ring can follow.
   bool takes_another_change() {
     if (faults_.awaits_lost_region()) return true;
@@ -391,10 +396,7 @@ class Runner {
     evidence.clocks_in_bounds =
         has_right_clocks(plan_) || plan_.clocks_off_s * 1000 <= crdt::HybridClock::kDriftMaxMs;
     if (most_clocks_are_right()) evidence.clocks_ahead_max = Duration::seconds(1);
-    for (const Check check : all_checks()) {
-      result_.verdicts.push_back(check(evidence));
-      if (!result_.violation) result_.violation = result_.verdicts.back().violation;
-    }
+    for (const Check check : all_checks()) add_verdict(check(evidence));
     for (uint32_t i = 0; i < world_.machines(); ++i)
       if (!result_.violation && world_.fatal(i) && world_.belongs(i) && !faults_.lost(world_.region_of(i)))
         result_.violation =

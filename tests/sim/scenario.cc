@@ -135,8 +135,10 @@ void read_cluster(const Section& section, Scenario& out) {
 
 void read_run(const Section& section, Scenario& out) {
   section.allow({"seconds", "operations_per_second", "clients_per_region", "moving_percent",
-                 "local_reads_percent", "sessions_percent", "weak_percent", "backup", "old_clients_percent"});
+                 "local_reads_percent", "sessions_percent", "weak_percent", "backup", "streams",
+                 "old_clients_percent"});
   out.backup = section.flag("backup").value_or(out.backup);
+  out.streams = section.flag("streams").value_or(out.streams);
   span(section, "seconds", 1, 100'000, out.seconds);
   span(section, "operations_per_second", 1, 100'000, out.operations_per_second);
   span(section, "clients_per_region", 1, 1000, out.clients_per_region);

@@ -33,12 +33,13 @@ Cursor merge_cursors(const std::vector<Group>& siblings, uint64_t generation, La
   std::vector<Cursor> cursors;
   for (const Group& one : siblings) {
     Cursor& cursor = cursors.emplace_back(one.cursor(lane));
-    if (one.generation != generation) cursor.from = cursor.to;
+    if (one.generation != generation && !canary(Canary::stream_rewind_undone)) cursor.from = cursor.to;
   }
   std::ranges::sort(cursors, {}, &Cursor::from);
   Cursor merged = cursors.front();
   for (const Cursor& next : cursors)
-    if (next.from <= merged.to) merged.to = std::max(merged.to, next.to);
+    if (next.from <= merged.to || canary(Canary::stream_cursors_span_gaps))
+      merged.to = std::max(merged.to, next.to);
   return merged;
 }
 
@@ -178,6 +179,7 @@ void Stream::walk_unread(const Group& group, const EntryVisitor& visit) {
 }
 
 uint64_t Stream::count_unread(const Group& group, uint64_t at_most) {
+  if (canary(Canary::stream_wakes_by_last_id) && end_id(true) <= group.last) return 0;
   uint64_t count = 0;
   walk_unread(group, [&](const FoundEntry&) { return ++count < at_most; });
   return count;

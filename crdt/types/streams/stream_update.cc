@@ -84,6 +84,7 @@ Top& StreamUpdate::own_top() {
 Stream::HeldTop& StreamUpdate::begin_lane() {
   Top top{.last = end_id(true), .owner = replica_.origin().region};
   Prng random(Prng(hlc_.value).next() + raw(dot_.actor.node));
+  if (canary(Canary::stream_reuses_lane)) random = Prng(raw(replica_.origin().region));
   const auto has_its_lane = [&top](const HeldTop& one) { return one.top.lane == top.lane; };
   while (top.lane == kImportedLane || lanes().contains(top.lane) || std::ranges::any_of(tops(), has_its_lane))
     top.lane = static_cast<Lane>(random.next()) & kLastLane;

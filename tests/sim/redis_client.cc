@@ -1,0 +1,75 @@
+#include "tests/sim/redis_client.h"
+
+#include <sstream>
+
+#include "region/resp/connection.h"
+
+namespace atolldb::sim {
+
+namespace {
+RedisReply flatten_replies(const std::vector<Bytes>& output) {
+  std::stringstream lines;
+  for (const Bytes& part : output) lines << part;
+  RedisReply reply{region::Outcome::done, {}, {}};
+  for (Bytes line; std::getline(lines, line);) {
+    line.pop_back();
+    if (line.starts_with('-'))
+      return {line.starts_with("-UNKNOWN") ? region::Outcome::unknown : region::Outcome::rejected, line, {}};
+    if (!line.starts_with('*') && !line.starts_with('$'))
+      reply.words.push_back(line.substr(line.starts_with(':') || line.starts_with('+') ? 1 : 0));
+  }
+  return reply;
+}
+}  // namespace
+
+struct RedisClient::Port {
+  explicit Port(World& of) : world(of), dice(of.options().seed) {}
+
+  World& world;
+  Prng dice;
+  resp::Node node;
+  uint64_t last_id = 1'000'000;  // The name of a connection has seven bytes.
+};
+
+struct RedisClient::Call : std::enable_shared_from_this<Call> {
+  Call(std::shared_ptr<Port> at, uint32_t to, OnRedisReply on_reply)
+      : port(std::move(at)), machine(to), then(std::move(on_reply)) {}
+
+  void forward() {
+    for (resp::Asked& one : std::exchange(asked, {}))
+      port->world.request(machine, std::move(one.request),
+                          std::bind_front(&Call::answer, shared_from_this(), one.slot, one.number),
+                          std::to_string(id));
+    if (connection.idle()) std::exchange(then, {})(flatten_replies(connection.take_output()));
+  }
+
+  void answer(uint32_t slot, uint32_t number, const region::Response* response) {
+    if (!then) return;
+    if (response == nullptr) return std::exchange(then, {})({});
+    port->node.statistics->set_now(port->world.now());
+    connection.answer(slot, number, region::Response(*response), asked);
+    forward();
+  }
+
+  std::shared_ptr<Port> port;
+  uint32_t machine;
+  OnRedisReply then;
+  uint64_t id = ++port->last_id;
+  resp::Connection connection{id, {}, port->node, port->dice, {}};
+  std::vector<resp::Asked> asked;
+};
+
+RedisClient::RedisClient(World& world) : port_(std::make_shared<Port>(world)) {
+  port_->node.placement = world.topology().placement;
+  port_->node.takes_transactions = [] { return true; };
+  port_->node.wall_us = [&world] { return static_cast<uint64_t>(world.now().ns / 1'000); };
+}
+
+void RedisClient::send(uint32_t machine, const Bytes& lines, OnRedisReply then) {
+  port_->node.statistics->set_now(port_->world.now());
+  const auto call = std::make_shared<Call>(port_, machine, std::move(then));
+  call->connection.receive(lines + "\n", call->asked);
+  call->forward();
+}
+
+}  // namespace atolldb::sim

@@ -1,0 +1,36 @@
+#pragma once
+// Sends Redis commands to the nodes of a simulated world, through the real code of the Redis port. Each call
+// has a connection of its own, which breaks when its node ends.
+
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "tests/sim/world.h"
+
+namespace atolldb::sim {
+
+struct RedisReply {
+  region::Outcome outcome = region::Outcome::unknown;
+  Bytes error;
+  std::vector<Bytes> words;  // All strings and numbers are listed in their order, without nesting and nulls.
+
+  bool is_done() const { return outcome == region::Outcome::done; }
+};
+using OnRedisReply = std::function<void(const RedisReply&)>;
+
+class RedisClient {
+ public:
+  explicit RedisClient(World& world);
+
+  // Sends inline commands, and reports their replies as one. No value may begin like a line of the protocol.
+  void send(uint32_t machine, const Bytes& lines, OnRedisReply then);
+
+ private:
+  struct Port;
+  struct Call;
+
+  std::shared_ptr<Port> port_;  // The world keeps unanswered calls beyond the life of this object.
+};
+
+}  // namespace atolldb::sim
