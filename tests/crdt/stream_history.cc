@@ -33,7 +33,9 @@ class StreamHistory {
       if (!processed_.contains(entry.dot)) missed = "the group has missed the entry " + text_of(entry.id);
       return missed.empty();
     });
-    return missed;
+    const bool has_pending =
+        !streams::Stream(first.replica, key_).count_pending(streams::group_number("g")).empty();
+    return missed.empty() && has_pending ? "a pending entry waits for a lost entry" : missed;
   }
 
  private:
@@ -45,6 +47,7 @@ class StreamHistory {
       replica.set_origin({RegionId{number}, kRegions});
     }
     Dot next_dot() { return {last.actor, ++last.counter}; }
+    void fail_over() { last = {{last.actor.node, last.actor.start + 1, 1}, 0}; }
 
     Dot last;
     MapRows rows;
@@ -77,6 +80,8 @@ class StreamHistory {
       write(region, [](auto& stream) { stream.trim({.max_length = 3}); });
     else if (draw == 46)
       rewind(region);
+    else if (draw < 52)
+      region.fail_over();
     else
       for (int i = 0; i < 3; ++i)
         merge(region, updates_[updates_.size() - 1 - dice_.below(std::min<size_t>(10, updates_.size()))]);

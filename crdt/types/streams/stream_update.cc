@@ -219,6 +219,10 @@ Status StreamUpdate::start_group(BytesView name, std::optional<Id> id, std::opti
 void StreamUpdate::put_pending(Pending pending, const Dot& entry) {
   const bool is_own = entry.actor == dot_.actor;
   if (is_own) follow(entry);
+  // If the row overtook an entry of this region's former coordinator, it could wait for a lost entry for
+  // ever.
+  for (const HeldTop& held : tops())
+    if (held.top.owner == replica_.origin().region) follow(held.dot);
   pending.awaited = is_own ? std::nullopt : std::optional(entry);
   put(std::move(pending));
 }
