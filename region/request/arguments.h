@@ -99,9 +99,9 @@ using PublishesWhereListed = ProgramFlag<512>;  // The last argument lists the c
 using ReadOnly = Flag<1024, Op::script_alone>;
 // The commands are independent requests of a pipeline (rule 50), so large replies make the request fail.
 using IsBundle = Flag<1 << 20, Op::transaction, Op::transaction_read>;
-// The transaction pops from the request's key for a client that may block, or that has been woken (rule 43).
+// The request pops from or reads its key for a client that may block, or that has been woken (rule 43).
 using MayBlock = Flag<1 << 21, Op::transaction>;
-using IsWoken = Flag<1 << 22, Op::transaction>;
+using IsWoken = Flag<1 << 22, Op::transaction, Op::xread, Op::xreadgroup>;
 // The request may use all keys of its key's group, and has two further arguments (request_transaction.h).
 using UsesGroup = ProgramFlag<2048>;
 // A script begins in this database minus 1. With 0, the script begins in the database of the request's key.

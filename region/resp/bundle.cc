@@ -88,7 +88,8 @@ bool Bundle::try_add(const Asked& asked) {
       (!members_.empty() && !fits_beside_others(asked)))
     return false;
   if (transaction_ == nullptr && region::is_transaction(request.op)) transaction_ = &asked;
-  if (region::has_trait(request.op, region::op_table::kAddsItems)) pushed_.insert(request.key);
+  if (region::has_trait(request.op, region::op_table::kAddsItems) || request.op == Op::xadd)
+    pushed_.insert(request.key);
   if (members_.empty()) rights_ = rights_of(asked);
   members_.push_back(&asked);
   return true;

@@ -94,6 +94,18 @@ class OneRegion(SharedClusterTest):
         client.call("DEL", "w")
         self.assertRegex(readers[3].read().args[0], "^UNBLOCKED")
 
+    def test_blocked_readers_get_the_last_entry_of_a_stream_that_is_deleted_at_once(self):
+        client, *readers = (connect(self, self.cluster, "eu-1") for _ in range(3))
+        for key in ("reply", "{tagged}reply"):
+            client.call("XGROUP", "CREATE", key, "g", "$", "MKSTREAM")
+            readers[0].send("XREADGROUP", "GROUP", "g", "c", "BLOCK", 0, "STREAMS", key, ">")
+            readers[1].send("XREAD", "BLOCK", 0, "STREAMS", key, "$")
+            await_blocked(client, 2)
+            client.raw(b"".join(Client.encode(*words) for words in (["XLEN", key], ["XADD", key, 1, "f", "end"], ["DEL", key])))
+            self.assertEqual([client.read() for _ in range(3)], [0, b"1-0", 1])
+            for reader in readers:
+                self.assertEqual(reader.read(), [[key.encode(), [[b"1-0", [b"f", b"end"]]]]])
+
 
 class Failures(ClusterTest):
     def test_a_group_misses_no_entry_of_regions_that_are_cut_off_or_given_up(self):

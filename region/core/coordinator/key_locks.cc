@@ -88,6 +88,9 @@ bool KeyLocks::waits_for_woken(const Request& request, const Key& key) const {
       partition_.data().is_half_merged(key))
     return false;
   const crdt::Type type = partition_.data().type(key);
+  // Only DEL waits for a stream's readers, because scripts that add and trim would each wait for a round
+  // trip.
+  if (type == crdt::Type::stream) return as_list && request.op == Op::del;
   return (as_list && type == crdt::Type::list) || (as_sorted_set && type == crdt::Type::zset);
 }
 

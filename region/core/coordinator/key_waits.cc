@@ -78,7 +78,9 @@ bool KeyWaits::stays_ahead_of_woken(const Waiter& waiter) const {
 }
 
 bool KeyWaits::must_wake_between(const Request& last, const Request& next) const {
-  return work_.awaited.has_waits(next.key) && !removes(last) && may_take_from_woken(next) &&
+  const bool is_awaited =
+      work_.awaited.has_waits(next.key) || (next.op == Op::del && work_.awaited.has_readers(next.key));
+  return is_awaited && !removes(last) && may_take_from_woken(next) &&
          !canary(Canary::batch_hides_pushed_item);
 }
 
@@ -101,7 +103,10 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   const bool held_back = locks_.blocks({request, ticket}) || is_held_back(request);
   const bool free = !behind && !queued && !held_back && try_open();
   const bool paused = free && waits_for_replies(request, to);
-  if (free && !paused && !runs_on_draft(request.op)) return false;
+  if (free && !paused && !runs_on_draft(request.op)) {
+    if (arg::IsWoken::of(request)) work_.awaited.end_reservation(request.key);
+    return false;
+  }
   if (!admit(request, to)) return true;
   Queue& queue = waiting_[request.key];
   const auto place =

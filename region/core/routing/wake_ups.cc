@@ -56,7 +56,7 @@ void WakeUps::run(const std::function<void(NodeNumber to, const ItemWait& ready)
     for (const AwaitedKeys::Place& place : take_ready(work_.awaited, partition.data(), *key)) {
       const Peer* peer = node_.peers.find(place.node);
       if (place.node == node_.self || (peer != nullptr && peer->up)) {
-        if (place.reader.empty()) work_.awaited.reserve(*key, node_.now.monotonic);
+        work_.awaited.reserve(*key, node_.now.monotonic);
         send(place.node,
              {ItemWait::Step::ready, *key, place.connection, place.since_us, place.for_sorted_set});
       } else {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "region/core/operations/conditions.h"
+#include "region/request/arguments.h"
 #include "region/request/request_own_keys.h"
 
 namespace atolldb::region {
@@ -40,8 +41,8 @@ bool can_be_weak(const Request& request) {
 
 Way way_of(const NodeState& node, const Request& request) {
   const uint32_t n = node.home().n;
-  if (request.needs_quorum || keeps_session(request) || n == 1 || write_quorum(request) > n ||
-      is_own(request.key) || !node.compatibility.allows(Feature::weak_quorums))
+  if (request.needs_quorum || arg::IsWoken::of(request) || keeps_session(request) || n == 1 ||
+      write_quorum(request) > n || is_own(request.key) || !node.compatibility.allows(Feature::weak_quorums))
     return Way::quorum;
   if (reads_key(request.op))
     return may_read_one_replica(node.home(), request) ? Way::one_replica : Way::quorum;

@@ -53,7 +53,7 @@ void AwaitedKeys::end_reservation(const Key& key) {
 bool AwaitedKeys::is_reserved(const Key& key, bool for_sorted_set, Instant now) const {
   if (const auto at = reserved_.find(key); at != reserved_.end() && now < at->second.until) return true;
   const auto is_of_kind = [&](const auto& wait) { return wait.first.for_sorted_set == for_sorted_set; };
-  return changed_.contains(key) && has_waits(key) && std::ranges::any_of(lines_.at(key), is_of_kind);
+  return changed_.contains(key) && lines_.contains(key) && std::ranges::any_of(lines_.at(key), is_of_kind);
 }
 
 void AwaitedKeys::expire(Instant now) {

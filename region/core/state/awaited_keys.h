@@ -51,15 +51,20 @@ class AwaitedKeys {
   bool any_changed() const { return !changed_.empty(); }
   std::optional<Key> take_changed();
 
-  // Returns whether pops wait for the key. Nothing is kept for the readers of streams.
+  // These return whether the readers of a stream, or pops, wait for the key.
+  bool has_readers(KeyView key) const {
+    const auto line = lines_.find(key);
+    return line != lines_.end() && !line->second.rbegin()->first.reader.empty();
+  }
   bool has_waits(KeyView key) const {
     const auto line = lines_.find(key);
     return line != lines_.end() && line->second.begin()->first.reader.empty();
   }
-  // A client has been woken. Its reservation ends when it pops or declines.
+  // A client has been woken. Its reservation ends when it pops, reads or declines.
   void reserve(const Key& key, Instant now);
   void end_reservation(const Key& key);
   // Returns whether the key's items, if it has any of this kind, go to clients that are or will be woken.
+  // The entries of a stream count as items of a list.
   bool is_reserved(const Key& key, bool for_sorted_set, Instant now) const;
   bool may_reserve_any() const { return !reserved_.empty() || any_changed(); }
 

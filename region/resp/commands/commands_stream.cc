@@ -115,6 +115,13 @@ class StreamRead {
     return read;
   }
 
+  // A DEL of the stream waits for this read at the coordinator.
+  Request woken_request(size_t index) const {
+    Request read = request(index);
+    region::arg::IsWoken::set(read, true);
+    return read;
+  }
+
   // Returns the arguments of the wait. As in Redis, a woken read without COUNT gets at most 1,000 entries.
   std::vector<Bytes> begin_waiting() {
     if (count_ <= 0) count_ = 1'000;
@@ -244,7 +251,7 @@ Routine read_or_wait(Conversation& c, const Node& node, bool of_group) {
     const Response ended = co_await c.ask(blocked.begin_wait());
     if (!blocked.end_wait(ended)) co_return;
     const size_t index = read.index_of(ended.value);
-    Response woken = co_await c.ask(read.request(index));
+    Response woken = co_await c.ask(read.woken_request(index));
     if (read.answer_woken(std::move(woken), index)) co_return;
   }
   c.reply.null_array();
