@@ -70,7 +70,8 @@ class OneRegion(SharedClusterTest):
             "XRANGE x - +", "XREVRANGE x 20 2 COUNT 5000", "XREAD STREAMS none x 0 9", "XREAD BLOCK 1 STREAMS x 9",
             "XGROUP CREATE x g 0", *(f"XREADGROUP GROUP g {name} COUNT 2100 STREAMS x >" for name in "abab"),
             "XPENDING x g", "XPENDING x g - + 9000 b", "XGROUP DELCONSUMER x g a", "XGROUP DESTROY x g",
-            "XGROUP CREATE x g 0", "XTRIM x MAXLEN 3", "XINFO STREAM x FULL")])
+            "XGROUP CREATE x g 0", "XREADGROUP GROUP g a COUNT 4097 STREAMS x >", "XREADGROUP GROUP g a STREAMS x 0",
+            "XREADGROUP GROUP g a NOACK STREAMS x >", "XTRIM x MAXLEN 3", "XINFO STREAM x FULL")])
 
     def test_a_stream_begins_again_after_it_was_deleted_or_has_expired(self):
         client = connect(self, self.cluster, "eu-1")

@@ -157,7 +157,8 @@ struct Claim {
 };
 
 // An entry that is still on its way is left out, because a client would acknowledge it as a deleted one.
-void read_history(Claim& claim, const Id& after) {
+// Returns the last id that was examined.
+Id read_history(Claim& claim, Id after) {
   const Consumer& consumer = claim.consumer;
   std::optional<Id> next = successor(after);
   for (size_t seen = 0; next && claim.page.has_room() && seen < kRemovedMax;) {
@@ -165,7 +166,9 @@ void read_history(Claim& claim, const Id& after) {
     next.reset();
     const uint64_t count = std::min<uint64_t>(claim.page.wanted + seen, kPageEntries);
     for (Pending& one : first_pending(claim.stream, consumer.group, consumer.name, from, count)) {
-      if (claim.page.has_room() && claim.take(one) == Claim::Found::deleted)
+      if (!claim.page.has_room()) break;
+      after = one.id;
+      if (claim.take(one) == Claim::Found::deleted)
         claim.page.add(Reply(claim.request).array(2).id(one.id).null_array());
       next = successor(one.id);
       ++seen;
@@ -173,6 +176,7 @@ void read_history(Claim& claim, const Id& after) {
   }
   const std::optional<Consumer> known = claim.stream.consumer(consumer.group, consumer.name);
   if (!known || idle_ms(consumer.seen_ms, known->seen_ms) >= kContactEveryMs) claim.stream.put(consumer);
+  return after;
 }
 
 Written run_xreadgroup(const Writing& by) {
@@ -183,11 +187,14 @@ Written run_xreadgroup(const Writing& by) {
     if (!group) return no_key_or_group(stream, name, true);
     const std::optional<Id> after = take_read_position(args, true);
     Claim claim(stream, by.request, name, consumer);
-    claim.page.wanted = std::min<uint64_t>(all_unless_positive(args.number()), kPageEntries);
+    claim.page.wanted = std::min<uint64_t>(all_unless_positive(args.number()), kPageEntries + 1);
     const auto add = [&](const FoundEntry& entry) { return claim.page.add(Reply(by.request).entry(entry)); };
-    after ? read_history(claim, *after)
-          : stream.deliver(std::move(*group), consumer, !args.take("noack"), add);
-    return with_values(std::move(claim.page.values));
+    Bytes position = after ? text_of(read_history(claim, *after)) : ">";
+    if (!after) stream.deliver(std::move(*group), consumer, !args.take("noack"), add);
+    if (claim.page.has_room() || claim.page.is_complete()) position.clear();
+    crdt::Mutation read = with_values(std::move(claim.page.values));
+    read.value = std::move(position);
+    return read;
   });
 }
 

@@ -66,6 +66,9 @@ Routine xgroup(Conversation& c, const Node&) {
 
 // -- XREAD and XREADGROUP
 
+// XREADGROUP asks for no further page once its reply has reached one of these sizes.
+constexpr size_t kDeliveredMax = 100'000, kDeliveredBytesMax = 16U << 20;
+
 class StreamRead {
  public:
   StreamRead(Conversation& c, bool of_group) : c_(c), of_group_(of_group) {}
@@ -120,6 +123,21 @@ class StreamRead {
     Request read = request(index);
     region::arg::IsWoken::set(read, true);
     return read;
+  }
+
+  // Returns the request that continues a group's read of a stream, unless the read or the reply is complete.
+  std::optional<Request> next_delivery(const std::vector<Response>& reads, size_t index) const {
+    if (!of_group_ || reads[index].value.empty()) return std::nullopt;
+    size_t entries = 0, bytes = 0;
+    for (const Response& one : reads) {
+      entries += one.values.size();
+      bytes += bytes_of_values(one);
+    }
+    if (entries >= kDeliveredMax || bytes >= kDeliveredBytesMax) return std::nullopt;
+    Request next = request(index);
+    next.args[2] = reads[index].value;
+    if (count_ > 0) next.args[3] = std::to_string(count_ - std::ssize(reads[index].values));
+    return next;
   }
 
   // Returns the arguments of the wait. As in Redis, a woken read without COUNT gets at most 1,000 entries.
@@ -238,7 +256,14 @@ Routine read_or_wait(Conversation& c, const Node& node, bool of_group) {
     std::vector<Response> reads = co_await c.ask_all(std::move(requests));
     for (const Response& one : reads) c.keep(one);
     for (size_t i = 0; i < reads.size(); ++i) {
-      if (reads[i].value.empty()) continue;
+      while (std::optional<Request> next = read.next_delivery(reads, i)) {
+        Response page = co_await c.ask(std::move(*next));
+        // A refusal ends the read without an error, because the earlier pages have been delivered.
+        if (page.outcome == region::Outcome::unknown && c.failed(page)) co_return;
+        reads[i].value = std::move(page.value);
+        std::ranges::move(page.values, std::back_inserter(reads[i].values));
+      }
+      if (of_group || reads[i].value.empty()) continue;
       Response rest = co_await c.ask_pages(read.request(i, reads[i].value));
       if (c.failed(rest)) co_return;
       std::ranges::move(rest.values, std::back_inserter(reads[i].values));
