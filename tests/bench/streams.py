@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """What the commands of streams cost after a million additions, against a new stream in the same run. One stream is
-trimmed to 1,000 entries throughout, and another keeps all entries, of which a quarter are pending. The streams are asked
-in turn on one connection, so that load on the machine meets all of them. The exit status is 1 if a median ratio is above 2.
+trimmed to 1,000 entries throughout, and another keeps all entries, of which a quarter are pending. The streams are
+asked in turn on one connection, so that load on the machine meets all of them.
+The exit status is 1 if a median ratio is above 2.
 
     tests/bench/streams.py [--build build] [--entries 1000000] [--calls 1000]"""
 

@@ -98,7 +98,8 @@ test('cluster lists', python, args: [files('lists_test.py')], env: cluster_envir
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster streams', python, args: [files('streams_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
-test('cluster streams, full size', python, args: [files('streams_test.py'), '--long'], env: cluster_environment,
+test('cluster streams, full size', python, args: [files('streams_test.py')],
+  env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_CLUSTER_LONG': '1', 'ATOLL_RELEASE_DIR': meson.project_build_root()},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 test('cluster lists, full size', python, args: [files('lists_test.py')],
   env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_CLUSTER_LONG': '1', 'ATOLL_RELEASE_DIR': meson.project_build_root()},

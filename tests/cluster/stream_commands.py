@@ -114,7 +114,8 @@ class RandomCommands:
             ["XREVRANGE", key, self.bound("+"), self.bound("-"), *self.some(count)], ["XPENDING", key, group],
             ["XREAD", *self.some(count), "STREAMS", key, choice(["$", *ids])],
             ["XGROUP", "CREATE", key, group, choice(["$", "0", ids[0]]), *self.some("MKSTREAM")],
-            ["XCLAIM", key, group, consumer, choice([0, 0, 10**7]), *ids, *self.some("FORCE", "JUSTID", "RETRYCOUNT 7")],
+            ["XCLAIM", key, group, consumer, choice([0, 0, 10**7]), *ids,
+             *self.some("FORCE", "JUSTID", "RETRYCOUNT 7")],
             ["XAUTOCLAIM", key, group, consumer, choice([0, 10**7]), self.bound("-"), *self.some(count, "JUSTID")]]
         return choice(usual)
 
@@ -130,5 +131,6 @@ class RandomCommands:
             commands.append([*read.split(), *self.some("BLOCK 1"), "STREAMS", "x2", "x1", *ids.split()])
         reports: list[Words] = [
             ["XINFO", "STREAM", key], ["XINFO", "STREAM", key, "FULL"], ["XINFO", "GROUPS", key],
-            ["XINFO", "CONSUMERS", key, "g"], ["XPENDING", key, "g", self.bound("-"), self.bound("+"), 5, *self.some("a")]]
+            ["XINFO", "CONSUMERS", key, "g"],
+            ["XPENDING", key, "g", self.bound("-"), self.bound("+"), 5, *self.some("a")]]
         return [*([["MULTI"], *commands, ["EXEC"]] if form > 0.8 else commands), self.dice.choice(reports)]

@@ -8,10 +8,11 @@ import random
 import shlex
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, long_only, main, wait_until
+from cluster import ATOLL, LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, long_only, main, wait_until
 from redis_server import RedisServer
 from resp_client import Client
 from stream_commands import LISTED, RandomCommands, without_times
+from upgrade_test import released_atoll
 
 ROUNDS = int(os.environ.get("ATOLL_RESP_ROUNDS", "4000" if LONG_RUN else "200"))
 SEED = int(os.environ.get("ATOLL_RESP_SEED", "1"))
@@ -81,13 +82,15 @@ class OneRegion(SharedClusterTest):
             self.assertEqual(values(deliver(client, "again", "COUNT", 100))[-1], "100")
             self.assertEqual(values(client.call("XREVRANGE", "again", 7, 6)), ["7", "6"])
             self.assertEqual(client.call("XPENDING", "again", "g"), [100, b"1-0", b"100-0", [[b"c", b"100"]]])
+            self.assertGreater(client.call("MEMORY", "USAGE", "again"), 11_000)
             client.call(*ending)
             wait_until("the key is gone", lambda: client.call("EXISTS", "again") == 0)
 
     def test_an_entry_wakes_all_plain_readers_and_one_consumer(self):
         client, *readers = (connect(self, self.cluster, "eu-1") for _ in range(5))
         client.call("XGROUP", "CREATE", "w", "g", "$", "MKSTREAM")
-        for blocked, line in enumerate(["XREAD BLOCK 0 STREAMS none w $ $", "XREADGROUP GROUP g c BLOCK 0 STREAMS w >"] * 2):
+        reads = ["XREAD BLOCK 0 STREAMS none w $ $", "XREADGROUP GROUP g c BLOCK 0 STREAMS w >"]
+        for blocked, line in enumerate(reads * 2):
             readers[blocked].send(*line.split())
             await_blocked(client, blocked + 1)
         client.call("XADD", "w", "*", "f", "job")
@@ -171,7 +174,8 @@ class Failures(ClusterTest):
             first = connect(self, cluster, "eu-1")
             for key in keys:
                 insist(first, "XGROUP", "CREATE", key, "g", 0, "MKSTREAM")
-            clients = [pool.submit(step, connect(self, cluster, "eu-1"), key) for key in keys for step in (produce, work)]
+            clients = [pool.submit(step, connect(self, cluster, "eu-1"), key)
+                       for key in keys for step in (produce, work)]
             try:
                 for node in ("eu-2", "eu-3"):
                     for change in (cluster.kill, cluster.start):
@@ -185,6 +189,26 @@ class Failures(ClusterTest):
             for key in keys:
                 work(first, key)
                 self.assertEqual(delivered[key], added[key])
+
+    @long_only
+    def test_no_stream_is_written_until_every_node_can_read_it(self):
+        script = "return redis.call('XADD', KEYS[1], '*', 'f', 'v')"
+        writes = [["XADD", "x", "*", "f", "v"], ["EVAL", script, 1, "x"], ["XGROUP", "CREATE", "x", "g", 0, "MKSTREAM"]]
+        with Cluster(regions="eu,us", nodes=1, program=released_atoll()) as cluster:
+            cluster.program = ATOLL
+            cluster.kill("eu")
+            cluster.start("eu")
+            with Client(cluster.port("eu-1")) as eu:
+                wait_until("scripts write", lambda: eu.call("EVAL", "return redis.call('del', KEYS[1])", 1, "k") == 0)
+                for words in writes:
+                    self.assertRegex(eu.call(*words).args[0], "^UNAVAILABLE .* once every node of all regions", words)
+                self.assertEqual(eu.call("DBSIZE"), 0)
+                cluster.kill("us")
+                cluster.start("us")
+                for words in writes:
+                    insist(eu, *words)
+            cluster.atoll("digest", "--wait", "80")
+            self.assertEqual(values(deliver(connect(self, cluster, "us-1"), "x")), ["v", "v"])
 
 
 if __name__ == "__main__":

@@ -109,7 +109,8 @@ class Region:
         merged = Group(max(one.generation for one in siblings), {})
         for lane in {lane for one in siblings for lane in one.cursors}:
             cursors = [(one.generation, *one.cursors.get(lane, (0, 0))) for one in siblings]
-            spans = sorted((low if generation == merged.generation else high, high) for generation, low, high in cursors)
+            spans = sorted((low if generation == merged.generation else high, high)
+                           for generation, low, high in cursors)
             first, last = spans[0]
             for low, high in spans:
                 if low <= last or self.world.mutation == "highest cursor wins":

@@ -6,7 +6,7 @@
 
 namespace atolldb::crdt::streams {
 
-// One call removes at most this many entries, pending entries or consumers without naming them.
+// One trim removes at most this many entries.
 inline constexpr uint64_t kRemovedMax = 10'000;
 
 struct Trim {

@@ -161,7 +161,7 @@ struct Claim {
 Id read_history(Claim& claim, Id after) {
   const Consumer& consumer = claim.consumer;
   std::optional<Id> next = successor(after);
-  for (size_t seen = 0; next && claim.page.has_room() && seen < kRemovedMax;) {
+  for (size_t seen = 0; next && claim.page.has_room() && seen < 2 * kPageEntries;) {
     const Id from = *next;
     next.reset();
     const uint64_t count = std::min<uint64_t>(claim.page.wanted + seen, kPageEntries);

@@ -30,6 +30,7 @@ bool clears_items(const crdt::SectionView& section) {
 bool may_leave_values(const crdt::SectionView& section) {
   const auto is_value = [](const crdt::Live& l) { return !l.standing && !l.is_total(); };
   return std::ranges::any_of(section.parts, [&](const crdt::Part& part) {
+    if (type_of(part.name.tag) == crdt::Type::stream) return false;
     const bool with_context =
         part.name.tag == crdt::RowTag::string
             ? !clears_items(section)

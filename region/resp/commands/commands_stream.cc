@@ -85,6 +85,9 @@ class StreamRead {
 
   size_t size() const { return ids_.size(); }
   bool may_wait() const { return timeout_ms_ >= 0 && c_.blocking.connection != 0; }
+  bool only_waits() const {
+    return may_wait() && !of_group_ && std::ranges::count(ids_, "$") == std::ssize(ids_);
+  }
   int64_t timeout_ms() const { return timeout_ms_; }
   size_t index_of(BytesView wanted) const {
     size_t index = 0;
@@ -237,6 +240,7 @@ Routine read_or_wait(Conversation& c, const Node& node, bool of_group) {
   StreamRead read(c, of_group);
   if (const char* fault = read.parse()) co_return c.reply.error(fault);
   c.may_restart = c.may_restart && !read.may_wait();
+  const bool may_find_entries = !read.only_waits();
   const std::vector<BytesView> words(c.words.begin(), c.words.end());
   const bool reads_all_at_once = c.blocking.connection != 0 &&
                                  spans_one_group(*find_command(words[0]), words, c.database, node.placement);
@@ -247,10 +251,10 @@ Routine read_or_wait(Conversation& c, const Node& node, bool of_group) {
     c.disregard_answers();
   }
   if (read.may_wait() && gives_up(c)) co_return;
-  if (reads_all_at_once) {
+  if (reads_all_at_once && may_find_entries) {
     Response tried = co_await c.ask_replies(as_transaction(c, node));
     if (!has_found_nothing(tried)) co_return write_last_reply(c, std::move(tried));
-  } else {
+  } else if (may_find_entries) {
     std::vector<Request> requests;
     for (size_t i = 0; i < read.size(); ++i) requests.push_back(read.request(i));
     std::vector<Response> reads = co_await c.ask_all(std::move(requests));

@@ -102,7 +102,7 @@ std::string shown_text(const ConflictEntry& entry) {
 std::string place_text(const ConflictEntry& entry) {
   const uint8_t database = entry.key.database();
   const char* const item = entry.item_of == crdt::Type::zset   ? ", member "
-                           : entry.item_of == crdt::Type::list ? ", item at position "
+                           : entry.item_of >= crdt::Type::list ? ", item at position "
                                                                : ", field ";
   return shell_word(entry.key.bytes()) + (database > 0 ? " of database " + std::to_string(database) : "") +
          (entry.in_field ? item + shell_word(entry.field) : "");
