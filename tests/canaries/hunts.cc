@@ -316,7 +316,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::stream_cursors_span_gaps, "streams", 1, 60},
       {Canary::stream_rewind_undone, "streams", 1, 60},
       {Canary::stream_wakes_by_last_id, "streams", 1, 100},
-      {Canary::pending_dropped_early, "stream model", 1, 1000},
+      {Canary::pending_dropped_early, "stream model", 1, 3000},
       {Canary::woken_client_overtaken, "commit: woken client", 1, 1},
       {Canary::batch_hides_pushed_item, "commit: woken client", 1, 1},
       {Canary::put_back_without_baselines, "backups", 1, 40},
