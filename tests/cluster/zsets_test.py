@@ -167,6 +167,22 @@ class TwoRegions(SharedClusterTest):
             self.equal()
             self.assertEqual(us.call("ZRANGE", "board", 0, -1, "WITHSCORES"), expected)
 
+    def test_a_conflict_beside_a_beaten_high_score_can_be_resolved(self):
+        with Client(self.cluster.port("eu-1")) as eu, Client(self.cluster.port("us-1")) as us:
+            for client in (eu, us):
+                insist(client, "HTTL", "nothing", "FIELDS", 1, "a")
+            context = eu.call("ATOLL.CONTEXT", "beaten")
+            self.cluster.cut("eu", "us")
+            eu.call("ZADD", "beaten", "GT", 900, "kept", 900, "reset")
+            us.call("ZADD", "beaten", "GT", 100, "kept", 100, "reset")
+            self.cluster.heal()
+            self.equal()
+            for member, options, score in (("kept", [], b"900"), ("reset", ["--value", "1"], b"1")):
+                eu.call("ATOLL.SET", "beaten", 5, context, member)
+                self.assertEqual(eu.call("ZSCORE", "beaten", member), b"900")
+                self.cluster.atoll("conflicts", "resolve", "beaten", "--field", member, "--region", "eu", "--yes", *options)
+                self.assertEqual(eu.call("ZSCORE", "beaten", member), score)
+
     def members_in_conflict(self, key):
         listed = map(json.loads, self.cluster.atoll("conflicts", "--json").split("\n"))
         return sorted(one["field"] for one in listed if one["key"] == key)

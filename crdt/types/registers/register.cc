@@ -255,7 +255,7 @@ Siblings siblings_of(std::vector<Live>&& live, std::optional<Bytes> added) {
   Siblings out;
   out.added = std::move(added);
   Row row{.live = std::move(live)};
-  for (const Dot& met : order_siblings(row)) out.context.dots.push_back({met, std::nullopt, 0});
+  const std::vector<Dot> met = order_siblings(row);
   for (Live& l : row.live) {
     if (l.is_total()) {
       out.context.dots.push_back({l.dot, l.started, l.sum});
@@ -264,6 +264,8 @@ Siblings siblings_of(std::vector<Live>&& live, std::optional<Bytes> added) {
     out.context.dots.push_back({l.dot, std::nullopt, 0});
     out.values.push_back(std::move(l.value));
   }
+  // Resolutions pair the context's siblings with `values`, so the bounds that have no value there come last.
+  for (const Dot& bound : met) out.context.dots.push_back({bound, std::nullopt, 0});
   return out;
 }
 

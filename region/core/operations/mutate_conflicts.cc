@@ -66,6 +66,7 @@ class LaterValues {
     size_t sibling = 0;
     for (const Named& one : now_.context.dots) {
       const bool is_total = one.total_started.has_value(), is_winner = !is_total && sibling == 0;
+      if (!is_total && sibling == now_.values.size()) break;  // Only bounds that the winner meets follow.
       const bool is_kept =
           is_total ? keeps_sum : now_.values[sibling++] == value || (is_winner && keeps_shown);
       const bool is_doubted = doubts_winner && (is_winner || is_total);
