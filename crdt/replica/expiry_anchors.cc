@@ -135,6 +135,14 @@ void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope) {
   choice.give_to(scope);
 }
 
+bool is_needed_as_anchor(const KeyState& key, const RowName& name, const Row& stored, const Live& l) {
+  return std::ranges::any_of(key.lifetimes().timers(), [&](const Timer& timer) {
+    return timer.scope && timer.scope->anchor_row == name && first_dot(stored, l) <= timer.scope->anchor &&
+           timer.scope->anchor <= l.dot && timer.until_ms != kNever && key.lifetimes().is_in_force(timer) &&
+           may_have_dependents(key, timer);
+  });
+}
+
 // Makes a write that overwrites an expired anchor keep that anchor, so that the items which expired through
 // it stay expired. If an unexpired anchor is overwritten, the timer stops applying to such items. Reissuing
 // the timer with another anchor is no alternative: other regions would see a concurrent EXPIRE.

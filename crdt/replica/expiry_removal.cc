@@ -138,6 +138,11 @@ class Removal {
 
  private:
   bool is_due(uint64_t until_ms) const { return from_ms_ < until_ms && until_ms <= to_ms_; }
+  // Whether only the field's own TTL has ended the value, or an earlier part of its sum.
+  bool has_ended_by_field_ttl(const Live& l, const Lifetimes::Expiry& expiry) const {
+    return !is_due(expiry.of_key_ms) &&
+           (is_due(expiry.of_field_ms) || (expiry.expired_sum && has_field_ttl(l)));
+  }
   bool is_full() const {
     return delta_.parts.size() >= kItemsOfPortion || record_bytes_ >= kRecordBytesOfPortion;
   }
@@ -217,6 +222,8 @@ class Removal {
     Part part{.name = name};
     for (const Live& l : row.live) {
       const Lifetimes::Expiry expiry = key_.lifetimes().expiry_of(name.tag, row, l);
+      // The end of one field must not take the key's TTL away from other fields.
+      if (has_ended_by_field_ttl(l, expiry) && is_needed_as_anchor(key_, name, row, l)) continue;
       if (!is_due(expiry.until_ms)) {
         next_ms_ = std::min(next_ms_, expiry.until_ms);
         if (from_ms_ == 0 && expiry.expired_sum) part.raise_baseline(l.dot.actor, *expiry.expired_sum);

@@ -26,6 +26,8 @@ size_t record_expiry(const KeyRows& key, const RowName& name, const Row& stored,
 bool baseline_keeps_anchor(const Row& row, const TimerScope& scope);
 bool holds_anchor(const Replica& replica, BytesView prefix, const TimerScope& scope);
 void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope);
+// Whether `l` is the anchor through which a TTL in force applies to values that the TTL had not seen.
+bool is_needed_as_anchor(const KeyState& key, const RowName& name, const Row& stored, const Live& l);
 void keep_anchors(const KeyState& key, const Row& string, Delta& delta);
 // Makes an update that deletes the key remove the anchors that its baselines have kept.
 void release_anchors(Delta& delta);

@@ -153,7 +153,8 @@ const char* take_deadlines(BytesView bytes, RowTag tag, std::vector<Live>& live,
   }
   const bool has_lives = sections == 3 && read_lives(reader, live, timers);
   if (!reader.done() || has_lives != (sections == 3)) return "deadlines that cannot be read";
-  if (has_lives && tag != RowTag::field && any_field_ttl(live)) return "the TTL of a field outside a hash";
+  if (has_lives && tag != RowTag::field && tag != RowTag::journal && any_field_ttl(live))
+    return "the TTL of a field outside a hash";
   return any || has_lives || !timers.empty() ? nullptr : "deadlines that say nothing";
 }
 

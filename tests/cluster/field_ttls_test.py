@@ -2,6 +2,7 @@
 """The TTLs of hash fields, in one region and over a real cut between two regions (G3, G4). The comparisons need
 Redis 8.8, whose path is taken from ATOLL_REDIS_8."""
 
+import json
 import os
 import random
 import re
@@ -178,6 +179,37 @@ class TwoRegions(SharedClusterTest):
         self.assertEqual([self.eu.call("EVAL", script, 1, "h", ms) for ms in (900_000, 1)], [1, 2])
         self.assertEqual(self.eu.call("HINCRBY", "h", "a", 1), 3)
         self.assert_ttl(self.eu.call("HTTL", "h", *fields("a"))[0], 900)
+
+    def test_a_field_that_expires_leaves_the_ttl_of_its_key(self):
+        eu, us = self.eu, self.us
+        eu.call("HSET", "written", "anchor", 1)
+        eu.call("HINCRBY", "counted", "anchor", 1)
+        self.equal()
+        self.cluster.cut("eu", "us")
+        for key in ("written", "counted"):
+            eu.call("EXPIREAT", key, LATER)
+            us.call("HSET", key, "unseen", 1, "freed", 1)
+        self.cluster.heal()
+        self.equal()
+        for key in ("written", "counted"):
+            eu.call("HPEXPIRE", key, 1, *fields("anchor", "freed"))
+        for key in ("written", "counted"):
+            wait_until("the removal has run", lambda: self.stored_fields(key) < 3)
+            self.assertEqual((eu.call("HKEYS", key), eu.call("EXPIRETIME", key)), ([b"unseen"], LATER))
+
+    def test_a_lost_value_is_restored_with_the_ttl_of_its_field(self):
+        eu = self.eu
+        self.cluster.cut("eu", "us")
+        for value, client in enumerate((eu, self.us)):
+            client.call("HSETEX", "lost", "EXAT", LATER, "FIELDS", 2, "a", value, "b", value)
+        self.cluster.heal()
+        self.equal()
+        eu.call("DEL", "lost")
+        self.equal()
+        for conflict in map(json.loads, self.cluster.atoll("conflicts", "--json").split("\n")):
+            if conflict["key"] == "lost":
+                self.assertEqual(eu.call("ATOLL.CONFLICTS", "RESTORE", conflict["id"]), 1)
+        self.assertEqual((eu.call("HEXPIRETIME", "lost", *fields(*"ab")), eu.call("TTL", "lost")), ([LATER] * 2, -1))
 
     def test_a_restore_brings_the_ttls_back(self):
         self.eu.call("HSET", "h", "a", 1, "b", 2)

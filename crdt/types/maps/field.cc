@@ -24,6 +24,12 @@ JournalRecord field_record(RowTag tag, const Live& l, const Row& row) {
   return field_record(tag, as_journalled(l, baseline_of(row.baselines, l.dot.actor)), row.live, row.subject);
 }
 
+Part field_journal_part(const Dot& dot, RowTag tag, const Live& l, const Row& row) {
+  Part part = journal_part(dot, field_record(tag, l, row));
+  part.live.back().field_until_ms = l.field_until_ms;
+  return part;
+}
+
 // Contexts do not apply to totals, so the part records each total as a baseline (rule 4).
 Part remove_field(const KeyState& key, const RowName& name, const Row& row, bool map_shown, const Dot& dot,
                   std::vector<Part>& journal) {
@@ -32,7 +38,7 @@ Part remove_field(const KeyState& key, const RowName& name, const Row& row, bool
   const Register shown = register_of(row);
   for (const Live& l : row.live) {
     if (l.is_total()) join_baseline(part.baselines, l.dot.actor, {l.dot.counter, l.sum});
-    if (!map_shown || !shown.shows(l)) journal.push_back(journal_part(dot, field_record(name.tag, l, row)));
+    if (!map_shown || !shown.shows(l)) journal.push_back(field_journal_part(dot, name.tag, l, row));
   }
   return part;
 }

@@ -13,6 +13,8 @@ Status check_fields(const std::vector<BytesView>& names, RowTag tag);
 JournalRecord field_record(RowTag tag, const Live& l, const std::vector<Live>& live, const Bytes& field);
 // Returns the journal record for a stored row, whose totals may be folded.
 JournalRecord field_record(RowTag tag, const Live& l, const Row& row);
+// Returns the part that journals `l`. The part also keeps the field's own expiry time, for a restore.
+Part field_journal_part(const Dot& dot, RowTag tag, const Live& l, const Row& row);
 // Returns the part that removes everything from the field, and journals what a read does not show (rule 6).
 // A read shows nothing of the field unless `map_shown`.
 Part remove_field(const KeyState& key, const RowName& name, const Row& row, bool map_shown, const Dot& dot,

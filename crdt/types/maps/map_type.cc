@@ -46,8 +46,26 @@ std::vector<Part> journal_unseen(const Row& row, const WriteBack& request) {
   const Register shown = register_of(row);
   if (has_seen_winner(request, shown)) return out;
   for (const Live& l : row.live)
-    if (shown.shows(l)) out.push_back(journal_part(request.dot, field_record(request.conflict.row, l, row)));
+    if (shown.shows(l)) out.push_back(field_journal_part(request.dot, request.conflict.row, l, row));
   return out;
+}
+
+// A restored value that creates its field gets its own TTL back. That TTL must not become the TTL of the key,
+// which would end other fields, too.
+Result<Mutation> with_lost_field_ttl(const Replica& replica, const WriteBack& request,
+                                     Result<Mutation> write) {
+  if (!write || !write->delta) return write;
+  const KeyRows key(replica, request.key);
+  const RowName name = row_of(request.conflict);
+  const Row record = key.stored(record_row(request.conflict));
+  Part* part = find_part(write->update(), name);
+  if (part == nullptr || !any_field_ttl(record.live) || !key.get(name).value_or(Row{}).live.empty())
+    return write;
+  const uint64_t until_ms = std::ranges::max(record.live, {}, &Live::until_ms).field_until_ms;
+  part->live.back().field_until_ms = until_ms;
+  if (std::ranges::any_of(record.live, [&](const Live& l) { return write->until_ms == l.field_until_ms; }))
+    write->until_ms = kNever;
+  return write;
 }
 
 Result<Mutation> write_back_value(Replica& replica, const WriteBack& request) {
@@ -60,7 +78,7 @@ Result<Mutation> write_back_value(Replica& replica, const WriteBack& request) {
   finish_write_back(key, request, std::move(unseen), *out);
   // A field of an existing map expires with the map.
   if (replica.type(request.key) == Type::none) out->until_ms = conflict.until_ms;
-  return out;
+  return with_lost_field_ttl(replica, request, std::move(out));
 }
 
 // Removes the non-numeric value that hides the field's sum. The sum is not written again, because a
@@ -76,7 +94,7 @@ Result<Mutation> uncover_sum(const KeyState& key, const WriteBack& request) {
   const Register shown = register_of(*row);
   for (const Live& l : row->live)
     if (!l.is_total() && !shown.shows(l))
-      delta.parts.push_back(journal_part(request.dot, field_record(name.tag, l, *row)));
+      delta.parts.push_back(field_journal_part(request.dot, name.tag, l, *row));
   sort_parts(delta.parts);
   return Mutation{std::move(delta), 1, {}};
 }
@@ -138,9 +156,11 @@ void MapType::share_dot(const DraftWrites& writes, Part& part, std::vector<Part>
 }
 
 void MapType::journal_superseded(const Part& part, std::vector<Part>& journal) const {
-  for (const Live& l : part.live)
-    if (l.is_added() && !l.is_field_timer)
-      journal.push_back(journal_part(l.dot, field_record(tag_, l, part.live, part.subject)));
+  for (const Live& l : part.live) {
+    if (!l.is_added() || l.is_field_timer) continue;
+    journal.push_back(journal_part(l.dot, field_record(tag_, l, part.live, part.subject)));
+    journal.back().live.back().field_until_ms = l.field_until_ms;
+  }
 }
 
 // -- Reading
@@ -206,9 +226,10 @@ Result<Mutation> MapType::write_back(Replica& replica, const WriteBack& request)
   if (request.conflict.what == Hidden::value) return write_back_value(replica, request);
   if (!request.conflict.lost) return uncover_sum(KeyState(replica, request.key, KeyState::to_read), request);
   const Bytes& field = field_of(request.conflict);
-  return write_back_sum(replica, request, field_row(field).id, [&](const Amount& amount) {
+  Result<Mutation> out = write_back_sum(replica, request, field_row(field).id, [&](const Amount& amount) {
     return add(replica, request.key, field, amount, request.dot, request.hlc, tag_);
   });
+  return with_lost_field_ttl(replica, request, std::move(out));
 }
 
 constinit const CollectionType& kType = kInstance;

@@ -202,7 +202,7 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldVal
   delta.contexts.push_back(key.clock());
   delta.parts.push_back(std::move(part));
   for (const Live& l : row.live)
-    if (goes_to_journal(l, named)) delta.parts.push_back(journal_part(dot, field_record(tag, l, row)));
+    if (goes_to_journal(l, named)) delta.parts.push_back(field_journal_part(dot, tag, l, row));
   sort_parts(delta.parts);
   replica.remember(std::move(key));
   return Mutation{std::move(delta), row.live.empty() ? 1 : 0, {}};
