@@ -113,7 +113,7 @@ class StreamReader {
 
   void add_entry(const streams::Id& id, const std::vector<Bytes>& fields) {
     expect(std::exchange(last_, id) < id, "ids that do not ascend");
-    ++entries_;
+    if (entries_++ == 0) first_ = id;
     add(streams::Entry{.id = id, .fields = streams::pack_fields(fields)}, id);
   }
 
@@ -125,6 +125,7 @@ class StreamReader {
       top.max_deleted = numeric_id();
       top.added = std::max(entries_, not_negative(in_.number()));
     }
+    top_ = top.last;
     add(top);
   }
 
@@ -149,7 +150,7 @@ class StreamReader {
   streams::GroupNumber read_position_of_group() {
     streams::Group group{.name = out_.read_name()};
     group.start = group.last = numeric_id();
-    if (const uint64_t count = layout_ >= 2 ? in_.number() : UINT64_MAX; count <= INT64_MAX)
+    if (const uint64_t count = layout_ >= 2 ? in_.number() : entries_up_to(group.last); count <= INT64_MAX)
       group.entries_read = count;
     const auto [known, is_new] = groups_.try_emplace(streams::group_number(group.name), group.name);
     expect(is_new || known->second != group.name || out_.has_rejected(), "the same group twice");
@@ -158,6 +159,12 @@ class StreamReader {
                   "the group \"" + printable_name(group.name) + "\" has the hash of another");
     add(group);
     return known->first;
+  }
+
+  // The first layout does not count what a group has read. The count is known only at the stream's ends.
+  uint64_t entries_up_to(const streams::Id& id) const {
+    if (entries_ == 0 || id < first_) return 0;
+    return id == top_ ? entries_ : id == first_ ? 1 : UINT64_MAX;
   }
 
   void read_delivery() {
@@ -207,7 +214,7 @@ class StreamReader {
   const int layout_;
   PieceBuilder& out_;
   std::vector<Bytes> shared_names_;  // of the current node
-  streams::Id last_;
+  streams::Id first_, last_, top_;
   uint64_t entries_ = 0;
   std::map<streams::GroupNumber, Bytes> groups_;
   std::deque<Delivery> deliveries_;  // of the current group

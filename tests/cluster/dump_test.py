@@ -120,8 +120,8 @@ class Imports(OneNode):
             self.assert_refused(line(entry, record), text)
         self.imported(line(entry, {"group": "g", "last_delivered_id": "5-1"},
                            {"pending": "5-1", "group": "g", "consumer": "c"}))
-        self.assertEqual(write(self.cluster, [("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", 0), ("XDEL", "s", "5-1"),
-                                              ("XADD", "s", "5-*", 1, 1)]),
+        self.assertEqual(write(self.cluster, [("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", 0),
+                                              ("XDEL", "s", "5-1"), ("XADD", "s", "5-*", 1, 1)]),
                          [[[b"s", [[b"5-1", [b"a", b"1"]]]]], 1, b"5-2"])
 
     def test_fields_that_have_expired_since_the_backup_are_not_missed(self):

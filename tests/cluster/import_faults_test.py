@@ -119,6 +119,7 @@ class OtherServers(ImportTest, SharedClusterTest):
             self.flush()
             self.imported(source, "--skip-unsupported") if source else carry(server.port, self.cluster.port("eu-1"))
             self.assert_same(self.held(), expected)
+        write(self.cluster, [("DEL", "sizes")])  # Redis 7.0 and later servers disagree on a value of 16,378 bytes.
         if package == "valkey-server":  # Valkey does not read the encoding of Redis for TTLs of fields.
             write(self.cluster, [("DEL", "all timed", "small timed", "large timed")])
         target = self.redis("--sanitize-dump-payload", "yes", program=program)

@@ -200,7 +200,8 @@ def every_stream(large=1200):
             *(("XADD", "sizes", "*", b"\0\xff", "v" * size, -size, "") for size in (63, 64, 125, 126, 4096, 16378)),
             *(("XADD", "large stream", "{}-{}".format(1 + n // 7 * 999, n % 7), n % 3, n) for n in range(large)),
             ("XGROUP", "CREATE", "large stream", "half", 0), ("XGROUP", "CREATE", "large stream", "new", "$"),
-            *(("XREADGROUP", "GROUP", "half", name, "COUNT", large // 4, "STREAMS", "large stream", ">") for name in "ab"),
+            *(("XREADGROUP", "GROUP", "half", name, "COUNT", large // 4, "STREAMS", "large stream", ">")
+              for name in "ab"),
             ("XCLAIM", "large stream", "half", "b", 0, "1-2"), ("XDEL", "large stream", "1-3"),
             ("XGROUP", "CREATECONSUMER", "large stream", "new", "idle"), ("PEXPIREAT", "large stream", YEAR_2200_MS)]
 

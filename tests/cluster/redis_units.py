@@ -25,7 +25,7 @@ ADAPTER = """
 rename ::redis::__dispatch__ ::redis::send_to_server
 proc ::redis::__dispatch__ {id method args} {
     set start [string tolower "$method [lrange $args 0 1]"]
-    if {[regexp {^(function flush|config set (save|sanitize-|stream-|list-|set-max-|zset-max-|hash-max-))} $start]} {return OK}
+    if {[regexp {^(function flush|config set (save|sanitize-|stream-|list-|(z?set|hash)-max-))} $start]} {return OK}
     tailcall ::redis::send_to_server $id $method {*}$args
 }
 proc assert_refcount {count key} {}
