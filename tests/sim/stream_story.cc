@@ -26,14 +26,16 @@ class StreamStory {
   StreamStory(World& world, const Plan& plan, const Faults& faults)
       : world_(world), plan_(plan), faults_(faults), dice_(plan.seed ^ 0x73747265), client_(world) {
     world_.at(kPlanBegins, [this] { start_readers(); });
-    sometimes(30, 0, 100, [this] { add_some(jobs_, any_region()); });
-    sometimes(12, 0, 100, [this, writer = any_region()] { add_some(log_, writer); });
-    sometimes(12, 0, 100, [this] { add_reused([](const RedisReply&) {}); });
+    sometimes(18, 0, 100, [this] { add_some(jobs_, any_region()); });
+    sometimes(8, 0, 100, [this, writer = any_region()] { add_some(log_, writer); });
+    sometimes(8, 0, 100, [this] { add_reused([](const RedisReply&) {}); });
     sometimes(2, 20, 90, [this] { add_reused([this](const RedisReply&) { clear_reused(); }); });
     sometimes(6, 20, 100, [this] { claim(everywhere_, any_region()); });
     sometimes(8, 20, 100, [this] { claim(moving_, faults_.lost(doomed_) ? heir_ : doomed_); });
-    sometimes(1, 30, 90, [this] { rewind(); });
-    sometimes(8, 0, 100, [this] { write_other_types(any_region()); });
+    sometimes(1, 30, 90, [this] { add(jobs_, other_, [this] { rewind(); }); });
+    // The last entry to arrive is late, and has to wake a reader by itself.
+    world_.at(plan.ends, [this] { add(jobs_, other_, [this] { add(jobs_, heir_); }); });
+    sometimes(6, 0, 100, [this] { write_other_types(any_region()); });
   }
 
   Verdict finish() {
@@ -136,11 +138,14 @@ class StreamStory {
 
   Bytes new_value() { return "v" + std::to_string(++values_); }
 
-  void add(const Bytes& key, uint32_t region) {
+  void add(const Bytes& key, uint32_t region, const std::function<void()>& then = {}) {
     const Bytes value = new_value();
     Addition& addition = additions_[value] = {key, region};
     send_in_any_form(region, key, "XADD " + key + " * field " + value,
-                     [&addition](const RedisReply& reply) { addition.reply = reply; });
+                     [&addition, then](const RedisReply& reply) {
+                       addition.reply = reply;
+                       if (then) then();
+                     });
   }
   // Simultaneous additions can share a batch.
   void add_some(const Bytes& key, uint32_t region) {
@@ -175,10 +180,13 @@ class StreamStory {
     write(region, "PFADD g:visitors " + field.name, [this, field] { visitors_ += " " + field.name; });
     write(region, "ZADD g:scores GT " + std::to_string(score) + " best",
           [this, score] { high_score_ = std::max(high_score_, score); });
-    write(region,
-          "HSET g:fields " + field.name + " x\nHEXPIRE g:fields " + (field.is_short_lived ? "1" : "100000") +
-              " FIELDS 1 " + field.name,
-          [this, field] { fields_.push_back(field); });
+    // A pipeline relies on ordered connections between nodes, which seeds with datagrams do not have.
+    send(region, "HSET g:fields " + field.name + " x", [this, region, field](const RedisReply& reply) {
+      if (!reply.is_done()) return;
+      const Bytes seconds = field.is_short_lived ? "1" : "100000";
+      write(region, "HEXPIRE g:fields " + seconds + " FIELDS 1 " + field.name,
+            [this, field] { fields_.push_back(field); });
+    });
   }
 
   // -- Readers
