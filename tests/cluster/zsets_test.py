@@ -180,7 +180,8 @@ class TwoRegions(SharedClusterTest):
             for member, options, score in (("kept", [], b"900"), ("reset", ["--value", "1"], b"1")):
                 eu.call("ATOLL.SET", "beaten", 5, context, member)
                 self.assertEqual(eu.call("ZSCORE", "beaten", member), b"900")
-                self.cluster.atoll("conflicts", "resolve", "beaten", "--field", member, "--region", "eu", "--yes", *options)
+                self.cluster.atoll("conflicts", "resolve", "beaten", "--field", member, "--region", "eu", "--yes",
+                                   *options)
                 self.assertEqual(eu.call("ZSCORE", "beaten", member), score)
 
     def members_in_conflict(self, key):
