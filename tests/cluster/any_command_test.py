@@ -54,6 +54,7 @@ class OneCluster(unittest.TestCase):
                 (["ZINCRBY", "z", 1.5, "m"], "real", 1.5), (["ZINCRBY", "z", "-inf", "m"], "real", "-inf"),
                 (["ZMPOP", 2, "y", "z", "MIN"], "array", ["z", [["m", "-inf"]]]),
                 (["SADD", "s", *range(5000)], "integer", 5000), (["SINTER", "s", "t"], "set", []),
+                (["EVAL", "return ARGV", 0, '1"2\\', -10 ** 30 - 1], "array", ['1"2\\', str(-10 ** 30 - 1)]),
                 (["DBSIZE"], "integer", 4), (["PUBLISH", "news", "x"], "integer", 0),
                 (["EVAL", "redis.setresp(3) return {true, {err='E x'}}", 0], "array", [True, {"error": "E x"}])):
             self.assertEqual(self.post(words)[:2], (200, {"type": kind, "value": value}), words[:5])

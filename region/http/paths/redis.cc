@@ -9,6 +9,18 @@
 namespace atolldb::http {
 namespace {
 
+// Returns the next number as it is written, because the parser rounds long numbers. Requires: `rest` is the
+// remainder of valid JSON, begins outside a string, and has a number.
+Bytes take_number_text(BytesView& rest) {
+  size_t at = 0;
+  for (; rest[at] != '-' && (rest[at] < '0' || rest[at] > '9'); ++at)
+    if (rest[at] == '"')
+      for (++at; rest[at] != '"'; ++at) at += rest[at] == '\\' ? 1 : 0;
+  const BytesView text = rest.substr(at, rest.find_first_not_of("0123456789+-.eE", at) - at);
+  rest.remove_prefix(at + text.size());
+  return Bytes(text);
+}
+
 Answer run_redis_command(const Exchange& exchange) {
   constexpr const char* kExpected =
       R"(found another body, expected a JSON array such as ["LRANGE", "jobs", 0, -1], )"
@@ -16,8 +28,9 @@ Answer run_redis_command(const Exchange& exchange) {
   const nlohmann::json body = parse_body(exchange.call.body);
   if (!body.is_array() || body.empty()) return wrong_body(exchange.call, kExpected);
   std::vector<Bytes> words;
+  BytesView rest = exchange.call.body;
   for (const nlohmann::json& item : body) {
-    auto word = item.is_number() ? number_text(item) : bytes_of(item);
+    auto word = item.is_number() ? take_number_text(rest) : bytes_of(item);
     if (!word) return invalid(kExpected);
     words.push_back(std::move(*word));
   }
