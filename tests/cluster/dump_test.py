@@ -124,6 +124,13 @@ class Imports(OneNode):
                                               ("XDEL", "s", "5-1"), ("XADD", "s", "5-*", 1, 1)]),
                          [[[b"s", [[b"5-1", [b"a", b"1"]]]]], 1, b"5-2"])
 
+    def test_a_restore_does_not_double_entries_that_have_changed_their_lane(self):
+        *_, entries, payload = write(self.cluster, [*STREAM, ("XRANGE", "events", "-", "+"), ("DUMP", "events")])
+        backup = self.atoll(self.cluster, "backup", "--to", "-")[0]
+        write(self.cluster, [("RESTORE", "events", 0, payload, "REPLACE"), ("XDEL", "events", entries[0][0])])
+        self.atoll(self.cluster, "restore", "-", "--yes", feed=backup)
+        self.assertEqual(write(self.cluster, [("XRANGE", "events", "-", "+")]), [entries])
+
     def test_fields_that_have_expired_since_the_backup_are_not_missed(self):
         write(self.cluster, [("HSET", "some", 1, 1, 2, 2), ("HSET", "all", 1, 1),
                              *(("HPEXPIRE", key, 2000, "FIELDS", 1, 1) for key in ("some", "all"))])

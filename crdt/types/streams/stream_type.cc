@@ -103,6 +103,24 @@ Bytes value_for_piece(Item&& item) {
   return value_of(item);
 }
 
+// An entry changes its lane on its way through Redis or a payload. Only lanes with a top are searched, and
+// tops are put back after all entries, so a new copy keeps even equal entries of two regions.
+bool is_in_another_lane(const KeyState& key, const WantedItem& entry) {
+  if (key.type() != Type::stream) return false;
+  std::vector<Lane> lanes;
+  const auto note_lane = [&lanes](BytesView row_key, BytesView row) {
+    if (const auto top = item_in(decode_stored(name_in(row_key), row)))
+      lanes.push_back(std::get<Top>(*top).lane);
+    return true;
+  };
+  key.walk_items_between(RowTag::stream_state, row_id_of(Top{}), row_id_of(Top{kLastLane}), false,
+                         std::cref(note_lane));
+  return std::ranges::any_of(lanes, [&](Lane lane) {
+    const std::optional<Row> row = key.get(row_named(positioned(lane, id_in(entry.row.id))));
+    return row && std::ranges::count(row->live, entry.values.front().value, &Live::value) > 0;
+  });
+}
+
 class StreamPieces final : public PieceType {
  public:
   Status check(const PieceItem& item) const override {
@@ -134,6 +152,7 @@ class StreamPieces final : public PieceType {
           top != nullptr ? decode_item(wanted.name, wanted.values.front().value) : std::nullopt;
       if (!other || std::get<Top>(*other).last <= top->last) return 0;
     }
+    if (wanted.row.tag == RowTag::entry && is_in_another_lane(key, wanted)) return 0;
     parts.push_back({.name = wanted.row, .live = wanted.values, .subject = wanted.name});
     return 1;
   }

@@ -1,11 +1,13 @@
 #include "tools/atoll/backup/read_back.h"
 
 #include <algorithm>
+#include <span>
 #include <unordered_map>
 #include <utility>
 
 #include "crdt/base/decimal.h"
 #include "crdt/deltas/context_codec.h"
+#include "crdt/types/streams/stream_items.h"
 #include "tools/atoll/backup/dump.h"
 #include "tools/atoll/backup/plan.h"
 #include "tools/atoll/backup/saved_number.h"
@@ -18,16 +20,24 @@ constexpr size_t kCheckedKeysMax = 1024, kCheckedItemsMax = 4096, kCheckedBytesM
 // A key that expires within this time may have expired already by its coordinator's clock.
 constexpr uint64_t kExpiryMarginMs = 60'000;
 
+// A stream's entry counts as present if any lane has its id with its fields.
+uint64_t identity_of(const crdt::PieceItem& item, crdt::Piece::Kind kind) {
+  crdt::RowId row{};
+  const bool is_entry = kind == crdt::Piece::Kind::stream && !item.values.empty() &&
+                        item.name.copy(row.data(), row.size()) == row.size() && crdt::streams::is_entry(row);
+  if (!is_entry) return crdt::hash_of({}, item.name).low;
+  return crdt::hash_of(BytesView(item.name).substr(sizeof(crdt::streams::Lane)), item.values.front().value)
+      .low;
+}
+
 }  // namespace
 
 struct ItemHashes {
   uint64_t name = 0, content = 0, until_ms = 0;
   bool is_found = false;
 
-  explicit ItemHashes(const crdt::PieceItem& item)
-      : name(crdt::hash_of({}, item.name).low),
-        content(hash_of_item(item, name, 0)),
-        until_ms(item.until_ms) {}
+  ItemHashes(const crdt::PieceItem& item, crdt::Piece::Kind kind)
+      : name(identity_of(item, kind)), content(hash_of_item(item, name, 0)), until_ms(item.until_ms) {}
 };
 
 // Holds one key of the backup, and what has been read back so far. A key without items must be absent.
@@ -53,7 +63,7 @@ struct ReadBack::Check {
     const crdt::PieceValue& value = item.values.front();
     auto totals = item.context.empty() ? crdt::NamedContext() : crdt::decode_context(item.context, key);
     const crdt::Hlc stamp = value.stamp != 0 ? crdt::Hlc{value.stamp} : crdt::Hlc::from_wall(time_ms);
-    if (totals) numbers[ItemHashes(item).name] = {value.value, stamp, std::move(*totals)};
+    if (totals) numbers[identity_of(item, kind)] = {value.value, stamp, std::move(*totals)};
   }
 
   void compare(const crdt::Piece& held) {
@@ -61,11 +71,11 @@ struct ReadBack::Check {
     has_other_type = has_other_type || held.kind != kind;
     has_other_content = has_other_content || has_other_type || held.until_ms != until_ms;
     for (const crdt::PieceItem& item : held.items) {
-      const ItemHashes hashes(item);
-      const auto saved = std::ranges::lower_bound(items, hashes.name, {}, &ItemHashes::name);
-      const bool is_saved = saved != items.end() && saved->name == hashes.name;
-      if (is_saved) saved->is_found = true;
-      has_other_content = has_other_content || !is_saved || saved->content != hashes.content;
+      const ItemHashes hashes(item, held.kind);
+      const std::span saved(std::ranges::lower_bound(items, hashes.name, {}, &ItemHashes::name),
+                            std::ranges::upper_bound(items, hashes.name, {}, &ItemHashes::name));
+      for (ItemHashes& one : saved) one.is_found = true;
+      has_other_content = has_other_content || saved.empty() || saved.front().content != hashes.content;
       if (item.context.empty() || has_other_type) continue;
       const auto number = numbers.find(hashes.name);
       const std::optional<crdt::Row> counter = region::decode_counter(item.context);
@@ -146,7 +156,7 @@ void ReadBack::expect(const crdt::Piece& piece, Duty duty) {
     next_->bytes = piece.key.size();
   }
   for (const crdt::PieceItem& item : piece.items) {
-    next_->items.emplace_back(item);
+    next_->items.emplace_back(item, piece.kind);
     if (sums_time_ms_ && duty != Duty::content && piece.kind < crdt::Piece::Kind::list)
       next_->note_number(item, *sums_time_ms_);
     next_->bytes += item.name.size() + value_bytes(item);
