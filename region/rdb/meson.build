@@ -14,5 +14,7 @@ rdb_lib = static_library('rdb',
   'value.cc',
   include_directories: root_inc,
   override_options: batch_options,
+  # In a unity build, GCC takes these files for headers, and warns of local types in the frames of coroutines.
+  cpp_args: meson.get_compiler('cpp').get_supported_arguments('-Wno-subobject-linkage'),
   dependencies: [crdt_dep, lzf_dep])
 rdb_dep = declare_dependency(link_with: rdb_lib, include_directories: root_inc, dependencies: crdt_dep)
