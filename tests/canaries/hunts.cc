@@ -312,7 +312,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::push_by_clock_alone, "lists", 1, 20},
       {Canary::stream_has_one_cursor, "stream model", 1, 50},
       {Canary::stream_in_any_order, "stream model", 1, 200},
-      {Canary::stream_reuses_lane, "streams", 1, 40},
+      {Canary::stream_reuses_lane, "streams", 1, 150},
       {Canary::stream_cursors_span_gaps, "streams", 1, 60},
       {Canary::stream_rewind_undone, "streams", 1, 60},
       {Canary::stream_wakes_by_last_id, "streams", 1, 100},
