@@ -105,7 +105,8 @@ class OneRegion(SharedClusterTest):
             readers[0].send("XREADGROUP", "GROUP", "g", "c", "BLOCK", 0, "STREAMS", key, ">")
             readers[1].send("XREAD", "BLOCK", 0, "STREAMS", key, "$")
             await_blocked(client, 2)
-            client.raw(b"".join(Client.encode(*words) for words in (["XLEN", key], ["XADD", key, 1, "f", "end"], ["DEL", key])))
+            pipeline = ["XLEN", key], ["XADD", key, 1, "f", "end"], ["DEL", key]
+            client.raw(b"".join(Client.encode(*words) for words in pipeline))
             self.assertEqual([client.read() for _ in range(3)], [0, b"1-0", 1])
             for reader in readers:
                 self.assertEqual(reader.read(), [[key.encode(), [[b"1-0", [b"f", b"end"]]]]])
