@@ -9,6 +9,7 @@ import shlex
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import ATOLL, LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, long_only, main, wait_until
+from limited_users import Users
 from redis_server import RedisServer
 from resp_client import Client
 from stream_commands import LISTED, RandomCommands, without_times
@@ -110,6 +111,30 @@ class OneRegion(SharedClusterTest):
             self.assertEqual([client.read() for _ in range(3)], [0, b"1-0", 1])
             for reader in readers:
                 self.assertEqual(reader.read(), [[key.encode(), [[b"1-0", [b"f", b"end"]]]]])
+
+
+class Rights(ClusterTest):
+    def test_a_reader_can_wait_but_not_consume_and_needs_the_right_to_each_stream(self):
+        with Cluster(regions="eu", nodes=1, secure=True) as cluster:
+            users = Users(cluster)
+            users.add("app", "--write", "own*", "--read", "shared*")
+            users.wait_for_reload()
+            ops, app = (self.enterContext(users.redis(name)[0]) for name in ("ops", "app"))
+            for database in (0, 1):
+                for client in (ops, app):
+                    client.call("SELECT", database)
+                for key in ("own", "shared", "secret"):
+                    insist(ops, "XGROUP", "CREATE", key, "g", 0, "MKSTREAM")
+                    ops.call("XADD", key, 1, "f", key)
+                for line in ("XREAD STREAMS own secret 0 0", "XINFO STREAM secret", "XGROUP DESTROY shared g",
+                             "XREADGROUP GROUP g c STREAMS own shared > >", "XAUTOCLAIM shared g c 0 0",
+                             "XREADGROUP GROUP streams own STREAMS secret >"):
+                    self.assertRegex(app.call(*line.split()).args[0], "^NOPERM", line)
+                self.assertEqual(values(deliver(app, "own")), ["own"])
+                app.send("XREAD", "BLOCK", 0, "STREAMS", "shared", "own", 1, 1)
+                await_blocked(ops, 1)
+                ops.call("XADD", "shared", 2, "f", "news")
+                self.assertEqual(values(app.read()[0][1]), ["news"])
 
 
 class Failures(ClusterTest):
