@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Job queues and caches whose scripts and transactions use several keys run unchanged on a group of keys.
+"""Job queues and caches that use streams, or several keys at once, run unchanged on a group of keys.
 
 Each program in group_programs/ takes a database, a prefix for its keys, and the ports of two nodes. It must print the
 same as it does with one redis-server on both ports."""
@@ -20,6 +20,8 @@ FOLDER = ""  # This folder holds the programs and the libraries from npm.
 INTERPRETERS = {"mjs": "node", "php": "php", "py": sys.executable, "rb": "ruby"}
 DEBIAN_FILES = {"laravel_queue.php": "/usr/share/php/Illuminate/Queue",
                 "symfony_cache.php": "/usr/share/php/Symfony/Component/Cache",
+                "symfony_messenger.php": "/usr/share/php/Symfony/Component/Messenger/Bridge/Redis",
+                "rq_jobs.py": "/usr/lib/python3/dist-packages/rq",
                 "django_cacheops.py": "/usr/lib/python3/dist-packages/cacheops",
                 "rails_cache.rb": "/usr/share/rubygems-integration/all/gems/activesupport-*"}
 JOBS = 10_000
@@ -47,6 +49,26 @@ class Programs:
                    "delayed [12]", "retried [14]", 'failed ["on purpose"]', 'promoted [16,"delayed",18]',
                    "progress [50]", "counts [0,0,10,0,0,0]", "workers [1]", "cleaned [10]", "limited [2,6]",
                    'stalled ["rescued"]', self.removed_by_pattern, "obliterated []")
+
+    def test_bullmq(self):
+        self.check("bullmq.mjs", "paused [true,4]", "results [6,2,4,8,8]", "order [4,1,2,3]", 'logs ["ran 4"]',
+                   'delayed [12,"added delayed waiting active progress completed"]', 'retried [14,"on purpose"]',
+                   'promoted ["delayed",18]', 'flow waits ["waiting-children",4]',
+                   'flow [2222,"added waiting-children waiting active progress completed"]', "wide flow [600]",
+                   'failed flow ["failed"]', "counts [11,2,0,0]", "cleaned [11]", "limited [2,6]",
+                   'stalled ["rescued"]', "large [2000,true,0]")
+
+    def test_rq(self):
+        self.check("rq_jobs.py", "queued 5 deferred", "results [1, 2, 6, 24, 120] 720", "scheduled 40320",
+                   "failed ['zero']", "requeued ['zero', 'zero']", "counts 0 7 1 2", "workers 0")
+
+    def test_symfony_messenger(self):
+        self.check("symfony_messenger.php", 'handled ["ada","bob","late"]', 'retried [3,"nobody"]',
+                   'restarted ["abandoned"]', 'claimed ["abandoned"]', "groups [true,true]", "left [0,0,100]")
+
+    def test_socket_io_streams(self):
+        self.check("socket_io_streams.mjs", 'asked [2,"yes","yes"]', "broadcast [true,true]", "broadcast [true,true]",
+                   "recovered [true,true,2]", "trimmed [true]")
 
     def test_bee_queue(self):
         self.check("bee_queue.mjs", 'results ["succeeded 2","succeeded 4","succeeded 6"]',
@@ -115,12 +137,14 @@ def coordinator_of_database(cluster):
 
 
 class BullLosesItsCoordinator(unittest.TestCase):
+    program = "bull_load.mjs"
+
     def run_jobs(self, has_worker):
         """`has_worker` connects one worker to the coordinator itself, which then restarts."""
         with Cluster(regions="eu") as cluster:
             victim = coordinator_of_database(cluster)
             nodes = [node for node in cluster.names() if node != victim] + [victim] * has_worker
-            command = ["timeout", "600", "node", "bull_load.mjs", "1", "bull", *(str(cluster.port(n)) for n in nodes)]
+            command = ["timeout", "600", "node", self.program, "1", "bull", *(str(cluster.port(n)) for n in nodes)]
             with subprocess.Popen(command, cwd=FOLDER, stdout=subprocess.PIPE, text=True,
                                   env={**os.environ, "JOBS": str(JOBS), "CONCURRENCY": "8"}) as load:
                 try:
@@ -142,6 +166,15 @@ class BullLosesItsCoordinator(unittest.TestCase):
 
     def test_jobs_of_a_disconnected_worker_are_not_lost(self):
         self.run_jobs(has_worker=True)
+
+
+class BullMqLosesItsCoordinator(BullLosesItsCoordinator):
+    program = "bullmq_load.mjs"
+
+    def run_jobs(self, has_worker):
+        result = super().run_jobs(has_worker)
+        self.assertEqual(result["events"], JOBS)
+        return result
 
 
 if __name__ == "__main__":
