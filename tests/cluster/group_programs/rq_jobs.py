@@ -46,7 +46,8 @@ try:
     failing = queue.enqueue("operator.truediv", 1, 0, retry=Retry(max=2))
     print("failed", failures(failing, 1))
     print("requeued", failures(failing.requeue(), 2))
-    print("counts", queue.count, queue.finished_job_registry.count, queue.canceled_job_registry.count, Worker.count(first))
+    print("counts", queue.count, queue.finished_job_registry.count, queue.canceled_job_registry.count,
+          Worker.count(first))
     for name, worker in workers.items():
         send_shutdown_command(first, name)
         worker.join()
