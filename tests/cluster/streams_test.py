@@ -75,6 +75,26 @@ class OneRegion(SharedClusterTest):
             "XGROUP CREATE x g 0", "XREADGROUP GROUP g a COUNT 4097 STREAMS x >", "XREADGROUP GROUP g a STREAMS x 0",
             "XREADGROUP GROUP g a NOACK STREAMS x >", "XTRIM x MAXLEN 3", "XINFO STREAM x FULL")])
 
+    @long_only
+    def test_the_exact_trim_of_an_addition_is_complete_or_refused(self):
+        client = connect(self, self.cluster, "eu-1")
+        fill = "for i = 1, 1000 do redis.call('XADD', KEYS[1], ARGV[1], 'f', i) end"
+        for ms in range(1, 102):
+            client.call("EVAL", fill, 1, "t", f"{ms}-*")
+        for trim in (["MAXLEN", 1000], ["MINID", "101-1"]):
+            self.assertRegex(str(client.call("XADD", "t", *trim, 200, "f", "v")), "^TOOLARGE")
+        self.assertEqual(client.call("XADD", "t", "MAXLEN", 1001, 200, "f", "v"), b"200-0")
+        self.assertEqual(client.call("XLEN", "t"), 1001)
+
+    @long_only
+    def test_a_blocking_reader_catches_up_with_more_than_one_reply_can_hold(self):
+        client = connect(self, self.cluster, "eu-1")
+        added, read = [client.call("XADD", "backlog", "*", "f", b"x" * 2**20) for _ in range(70)], [0]
+        while reply := client.call("XREAD", "BLOCK", 1, "COUNT", 100, "STREAMS", "backlog", read[-1]):
+            self.assertIsInstance(reply, list)
+            read += [entry[0] for entry in reply[0][1]]
+        self.assertEqual(read[1:], added)
+
     def test_a_stream_begins_again_after_it_was_deleted_or_has_expired(self):
         client = connect(self, self.cluster, "eu-1")
         for ending in (["DEL", "again"], ["PEXPIRE", "again", 1], ["DEL", "again"]):

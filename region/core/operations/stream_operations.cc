@@ -68,6 +68,19 @@ AddOptions take_add_options(Arguments& args, bool adds) {
   return options;
 }
 
+// XADD is one request, so that a pipeline of additions needs no round trip for each. Its exact trim therefore
+// cannot continue in later steps, as XTRIM does.
+Status trim_after_addition(StreamUpdate& stream, Trim trim) {
+  constexpr uint64_t kExactTrimMax = 100'000;
+  if (!trim.is_approximate) trim.limit = kExactTrimMax + 1;
+  const bool is_too_long =
+      !trim.is_approximate && trim.max_length && stream.length() >= *trim.max_length + kExactTrimMax;
+  if (!is_too_long && stream.trim(trim) <= kExactTrimMax) return ok();
+  return {Errc::too_large,
+          "this XADD would remove more than " + std::to_string(kExactTrimMax) +
+              " entries, and nothing was done; shorten the stream with XTRIM first, or trim with ~"};
+}
+
 // Two lanes can have the same explicit id. A page does not end between such entries, where no cursor can
 // point.
 Response page_of_entries(Stream& stream, const Request& request, IdRange range, uint64_t wanted) {
@@ -150,7 +163,8 @@ Result<crdt::Mutation> add_entry(crdt::Replica& data, const Request& request, co
                         if (!stream.exists() && !options.may_create) return crdt::Mutation{};
                         const auto id = stream.add(options.id, stream_calls::pack_fields(args.rest()));
                         if (!id) return id.error();
-                        stream.trim(options.trim);
+                        const Status trimmed = stream_calls::trim_after_addition(stream, options.trim);
+                        if (!trimmed) return trimmed.error();
                         return crdt::Mutation{.value = text_of(*id), .found = true};
                       });
 }

@@ -66,7 +66,7 @@ Routine xgroup(Conversation& c, const Node&) {
 
 // -- XREAD and XREADGROUP
 
-// XREADGROUP asks for no further page once its reply has reached one of these sizes.
+// A read that may end early asks for no further page once its reply has reached one of these sizes.
 constexpr size_t kDeliveredMax = 100'000, kDeliveredBytesMax = 16U << 20;
 
 class StreamRead {
@@ -128,15 +128,19 @@ class StreamRead {
     return read;
   }
 
-  // Returns the request that continues a group's read of a stream, unless the read or the reply is complete.
+  // Such a client reads in a loop, which a backlog that is too large for one reply would stop for ever.
+  bool may_end_early() const { return of_group_ || timeout_ms_ >= 0; }
+
+  // Returns the request that continues such a read of a stream, unless the read or the reply is complete.
   std::optional<Request> next_delivery(const std::vector<Response>& reads, size_t index) const {
-    if (!of_group_ || reads[index].value.empty()) return std::nullopt;
+    if (!may_end_early() || reads[index].value.empty()) return std::nullopt;
     size_t entries = 0, bytes = 0;
     for (const Response& one : reads) {
       entries += one.values.size();
       bytes += bytes_of_values(one);
     }
     if (entries >= kDeliveredMax || bytes >= kDeliveredBytesMax) return std::nullopt;
+    if (!of_group_) return request(index, reads[index].value);
     Request next = request(index);
     next.args[2] = reads[index].value;
     if (count_ > 0) next.args[3] = std::to_string(count_ - std::ssize(reads[index].values));
@@ -264,10 +268,11 @@ Routine read_or_wait(Conversation& c, const Node& node, bool of_group) {
         Response page = co_await c.ask(std::move(*next));
         // A refusal ends the read without an error, because the earlier pages have been delivered.
         if (page.outcome == region::Outcome::unknown && c.failed(page)) co_return;
+        c.keep(page);
         reads[i].value = std::move(page.value);
         std::ranges::move(page.values, std::back_inserter(reads[i].values));
       }
-      if (of_group || reads[i].value.empty()) continue;
+      if (read.may_end_early() || reads[i].value.empty()) continue;
       Response rest = co_await c.ask_pages(read.request(i, reads[i].value));
       if (c.failed(rest)) co_return;
       std::ranges::move(rest.values, std::back_inserter(reads[i].values));
