@@ -291,11 +291,19 @@ class Runner {
       if (is_scripted(o.key) || is_of_sorted_sets(o.key)) keys.insert(key_of(o.key));
     for (uint32_t i = 0; i < world_.machines(); ++i)
       for (const Key& key : keys)
-        if (world_.running(i) && has_unlisted_conflict(world_.ask(i, region::Op::inspect, key)) &&
-            !is_of_sorted_sets(key.bytes()))
-          unlisted_ = Violation{"G4",
-                                "the index of conflicts lacks " + key.bytes() + " on node " + world_.name(i),
-                                {key.bytes()}};
+        if (world_.running(i)) inspect(i, key);
+  }
+
+  // A node gives no report if it finds a damaged row. The next round must then find the row repaired.
+  void inspect(uint32_t machine, const Key& key) {
+    const std::string report = world_.ask(machine, region::Op::inspect, key);
+    const auto where = [&] { return key.bytes() + " on node " + world_.name(machine); };
+    if (report.empty()) {
+      inspected_after_ = {};
+      unlisted_ = Violation{"G4", "no inspection can read " + where(), {key.bytes()}};
+    } else if (has_unlisted_conflict(report) && !is_of_sorted_sets(key.bytes())) {
+      unlisted_ = Violation{"G4", "the index of conflicts lacks " + where(), {key.bytes()}};
+    }
   }
 
   static bool has_unlisted_conflict(const std::string& inspection) {
