@@ -144,7 +144,7 @@ class Imports(OneNode):
 class Regions(ImportTest):
     def test_what_two_regions_have_written_survives_backups_exports_and_payloads(self):
         def await_everywhere():
-            self.cluster.run("digest", "--wait", "30")  # A key must not change while held() reads it.
+            self.cluster.atoll("digest", "--wait", "30")  # A key must not change while held() reads it.
             wait_until("the regions agree", lambda: self.held("us-1") == self.held())
 
         def unread(port, key):
