@@ -44,7 +44,7 @@ class Commands(WithToyCluster):
         self.assertEqual(self.atoll("keys", "user:*", "--count"), (0, "2\n", ""))
         self.assertEqual(json.loads(self.atoll("keys", "tags", "--json")[1]), {"key": "tags", "type": "set"})
         self.assertEqual(self.atoll("keys", "--database", "3"), (0, "elsewhere\n", ""))
-        self.assertEqual(self.atoll("keys", "--type", "stream")[0], 2)
+        self.assertEqual(self.atoll("keys", "--type", "tree")[0], 2)
         self.assertEqual(self.atoll("keys", "--region", "mars")[0], 1)
 
     def test_value_from_standard_input_byte_for_byte(self):

@@ -53,7 +53,7 @@ class Reference(unittest.TestCase):
                     command = self.command_of(words)
                     self.assertFalse(command.usage.endswith(" SUBCOMMAND"), example.name)
                     flags = {flag for entry in command.options() for flag in entry.flags()}
-                    self.assertLessEqual({word for word in words if re.match(r"--?[a-z]", word)}, flags)
+                    self.assertLessEqual({word for word in words if re.match(r"(?!-inf$)--?[a-z]", word)}, flags)
 
     def test_every_setting_is_in_the_reference(self):
         allowed = re.findall(r"\b(section|document)\.allow\(\s*\{([^}]*)\}",
