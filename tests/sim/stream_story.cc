@@ -74,8 +74,9 @@ class StreamStory {
     bool is_short_lived = false;
   };
 
-  // A reader that has missed its wake-up is woken when its node repeats the wait, a second later.
-  static constexpr Duration kWokenWithin = Duration::seconds(3);
+  // A reader that has missed its wake-up is woken when its node repeats the wait, a second later. A read
+  // whose frame was lost in the last fault ends with its timeout of five seconds, and is then sent again.
+  static constexpr Duration kWokenWithin = Duration::seconds(5);
 
   static std::vector<Entry> entries_in(const RedisReply& reply) {
     std::vector<Entry> entries;
