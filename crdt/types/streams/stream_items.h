@@ -60,7 +60,7 @@ struct Entry {
   Bytes fields;  // packed
 };
 
-// What outlasts the entries of a lane. The stream has the maximum of each id, and the sum of `added`.
+// A top outlasts the entries of its lane. The stream has the maximum of each id, and the sum of `added`.
 struct Top {
   Lane lane = kImportedLane;
   Id last = {}, max_deleted = {};

@@ -1,5 +1,5 @@
 #pragma once
-// What the handlers of streams share. Their arguments are those of the Redis commands, and their nested
+// Stream handlers share these helpers. Their arguments are those of the Redis commands, and their nested
 // results are in the Redis protocol (region/request/operations.def).
 
 #include <span>

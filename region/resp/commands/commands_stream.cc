@@ -128,7 +128,7 @@ class StreamRead {
     return read;
   }
 
-  // Such a client reads in a loop, which a backlog that is too large for one reply would stop for ever.
+  // A blocking reader runs in a loop. A backlog too large for one reply would stop that loop for ever.
   bool may_end_early() const { return of_group_ || timeout_ms_ >= 0; }
 
   // Returns the request that continues such a read of a stream, unless the read or the reply is complete.
