@@ -46,7 +46,7 @@ enum class Feature : uint8_t {
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }
 
-inline constexpr uint32_t kForms = 11;  // This is the newest format that this program reads.
+inline constexpr uint32_t kForms = 12;  // This is the newest format that this program reads.
 // Nodes ignore peers that read only older formats. Such peers know neither TTLs nor databases.
 inline constexpr uint32_t kFormsOfOldestPeer = 2;
 // An agreement on this format or a later one is final. The data directory gets the format's number, so that
