@@ -130,6 +130,7 @@ namespace atolldb {
   X(write_passes_inherited, "a write begins while an inherited write of its group is pending")              \
   X(scan_misses_inherited, "a scan misses the writes that wait for a takeover's verdicts")                  \
   X(takeover_opens_early, "a takeover tells outcomes before W logs have all its verdicts")                  \
+  X(late_drop_ignored, "a takeover asks for no sync of outcomes that its log drops later")                  \
   X(dropped_outcomes_ignored, "a takeover opens without the outcomes that its log has dropped")             \
   X(token_ignored, "what a session has seen in another region is not asked for")                            \
   X(marker_joined_before_rows, "a marker counts as covered before what it names is here")                   \
@@ -328,8 +329,10 @@ namespace atolldb {
   X(region_leaves_hints, "a region is removed before its stand-ins have handed off their hints")            \
   X(departed_not_passed_on, "the updates of a departed region stay in the regions that have them")          \
   X(levelling_ends_early, "a departed region is forgotten before its updates are everywhere")               \
+  X(removal_overtakes, "the removal of an expired key overtakes a third region's updates")                  \
   X(removal_waits_for_gone, "expired keys wait for a region that is gone")                                  \
   X(gone_actors_stay, "rows wait for ever for updates that were lost with a region")                        \
+  X(estimated_time_is_safe, "the safe moment rests on the estimated age of a dropped update")               \
   X(unsent_writes_are_safe, "a region reports writes as replicated that it has not sent")                   \
   X(any_rows_win, "a replica takes different rows from any other, whatever the vote says")                  \
   X(late_by_present_clock, "what came while an exchange was asked for does not count as late")

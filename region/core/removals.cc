@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "crdt/causality/restrict.h"
 #include "crdt/replica/expiry.h"
 
 namespace atolldb::region {
@@ -62,6 +63,37 @@ uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_m
   return out;
 }
 
+// A region with a full disk counts as having the updates, because it may need removals to make room for them.
+bool Removals::is_everywhere(const Partition& partition, const crdt::DotSet& dots) const {
+  const auto is_full = [this](NodeNumber node) {
+    const Peer* peer = node_.peers.find(node);
+    return peer != nullptr && peer->up && peer->disk_full;
+  };
+  return std::ranges::all_of(node_.topology.regions, [&](const topology::Region& region) {
+    return region.id == node_.region || node_.revision.step_of(region.id) == topology::RegionStep::gone ||
+           partition.remote.is_held_by(region.id, dots) || std::ranges::any_of(region.nodes, is_full);
+  });
+}
+
+// Returns the time up to which a removal overtakes no update of another region at a third region (rule 48).
+// Requires: the other regions' updates up to `covered_ms` are committed here.
+uint64_t Removals::advance_spread(const Partition& partition, uint64_t covered_ms) {
+  if (!node_.topology.placement.by_slots || node_.topology.regions.size() < 3 ||
+      canary(Canary::removal_overtakes))
+    return covered_ms;
+  Spread& spread = spreads_[partition.id];
+  if (spread.until_ms >= covered_ms) return covered_ms;
+  crdt::DotSet arrivals = crdt::restrict_to(partition.commits.committed(), [this](const Actor& actor) {
+    return node_.region_of(actor.node) != node_.region;
+  });
+  spread.awaited.intersect(arrivals);  // Updates that were lost with disks must not be awaited for ever.
+  if (is_everywhere(partition, arrivals))
+    spread = {covered_ms, covered_ms, {}};
+  else if (is_everywhere(partition, spread.awaited))
+    spread = {spread.awaited_ms, covered_ms, std::move(arrivals)};
+  return std::min(spread.until_ms, covered_ms);
+}
+
 // Returns this region's watermark. W logs have that timestamp, so no later coordinator can extend a TTL that
 // ended before it. Without this limit, a deposed coordinator could delete a key whose TTL was extended.
 uint64_t Removals::marked(Coordinator& coordinator, PartitionId partition, uint64_t now_ms) const {
@@ -82,8 +114,8 @@ bool Removals::step(Partition& partition, uint64_t now_ms) {
   uint64_t up_to = now_ms - std::min(now_ms, later);
   if (held_.deadlines.first_of(partition.id) > up_to) return false;
   if (coordinator != nullptr)
-    up_to =
-        std::min({up_to, ask_for_watermarks(partition, now_ms), marked(*coordinator, partition.id, now_ms)});
+    up_to = std::min({up_to, advance_spread(partition, ask_for_watermarks(partition, now_ms)),
+                      marked(*coordinator, partition.id, now_ms)});
   // A key that has expired and been rewritten too often is indexed at time 1, so that it is trimmed at once.
   up_to = std::max<uint64_t>(up_to, 1);
   const auto due =

@@ -31,6 +31,15 @@ class Removals {
   PartitionId last() const { return last_; }
 
  private:
+  // All regions have the updates that other regions than this one made before `until_ms`. That time becomes
+  // `awaited_ms` once all regions have the `awaited` updates.
+  struct Spread {
+    uint64_t until_ms = 0, awaited_ms = 0;
+    crdt::DotSet awaited;
+  };
+
+  bool is_everywhere(const Partition& partition, const crdt::DotSet& dots) const;
+  uint64_t advance_spread(const Partition& partition, uint64_t covered_ms);
   bool step(Partition& partition, uint64_t now_ms);
   uint64_t ask_for_watermarks(const Partition& partition, uint64_t now_ms);
   uint64_t marked(Coordinator& coordinator, PartitionId partition, uint64_t now_ms) const;
@@ -43,6 +52,7 @@ class Removals {
   Journal& journal_;
   HeldRows& held_;
   const Partitions& partitions_;
+  std::map<PartitionId, Spread> spreads_;
   PartitionId last_{};
   Instant next_horizons_{INT64_MIN}, next_retired_{INT64_MIN};
   std::set<PartitionId> stripping_;       // they have rows that wait for retired nodes

@@ -64,6 +64,12 @@ std::optional<crdt::Hlc> WanPort::first_stamp(PartitionId id, const crdt::DotSet
   return ms ? std::optional(crdt::Hlc::from_wall(*ms)) : std::nullopt;
 }
 
+std::optional<crdt::Hlc> WanPort::read_stamp(PartitionId partition,
+                                             const storage::Outbox::Entry& entry) const {
+  const auto logged = node_.peek(partition)->backlog.read(entry);
+  return logged ? std::optional(logged->record.stamp) : std::nullopt;
+}
+
 bool WanPort::read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) {
   const auto sendable = node_.peek(partition)->backlog.read(entry);
   if (!sendable) {

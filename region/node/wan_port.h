@@ -46,6 +46,8 @@ class WanPort final : public wan::Port {
     return node_.peek(partition)->backlog.confirmed();
   }
   std::optional<crdt::Hlc> first_stamp(PartitionId partition, const crdt::DotSet& dots) const override;
+  std::optional<crdt::Hlc> read_stamp(PartitionId partition,
+                                      const storage::Outbox::Entry& entry) const override;
   bool read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) override;
   bool enter(PartitionId partition, BytesView delta) override;
   bool may_enter(PartitionId partition) const override;
@@ -63,6 +65,9 @@ class WanPort final : public wan::Port {
   }
   void heard_marker(RegionId region, crdt::Hlc stamp) override {
     node_.work().sessions.note_marker(region, stamp);
+  }
+  void note_held(PartitionId partition, RegionId region, const crdt::DotSet& dots) override {
+    node_.wake(partition)->remote.note_held(region, dots);
   }
   void regions_have(PartitionId partition, crdt::DotSet&& dots) override {
     node_.wake(partition)->remote.set_have(std::move(dots));

@@ -125,6 +125,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::ring_forgets_entered, "absence: new ring", 1, 1},
       {Canary::scan_misses_inherited, "absence: scan during election", 1, 1},
       {Canary::takeover_opens_early, "stragglers", 1, 100},  // hazard 104
+      {Canary::late_drop_ignored, "commit: dropped outcome", 1, 3},
       {Canary::dropped_outcomes_ignored, "dropped", 1, 100},
       {Canary::token_ignored, "sessions", 1, 40},
       {Canary::marker_joined_before_rows, "sessions", 1, 80},
@@ -334,8 +335,10 @@ const std::vector<Hunt>& hunts() {
       {Canary::region_leaves_hints, "ring: departure with hints", 1, 3},
       {Canary::departed_not_passed_on, "given_up", 1, 100},
       {Canary::levelling_ends_early, "given_up", 1, 100},
+      {Canary::removal_overtakes, "group: expired job", 1, 3},
       {Canary::removal_waits_for_gone, "given_up", 1, 100},
       {Canary::gone_actors_stay, "given_up", 1, 800},
+      {Canary::estimated_time_is_safe, "commit: safe moment, short log", 1, 3},
       {Canary::unsent_writes_are_safe, "unsent", 1, 40},
       {Canary::any_rows_win, "planted: replica's rows", 1, 3},
       {Canary::late_by_present_clock, "differences", 1, 400},

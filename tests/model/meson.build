@@ -41,6 +41,7 @@ endforeach
 foreach name : ['group', 'order']
   test('model ' + name + ', larger', python, args: [files(name + '_model.py'), '--long'], suite: ['long'], timeout: 900)
 endforeach
+test('model removal order', python, args: [files('removal_order_model.py')], suite: specifications, timeout: 120)
 test('model moves', python, args: [files('move_model.py')], suite: specifications, timeout: 120)
 test('model pub/sub', python, args: [files('pubsub_model.py')], suite: specifications, timeout: 120)
 test('model protection', python, args: [files('protection_model.py')], suite: specifications, timeout: 120)

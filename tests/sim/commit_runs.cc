@@ -205,6 +205,14 @@ void conditional_write_returns(uint64_t seed, bool takes_over) {
          "a conditional write takes effect after its region has shown it as absent");
 }
 
+void expect_safe_moment_before(ReplicaStage& s, uint64_t acknowledged_ms) {
+  region::RegionReports reports;
+  for (uint32_t i = 0; i < 3; ++i)
+    reports[s.world.node(s.world.machine(1, i))] = s.world.report_on_regions(s.world.machine(1, i));
+  const uint64_t safe_ms = region::shipped_until_ms(reports, RegionId{0});
+  expect(safe_ms > 0 && safe_ms <= acknowledged_ms, "a write counts as safe although no other region has it");
+}
+
 // Machine x acknowledges a write that only y has, too. Its successor cannot commit the write again. An
 // operator who gave the region up now must not be told that the write is safe.
 void acknowledged_write_is_not_shipped(uint64_t seed) {
@@ -220,11 +228,60 @@ void acknowledged_write_is_not_shipped(uint64_t seed) {
                                       : frame.find("precious") != BytesView::npos;
   };
   s.world.run_for(Duration::seconds(10));
-  region::RegionReports reports;
-  for (uint32_t i = 0; i < 3; ++i)
-    reports[s.world.node(s.world.machine(1, i))] = s.world.report_on_regions(s.world.machine(1, i));
-  const uint64_t safe_ms = region::shipped_until_ms(reports, RegionId{0});
-  expect(safe_ms > 0 && safe_ms <= acknowledged_ms, "a write counts as safe although no other region has it");
+  expect_safe_moment_before(s, acknowledged_ms);
+}
+
+WorldOptions two_regions_with_short_logs(uint64_t seed) {
+  WorldOptions options = ReplicaStage::options(seed, 2);
+  options.disk = {64U << 10, 16U << 10, 64U << 10};
+  return options;
+}
+
+// The second region writes so much that the first region's logs drop all earlier updates.
+void overflow_logs(ReplicaStage& s) {
+  for (int i = 0; i < 40; ++i) {
+    s.set(s.world.machine(1, 0), "filler" + std::to_string(i), Bytes(10'000, 'f'));
+    s.world.run_for(Duration::millis(100));
+  }
+}
+
+// The log drops a write that the second region lacks, so the write's exact time is no longer known.
+void unshipped_write_is_dropped(uint64_t seed) {
+  ReplicaStage s(two_regions_with_short_logs(seed));
+  s.withhold("precious", {s.x, s.y, s.z});
+  s.set(s.x, "key", "precious");
+  const uint64_t acknowledged_ms = s.world.clock(s.x).now(s.world.now()).wall_ms;
+  overflow_logs(s);
+  s.world.run_for(Duration::seconds(3));
+  expect_safe_moment_before(s, acknowledged_ms);
+}
+
+// With W = N, machine y takes over while z is down, and its log then drops an outcome that z lacks. The
+// promise of z cannot count before z has that outcome, because it names a write that y has never seen.
+void outcome_is_dropped_after_takeover(uint64_t seed) {
+  WorldOptions options = two_regions_with_short_logs(seed);
+  options.r = 1;
+  options.w = 3;
+  ReplicaStage s(options);
+  s.world.network().loses = [&s](uint32_t, uint32_t to, BytesView frame) {
+    return (to == s.z && ReplicaMessages(frame).tells_progress) ||
+           (to == s.y && frame.find("unseen") != BytesView::npos);
+  };
+  for (const char* value : {"applied", "unseen"}) {
+    region::Request lock = s.request(region::Op::set, value, value);
+    lock.condition = region::Condition::absent;
+    s.start(s.x, lock, Duration::millis(200));
+  }
+  s.world.kill(s.z, false);
+  s.world.run_for(Duration::millis(100));
+  s.world.kill(s.x, false);
+  s.world.network().loses = {};
+  s.world.run_for(Duration::seconds(3));
+  overflow_logs(s);
+  s.world.start(s.x);
+  s.world.start(s.z);
+  s.converge();
+  expect(s.get(s.z, "applied") == "applied", "an acknowledged write is lost");
 }
 
 // Machine x is cut off from its replicas, and still hears the second region. It must not report the updates
@@ -364,6 +421,8 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: woken client is gone", [](uint64_t seed) { rival_follows_push(seed, false); }},
       {"commit: sum", sum_waits},
       {"commit: safe moment", acknowledged_write_is_not_shipped},
+      {"commit: safe moment, short log", unshipped_write_is_dropped},
+      {"commit: dropped outcome", outcome_is_dropped_after_takeover},
       {"commit: deposed coordinator", deposed_coordinator_lacks_updates},
       {"commit: pending field", pending_field_meets_arrival},
       {"commit: deposed writer", deposed_coordinator_writes},

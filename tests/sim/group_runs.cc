@@ -106,6 +106,26 @@ void writes_of_one_epoch(uint64_t seed) {
   expect(s.get(s.z, s.kQueue) == "the entry", "an acknowledged write has lost against another key's write");
 }
 
+// The second region finishes a job and lets it expire. The third region misses that update, and the first
+// region is the first to remove expired keys.
+void finished_job_expires(uint64_t seed) {
+  GroupStage s(GroupStage::options(seed, 3));
+  s.set(s.far(), s.kJob, "the job");
+  s.set(s.far(), s.kQueue, "the entry");
+  s.converge();
+  s.world.network().loses = [&s](uint32_t, uint32_t to, BytesView frame) {
+    return s.world.region_of(to) == 2 && frame.find("finished") != BytesView::npos;
+  };
+  s.call(s.far(),
+         s.script(s.kJob, "redis.call('SET',KEYS[1],'finished','PX',50) redis.call('DEL','{g}queue')"));
+  s.world.run_for(Duration::seconds(8));
+  const uint32_t third = s.world.machine(2, 0);
+  expect(s.get(third, s.kQueue) == "the entry", "the third region has received the withheld update");
+  expect(s.get(third, s.kJob) == "the job", "a region shows an entry without its job");
+  s.converge();
+  expect(s.wait([&] { return s.total("expired") > 0; }), "the expired job is never removed");
+}
+
 // The successor of x cannot apply an acknowledged write yet.
 void write_meets_inherited(uint64_t seed) {
   GroupStage s(GroupStage::options(seed, 1));
@@ -252,6 +272,7 @@ const std::map<std::string, GroupRun, std::less<>>& all_group_runs() {
       {"group: inherited write", write_meets_inherited},
       {"group: lost job", [](uint64_t seed) { job_is_lost(seed, region::Op::set); }},
       {"group: lost job, increment", [](uint64_t seed) { job_is_lost(seed, region::Op::add); }},
+      {"group: expired job", finished_job_expires},
       {"group: full disks", followers_fill_up},
       {"group: local read", local_read_meets_pending},
       {"group: waiting job", job_meets_script},

@@ -85,6 +85,9 @@ class MemoryRegion final : public wan::Port {
   const storage::Outbox& outbox(PartitionId) const override { return outbox_; }
   const crdt::DotSet& confirmed(PartitionId) const override { return confirmed_; }
   std::optional<crdt::Hlc> first_stamp(PartitionId, const crdt::DotSet&) const override { return entered_; }
+  std::optional<crdt::Hlc> read_stamp(PartitionId, const storage::Outbox::Entry&) const override {
+    return entered_;
+  }
   bool read_or_mark_lost(PartitionId, const storage::Outbox::Entry& entry, Bytes& delta) override;
   bool enter(PartitionId, BytesView delta) override;
   bool may_enter(PartitionId) const override { return room_; }
@@ -96,6 +99,7 @@ class MemoryRegion final : public wan::Port {
   void cover(PartitionId, RegionId, crdt::Hlc stamp) override { covered_ = std::max(covered_, stamp); }
   crdt::Hlc covered(PartitionId, RegionId) const override { return covered_; }
   void heard_marker(RegionId, crdt::Hlc stamp) override { highest_ = std::max(highest_, stamp); }
+  void note_held(PartitionId, RegionId, const crdt::DotSet&) override {}
   void regions_have(PartitionId, crdt::DotSet&& dots) override {
     confirmed_.join(dots);
     outbox_.confirm(dots);

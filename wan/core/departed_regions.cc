@@ -2,6 +2,7 @@
 // region cannot resend its updates, so each remaining region offers its copies to the other regions.
 
 #include <algorithm>
+#include <set>
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
@@ -11,6 +12,33 @@ namespace atolldb::wan {
 
 namespace {
 constexpr size_t kExtendedMax = 4u << 20;  // Larger frames get no Shipped: appending would copy them.
+
+// Returns the timestamp of the oldest update of `dots`, which is the lowest dot of one of their actors.
+// Returns nothing unless the backlog has all those dots within a stream's window from the sequence number
+// `first`.
+std::optional<crdt::Hlc> read_oldest_stamp(const Port& port, PartitionId partition, const crdt::DotSet& dots,
+                                           uint64_t first) {
+  std::set<Dot> lowest;
+  for (const crdt::DotSet::Entry& entry : dots.entries()) {
+    crdt::DotSet of_actor;
+    of_actor.append(crdt::DotSet::Entry(entry));
+    of_actor.each([&](const Dot& dot) {
+      lowest.insert(dot);
+      return false;
+    });
+  }
+  const storage::Outbox& outbox = port.outbox(partition);
+  const uint64_t last = std::min(outbox.end(), first + storage::DeltaStream::kWindowEntries);
+  crdt::Hlc oldest{UINT64_MAX};
+  for (uint64_t sequence = first; sequence < last && !lowest.empty(); ++sequence) {
+    const storage::Outbox::Entry entry = outbox.at(sequence);
+    if (lowest.erase(entry.dot) == 0) continue;
+    const std::optional<crdt::Hlc> stamp = port.read_stamp(partition, entry);
+    if (!stamp) return std::nullopt;
+    oldest = std::min(oldest, *stamp);
+  }
+  return lowest.empty() ? std::optional(oldest) : std::nullopt;
+}
 }  // namespace
 
 bool Streams::is_present(RegionId region) const { return std::ranges::count(port_.regions(), region) > 0; }
@@ -72,7 +100,12 @@ std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionI
       crdt::minus(of_region(port_.entered(partition), port_.region()), port_.confirmed(partition));
   if (at != sending_.end()) lacks.subtract(at->second.stream.acked());
   if (lacks.empty()) return now_.wall_ms;
-  const auto oldest = port_.first_stamp(partition, lacks);
+  const storage::Outbox& outbox = port_.outbox(partition);
+  const uint64_t first =
+      at == sending_.end() ? outbox.begin() : outbox.end() - at->second.stream.behind(outbox);
+  const auto oldest = canary(Canary::estimated_time_is_safe)
+                          ? port_.first_stamp(partition, lacks)
+                          : read_oldest_stamp(port_, partition, lacks, first);
   return oldest ? std::optional(std::min(oldest->wall_ms(), now_.wall_ms)) : std::nullopt;
 }
 

@@ -59,9 +59,13 @@ class Port {
   virtual const storage::Outbox& outbox(PartitionId partition) const = 0;
   // Returns the updates that every replica and every other region has acknowledged.
   virtual const crdt::DotSet& confirmed(PartitionId partition) const = 0;
-  // Returns when the oldest update of `dots` was logged, even if the replication backlog has dropped it.
+  // Returns when the oldest update of `dots` was logged. If the replication backlog has dropped that update,
+  // the time is an estimate that may be too late.
   // Requires: `dots` are updates of this region that are not confirmed().
   virtual std::optional<crdt::Hlc> first_stamp(PartitionId partition, const crdt::DotSet& dots) const = 0;
+  // Returns the timestamp of an entry, or nothing if its log segment is gone.
+  virtual std::optional<crdt::Hlc> read_stamp(PartitionId partition,
+                                              const storage::Outbox::Entry& entry) const = 0;
   // Reads the delta of an entry. If its log segment is gone, marks the entry as lost and returns false.
   virtual bool read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry,
                                  Bytes& delta) = 0;
@@ -84,6 +88,8 @@ class Port {
   virtual crdt::Hlc covered(PartitionId partition, RegionId region) const = 0;
   // Records the timestamp of a watermark from `region`, even if the watermark's updates have not arrived yet.
   virtual void heard_marker(RegionId region, crdt::Hlc stamp) = 0;
+  // Records which updates of any region are committed in `region`.
+  virtual void note_held(PartitionId partition, RegionId region, const crdt::DotSet& dots) = 0;
   // Records which of this region's own updates all other regions have acknowledged.
   virtual void regions_have(PartitionId partition, crdt::DotSet&& dots) = 0;
   // Starts an anti-entropy sync from node `from`. `lacks` names the missing updates, or is empty if unknown.

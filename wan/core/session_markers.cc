@@ -89,6 +89,7 @@ void Streams::on(const SessionMarker& m) {
   Receiving& receiving = open_receiving(m.partition, from_);
   const Key key{m.partition, port_.region_of(from_)};
   port_.heard_marker(key.second, m.stamp);
+  port_.note_held(m.partition, key.second, m.clock);
   auto& slot = receiving.oldest ? receiving.newest : receiving.oldest;
   if (receiving.oldest && m.stamp <= receiving.oldest->stamp) return;
   if (slot && m.stamp <= slot->stamp) return;

@@ -139,6 +139,11 @@ bool Verdicts::all_held() const {
          (unlisted_.empty() || quorum_.held_among(unlisted_).covers(unlisted_));
 }
 
+// The log can drop a listed update at any time, because the updates of other regions go on arriving.
+bool Verdicts::waits_for_exchange() const {
+  return !unlisted_.empty() || (!canary(Canary::late_drop_ignored) && (!open_.empty() || opening_key_));
+}
+
 void Verdicts::note_all_held() {
   forget_held();
   said_held_ = true;

@@ -39,8 +39,8 @@ class Verdicts {
   void note_all_held();
   // Returns whether note_all_held() was called since begin(), or begin() found no verdict.
   bool all_were_held() const { return said_held_; }
-  // Returns whether the election waits for updates that replicas can get only by an anti-entropy sync.
-  bool waits_for_exchange() const { return !unlisted_.empty(); }
+  // Returns whether the election waits for updates that replicas may need an anti-entropy sync to get.
+  bool waits_for_exchange() const;
   // Returns the key on which the coordinator must now write its no-op update (the opening), or nullptr.
   const Key* opening_due() const;
   void note_opening(const Dot& dot) { opening_ = dot; }

@@ -27,6 +27,13 @@ class RemoteProgress {
   }
   void forget_watermarks() { covered_.clear(); }
 
+  // Records the version vector of a region's latest watermark.
+  void note_held(RegionId region, const crdt::DotSet& dots) { held_[region] = dots; }
+  bool is_held_by(RegionId region, const crdt::DotSet& dots) const {
+    const auto at = held_.find(region);
+    return at == held_.end() ? dots.empty() : at->second.covers(dots);
+  }
+
   // Returns the updates of this region that all other regions have.
   const crdt::DotSet& have() const { return have_; }
   void set_have(crdt::DotSet&& dots) {
@@ -39,6 +46,7 @@ class RemoteProgress {
 
  private:
   std::map<RegionId, crdt::Hlc> covered_;
+  std::map<RegionId, crdt::DotSet> held_;
   crdt::DotSet have_;
   bool has_news_ = false;
 };
