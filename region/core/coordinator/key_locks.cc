@@ -78,10 +78,17 @@ bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView 
   return false;
 }
 
-// The pops of older nodes are not marked, and would wait for their own reservations.
+// A read also waits for the clients to which the key's item has moved on, because they may bring it back.
 bool KeyLocks::waits_for_woken(const Request& request, const Key& key) const {
   if (!may_take_from_woken(request) && !is_read_in_group(request, node_.topology.placement)) return false;
   if (canary(Canary::woken_client_overtaken)) return false;
+  if (has_items_for_woken(request, key)) return true;
+  const Key* end = reads_key(request.op) ? work_.awaited.end_of_chain(key, node_.now.monotonic) : nullptr;
+  return end != nullptr && (partition_.conditional.waits_for(*end) || has_items_for_woken(request, *end));
+}
+
+// The pops of older nodes are not marked, and would wait for their own reservations.
+bool KeyLocks::has_items_for_woken(const Request& request, const Key& key) const {
   const bool as_list = work_.awaited.is_reserved(key, false, node_.now.monotonic);
   const bool as_sorted_set = work_.awaited.is_reserved(key, true, node_.now.monotonic);
   if ((!as_list && !as_sorted_set) || !node_.compatibility.allows(Feature::woken_pops) ||

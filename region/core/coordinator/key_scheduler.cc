@@ -340,12 +340,16 @@ Result<Batch::Ran> KeyScheduler::run_request(KeyBatch& open, KeyWaits::Waiter& w
     ran->response.number = 1;
     waits_.release_member(request);
   }
-  // A later transaction that watches the key must fail, although this write is not committed yet.
-  if (ran && ran->progress == Batch::Progress::ended && !is_uncommitted(request))
-    open.batch.draft().take_changed([&](KeyView key) {
-      work.watches.note_change(key, term_.now());
-      open.feeds_blocked_clients |= uses_group(request) && work.awaited.has_waits(key);
-    });
+  if (!ran || ran->progress != Batch::Progress::ended || is_uncommitted(request)) return ran;
+  std::optional<Key> fed;
+  open.batch.draft().take_changed([&](KeyView key) {
+    // A later transaction that watches the key must fail, although this write is not committed yet.
+    work.watches.note_change(key, term_.now());
+    if (!uses_group(request) || !work.awaited.has_waits(key)) return;
+    open.feeds_blocked_clients = true;
+    if (key != request.key) fed.emplace(key);
+  });
+  if (is_woken_pop(request)) work.awaited.note_woken_pop(request.key, fed, term_.now());
   return ran;
 }
 
@@ -364,7 +368,7 @@ bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits:
   // finish() refuses the whole batch of a cancelled write, so such a write runs alone.
   if (may_be_cancelled(term_, last) || may_be_cancelled(term_, request)) return false;
   if (batch.draft().has_writes() && waits_.must_wake_between(last, request)) return false;
-  if (open.feeds_blocked_clients && may_take_from_woken(request)) return false;
+  if (open.feeds_blocked_clients && (may_take_from_woken(request) || reads_key(request.op))) return false;
   // Each update of a bitmap writes the whole value, so reads of bits and renewals of the TTL do not end a
   // batch.
   if (has_trait(earlier.front().waiter.request.op, op_table::kOnStringBytes))

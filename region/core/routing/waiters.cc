@@ -37,9 +37,11 @@ void Waiters::begin(const ReplyTo& to, const Request& request) {
   const bool is_timed = timeout_ms > 0 && timeout_ms < kWaitMsMax;
   Waiter& waiter = waiters_[wait->connection];
   waiter = {to, *wait, {}, is_timed ? node_.now.monotonic + Duration::millis(timeout_ms) : Instant::never()};
+  std::set<BytesView> named;
   for (size_t i = 0; i + step <= request.args.size(); i += step)
-    waiter.keys.emplace(KeyView(request.args[i], request.key.database()),
-                        step == 2 ? request.args[i + 1] : Bytes());
+    if (named.insert(request.args[i]).second)
+      waiter.keys.emplace_back(KeyView(request.args[i], request.key.database()),
+                               step == 2 ? request.args[i + 1] : Bytes());
   for (const auto& [key, reader] : waiter.keys) keys_ += key_weight(key);
   timeouts_.emplace(waiter.until, wait->connection);
   tell_replicas(waiter, ItemWait::Step::waits);
@@ -67,7 +69,8 @@ void Waiters::on(NodeNumber from, const ItemWait& wait) {
   if (node_.region_of(from) != node_.region) return;
   if (wait.step != ItemWait::Step::ready) return wake_ups_.on(from, wait);
   const auto at = waiters_.find(wait.connection);
-  if (at != waiters_.end() && at->second.wait.since_us == wait.since_us && at->second.keys.contains(wait.key))
+  if (at != waiters_.end() && at->second.wait.since_us == wait.since_us &&
+      std::ranges::any_of(at->second.keys, [&](const auto& one) { return one.first == wait.key; }))
     return end(at, WaitEnd::woken, wait.key.bytes());
   ItemWait declined = wait;
   declined.step = ItemWait::Step::declined;

@@ -36,7 +36,7 @@ class Waiters {
   struct Waiter {
     ReplyTo to;
     Wait wait;
-    std::map<Key, Bytes> keys;  // Each stream has its reader.
+    std::vector<std::pair<Key, Bytes>> keys;  // These are in the client's order. Each stream has its reader.
     Instant until;
   };
   using All = std::map<uint64_t, Waiter>;  // by connection

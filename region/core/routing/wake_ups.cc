@@ -45,23 +45,25 @@ void WakeUps::on(NodeNumber from, const ItemWait& wait) {
     work_.awaited.add(wait.key, place, node_.now.monotonic + kKeptFor);
 }
 
-// Wakes blocked pops of changed keys. A key that cannot be read now is checked when its waits are renewed.
-void WakeUps::run(const std::function<void(NodeNumber to, const ItemWait& ready)>& send) {
-  while (const std::optional<Key> key = work_.awaited.take_changed()) {
-    const PartitionId id = node_.topology.placement.place(*key).partition;
-    if (!coordinates(id)) continue;
-    Partition& partition = *partitions_.wake(id);
-    if (partition.staging.is_merging() || partition.data().is_half_merged(*key)) continue;
-    partition.tell_time();
-    for (const AwaitedKeys::Place& place : take_ready(work_.awaited, partition.data(), *key)) {
-      const Peer* peer = node_.peers.find(place.node);
-      if (place.node == node_.self || (peer != nullptr && peer->up)) {
-        work_.awaited.reserve(*key, node_.now.monotonic);
-        send(place.node,
-             {ItemWait::Step::ready, *key, place.connection, place.since_us, place.for_sorted_set});
-      } else {
-        work_.awaited.note_change(*key);  // The waiter's node is down, so the next waiter is woken.
-      }
+void WakeUps::run(const Send& send) {
+  while (work_.awaited.any_changed())
+    for (const Key& key : work_.awaited.take_changed()) wake(key, send);
+}
+
+// A key that cannot be read now is checked when its waits are renewed.
+void WakeUps::wake(const Key& key, const Send& send) {
+  const PartitionId id = node_.topology.placement.place(key).partition;
+  if (!coordinates(id)) return;
+  Partition& partition = *partitions_.wake(id);
+  if (partition.staging.is_merging() || partition.data().is_half_merged(key)) return;
+  partition.tell_time();
+  for (const AwaitedKeys::Place& place : take_ready(work_.awaited, partition.data(), key)) {
+    const Peer* peer = node_.peers.find(place.node);
+    if (place.node == node_.self || (peer != nullptr && peer->up)) {
+      work_.awaited.reserve(key, node_.now.monotonic);
+      send(place.node, {ItemWait::Step::ready, key, place.connection, place.since_us, place.for_sorted_set});
+    } else {
+      work_.awaited.note_change(key);  // The waiter's node is down, so the next waiter is woken.
     }
   }
 }

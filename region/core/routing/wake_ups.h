@@ -13,6 +13,8 @@ namespace atolldb::region {
 
 class WakeUps {
  public:
+  using Send = std::function<void(NodeNumber to, const ItemWait& ready)>;
+
   static constexpr Duration kKeptFor = Duration::seconds(3);  // since the wait was last repeated
 
   WakeUps(const NodeState& node, Work& work, HeldPartitions& partitions)
@@ -21,10 +23,11 @@ class WakeUps {
   // Takes a step that the client's node has sent to all replicas of the key.
   void on(NodeNumber from, const ItemWait& wait);
   // Looks at the keys that have changed. `send` may call on().
-  void run(const std::function<void(NodeNumber to, const ItemWait& ready)>& send);
+  void run(const Send& send);
 
  private:
   bool coordinates(PartitionId id) const;
+  void wake(const Key& key, const Send& send);
 
   const NodeState& node_;
   Work& work_;

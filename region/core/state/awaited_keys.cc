@@ -5,7 +5,7 @@
 namespace atolldb::region {
 
 void AwaitedKeys::add(const Key& key, const Place& place, Instant until) {
-  lines_[key][place] = until;
+  lines_[key].try_emplace(place, Kept{++arrivals_, until}).first->second.until = until;
   changed_.insert(key);
 }
 
@@ -56,10 +56,32 @@ bool AwaitedKeys::is_reserved(const Key& key, bool for_sorted_set, Instant now) 
   return changed_.contains(key) && lines_.contains(key) && std::ranges::any_of(lines_.at(key), is_of_kind);
 }
 
+// A key in the middle of a chain begins no chain of its own. The moves that fill such a key pass its waiting
+// reads, so these reads could starve.
+void AwaitedKeys::note_woken_pop(const Key& source, const std::optional<Key>& fed, Instant now) {
+  std::erase_if(chains_, [&](const auto& one) {
+    return one.second.until <= now || (!fed && one.second.end == source);
+  });
+  if (!fed) return;
+  bool continues = false;
+  for (auto& [origin, chain] : chains_) {
+    if (chain.end != source) continue;
+    chain.end = *fed;
+    continues = true;
+  }
+  if (!continues) chains_[source] = {*fed, now + kReservedFor};
+}
+
+const Key* AwaitedKeys::end_of_chain(const Key& origin, Instant now) const {
+  const auto at = chains_.find(origin);
+  return at != chains_.end() && now < at->second.until ? &at->second.end : nullptr;
+}
+
 void AwaitedKeys::expire(Instant now) {
+  std::erase_if(chains_, [now](const auto& one) { return one.second.until <= now; });
   std::erase_if(reserved_, [now](const auto& one) { return one.second.until <= now; });
   for (auto line = lines_.begin(); line != lines_.end();) {
-    std::erase_if(line->second, [now](const auto& wait) { return wait.second <= now; });
+    std::erase_if(line->second, [now](const auto& wait) { return wait.second.until <= now; });
     line = line->second.empty() ? lines_.erase(line) : std::next(line);
   }
 }
@@ -68,9 +90,13 @@ void AwaitedKeys::note_change_of_all() {
   for (const auto& [key, line] : lines_) changed_.insert(key);
 }
 
-std::optional<Key> AwaitedKeys::take_changed() {
-  if (changed_.empty()) return std::nullopt;
-  return std::move(changed_.extract(changed_.begin()).value());
+std::vector<Key> AwaitedKeys::take_changed() {
+  std::vector<Key> keys;
+  for (const Key& key : changed_)
+    if (lines_.contains(key)) keys.push_back(key);
+  changed_.clear();
+  std::ranges::sort(keys, {}, [this](const Key& key) { return lines_.at(key).begin()->second.arrival; });
+  return keys;
 }
 
 }  // namespace atolldb::region

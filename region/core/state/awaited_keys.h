@@ -49,7 +49,8 @@ class AwaitedKeys {
   }
   void note_change_of_all();
   bool any_changed() const { return !changed_.empty(); }
-  std::optional<Key> take_changed();
+  // The keys come in the order in which their oldest waits arrived, so a client's first key comes first.
+  std::vector<Key> take_changed();
 
   // These return whether the readers of a stream, or pops, wait for the key.
   bool has_readers(KeyView key) const {
@@ -66,16 +67,32 @@ class AwaitedKeys {
   // Returns whether the key's items, if it has any of this kind, go to clients that are or will be woken.
   // The entries of a stream count as items of a list.
   bool is_reserved(const Key& key, bool for_sorted_set, Instant now) const;
-  bool may_reserve_any() const { return !reserved_.empty() || any_changed(); }
+  bool may_reserve_any() const { return !reserved_.empty() || any_changed() || !chains_.empty(); }
+
+  // A *chain* follows an item that woken clients move from one awaited key to the next. `fed` is the awaited
+  // key that has got the item of `source`, if there is one.
+  void note_woken_pop(const Key& source, const std::optional<Key>& fed, Instant now);
+  // Returns the key that the chain from `origin` has reached, or nullptr.
+  const Key* end_of_chain(const Key& origin, Instant now) const;
 
  private:
   struct Reservation {
     size_t clients = 0;
     Instant until;
   };
+  struct Kept {
+    uint64_t arrival = 0;
+    Instant until;
+  };
+  struct Chain {
+    Key end;
+    Instant until;
+  };
 
+  uint64_t arrivals_ = 0;
+  std::map<Key, Chain> chains_;  // by their origins
   std::map<Key, Reservation> reserved_;
-  std::map<Key, std::map<Place, Instant>, KeyLess> lines_;  // No key has an empty queue.
+  std::map<Key, std::map<Place, Kept>, KeyLess> lines_;  // No key has an empty queue.
   std::set<Key> changed_;
 };
 
