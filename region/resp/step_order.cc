@@ -236,4 +236,15 @@ bool uses_unlocked_keys(const std::deque<Step>& steps, const TransactionPlan& pl
   return false;
 }
 
+bool writes_unlocked_keys(const std::deque<Step>& steps, const TransactionPlan& plan) {
+  bool has_locks = false;
+  for (auto step = steps.rbegin(); step != steps.rend(); ++step) {
+    has_locks = step->kind != Step::Kind::combine && (has_locks || has_combined_piece(*step));
+    if (has_locks && step->kind == Step::Kind::command && !step->has_key &&
+        is_named(*plan.commands()[step->pieces.front().command].command, {"mset", "del", "unlink"}))
+      return true;
+  }
+  return false;
+}
+
 }  // namespace atolldb::resp

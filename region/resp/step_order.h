@@ -36,5 +36,7 @@ void guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool ma
 // Returns whether a command such as MGET uses keys without locking them while the transaction hides entries.
 // Two such transactions could wait for each other.
 bool uses_unlocked_keys(const std::deque<Step>& steps, const TransactionPlan& plan);
+// Returns whether an MSET or DEL does the same while keys are locked for a command that combines them.
+bool writes_unlocked_keys(const std::deque<Step>& steps, const TransactionPlan& plan);
 
 }  // namespace atolldb::resp

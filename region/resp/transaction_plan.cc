@@ -1,6 +1,7 @@
 #include "region/resp/transaction_plan.h"
 
 #include <algorithm>
+#include <array>
 #include <map>
 #include <optional>
 #include <set>
@@ -10,6 +11,7 @@
 
 #include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/portions.h"
+#include "region/resp/held_keys.h"
 #include "region/resp/key_commands.h"
 #include "region/resp/left_out.h"
 #include "region/resp/step_order.h"
@@ -95,15 +97,17 @@ bool may_join_in_series(const Step& previous, const Step& step) {
   return !step.is_renamed && (step.entry == EntryKind::none || step.entry == previous.entry);
 }
 
+// Says which commands on several groups get a step for each group even if no other command uses their keys.
+enum class Unshared : uint8_t { none, splittable, all };
+
 class Planner {
  public:
-  // With `groups_all`, even a key that only one command on several groups names gets a step of its group.
-  Planner(const TransactionPlan& plan, Grouping grouping, uint32_t first, bool groups_all = false)
+  Planner(const TransactionPlan& plan, Grouping grouping, uint32_t first, Unshared unshared = Unshared::none)
       : plan_(plan),
         commands_(plan.commands()),
         contents_(contents_of(plan)),
         grouping_(grouping),
-        groups_all_(groups_all),
+        unshared_(unshared),
         segment_(first) {
     if (grouping != Grouping::none && (contents_.combines_keys || contents_.splits_by_key)) count_keys(first);
     const auto end = static_cast<uint32_t>(commands_.size());
@@ -150,7 +154,7 @@ class Planner {
 
  private:
   struct Uses {
-    uint32_t count = 0;
+    uint32_t count = 0, last_command = 0;
     bool by_itself = false;  // A command that does not combine keys names the key.
     bool written = false;    // A command that combines keys writes the key.
   };
@@ -171,6 +175,7 @@ class Planner {
       for (const KeyView key : keys) {
         Uses& uses = uses_[plan_.group_of(key)];
         ++uses.count;
+        uses.last_command = index;
         uses.by_itself = uses.by_itself || !combines;
         uses.written = uses.written || (combines && writes_key_at(command, place));
         ++place;
@@ -183,12 +188,27 @@ class Planner {
            uses_its_database(*commands_[index].command);
   }
   bool is_shared(KeyView key) const {
-    return groups_all_ || uses_.at(plan_.group_of(key)).count > 1 || plan_.watches_group_of(key);
+    return uses_.at(plan_.group_of(key)).count > 1 || plan_.watches_group_of(key);
   }
   // Returns whether a command that combines keys must lock this key, and join the key's other commands.
   bool needs_hold(KeyView key) const {
     const Uses& uses = uses_.at(plan_.group_of(key));
-    return groups_all_ || uses.by_itself || (uses.written && is_shared(key));
+    return unshared_ == Unshared::all || uses.by_itself || (uses.written && is_shared(key));
+  }
+
+  // Returns whether the command stands between two commands of one group, where it must not be a barrier.
+  bool is_within_any_group(uint32_t index) {
+    if (uses_.empty()) count_keys(segment_);
+    for (; steps_seen_ < steps_.size(); ++steps_seen_)
+      if (const Step& step = steps_[steps_seen_]; step.has_key)
+        used_until_ = std::max(used_until_, uses_[plan_.group_of(step.key)].last_command);
+    return index < used_until_;
+  }
+  // A script without keys joins its database's latest group, because by itself it could overtake the commands
+  // of an open group. If there is no such group, the group of the empty key confines the script.
+  KeyView key_for_script(uint8_t database) const {
+    const KeyView latest(latest_keys_.at(database), database);
+    return open_.contains(plan_.group_of(latest)) ? latest : KeyView(BytesView(), database);
   }
 
   void add(uint32_t index) {
@@ -203,15 +223,13 @@ class Planner {
     const std::vector<KeyView> keys = plan_.keys_of(index);
     if (keys.empty() && uses_whole_database(index))
       return add_to_group({BytesView(), database}, {index, 0}, true);
-    // A script without keys joins the previous group, because by itself it could overtake that group's
-    // commands.
     if (keys.empty() && (command.flags & Command::kScript) != 0 && plan_.placement().by_slots &&
-        !open_.empty() && latest_key_.database() == database)
-      return add_to_group(latest_key_, {index, 0}, true);
+        !open_.empty() && (latest_database_ == database || is_within_any_group(index)))
+      return add_to_group(key_for_script(database), {index, 0}, true);
     if (keys.empty()) return add_without_keys(index);
     if (combines_keys(command)) return add_combining(index, keys);
     const auto key_is_shared = [this](KeyView key) { return is_shared(key); };
-    if (can_be_split(queued) && std::ranges::any_of(keys, key_is_shared)) {
+    if (can_be_split(queued) && (unshared_ != Unshared::none || std::ranges::any_of(keys, key_is_shared))) {
       for (uint32_t word = 1; word < words_.size(); word += static_cast<uint32_t>(command.key_step))
         add_to_group({words_[word], database}, {index, word}, true);
       return;
@@ -313,7 +331,8 @@ class Planner {
       ++steps_on_keys_;
     }
     Step& step = steps_[at->second];
-    latest_key_ = key;
+    latest_database_ = key.database();
+    latest_keys_.at(latest_database_) = key.bytes();
     if (!is_new && !flushes_.empty()) pass_flushes(step, piece.command);
     if (writes && !listings_.empty()) pass_listings(step, piece.command);
     step.pieces.push_back(piece);
@@ -459,15 +478,17 @@ class Planner {
   const std::vector<QueuedCommand>& commands_;
   const Contents contents_;
   const Grouping grouping_;
-  const bool groups_all_;
+  const Unshared unshared_;
   std::deque<Step> steps_;
   std::vector<RenamedKey> renames_;
-  KeyView latest_key_;
+  std::array<BytesView, kDatabases> latest_keys_;
+  uint8_t latest_database_ = 0;
+  uint32_t steps_seen_ = 0, used_until_ = 0;  // The groups of so many steps are used until this command.
   // The next four maps are indexed by the names of groups.
   std::unordered_map<KeyView, std::set<KeyView, KeyLess>, KeyHash, KeyEqual> named_;  // filled on first use
   std::unordered_map<KeyView, size_t, KeyHash, KeyEqual> open_;            // the group's current step
   std::unordered_map<KeyView, const Command*, KeyHash, KeyEqual> closed_;  // the barrier after that step
-  std::unordered_map<KeyView, Uses, KeyHash, KeyEqual> uses_;  // filled only if a command has several keys
+  std::unordered_map<KeyView, Uses, KeyHash, KeyEqual> uses_;              // filled only if it is needed
   // Since the last barrier: the first command's index, the `combine` step, and the steps of ATOLL.TOKEN.
   uint32_t segment_;
   std::optional<size_t> combining_;
@@ -504,15 +525,19 @@ std::span<const KeyView> TransactionPlan::watched_in_group_of(KeyView key) const
 }
 
 Result<std::deque<Step>> TransactionPlan::steps(Grouping grouping) const {
-  const auto plan = [&](bool groups_all) {
-    Planner planner(*this, grouping, 0, groups_all);
+  const auto plan = [&](Unshared unshared) {
+    Planner planner(*this, grouping, 0, unshared);
     planner.add_watches();
     return planner.take_steps();
   };
-  Result<std::deque<Step>> usual = plan(false);
+  Result<std::deque<Step>> usual = plan(Unshared::none);
+  if (usual && writes_unlocked_keys(*usual, *this))
+    if (auto split = plan(Unshared::splittable);
+        split && std::cmp_less_equal(std::ranges::count_if(*split, &Step::has_key), HeldKeys::kKeysMax))
+      usual = std::move(split);
   if (!usual || !uses_unlocked_keys(*usual, *this)) return usual;
   // If the keys are too many to be hidden, the usual plan at least keeps the order.
-  Result<std::deque<Step>> locked = plan(true);
+  Result<std::deque<Step>> locked = plan(Unshared::all);
   return std::move(locked && std::ranges::any_of(*locked, &Step::hides) ? locked : usual);
 }
 

@@ -168,6 +168,35 @@ class WithSlots(SharedClusterTest):
             self.assertEqual((workers[number].read(), client.call("LPOP", "active{}".format(number))), (job, job))
         self.assertRegex(workers[1].read().args[0], "^WRONGTYPE")
 
+    def block(self, *lines):
+        observer, workers = self.connect(5), [self.connect(5) for _ in lines]
+        for count, (worker, line) in enumerate(zip(workers, lines), 1):
+            worker.send(*line.split())
+            wait_until("the worker waits", lambda: b"blocked_clients:%d\r" % count in observer.call("INFO", "clients"))
+        return workers
+
+    def test_a_read_waits_for_a_circle_of_blocked_moves(self):
+        client = self.connect(5)
+        for keys in ("ab", "abc") * 3:
+            workers = self.block(*(f"BRPOPLPUSH {a} {b} 0" for a, b in zip(keys, keys[1:] + "a")))
+            client.call("RPUSH", "a", "item")
+            self.assertEqual(client.call("LRANGE", "a", 0, -1), [b"item"])
+            self.assertEqual({worker.read() for worker in workers}, {client.call("LPOP", "a")})
+
+    def test_one_update_fills_several_awaited_keys(self):
+        client = self.connect(5)
+        for first, second in ("xy", "yx"):
+            workers = self.block(*[f"BLPOP {first} {second} 0"] * 2)
+            client.call("EVAL", "for _, key in ipairs(KEYS) do redis.call('RPUSH', key, 1) end", 2, first, second)
+            self.assertEqual([worker.read()[0].decode() for worker in workers], [first, second])
+
+    def test_a_script_without_keys_follows_another_database(self):
+        lines = ("INCR a; SELECT 1; INCR b; SELECT 0; EVAL return(redis.call('GET','a')) 0; INCR a",
+                 "SELECT 1; INCR a; SELECT 0; EVAL return(7) 0; SELECT 1; INCR a; SELECT 0",
+                 "SELECT 1; INCR a; SELECT 0; EVAL return(7) 0; DBSIZE; EVAL_RO return(8) 0; SELECT 1; GET a; SELECT 0",
+                 "INCR c; SELECT 1; INCR a; SELECT 0; EVAL return(redis.call('GET','a')) 0")
+        self.compare(0, [[words.split() for words in f"MULTI; {line}; EXEC".split(";")] for line in lines])
+
     def test_a_rename_loses_no_concurrent_write(self):
         for database in (0, 3):
             writer, mover, moved = self.connect(database, "eu-2"), self.connect(database), 0
