@@ -125,6 +125,9 @@ void add_doors(Families& families, const Figures& figures) {
       if (const std::optional<uint64_t> known = value(figures.doors[door]))
         Families::set(family, {{"door", kDoorNames[door]}}, static_cast<double>(*known));
   };
+  families.counter("atoll_pipeline_entries_delayed_total",
+                   "Queue entries in Redis pipelines that waited for an earlier write of another group.",
+                   static_cast<double>(figures.delayed_entries));
   fill(MetricType::Gauge, "atoll_connections", "Open client connections, by client port (door).",
        [](const DoorFigures& door) { return door.connections; });
   fill(MetricType::Counter, "atoll_connections_opened_total",

@@ -464,6 +464,7 @@ http::Figures EventLoop::figures() const {
   const wan::TransportStats far = parts_.transport.stats();
   out.sent_to_regions = {far.bytes_sent, far.plain_bytes_sent};
   out.received_from_regions = {far.bytes_received, far.plain_bytes_received};
+  out.delayed_entries = node.delayed_entries;
   out.resident_bytes = node.resident_bytes;
   out.cpu_seconds = node.cpu_user_seconds + node.cpu_system_seconds;
   out.uptime_seconds = static_cast<double>(node.uptime_seconds);

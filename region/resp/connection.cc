@@ -306,7 +306,7 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
   const uint32_t number = next_slot();
   postponed_.note_request(number, *call.request, who, node_.placement);
   asked.emplace_back(number, 0, std::move(*call.request), who);
-  if (!execution_) order_.admit(asked, command.entry, is_last_input_);
+  if (!execution_) order_.admit(asked, session_.is_bulk ? EntryKind::none : command.entry, is_last_input_);
   slots_.push_back(std::move(slot));
 }
 
@@ -388,7 +388,7 @@ Connection::Slot Connection::slot_for_routine(const Command& command, const std:
       std::make_unique<Conversation>(std::vector<Bytes>(words.begin(), words.end()), session_.protocol,
                                      random_, *node_.statistics, std::move(hold));
   slot.conversation->who = who;
-  slot.conversation->entry = command.entry;
+  slot.conversation->entry = session_.is_bulk ? EntryKind::none : command.entry;
   slot.conversation->writes = (command.flags & Command::kWrite) != 0;
   slot.conversation->watched = session_.queued ? nullptr : &session_.watched;
   slot.conversation->session = &session_;

@@ -94,7 +94,8 @@ bool Connection::escapes_order(const Command& command, const std::vector<BytesVi
 bool Connection::refuse_after_failure(const Command& command) {
   const auto is_refused = [this](const QueuedCommand& queued) { return failed_.refuses(*queued.command); };
   const bool executes = session_.queued && is_named(command, {"exec"});
-  if (executes ? std::ranges::none_of(session_.queued->commands(), is_refused) : !failed_.refuses(command))
+  if (executes ? std::ranges::none_of(session_.queued->commands(), is_refused)
+               : session_.is_bulk || !failed_.refuses(command))
     return false;
   if (executes) {
     session_.queued.reset();

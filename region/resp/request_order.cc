@@ -117,6 +117,7 @@ void RequestOrder::hold_if_needed(Record& record, std::vector<Asked>& asked, boo
   if (std::exchange(owes_lane_, shares_group && is_alone) || shares_group) give_lanes_to_earlier();
   auto lane = lanes_.empty() ? lanes_.end() : lanes_.find(record.group);
   if (record.kind != EntryKind::none) gates_.gate_entry(record);
+  if (record.is_gated) node_.statistics->note_delayed_entry();
   if (lane == lanes_.end()) {
     if (!record.is_gated && (!shares_group || is_alone)) return;
     lane = lanes_.try_emplace(record.group).first;

@@ -5,12 +5,14 @@ import os
 import signal
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from urllib.request import urlopen
 
 from cluster import SharedClusterTest, insist, main, wait_until
 from resp_client import Client
 
-# "#" stands for the number of the client. The job is the list job#, and the entry makes the key queue# exist.
+# "#" stands for the number of the client. The job is the key job#, and the entry makes the key queue# exist.
 TRANSACTIONS = ("RPUSH job# a; SADD queue# a; RPUSH job# b",
+                "HSET job# f a; SADD all# a; LPUSH queue# a; EXPIRE job# 999",
                 "DEL queue#; RPUSH job# a; LPUSH queue# a; RPUSH job# b",
                 "SADD new# a; RPUSH job# a; SMOVE new# queue# a; EXPIRE job# 999",
                 "RPUSH draft# a; RENAME draft# job#; SADD queue# a; RPUSH job# b")
@@ -59,6 +61,8 @@ class EntryOrder(SharedClusterTest):
             writer.raw(encoded(lines))
             self.assertNotIn(False, list(pool.map(self.finds_job, workers.values(), workers)))
             self.assertEqual([writer.read() for _ in lines], [1] * len(lines))
+        with urlopen(f"http://127.0.0.1:{self.cluster.port('eu-1') + 1000}/metrics") as page:
+            self.assertRegex(page.read(), b"\natoll_pipeline_entries_delayed_total [1-9]")
 
     def test_the_groups_of_a_transaction_have_to_follow_each_other(self):
         def run(number):
@@ -104,6 +108,17 @@ class EntryOrder(SharedClusterTest):
 
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(run, "uv", "vu"))
+
+    def test_transactions_write_each_others_combined_keys_in_one_command(self):
+        def run(own, other):
+            client = self.connect()
+            for command in ("MSET # 1 spare# 1", "DEL # spare#") * 5:
+                lines = [command.replace("#", other), f"COPY {own} copy{own} REPLACE"]
+                send_transaction(client, lines)
+                self.assertNotIn("Error", repr(result_of_transaction(client, lines)))
+
+        with ThreadPoolExecutor(2) as pool:
+            list(pool.map(run, "mn", "nm"))
 
 
 if __name__ == "__main__":

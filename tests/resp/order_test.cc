@@ -74,6 +74,11 @@ TEST_CASE("order: commands are pipelined, each leaves after those that it must f
       {"LINSERT q BEFORE a b\nLSET q 0 a\n", "q|q|"},
       {"ATOLL.QUORUM 1 1\nGET a\nSET a 1\n", "a a|"},
       {"RPUSH job 1\nSADD s job\nZADD z 1 job\nEVAL x 1 q\n", "job|s|z|q|"},
+      {"ATOLL.BULK ON\nRPUSH job 1\nSADD s job\nZADD z 1 job\nEVAL x 1 q\n", "job s z q|"},
+      {"ATOLL.BULK ON\nSADD {g}a 1\nZADD {g}b 1 a\n", "{g}a*|"},
+      {"ATOLL.BULK ON\nRPUSH job 1\nATOLL.BULK OFF\nSADD s job\n", "job|s|"},
+      {"ATOLL.BULK ON\nRESET\nRPUSH job 1\nSADD s job\n", "job|s|"},
+      {"MULTI\nHSET job a 1\nSADD all q\nLPUSH q job\nEXPIRE job 9\nEXEC\n", "job|all|q|"},
       {"MULTI\nSET {g}a 1\nSET {g}b 1\nEXEC\nGET {g}a\nMULTI\nDEL {g}c\nEXEC\nGET d\n", "{g}a*|d|"},
       {"MULTI\nSET {g}a 1\nSET c 1\nSET {g}b 1\nEXEC\n", "c|{g}a|"},
       {"MULTI\nHSET job a 1\nLPUSH q job\nEXPIRE job 9\nEXEC\n", "job|q|"},
@@ -122,6 +127,26 @@ TEST_CASE("order: a transaction deletes and refills many keys, it takes one roun
   OrderFixture f;
   f.send_lines("MULTI\n" + deletes + adds + "EXEC\n");
   CHECK(std::ranges::count(f.rounds(), '|') == 1);
+}
+
+TEST_CASE("order: a transaction enqueues jobs, all jobs are committed before the queue", "[resp]") {
+  const Bytes record = GENERATE("HSET j# a 1\nSADD all q\nLPUSH q #\nEXPIRE j# 9\n",
+                                "SADD all q\nDEL j#\nHSET j# a 1\nRPUSH q #\nHSET j# b 1\n");
+  Bytes lines;
+  for (int number = GENERATE(1, 2, 100); number > 0; --number)
+    for (const char letter : record) lines += letter == '#' ? std::to_string(number) : Bytes(1, letter);
+  OrderFixture f;
+  f.send_lines("MULTI\n" + lines + "EXEC\n");
+  const Bytes keys = f.rounds();
+  CHECK(keys.find('|', keys.rfind('j')) < keys.find('q'));
+}
+
+TEST_CASE("order: a write of a bulk load fails, later entries still leave", "[resp]") {
+  OrderFixture f;
+  f.send_lines("ATOLL.BULK ON\nSET job 1\nLPUSH q");
+  f.answer(f.next(), region::uncertain(Errc::unavailable, "lost"));
+  f.send_lines(" job\n");
+  CHECK(f.rounds() == "q|");
 }
 
 TEST_CASE("order: random transactions, no entry is visible before an earlier write", "[resp]") {

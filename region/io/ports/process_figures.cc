@@ -38,6 +38,7 @@ resp::NodeFigures RespServer::figures() const {
   resp::NodeFigures out = counted_;
   out.uptime_seconds = static_cast<uint64_t>((now_ - started_).as_millis() / 1000);
   out.clients = peers_.open_count();
+  out.delayed_entries = node_.statistics->delayed_entries();
   out.clients_max = limits_.connections_max;
   out.idle_seconds_max = static_cast<uint64_t>(limits_.idle_max.as_millis() / 1000);
   rusage usage{};

@@ -33,7 +33,9 @@ const char* remedy_without_connection(const resp::Command& command, const std::v
   const bool is_on_itself = is_named(command, {"client"}) &&
                             std::ranges::none_of(std::array{"list", "kill", "unblock", "help"}, is_second);
   const bool subscribes = (command.flags & resp::Command::kSubscribes) != 0;
-  return is_on_itself || subscribes || is_named(command, {"quit", "reset"}) ? "use a Redis client" : nullptr;
+  return is_on_itself || subscribes || is_named(command, {"atoll.bulk", "quit", "reset"})
+             ? "use a Redis client"
+             : nullptr;
 }
 
 Status check_relayed(const std::vector<BytesView>& words, const resp::ParserLimits& limits) {

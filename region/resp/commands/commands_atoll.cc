@@ -63,6 +63,15 @@ void quorum(Call& call) {
   call.reply.ok();
 }
 
+void bulk_mode(Call& call) {
+  if (call.words.size() == 1) return call.reply.bulk(BytesView(call.session.is_bulk ? "on" : "off"));
+  if (call.words.size() > 2) return call.reply.error(wrong_arity(call.words[0]));
+  if (!equals(call.words[1], "on") && !equals(call.words[1], "off"))
+    return call.reply.error("ERR found an unknown argument, expected ON or OFF");
+  call.session.is_bulk = equals(call.words[1], "on");
+  call.reply.ok();
+}
+
 void write_token(Writer& reply, const Session& session, const Node& node) {
   reply.bulk(BytesView(region::token_text(node.make_token(session.seen))));
 }
@@ -117,6 +126,9 @@ void token(Call& call) {
 }
 
 constexpr Command kAtollCommands[] = {
+    {"atoll.bulk", -1, Command::kConnection, 0, 0, 0, "atoll",
+     "Lets this connection's queue entries overtake its writes of other groups: [ON|OFF].", bulk_mode,
+     nullptr},
     {"atoll.conflicts", -1, Command::kWrite, 0, 0, 0, "atoll",
      "Lists, restores or drops conflicts: siblings, and values that were overwritten unseen.", nullptr,
      conflicts},

@@ -34,6 +34,7 @@ void reset(Call& call) {
   call.session.name.clear();
   call.session.replies = Replies::on;
   call.session.r = call.session.w = call.session.database = 0;
+  call.session.is_bulk = false;
   call.session.seen.clear();
   call.session.continued = call.session.has_lost_history = false;
   call.session.on_behind = region::OnBehind::wait;

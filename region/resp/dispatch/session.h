@@ -49,6 +49,7 @@ struct Session {
   Replies replies = Replies::on;        // CLIENT REPLY sets this.
   uint32_t timeout_ms = 0;              // If this is not 0, it replaces the timeouts of all requests.
   bool has_run_despite_error = false;   // If the last reply is an error, its command may have had effects.
+  bool is_bulk = false;                 // After ATOLL.BULK ON, queue entries count as ordinary writes.
   bool closing = false;                 // The connection closes once its output has been sent.
   std::unique_ptr<Transaction> queued;  // the commands queued since MULTI
   WatchedKeys watched;
@@ -74,6 +75,7 @@ struct NodeFigures {
   uint64_t clients = 0, clients_max = 0, connections = 0, refused_connections = 0;
   uint64_t idle_seconds_max = 0;  // A connection is closed after being idle for this long.
   uint64_t commands = 0, commands_a_second = 0, input_bytes = 0, output_bytes = 0;
+  uint64_t delayed_entries = 0;
   uint64_t resident_bytes = 0, resident_peak_bytes = 0, system_bytes = 0;
   double cpu_user_seconds = 0, cpu_system_seconds = 0;
 };

@@ -50,6 +50,10 @@ class Statistics {
   void note_unblocked() { --blocked_clients_; }
   uint64_t blocked_clients() const { return blocked_clients_; }
 
+  // A queue entry has to wait for an earlier write of another group. reset() keeps this count.
+  void note_delayed_entry() { ++delayed_entries_; }
+  uint64_t delayed_entries() const { return delayed_entries_; }
+
   const std::vector<OfCommand>& commands() const { return commands_; }  // by Command::number
   const std::map<std::string, uint64_t, std::less<>>& errors() const { return errors_; }  // by first word
   uint64_t errors_total() const { return errors_total_; }
@@ -61,7 +65,7 @@ class Statistics {
   uint16_t current_ = kNone;
   Instant now_;
   std::map<std::string, uint64_t, std::less<>> errors_;
-  uint64_t errors_total_ = 0, blocked_clients_ = 0;
+  uint64_t errors_total_ = 0, blocked_clients_ = 0, delayed_entries_ = 0;
 };
 
 }  // namespace atolldb::resp
