@@ -11,6 +11,8 @@ namespace atolldb::crdt {
 namespace {
 
 constexpr size_t kDumpedBytesMax = 256U << 10;
+// An expired field counts as so many bytes, so that a dump also pauses among such fields.
+constexpr size_t kBytesOfExpiredField = 64;
 
 // A key is dumped in stages: first its string and collections, numbered by their Type, and then its journal.
 // The collections of one type share a stage, so their row ids must ascend from one collection to the next.
@@ -116,6 +118,8 @@ class KeyDump {
   void read_items(const Collection& collection) {
     const auto visit = [&](BytesView row_key, BytesView bytes) {
       const RowName name = name_in(row_key);
+      if (bytes == kExpiredField && make_room({static_cast<uint8_t>(collection.type), name.id}))
+        bytes_ += kBytesOfExpiredField;
       if (holds_live(bytes)) add_row(collection.type, name.id, decode_stored(name, bytes));
       return out_.next.empty();
     };

@@ -187,6 +187,14 @@ TEST_CASE("field TTLs: a large hash whose fields have expired, requests read few
     CHECK(life_of(draft.data(), "k").until_ms == kExtendedEnd);
     CHECK(rows < 200);
   }
+  size_t pages = 0, pieces = 0;
+  for (Bytes from; pages == 0 || !from.empty(); ++pages) {
+    const DumpedKey dumped = dump_key(site.replica, "k", from).value();
+    pieces += dumped.pieces.size();
+    from = dumped.next;
+  }
+  CHECK(pages == 3);
+  CHECK(pieces == 1);
   const maps::Fields first = maps::fields(site.replica, "k", {}, 100, SIZE_MAX).value();
   REQUIRE(!first.next.empty());
   CHECK(first.fields.size() + maps::fields(site.replica, "k", first.next, 100, SIZE_MAX)->fields.size() == 1);

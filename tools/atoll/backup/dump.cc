@@ -37,7 +37,8 @@ class Pages {
   }
   // Whether the pieces of the pages before `page`, the latest, can no longer become void.
   bool completes_earlier(const region::DumpPage& page) const {
-    return page.pieces.empty() ? !is_within_partition_ : !is_unfinished(page.pieces.front());
+    return page.pieces.empty() ? !is_within_partition_ && !is_within_key_
+                               : !is_unfinished(page.pieces.front());
   }
   // Whether the latest page was empty because a key or partition begins again. Its earlier pieces are void.
   bool has_rewound() const { return has_rewound_; }
@@ -116,11 +117,13 @@ class Pages {
       if (!is_within_partition_) lost_snapshots_ = 0;
       return;
     }
-    is_within_key_ = page.ends_within_key() && !page.pieces.empty();
-    if (!is_within_key_) return;
+    // A page has no piece of the key at its cursor if the page has passed only expired fields.
+    const auto cursor = region::split_dump_cursor(page.next);
+    is_within_key_ = page.ends_within_key();
+    if (!cursor || !is_within_key_) return;
     snapshot_ = page.snapshot;
-    if (attempts_ > 0 && large_key_ == page.pieces.back().key) return;
-    large_key_ = page.pieces.back().key;
+    if (attempts_ > 0 && KeyView(large_key_) == cursor->first) return;
+    large_key_ = Key(cursor->first);
     attempts_ = 1;
     has_warned_ = false;
   }

@@ -193,8 +193,8 @@ void ReadBack::read(const CheckPointer& check, Bytes cursor) {
               for (const crdt::Piece& piece : page.pieces)
                 if (piece.key == check->key && piece.state == crdt::Piece::State::shown)
                   check->compare(piece);
-              if (!page.ends_within_key() || page.pieces.empty() || page.pieces.back().key != check->key)
-                return judge(*check);
+              const auto next = region::split_dump_cursor(page.next);
+              if (!next || next->second.empty() || next->first != KeyView(check->key)) return judge(*check);
               read(check, std::move(page.next));
               return ok();
             });
