@@ -145,6 +145,8 @@ namespace atolldb {
   X(anchor_not_kept, "a write removes an expired anchor, so items that its TTL had not seen come back")     \
   X(baseline_without_anchor, "an expired anchor goes with the total that a new life has continued")         \
   X(field_timer_takes_unseen, "the TTL of a hash field ends a concurrent write of that field")              \
+  X(field_timer_spares_total, "an increment that is concurrent with the first HEXPIRE never expires")       \
+  X(kept_ttl_not_extended, "a write that keeps a TTL cancels a concurrent extension")                       \
   X(kept_anchor_extended, "a deleted item that stays as an anchor comes back with an extended TTL")         \
   X(heard_life_removed, "a life whose TTL a region may have extended is removed as surplus")                \
   X(timer_takes_unseen, "a TTL removes what was written after a delete that it had not seen")               \

@@ -164,7 +164,7 @@ void Draft::replace(const Delta& delta) {
   Delta again = key.remove_all(dot_);
   if (value != nullptr)
     insert_sorted(find_part(again, string_row())->live,
-                  {.dot = dot_, .hlc = value->hlc, .value = value->value});
+                  {.dot = dot_, .hlc = value->hlc, .value = value->value, .since_ms = value->since_ms});
   data_->remember(std::move(key));
   // The caller has applied spare_expired() to a `delta` without a header, so `again` needs the same.
   if (delta.parts.front().name.tag != RowTag::header) spare_expired(*data_, again);

@@ -39,6 +39,14 @@ void leave_timers_of_rest(const KeyState& key, Delta& delta) {
       let_stand(*find_part(delta, string_row()), timer.dot);
 }
 
+// Makes a SET with a client's context keep the timers that may extend a sibling which the SET leaves
+// standing.
+void leave_extensions(const KeyState& key, const Row& string, Part& part) {
+  const auto stands = [&](const Live& l) { return l.keeps_ttl() && find(part.live, l.dot) != nullptr; };
+  if (std::ranges::none_of(key.string().live, stands)) return;
+  for (const Timer& timer : string.timers) let_stand(part, timer.dot);
+}
+
 // Makes the part keep the row's expired timers, its oldest expired sibling, and its newest expired siblings.
 void leave_expired(const KeyState& key, const Row& stored, Part& part) {
   const Lifetimes& of_key = key.lifetimes();
@@ -144,7 +152,7 @@ void continue_total(const KeyState& key, RowName name, Delta& delta) {
   const bool stays_expired =
       by_field_ttl || key.lifetimes().expiry_of(name.tag, stored, as_sum).of_key_ms <= key.replica().time();
   const std::optional<Int128> sum = stays_expired ? add_sums(old->sum, total.sum) : std::nullopt;
-  if (!sum || (expiry.is_concurrent && old->until_ms > key.replica().time())) {
+  if (!sum || (expiry.is_concurrent && !by_field_ttl && old->until_ms > key.replica().time())) {
     Live lost = *old;
     if (!sum) lost.until_ms = kNever;  // Another coordinator may have extended the total's own expiry time.
     record_expiry(key, name, stored, lost, delta);
@@ -163,6 +171,8 @@ void continue_total(const KeyState& key, RowName name, Delta& delta) {
     part.after = {old->dot};
   else
     part.after_add = old->dot.counter;
+  // The sum stays in the row, because other totals may depend on it to stay expired.
+  if (expiry.is_concurrent && by_field_ttl) record_expiry(key, name, stored, *old, delta);
 }
 
 // Adjusts the delta of a write other than a delete, so that it keeps the key's expired values and timers.
@@ -304,7 +314,35 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
     remove_expired_with(key, delta);
   }
   keep_timers(key, string, replaced, overwrites && !timers_outlive_writes(), delta);
+  if (with_context && overwrites) leave_extensions(key, string, *find_part(delta, string_row()));
   if (renews) keep_anchors(key, string, delta);
+}
+
+// A string that has never had a TTL gets no mark, and so keeps its plain encoding.
+void mark_kept_ttl(const Replica& replica, Delta& delta) {
+  Part* part = find_part(delta, string_row());
+  if (part == nullptr) return;
+  const auto value = std::ranges::find_if(part->live, &Live::is_added);
+  if (value == part->live.end()) return;
+  const KeyState key(replica, delta.key, KeyState::to_read);
+  uint64_t since_ms = value->until_ms == kNever ? kNever : value->hlc.wall_ms();
+  for (const Live& l : key.string().live)
+    if (l.keeps_ttl()) since_ms = std::min(since_ms, l.since_ms);
+  for (const Timer& timer : key.lifetimes().timers())
+    if (key.has_value() && !timer.of_items && key.lifetimes().is_in_force(timer))
+      since_ms = std::min(since_ms, timer.since.wall_ms());
+  if (since_ms != kNever) value->since_ms = since_ms;
+}
+
+// A total has a mark only after a marked timer, which proves that all nodes read format 12.
+void unmark_ttls(Delta& delta) {
+  const auto unmark = [](std::vector<Part>& parts) {
+    for (Part& part : parts)
+      for (Live& l : part.live)
+        if (l.is_added() && !l.is_total()) l.since_ms = 0;
+  };
+  unmark(delta.parts);
+  for (Section& section : delta.more) unmark(section.parts);
 }
 
 void add_timer(const Replica& replica, Delta& delta, uint64_t until_ms, Hlc hlc) {

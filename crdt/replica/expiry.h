@@ -28,6 +28,11 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
 // Makes the delta keep even the expired values that it replaces. Call this before date() for a write like SET
 // NX or APPEND, which would have acted differently if those values had not expired.
 void spare_expired(const Replica& replica, Delta& delta);
+// Marks the string that the delta writes as one that keeps the key's TTL, so that a concurrent EXPIRE or
+// PERSIST extends it. Call this after date().
+void mark_kept_ttl(const Replica& replica, Delta& delta);
+// Removes the marks of siblings and field timers, which nodes before format 12 cannot read.
+void unmark_ttls(Delta& delta);
 // Adds a timer (an implicit EXPIRE) to an update that creates a collection. Call this after date().
 void add_timer(const Replica& replica, Delta& delta, uint64_t until_ms, Hlc hlc);
 

@@ -217,15 +217,32 @@ class Removal {
     key_.walk_stored(tag, std::cref(visit));
   }
 
+  // Whether `l` is a total that outlasts this removal, and would lose its TTL with the field's other values.
+  bool needs_whole_field(const RowName& name, const Row& row, const Live& l) const {
+    if (!has_only_concurrent_ttl(row, l)) return false;
+    const uint64_t until_ms = field_deadline(row, l);
+    if (is_due(until_ms)) return is_needed_as_anchor(key_, name, row, l);
+    return until_ms != kNever && std::ranges::any_of(row.live, [&](const Live& timer) {
+             return timer.is_field_timer && is_due(timer.field_until_ms) && decides_about(timer, row, l);
+           });
+  }
+
   // Adds a part that removes only the row's expired values and expired increments.
   void take_row(const RowName& name, const Row& row) {
     Part part{.name = name};
+    const bool keeps_field = name.tag == RowTag::field && std::ranges::any_of(row.live, [&](const Live& l) {
+                               return needs_whole_field(name, row, l);
+                             });
     for (const Live& l : row.live) {
       const Lifetimes::Expiry expiry = key_.lifetimes().expiry_of(name.tag, row, l);
       // The end of one field must not take the key's TTL away from other fields.
-      if (has_ended_by_field_ttl(l, expiry) && is_needed_as_anchor(key_, name, row, l)) continue;
+      if (has_ended_by_field_ttl(l, expiry) && (keeps_field || is_needed_as_anchor(key_, name, row, l)))
+        continue;
       if (!is_due(expiry.until_ms)) {
         next_ms_ = std::min(next_ms_, expiry.until_ms);
+        // A concurrent delete can take an extension away without a new entry in the expiry index.
+        if (l.keeps_ttl() && l.until_ms <= to_ms_)
+          next_ms_ = std::min(next_ms_, (to_ms_ / kLookAtFieldsMs + 2) * kLookAtFieldsMs);
         if (from_ms_ == 0 && expiry.expired_sum) part.raise_baseline(l.dot.actor, *expiry.expired_sum);
         for (const EarlierSum& earlier : l.earlier)
           if (earlier.until_ms > to_ms_) next_ms_ = std::min(next_ms_, earlier.until_ms);
@@ -266,6 +283,12 @@ class Removal {
     const bool has_sketch = std::ranges::any_of(key_.string().live, is_sketch, &Live::value);
     for (const Timer& timer : string_.timers) {
       if (has_sketch && !timer.names.empty() && key_.lifetimes().is_in_force(timer)) continue;
+      const auto may_extend = [&](const Live& l) {
+        return l.keeps_ttl() && !removed.contains(l.dot) &&
+               (key_.lifetimes().is_in_force(timer) ||
+                (l.until_ms < timer.until_ms && key_.string().find(l.dot) != nullptr));
+      };
+      if (!timer.of_items && std::ranges::any_of(string_.live, may_extend)) continue;
       const bool goes = timer.names.empty()
                             ? is_due(timer.until_ms) && (from_ms_ != 0 || string_.context.empty())
                             : std::ranges::all_of(timer.names, is_void);

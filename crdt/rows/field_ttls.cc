@@ -23,12 +23,61 @@ std::optional<uint64_t> latest_that_names(const Row& row, const Dot& dot) {
   return latest;
 }
 
-// A timer also extends unexpired increments that it had not seen, unless their key has expired in between.
-uint64_t extended_by_timers(const Row& row, const Live& total, uint64_t until_ms) {
+uint64_t named_deadline(const Row& row, const Live& l) {
+  return l.is_field_timer ? l.field_until_ms : latest_that_names(row, l.dot).value_or(l.field_until_ms);
+}
+
+// Whether the value only repeats the TTL that its writer had found.
+bool repeats_ttl(const Live& l) { return l.is_total() || l.keeps_ttl(); }
+
+// A sibling that has kept a TTL stands for the timers that it has replaced. Other values return kNever.
+uint64_t extends_from(const Live& l) {
+  if (l.is_field_timer) return l.hlc.wall_ms();
+  return l.keeps_ttl() ? l.since_ms : kNever;
+}
+
+// A timer also extends unexpired values that it had not seen. It skips a total whose key has expired in
+// between.
+uint64_t extended_by_timers(const Row& row, const Live& l, uint64_t until_ms) {
   for (uint64_t before = 0; std::exchange(before, until_ms) != until_ms;)
-    for (const Live& timer : row.live)
-      if (timer.is_field_timer && total.renewed_ms <= timer.hlc.wall_ms() && timer.hlc.wall_ms() < until_ms)
-        until_ms = std::max(until_ms, timer.field_until_ms);
+    for (const Live& other : row.live)
+      if (const uint64_t from_ms = extends_from(other);
+          from_ms < until_ms && (!l.is_total() || l.renewed_ms <= from_ms))
+        until_ms = std::max(until_ms, named_deadline(row, other));
+  return until_ms;
+}
+
+bool holds_write(const Row& row, const Dot& dot) {
+  return std::ranges::any_of(row.live, [&](const Live& l) {
+    if (!l.is_total()) return l.dot == dot && !l.is_field_timer && !l.superseded;
+    return l.dot.actor == dot.actor && l.started <= dot.counter && dot.counter <= l.dot.counter &&
+           row.baseline_of(dot.actor).value_or(Baseline{}).counter < dot.counter;
+  });
+}
+
+// A timer ends an unseen total only while the row holds a write that the timer had seen, which proves that no
+// concurrent update has deleted the field. An increment of the timer's own update has the timer's dot.
+bool ends_unseen(const Live& timer, const Row& row, const Live& l) {
+  if (!timer.is_field_timer || timer.since_ms == 0 || timer.field_until_ms == kNever) return false;
+  if (!l.is_total() || l.field_until_ms != kNever || canary(Canary::field_timer_spares_total)) return false;
+  if (timer.field_until_ms <= l.since_ms || timer.since_ms < l.renewed_ms || latest_that_names(row, l.dot))
+    return false;
+  // An HPERSIST has seen the increments of its own update without naming them.
+  if (const Live* first = row.find(l.dot); first != nullptr && first->is_field_timer) return false;
+  return holds_write(row, timer.dot) ||
+         std::ranges::any_of(names_in(timer), [&](const Dot& named) { return holds_write(row, named); });
+}
+
+// Such a total still lasts as long as the siblings on top of which it counts.
+uint64_t concurrent_deadline(const Row& row, const Live& total) {
+  uint64_t by_timers = kNever;
+  for (const Live& timer : row.live)
+    if (ends_unseen(timer, row, total)) by_timers = std::min(by_timers, timer.field_until_ms);
+  if (by_timers == kNever) return kNever;
+  uint64_t until_ms = by_timers;
+  for (const Live& l : row.live)
+    if (!l.is_total() && !l.is_field_timer && !l.superseded && l.hlc.wall_ms() < by_timers)
+      until_ms = std::max(until_ms, named_deadline(row, l));
   return until_ms;
 }
 
@@ -74,8 +123,10 @@ void set_names(Live& timer, std::vector<Dot> names) {
 
 // The increments after an extended sum last at least as long as that sum.
 uint64_t field_deadline(const Row& row, const Live& l) {
-  uint64_t until_ms = latest_that_names(row, l.dot).value_or(l.field_until_ms);
-  if (!l.is_total()) return until_ms;
+  uint64_t until_ms = named_deadline(row, l);
+  if (!repeats_ttl(l)) return until_ms;
+  if (until_ms == kNever) until_ms = concurrent_deadline(row, l);
+  if (until_ms == kNever) return kNever;
   visit_ended_sums(row, l, [&](uint64_t of_sum) { until_ms = std::max(until_ms, of_sum); });
   return extended_by_timers(row, l, until_ms);
 }
@@ -85,9 +136,32 @@ uint64_t field_deadline(const Row& row, const Live& total, const EarlierSum& ear
   return extended_by_timers(row, total, std::max(given, earlier.until_ms));
 }
 
+bool has_only_concurrent_ttl(const Row& row, const Live& l) { return concurrent_deadline(row, l) != kNever; }
+
+uint64_t since_of_sibling(const Row& row, uint64_t now_ms) {
+  uint64_t since_ms = kNever;
+  for (const Live& l : row.live)
+    if ((has_field_ttl(l) || l.keeps_ttl()) && field_deadline(row, l) > now_ms)
+      since_ms = std::min({since_ms, now_ms, extends_from(l)});
+  return since_ms == kNever ? 0 : since_ms;
+}
+
+// The time outlasts the passed timers, because their removal may reach another region after the increment.
+uint64_t since_of_total(const Row& row, uint64_t now_ms) {
+  uint64_t since_ms = 0;
+  for (const Live& l : row.live) {
+    if (l.is_total()) since_ms = std::max(since_ms, l.since_ms);
+    if (l.is_field_timer && l.since_ms != 0 && l.field_until_ms <= now_ms)
+      since_ms = std::max(since_ms, now_ms);
+  }
+  return since_ms;
+}
+
 bool decides_about(const Live& timer, const Row& row, const Live& l) {
   return !l.is_field_timer &&
-         (is_named_by(timer, l.dot) || (l.is_total() && field_deadline(row, l) == timer.field_until_ms));
+         (is_named_by(timer, l.dot) ||
+          (ends_unseen(timer, row, l) && timer.field_until_ms <= field_deadline(row, l)) ||
+          (repeats_ttl(l) && field_deadline(row, l) == timer.field_until_ms));
 }
 
 std::vector<Live> take_idle_timers(Row& row) {
@@ -109,8 +183,7 @@ std::optional<FieldTimes> field_times(const Row& row) {
   for (const uint64_t until_ms : all_field_deadlines(row))
     out = {std::min(out.first_ms, until_ms), std::max(out.last_ms, until_ms)};
   const auto is_idle = [&](const Live& l) { return l.is_field_timer && !names_any_value(l, row); };
-  if (std::ranges::none_of(row.live, &Live::is_total) && std::ranges::any_of(row.live, is_idle))
-    out.first_ms = 1;
+  if (std::ranges::none_of(row.live, repeats_ttl) && std::ranges::any_of(row.live, is_idle)) out.first_ms = 1;
   return out;
 }
 

@@ -57,9 +57,12 @@ Lifetimes::Lifetimes(const Row& string, uint64_t now_ms, HoldsAnchor holds_ancho
     const auto names_it = [&](const Timer& timer) { return names(timer, l.dot); };
     if (l.timed && std::ranges::none_of(string.timers, names_it)) timers_.push_back(timer_of(l));
   }
-  if (timers_.empty()) return;
+  if (timers_.empty() && string.live.size() < 2) return;
   std::ranges::sort(timers_, {}, &Timer::since);
-  for (const Live& l : string.live) siblings_.push_back({l.dot, l.hlc, l.until_ms, l.renewed_ms});
+  for (const Live& l : string.live)
+    siblings_.push_back({l.dot, l.hlc, l.until_ms, l.renewed_ms,
+                         canary(Canary::kept_ttl_not_extended) ? 0 : l.since_ms,
+                         is_sketch(l.value) && !canary(Canary::sketch_expires_alone)});
 }
 
 // A timer reaches what its writer had seen, and every value whose life it does not shorten. It shortens the
@@ -119,14 +122,16 @@ bool Lifetimes::timers_have_ended(RowTag tag, const Live& l) const {
   return given && given->until_ms <= now_ms_;
 }
 
-Lifetimes::Expiry Lifetimes::expiry_of_value(RowTag tag, const Live& l) const {
+uint64_t Lifetimes::named_end(const Dot& sibling, uint64_t own_ms) const {
+  std::optional<uint64_t> latest;
+  for (const Timer& timer : timers_)
+    if (names(timer, sibling)) latest = std::max(latest.value_or(0), timer.until_ms);
+  return latest.value_or(own_ms);
+}
+
+Lifetimes::Expiry Lifetimes::expiry_by_timers(RowTag tag, const Live& l) const {
   if (timers_.empty() || tag == RowTag::journal) return {l.until_ms};
-  if (tag == RowTag::string) {
-    std::optional<uint64_t> latest;
-    for (const Timer& timer : timers_)
-      if (names(timer, l.dot)) latest = std::max(latest.value_or(0), timer.until_ms);
-    return {latest.value_or(l.until_ms)};
-  }
+  if (tag == RowTag::string) return {named_end(l.dot, l.until_ms)};
   std::optional<Expiry> given = given_by_timers(tag, l);
   if (!given) return {l.until_ms};
   if (l.superseded && given->until_ms >= l.until_ms && !canary(Canary::kept_anchor_extended))
@@ -146,30 +151,43 @@ Lifetimes::Expiry Lifetimes::expiry_of_value(RowTag tag, const Live& l) const {
   return *given;
 }
 
-// Concurrent HyperLogLogs are one value, so each lasts as long as the others that were written during its
-// life (docs/internals/replication.md, rule 53). A timer extends it too, even if an addition has replaced the
-// sibling that the timer names.
-uint64_t Lifetimes::end_of_sketch(const Row& string, uint64_t until_ms) const {
-  for (uint64_t before = 0; before != until_ms && !canary(Canary::sketch_expires_alone);) {
+// A sibling that has kept a TTL lasts as long as each timer and each other such sibling that began before its
+// end (rule 11). Concurrent HyperLogLogs are one value, so they extend each other however they were written
+// (docs/internals/replication.md, rule 53).
+uint64_t Lifetimes::extended_end(const Sibling& sibling) const {
+  const bool keeps = sibling.since_ms != 0;
+  uint64_t until_ms = named_end(sibling.dot, sibling.until_ms);
+  for (uint64_t before = 0; before != until_ms && (keeps || sibling.is_sketch);) {
     before = until_ms;
     for (const Timer& timer : timers_)
-      if (!timer.names.empty() && is_before(timer.since, until_ms))
+      if ((keeps ? !timer.of_items : !timer.names.empty()) && is_before(timer.since, until_ms))
         until_ms = std::max(until_ms, timer.until_ms);
-    for (const Live& other : string.live)
-      if (const uint64_t its_ms = expiry_of_value(RowTag::string, other).until_ms;
-          its_ms > until_ms && is_before(other.hlc, until_ms) && other.renewed_ms < until_ms &&
-          is_sketch(other.value))
-        until_ms = its_ms;
+    for (const Sibling& other : siblings_) {
+      const bool is_united = sibling.is_sketch && other.is_sketch && is_before(other.hlc, until_ms) &&
+                             other.renewed_ms < until_ms;
+      if (is_united || (keeps && other.since_ms != 0 && other.since_ms < until_ms))
+        until_ms = std::max(until_ms, named_end(other.dot, other.until_ms));
+    }
   }
   return until_ms;
+}
+
+// The extension of a sibling also applies to the increments that count on top of that sibling.
+Lifetimes::Expiry Lifetimes::expiry_of_value(RowTag tag, const Live& l) const {
+  Expiry out = expiry_by_timers(tag, l);
+  for (const Sibling& one : siblings_) {
+    if (tag == RowTag::string && one.dot == l.dot) return {extended_end(one)};
+    if (tag != RowTag::total || one.since_ms == 0 || one.since_ms >= out.until_ms) continue;
+    const uint64_t named_ms = named_end(one.dot, one.until_ms), extended_ms = extended_end(one);
+    if (l.renewed_ms < named_ms && named_ms < extended_ms) out.until_ms = std::max(out.until_ms, extended_ms);
+  }
+  return out;
 }
 
 // If the TTL of an earlier life turns out to have been extended, the key had not expired. All later
 // increments then count on top of that life, and last at least as long.
 Lifetimes::Expiry Lifetimes::expiry_by_key(RowTag tag, const Row& row, const Live& l) const {
   Expiry out = expiry_of_value(tag, l);
-  if (tag == RowTag::string && row.live.size() + timers_.size() > 1 && is_sketch(l.value))
-    out.until_ms = end_of_sketch(row, out.until_ms);
   if (l.earlier.empty()) return out;
   const std::optional<Baseline> baseline = row.baseline_of(l.dot.actor);
   bool is_extended = false;
@@ -195,7 +213,9 @@ Lifetimes::Expiry Lifetimes::expiry_of(RowTag tag, const Row& row, const Live& l
   out.of_key_ms = out.until_ms;
   if (tag != RowTag::field || l.is_field_timer) return out;
   out.of_field_ms = field_deadline(row, l);
-  out.is_concurrent = out.is_concurrent && out.of_key_ms < out.of_field_ms;
+  out.is_concurrent = out.of_key_ms < out.of_field_ms
+                          ? out.is_concurrent
+                          : out.of_field_ms != kNever && has_only_concurrent_ttl(row, l);
   out.until_ms = std::min(out.of_key_ms, out.of_field_ms);
   return out;
 }
@@ -257,8 +277,14 @@ bool Lifetimes::strip(const RowName& name, Row& row, const DotSet& clock) {
   };
   for (const Timer& timer : row.timers) note_seen(timer.dot);
   row.timers.clear();
-  for (Live& l : row.live) {
-    const Expiry expiry = expiry_of(name.tag, row, l);
+  // The expiry time of a field's total depends on the other values, which the second loop changes.
+  std::vector<Expiry> expiries;
+  if (std::ranges::any_of(row.live, &Live::is_total) && row.live.size() > 1 && any_field_ttl(row.live))
+    for (const Live& l : row.live) expiries.push_back(expiry_of(name.tag, row, l));
+  for (size_t i = 0; i < row.live.size(); ++i) {
+    Live& l = row.live[i];
+    const Expiry expiry = expiries.empty() ? expiry_of(name.tag, row, l) : expiries[i];
+    changed = changed || l.field_until_ms != expiry.of_field_ms;
     l.until_ms = expiry.of_key_ms;
     if (!l.is_field_timer) l.field_until_ms = expiry.of_field_ms;
     if (l.earlier.empty()) continue;

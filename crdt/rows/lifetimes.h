@@ -75,7 +75,8 @@ class Lifetimes {
   struct Sibling {
     Dot dot;
     Hlc hlc;
-    uint64_t until_ms = kNever, renewed_ms = 0;
+    uint64_t until_ms = kNever, renewed_ms = 0, since_ms = 0;
+    bool is_sketch = false;
   };
   // An `unanchored` timer would be `concurrent` if the key still held its anchor.
   enum class Reach : uint8_t { none, known, concurrent, unanchored };
@@ -86,11 +87,13 @@ class Lifetimes {
   std::optional<Expiry> given_by_timers(RowTag tag, const Live& l) const;
   Expiry expiry_by_key(RowTag tag, const Row& row, const Live& l) const;
   Expiry expiry_of_value(RowTag tag, const Live& l) const;
-  uint64_t end_of_sketch(const Row& string, uint64_t until_ms) const;
+  Expiry expiry_by_timers(RowTag tag, const Live& l) const;
+  uint64_t named_end(const Dot& sibling, uint64_t own_ms) const;
+  uint64_t extended_end(const Sibling& sibling) const;
 
   uint64_t now_ms_ = 0, passed_ = 0;
   std::vector<Timer> timers_;
-  std::vector<Sibling> siblings_;  // listed only if there are timers
+  std::vector<Sibling> siblings_;  // listed only if there are timers or several siblings
   HoldsAnchor holds_anchor_;
   mutable std::vector<std::optional<bool>> anchored_;  // the answers of holds_anchor_, by timer
 };

@@ -62,7 +62,13 @@ struct Live {
   uint64_t renewed_ms = 0;
   std::vector<EarlierSum> earlier = {};  // of a total that continues expired totals; the oldest comes first
   uint64_t field_until_ms = kNever;  // the expiry time of its field, whereas `until_ms` is that of its key
+  // This time is 0 before format 12, and on most values (rules 10 and 11 of tests/model/EXPIRY.md).
+  // - A sibling has kept the TTL of the values that it replaced, and that TTL has been in force since then.
+  // - A field's total was written after the field timers that had passed by then.
+  // - A field timer was written then, and also ends concurrent increments that have no TTL.
+  uint64_t since_ms = 0;
   bool is_total() const { return started > 0; }
+  bool keeps_ttl() const { return since_ms != 0 && !is_total() && !is_field_timer && !superseded; }
   // Whether a delta's part adds the value, as opposed to keeping an older one.
   bool is_added() const { return !standing && !superseded; }
   // Whether a merge prefers this state of a value to the state `held`.

@@ -46,10 +46,11 @@ Timer read_timer(Reader& reader) {
 bool has_scope(const Timer& timer) { return timer.scope.has_value(); }
 
 void write_life(Writer& writer, const Live& l) {
-  const bool has_field_time = l.is_field_timer || l.field_until_ms != kNever;
-  writer.array((has_field_time ? 2 : 1) + kEarlierSumFields * l.earlier.size());
+  const bool has_field_time = l.is_field_timer || l.field_until_ms != kNever || l.since_ms != 0;
+  writer.array((has_field_time ? 2 : 1) + (l.since_ms != 0 ? 1 : 0) + kEarlierSumFields * l.earlier.size());
   writer.uint(l.renewed_ms);
   if (has_field_time) write_deadline(writer, l.field_until_ms, l.is_field_timer);
+  if (l.since_ms != 0) writer.uint(l.since_ms);
   for (const EarlierSum& earlier : l.earlier) {
     writer.uint(earlier.counter);
     writer.int128(earlier.sum);
@@ -61,17 +62,20 @@ void read_field_time(Reader& reader, Live& l) {
   const uint64_t coded = reader.uint(kDeadlineMax | kTimedBit);
   l.is_field_timer = (coded & kTimedBit) != 0;
   l.field_until_ms = (coded & kDeadlineMax) == 0 ? kNever : coded & kDeadlineMax;
-  if (coded == 0 || (l.is_field_timer && (l.is_total() || l.superseded || l.value.size() % kDotBytes != 0)))
+  if (l.is_field_timer && (l.is_total() || l.superseded || l.value.size() % kDotBytes != 0))
     reader.fail("an invalid TTL of a field");
 }
 
 void read_life(Reader& reader, Live& l) {
   const size_t fields = reader.array();
-  if (fields % kEarlierSumFields == 0)
-    reader.fail("a value's life has one or two times, and three fields for each sum");
+  if (fields == 0) reader.fail("a value's life has one to three times, and three fields for each sum");
+  const size_t times = (fields - 1) % kEarlierSumFields + 1;
   l.renewed_ms = reader.uint(kDeadlineMax);
-  if (fields % kEarlierSumFields == 2) read_field_time(reader, l);
-  for (size_t i = fields % kEarlierSumFields; i < fields && reader.ok(); i += kEarlierSumFields) {
+  if (times >= 2) read_field_time(reader, l);
+  if (times == 3) l.since_ms = reader.uint(kDeadlineMax);
+  if ((times == 2 && !has_field_ttl(l)) || (times == 3 && l.since_ms == 0))
+    reader.fail("a value's life ends with an empty time");
+  for (size_t i = times; i < fields && reader.ok(); i += kEarlierSumFields) {
     const uint64_t lowest = l.earlier.empty() ? l.started : l.earlier.back().counter + 1;
     EarlierSum earlier{reader.uint(kDotCounterMax), reader.int128(), reader.uint(kDeadlineMax | kTimedBit)};
     earlier.by_field_ttl = (earlier.until_ms & kTimedBit) != 0;

@@ -141,6 +141,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::anchor_not_kept, "expiry: anchor written again", 1, 3},
       {Canary::baseline_without_anchor, "expiry: anchor incremented again", 1, 3},
       {Canary::field_timer_takes_unseen, "expiry: TTLs of fields", 1, 3},
+      {Canary::field_timer_spares_total, "expiry: TTLs of fields", 1, 3},
+      {Canary::kept_ttl_not_extended, "expiry: kept TTL", 1, 1},
       {Canary::kept_anchor_extended, "expiry: anchor written again", 1, 3},
       {Canary::sketch_of_winner_alone, "expiry: concurrent sketches", 1, 1},
       {Canary::sketch_expires_alone, "expiry: concurrent sketches", 1, 1},

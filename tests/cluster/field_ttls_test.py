@@ -133,7 +133,7 @@ class TwoRegions(SharedClusterTest):
                     self.assertEqual(self.eu.call(*words), reference.call(*words), commands[max(0, at - 9):at + 1])
 
     def test_no_reader_sees_expired_fields_and_their_rows_are_freed(self):
-        eu, names = self.eu, range(600)
+        eu, names = self.eu, range(9000)
         self.cluster.cut("eu", "us")
         eu.call("HSET", "large", "stays", 1, *(word for name in names for word in (name, 1)))
         self.assertEqual(eu.call("HPEXPIRE", "large", 1, *fields(*names)), [1] * len(names))
@@ -142,6 +142,9 @@ class TwoRegions(SharedClusterTest):
         self.assertEqual((eu.call("DBSIZE"), eu.call("KEYS", "*"), eu.call("TTL", "large")), (1, [b"large"], -1))
         self.assertEqual(eu.call("HSCAN", "large", 0), [b"0", [b"stays", b"1"]])
         self.assertEqual(eu.call("HRANDFIELD", "large", 5), [b"stays"])
+        self.assertEqual(eu.call("COPY", "large", "copied"), 1)
+        eu.call("RESTORE", "dumped", 0, eu.call("DUMP", "large"))
+        self.assertEqual([eu.call("HKEYS", key) for key in ("copied", "dumped")], [[b"stays"]] * 2)
         self.assertEqual(self.stored_fields("small"), 1)
         self.cluster.heal()
         wait_until("the rows are freed", lambda: (self.stored_fields("small"), self.stored_fields("large")) == (0, 1))
@@ -167,8 +170,62 @@ class TwoRegions(SharedClusterTest):
         self.cluster.start("us")
         for client in (eu, self.connect("us-1")):
             self.assertEqual(insist(client, "HMGET", "h", *names), [b"7", b"2", b"16", b"5", None, b"8"])
-            self.assertEqual(client.call("HEXPIRETIME", "h", *fields(*names)), [-1, LATER, -1, -1, -2, -1])
+            self.assertEqual(client.call("HEXPIRETIME", "h", *fields(*names)), [-1, LATER, LATER + 1, -1, -2, -1])
             self.assertEqual(client.call("HLEN", "h"), 5)
+
+    def test_a_write_that_keeps_the_ttl_gets_a_concurrent_extension(self):
+        eu, us = self.eu, self.us
+        writes = [("APPEND", "a", 1), ("SETRANGE", "b", 0, 7), ("SETBIT", "c", 6, 1), ("SET", "d", 7, "KEEPTTL"),
+                  ("BITFIELD", "e", "SET", "u8", 0, 55), ("EVAL", RUN_IN_SCRIPT, 1, "f", "APPEND", 1),
+                  ("INCRBYFLOAT", "g", 0.5), ("APPEND", "n", 1), ("HSETEX", "h", "KEEPTTL", "FIELDS", 2, 1, 7, 2, 7)]
+        keys = "abcdefgn"
+        for key in keys + "s":
+            eu.call("INCRBY" if key == "n" else "SET", key, 5)
+            eu.call("EXPIREAT", key, LATER)
+        eu.call("HSETEX", "h", "EXAT", LATER, "FIELDS", 2, 1, 5, 2, 5)
+        self.equal()
+        self.cluster.cut("eu", "us")
+        for key in keys + "s":
+            eu.call("EXPIREAT", key, LATER + 1)
+        eu.call("HEXPIREAT", "h", LATER + 1, *fields(1, 2))
+        for words in ("PERSIST", "b"), writes[1], writes[2], ("HSETEX", "h", "KEEPTTL", "FIELDS", 1, 2, 7):
+            eu.call(*words)
+        for words in *writes, ("INCR", "d"), ("SET", "s", 7, "EXAT", LATER), ("PEXPIRE", "a", 1), ("PEXPIRE", "d", 1):
+            us.call(*words)
+        wait_until("the keys expire", lambda: us.call("EXISTS", "a", "d") == 0)
+        self.cluster.heal()
+        self.equal()
+        for client in (eu, us):
+            self.assertEqual(client.call("MGET", *keys), b"51 7 7 8 7 51 5.5 51".split())
+            self.assertEqual([client.call("EXPIRETIME", key) for key in "bsacdefgn"], [-1, LATER] + [LATER + 1] * 7)
+            self.assertEqual(client.call("HEXPIRETIME", "h", *fields(1, 2)), [LATER + 1] * 2)
+        for key in keys:
+            us.call("PEXPIRE", key, 1)
+        us.call("HPEXPIRE", "h", 1, *fields(1, 2))
+        wait_until("a shorter TTL ends the keys", lambda: eu.call("EXISTS", "h", *keys) == 0)
+
+    def test_the_first_ttl_of_a_field_ends_concurrent_increments(self):
+        eu, us, names = self.eu, self.us, ["long", "short", "deleted", "new"]
+        for name in names[:3]:
+            eu.call("HINCRBY", "limits", name, 1)
+        self.equal()
+        self.cluster.cut("eu", "us")
+        us.call("HDEL", "limits", "deleted")
+        for name in names:
+            us.call("HINCRBY", "limits", name, 10)
+        eu.call("HPEXPIRE", "limits", 1, *fields("short", "deleted"))
+        eu.call("MULTI")
+        eu.call("HINCRBY", "limits", "new", 1)
+        eu.call("HEXPIREAT", "limits", LATER, *fields("long", "new"))
+        eu.call("EXEC")
+        wait_until("the fields expire", lambda: eu.call("HLEN", "limits") == 2)
+        self.assertEqual(eu.call("HINCRBY", "limits", "short", 2), 2)
+        self.cluster.heal()
+        self.equal()
+        for client in (eu, us):
+            self.assertEqual(client.call("HMGET", "limits", *names), [b"11", b"2", b"10", b"11"])
+            self.assertEqual(client.call("HEXPIRETIME", "limits", *fields(*names)), [LATER, -1, -1, LATER])
+        wait_until("the journal has the increment", lambda: '"short"' in self.cluster.atoll("conflicts", "--json"))
 
     def test_a_counter_keeps_its_ttl_and_starts_again_after_it(self):
         script = "local n = redis.call('HINCRBY', KEYS[1], 'a', 1) " \

@@ -18,11 +18,15 @@ MUTATIONS = {
     "no_since": "a timer extends increments that had expired before it",
     "write_removes_expired": "a write removes what has expired in its own view",
     "removal_waits_for_nobody": "a region removes expired values without the other regions' watermarks",
+    "spares_totals": "an increment that is concurrent with the first timer never expires",
+    "no_anchor": "a timer ends the increments that follow a concurrent delete",
+    "no_new_life": "a passed timer ends the increments that follow it",
     "timers_stay": "a removal leaves the timers",
 }
 NEVER = float("inf")
 # A dot is the time of its update. A value is a sibling, or one life of an actor's total, and includes `writes`.
-Value = namedtuple("Value", "actor until writes")
+# A total was written after the timers that had passed by its `since`.
+Value = namedtuple("Value", "actor until writes since", defaults=[0])
 Timer = namedtuple("Timer", "since until names")
 # `shown` and `until` say what the client has read and asked for. Only the checks use them.
 Update = namedtuple("Update", "dot actor kind voids adds shown until seen")
@@ -35,10 +39,20 @@ class Region:
     def all(self, kind):
         return {dot: one for dot, one in self.row.items() if isinstance(one, kind)}
 
+    def ends_unseen(self, timer, dot):
+        value = self.row[dot]
+        if value.actor is None or value.until != NEVER or any(dot in t.names for t in self.all(Timer).values()):
+            return False
+        anchored = any(timer.names & one.writes for one in self.all(Value).values()) or self.mutation == "no_anchor"
+        return anchored and value.since < timer.until < NEVER and self.mutation != "spares_totals"
+
     def deadline(self, dot, without=None):
         value, timers = self.row[dot], sorted(timer for at, timer in self.all(Timer).items() if at != without)
         given = [timer.until for timer in timers if dot in timer.names or self.mutation == "takes_unseen"]
         until = (min if self.mutation == "earliest_wins" else max)(given, default=value.until)
+        if ends := [timer.until for timer in timers if self.ends_unseen(timer, dot)]:
+            siblings = [at for at, one in self.all(Value).items() if one.actor is None and at < min(ends)]
+            until = max([min(ends)] + [self.deadline(at, without) for at in siblings])
         for timer in timers if value.actor is not None and self.mutation != "no_extension" else []:
             if timer.since < until or self.mutation == "no_since":
                 until = max(until, timer.until)
@@ -54,7 +68,8 @@ class Region:
         return max(map(self.deadline, self.alive(now)), default=NEVER)
 
     def decides(self, timer, dot):
-        return dot in timer.names or (self.row[dot].actor is not None and self.deadline(dot) == timer.until)
+        return dot in timer.names or (self.ends_unseen(timer, dot) and timer.until <= self.deadline(dot)) or (
+            self.row[dot].actor is not None and self.deadline(dot) == timer.until)
 
     def mutate(self, kind, until, now):
         """Returns the dots that the update voids, and what it adds."""
@@ -68,12 +83,18 @@ class Region:
         if kind == "increment":
             own = {dot for dot in alive if self.row[dot].actor == self.actor}
             writes = {now}.union(*(self.row[dot].writes for dot in own))
-            return own | taken, Value(self.actor, NEVER if self.mutation == "increment_persists" else until, writes)
+            since = max([0] + [one.since for one in self.all(Value).values()] +
+                        [now for timer in timers.values() if timer.until <= now and self.mutation != "no_new_life"])
+            until = NEVER if self.mutation == "increment_persists" else until
+            return own | taken, Value(self.actor, until, writes, since)
         since = min([now] + [timer.since for timer in timers.values() if timer.until > now])
         kept = {at for at, timer in timers.items() if any(self.decides(timer, dot) for dot in expired)}
         return set(timers) - kept, Timer(since, until, frozenset(alive))
 
     def removal(self, covered):
+        if any(timer.until <= covered < self.deadline(dot) < NEVER and self.ends_unseen(timer, dot)
+               for timer in self.all(Timer).values() for dot in self.all(Value)):
+            return set(), None
         rest = Region(self.actor, self.mutation)
         rest.row = {dot: self.row[dot] for dot in self.alive(covered) | set(self.all(Timer))}
         if len(rest.row) < len(self.row) or all(value.actor is None for value in rest.all(Value).values()):
@@ -101,6 +122,9 @@ def promised(write, updates):
         later = [u for u in updates if u.kind == "increment" and u.dot > write.dot and write.dot in u.adds.writes]
         if later:
             return promised(later[-1], updates)
+        # A timer that has not seen an increment without a TTL may move the increment to the journal.
+        if write.until == NEVER and len(given) == 1:
+            return min([NEVER] + [u.until for u in updates if u.kind == "expire" and u.until > write.adds.since])
     return max(u.until for u in given if not any(u.dot in other.seen for other in given))
 
 
@@ -125,7 +149,9 @@ def run_history(dice, mutation):
             if region.shown(now) != expected:
                 return f"after {kind} at {now}, found {region.shown(now)}, expected {expected}"
             # The timer of a value that was overwritten concurrently still extends increments, until its removal.
-            later = [t.until for t in region.all(Timer).values() if kind == "increment" and t.until > until]
+            # A timer that came too late for an expired total can give its time to the next increment.
+            later = [t.until for t in region.all(Timer).values()
+                     if kind == "increment" and (t.until > until or until == NEVER)]
             if kind != "remove" and expected and region.ttl(now) not in [until, *later]:
                 return f"after {kind} at {now}, the field expires at {region.ttl(now)}, expected {until}"
         known = [update for update in updates if update.dot in region.clock]
@@ -162,11 +188,22 @@ def run_sliding_counter(mutation):
     return None if eu.shown(19) == {1, 2} else "an increment expires before its field"
 
 
+def run_rate_limiter(mutation, deletes):
+    """One region gives a counter its first TTL. Another region increments the counter, perhaps after a delete."""
+    eu, us = Region(0, mutation), Region(1, mutation)
+    steps = [(1, eu, "increment", NEVER), (2, eu, "expire", 9)] + [(3, us, "delete", NEVER)] * deletes
+    for now, region, kind, until in steps + [(4, us, "increment", NEVER)]:
+        update = Update(now, region.actor, kind, *region.mutate(kind, until, now), None, until, None)
+        for receiver in [eu] if kind == "expire" else [eu, us]:
+            receiver.merge(update)
+    return None if eu.shown(9) == ({4} if deletes else set()) else f"after the window, found {eu.shown(9)}"
+
+
 def check(mutation, runs):
     for seed in range(runs):
         if wrong := run_history(random.Random(seed), mutation):
             return f"seed {seed}: {wrong}"
-    return run_sliding_counter(mutation)
+    return run_sliding_counter(mutation) or run_rate_limiter(mutation, False) or run_rate_limiter(mutation, True)
 
 
 def main():

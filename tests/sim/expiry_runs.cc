@@ -191,13 +191,16 @@ void ttls_of_fields(uint64_t seed) {
     stage.call(machine, std::move(request));
     stage.world.run_for(Duration::seconds(2));
   };
-  send(0, Op::hset, {"expired", "old", "extended", "old", "written", "old"});
+  send(0, Op::hset, {"counted", "1", "expired", "old", "extended", "old", "written", "old"});
   stage.settle();
   expire(0, kShortTtl, {"expired", "extended"});
   stage.isolate(1, true);
   expire(1, kLongTtl, {"extended"});
   send(1, Op::hset, {"written", "new"});
-  expire(0, kShortTtl, {"written"});
+  region::Request increment = TtlStage::request_of(Op::hadd, "hash", {"counted"});
+  increment.amount = 1;
+  stage.call(1, std::move(increment));
+  expire(0, kShortTtl, {"counted", "written"});
   stage.world.run_for(Duration::seconds(60));
   expect(!send(0, Op::type, {}).found, "a hash outlives its fields");
   stage.isolate(1, false);
@@ -208,6 +211,31 @@ void ttls_of_fields(uint64_t seed) {
            "a field has expired at the wrong time");
     expect(stage.inspect(machine, "hash")["fields"].size() == 2, "an expired field keeps its row");
   }
+}
+
+// One region appends to two strings. The other extends their TTLs, and appends to the first after the old
+// time.
+void kept_ttl(uint64_t seed) {
+  TtlStage stage(seed, 2, 1);
+  const auto append = [&](uint32_t machine, const char* key, const char* value) {
+    region::Request request = TtlStage::request_of(Op::append, key);
+    request.value = value;
+    stage.call(machine, std::move(request));
+  };
+  for (const char* key : {"d1", "d2"}) append(0, key, "a");
+  stage.expire(0, kShortTtl);
+  stage.world.run_for(Duration::seconds(2));
+  stage.isolate(0, true);
+  for (const char* key : {"d1", "d2"}) append(0, key, "b");
+  stage.expire(1, kLongTtl);
+  stage.world.run_for(kShortTtl);
+  append(1, "d1", "c");
+  stage.isolate(0, false);
+  stage.settle();
+  for (const uint32_t machine : {0U, 1U})
+    expect(stage.call(machine, TtlStage::request_of(Op::get, "d1")).hidden == 1 &&
+               stage.call(machine, TtlStage::request_of(Op::get, "d2")).value == "ab",
+           "G4: a string has expired at the old time");
 }
 
 void late_expire(uint64_t seed) {
@@ -389,11 +417,16 @@ void concurrent_sketches(uint64_t seed) {
   for (const char* key : {"d1", "d2"}) add(0, key, "b");
   stage.expire(1, kLongTtl);
   add(1, "d1", "c");
+  // Both regions create a third HyperLogLog, and only one of them gives it a TTL.
+  add(0, "new", "a");
+  stage.call(0, TtlStage::expire_of("new", kShortTtl));
+  add(1, "new", "b");
   stage.world.run_for(kShortTtl);
   stage.isolate(0, false);
   stage.settle();
   expect_count("d1", 3);
   expect_count("d2", 2);
+  expect_count("new", 2);
   // A shorter TTL ends all siblings, and a later addition does not bring them back.
   stage.expire(0, Duration::seconds(1));
   stage.world.run_for(Duration::millis(1'100));
@@ -410,6 +443,7 @@ struct ExpiryRun {
 constexpr std::array kExpiryRuns{
     ExpiryRun{"expiry: extended across a cut", extension_across_cut},
     ExpiryRun{"expiry: paused coordinator", extension_behind_paused_coordinator},
+    ExpiryRun{"expiry: kept TTL", kept_ttl},
     ExpiryRun{"expiry: late EXPIRE", late_expire},
     ExpiryRun{"expiry: TTL of a deleted key", ttl_of_deleted_key},
     ExpiryRun{"expiry: concurrent TTL", concurrent_ttl},

@@ -102,7 +102,8 @@ Result<Mutation> expire(Replica& replica, KeyView name, const std::vector<BytesV
   if (Status checked = check_key(name); !checked) return checked.error();
   const KeyState key(replica, name, KeyState::to_read);
   if (key.is_other_than(Type::map)) return wrong_type();
-  const Live timer{.dot = dot, .is_field_timer = true, .hlc = hlc, .field_until_ms = until_ms};
+  const Live timer{
+      .dot = dot, .is_field_timer = true, .hlc = hlc, .field_until_ms = until_ms, .since_ms = hlc.wall_ms()};
   Delta delta = key.begin_delta(dot);
   for (const BytesView field : field_names) {
     const RowName item = field_row(field);

@@ -149,6 +149,8 @@ Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValu
     if (canary(Canary::field_keeps_totals)) part.baselines.clear();
     part.live.push_back(sibling(dot, hlc, item.value));
     part.live.back().field_until_ms = field_until_ms ? *field_until_ms : own_deadline(row);
+    if (!field_until_ms && !row.live.empty())
+      part.live.back().since_ms = since_of_sibling(key.stored(item.name), replica.time());
     part.subject = item.field;
     delta.parts.push_back(std::move(part));
   }
@@ -193,6 +195,7 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldVal
   Part part = remove_siblings(key, item, row);
   part.live.push_back(sibling(dot, hlc, value.second));
   part.live.back().field_until_ms = own_deadline(row);
+  if (!row.live.empty()) part.live.back().since_ms = since_of_sibling(key.stored(item), replica.time());
   part.subject = value.first;
   if (Status few = leave_standing(row.live, named, part); !few) return few.error();
   for (const Live& l : row.live)
@@ -241,7 +244,9 @@ Result<Mutation> add(Replica& replica, KeyView name, BytesView field, const Amou
   if (key.is_other_than(type_of(tag))) return wrong_type();
   Part part;
   part.name = field_row(field, tag);
-  const Row row = key.get(part.name).value_or(Row{});
+  Row row = key.stored(part.name);
+  const uint64_t since_ms = since_of_total(row, replica.time());
+  if (!row.empty()) key.strip(part.name, row);
   Delta delta = key.begin_delta(dot);
   const Live* previous = nullptr;
   for (const Live& l : row.live)
@@ -255,6 +260,7 @@ Result<Mutation> add(Replica& replica, KeyView name, BytesView field, const Amou
     if (!folded.empty() && !any_field_ttl(key.stored(part.name).live)) join_baselines(part.baselines, folded);
   }
   next->total.field_until_ms = own_deadline(row);
+  next->total.since_ms = next->total.field_until_ms == kNever ? since_ms : 0;
   part.live.push_back(std::move(next->total));
   part.subject = field;
   delta.parts.push_back(std::move(part));

@@ -322,6 +322,7 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
   // Older nodes cannot read bounds, so ZADD GT and LT write plain scores until the upgrade is complete.
   if (!node.compatibility.allows(Feature::score_bounds))
     crdt::zsets::give_bound(delta, crdt::ScoreBound::none);
+  if (!node.compatibility.allows(Feature::kept_ttls)) crdt::unmark_ttls(delta);
   if (Status fits = check_value_share(node, partition.data(), delta); !fits) return fits.error();
   for (const auto& [key, parts] : delta.sections())
     if (const auto* before = partition.backlog.prune_journalled(key); before != nullptr && !parts.empty())

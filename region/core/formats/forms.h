@@ -42,6 +42,7 @@ enum class Feature : uint8_t {
   bit_operations = 11,  // These include the operations on HyperLogLogs.
   score_bounds = 11,    // Concurrent writes of ZADD GT or LT merge by their maximum or minimum.
   field_ttls = 11,
+  kept_ttls = 12,  // A TTL reaches concurrent writes that keep the TTL, and concurrent increments of a field.
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

@@ -191,6 +191,8 @@ void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp,
   if (reads_first || request.condition == Condition::absent) crdt::spare_expired(data, *mutation.delta);
   if (stores_beside_expired(data, request)) remove_only_unexpired(data, *mutation.delta);
   crdt::date(data, *mutation.delta, until_ms, request.op == Op::set_context && request.args.size() == 1);
+  // A batch of bit operations has an expiry time if an EXPIRE was among them.
+  if (!until_ms || request.op == Op::bitfield) crdt::mark_kept_ttl(data, *mutation.delta);
 }
 
 }  // namespace atolldb::region
