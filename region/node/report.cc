@@ -448,9 +448,10 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
   out["totals"] = json::array();
   for (const auto& total : found.totals) out["totals"].push_back(total_json(total));
   out["elements"] = json::array();
+  const crdt::Collection* collection = crdt::find_collection(&crdt::Collection::type, found.type);
   for (const auto& [element, dots] : found.elements) {
     json item;
-    const bool is_value = found.type == crdt::Type::list || found.type == crdt::Type::stream;
+    const bool is_value = collection != nullptr && collection->has_values;
     put_bytes(item, "element", element,
               is_value ? limits.item_bytes : shown_of_name(element, limits.item_bytes));
     for (const Dot& dot : dots) item["dots"].push_back(to_string(dot));

@@ -66,7 +66,8 @@ uint8_t version_of_piece(const crdt::Piece& piece) {
 }
 
 bool is_of_known_kind(const crdt::Piece& piece) {
-  return piece.kind >= crdt::Piece::Kind::string && piece.kind <= crdt::Piece::Kind::stream &&
+  return piece.kind >= crdt::Piece::Kind::string &&
+         static_cast<crdt::Type>(piece.kind) <= crdt::kCollections.back().type &&
          piece.state <= crdt::Piece::State::lost;
 }
 
