@@ -13,21 +13,16 @@ from concurrent.futures import ThreadPoolExecutor
 
 from cluster import ATOLL, LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, long_only, main, wait_until
 from list_commands import LISTED, RandomCommands
-from redis_server import RedisServer
+from redis_server import await_blocked, compare_with_redis
 from resp_client import Client, Error
 from upgrade_test import released_atoll
 
 ROUNDS = int(os.environ.get("ATOLL_RESP_ROUNDS", "10000" if LONG_RUN else "400"))
 SEED = int(os.environ.get("ATOLL_RESP_SEED", "1"))
-DIFFERENCE = "{!s:.600}\n  found    {!s:.600}\n  expected {!s:.600}"
 
 
 def offers_lists(client):
     return insist(client, "LLEN", "nothing") == 0
-
-
-def await_blocked(client, count):
-    wait_until("the clients are blocked", lambda: b"blocked_clients:%d\r" % count in client.call("INFO", "clients"))
 
 
 class TwoRegions(SharedClusterTest):
@@ -45,19 +40,7 @@ class TwoRegions(SharedClusterTest):
         self.cluster.atoll("digest", "--wait", "100")
 
     def compare(self, protocol, pipelines):
-        with RedisServer() as redis, Client(redis.port) as reference:
-            for client in (reference, self.eu):
-                client.call("HELLO", protocol)
-                client.call("FLUSHALL")
-            differences = []
-            for commands in pipelines:
-                for client in (reference, self.eu):
-                    client.raw(b"".join(Client.encode(*words) for words in commands))
-                for words in commands:
-                    expected, found = reference.read(), self.eu.read()
-                    if found != expected:
-                        differences.append(DIFFERENCE.format(words, found, expected))
-            self.assertFalse(differences, "\n".join(differences[:12]))
+        compare_with_redis(self.eu, [["HELLO", protocol], ["FLUSHALL"]], pipelines)
 
     def test_listed_commands_agree_with_redis(self):
         for protocol in (2, 3):

@@ -57,3 +57,25 @@ class RedisServer:
     def close(self):
         self.kill()
         self.folder.cleanup()
+
+
+def compare_with_redis(own, preparation, pipelines, normalize=lambda words, reply: reply):
+    """Sends the same commands through the client `own` and to a new Redis server. Fails if the replies to the pipelines
+    differ."""
+    differences = []
+    with RedisServer() as redis, Client(redis.port) as reference:
+        for client in (reference, own):
+            for words in preparation:
+                client.call(*words)
+        for commands in pipelines:
+            for client in (reference, own):
+                client.raw(b"".join(Client.encode(*words) for words in commands))
+            for words in commands:
+                expected, found = (normalize(words, client.read()) for client in (reference, own))
+                if found != expected:
+                    differences.append(f"{words!s:.600}\n  found    {found!s:.900}\n  expected {expected!s:.900}")
+    assert not differences, "\n".join(differences[:12])
+
+
+def await_blocked(client, count):
+    wait_until("the clients are blocked", lambda: b"blocked_clients:%d\r" % count in client.call("INFO", "clients"))
