@@ -310,6 +310,12 @@ namespace atolldb {
   X(stream_in_any_order, "a region's additions and deliveries overtake each other")                         \
   X(stream_reuses_lane, "a region has the same lane again after a DEL")                                     \
   X(stream_cursors_span_gaps, "concurrent cursors of a group merge by their maximum")                       \
+  X(stream_cursor_trusted, "a cursor counts without the deliveries of other regions before it")             \
+  X(stream_holes_forgotten, "a group skips the entries that return at the head of a lane")                  \
+  X(stream_fork_ignored, "a group skips the entries that a region has lost and got back")                   \
+  X(stream_twins_share_ack, "one XACK ends the deliveries of two entries with the same id")                 \
+  X(pending_overtakes_top, "a pending entry overtakes the entry of a former coordinator")                   \
+  X(stream_put_back_doubles, "a put-back adds an entry that another lane has")                              \
   X(stream_rewind_undone, "the deliveries before an XGROUP SETID still count")                              \
   X(stream_wakes_by_last_id, "a late entry wakes no reader of a group")                                     \
   X(pending_dropped_early, "a claim takes an entry that has not arrived for deleted")                       \

@@ -55,6 +55,7 @@ struct Units;
 struct Origin {
   RegionId region{};
   size_t regions = 1;
+  bool checks_deliveries = false;  // All nodes can read the longer values of consumer groups.
 };
 
 class Replica {

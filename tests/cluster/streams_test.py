@@ -6,11 +6,12 @@ import json
 import os
 import random
 import shlex
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import ATOLL, LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, long_only, main, wait_until
 from limited_users import Users
-from redis_server import RedisServer
+from redis_server import await_blocked, compare_with_redis
 from resp_client import Client
 from stream_commands import LISTED, RandomCommands, without_times
 from upgrade_test import released_atoll
@@ -34,28 +35,12 @@ def deliver(client, key, *options):
     return reply[0][1] if reply else []
 
 
-def await_blocked(client, count):
-    wait_until("the clients are blocked", lambda: b"blocked_clients:%d\r" % count in client.call("INFO", "clients"))
-
-
 class OneRegion(SharedClusterTest):
     regions, nodes = "eu", 1
 
     def compare(self, protocol, database, pipelines):
         own = connect(self, self.cluster, "eu-1")
-        with RedisServer() as redis, Client(redis.port) as reference:
-            for client in (reference, own):
-                for words in (["HELLO", protocol], ["FLUSHALL"], ["SELECT", database]):
-                    client.call(*words)
-            differences = []
-            for commands in pipelines:
-                for client in (reference, own):
-                    client.raw(b"".join(Client.encode(*words) for words in commands))
-                for words in commands:
-                    expected, found = (without_times(words, client.read()) for client in (reference, own))
-                    if found != expected:
-                        differences.append(f"{words!s:.600}\n  found    {found!s:.900}\n  expected {expected!s:.900}")
-            self.assertEqual(len(differences), 0, "\n".join(differences[:6]))
+        compare_with_redis(own, [["HELLO", protocol], ["FLUSHALL"], ["SELECT", database]], pipelines, without_times)
 
     def test_listed_commands_agree_with_redis(self):
         for protocol in (2, 3):
@@ -106,6 +91,21 @@ class OneRegion(SharedClusterTest):
             self.assertGreater(client.call("MEMORY", "USAGE", "again"), 11_000)
             client.call(*ending)
             wait_until("the key is gone", lambda: client.call("EXISTS", "again") == 0)
+
+    def test_a_group_delivers_trimmed_entries_that_are_imported_again(self):
+        client = connect(self, self.cluster, "eu-1")
+        client.call("FLUSHALL")
+        client.call("XGROUP", "CREATE", "back", "g", 0, "MKSTREAM")
+        for value in "abc":
+            client.call("XADD", "back", "*", "f", value)
+        with tempfile.NamedTemporaryFile("w") as file:
+            print(self.cluster.atoll("export"), file=file, flush=True)
+            client.call("XTRIM", "back", "MAXLEN", 1)
+            self.assertEqual(values(deliver(client, "back")), ["c"])
+            self.cluster.atoll("import", file.name)
+        self.assertEqual(client.call("XINFO", "GROUPS", "back")[0][-2:], [b"lag", 2])
+        self.assertEqual([values(deliver(client, "back", "COUNT", 1)) for _ in range(3)], [["a"], ["b"], []])
+        self.assertEqual(client.call("XINFO", "GROUPS", "back")[0][-4:], [b"entries-read", 3, b"lag", 0])
 
     def test_an_entry_wakes_all_plain_readers_and_one_consumer(self):
         client, *readers = (connect(self, self.cluster, "eu-1") for _ in range(5))
@@ -161,7 +161,7 @@ class Failures(ClusterTest):
     def test_a_group_misses_no_entry_of_regions_that_are_cut_off_or_given_up(self):
         with Cluster(regions="eu,us,ap", nodes=1, partitions=8) as cluster:
             eu, us, ap, worker = (connect(self, cluster, region + "-1") for region in ("eu", "us", "ap", "eu"))
-            for key in ("jobs", "reused"):
+            for key in ("jobs", "reused", "twins"):
                 eu.call("XGROUP", "CREATE", key, "g", "$", "MKSTREAM")
             eu.call("XADD", "reused", 9, "f", "old")
             cluster.atoll("digest", "--wait", "100")
@@ -177,6 +177,9 @@ class Failures(ClusterTest):
             for line in ("DEL reused", "XGROUP CREATE reused g 0 MKSTREAM", "XADD reused 1 f new", "SET hidden text"):
                 eu.call(*line.split())
             us.call("XADD", "hidden", 1, "f", "behind")
+            for name, client in (("eu", eu), ("us", us)):
+                client.call("XADD", "twins", 1, "f", name)
+                self.assertEqual(values(deliver(client, "twins")), [name])
             cluster.heal("eu", "ap")
             wait_until("the deliveries of ap arrive", lambda: eu.call("XPENDING", "jobs", "g")[0] == 2)
             worker.send("XREADGROUP", "GROUP", "g", "w", "BLOCK", 0, "COUNT", 1, "NOACK", "STREAMS", "jobs", ">")
@@ -185,7 +188,10 @@ class Failures(ClusterTest):
             self.assertEqual(values(worker.read()[0][1]), ["us1"])
             cluster.dev("remove", "ap", "--dead")
             cluster.atoll("digest", "--wait", "100")
-            self.assertEqual(cluster.status("eu-1")["stream_entries_late"], 4)
+            self.assertEqual(cluster.status("eu-1")["stream_entries_late"], 5)
+            self.assertEqual(eu.call("XACK", "twins", "g", 1), 1)
+            self.assertCountEqual(values(eu.call("XAUTOCLAIM", "twins", "g", "heir", 0, 0)[1]), ["eu", "us"])
+            self.assertEqual(eu.call("XACK", "twins", "g", 1, 1, 1), 2)
             cluster.kill("us")
             cluster.start("us")
             us = connect(self, cluster, "us-1")

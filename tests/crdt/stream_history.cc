@@ -14,28 +14,39 @@ namespace {
 
 class StreamHistory {
  public:
-  explicit StreamHistory(uint64_t seed) : dice_(seed) {
+  explicit StreamHistory(uint64_t seed)
+      : dice_(seed), survivors_(1 + dice_.below(kRegions)), has_twins_(dice_.chance(1, 8)) {
     for (uint16_t number = 0; number < kRegions; ++number) regions_.emplace_back(number);
   }
 
   std::string run() {
     for (Region& region : regions_) rewind(region);
-    for (int step = 0; step < kSteps; ++step) take_step(regions_[dice_.below(kRegions)]);
-    Region &first = regions_[0], &second = regions_[1];
+    for (int step = 0; step < kSteps; ++step) {
+      if (step == kSteps / 2 && survivors_ == kRegions && !has_twins_) lose_writes();
+      take_step(regions_[dice_.below(kRegions)]);
+    }
+    while (regions_.size() > survivors_) regions_.pop_back();
+    Region& first = regions_.front();
     for (const Delta& update : updates_)
-      if (first.replica.clock().covers(update.dots) || second.replica.clock().covers(update.dots))
-        for (Region* region : {&first, &second}) merge(*region, update);
-    if (first.replica.digest() != second.replica.digest()) return "the regions differ";
+      if (std::ranges::any_of(regions_,
+                              [&](const Region& one) { return one.replica.clock().covers(update.dots); }))
+        for (Region& region : regions_) merge(region, update);
+    if (first.replica.digest() != regions_.back().replica.digest()) return "the regions differ";
     if (!survives_backup(first)) return "a put-back has changed the stream";
+    if (has_twins_) acknowledge_one_of_each_id(first);
+    if (!has_twins_ && dice_.chance(1, 2)) trim_and_restore(first);
     while (read(first) || acknowledge(first)) continue;
+    if (has_dropped_early_) return "a pending entry was removed before its entry had arrived";
     std::string missed;
     streams::Stream(first.replica, key_).walk({}, false, [&](const streams::FoundEntry& entry) {
-      if (!processed_.contains(entry.dot)) missed = "the group has missed the entry " + text_of(entry.id);
+      if (!processed_.contains(Bytes(entry.fields)))
+        missed = "the group has missed the entry " + text_of(entry.id);
       return missed.empty();
     });
     const bool has_pending =
         !streams::Stream(first.replica, key_).count_pending(streams::group_number("g")).empty();
-    return missed.empty() && has_pending ? "a pending entry waits for a lost entry" : missed;
+    return missed.empty() && has_pending && survivors_ == 2 ? "a pending entry waits for a lost entry"
+                                                            : missed;
   }
 
  private:
@@ -44,18 +55,33 @@ class StreamHistory {
 
   struct Region {
     explicit Region(uint16_t number) : last{{NodeNumber{number}, 1, 1}, 0} {
-      replica.set_origin({RegionId{number}, kRegions});
+      replica.set_origin({RegionId{number}, kRegions, true});
     }
     Dot next_dot() { return {last.actor, ++last.counter}; }
     void fail_over() { last = {{last.actor.node, last.actor.start + 1, 1}, 0}; }
 
     Dot last;
+    std::vector<Delta> log;
     MapRows rows;
     Replica replica{PartitionId{0}, {{1, 2}, 1}, rows};
   };
 
   static void merge(Region& region, const Delta& update) {
-    if (region.replica.ready(update)) region.replica.apply(update);
+    if (region.replica.ready(update) && !region.replica.clock().covers(update.dots))
+      region.replica.apply(region.log.emplace_back(update));
+  }
+
+  // The last region returns to an older state. Its wall clock has gone on, so its ids do not repeat.
+  void lose_writes() {
+    std::vector<Delta> log = std::move(regions_.back().log);
+    const Dot last = regions_.back().last;
+    regions_.pop_back();
+    Region& region = regions_.emplace_back(kRegions - 1);
+    region.last = last;
+    region.fail_over();
+    log.resize(log.size() - dice_.below(log.size()));
+    for (const Delta& update : log) merge(region, update);
+    time_ = Hlc::from_wall(1).value;
   }
 
   // Returns whether anything was written.
@@ -69,9 +95,14 @@ class StreamHistory {
 
   void take_step(Region& region) {
     const uint64_t draw = dice_.below(100);
-    const Bytes fields = streams::pack_fields(std::vector<Bytes>{"f", "v"});
+    const Bytes fields = streams::pack_fields(std::vector<Bytes>{"f", std::to_string(time_)});
+    const auto next_id = [this](streams::Stream& stream) {
+      return has_twins_ ? streams::WantedId{stream.totals().last.ms + 1, 0} : streams::WantedId{};
+    };
     if (draw < 15)
-      write(region, [&](auto& stream) { stream.add({}, fields).value(); });
+      write(region, [&](auto& stream) { stream.add(next_id(stream), fields).value(); });
+    else if (has_twins_ && draw < 45)
+      return;
     else if (draw < 35)
       read(region);
     else if (draw < 45)
@@ -99,8 +130,15 @@ class StreamHistory {
     });
   }
 
+  static bool has_received(const Region& region, const streams::Id& id) {
+    const auto is_its_row = [&id](const Part& part) {
+      return part.name.tag == RowTag::entry && streams::id_in(part.name.id) == id;
+    };
+    return std::ranges::any_of(region.log, [&](const Delta& update) { return update.any_part(is_its_row); });
+  }
+
   bool acknowledge(Region& region) {
-    return write(region, [this](streams::StreamUpdate& stream) {
+    return write(region, [&](streams::StreamUpdate& stream) {
       std::vector<streams::Pending> all;
       stream.walk_pending_of(streams::group_number("g"), "c", {}, [&all](streams::Pending&& one) {
         all.push_back(std::move(one));
@@ -108,28 +146,68 @@ class StreamHistory {
       });
       for (const streams::Pending& one : all) {
         if (!stream.has_arrived(one)) continue;
-        stream.walk({one.id, one.id}, false,
-                    [this](const auto& entry) { return processed_.insert(entry.dot).second; });
+        if (!has_received(region, one.id)) has_dropped_early_ = true;
+        stream.walk({one.id, one.id}, false, [this](const auto& entry) {
+          processed_.emplace(entry.fields);
+          return true;
+        });
         stream.remove(one);
       }
     });
   }
 
+  void acknowledge_one_of_each_id(Region& region) {
+    while (read(region)) continue;
+    std::map<streams::Id, Bytes> first;
+    streams::Stream(region.replica, key_).walk({}, false, [&first](const streams::FoundEntry& entry) {
+      first.emplace(entry.id, entry.fields);
+      return true;
+    });
+    for (const auto& entry : first) {
+      processed_.insert(entry.second);
+      write(region, [&](auto& stream) { stream.acknowledge(streams::group_number("g"), entry.first); });
+    }
+  }
+
+  Mutation restore(Region& region, const Piece& piece) {
+    Mutation result = *put_back(region.replica, {piece}, region.next_dot(), Hlc{++time_});
+    if (result.delta) merge(region, *result.delta);
+    return result;
+  }
+
+  void trim_and_restore(Region& region) {
+    const Piece backup = dump_key(region.replica, key_, {})->pieces.front();
+    write(region, [](auto& stream) { stream.trim({.max_length = 2}); });
+    while (read(region) || acknowledge(region)) continue;
+    restore(region, backup);
+  }
+
+  // The entries of a stream that has passed through Redis are in one lane.
+  static Piece in_one_lane(Piece piece) {
+    for (PieceItem& item : piece.items)
+      if (streams::kPieces.row_of(item.name).tag == RowTag::entry)
+        std::fill_n(item.name.begin(), sizeof(streams::Lane), '\0');
+    return piece;
+  }
+
   bool survives_backup(const Region& source) {
     Region copy(kRegions);
     const std::vector<Piece> pieces = dump_key(source.replica, key_, {})->pieces;
-    const auto put = [&] { return *put_back(copy.replica, {pieces.front()}, copy.next_dot(), Hlc{++time_}); };
-    merge(copy, put().update());
-    return put().count == static_cast<int64_t>(PutBackResult::equal) &&
+    restore(copy, pieces.front());
+    restore(copy, in_one_lane(pieces.front()));
+    return restore(copy, pieces.front()).count == static_cast<int64_t>(PutBackResult::equal) &&
            dump_key(copy.replica, key_, {})->pieces == pieces;
   }
 
   const Key key_{"stream"};
   Prng dice_;
+  const size_t survivors_;
+  const bool has_twins_;  // The regions use the same explicit ids, and the group reads only in the end.
   std::deque<Region> regions_;
   std::vector<Delta> updates_;
-  std::set<Dot> processed_;
+  std::set<Bytes> processed_;  // The fields of each entry are unique.
   uint64_t time_ = 0;
+  bool has_dropped_early_ = false;
 };
 
 }  // namespace

@@ -21,7 +21,7 @@ TEST_CASE("stream: ids of any size, their rows keep their order", "[crdt]") {
   }
 }
 
-TEST_CASE("stream: updates in any order and a lost region, a group misses no entry", "[crdt]") {
+TEST_CASE("stream: updates in any order and lost regions or writes, a group misses no entry", "[crdt]") {
   for (uint64_t seed = 1; seed <= 200; ++seed) {
     const std::string fault = run_stream_history(seed);
     INFO("seed " << seed << ": " << fault);

@@ -2,9 +2,10 @@
 """The executable specification of streams and consumer groups (rule 52 of docs/internals/replication.md).
 
 Three regions add, trim, read, claim and acknowledge entries. They also delete the key, let it expire, and create,
-rewind and destroy one group. Updates arrive in any order, consumers crash, and one region is given up. Ids are
-small and are used again after a DEL, as explicit ids can be. The two remaining regions must converge, and the
-group must process every surviving entry that it is owed. Each mutation drops one rule, and must fail."""
+rewind and destroy one group. Updates arrive in any order, consumers crash, and one or two regions are given up, or
+one returns to an older state. Removed entries may return in the end. Ids are small and are used again after a DEL, as
+explicit ids can be. The remaining regions must converge, and the group must process every surviving entry that it is
+owed. Each mutation drops one rule, and must fail."""
 
 import random
 import sys
@@ -13,7 +14,8 @@ from typing import Any, NamedTuple
 REGIONS, STEPS, SEEDS, HUNTED_SEEDS = 3, 50, 300, 20_000
 NEVER = 10**9
 MUTATIONS = ["one cursor", "additions in any order", "deliveries in any order", "no arrival check", "lane reused",
-             "highest cursor wins"]
+             "highest cursor wins", "cursors trusted", "no holes", "forks ignored", "pending entries in any order"]
+FIRST_SEEDS = {"cursors trusted": 10_400}  # Few seeds catch these mutations.
 
 Dot = tuple[int, int]
 Row = tuple[Any, ...]  # ("entry", id, lane), ("top", lane), ("group",) or ("pending", id)
@@ -27,11 +29,15 @@ class Update(NamedTuple):
     writes: dict[Row, Any]  # None removes the row.
     until: int
     clears: bool
+    replaced: frozenset[Dot] | None  # A delivery replaces only these siblings of the group.
 
 
 class Group(NamedTuple):
     generation: int
-    cursors: dict[Any, tuple[int, int]]  # For each lane, the ids in (from, to] have been delivered.
+    cursors: dict[Any, tuple[int, int]]  # For each lane, the ids in (from, to] have been passed.
+    delivered: dict[Any, set[int]]  # The other ids that have been passed are holes.
+    forks: dict[Any, set[int]] = {}
+    relies_on: frozenset[Dot] = frozenset()
 
 
 class World:
@@ -40,11 +46,17 @@ class World:
         self.updates: list[Update] = []
         self.processed: dict[Dot, int] = {}  # the time at which each entry was last processed
         self.excused: set[Dot] = set()  # Users have skipped these entries, or have removed their deliveries.
+        self.passed: set[Row] = set()  # The group is not owed these entries if they are brought back.
 
 
 class Region:
     def __init__(self, number: int, world: World) -> None:
         self.number, self.world, self.count = number, world, 0
+        self.least_id = 0
+        self.forget()
+
+    def forget(self) -> None:
+        self.log: list[Update] = []
         self.clock: set[Dot] = set()
         self.cleared: set[Dot] = set()
         self.void: dict[Row, set[Dot]] = {}
@@ -56,10 +68,12 @@ class Region:
         if update.dot in self.clock or not update.after <= self.clock:
             return False
         self.clock.add(update.dot)
+        self.log.append(update)
         if update.clears:
             self.cleared |= update.seen
         for row, value in update.writes.items():
-            self.void.setdefault(row, set()).update(update.seen)
+            seen = update.replaced if row == GROUP and update.replaced is not None else update.seen
+            self.void.setdefault(row, set()).update(seen)
             if value is not None:
                 self.rows.setdefault(row, {})[update.dot] = (value, update.until)
         return True
@@ -71,21 +85,40 @@ class Region:
     def names(self, kind: str) -> list[Row]:
         return sorted(row for row in self.rows if row[0] == kind and self.live(row))
 
-    def write(self, writes: dict[Row, Any], after: Any = (), until: int = NEVER, clears: bool = False) -> None:
+    def write(self, writes: dict[Row, Any], after: Any = (), until: int = NEVER, clears: bool = False,
+              replaced: frozenset[Dot] | None = None) -> None:
         self.count += 1
-        update = Update((self.number, self.count), frozenset(after), frozenset(self.clock), writes, until, clears)
+        update = Update((self.number, self.count), frozenset(after), frozenset(self.clock), writes, until, clears,
+                        replaced)
         self.merge(update)
         self.world.updates.append(update)
 
+    def lose_writes(self, count: int) -> None:
+        """Generated ids follow the wall clock, so they do not repeat the lost ones."""
+        kept, self.least_id = self.log[:-count], REGIONS * STEPS
+        self.forget()
+        for update in kept:
+            self.merge(update)
+
     # -- Entries
+
+    def fork(self, lane: Any) -> set[int]:
+        branches = set(self.live(("top", lane)).values())
+        return branches if len(branches) > 1 and self.world.mutation != "forks ignored" else set()
+
+    def bring_entries_back(self) -> None:
+        """A restore does this, and so does the late extension of a TTL."""
+        for row, values in self.rows.items():
+            if row[0] == "entry" and row not in self.world.passed:
+                self.rows[row], self.void[row] = dict.fromkeys(values, (True, NEVER)), set()
 
     def add(self, until: int = NEVER) -> None:
         """A region begins a new lane whenever it finds no top of its own. A TTL can end a top before older entries."""
         tops = self.names("top")
         fresh = (self.number, 0 if self.world.mutation == "lane reused" else self.world.now)
-        lane = next((row[1] for row in tops if row[1][0] == self.number), fresh)
+        lane = next((row[1] for row in tops if row[1][0] == self.number and not self.fork(row[1])), fresh)
         last = max([0] + [max(self.live(row).values()) for row in tops] + [row[1] for row in self.names("entry")])
-        new = (last // REGIONS + 1) * REGIONS + self.number
+        new = (max(last, self.least_id) // REGIONS + 1) * REGIONS + self.number
         after = () if self.world.mutation == "additions in any order" else self.live(("top", lane))
         self.write({("entry", new, lane): True, ("top", lane): new}, after, until)
 
@@ -101,32 +134,51 @@ class Region:
     def lane_of(self, entry: Row) -> Any:
         return 0 if self.world.mutation == "one cursor" else entry[2]
 
-    def group(self) -> Group | None:
+    def cursor(self, sibling: Group, lane: Any, generation: int) -> tuple[int, int, set[int]]:
         """A cursor of an older generation only says from where on entries are still owed."""
+        low, high = sibling.cursors.get(lane, (0, 0))
+        is_backed = sibling.relies_on <= self.clock or self.world.mutation == "cursors trusted"
+        if not is_backed or self.fork(lane) not in (set(), sibling.forks.get(lane)):
+            return low, low, set()
+        if sibling.generation != generation:
+            return high, high, set()
+        return low, high, sibling.delivered.get(lane, set())
+
+    def group(self) -> Group | None:
         siblings = list(self.live(GROUP).values())
         if not siblings:
             return None
-        merged = Group(max(one.generation for one in siblings), {})
+        merged = Group(max(one.generation for one in siblings), {}, {})
         for lane in {lane for one in siblings for lane in one.cursors}:
-            cursors = [(one.generation, *one.cursors.get(lane, (0, 0))) for one in siblings]
-            spans = sorted((low if generation == merged.generation else high, high)
-                           for generation, low, high in cursors)
-            first, last = spans[0]
-            for low, high in spans:
+            spans = sorted(self.cursor(one, lane, merged.generation) for one in siblings)
+            first, last, _ = spans[0]
+            delivered = merged.delivered[lane] = set()
+            for low, high, ids in spans:
                 if low <= last or self.world.mutation == "highest cursor wins":
+                    delivered.update(ids, range(last + 1, low + 1))
                     last = max(last, high)
             merged.cursors[lane] = (first, last)
         return merged
 
-    def write_group(self, group: Group, more: dict[Row, Any]) -> None:
-        own = [dot for dot in self.live(GROUP) if dot[0] == self.number]
-        self.write({GROUP: group, **more}, () if self.world.mutation == "deliveries in any order" else own)
+    def write_group(self, group: Group, pending: dict[Row, Any]) -> None:
+        own = frozenset(dot for dot in self.live(GROUP) if dot[0] == self.number)
+        after = set() if self.world.mutation == "deliveries in any order" else set(own)
+        if self.world.mutation != "pending entries in any order":
+            after.update(entry for entry in pending.values() if entry[0] == self.number)
+        group = group._replace(forks={lane: self.fork(lane) for lane in group.cursors},
+                               relies_on=frozenset(self.live(GROUP) if pending else ()) - own)
+        self.write({GROUP: group, **pending}, after, replaced=own if pending else None)
 
     def start(self, at_end: bool) -> None:
         """This is XGROUP CREATE, or SETID, with $ or 0."""
         skipped = self.names("entry") if at_end else []
-        self.world.excused.update(dot for row in skipped for dot in self.live(row))
-        self.write_group(Group(self.world.now, {self.lane_of(row): (row[1], row[1]) for row in skipped}), {})
+        for row in skipped:
+            self.excuse_up_to(row)
+        self.write_group(Group(self.world.now, {self.lane_of(row): (row[1], row[1]) for row in skipped}, {}), {})
+
+    def excuse_up_to(self, last: Row) -> None:
+        self.world.excused.update(update.dot for update in self.world.updates for row, value in update.writes.items()
+                                  if value and row[0] == "entry" and row[2] == last[2] and row[1] <= last[1])
 
     def excuse_pending(self) -> None:
         self.world.excused.update(entry for update in self.world.updates if update.dot in self.clock
@@ -138,14 +190,23 @@ class Region:
 
     def read(self) -> bool:
         """The consumer always crashes, so only a claim processes the entry."""
-        group = self.group()
-        for row in self.names("entry") if group else []:
+        group, entries = self.group(), self.names("entry")
+        for row in entries if group else []:
             assert group
-            low, high = group.cursors.get(self.lane_of(row), (0, 0))
-            if row[1] > high:
-                group.cursors[self.lane_of(row)] = (low, row[1])
-                self.write_group(group, {("pending", row[1]): max(self.live(row))})
-                return True
+            lane = self.lane_of(row)
+            (low, high), delivered = group.cursors.get(lane, (0, 0)), group.delivered.setdefault(lane, set())
+            if row[1] <= low or row[1] in delivered:
+                continue
+            passed = range(max(id for id in (low, *delivered) if id < row[1]) + 1, row[1] + 1)
+            delivered.update(passed)
+            if any(self.lane_of(other) == lane and other < row for other in entries):
+                # No hole remembers the entries that are missing in the middle of a lane.
+                self.world.passed.update(("entry", id, row[2]) for id in passed[:-1])
+            elif self.world.mutation != "no holes":
+                delivered.difference_update(range(row[1]))
+            group.cursors[lane] = (low, max(high, row[1]))
+            self.write_group(group, {("pending", row[1]): max(self.live(row))})
+            return True
         return False
 
     def claim_and_acknowledge(self) -> bool:
@@ -153,18 +214,19 @@ class Region:
             found = [dot for row in self.names("entry") if row[1] == pending[1] for dot in self.live(row)]
             if set(self.live(pending).values()) <= self.clock or self.world.mutation == "no arrival check":
                 self.world.processed.update(dict.fromkeys(found, self.world.now))
+                self.world.passed.update(row for row in self.rows if row[:2] == ("entry", pending[1]))
                 self.write({pending: None})
                 return True
         return False
 
 
-def take_step(region: Region, dice: random.Random) -> None:
+def take_step(region: Region, dice: random.Random, ends_keys: bool) -> None:
     world = region.world
     world.now += 1
     steps: list[tuple[int, Any]] = [
-        (16, region.add), (3, lambda: region.add(world.now + dice.randrange(1, 15))), (20, region.read),
-        (8, region.claim_and_acknowledge), (1, region.trim), (2, region.delete), (1, region.destroy),
-        (4, lambda: region.start(dice.random() < .3)),
+        (16, region.add), (3 * ends_keys, lambda: region.add(world.now + dice.randrange(1, 15))),
+        (20, region.read), (8, region.claim_and_acknowledge), (1, region.trim), (2 * ends_keys, region.delete),
+        (1, region.destroy), (4, lambda: region.start(dice.random() < .3)),
         (45, lambda: [region.merge(dice.choice(world.updates[-8:])) for _ in range(2)])]
     dice.choices([step for _, step in steps], [weight for weight, _ in steps])[0]()
 
@@ -175,22 +237,29 @@ def run(seed: int, mutation: str) -> bool:
     regions[0].start(False)
     for region in regions:
         region.merge(world.updates[0])
-    for _ in range(STEPS):
-        take_step(dice.choice(regions), dice)
-    regions.pop(dice.randrange(REGIONS))
-    first, second = regions
+    lost_regions = dice.choice((0, 1, 1, 2))
+    for step in range(STEPS):
+        if step == STEPS // 2 and not lost_regions:
+            dice.choice(regions).lose_writes(dice.randrange(1, 6))
+        take_step(dice.choice(regions), dice, lost_regions > 0)
+    regions = dice.sample(regions, REGIONS - lost_regions)
+    first, second = regions[0], regions[-1]
     world.now += 1
     is_rewound = dice.random() < .2
     if is_rewound:  # A rewind owes every entry again, whatever the other region has read meanwhile.
         first.start(False)
         world.processed.clear()
         world.excused.clear()
-    kept = [update for update in world.updates if update.dot in first.clock | second.clock]
+    kept = [update for update in world.updates if any(update.dot in region.clock for region in regions)]
     while sum(region.merge(update) for region in regions for update in kept):
         pass
     assert all(first.live(row) == second.live(row) for row in first.rows), "the regions differ"
+    if dice.random() < .3:
+        first.bring_entries_back()
     while first.read() or first.claim_and_acknowledge():
         pass
+    if lost_regions == 1 and first.names("pending"):  # A pending entry waits for a lost entry.
+        return False
     owed = {dot for row in first.names("entry") for dot in first.live(row)} - world.excused
     return first.group() is None or owed <= set(world.processed)
 
@@ -199,7 +268,8 @@ def main() -> int:
     seeds = int(sys.argv[1]) if len(sys.argv) > 1 else SEEDS
     failed = [seed for seed in range(seeds) if not run(seed, "")]
     print(f"{len(failed)} of {seeds} runs miss an entry", *failed[:10])
-    found = {mutation: next((seed for seed in range(HUNTED_SEEDS) if not run(seed, mutation)), None)
+    found = {mutation: next((seed for seed in range(FIRST_SEEDS.get(mutation, 0), HUNTED_SEEDS)
+                             if not run(seed, mutation)), None)
              for mutation in MUTATIONS}
     for mutation, seed in found.items():
         print(f"{mutation}: " + ("not caught" if seed is None else f"caught by seed {seed}"))

@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "crdt/base/canary.h"
+#include "crdt/base/prng.h"
 #include "crdt/types/registers/placed_items.h"
 
 namespace atolldb::crdt::streams {
@@ -18,7 +19,7 @@ std::vector<std::pair<Kind, const Live*>> decoded_siblings(const Row& row) {
   return out;
 }
 
-// A top has siblings only after an XSETID or a put-back in a region that does not own the lane.
+// A top has siblings only after a fork, or an XSETID or a put-back in a region that does not own the lane.
 std::optional<std::pair<Top, const Live*>> highest_top(const Row& row) {
   const auto all = decoded_siblings<Top>(row);
   if (all.empty()) return std::nullopt;
@@ -27,30 +28,77 @@ std::optional<std::pair<Top, const Live*>> highest_top(const Row& row) {
   });
 }
 
+// A region that has lost the end of its lane goes on from an older top. When another region returns the lost
+// writes, the top has two siblings with an owner. The result changes whenever either branch grows.
+uint64_t fork_in(const Row& row) {
+  if (row.live.size() < 2 || canary(Canary::stream_fork_ignored)) return 0;
+  uint64_t hash = 0, branches = 0;
+  for (const auto& [top, l] : decoded_siblings<Top>(row)) {
+    if (!top.owner) continue;
+    hash += Prng(Prng(top.last.ms).next() + top.last.seq).next();
+    ++branches;
+  }
+  return branches > 1 ? hash | 1U : 0;
+}
+
+// Returns the ids of `merged` that none of the cursors has delivered.
+std::map<Id, Id> common_holes(const std::vector<Cursor>& cursors, const Cursor& merged) {
+  std::vector<std::pair<Id, Id>> delivered;
+  for (const Cursor& cursor : cursors) {
+    Id from = cursor.from;
+    for (const auto& [low, high] : cursor.holes) delivered.emplace_back(std::exchange(from, high), low);
+    delivered.emplace_back(from, cursor.to);
+  }
+  std::ranges::sort(delivered);
+  std::map<Id, Id> holes;
+  Id reached = merged.from;
+  for (const auto& [from, to] : delivered) {
+    if (from > merged.to) break;
+    if (from > reached) holes.emplace(reached, from);
+    reached = std::max(reached, to);
+  }
+  return holes;
+}
+
 // The merged cursor begins where the earliest one does, and ends before the first id that no sibling has
-// delivered. The deliveries of an older generation do not count, because a rewind asks for them again.
+// passed. The deliveries of an older generation do not count, because a rewind asks for them again.
 Cursor merge_cursors(const std::vector<Group>& siblings, uint64_t generation, Lane lane) {
   std::vector<Cursor> cursors;
   for (const Group& one : siblings) {
     Cursor& cursor = cursors.emplace_back(one.cursor(lane));
-    if (one.generation != generation && !canary(Canary::stream_rewind_undone)) cursor.from = cursor.to;
+    if (one.generation != generation && !canary(Canary::stream_rewind_undone))
+      cursor = {cursor.to, cursor.to};
   }
   std::ranges::sort(cursors, {}, &Cursor::from);
-  Cursor merged = cursors.front();
+  if (canary(Canary::stream_cursors_span_gaps))
+    return {cursors.front().from, std::ranges::max(cursors, {}, &Cursor::to).to};
+  Cursor merged{cursors.front().from, cursors.front().to};
   for (const Cursor& next : cursors)
-    if (next.from <= merged.to || canary(Canary::stream_cursors_span_gaps))
-      merged.to = std::max(merged.to, next.to);
+    if (next.from <= merged.to) merged.to = std::max(merged.to, next.to);
+  merged.holes = common_holes(cursors, merged);
   return merged;
 }
 
-Group merge_groups(const Row& row, BytesView name) {
+// Returns the siblings that have the name of the winning one.
+std::vector<Group> groups_in(const Row& row) {
+  auto all = decoded_siblings<Group>(row);
+  if (all.empty()) return {};
+  const Bytes name = std::ranges::max_element(all, {}, [](const auto& one) {
+                       return std::pair(one.second->hlc, one.second->dot);
+                     })->first.name;
   std::vector<Group> siblings;
-  for (auto& [group, l] : decoded_siblings<Group>(row)) {
+  for (auto& [group, l] : all) {
     if (group.generation == 0) group.generation = l->hlc.value;  // A put-back has written this sibling.
     if (group.name == name) siblings.push_back(std::move(group));
   }
+  return siblings;
+}
+
+// Requires: there is a sibling.
+Group merge_groups(std::vector<Group>&& siblings) {
+  if (siblings.size() == 1) return std::move(siblings.front());
   Group merged = *std::ranges::max_element(
-      siblings, {}, [](const Group& one) { return std::pair(one.generation, one.last); });
+      siblings, {}, [](const Group& one) { return std::tuple(one.generation, one.last, one.entries_read); });
   for (const Group& one : siblings) {
     merged.start = std::min(merged.start, one.start);
     for (const auto& [lane, cursor] : one.cursors)
@@ -65,9 +113,7 @@ std::optional<Item> item_in(const Row& row) {
   if (row.live.empty()) return std::nullopt;
   std::optional<Item> item = decode_item(row.subject, register_of(row).winner->value);
   if (!item) return item;
-  if (const auto* group = std::get_if<Group>(&*item);
-      group != nullptr && (row.live.size() > 1 || group->generation == 0))
-    return merge_groups(row, group->name);
+  if (std::holds_alternative<Group>(*item)) return merge_groups(groups_in(row));
   if (std::holds_alternative<Top>(*item))
     if (const auto highest = highest_top(row)) return highest->first;
   return item;
@@ -76,6 +122,23 @@ std::optional<Item> item_in(const Row& row) {
 std::optional<Item> Stream::item_like(const Item& item) const {
   const std::optional<Row> row = key_.get(row_named(row_id_of(item)));
   return row ? item_in(*row) : std::nullopt;
+}
+
+void Stream::check_cursors(Group& sibling) {
+  if (!sibling.relies_on) return;
+  const auto is_here = [this](const Dot& dot) { return key_.clock().contains(dot); };
+  const bool is_backed =
+      std::ranges::all_of(*sibling.relies_on, is_here) || canary(Canary::stream_cursor_trusted);
+  for (auto& [lane, cursor] : sibling.cursors)
+    if (const uint64_t fork = fork_of(lane); !is_backed || (fork != 0 && fork != cursor.fork))
+      cursor = {cursor.from, cursor.from};
+}
+
+std::optional<Group> Stream::group(BytesView name) {
+  std::vector<Group> siblings = groups_in(key_.get(row_named(row_id_of(Group{Bytes(name)}))).value_or(Row()));
+  if (siblings.empty() || siblings.front().name != name) return std::nullopt;
+  for (Group& one : siblings) check_cursors(one);
+  return merge_groups(std::move(siblings));
 }
 
 void Stream::walk_named(const Item& like, size_t bytes, const std::function<bool(const Row&)>& visit) const {
@@ -94,7 +157,8 @@ std::vector<Stream::HeldTop>& Stream::tops() {
   if (tops_) return *tops_;
   std::vector<HeldTop>& all = tops_.emplace();
   walk_named(Top{}, kKindBytes, [&all](const Row& row) {
-    if (const auto highest = highest_top(row)) all.push_back({highest->first, highest->second->dot});
+    if (const auto highest = highest_top(row))
+      all.push_back({highest->first, highest->second->dot, fork_in(row)});
     return true;
   });
   return all;
@@ -104,6 +168,11 @@ Top Stream::sum_of_tops() {
   Top sum;
   for (const HeldTop& held : tops()) sum.include(held.top);
   return sum;
+}
+
+uint64_t Stream::fork_of(Lane lane) {
+  const auto held = std::ranges::find(tops(), lane, [](const HeldTop& one) { return one.top.lane; });
+  return held != tops().end() ? held->fork : 0;
 }
 
 Top Stream::totals() {
@@ -142,20 +211,21 @@ void Stream::walk_lane(Lane lane, const IdRange& range, bool descending, const E
                             descending, std::cref(visit_row));
 }
 
-// `heads` says from which id on each lane is still to be read. The leading lane is read until it passes
-// another.
-void Stream::merge_lanes(Heads heads, const Id& end, bool descending, const EntryVisitor& visit) const {
+// The leading head is read until it passes another.
+void Stream::merge_lanes(Heads heads, bool descending, const EntryVisitor& visit) const {
   const auto is_behind = [descending](const auto& a, const auto& b) { return descending ? a < b : b < a; };
   bool goes_on = true;
+  Id end;
   const auto visit_leading = [&](const FoundEntry& entry) {
-    if (heads.empty() || !is_behind(std::pair(entry.id, entry.lane()), heads.back()))
-      return goes_on = visit(entry);
-    heads.emplace_back(entry.id, entry.lane());
+    const std::pair place(entry.id, entry.lane());
+    if (heads.empty() || !is_behind(place, heads.back().next)) return goes_on = visit(entry);
+    heads.push_back({place, end});
     return false;
   };
   while (goes_on && !heads.empty()) {
-    std::ranges::sort(heads, is_behind);
-    const auto [head, lane] = heads.back();
+    std::ranges::sort(heads, is_behind, &Head::next);
+    const auto [head, lane] = heads.back().next;
+    end = heads.back().end;
     heads.pop_back();
     walk_lane(lane, descending ? IdRange{end, head} : IdRange{head, end}, descending,
               std::cref(visit_leading));
@@ -165,17 +235,21 @@ void Stream::merge_lanes(Heads heads, const Id& end, bool descending, const Entr
 void Stream::walk(const IdRange& range, bool descending, const EntryVisitor& visit) {
   Heads heads;
   for (const auto& [lane, first] : lanes())
-    heads.emplace_back(descending ? range.last : std::max(first, range.first), lane);
-  merge_lanes(std::move(heads), descending ? range.first : range.last, descending, visit);
+    heads.push_back(descending ? Head{{range.last, lane}, range.first}
+                               : Head{{std::max(first, range.first), lane}, range.last});
+  merge_lanes(std::move(heads), descending, visit);
 }
 
 void Stream::walk_unread(const Group& group, const EntryVisitor& visit) {
   Heads heads;
-  for (const auto& [lane, first] : lanes())
-    if (const auto next =
-            successor(canary(Canary::stream_has_one_cursor) ? group.last : group.cursor(lane).to))
-      heads.emplace_back(std::max(first, *next), lane);
-  merge_lanes(std::move(heads), kLastId, false, visit);
+  for (const auto& [lane, first] : lanes()) {
+    Cursor cursor = canary(Canary::stream_has_one_cursor) ? Cursor{{}, group.last} : group.cursor(lane);
+    cursor.holes.emplace(cursor.to, kLastId);
+    for (const auto& [from, to] : cursor.holes)
+      if (const auto next = successor(from); next && first <= to)
+        heads.push_back({{std::max(first, *next), lane}, to});
+  }
+  merge_lanes(std::move(heads), false, visit);
 }
 
 uint64_t Stream::count_unread(const Group& group, uint64_t at_most) {

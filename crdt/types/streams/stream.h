@@ -73,8 +73,8 @@ class Stream {
 
   // -- Groups (stream_groups.cc). Lists are sorted by name.
 
-  std::optional<Group> group(BytesView name) const;
-  std::vector<Group> groups() const;
+  std::optional<Group> group(BytesView name);
+  std::vector<Group> groups();
   // Returns how many entries the group has yet to read, or nothing if only a long walk could tell.
   std::optional<uint64_t> lag(const Group& group);
 
@@ -94,7 +94,8 @@ class Stream {
  protected:
   struct HeldTop {
     Top top;
-    Dot dot = {};  // of the sibling that `top` comes from; counter 0 for a new lane
+    Dot dot = {};       // of the sibling that `top` comes from; counter 0 for a new lane
+    uint64_t fork = 0;  // identifies the branches of a lane that went on after a loss of writes, or is 0
     bool is_changed = false;
   };
   // The counters from which Redis derives `entries-read` and `lag`.
@@ -108,6 +109,7 @@ class Stream {
 
   std::vector<HeldTop>& tops();
   Top sum_of_tops();
+  uint64_t fork_of(Lane lane);
   // Returns the first id of each lane that has entries.
   const std::map<Lane, Id>& lanes();
   bool has_several_lanes() { return lanes().size() > 1 || tops().size() > 1; }
@@ -119,10 +121,17 @@ class Stream {
   std::optional<std::vector<HeldTop>> tops_;
 
  private:
-  using Heads = std::vector<std::pair<Id, Lane>>;
+  // A part of a lane that is still to be read.
+  struct Head {
+    std::pair<Id, Lane> next;
+    Id end;
+  };
+  using Heads = std::vector<Head>;
   static constexpr size_t kKindBytes = 5;  // The ids of all tops share so many bytes, as do those of groups.
 
-  void merge_lanes(Heads heads, const Id& end, bool descending, const EntryVisitor& visit) const;
+  void merge_lanes(Heads heads, bool descending, const EntryVisitor& visit) const;
+  // Empties the cursors of a sibling that may have passed an entry without a delivery that this replica has.
+  void check_cursors(Group& sibling);
   // Visits the rows whose ids share their first `bytes` bytes with the id of `like`.
   void walk_named(const Item& like, size_t bytes, const std::function<bool(const Row&)>& visit) const;
 

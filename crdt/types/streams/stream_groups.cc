@@ -33,18 +33,13 @@ Bytes sort_key_of(const Pending& pending) {
 
 // -- Groups
 
-std::optional<Group> Stream::group(BytesView name) const {
-  std::optional<Group> found = item_as<Group>(item_like(Group{Bytes(name)}));
-  if (found && found->name != name) found.reset();
-  return found;
-}
-
-std::vector<Group> Stream::groups() const {
+std::vector<Group> Stream::groups() {
   std::vector<Group> all;
   walk_named(Group{}, kKindBytes, [&all](const Row& row) {
     if (auto one = item_as<Group>(item_in(row))) all.push_back(std::move(*one));
     return true;
   });
+  for (Group& one : all) one = group(one.name).value_or(one);
   std::ranges::sort(all, {}, &Group::name);
   return all;
 }
@@ -60,11 +55,16 @@ std::optional<uint64_t> Stream::Progress::entries_up_to(const Id& id) const {
   return totals.added - std::min(length, totals.added) + (id == first ? 1 : 0);
 }
 
-// With several lanes, unread entries can lie below the last delivered id, so the counters give only an
+// Late entries, and those that have returned, lie below the last delivered id. The counters then give only an
 // estimate.
 std::optional<uint64_t> Stream::lag(const Group& group) {
-  const uint64_t counted = has_several_lanes() ? count_unread(group, kCountedLagMax) : 0;
-  if (has_several_lanes() && counted < kCountedLagMax) return counted;
+  bool is_counted = has_several_lanes();
+  walk_unread(group, [&](const FoundEntry& first) {
+    is_counted = is_counted || first.id <= group.last;
+    return false;
+  });
+  const uint64_t counted = is_counted ? count_unread(group, kCountedLagMax) : 0;
+  if (is_counted && counted < kCountedLagMax) return counted;
   const Progress now = progress();
   const std::optional<uint64_t> read = group.entries_read && !now.has_gaps_from(group.last)
                                            ? group.entries_read

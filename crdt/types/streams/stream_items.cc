@@ -72,6 +72,20 @@ struct ValueWriter {
     out.uint(cursors.size());
     for (const auto& [lane, cursor] : cursors) (*this)(lane, cursor.from, cursor.to);
   }
+
+  // Format 12 appends these members, unless they have their defaults.
+  void extension(const Pending& pending) {
+    if (pending.acks_owed != 1) put(pending.acks_owed);
+  }
+  void extension(const Group& group) {
+    if (!group.relies_on) return;
+    put(group.relies_on->size());
+    for (const Dot& dot : *group.relies_on) put(dot);
+    for (const auto& [lane, cursor] : group.cursors) {
+      (*this)(cursor.fork, cursor.holes.size());
+      for (const auto& [from, to] : cursor.holes) (*this)(from, to);
+    }
+  }
 };
 
 struct ValueReader {
@@ -92,6 +106,23 @@ struct ValueReader {
       (*this)(cursor.from, cursor.to);
     }
   }
+
+  void extension(Pending& pending) {
+    if (!in.done()) take(pending.acks_owed);
+  }
+  void extension(Group& group) {
+    if (in.done()) return;
+    std::vector<Dot>& dots = group.relies_on.emplace();
+    for (uint64_t left = in.uint(); left > 0 && in.ok(); --left) take(dots.emplace_back());
+    for (auto& [lane, cursor] : group.cursors) {
+      take(cursor.fork);
+      for (uint64_t left = in.uint(); left > 0 && in.ok(); --left) {
+        Id from;
+        take(from);
+        take(cursor.holes[from]);
+      }
+    }
+  }
 };
 
 void layout(auto& io, auto& item) {
@@ -104,6 +135,8 @@ void layout(auto& io, auto& item) {
     io(consumer->name, consumer->seen_ms);
   else if (auto* pending = std::get_if<Pending>(&item))
     io(pending->consumer, pending->delivered_ms, pending->deliveries, pending->awaited);
+  if (auto* group = std::get_if<Group>(&item)) io.extension(*group);
+  if (auto* pending = std::get_if<Pending>(&item)) io.extension(*pending);
 }
 
 // Returns an item with the members that its row id holds.

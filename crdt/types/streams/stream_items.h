@@ -77,6 +77,9 @@ struct Top {
 // A group has begun to read a lane behind `from`, and has delivered the lane's entries up to `to`.
 struct Cursor {
   Id from, to;
+  // local: The ids behind each key, up to its value, are not delivered, because they had no entries.
+  std::map<Id, Id> holes = {};
+  uint64_t fork = 0;  // local: the fork of the lane that the deliveries have seen, or 0
 };
 
 struct Group {
@@ -87,6 +90,9 @@ struct Group {
   std::map<Lane, Cursor> cursors = {};
   uint64_t generation = 0;              // local: the timestamp of the latest CREATE or SETID
   std::optional<RegionId> writer = {};  // local
+  // local: the writes of other regions whose deliveries the cursors include. A value of format 11 has
+  // nothing here, and neither holes nor forks.
+  std::optional<std::vector<Dot>> relies_on = {};
 
   Cursor cursor(Lane lane) const {
     const auto at = cursors.find(lane);
@@ -107,6 +113,7 @@ struct Pending {
   Bytes consumer = {};
   uint64_t delivered_ms = 0, deliveries = 0;
   std::optional<Dot> awaited = {};  // local: the entry's update, if that can arrive after this row
+  uint64_t acks_owed = 1;           // local: Several entries can have this id, and each needs its own XACK.
 };
 
 using Item = std::variant<Entry, Top, Group, Consumer, Pending>;

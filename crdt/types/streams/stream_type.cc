@@ -2,6 +2,7 @@
 // ever in conflict. An entry is lost, and journalled, if its stream is removed while another type hides it.
 #include <algorithm>
 
+#include "crdt/base/canary.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/types/registers/placed_items.h"
@@ -95,10 +96,14 @@ class StateType final : public PlacedItems {
 // Nobody owns a lane that is put back, because the lane may have gone on elsewhere.
 Bytes value_for_piece(Item&& item) {
   if (auto* top = std::get_if<Top>(&item)) top->owner.reset();
-  if (auto* pending = std::get_if<Pending>(&item)) pending->awaited.reset();
+  if (auto* pending = std::get_if<Pending>(&item)) {
+    pending->awaited.reset();
+    pending->acks_owed = 1;
+  }
   if (auto* group = std::get_if<Group>(&item)) {
     group->generation = 0;
     group->writer.reset();
+    group->relies_on.reset();
   }
   return value_of(item);
 }
@@ -106,7 +111,7 @@ Bytes value_for_piece(Item&& item) {
 // An entry changes its lane on its way through Redis or a payload. Only lanes with a top are searched, and
 // tops are put back after all entries, so a new copy keeps even equal entries of two regions.
 bool is_in_another_lane(const KeyState& key, const WantedItem& entry) {
-  if (key.type() != Type::stream) return false;
+  if (key.type() != Type::stream || canary(Canary::stream_put_back_doubles)) return false;
   std::vector<Lane> lanes;
   const auto note_lane = [&lanes](BytesView row_key, BytesView row) {
     if (const auto top = item_in(decode_stored(name_in(row_key), row)))

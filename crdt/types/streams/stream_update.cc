@@ -23,6 +23,19 @@ std::optional<Id> first_id_of(const Origin& origin, const Id& least) {
   return id >= least && check_id(id) ? std::optional(id) : std::nullopt;
 }
 
+// Entries that were trimmed or have expired can return, so the delivery of a lane's first entry leaves a hole
+// below that entry. That hole replaces all lower ones, which bounds their number.
+void pass_entry(Cursor& cursor, const Id& id, bool is_first) {
+  if (auto hole = cursor.holes.lower_bound(id); hole != cursor.holes.begin() && id <= (--hole)->second) {
+    if (id < hole->second) cursor.holes.emplace(id, hole->second);
+    cursor.holes.erase(hole);
+  }
+  cursor.to = std::max(cursor.to, id);
+  if (!is_first || canary(Canary::stream_holes_forgotten)) return;
+  cursor.holes.erase(cursor.holes.begin(), cursor.holes.lower_bound(id));
+  if (const Id below = predecessor(id).value_or(Id{}); cursor.from < below) cursor.holes[cursor.from] = below;
+}
+
 }  // namespace
 
 // -- Rows
@@ -68,10 +81,11 @@ Mutation StreamUpdate::finish(Mutation&& result) {
 // -- Lanes
 
 // Returns the top of this region's lane, in order to change it. A top that a repair has brought ahead of its
-// update cannot be followed, so its lane is not continued.
+// update cannot be followed, so its lane is not continued. Neither is a forked lane, whose top must keep its
+// siblings.
 Top& StreamUpdate::own_top() {
   const auto own = std::ranges::find_if(tops(), [this](const HeldTop& one) {
-    return one.top.owner == replica_.origin().region &&
+    return one.top.owner == replica_.origin().region && one.fork == 0 &&
            (one.dot.counter == 0 || key_.clock().contains(one.dot));
   });
   HeldTop& held = own != tops().end() ? *own : begin_lane();
@@ -187,14 +201,31 @@ uint64_t StreamUpdate::remove_entries(const Id& id) {
 // -- Groups
 
 // If a cursor overtook this region's earlier deliveries, their pending entries could be lost with the region.
-void StreamUpdate::put_group(Group&& group) {
-  group.writer = replica_.origin().region;
-  const Row row = key_.get(row_named(row_id_of(Group{group.name}))).value_or(Row());
-  for (const Live& l : row.live)
-    if (const auto before = decode_item(row.subject, l.value);
-        before && std::get<Group>(*before).writer == group.writer)
-      follow(l.dot);
+// The deliveries of other regions are not followed. Their siblings stay instead, so that a replica that lacks
+// those deliveries can read from the cursors that it has.
+void StreamUpdate::put_group(Group&& group, bool is_delivery) {
+  const Origin& origin = replica_.origin();
+  const RowName name = row_named(row_id_of(Group{group.name}));
+  const Row row = key_.get(name).value_or(Row());
+  std::vector<Dot> kept;
+  DotSet replaced;
+  for (const Live& l : row.live) {
+    const auto writer = std::get<Group>(decode_item(row.subject, l.value).value_or(Group())).writer;
+    if (writer == origin.region) follow(l.dot);
+    if (is_delivery && origin.checks_deliveries && writer && writer != origin.region &&
+        key_.clock().contains(l.dot))
+      kept.push_back(l.dot);
+    else
+      replaced.insert(l.dot);
+  }
+  group.writer = origin.region;
+  group.relies_on = origin.checks_deliveries ? std::optional(kept) : std::nullopt;
+  for (auto& [lane, cursor] : group.cursors) cursor.fork = fork_of(lane);
   put(std::move(group));
+  if (kept.empty()) return;
+  Part& part = parts_[name];
+  part.context = Part::kNoContext;
+  part.extra.join(replaced);
 }
 
 Status StreamUpdate::start_group(BytesView name, std::optional<Id> id, std::optional<uint64_t> entries_read) {
@@ -211,7 +242,7 @@ Status StreamUpdate::start_group(BytesView name, std::optional<Id> id, std::opti
   };
   if (!id)
     for (const auto& [lane, first] : lanes()) walk_lane(lane, {}, true, start_behind);
-  put_group(std::move(started));
+  put_group(std::move(started), false);
   return ok();
 }
 
@@ -222,9 +253,45 @@ void StreamUpdate::put_pending(Pending pending, const Dot& entry) {
   // If the row overtook an entry of this region's former coordinator, it could wait for a lost entry for
   // ever.
   for (const HeldTop& held : tops())
-    if (held.top.owner == replica_.origin().region) follow(held.dot);
+    if (held.top.owner == replica_.origin().region && !canary(Canary::pending_overtakes_top))
+      follow(held.dot);
   pending.awaited = is_own ? std::nullopt : std::optional(entry);
+  pending.acks_owed = limit_to_entries(pending.acks_owed, pending.id);
   put(std::move(pending));
+}
+
+// Concurrent deliveries of an id may be those of different entries, so they add up. The result includes the
+// changes of this update.
+uint64_t StreamUpdate::acks_owed(GroupNumber group, const Id& id) const {
+  const RowName name = row_named(positioned(group, id));
+  const auto changed = parts_.find(name);
+  const std::vector<Live> siblings =
+      changed != parts_.end() ? changed->second.live : key_.get(name).value_or(Row()).live;
+  uint64_t sum = 0;
+  for (const Live& l : siblings)
+    if (const auto item = decode_item(subject_of(name), l.value)) sum += std::get<Pending>(*item).acks_owed;
+  return sum;
+}
+
+// An id needs at most one XACK for each of its entries, and at least one.
+uint64_t StreamUpdate::limit_to_entries(uint64_t acks, const Id& id) {
+  if (acks <= 1 || !replica_.origin().checks_deliveries || canary(Canary::stream_twins_share_ack)) return 1;
+  uint64_t entries = 0;
+  walk({id, id}, false, [&](const FoundEntry&) { return ++entries < acks; });
+  return std::max<uint64_t>(entries, 1);
+}
+
+bool StreamUpdate::acknowledge(GroupNumber group, const Id& id) {
+  const uint64_t owed = check_id(id) ? acks_owed(group, id) : 0;
+  if (owed == 0) return false;
+  const uint64_t left = limit_to_entries(owed, id) - 1;
+  if (std::optional<Pending> rest = left > 0 ? pending(group, id) : std::nullopt) {
+    rest->acks_owed = left;
+    put(std::move(*rest));
+  } else {
+    remove(Pending{group, id});
+  }
+  return true;
 }
 
 void StreamUpdate::deliver(Group group, BytesView consumer, bool stays_pending, const EntryVisitor& visit) {
@@ -238,18 +305,24 @@ void StreamUpdate::deliver(Group group, BytesView consumer, bool stays_pending, 
   const bool may_have_gaps = sum_of_tops().max_deleted >= delivered.front().id;
   const Progress before = may_have_gaps || !group.entries_read ? progress() : Progress{};
   for (const FoundEntry& entry : delivered) {
-    group.cursors[entry.lane()] = {group.cursor(entry.lane()).from, entry.id};
+    Cursor& cursor = group.cursors.try_emplace(entry.lane(), Cursor{group.start, group.start}).first->second;
+    pass_entry(cursor, entry.id, entry.id == lanes().at(entry.lane()));
+    const bool is_counted =
+        entry.id > group.last || has_several_lanes();  // A returned entry has counted before.
     group.last = std::max(group.last, entry.id);
-    group.entries_read = group.entries_read && !before.has_gaps_from(entry.id)
-                             ? *group.entries_read + 1
-                             : before.entries_up_to(entry.id);
-    if (stays_pending) put_pending({number, entry.id, Bytes(consumer), now_ms(), 1}, entry.dot);
+    if (is_counted)
+      group.entries_read = group.entries_read && !before.has_gaps_from(entry.id)
+                               ? *group.entries_read + 1
+                               : before.entries_up_to(entry.id);
+    if (!stays_pending) continue;
+    const uint64_t acks = 1 + (lanes().size() > 1 ? acks_owed(number, entry.id) : 0);
+    put_pending({number, entry.id, Bytes(consumer), now_ms(), 1, {}, acks}, entry.dot);
   }
   // Concurrent reads in several regions make the count drift, so it is corrected whenever the group catches
   // up.
   if (has_several_lanes() && count_unread(group, 1) == 0) group.entries_read = sum_of_tops().added;
   put(Consumer{number, Bytes(consumer), now_ms()});
-  put_group(std::move(group));
+  put_group(std::move(group), true);
 }
 
 }  // namespace atolldb::crdt::streams

@@ -50,6 +50,8 @@ class StreamUpdate : public Stream {
   void deliver(Group group, BytesView consumer, bool stays_pending, const EntryVisitor& visit);
   // Writes a pending entry. `entry` is the dot of its entry.
   void put_pending(Pending pending, const Dot& entry);
+  // Returns false if the id is not pending.
+  bool acknowledge(GroupNumber group, const Id& id);
   void put(const Item& item);
   // Returns false if this update has removed the row already.
   bool remove(const Item& item);
@@ -60,7 +62,9 @@ class StreamUpdate : public Stream {
   Result<Id> choose_id(const WantedId& wanted, const Id& last) const;
   uint64_t round_to_blocks(uint64_t excess, uint64_t entries, uint64_t limit);
   bool remove_row(const RowName& name, const Row& row);
-  void put_group(Group&& group);
+  void put_group(Group&& group, bool is_delivery);
+  uint64_t acks_owed(GroupNumber group, const Id& id) const;
+  uint64_t limit_to_entries(uint64_t acks, const Id& id);
   void follow(const Dot& earlier);
 
   Replica& replica_;

@@ -39,8 +39,9 @@ enum class Feature : uint8_t {
   fast_guard = 10,  // A guarded SET or INCR takes the fast path, and has a short receipt.
   groups = 10,      // Keys may be placed by slots, and an update may then change several keys of a group.
   streams = 11,
-  bit_operations = 11,  // These include the operations on HyperLogLogs.
-  score_bounds = 11,    // Concurrent writes of ZADD GT or LT merge by their maximum or minimum.
+  checked_deliveries = 12,  // A consumer group records what its cursors rely on (rule 52).
+  bit_operations = 11,      // These include the operations on HyperLogLogs.
+  score_bounds = 11,        // Concurrent writes of ZADD GT or LT merge by their maximum or minimum.
   field_ttls = 11,
   kept_ttls = 12,  // A TTL reaches concurrent writes that keep the TTL, and concurrent increments of a field.
 };

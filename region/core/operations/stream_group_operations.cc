@@ -94,26 +94,6 @@ crdt::Mutation remove_consumer(StreamUpdate& stream, const Consumer& consumer) {
   return with_count(pending.size(), goes_on);
 }
 
-Written run_xgroup(const Writing& by) {
-  Arguments args(by.request);
-  if (const bool creates = args.take("create"); creates || args.take("setid"))
-    return position_group(by, args, creates);
-  const bool destroys = args.take("destroy"), adds = !destroys && args.take("createconsumer");
-  args.require(destroys || adds || args.take("delconsumer"), Arguments::kSyntax);
-  const BytesView name = args.name();
-  return write_stream(by, args, [&](StreamUpdate& stream) -> Written {
-    if (!stream.exists()) return {Errc::invalid, kGroupNeedsKey};
-    const std::optional<Group> group = stream.group(name);
-    if (destroys) return group ? destroy_group(stream, *group) : with_count(0);
-    if (!group) return no_group(stream, name);
-    const Consumer consumer{group_number(name), Bytes(args.name()), stream.now_ms()};
-    if (!adds) return remove_consumer(stream, consumer);
-    if (stream.consumer(consumer.group, consumer.name)) return with_count(0);
-    stream.put(consumer);
-    return with_count(1);
-  });
-}
-
 // -- Delivering pending entries again
 
 // Gives pending entries to one consumer, and collects the reply.
@@ -131,8 +111,10 @@ struct Claim {
     if (!stream.has_arrived(pending)) return Found::on_its_way;
     const bool is_due = static_cast<int64_t>(idle_ms(stream.now_ms(), pending.delivered_ms)) >= min_idle_ms;
     std::optional<Dot> dot;
+    pending.acks_owed = 0;
     stream.walk({pending.id, pending.id}, false, [&](const FoundEntry& entry) {
       dot = entry.dot;
+      ++pending.acks_owed;
       if (is_due) page.add(only_ids ? Reply(request).id(entry.id) : Reply(request).entry(entry));
       return true;
     });
@@ -179,25 +161,6 @@ Id read_history(Claim& claim, Id after) {
   return after;
 }
 
-Written run_xreadgroup(const Writing& by) {
-  Arguments args(by.request);
-  const BytesView name = args.name(), consumer = args.name();
-  return write_stream(by, args, [&](StreamUpdate& stream) -> Written {
-    std::optional<Group> group = stream.group(name);
-    if (!group) return no_key_or_group(stream, name, true);
-    const std::optional<Id> after = take_read_position(args, true);
-    Claim claim(stream, by.request, name, consumer);
-    claim.page.wanted = std::min<uint64_t>(all_unless_positive(args.number()), kPageEntries + 1);
-    const auto add = [&](const FoundEntry& entry) { return claim.page.add(Reply(by.request).entry(entry)); };
-    Bytes position = after ? text_of(read_history(claim, *after)) : ">";
-    if (!after) stream.deliver(std::move(*group), consumer, !args.take("noack"), add);
-    if (claim.page.has_room() || claim.page.is_complete()) position.clear();
-    crdt::Mutation read = with_values(std::move(claim.page.values));
-    read.value = std::move(position);
-    return read;
-  });
-}
-
 // Returns whether FORCE is among the options of XCLAIM.
 bool take_claim_options(Arguments& args, Claim& claim, Id& last_id) {
   const uint64_t now_ms = claim.stream.now_ms();
@@ -241,25 +204,6 @@ Written claim_ids(Claim& claim, const std::vector<Id>& ids, bool forces) {
   return with_values(std::move(claim.page.values));
 }
 
-Written run_xclaim(const Writing& by) {
-  Arguments args(by.request);
-  const BytesView name = args.name(), consumer = args.name();
-  return write_stream(by, args, [&](StreamUpdate& stream) -> Written {
-    const std::optional<Group> group = stream.group(name);
-    if (!group) return no_key_or_group(stream, name);
-    Claim claim(stream, by.request, name, consumer);
-    claim.min_idle_ms = args.number("Invalid min-idle-time argument for XCLAIM");
-    std::vector<Id> ids;
-    while (args.has_more() && parse_id(args.rest().front())) ids.push_back(args.id());
-    Id last_id;
-    const bool forces = take_claim_options(args, claim, last_id);
-    if (last_id > group->last)
-      if (const Status moved = stream.start_group(name, last_id, group->entries_read); !moved)
-        return moved.error();
-    return claim_ids(claim, ids, forces);
-  });
-}
-
 // XAUTOCLAIM examines at most ten pending entries for each one that it may claim.
 crdt::Mutation claim_from(Claim& claim, const Id& first, uint64_t count) {
   uint64_t attempts = std::min<uint64_t>(10 * count, kPageEntries);
@@ -279,9 +223,80 @@ crdt::Mutation claim_from(Claim& claim, const Id& first, uint64_t count) {
                       Reply(claim.request).list(deleted).take()});
 }
 
-Written run_xautoclaim(const Writing& by) {
+}  // namespace
+}  // namespace stream_calls
+
+// -- The handlers
+
+Result<crdt::Mutation> change_group(crdt::Replica& data, const Request& request, const Dot& dot,
+                                    crdt::Hlc stamp) {
+  using namespace stream_calls;
+  Arguments args(request);
+  if (const bool creates = args.take("create"); creates || args.take("setid"))
+    return position_group({data, request, dot, stamp}, args, creates);
+  const bool destroys = args.take("destroy"), adds = !destroys && args.take("createconsumer");
+  args.require(destroys || adds || args.take("delconsumer"), Arguments::kSyntax);
+  const BytesView name = args.name();
+  return write_stream({data, request, dot, stamp}, args, [&](StreamUpdate& stream) -> Written {
+    if (!stream.exists()) return {Errc::invalid, kGroupNeedsKey};
+    const std::optional<Group> group = stream.group(name);
+    if (destroys) return group ? destroy_group(stream, *group) : with_count(0);
+    if (!group) return no_group(stream, name);
+    const Consumer consumer{group_number(name), Bytes(args.name()), stream.now_ms()};
+    if (!adds) return remove_consumer(stream, consumer);
+    if (stream.consumer(consumer.group, consumer.name)) return with_count(0);
+    stream.put(consumer);
+    return with_count(1);
+  });
+}
+
+Result<crdt::Mutation> deliver_entries(crdt::Replica& data, const Request& request, const Dot& dot,
+                                       crdt::Hlc stamp) {
+  using namespace stream_calls;
+  Arguments args(request);
+  const BytesView name = args.name(), consumer = args.name();
+  return write_stream({data, request, dot, stamp}, args, [&](StreamUpdate& stream) -> Written {
+    std::optional<Group> group = stream.group(name);
+    if (!group) return no_key_or_group(stream, name, true);
+    const std::optional<Id> after = take_read_position(args, true);
+    Claim claim(stream, request, name, consumer);
+    claim.page.wanted = std::min<uint64_t>(all_unless_positive(args.number()), kPageEntries + 1);
+    const auto add = [&](const FoundEntry& entry) { return claim.page.add(Reply(request).entry(entry)); };
+    Bytes position = after ? text_of(read_history(claim, *after)) : ">";
+    if (!after) stream.deliver(std::move(*group), consumer, !args.take("noack"), add);
+    if (claim.page.has_room() || claim.page.is_complete()) position.clear();
+    crdt::Mutation read = with_values(std::move(claim.page.values));
+    read.value = std::move(position);
+    return read;
+  });
+}
+
+Result<crdt::Mutation> claim_entries(crdt::Replica& data, const Request& request, const Dot& dot,
+                                     crdt::Hlc stamp) {
+  using namespace stream_calls;
+  Arguments args(request);
+  const BytesView name = args.name(), consumer = args.name();
+  return write_stream({data, request, dot, stamp}, args, [&](StreamUpdate& stream) -> Written {
+    const std::optional<Group> group = stream.group(name);
+    if (!group) return no_key_or_group(stream, name);
+    Claim claim(stream, request, name, consumer);
+    claim.min_idle_ms = args.number("Invalid min-idle-time argument for XCLAIM");
+    std::vector<Id> ids;
+    while (args.has_more() && parse_id(args.rest().front())) ids.push_back(args.id());
+    Id last_id;
+    const bool forces = take_claim_options(args, claim, last_id);
+    if (last_id > group->last)
+      if (const Status moved = stream.start_group(name, last_id, group->entries_read); !moved)
+        return moved.error();
+    return claim_ids(claim, ids, forces);
+  });
+}
+
+Result<crdt::Mutation> claim_idle_entries(crdt::Replica& data, const Request& request, const Dot& dot,
+                                          crdt::Hlc stamp) {
+  using namespace stream_calls;
   constexpr const char* kBadCount = "COUNT must be > 0";
-  Arguments args(by.request);
+  Arguments args(request);
   const BytesView name = args.name(), consumer = args.name();
   const int64_t min_idle_ms = args.number("Invalid min-idle-time argument for XAUTOCLAIM");
   const Id first = args.bound(false);
@@ -296,54 +311,26 @@ Written run_xautoclaim(const Writing& by) {
       args.expect_end();
     args.require(count > 0 && count <= INT64_MAX / 16, kBadCount);
   }
-  return write_stream(by, args, [&](StreamUpdate& stream) -> Written {
+  return write_stream({data, request, dot, stamp}, args, [&](StreamUpdate& stream) -> Written {
     if (!stream.group(name)) return no_key_or_group(stream, name);
-    Claim claim(stream, by.request, name, consumer);
+    Claim claim(stream, request, name, consumer);
     claim.min_idle_ms = min_idle_ms;
     claim.only_ids = only_ids;
     return claim_from(claim, first, static_cast<uint64_t>(count));
   });
 }
 
-Written run_xack(const Writing& by) {
-  Arguments args(by.request);
-  const BytesView name = args.name();
-  return write_stream(by, args, [&](StreamUpdate& stream) {
-    if (!stream.group(name)) return with_count(0);
-    size_t count = 0;
-    while (args.has_more())
-      if (const auto pending = stream.pending(group_number(name), args.id()))
-        count += stream.remove(*pending) ? 1 : 0;
-    return with_count(count);
-  });
-}
-
-}  // namespace
-}  // namespace stream_calls
-
-Result<crdt::Mutation> change_group(crdt::Replica& data, const Request& request, const Dot& dot,
-                                    crdt::Hlc stamp) {
-  return stream_calls::run_xgroup({data, request, dot, stamp});
-}
-
-Result<crdt::Mutation> deliver_entries(crdt::Replica& data, const Request& request, const Dot& dot,
-                                       crdt::Hlc stamp) {
-  return stream_calls::run_xreadgroup({data, request, dot, stamp});
-}
-
-Result<crdt::Mutation> claim_entries(crdt::Replica& data, const Request& request, const Dot& dot,
-                                     crdt::Hlc stamp) {
-  return stream_calls::run_xclaim({data, request, dot, stamp});
-}
-
-Result<crdt::Mutation> claim_idle_entries(crdt::Replica& data, const Request& request, const Dot& dot,
-                                          crdt::Hlc stamp) {
-  return stream_calls::run_xautoclaim({data, request, dot, stamp});
-}
-
 Result<crdt::Mutation> acknowledge_entries(crdt::Replica& data, const Request& request, const Dot& dot,
                                            crdt::Hlc stamp) {
-  return stream_calls::run_xack({data, request, dot, stamp});
+  using namespace stream_calls;
+  Arguments args(request);
+  const BytesView name = args.name();
+  return write_stream({data, request, dot, stamp}, args, [&](StreamUpdate& stream) {
+    if (!stream.group(name)) return with_count(0);
+    size_t count = 0;
+    while (args.has_more()) count += stream.acknowledge(group_number(name), args.id()) ? 1 : 0;
+    return with_count(count);
+  });
 }
 
 }  // namespace atolldb::region
