@@ -107,6 +107,17 @@ class OneRegion(SharedClusterTest):
         self.assertEqual([values(deliver(client, "back", "COUNT", 1)) for _ in range(3)], [["a"], ["b"], []])
         self.assertEqual(client.call("XINFO", "GROUPS", "back")[0][-4:], [b"entries-read", 3, b"lag", 0])
 
+    def test_a_restore_into_an_existing_stream_warns_of_running_consumers(self):
+        client = connect(self, self.cluster, "eu-1")
+        client.call("FLUSHALL")
+        client.call("XADD", "jobs", "*", "f", "v")
+        folder = os.path.join(self.cluster.root, "backup")
+        self.cluster.atoll("backup", "--to", folder)
+        restore = ["restore", folder, "-t", self.cluster.topology, "--dry-run"]
+        self.assertNotIn("consumers", self.cluster.run(*restore).stderr)
+        client.call("XTRIM", "jobs", "MAXLEN", 0)
+        self.assertRegex(self.cluster.run(*restore).stderr, '"jobs".* stop the consumers')
+
     def test_an_entry_wakes_all_plain_readers_and_one_consumer(self):
         client, *readers = (connect(self, self.cluster, "eu-1") for _ in range(5))
         client.call("XGROUP", "CREATE", "w", "g", "$", "MKSTREAM")
