@@ -66,8 +66,7 @@ std::optional<crdt::Hlc> WanPort::first_stamp(PartitionId id, const crdt::DotSet
 
 std::optional<crdt::Hlc> WanPort::read_stamp(PartitionId partition,
                                              const storage::Outbox::Entry& entry) const {
-  const auto logged = node_.peek(partition)->backlog.read(entry);
-  return logged ? std::optional(logged->record.stamp) : std::nullopt;
+  return node_.peek(partition)->backlog.read_stamp(entry);
 }
 
 bool WanPort::read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) {

@@ -1,5 +1,6 @@
 // Transactions that change very many rows, or have very large replies (rule 24).
 
+#include "region/core/formats/message.h"
 #include "region/core/state/kept_replies.h"
 #include "tests/region/transaction_world.h"
 
@@ -71,6 +72,23 @@ TEST_CASE("transactions: a coordinator is silent while a large update is on its 
   world.run_for(Duration::millis(1'250));  // Without the update, 800 ms would be too long.
   world.resume(world.coordinator);
   CHECK(world.reply(client) == "*2\r\n:1\r\n:2\r\n");
+}
+
+TEST_CASE("transactions: a large update waits for a region that is down, it delays no later failover",
+          "[region]") {
+  TransactionWorld world(WorldOptions{.regions = 2, .nodes = 2, .n = 2, .r = 1, .w = 2, .partitions = 1});
+  for (const uint32_t index : {0U, 1U}) world.kill(world.node(1, index));
+  uint64_t announced_rows = 0;
+  world.loses = [&](NodeNumber, NodeNumber, BytesView frame) {
+    if (const auto header = region::decode_header(frame)) announced_rows += header->large_update_rows;
+    return false;
+  };
+  REQUIRE(world.exec(world.connect(world.other), {add_members("k", 35'000)}) == "*1\r\n:35000\r\n");
+  world.run_for(Duration::seconds(20));
+  REQUIRE(announced_rows > 0);
+  announced_rows = 0;
+  world.run_for(Duration::seconds(2));
+  CHECK(announced_rows == 0);
 }
 
 TEST_CASE("transactions: several large drafts meet at one node, all of them end", "[region]") {

@@ -32,6 +32,14 @@ std::optional<Backlog::Sendable> Backlog::read(storage::LogPosition at) const {
   return with_verdict(std::move(out), at);
 }
 
+std::optional<crdt::Hlc> Backlog::read_stamp(const Entry& entry) const {
+  const auto bytes = store_.read_log(newest(entry.dot, entry.at));
+  if (!bytes) return std::nullopt;
+  const auto record = decode_record(*bytes);
+  if (!record || !std::holds_alternative<DeltaRecord>(*record)) return std::nullopt;
+  return std::get<DeltaRecord>(*record).stamp;
+}
+
 // Returns a conditional write in its latest state. Returns nothing if a sync has brought the write's result
 // as rows, because the log then lacks that result.
 std::optional<Backlog::Sendable> Backlog::with_verdict(Sendable&& out, storage::LogPosition at) const {
@@ -83,9 +91,9 @@ std::optional<uint64_t> Backlog::oldest_ms(const crdt::DotSet& among) const {
   for (uint64_t sequence = begin(); sequence < last; ++sequence) {
     const Entry entry = at(sequence);
     if (!among.contains(entry.dot)) continue;
-    const auto logged = read(entry);
-    if (!logged) break;
-    const uint64_t logged_ms = logged->record.stamp.wall_ms();
+    const auto stamp = read_stamp(entry);
+    if (!stamp) break;
+    const uint64_t logged_ms = stamp->wall_ms();
     return dots().covers(among) ? logged_ms : std::min(logged_ms, noted.value_or(logged_ms));
   }
   return noted;

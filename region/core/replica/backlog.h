@@ -49,6 +49,8 @@ class Backlog : public storage::Outbox {
   // These two return nothing if the log no longer has the update.
   std::optional<Sendable> read(const Entry& entry) const { return read(newest(entry.dot, entry.at)); }
   std::optional<Sendable> read(storage::LogPosition at) const;
+  // Unlike read(), this does not count a large update as being on its way, which would delay failovers.
+  std::optional<crdt::Hlc> read_stamp(const Entry& entry) const;
 
   const crdt::DotSet& confirmed() const { return confirmed_; }
   void note_confirmed(const crdt::DotSet& dots) {
