@@ -132,6 +132,10 @@ class Cluster:
         region, number = node.rsplit("-", 1)
         return self.base_port + 100 * self.regions.index(region) + int(number)
 
+    def cluster_port(self, node):
+        """The port on which this node takes Redis Cluster clients."""
+        return self.port(node) + ports.CLUSTER_PORT_OFFSET
+
     def node_dir(self, node):
         return os.path.join(self.dir, node)
 

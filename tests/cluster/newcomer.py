@@ -41,13 +41,14 @@ public_key = "{}"
             self.process.kill()
             self.process.wait()
 
-    def start(self):
+    def start(self, *options):
         """With nothing but its key."""
         shutil.rmtree(self.data, ignore_errors=True)
         os.mkdir(self.data, 0o700)
         shutil.copy(self.key, os.path.join(self.data, "node.key"))
         self.process = subprocess.Popen([ATOLL + "d", "--topology", self.file, "--node", self.name, "--data", self.data,
-                                         "--join", "--log-file", os.path.join(self.cluster.root, self.name + ".log")])
+                                         "--join", "--log-file", os.path.join(self.cluster.root, self.name + ".log"),
+                                         *options])
 
     def topology(self, *args, check=True):
         return self.cluster.run("topology", *args, "-t", self.cluster.topology, check=check)

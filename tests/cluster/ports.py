@@ -4,10 +4,10 @@ import random
 import socket
 
 # Below the ports that the kernel gives to outgoing connections; tests/wan/free_port.cc has those below these. `atoll
-# dev` spreads a cluster over six ranges, 1000 ports apart, the last one for clients with keys: in 6000 ports lie three
-# clusters of up to three regions.
-FIRST, END, SPAN, CLUSTER_PORTS, REGIONS_MAX = 12000, 30000, 6000, 300, 3
-RANGES = (0, 1000, 2000, 3000, 4000, 5000)
+# dev` spreads a cluster over seven ranges, 1000 ports apart, so 7000 ports hold three clusters of up to three regions.
+FIRST, END, SPAN, CLUSTER_PORTS, REGIONS_MAX = 11700, 32700, 7000, 300, 3
+CLUSTER_PORT_OFFSET = 6000
+RANGES = (0, 1000, 2000, 3000, 4000, 5000, CLUSTER_PORT_OFFSET)
 BASES = [span + CLUSTER_PORTS * part for span in range(FIRST, END, SPAN) for part in range(3)]
 
 

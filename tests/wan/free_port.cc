@@ -14,7 +14,7 @@ namespace atolldb::wan {
 namespace {
 
 // tests/cluster/ports.py gives clusters those above.
-constexpr uint16_t kFirst = 10'000, kEnd = 12'000;
+constexpr uint16_t kFirst = 10'000, kEnd = 11'700;
 constexpr uint16_t kBlock = 50;
 
 // Who has bound the block's name owns it until the process ends, however it ends: abstract addresses leave
