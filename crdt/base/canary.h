@@ -46,6 +46,8 @@ namespace atolldb {
   X(inquiry_passes_pending, "an inquiry is answered while a write of its key awaits its verdict")           \
   X(cancelled_write_runs, "a delayed write runs although an inquiry has cancelled it")                      \
   X(receipts_not_exchanged, "a sync brings writes without their receipts")                                  \
+  X(refusal_not_recorded, "a failed precondition leaves no reply record, so a retry may write")             \
+  X(context_names_later_write, "a later write shares the dot that a PUT returns as its context")            \
   X(forgotten_receipt_cancels, "a write whose receipt was forgotten counts as never made")                  \
   X(overtaken_request_runs, "a request is repeated after a later write of its connection and key")          \
   X(request_id_not_kept, "an increment is committed without its request id")                                \

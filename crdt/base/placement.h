@@ -9,6 +9,7 @@
 #include "crdt/base/ids.h"
 #include "crdt/base/int128.h"
 #include "crdt/base/key.h"
+#include "crdt/base/reply_records.h"
 #include "crdt/base/siphash.h"
 #include "crdt/base/slots.h"
 
@@ -27,27 +28,30 @@ struct KeyPlace {
 struct Placement {
   SipKey seed;
   uint32_t partitions = 256;  // 1 .. 65536, and at most kSlots with `by_slots`
-  // If this is false, as in clusters of version 0.4, keys are placed by their hash, and each key is a group.
+  // If this is false, as in clusters of version 0.4, keys are placed by their hash, and each key is a group
+  // with its reply records.
   bool by_slots = false;
   uint16_t whole_databases = 0;  // Bit d says that database d is one group. Any bit requires `by_slots`.
 
   bool is_whole(uint8_t database) const { return ((whole_databases >> database) & 1) != 0; }
   // Returns a name that two keys share exactly if they are in one group. The name borrows from `key`.
   KeyView group_of(KeyView key) const {
+    if (is_reply_record(key)) key = owner_of_record(key);
     if (!by_slots) return key;
     return {is_whole(key.database()) ? BytesView() : tag_of(key.bytes()), key.database()};
   }
   bool are_in_one_group(KeyView a, KeyView b) const { return group_of(a) == group_of(b); }
 
   KeyPlace place(KeyView key) const {
+    if (is_reply_record(key)) return place_record(key);
     const uint64_t hash = siphash24(seed, key.bytes());
     if (!by_slots) return {partition_of(hash), hash};
-    const PartitionId partition = is_whole(key.database()) ? partition_of_whole(key.database())
-                                                           : partition_of_slot(slot_of(key.bytes()));
+    const PartitionId partition = partition_by_slots(key);
     return {partition, scale_into(partition, hash)};
   }
   // Equals place(key), and is faster. Requires: the key belongs to the partition.
   KeyPlace place_in(PartitionId partition, KeyView key) const {
+    if (is_reply_record(key)) return place_record(key);
     const uint64_t hash = siphash24(seed, key.bytes());
     return {partition, by_slots ? scale_into(partition, hash) : hash};
   }
@@ -82,6 +86,18 @@ struct Placement {
   friend bool operator==(const Placement&, const Placement&) = default;
 
  private:
+  PartitionId partition_by_slots(KeyView key) const {
+    return is_whole(key.database()) ? partition_of_whole(key.database())
+                                    : partition_of_slot(slot_of(key.bytes()));
+  }
+  // The records of one key spread over all leaves of that key's partition.
+  [[gnu::noinline]] KeyPlace place_record(KeyView record) const {
+    const KeyView owner = owner_of_record(record);
+    const PartitionId partition =
+        by_slots ? partition_by_slots(owner) : partition_of(siphash24(seed, owner.bytes()));
+    return {partition,
+            first_hash(raw(partition)) + siphash24(seed, record.bytes()) % (UINT64_MAX / partitions)};
+  }
   // Maps a hash into the partition's range, so that a large group spreads over all leaves. The first term
   // exceeds first_hash() by less than kSlots, and needs no division of 128 bits.
   uint64_t scale_into(PartitionId partition, uint64_t hash) const {

@@ -37,6 +37,7 @@ region_core_with_canaries = files(
   'inbox.cc',
   'moves.cc',
   'operations/conditions.cc',
+  'operations/checked_write.cc',
   'operations/group_draft.cc',
   'operations/key_draft.cc',
   'operations/reads.cc',

@@ -6,6 +6,7 @@
 
 #include "region/http/paths/console.h"
 #include "region/http/protocol/call.h"
+#include "region/http/protocol/checked_calls.h"
 #include "region/http/protocol/exchange.h"
 #include "region/http/protocol/names.h"
 #include "region/request/request_own_keys.h"
@@ -119,8 +120,9 @@ Result<region::Request> common_of(const Path& path, const Target& target) {
 }
 
 // Returns whether the call has a precondition that its handler would ignore. A GET may have If-None-Match
-// with an entity tag. It then gets the full response, because responses have no tags that could match.
-bool is_condition_ignored(const Path::Method& method, const Call& call) {
+// with an entity tag. It then gets the full response, because its path has no tag that could match.
+bool is_condition_ignored(const Path& path, const Path::Method& method, const Call& call) {
+  if (path.has_entity_tag && method.name != BytesView("POST")) return false;
   if (method.conditional || (!call.if_match && !call.if_none_match)) return false;
   return method.name != BytesView("GET") || call.if_match || call.if_none_match == "*";
 }
@@ -184,11 +186,11 @@ Answer answer_of_data(const Path& path, const Path::Method& method, const Target
     return forbidden(door);
   if (auto known = check_parameters(method, target); !known) return invalid(known.error().message);
   common->needs_quorum = !reads;
-  if (!call.session) return method.handler({call, target, door, std::move(*common)});
+  if (!call.session) return answer_checked(path, method, {call, target, door, std::move(*common)});
   auto token = token_of(*call.session);
   if (!token) return failure(400, name_of(token.error().code), token.error().message);
   SessionDoor session(door, std::move(*token));
-  return session.finish(method.handler({call, target, session.door(), std::move(*common)}));
+  return session.finish(answer_checked(path, method, {call, target, session.door(), std::move(*common)}));
 }
 
 }  // namespace
@@ -211,7 +213,7 @@ Answer answer(const Call& call, const Door& door) {
                                    [&](const Path::Method& one) { return one.name == name; });
   if (method == path->methods.end()) return methods_of(*path, call.method);
   if (!door.may(method->need, {})) return forbidden(door);
-  if (is_condition_ignored(*method, call))
+  if (is_condition_ignored(*path, *method, call))
     return invalid("found If-Match or If-None-Match, expected none: " + name + " of " + path->pattern +
                    " has no condition");
   if (call.expires_in && !method->expires)

@@ -294,7 +294,7 @@ class Engine::Impl {
         if (!key) continue;
         steps.left -= std::min(steps.left, kEntriesOfRead * key_weight(*key));
         const auto shown = crdt::strings::read(partition->data(), *key);
-        const bool wanted = key->database() == request.key.database();
+        const bool wanted = key->database() == request.key.database() && !is_reply_record(*key);
         if (wanted && (!shown || shown->type != crdt::Type::none))
           response.values.push_back(std::move(*key).bytes());
       }

@@ -102,6 +102,9 @@ using IsBundle = Flag<1 << 20, Op::transaction, Op::transaction_read>;
 // The request pops from or reads its key for a client that may block, or that has been woken (rule 43).
 using MayBlock = Flag<1 << 21, Op::transaction>;
 using IsWoken = Flag<1 << 22, Op::transaction, Op::xread, Op::xreadgroup>;
+// The transaction is a checked write (rule 58), which may ask for the context of the string that it writes.
+using HasChecks = Flag<1 << 23, Op::transaction>;
+using WantsContext = Flag<1 << 24, Op::transaction>;
 // The request may use all keys of its key's group, and has two further arguments (request_transaction.h).
 using UsesGroup = ProgramFlag<2048>;
 // A script begins in this database minus 1. With 0, the script begins in the database of the request's key.

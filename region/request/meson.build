@@ -11,6 +11,7 @@ request_lib = static_library('request',
   'request_resolve.cc',
   'request_token.cc',
   'request_revision.cc',
+  '../checks/write_checks.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [crdt_dep])

@@ -38,6 +38,7 @@ bool all(const std::vector<KeyPattern>& patterns) { return covers(patterns, {});
 // Returns the right that an operation on one key needs. The cluster's own keys have special rules.
 Need of_key(const Request& request, Need need) {
   if (!is_own(request.key)) return need;
+  if (is_reply_record(request.key)) return Need::all_read;
   return need == Need::write ? Need::operate : Need::user;  // Any user may read the topology from them.
 }
 
@@ -343,7 +344,11 @@ bool is_agreement(const Request& request) {
 }  // namespace
 
 std::string why_own(const Request& request) {
+  // A client that made its own checked writes could name the reply records of other users.
+  if (arg::HasChecks::of(request) && !request.by_user && !request.forwarded)
+    return "only the HTTP port takes idempotency keys and entity tags";
   if (!is_own(request.key)) return {};
+  if (is_reply_record(request.key)) return "the records of idempotency keys belong to the cluster itself";
   if (!request.by_user && (reads_key(request.op) || is_agreement(request))) return {};
   return kWhyOwn;
 }

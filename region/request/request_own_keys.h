@@ -2,9 +2,11 @@
 // Keys reserved for the cluster: they hold the topology files that its nodes agree on, each under its number
 // (docs/internals/formats/topology.md). They lie among the keys of database 0, where older nodes and older
 // `atoll` look for them. Users neither see nor touch them: whoever wrote one could plant a node.
+// Reply records are reserved in the same way, in all databases.
 
 #include <string>
 
+#include "crdt/base/reply_records.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {
@@ -12,7 +14,9 @@ namespace atolldb::region {
 inline constexpr BytesView kOwnKeys = "atoll:topology:";
 inline constexpr const char* kWhyOwn = "keys that begin with atoll:topology: belong to the cluster itself";
 
-inline bool is_own(KeyView key) { return key.database() == 0 && key.starts_with(kOwnKeys); }
+inline bool is_own(KeyView key) {
+  return (key.database() == 0 && key.starts_with(kOwnKeys)) || is_reply_record(key);
+}
 
 // Why such a key is not to be had. Empty: it is, since the key is a user's, or `atoll topology apply` asks.
 std::string why_own(const Request& request);

@@ -97,7 +97,7 @@ inline constexpr const char* kNeedsSeveralUpdates =
 
 // Returns the watch token that must still be valid, or an empty view.
 inline BytesView watch_token_of(const Request& request) {
-  return request.args.empty() ? BytesView() : BytesView(request.args[0]);
+  return request.args.empty() || arg::HasChecks::of(request) ? BytesView() : BytesView(request.args[0]);
 }
 
 // Returns the name under which the transaction claims and locks keys, or an empty view.

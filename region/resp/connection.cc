@@ -272,7 +272,7 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
 // Runs a command that has passed all checks. Its requests are made with the rights of `who`.
 void Connection::run_command(const Command& command, const std::vector<BytesView>& words, region::Who who,
                              std::vector<Asked>& asked) {
-  if (command.routine != nullptr || comes_in_portions(words))
+  if (command.routine != nullptr || comes_in_portions(words) || !session_.write_checks.empty())
     return begin_routine(command, words, who, asked);
   node_.statistics->begin(command.number);
   Slot slot;
@@ -355,7 +355,7 @@ void Connection::begin_routine(const Command& command, const std::vector<BytesVi
       node_.statistics->begin(command.number);
       return push_done(std::move(slot));
     }
-  if ((command.flags & Command::kIsolated) != 0)
+  if ((command.flags & Command::kIsolated) != 0 && session_.write_checks.empty())
     return reply_error("NOTOFFERED '" + Bytes(command.name) +
                        "' needs a transaction, and cannot have one here");
   Hold hold(*node_.room);

@@ -42,7 +42,11 @@ void Connection::run_alone(const region::Request& options, const std::vector<Byt
   session_.continued = !options.seen.empty();
   session_.on_behind = options.on_behind;
   ended_ = is_last_input_ = true;
-  begin_command(find_command(words.front()), words, asked);
+  const Command* command = find_command(words.front());
+  if (options.by_user && command != nullptr &&
+      (command->flags & (Command::kWrite | Command::kPublishes)) != 0)
+    session_.write_checks = options.value;
+  begin_command(command, words, asked);
   go_on(asked);
 }
 

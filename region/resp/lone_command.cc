@@ -43,6 +43,7 @@ bool only_removes_items(const Command& command) {
 // Blocking pops send transactions by themselves.
 Isolation isolation_of(const Command& command, const std::vector<BytesView>& words, const Session& session,
                        const Node& node) {
+  if (!session.write_checks.empty()) return Isolation::one_request;
   if ((command.flags & Command::kBlocks) == 0 &&
       spans_one_group(command, words, session.database, node.placement)) {
     if (prefers_availability(command, words, session, node)) return Isolation::none;

@@ -186,6 +186,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::inquiry_passes_pending, "failover: delayed write", 1, 1},
       {Canary::cancelled_write_runs, "failover: delayed write", 1, 1},
       {Canary::receipts_not_exchanged, "failover: kept receipts", 1, 1},
+      {Canary::refusal_not_recorded, "failover: reply records", 1, 1},
+      {Canary::context_names_later_write, "failover: written context", 1, 1},
       {Canary::forgotten_receipt_cancels, "failover: kept receipts", 1, 1},
       {Canary::write_follows_unrecorded, "failover: pipelines", 1, 40},
       {Canary::overtaken_request_runs, "failover: overtaken write", 1, 1},

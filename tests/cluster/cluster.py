@@ -339,6 +339,7 @@ class SharedClusterTest(ClusterTest):
 
     regions, nodes = "eu", 3
     placement, whole = "", ""
+    partitions = None
     cluster = None
     any_failed = False
 
@@ -359,7 +360,7 @@ class SharedClusterTest(ClusterTest):
     def setUp(self):
         if self.cluster is None:
             type(self).cluster = Cluster(regions=self.regions, nodes=self.nodes, placement=self.placement,
-                                         whole=self.whole).__enter__()
+                                         whole=self.whole, partitions=self.partitions).__enter__()
             self.prepare()
         self.began = time.time()
 

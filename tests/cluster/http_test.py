@@ -97,7 +97,7 @@ class HttpTest(ConflictCalls, ConsolePaths, MetricsPage, OrderedPaths, SharedClu
                          for p in operations[method.lower()].get("parameters", [])}
                 said = self.eu.call(method, target + "?unknown=1").json()["error"]
                 known = set(re.findall(r"\w+", said.split("expected ")[1])) - {"one", "of"}
-                headers = {"Atoll-Context", "Atoll-Expires-In", "Atoll-Session", "If-Match", "If-None-Match"}
+                headers = {p["name"] for p in document["components"]["parameters"].values() if p["in"] == "header"}
                 self.assertEqual(names - headers, known, (method, path))
 
     def assert_error(self, answer, status, code, says="."):
@@ -140,8 +140,8 @@ class HttpTest(ConflictCalls, ConsolePaths, MetricsPage, OrderedPaths, SharedClu
         self.assertEqual(self.eu.get("/v1/kv/once").body, b"1")
         self.assertEqual(self.eu.put("/v1/kv/once", b"3", only_old).status, 204)
         self.assertEqual(self.eu.get("/v1/kv/once").body, b"3")
-        self.assert_error(self.eu.put("/v1/kv/once", b"4", {"If-Match": '"tag"'}), 400, "invalid")
-        self.assert_error(self.eu.put("/v1/kv/once", b"4", {**only_new, **only_old}), 400, "invalid")
+        self.assert_error(self.eu.put("/v1/kv/once", b"4", {"If-Match": '"tag"'}), 412, "condition_failed")
+        self.assert_error(self.eu.put("/v1/kv/once", b"4", {**only_new, **only_old}), 412, "condition_failed")
         self.assertEqual(self.eu.get("/v1/kv/once").body, b"3")
 
     def test_keys_that_expire(self):

@@ -56,6 +56,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   call.context = header(input.until('\n'));
   call.session = header(input.until('\n'));
   call.if_match = header(input.until('\n'));
+  call.idempotency_key = call.context;
   call.if_none_match = header(input.until('\n'));
   call.expires_in = header(input.until('\n'));
   call.body = input.rest();

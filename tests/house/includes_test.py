@@ -13,7 +13,7 @@ STORE = ["storage/interface/store.h", "storage/interface/outbox.h", "storage/int
 FORMS = ["crdt/base", "crdt", "topology", "region/request"]
 CORES = [*FORMS, "region/core", "wan/core"]
 DAEMON = [*CORES, "storage", "region/node", "wan/io", "region/resp", "region/script", "region/http",
-          "region/diagnosis", "region/pubsub", "region/rdb"]
+          "region/diagnosis", "region/pubsub", "region/rdb", "region/checks"]
 
 # Layer -> what it may include besides itself. A name ending in ".h" is one header.
 LAYERS = {
@@ -22,16 +22,17 @@ LAYERS = {
     "topology": ["crdt/base"],
     "storage": ["crdt/base", "crdt"],
     "region/request": ["crdt/base", "crdt", "topology"],
+    "region/checks": ["crdt/base", "crdt", "region/request"],
     "region/rdb": ["crdt/base", "crdt", "region/request"],
     "region/diagnosis": ["crdt/base", "topology"],
-    "region/core": FORMS + STORE,
+    "region/core": [*FORMS, *STORE, "region/checks"],
     "wan/core": ["crdt/base", "crdt", "topology", *STORE],
     "region/pubsub": ["crdt/base", "crdt", "region/request"],
     "region/node": [*CORES, *STORE, "region/pubsub"],
     "region/resp": ["crdt/base", "crdt/bits/bitmap.h", "crdt/bits/sketch.h", "region/request", "region/pubsub",
-                    "region/rdb"],
+                    "region/rdb", "region/checks"],
     "region/script": ["crdt/base", "region/request", "region/pubsub", "region/resp"],
-    "region/http": ["crdt/base", "topology", "region/request", "region/diagnosis"],
+    "region/http": ["crdt/base", "topology", "region/request", "region/checks", "region/diagnosis"],
     "client": FORMS,
     "wan/io": [*CORES, "storage", "region/node"],
     "region/io": DAEMON,

@@ -262,15 +262,14 @@ TEST_CASE("http answer: a condition, looked at or refused") {
   };
   CHECK(status("PUT", "/v1/map/m/f", {}, "*", 1) == 204);
   CHECK(status("PUT", "/v1/map/m/f", {}, "*", 0) == 412);
-  CHECK(status("PUT", "/v1/map/m/f", "*", {}, 1) == 400);
+  CHECK(status("PUT", "/v1/zset/z/m?score=1", "*", {}, 1) == 400);
   CHECK(status("DELETE", "/v1/kv/a", "*", {}, 1) == 204);
   CHECK(status("DELETE", "/v1/kv/a", "*", {}, 0) == 412);
-  CHECK(status("DELETE", "/v1/kv/a", {}, "*", 1) == 400);
-  CHECK(status("DELETE", "/v1/kv/a", "\"tag\"", {}, 1) == 400);
-  CHECK(status("GET", "/v1/kv/a", {}, "\"tag\"", 1) == 200);  // it is not the value's, which has none
+  CHECK(status("DELETE", "/v1/kv/a", "unquoted", {}, 1) == 400);
+  CHECK(status("GET", "/v1/kv/a", {}, "\"tag\"", 1) == 200);
   for (const char* target : {"/v1/kv/a", "/v1/counter/a", "/v1/map/m/f"}) {
     CHECK(status("POST", target, {}, "*", 1) == 400);
-    CHECK(status("GET", target, "*", {}, 1) == 400);
+    CHECK(status("GET", target, "*", {}, 1) == (target == BytesView("/v1/counter/a") ? 400 : 200));
   }
   CHECK(status("DELETE", "/v1/set/s", "*", {}, 1) == 400);
 }

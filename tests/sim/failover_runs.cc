@@ -2,6 +2,7 @@
 
 #include <map>
 
+#include "tests/sim/checked_write_runs.h"
 #include "tests/sim/receipt_runs.h"
 #include "tests/sim/stage.h"
 
@@ -294,6 +295,8 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: moves", moves_survive_failover},
       {"failover: delayed write", write_arrives_after_inquiry},
       {"failover: kept receipts", receipts_move_and_expire},
+      {"failover: reply records", retries_get_original_replies},
+      {"failover: written context", context_names_own_write},
       {"failover: lost reply", reply_is_lost_silently},
       {"failover: late outcome", outcome_arrives_in_takeover},
       {"failover: overtaken write", lost_write_is_overtaken},

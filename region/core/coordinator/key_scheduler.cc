@@ -8,6 +8,7 @@
 #include "region/core/coordinator/key_batch.h"
 #include "region/core/coordinator/retries.h"
 #include "region/core/coordinator/watch_tokens.h"
+#include "region/core/operations/checked_write.h"
 #include "region/core/operations/reads.h"
 #include "region/core/state/cut_off.h"
 #include "region/request/arguments.h"
@@ -61,6 +62,11 @@ uint64_t seed_of(const Request& request, Prng& random) {
 uint64_t steps_of_turn(const NodeState& node, bool is_short) {
   return kStepsOfTurnByRow *
          std::max<uint64_t>(1, node.clears.at_once_max / (is_short ? kShortTurnsInTurn : 1));
+}
+
+// A replay with a larger W waits for the copies of its original's update, so it shares no other update.
+bool wants_further_copies(const Term& term, const Request& request) {
+  return arg::HasChecks::of(request) && write_quorum(request) > term.quorum.members().w();
 }
 
 bool takes_only_removals(const Term& term) {
@@ -205,6 +211,8 @@ void KeyScheduler::add_followers(const Key& key, KeyBatch& open, std::vector<Fin
   for (bool has_joined = true; steps_left > 0 && (has_joined || has_group) && !open.batch.is_full();) {
     const Request& last = finished.back().waiter.request;
     if (has_flag(last, TransactionFlag::goes_on)) return;
+    // A later write would get the same dot, so the context would name a value that its client has not seen.
+    if (arg::WantsContext::of(last) && !canary(Canary::context_names_later_write)) return;
     if (is_guarded(last) && bytes_of_values(finished.back().response) > kSharedReceiptBytesMax) return;
     if (std::exchange(has_joined, false) && has_group) neighbours.add_those_of(finished.back().waiter);
     const std::optional<Key> other = neighbours.take_oldest();
@@ -228,12 +236,15 @@ void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> fini
   if (has_flag(last.request, TransactionFlag::goes_on)) waits_.begin_hold(last, nullptr);
   std::vector<KeyView> guarded;
   for (const Finished& one : finished)
-    if (const Request& request = one.waiter.request;
-        is_guarded(request) && (batch.draft().further_keys() > 0 || request.key != key))
+    if (const Request& request = one.waiter.request; (is_guarded(request) || arg::HasChecks::of(request)) &&
+                                                     (batch.draft().further_keys() > 0 || request.key != key))
       guarded.emplace_back(request.key);
   const uint64_t passed = batch.draft().passed();
   std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot(), std::move(guarded));
   term_.partition.data().note_passed(passed);
+  for (Finished& one : finished)
+    if (update && arg::WantsContext::of(one.waiter.request))
+      add_written_context(one.waiter.request, update->dot(), one.response);
   if (update && has_flag(first.request, TransactionFlag::continues)) {
     forget_committed_parts();
     for (const auto& [written, parts] : update->sections()) later_parts_[written] = update->dot();
@@ -368,6 +379,7 @@ bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits:
     return false;
   // finish() refuses the whole batch of a cancelled write, so such a write runs alone.
   if (may_be_cancelled(term_, last) || may_be_cancelled(term_, request)) return false;
+  if (wants_further_copies(term_, last) || wants_further_copies(term_, request)) return false;
   if (batch.draft().has_writes() && waits_.must_wake_between(last, request)) return false;
   if (open.feeds_blocked_clients && (may_take_from_woken(request) || reads_key(request.op))) return false;
   // Each update of a bitmap writes the whole value, so reads of bits and renewals of the TTL do not end a
@@ -456,8 +468,14 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
     const Request& request = waiter.request;
     if (!wrote) reads_.mark_if_behind(request, response);
     if (update && is_guarded(request)) Receipts::append(receipts, request, response, encoded->size());
-    if (is_transaction(request.op))
+    if (is_transaction(request.op) && !arg::HasChecks::of(request))
       term_.work.kept_replies.keep_rest(request, response, term_.work.prng, term_.now());
+    if (const auto original =
+            wants_further_copies(term_, request) ? replayed_update(request, response) : std::nullopt) {
+      writes_.answer_after(*original,
+                           writes_.answer_to(request, waiter.to, waiter.deadline, std::move(response)));
+      continue;
+    }
     if (!update) {
       reads_.answer(request, waiter.to, waiter.deadline, std::move(response), awaits_all);
       continue;

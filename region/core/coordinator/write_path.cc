@@ -304,6 +304,11 @@ PendingAnswer WritePath::answer_to(const Request& request, const ReplyTo& to, In
   return answer;
 }
 
+void WritePath::answer_after(const Dot& update, PendingAnswer&& answer) {
+  answer.own = answer.dot = update;
+  answers_.add(std::move(answer));
+}
+
 // Adds the updates that must be applied before this one, and keeps the key's conflict journal within bounds.
 Result<Bytes> WritePath::encode(crdt::Delta& delta) {
   const NodeState& node = term_.node;

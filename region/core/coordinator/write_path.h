@@ -25,6 +25,8 @@ class WritePath {
   // Builds the pending answer for a request that has written.
   PendingAnswer answer_to(const Request& request, const ReplyTo& to, Instant deadline,
                           Response&& response) const;
+  // Sends the answer when an earlier update has as many copies as the answer asks for.
+  void answer_after(const Dot& update, PendingAnswer&& answer);
   // Submits a batch's update as a conditional write. After an error, the caller has to answer the requests.
   // The caller has ended the watches of the changed keys.
   Status commit_draft(const crdt::Delta& delta, BytesView encoded, BytesView receipts,

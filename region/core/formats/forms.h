@@ -31,13 +31,14 @@ enum class Feature : uint8_t {
   safe_expiry = 8,  // Writes leave expired values in place.
   // When a counter's old running totals are merged, those of its first incarnation stay separate (rule 40).
   whole_totals = 8,
-  open_drafts = 8,  // A coordinator keeps a transaction's draft between its requests (rule 24).
-  long_names = 9,   // Keys may exceed 480 bytes, and members and field names 64 KiB.
-  woken_pops = 9,   // A blocked client marks the pop that follows its wake-up (rule 43).
-  receipts = 9,     // Updates carry the replies to their requests (rule 46).
-  copies = 10,      // A coordinator runs RENAME, COPY and SORT, and an open draft shows its TTL.
-  fast_guard = 10,  // A guarded SET or INCR takes the fast path, and has a short receipt.
-  groups = 10,      // Keys may be placed by slots, and an update may then change several keys of a group.
+  open_drafts = 8,      // A coordinator keeps a transaction's draft between its requests (rule 24).
+  long_names = 9,       // Keys may exceed 480 bytes, and members and field names 64 KiB.
+  woken_pops = 9,       // A blocked client marks the pop that follows its wake-up (rule 43).
+  receipts = 9,         // Updates carry the replies to their requests (rule 46).
+  copies = 10,          // A coordinator runs RENAME, COPY and SORT, and an open draft shows its TTL.
+  fast_guard = 10,      // A guarded SET or INCR takes the fast path, and has a short receipt.
+  groups = 10,          // Keys may be placed by slots, and an update may then change several keys of a group.
+  checked_writes = 12,  // These are writes with idempotency keys or entity tags (rule 58).
   streams = 11,
   checked_deliveries = 12,  // A consumer group records what its cursors rely on (rule 52).
   bit_operations = 11,      // These include the operations on HyperLogLogs.

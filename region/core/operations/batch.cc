@@ -7,6 +7,7 @@
 #include "crdt/types/lists/lists.h"
 #include "crdt/types/registers/register.h"
 #include "region/core/cluster/large_updates.h"
+#include "region/core/operations/checked_write.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/mutate_value.h"
@@ -144,7 +145,10 @@ Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t s
   const bool is_first = ended_ == 0;
   // A rollback repeats the shared writes at once, so only the writes of the first turn may be shared.
   if (is_first) is_under_way_ ? draft_.stop_sharing() : draft_.expect_releases();
-  if (!std::exchange(is_under_way_, true)) commands_ = interpreter_.begin_transaction(seed_ = seed);
+  if (!std::exchange(is_under_way_, true)) {
+    commands_ = interpreter_.begin_transaction(seed_ = seed);
+    if (arg::HasChecks::of(transaction)) commands_ = begin_checked_write(std::move(commands_));
+  }
   if (!script_) draft_.set_meter(this);  // A paused script keeps its own meter.
   if (!is_first) draft_.savepoint();
   Result<Progress> progress = run_commands(transaction, steps_left);

@@ -182,7 +182,7 @@ Response GroupDraft::list(const Request& keys) {
       break;
     }
     Used& used = *at->second;
-    if (!used.draft->has_any_writes()) continue;
+    if (!used.draft->has_any_writes() || is_reply_record(used.key)) continue;
     const crdt::Type type = enter(used).data().type(used.key);
     if (type == crdt::Type::none) continue;
     page->values.emplace_back(used.key.bytes());

@@ -100,6 +100,8 @@ bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request) c
                                        std::to_string(crdt::kKeyBytesMax) + " are allowed");
   const bool reads = is_read(request.op);
   const OpInfo& info = info_of(request.op);
+  if (arg::HasChecks::of(request))
+    if (auto error = refusal_of_checks(request)) return refuse(error->code, std::move(error->message));
   if (const char* what = awaits_agreement(node_, request))
     return refuse(Errc::unavailable, node_.why_not_agreed(what));
   if (runs_on_draft(request.op) && node_.host.interpreter == nullptr)

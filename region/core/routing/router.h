@@ -84,6 +84,7 @@ class Router {
   Placed place_here(Job& job, Coordinator& coordinator);
   void execute_and_keep(Job&& job, Coordinator& coordinator);
   Guarding guarding_for(const Job& job) const;
+  std::optional<Error> refusal_of_checks(const Request& request) const;
   bool is_overtaken(const Job& job) const;
   void guard(Job& job, uint64_t made_ms);
   Placed place_again(Job& job);

@@ -14,6 +14,15 @@ Guarding Router::guarding_for(const Job& job) const {
   return job.request.by_user && !job.to.weak ? guarding_of(node_) : Guarding::nothing;
 }
 
+// Errc::version tells the HTTP port that the cluster is being upgraded, and so has no reply records (rule
+// 58). A node that is still joining cannot know that.
+std::optional<Error> Router::refusal_of_checks(const Request& request) const {
+  if (node_.compatibility.has_agreed_on(Feature::checked_writes)) return std::nullopt;
+  const bool is_upgrading = node_.compatibility.has_agreed() && !node_.own.joining && !request.forwarded;
+  return Error{is_upgrading ? Errc::version : Errc::unavailable,
+               node_.why_not_agreed("idempotency keys, entity tags and the contexts of writes can be used")};
+}
+
 // Returns whether repeating the request would break the order of its pipeline. Only the renewals of its own
 // hold can follow a write of an SMOVE.
 bool Router::is_overtaken(const Job& job) const {

@@ -138,16 +138,15 @@ Answer field(const Exchange& exchange) {
 }
 
 Answer set_field(const Exchange& exchange) {
-  const auto condition = condition_of(exchange.call);
+  const auto condition = condition_of(exchange);
   if (!condition) return invalid(condition.error().message);
-  if (*condition == Condition::present)
-    return invalid("found If-Match, expected none: a field supports only the condition If-None-Match: *");
   Request request = exchange.request(Op::hset);
   request.args = {exchange.target.path[kMemberAt], exchange.call.body};
   request.condition = *condition;
   const Response response = exchange.door.ask(std::move(request));
   if (failed(response)) return failure(response);
-  return *condition != Condition::none && response.number == 0 ? not_met(*condition, "field") : no_content();
+  return *condition != Condition::none && response.number == 0 ? not_met(*condition, "field")
+                                                               : stored(exchange.call.body);
 }
 
 Answer add_to_field(const Exchange& exchange) {
@@ -189,7 +188,7 @@ constexpr Path kCollectionPaths[] = {{"/v1/set/{key}", kSet},
                                      {"/v1/set/{key}/{member}", kMember},
                                      {"/v1/counter/{key}", kCounter},
                                      {"/v1/map/{key}", kMap},
-                                     {"/v1/map/{key}/{field}", kField},
+                                     {"/v1/map/{key}/{field}", kField, true},
                                      {"/v1/decimal/{key}", kDecimal},
                                      {"/v1/decimal/{key}/{field}", kDecimal}};
 

@@ -79,7 +79,8 @@ Answer remove_some(const Exchange& exchange, Op remove, Op count, const char* pa
 
 Answer remove_all(const Exchange& exchange, Op count, const char* type) {
   const Response size = exchange.ask(count);
-  if (failed(size)) return failure(size);
+  // A retry must reach its reply record, even if the key has another type by now.
+  if (failed(size) && !(exchange.call.idempotency_key && size.code == Errc::wrong_type)) return failure(size);
   // The key may get another type meanwhile. Only a coordinator of version 0.4 or older does not check again.
   Request deletion = exchange.request(Op::del);
   region::arg::OnlyTypeOf::set(deletion, count);

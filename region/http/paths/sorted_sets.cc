@@ -132,7 +132,7 @@ Answer read_score(const Exchange& exchange) {
 }
 
 Answer set_score(const Exchange& exchange) {
-  const auto condition = condition_of(exchange.call);
+  const auto condition = condition_of(exchange);
   auto score = number_text(exchange, "score");
   if (!condition || !score) return invalid((condition ? score.error() : condition.error()).message);
   if (*condition == Condition::present)

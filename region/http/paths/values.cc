@@ -106,7 +106,7 @@ Status take_body(const Exchange& exchange, Request& request) {
 
 Answer put(const Exchange& exchange) {
   const Call& call = exchange.call;
-  const auto condition = condition_of(call);
+  const auto condition = condition_of(exchange);
   if (!condition) return invalid(condition.error().message);
   Request request = exchange.request(call.context ? Op::set_context : Op::set);
   if (const auto taken = take_body(exchange, request); !taken) return invalid(taken.error().message);
@@ -121,10 +121,11 @@ Answer put(const Exchange& exchange) {
     request.args.push_back(std::move(*context));
   }
   request.condition = *condition;
+  const bool replaces_all = request.op == Op::set;
   const Response response = exchange.door.ask(std::move(request));
   if (failed(response)) return failure(response);
   if (*condition != Condition::none && response.number == 0) return not_met(*condition, "key");
-  return no_content();
+  return replaces_all ? stored(call.body) : no_content();
 }
 
 Answer append(const Exchange& exchange) {
@@ -136,9 +137,8 @@ Answer append(const Exchange& exchange) {
 }
 
 Answer del(const Exchange& exchange) {
-  const auto condition = condition_of(exchange.call);
+  const auto condition = condition_of(exchange);
   if (!condition) return invalid(condition.error().message);
-  if (*condition == Condition::absent) return invalid("found If-None-Match, expected If-Match or nothing");
   const Response response = exchange.ask(Op::del);
   if (failed(response)) return failure(response);
   if (response.number > 0) return no_content();
@@ -146,12 +146,12 @@ Answer del(const Exchange& exchange) {
 }
 
 constexpr std::array<const char*, 2> kGetParameters{"siblings", "context"};
-constexpr std::array<const char*, 1> kPutParameters{"context_in"};
+constexpr std::array<const char*, 2> kPutParameters{"context_in", "context"};
 constexpr Path::Method kMethods[] = {{"GET", get, kGetParameters},
                                      {"PUT", put, kPutParameters, true, true},
                                      {"POST", append, {}},
                                      {"DELETE", del, {}, true}};
-constexpr Path kValuePaths[] = {{"/v1/kv/{key}", kMethods}};
+constexpr Path kValuePaths[] = {{"/v1/kv/{key}", kMethods, true}};
 
 }  // namespace
 

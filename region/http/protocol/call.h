@@ -16,8 +16,8 @@ namespace atolldb::http {
 
 // Headers of calls that web pages of the sites in a node's settings may set; each means something once at
 // most.
-inline constexpr const char* kCallHeaders[]{"Atoll-Context", "Atoll-Session", "Atoll-Expires-In", "If-Match",
-                                            "If-None-Match"};
+inline constexpr const char* kCallHeaders[]{"Atoll-Context", "Atoll-Session", "Atoll-Expires-In",
+                                            "If-Match",      "If-None-Match", "Idempotency-Key"};
 
 struct Call {
   std::string method;
@@ -26,7 +26,7 @@ struct Call {
   // What a browser tells of the page that calls: its site, and how near that is to this one.
   std::optional<std::string> origin, fetch_site;
   std::optional<std::string> authorization;
-  std::optional<std::string> context, session, if_match, if_none_match, expires_in;
+  std::optional<std::string> context, session, if_match, if_none_match, expires_in, idempotency_key;
   Bytes body;
   bool by_script = false;  // It has X-Requested-With, so its page asks for passwords itself.
   bool http_1_0 = false;   // the version; otherwise 1.1

@@ -3,6 +3,7 @@
 #include <charconv>
 #include <nlohmann/json.hpp>
 
+#include "region/checks/write_checks.h"
 #include "region/http/protocol/names.h"
 
 namespace atolldb::http {
@@ -101,6 +102,12 @@ Answer no_content() {
   return out;
 }
 
+Answer stored(BytesView value) {
+  Answer out = no_content();
+  out.headers.emplace_back("ETag", region::entity_tag_of(value));
+  return out;
+}
+
 Answer content(const char* type, Bytes body) { return {.type = type, .body = std::move(body)}; }
 
 Answer json_answer(const json& value, int status) {
@@ -114,12 +121,16 @@ Answer marked(Answer&& answer, const Response& response) {
   return std::move(answer);
 }
 
-Result<Condition> condition_of(const Call& call) {
+Result<Condition> condition_of(const Exchange& exchange) {
+  if (exchange.has_checked_conditions) return Condition::none;
+  const Call& call = exchange.call;
   if (call.if_match && call.if_none_match)
     return {Errc::invalid, "found If-Match and If-None-Match, expected one of them"};
   const auto& tag = call.if_match ? call.if_match : call.if_none_match;
   if (!tag) return Condition::none;
-  if (*tag != "*") return {Errc::invalid, "found a condition with a tag, expected *"};
+  if (*tag != "*")
+    return {Errc::invalid,
+            "found a condition with a tag, expected *: only strings and hash fields have ETags"};
   return call.if_match ? Condition::present : Condition::absent;
 }
 

@@ -20,7 +20,8 @@ struct Exchange {
   const Call& call;
   const Target& target;
   const Door& door;
-  region::Request common;  // r, w, local and the timeout, and the key if the path has one
+  region::Request common;               // r, w, local and the timeout, and the key if the path has one
+  bool has_checked_conditions = false;  // answer_checked() takes care of If-Match and If-None-Match.
 
   Request request(Op op, std::vector<Bytes>&& args = {}) const;
   Response ask(Op op, std::vector<Bytes>&& args = {}) const { return door.ask(request(op, std::move(args))); }
@@ -41,6 +42,8 @@ Answer unauthorized(
     const char* message = "this node requires authentication: send a user name and a password");
 
 Answer no_content();
+// Answers a PUT after which a read returns exactly `value`.
+Answer stored(BytesView value);
 Answer content(const char* type, Bytes body);
 Answer json_answer(const nlohmann::json& value, int status = 200);
 // Adds the Atoll-Stale header if the response is stale, as after a read below the topology's R.
@@ -53,8 +56,9 @@ Result<bool> flag(const Target& target, const char* name);
 // Reads an integer query parameter, which defaults to `fallback`.
 Result<int64_t> number(const Target& target, const char* name, int64_t least, int64_t most, int64_t fallback);
 
-// Reads If-None-Match: * and If-Match: * (RFC 9110, 13.1). Other tags are errors, since values have none.
-Result<region::Condition> condition_of(const Call& call);
+// Reads If-None-Match: * and If-Match: * (RFC 9110, 13.1). Other conditions are errors, unless they are
+// checked elsewhere.
+Result<region::Condition> condition_of(const Exchange& exchange);
 // Builds the answer to a write whose precondition failed.
 Answer not_met(region::Condition condition, const char* what);
 
@@ -78,6 +82,7 @@ struct Path {
     region::Need need = region::Need::user;   // This right is checked before the rights for each request.
   };
   std::span<const Method> methods;
+  bool has_entity_tag = false;  // The path names one value, and GET, PUT and DELETE take all preconditions.
 };
 
 // Handles GET /v1/hot, which is one of node_paths().

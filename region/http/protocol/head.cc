@@ -130,6 +130,7 @@ std::optional<Answer> parse_head(BytesView text, Head& head) {
   call.context = header(fields, "Atoll-Context");
   call.session = header(fields, "Atoll-Session");
   call.expires_in = header(fields, "Atoll-Expires-In");
+  call.idempotency_key = header(fields, "Idempotency-Key");
   call.if_match = header(fields, "If-Match");
   call.if_none_match = header(fields, "If-None-Match");
   head.expects_continue =
@@ -156,7 +157,7 @@ Bytes answer_bytes(const Answer& answer, const Call& call, bool close, uint64_t 
   }
   if (!answer.type.empty()) add("Content-Type", answer.type);
   if (close || call.http_1_0) add("Connection", close ? "close" : "keep-alive");
-  if (answer.status != 204) add("Content-Length", std::to_string(answer.body.size()));
+  if (answer.status != 204 && answer.status != 304) add("Content-Length", std::to_string(answer.body.size()));
   out.append("\r\n");
   return call.method == "HEAD" ? out : out.append(answer.body);
 }

@@ -72,7 +72,7 @@ void Sites::share(const Call& call, Answer& answer) const {
   add("Vary", "Origin");
   add("Access-Control-Expose-Headers",
       "Atoll-Behind, Atoll-Context, Atoll-Expires-In, Atoll-Session, Atoll-Siblings, Atoll-Stale, Date, "
-      "Retry-After");
+      "Retry-After, Atoll-Idempotency, ETag");
   if (call.method != "OPTIONS") return;
   add("Access-Control-Allow-Methods", "GET, HEAD, PUT, POST, DELETE");
   std::string headers = "Content-Type, Authorization";

@@ -117,6 +117,7 @@ void RespPeer::Relayed::append(const std::vector<Bytes>& output) {
 void RespServer::end_relay(Peer& peer) {
   Peer::Relayed& relayed = *peer.relayed;
   Response& response = relayed.response;
+  response.number = peer.connection.session().check_result;
   if (relayed.reply_bytes > kRelayedReplyBytesMax) {
     response.value = Bytes();
     response.outcome = relayed.writes ? Outcome::unknown : Outcome::rejected;

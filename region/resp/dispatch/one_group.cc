@@ -2,8 +2,11 @@
 
 #include <algorithm>
 
+#include "region/checks/write_checks.h"
 #include "region/request/request_own_keys.h"
 #include "region/request/request_transaction.h"
+#include "region/resp/dispatch/channels.h"
+#include "region/resp/protocol/script_digest.h"
 
 namespace atolldb::resp {
 
@@ -58,12 +61,15 @@ void append_command(Bytes& out, std::span<const BytesView> words) {
 Request as_transaction(const Conversation& c, const Node& node) {
   constexpr uint32_t kKeyMs = 10;  // Each key may have a large value.
   const std::vector<BytesView> words(c.words.begin(), c.words.end());
-  const std::vector<KeyView> keys = keys_in(c.database, *find_command(words.front()), words);
+  const std::vector<KeyView> keys =
+      placed_keys_of(*find_command(words.front()), words, c.database, node.placement);
   Request request{.op = c.writes ? Op::transaction : Op::transaction_read, .key = Key(keys.front())};
   append_command(request.value, words);
   request.args.resize(region::kTransactionTextsFrom);
-  region::use_group(request, node.access->key_rights(c.who));
-  for (const KeyView key : keys) region::declare_key(request, key);
+  if (node.placement.by_slots) {
+    region::use_group(request, node.access->key_rights(c.who));
+    for (const KeyView key : keys) region::declare_key(request, key);
+  }
   region::arg::Resp3::set(request, c.reply.three());
   request.deadline_ms = region::default_deadline_ms(request) +
                         std::min(kKeyMs * static_cast<uint32_t>(keys.size()), region::kDeadlineDefaultMs);
@@ -78,10 +84,59 @@ void write_last_reply(Conversation& c, Response&& response) {
   c.output.append(std::move(reply));
 }
 
-Routine run_at_coordinator(Conversation& c, const Node& node) {
+namespace {
+Routine run_unchecked(Conversation& c, const Node& node) {
   Request request = as_transaction(c, node);
   Response response = co_await c.ask_replies(std::move(request));
   write_last_reply(c, std::move(response));
+}
+
+Routine run_checked(Conversation& c, const Node& node) {
+  const std::vector<BytesView> words(c.words.begin(), c.words.end());
+  const Command& command = *find_command(words.front());
+  if ((command.flags & Command::kPublishes) != 0 ||
+      !key_of_sole_group(command, words, c.database, node.placement))
+    co_return c.reply.error(
+        "NOTOFFERED found an Idempotency-Key with a command that names no key, or keys of several "
+        "groups; name the keys of one group, or leave the header out");
+  region::WriteChecks checks = region::decode_checks(c.session->write_checks).value();
+  Request request = as_transaction(c, node);
+  if (equals(c.words[0], "eval")) node.scripts->add(script_digest(c.words[1]), c.words[1]);
+  if (equals(c.words[0], "evalsha")) {
+    const Bytes digest = lower(c.words[1]);
+    Request lookup = request_of(Op::find_scripts, {});
+    lookup.args.push_back(digest);
+    if (node.scripts->find(digest) == nullptr) co_await c.ask(std::move(lookup));
+    // NOSCRIPT is not recorded, because the client goes on with EVAL under the same idempotency key.
+    if (const Bytes* text = node.scripts->find(digest))
+      request.args.push_back(*text);
+    else
+      checks.kept_ms = 0;
+  }
+  if (c.publishes) c.grant.add_to(request);
+  request.args.front() = region::encode_checks(checks);
+  region::arg::HasChecks::set(request, true);
+  c.who = region::kNodeItself;  // The rights have been checked, and the user may only read some of the keys.
+  Response response = co_await c.ask(std::move(request));
+  if (response.code == Errc::version) response.code = Errc::unavailable;
+  const region::CheckResult result = region::check_result_of(response);
+  if (result == region::CheckResult::unchecked) co_return write_last_reply(c, std::move(response));
+  const bool is_recorded = checks.kept_ms != 0 || result != region::CheckResult::ran;
+  if (is_recorded) c.session->check_result = static_cast<uint8_t>(result);
+  c.is_scripts_reply = c.publishes && is_recorded;
+  response.values.resize(region::kCheckedReplyAt + 1);
+  if (response.values.back().empty()) co_return c.reply.ok();  // The HTTP port words the error.
+  std::vector<Request> publications;
+  for (pubsub::Message& message : pubsub::take_messages(response.values.back()))
+    if (result == region::CheckResult::ran) publications.push_back(publish_request(std::move(message)));
+  if (!publications.empty()) co_await c.ask_all(std::move(publications));
+  write_last_reply(c, std::move(response));
+}
+}  // namespace
+
+Routine run_at_coordinator(Conversation& c, const Node& node) {
+  return c.session == nullptr || c.session->write_checks.empty() ? run_unchecked(c, node)
+                                                                 : run_checked(c, node);
 }
 
 }  // namespace atolldb::resp

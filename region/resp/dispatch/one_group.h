@@ -25,6 +25,7 @@ void append_command(Bytes& out, std::span<const BytesView> words);
 Request as_transaction(const Conversation& c, const Node& node);
 // Passes on the last reply of such a transaction, or its failure.
 void write_last_reply(Conversation& c, Response&& response);
+// If the session has write checks, the command runs as a checked write (rule 58), or is refused.
 Routine run_at_coordinator(Conversation& c, const Node& node);
 
 }  // namespace atolldb::resp

@@ -52,6 +52,9 @@ struct Session {
   bool is_bulk = false;                 // After ATOLL.BULK ON, queue entries count as ordinary writes.
   bool closing = false;                 // The connection closes once its output has been sent.
   std::unique_ptr<Transaction> queued;  // the commands queued since MULTI
+  // A write from the HTTP port may have encoded region::WriteChecks, and then gets a region::CheckResult.
+  Bytes write_checks;
+  uint8_t check_result = 0;
   WatchedKeys watched;
   std::unique_ptr<Subscriber> subscriber;  // set while the connection has subscriptions
   // The timestamps that the session has seen in this region and, if it has passed a token, in other regions.

@@ -1,0 +1,21 @@
+#pragma once
+// Runs a checked write (region/checks/write_checks.h) as the steps of a transaction: it reads the reply
+// record, reads the target of the preconditions, performs the write, and writes the record. The transaction
+// makes these steps atomic. Owned by Batch.
+
+#include <memory>
+#include <optional>
+
+#include "region/request/request_transaction.h"
+
+namespace atolldb::region {
+
+// `commands` performs the write if that is a Redis command.
+std::unique_ptr<TransactionCommands> begin_checked_write(std::unique_ptr<TransactionCommands> commands);
+
+// Gives the response of a checked write that has just run the context of the string that `update` writes.
+void add_written_context(const Request& transaction, const Dot& update, Response& response);
+// Returns the update of the original request, if the response replays a reply.
+std::optional<Dot> replayed_update(const Request& transaction, const Response& response);
+
+}  // namespace atolldb::region
