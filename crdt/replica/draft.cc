@@ -169,6 +169,7 @@ void Draft::replace(const Delta& delta) {
   // The caller has applied spare_expired() to a `delta` without a header, so `again` needs the same.
   if (delta.parts.front().name.tag != RowTag::header) spare_expired(*data_, again);
   date(*data_, again, value != nullptr ? value->until_ms : kNever, false);
+  unmark_beside_longer_timer(*data_, again);
   apply(again);
 }
 
@@ -278,6 +279,7 @@ std::optional<Delta> Draft::update(const Dot& dot) {
   for (Part& part : delta.parts)
     if (type_of(part.name.tag) != Type::none) data_type(part.name.tag).share_dot(writes, part, delta.parts);
   give_final_dot(delta, dot_, dot);
+  unmark_beside_longer_timer(replica_, delta);
   delta.after = after_;
   return delta;
 }

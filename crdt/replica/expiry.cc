@@ -332,6 +332,18 @@ void mark_kept_ttl(const Replica& replica, Delta& delta) {
     if (key.has_value() && !timer.of_items && key.lifetimes().is_in_force(timer))
       since_ms = std::min(since_ms, timer.since.wall_ms());
   if (since_ms != kNever) value->since_ms = since_ms;
+  unmark_beside_longer_timer(replica, delta);
+}
+
+void unmark_beside_longer_timer(const Replica& replica, Delta& delta) {
+  Part* part = find_part(delta, string_row());
+  if (part == nullptr || part->live.size() < 2) return;
+  const auto value = std::ranges::find_if(part->live, &Live::is_added);
+  if (value == part->live.end() || !value->keeps_ttl()) return;
+  const Row string = KeyState(replica, delta.key, KeyState::to_read).stored_string();
+  for (const Timer& timer : string.timers)
+    if (!timer.of_items && timer.until_ms > value->until_ms && find(part->live, timer.dot) != nullptr)
+      value->since_ms = 0;
 }
 
 // A total has a mark only after a marked timer, which proves that all nodes read format 12.

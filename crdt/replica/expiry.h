@@ -31,6 +31,9 @@ void spare_expired(const Replica& replica, Delta& delta);
 // Marks the string that the delta writes as one that keeps the key's TTL, so that a concurrent EXPIRE or
 // PERSIST extends it. Call this after date().
 void mark_kept_ttl(const Replica& replica, Delta& delta);
+// Removes that mark if the delta leaves a timer in place that would extend the string at once. Such a timer
+// stays only for other values, and must not undo a TTL that was set after it.
+void unmark_beside_longer_timer(const Replica& replica, Delta& delta);
 // Removes the marks of siblings and field timers, which nodes before format 12 cannot read.
 void unmark_ttls(Delta& delta);
 // Adds a timer (an implicit EXPIRE) to an update that creates a collection. Call this after date().

@@ -364,6 +364,22 @@ TEST_CASE("draft: SET and EXPIRE, a concurrent increment expires with the value"
   CHECK(us.shown(kNowMs + 50) == Writer(3).shown());
 }
 
+TEST_CASE("draft: EXPIRE and APPEND beside an older timer that awaits a value, the new TTL holds",
+          "[script]") {
+  Writer eu(1), us(2), ap(3);
+  eu.write(set_to("a"));
+  ap.write(set_to("b"));
+  us.merge_all({eu.merged.back(), ap.merged.back()});
+  us.write(on_key(Op::expire, {}, 0, {}, kNowMs + 900));
+  eu.merge(us.merged.back());
+  const Request expire = on_key(Op::expire, {}, 0, {}, kNowMs + 100), append = on_key(Op::append, {}, 0, "c");
+  eu.write_as_one(
+      GENERATE_COPY(Writes{expire, append}, Writes{append, expire}, Writes{expire, append, append}));
+  if (GENERATE(false, true)) eu.write(append);
+  CHECK(eu.shown(kNowMs + 99) != Writer(4).shown());
+  CHECK(eu.shown(kNowMs + 100) == Writer(4).shown());
+}
+
 TEST_CASE("draft: a superseded increment of a field is no conflict", "[script]") {
   Writer eu(1), us(2);
   eu.write(on_key(Op::hadd, {"f"}, 5));
