@@ -314,6 +314,10 @@ namespace atolldb {
   X(stream_cursors_span_gaps, "concurrent cursors of a group merge by their maximum")                       \
   X(stream_cursor_trusted, "a cursor counts without the deliveries of other regions before it")             \
   X(stream_holes_forgotten, "a group skips the entries that return at the head of a lane")                  \
+  X(stream_doubts_all, "a missing delivery makes a region repeat all earlier ones")                         \
+  X(stream_copy_skips_holes, "a copy of a group skips the entries in its cursors' holes")                   \
+  X(stream_return_ignored, "a group skips the entries that are put back behind its cursor")                 \
+  X(stream_return_hides_gap, "a group skips the additions that a put-back has overtaken")                   \
   X(stream_fork_ignored, "a group skips the entries that a region has lost and got back")                   \
   X(stream_twins_share_ack, "one XACK ends the deliveries of two entries with the same id")                 \
   X(pending_overtakes_top, "a pending entry overtakes the entry of a former coordinator")                   \

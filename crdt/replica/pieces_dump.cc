@@ -58,6 +58,8 @@ class KeyDump {
     for (const Collection& collection : kCollections)
       if (is_due(static_cast<uint8_t>(collection.type)) && key_.holds(collection)) read_items(collection);
     if (is_due(kJournalStage)) read_journal();
+    for (Piece& piece : out_.pieces)
+      if (piece.state == Piece::State::shown) piece_type(key_.type()).finish_dump(key_.replica(), piece);
     return std::move(out_);
   }
 

@@ -107,16 +107,20 @@ class OneRegion(SharedClusterTest):
         self.assertEqual([values(deliver(client, "back", "COUNT", 1)) for _ in range(3)], [["a"], ["b"], []])
         self.assertEqual(client.call("XINFO", "GROUPS", "back")[0][-4:], [b"entries-read", 3, b"lag", 0])
 
-    def test_a_restore_into_an_existing_stream_warns_of_running_consumers(self):
+    def test_a_group_and_its_copy_deliver_entries_that_return_between_others(self):
         client = connect(self, self.cluster, "eu-1")
         client.call("FLUSHALL")
-        client.call("XADD", "jobs", "*", "f", "v")
-        folder = os.path.join(self.cluster.root, "backup")
-        self.cluster.atoll("backup", "--to", folder)
-        restore = ["restore", folder, "-t", self.cluster.topology, "--dry-run"]
-        self.assertNotIn("consumers", self.cluster.run(*restore).stderr)
-        client.call("XTRIM", "jobs", "MAXLEN", 0)
-        self.assertRegex(self.cluster.run(*restore).stderr, '"jobs".* stop the consumers')
+        client.call("XGROUP", "CREATE", "gap", "g", 0, "MKSTREAM")
+        ids = [client.call("XADD", "gap", "*", "f", value) for value in "abcd"]
+        with tempfile.NamedTemporaryFile("w") as file:
+            print(self.cluster.atoll("export"), file=file, flush=True)
+            client.call("XDEL", "gap", *ids[1:3])
+            self.assertEqual(values(deliver(client, "gap")), ["a", "d"])
+            self.cluster.atoll("import", file.name)
+        client.call("EVAL", "for i = 1, 2 do redis.call('XADD', KEYS[1], '*', 'f', i) end", 1, "gap")
+        client.call("COPY", "gap", "copy")
+        self.assertEqual([values(deliver(client, "gap")) for _ in range(2)], [list("bc12"), []])
+        self.assertEqual(values(deliver(client, "copy")), list("bcd12"))
 
     def test_an_entry_wakes_all_plain_readers_and_one_consumer(self):
         client, *readers = (connect(self, self.cluster, "eu-1") for _ in range(5))

@@ -2,6 +2,7 @@
 
 #include <deque>
 #include <set>
+#include <span>
 
 #include "crdt/base/prng.h"
 #include "crdt/replica/pieces.h"
@@ -15,7 +16,10 @@ namespace {
 class StreamHistory {
  public:
   explicit StreamHistory(uint64_t seed)
-      : dice_(seed), survivors_(1 + dice_.below(kRegions)), has_twins_(dice_.chance(1, 8)) {
+      : dice_(seed),
+        survivors_(1 + dice_.below(kRegions)),
+        has_twins_(dice_.chance(1, 8)),
+        puts_back_(seed % 3 == 1 && !has_twins_) {
     for (uint16_t number = 0; number < kRegions; ++number) regions_.emplace_back(number);
   }
 
@@ -47,6 +51,43 @@ class StreamHistory {
         !streams::Stream(first.replica, key_).count_pending(streams::group_number("g")).empty();
     return missed.empty() && has_pending && survivors_ == 2 ? "a pending entry waits for a lost entry"
                                                             : missed;
+  }
+
+  // Two regions take turns at reading. From some point on, the third hears only the first of them.
+  std::string run_cut_link() {
+    rewind(regions_[0]);
+    const uint64_t cut_at = dice_.below(60);
+    uint64_t unheard = 0;
+    for (uint64_t turn = 0; turn < cut_at + 4; ++turn) {
+      const size_t known = turn == 0 ? 0 : updates_.size(), reader = dice_.below(2);
+      add(regions_[0]);
+      for (const Delta& update : std::span(updates_).subspan(known))
+        for (Region& region : regions_) merge(region, update);
+      read(regions_[reader]);
+      merge(regions_[1 - reader], updates_.back());
+      if (reader == 1 && turn >= cut_at)
+        ++unheard;
+      else
+        merge(regions_[2], updates_.back());
+    }
+    const uint64_t unread = count_unread(regions_[2]);
+    return unread == unheard
+               ? ""
+               : "found " + std::to_string(unread) + " unread entries, expected " + std::to_string(unheard);
+  }
+
+  // The put-back of a lane's third entry overtakes the addition of the second.
+  std::string run_early_return() {
+    rewind(regions_[0]);
+    for (int i = 0; i < 3; ++i) add(regions_[0]);
+    remove_last(regions_[0]);
+    put_one_back(regions_[0]);
+    int delivered = 0;
+    for (const size_t at : {0U, 1U, 5U, 2U, 3U, 4U}) {
+      merge(regions_[1], updates_[at]);
+      delivered += read(regions_[1]) ? 1 : 0;
+    }
+    return delivered == 3 ? "" : "the group has missed an entry that a put-back had overtaken";
   }
 
  private:
@@ -113,9 +154,19 @@ class StreamHistory {
       rewind(region);
     else if (draw < 52)
       region.fail_over();
+    else if (puts_back_ && draw < 60)
+      remove_last(region);
+    else if (puts_back_ && draw < 68 && !removed_.empty())
+      put_one_back(region);
     else
       for (int i = 0; i < 3; ++i)
         merge(region, updates_[updates_.size() - 1 - dice_.below(std::min<size_t>(10, updates_.size()))]);
+  }
+
+  void add(Region& region) {
+    write(region, [](auto& stream) {
+      stream.add({}, streams::pack_fields(std::vector<Bytes>{"f", "v"})).value();
+    });
   }
 
   void rewind(Region& region) {
@@ -169,17 +220,40 @@ class StreamHistory {
     }
   }
 
-  Mutation restore(Region& region, const Piece& piece) {
-    Mutation result = *put_back(region.replica, {piece}, region.next_dot(), Hlc{++time_});
-    if (result.delta) merge(region, *result.delta);
+  Mutation restore(Region& region, const Piece& piece, bool announces = true) {
+    Mutation result =
+        *put_back(region.replica, {.piece = piece, .time_ms = 1}, region.next_dot(), Hlc{++time_}, announces);
+    if (result.delta) merge(region, updates_.emplace_back(*decode_update(encode(*result.delta))));
     return result;
   }
 
+  void remove_last(Region& region) {
+    write(region, [this](streams::StreamUpdate& stream) {
+      stream.walk({}, true, [this](const streams::FoundEntry& last) {
+        removed_.push_back({last.lane(), last.id, Bytes(last.fields)});
+        return false;
+      });
+      stream.remove_entries(stream.end_id(true));
+    });
+  }
+
+  void put_one_back(Region& region) {
+    const streams::Entry& entry = removed_[dice_.below(removed_.size())];
+    if (has_received(region, entry.id))
+      restore(region, {.key = key_, .kind = Piece::Kind::stream, .items = {streams::piece_item(entry)}});
+  }
+
+  uint64_t count_unread(const Region& region) const {
+    streams::Stream stream(region.replica, key_);
+    return stream.count_unread(stream.group("g").value_or(streams::Group()), UINT64_MAX);
+  }
+
+  // The entries return unannounced, as after the late extension of a TTL.
   void trim_and_restore(Region& region) {
     const Piece backup = dump_key(region.replica, key_, {})->pieces.front();
     write(region, [](auto& stream) { stream.trim({.max_length = 2}); });
     while (read(region) || acknowledge(region)) continue;
-    restore(region, backup);
+    restore(region, backup, false);
   }
 
   // The entries of a stream that has passed through Redis are in one lane.
@@ -196,13 +270,15 @@ class StreamHistory {
     restore(copy, pieces.front());
     restore(copy, in_one_lane(pieces.front()));
     return restore(copy, pieces.front()).count == static_cast<int64_t>(PutBackResult::equal) &&
-           dump_key(copy.replica, key_, {})->pieces == pieces;
+           dump_key(copy.replica, key_, {})->pieces == pieces && count_unread(copy) >= count_unread(source);
   }
 
   const Key key_{"stream"};
   Prng dice_;
   const size_t survivors_;
   const bool has_twins_;  // The regions use the same explicit ids, and the group reads only in the end.
+  const bool puts_back_;
+  std::vector<streams::Entry> removed_;
   std::deque<Region> regions_;
   std::vector<Delta> updates_;
   std::set<Bytes> processed_;  // The fields of each entry are unique.
@@ -212,6 +288,9 @@ class StreamHistory {
 
 }  // namespace
 
-std::string run_stream_history(uint64_t seed) { return StreamHistory(seed).run(); }
+std::string run_stream_history(uint64_t seed) {
+  if (seed == 50) return StreamHistory(seed).run_early_return();
+  return seed % 20 == 0 ? StreamHistory(seed).run_cut_link() : StreamHistory(seed).run();
+}
 
 }  // namespace atolldb::crdt

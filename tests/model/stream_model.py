@@ -3,9 +3,9 @@
 
 Three regions add, trim, read, claim and acknowledge entries. They also delete the key, let it expire, and create,
 rewind and destroy one group. Updates arrive in any order, consumers crash, and one or two regions are given up, or
-one returns to an older state. Removed entries may return in the end. Ids are small and are used again after a DEL, as
-explicit ids can be. The remaining regions must converge, and the group must process every surviving entry that it is
-owed. Each mutation drops one rule, and must fail."""
+one returns to an older state. Removed entries are put back in any order, and the oldest ones may return in the end.
+Ids are small and are used again after a DEL, as explicit ids can be. The remaining regions must converge, and the group
+must process every surviving entry that it is owed. Each mutation drops one rule, and must fail."""
 
 import random
 import sys
@@ -14,11 +14,12 @@ from typing import Any, NamedTuple
 REGIONS, STEPS, SEEDS, HUNTED_SEEDS = 3, 50, 300, 20_000
 NEVER = 10**9
 MUTATIONS = ["one cursor", "additions in any order", "deliveries in any order", "no arrival check", "lane reused",
-             "highest cursor wins", "cursors trusted", "no holes", "forks ignored", "pending entries in any order"]
-FIRST_SEEDS = {"cursors trusted": 10_400}  # Few seeds catch these mutations.
+             "highest cursor wins", "cursors trusted", "no holes", "forks ignored", "pending entries in any order",
+             "returns ignored", "no hole below returns", "all deliveries doubted"]
+FIRST_SEEDS = {"lane reused": 900, "returns ignored": 600}  # Few seeds catch these mutations.
 
 Dot = tuple[int, int]
-Row = tuple[Any, ...]  # ("entry", id, lane), ("top", lane), ("group",) or ("pending", id)
+Row = tuple[Any, ...]  # ("entry", id, lane), ("top", lane), ("return", lane), ("group",) or ("pending", id)
 GROUP: Row = ("group",)
 
 
@@ -29,7 +30,7 @@ class Update(NamedTuple):
     writes: dict[Row, Any]  # None removes the row.
     until: int
     clears: bool
-    replaced: frozenset[Dot] | None  # A delivery replaces only these siblings of the group.
+    replaced: frozenset[Dot] | None  # The update replaces only these siblings of a group or a return.
 
 
 class Group(NamedTuple):
@@ -38,15 +39,18 @@ class Group(NamedTuple):
     delivered: dict[Any, set[int]]  # The other ids that have been passed are holes.
     forks: dict[Any, set[int]] = {}
     relies_on: frozenset[Dot] = frozenset()
+    borrowed: dict[Any, set[int]] = {}  # Only other regions have delivered these ids.
+    returns: frozenset[Dot] = frozenset()
 
 
 class World:
     def __init__(self, mutation: str) -> None:
-        self.mutation, self.now = mutation, 0
+        self.mutation, self.now, self.puts_back = mutation, 0, False
         self.updates: list[Update] = []
         self.processed: dict[Dot, int] = {}  # the time at which each entry was last processed
         self.excused: set[Dot] = set()  # Users have skipped these entries, or have removed their deliveries.
         self.passed: set[Row] = set()  # The group is not owed these entries if they are brought back.
+        self.dropped: set[Dot] = set()  # A claim has found these entries deleted. The deletion may get lost.
 
 
 class Region:
@@ -72,7 +76,7 @@ class Region:
         if update.clears:
             self.cleared |= update.seen
         for row, value in update.writes.items():
-            seen = update.replaced if row == GROUP and update.replaced is not None else update.seen
+            seen = update.replaced if row[0] in ("group", "return") and update.replaced is not None else update.seen
             self.void.setdefault(row, set()).update(seen)
             if value is not None:
                 self.rows.setdefault(row, {})[update.dot] = (value, update.until)
@@ -107,7 +111,7 @@ class Region:
         return branches if len(branches) > 1 and self.world.mutation != "forks ignored" else set()
 
     def bring_entries_back(self) -> None:
-        """A restore does this, and so does the late extension of a TTL."""
+        """The late extension of a TTL does this."""
         for row, values in self.rows.items():
             if row[0] == "entry" and row not in self.world.passed:
                 self.rows[row], self.void[row] = dict.fromkeys(values, (True, NEVER)), set()
@@ -125,6 +129,12 @@ class Region:
     def trim(self) -> None:
         self.write(dict.fromkeys(self.names("entry")[:-2]))
 
+    def remove_or_put_back(self, dice: random.Random) -> None:
+        if entries := [row for row in self.rows if row[0] == "entry"]:
+            row = dice.choice(entries[-3:])
+            returning = {row: True, ("return", row[2]): row[1]}
+            self.write(dict.fromkeys([row]) if self.live(row) else returning, replaced=frozenset())
+
     def delete(self) -> None:
         self.excuse_pending()
         self.write({}, clears=True)
@@ -138,11 +148,22 @@ class Region:
         """A cursor of an older generation only says from where on entries are still owed."""
         low, high = sibling.cursors.get(lane, (0, 0))
         is_backed = sibling.relies_on <= self.clock or self.world.mutation == "cursors trusted"
-        if not is_backed or self.fork(lane) not in (set(), sibling.forks.get(lane)):
+        if self.fork(lane) not in (set(), sibling.forks.get(lane)) or (
+                not is_backed and self.world.mutation == "all deliveries doubted"):
             return low, low, set()
         if sibling.generation != generation:
             return high, high, set()
-        return low, high, sibling.delivered.get(lane, set())
+        returned = {id for dot, id in self.live(("return", lane)).items()
+                    if dot not in sibling.returns and self.world.mutation != "returns ignored"}
+        doubted = set() if is_backed else sibling.borrowed.get(lane, set())
+        return low, high, sibling.delivered.get(lane, set()) - returned - doubted
+
+    def borrowed(self) -> dict[Any, set[int]]:
+        group = self.group() or Group(0, {}, {})
+        for sibling in [one for dot, one in self.live(GROUP).items() if dot[0] == self.number]:
+            for lane, ids in group.delivered.items():
+                ids -= self.cursor(sibling, lane, group.generation)[2] - sibling.borrowed.get(lane, set())
+        return group.delivered
 
     def group(self) -> Group | None:
         siblings = list(self.live(GROUP).values())
@@ -165,7 +186,8 @@ class Region:
         after = set() if self.world.mutation == "deliveries in any order" else set(own)
         if self.world.mutation != "pending entries in any order":
             after.update(entry for entry in pending.values() if entry[0] == self.number)
-        group = group._replace(forks={lane: self.fork(lane) for lane in group.cursors},
+        group = group._replace(forks={lane: self.fork(lane) for lane in group.cursors}, borrowed=self.borrowed(),
+                               returns=frozenset(dot for row in self.names("return") for dot in self.live(row)),
                                relies_on=frozenset(self.live(GROUP) if pending else ()) - own)
         self.write({GROUP: group, **pending}, after, replaced=own if pending else None)
 
@@ -198,6 +220,8 @@ class Region:
             if row[1] <= low or row[1] in delivered:
                 continue
             passed = range(max(id for id in (low, *delivered) if id < row[1]) + 1, row[1] + 1)
+            if row[1] in self.live(("return", lane)).values() and self.world.mutation != "no hole below returns":
+                passed = passed[-1:]
             delivered.update(passed)
             if any(self.lane_of(other) == lane and other < row for other in entries):
                 # No hole remembers the entries that are missing in the middle of a lane.
@@ -215,6 +239,7 @@ class Region:
             if set(self.live(pending).values()) <= self.clock or self.world.mutation == "no arrival check":
                 self.world.processed.update(dict.fromkeys(found, self.world.now))
                 self.world.passed.update(row for row in self.rows if row[:2] == ("entry", pending[1]))
+                self.world.dropped.update(self.clock.intersection(() if found else self.live(pending).values()))
                 self.write({pending: None})
                 return True
         return False
@@ -226,18 +251,22 @@ def take_step(region: Region, dice: random.Random, ends_keys: bool) -> None:
     steps: list[tuple[int, Any]] = [
         (16, region.add), (3 * ends_keys, lambda: region.add(world.now + dice.randrange(1, 15))),
         (20, region.read), (8, region.claim_and_acknowledge), (1, region.trim), (2 * ends_keys, region.delete),
+        (8 * world.puts_back, lambda: region.remove_or_put_back(dice)),
         (1, region.destroy), (4, lambda: region.start(dice.random() < .3)),
         (45, lambda: [region.merge(dice.choice(world.updates[-8:])) for _ in range(2)])]
     dice.choices([step for _, step in steps], [weight for weight, _ in steps])[0]()
 
 
 def run(seed: int, mutation: str) -> bool:
+    if seed == 0:
+        return run_cut_link(mutation) and run_early_return(mutation)
     dice, world = random.Random(seed), World(mutation)
     regions = [Region(number, world) for number in range(REGIONS)]
     regions[0].start(False)
     for region in regions:
         region.merge(world.updates[0])
     lost_regions = dice.choice((0, 1, 1, 2))
+    world.puts_back = seed % 3 == 1
     for step in range(STEPS):
         if step == STEPS // 2 and not lost_regions:
             dice.choice(regions).lose_writes(dice.randrange(1, 6))
@@ -260,14 +289,48 @@ def run(seed: int, mutation: str) -> bool:
         pass
     if lost_regions == 1 and first.names("pending"):  # A pending entry waits for a lost entry.
         return False
-    owed = {dot for row in first.names("entry") for dot in first.live(row)} - world.excused
-    return first.group() is None or owed <= set(world.processed)
+    done = world.excused | set(world.processed)
+    return first.group() is None or all(
+        done & set(first.rows[row]) or world.dropped >= set(first.live(row)) if world.puts_back
+        else done >= set(first.live(row)) for row in first.names("entry"))
+
+
+def run_cut_link(mutation: str) -> bool:
+    """Two regions take turns at reading. The third hears only one of them, and repeats only the other's deliveries."""
+    world = World(mutation)
+    eu, us, ap = (Region(number, world) for number in range(REGIONS))
+    eu.start(False)
+    for reader in (eu, eu, us, eu, us, eu):
+        eu.add()
+        for update in world.updates:
+            reader.merge(update)
+        reader.read()
+    for update in world.updates:
+        if update.dot[0] == eu.number:
+            ap.merge(update)
+    return sum(iter(ap.read, False)) == 2
+
+
+def run_early_return(mutation: str) -> bool:
+    """The put-back of a lane's third entry overtakes the addition of the second."""
+    world = World(mutation)
+    eu, us = Region(0, world), Region(1, world)
+    eu.start(False)
+    for _ in range(3):
+        eu.add()
+    last = eu.names("entry")[-1]
+    eu.write({last: True, ("return", last[2]): last[1]})
+    delivered = 0
+    for at in (0, 1, 4, 2, 3):
+        us.merge(world.updates[at])
+        delivered += us.read()
+    return delivered == 3
 
 
 def main() -> int:
     seeds = int(sys.argv[1]) if len(sys.argv) > 1 else SEEDS
     failed = [seed for seed in range(seeds) if not run(seed, "")]
-    print(f"{len(failed)} of {seeds} runs miss an entry", *failed[:10])
+    print(f"{len(failed)} of {seeds} runs fail", *failed[:10])
     found = {mutation: next((seed for seed in range(FIRST_SEEDS.get(mutation, 0), HUNTED_SEEDS)
                              if not run(seed, mutation)), None)
              for mutation in MUTATIONS}

@@ -19,7 +19,7 @@ std::vector<std::pair<Kind, const Live*>> decoded_siblings(const Row& row) {
   return out;
 }
 
-// A top has siblings only after a fork, or an XSETID or a put-back in a region that does not own the lane.
+// A top has siblings only after a fork, a put-back, or an XSETID in a region that does not own the lane.
 std::optional<std::pair<Top, const Live*>> highest_top(const Row& row) {
   const auto all = decoded_siblings<Top>(row);
   if (all.empty()) return std::nullopt;
@@ -41,23 +41,12 @@ uint64_t fork_in(const Row& row) {
   return branches > 1 ? hash | 1U : 0;
 }
 
-// Returns the ids of `merged` that none of the cursors has delivered.
-std::map<Id, Id> common_holes(const std::vector<Cursor>& cursors, const Cursor& merged) {
-  std::vector<std::pair<Id, Id>> delivered;
-  for (const Cursor& cursor : cursors) {
-    Id from = cursor.from;
-    for (const auto& [low, high] : cursor.holes) delivered.emplace_back(std::exchange(from, high), low);
-    delivered.emplace_back(from, cursor.to);
-  }
-  std::ranges::sort(delivered);
-  std::map<Id, Id> holes;
-  Id reached = merged.from;
-  for (const auto& [from, to] : delivered) {
-    if (from > merged.to) break;
-    if (from > reached) holes.emplace(reached, from);
-    reached = std::max(reached, to);
-  }
-  return holes;
+std::map<Dot, Return> returns_in(const Row& row, const Top& highest) {
+  std::map<Dot, Return> returns;
+  if (row.live.size() > 1 || highest.returned)
+    for (const auto& [top, l] : decoded_siblings<Top>(row))
+      if (top.returned) returns.emplace(l->dot, *top.returned);
+  return returns;
 }
 
 // The merged cursor begins where the earliest one does, and ends before the first id that no sibling has
@@ -75,7 +64,9 @@ Cursor merge_cursors(const std::vector<Group>& siblings, uint64_t generation, La
   Cursor merged{cursors.front().from, cursors.front().to};
   for (const Cursor& next : cursors)
     if (next.from <= merged.to) merged.to = std::max(merged.to, next.to);
-  merged.holes = common_holes(cursors, merged);
+  merged.reopen(merged.from, merged.to);
+  for (const Cursor& cursor : cursors)
+    for (const auto& [from, to] : cursor.delivered()) remove_range(merged.holes, from, to);
   return merged;
 }
 
@@ -125,19 +116,32 @@ std::optional<Item> Stream::item_like(const Item& item) const {
 }
 
 void Stream::check_cursors(Group& sibling) {
-  if (!sibling.relies_on) return;
   const auto is_here = [this](const Dot& dot) { return key_.clock().contains(dot); };
-  const bool is_backed =
-      std::ranges::all_of(*sibling.relies_on, is_here) || canary(Canary::stream_cursor_trusted);
-  for (auto& [lane, cursor] : sibling.cursors)
-    if (const uint64_t fork = fork_of(lane); !is_backed || (fork != 0 && fork != cursor.fork))
+  const bool is_backed = !sibling.relies_on || std::ranges::all_of(*sibling.relies_on, is_here) ||
+                         canary(Canary::stream_cursor_trusted);
+  for (auto& [lane, cursor] : sibling.cursors) {
+    if (!is_backed)
+      for (const auto& [from, to] : cursor.borrowed) cursor.reopen(from, to);
+    const HeldTop* held = find_top(lane);
+    if (held == nullptr) continue;
+    if (sibling.relies_on && held->fork != 0 && held->fork != cursor.fork)
       cursor = {cursor.from, cursor.from};
+    if (canary(Canary::stream_return_ignored)) continue;
+    for (const auto& [dot, one] : held->returns)
+      cursor.reopen(std::max(one.from, sibling.returns[one.series]), one.to);
+  }
+}
+
+std::vector<Group> Stream::checked_siblings(const Row& row) {
+  std::vector<Group> siblings = groups_in(row);
+  for (Group& one : siblings) check_cursors(one);
+  return siblings;
 }
 
 std::optional<Group> Stream::group(BytesView name) {
-  std::vector<Group> siblings = groups_in(key_.get(row_named(row_id_of(Group{Bytes(name)}))).value_or(Row()));
+  std::vector<Group> siblings =
+      checked_siblings(key_.get(row_named(row_id_of(Group{Bytes(name)}))).value_or(Row()));
   if (siblings.empty() || siblings.front().name != name) return std::nullopt;
-  for (Group& one : siblings) check_cursors(one);
   return merge_groups(std::move(siblings));
 }
 
@@ -158,7 +162,7 @@ std::vector<Stream::HeldTop>& Stream::tops() {
   std::vector<HeldTop>& all = tops_.emplace();
   walk_named(Top{}, kKindBytes, [&all](const Row& row) {
     if (const auto highest = highest_top(row))
-      all.push_back({highest->first, highest->second->dot, fork_in(row)});
+      all.push_back({highest->first, highest->second->dot, fork_in(row), returns_in(row, highest->first)});
     return true;
   });
   return all;
@@ -170,9 +174,19 @@ Top Stream::sum_of_tops() {
   return sum;
 }
 
-uint64_t Stream::fork_of(Lane lane) {
+const Stream::HeldTop* Stream::find_top(Lane lane) {
   const auto held = std::ranges::find(tops(), lane, [](const HeldTop& one) { return one.top.lane; });
-  return held != tops().end() ? held->fork : 0;
+  return held != tops().end() ? &*held : nullptr;
+}
+
+uint64_t Stream::fork_of(Lane lane) {
+  const HeldTop* held = find_top(lane);
+  return held != nullptr ? held->fork : 0;
+}
+
+std::map<Dot, Return> Stream::returns_of(Lane lane) {
+  const HeldTop* held = find_top(lane);
+  return held != nullptr ? held->returns : std::map<Dot, Return>();
 }
 
 Top Stream::totals() {
@@ -209,6 +223,15 @@ void Stream::walk_lane(Lane lane, const IdRange& range, bool descending, const E
   if (range.first <= range.last)
     key_.walk_items_between(RowTag::entry, positioned(lane, range.first), positioned(lane, range.last),
                             descending, std::cref(visit_row));
+}
+
+bool Stream::has_entry(Lane lane, const Id& behind, const Id& up_to) const {
+  bool found = false;
+  walk_lane(lane, {behind, up_to}, false, [&](const FoundEntry& entry) {
+    found = entry.id > behind;
+    return !found;
+  });
+  return found;
 }
 
 // The leading head is read until it passes another.

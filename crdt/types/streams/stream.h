@@ -5,7 +5,7 @@
 //
 // Invariants:
 // - Every replica receives the entries of a lane in the order of their ids, so a group needs one cursor per
-// lane.
+//   lane. A put-back that breaks this order leaves a Return in the lane's top.
 // - A region that has no top begins a new lane, so no cursor applies to ids that are used again after a DEL.
 // - Any row can be missing, because a DEL or a TTL spares concurrent writes.
 
@@ -75,6 +75,8 @@ class Stream {
 
   std::optional<Group> group(BytesView name);
   std::vector<Group> groups();
+  // Moves each cursor back in front of its first unread entry, because a piece has no holes.
+  void rewind_to_unread(Group& group) const;
   // Returns how many entries the group has yet to read, or nothing if only a long walk could tell.
   std::optional<uint64_t> lag(const Group& group);
 
@@ -96,6 +98,7 @@ class Stream {
     Top top;
     Dot dot = {};       // of the sibling that `top` comes from; counter 0 for a new lane
     uint64_t fork = 0;  // identifies the branches of a lane that went on after a loss of writes, or is 0
+    std::map<Dot, Return> returns = {};
     bool is_changed = false;
   };
   // The counters from which Redis derives `entries-read` and `lag`.
@@ -109,13 +112,18 @@ class Stream {
 
   std::vector<HeldTop>& tops();
   Top sum_of_tops();
+  const HeldTop* find_top(Lane lane);
   uint64_t fork_of(Lane lane);
+  std::map<Dot, Return> returns_of(Lane lane);
   // Returns the first id of each lane that has entries.
   const std::map<Lane, Id>& lanes();
   bool has_several_lanes() { return lanes().size() > 1 || tops().size() > 1; }
   Progress progress() { return {totals(), length(), end_id(false)}; }
   void walk_lane(Lane lane, const IdRange& range, bool descending, const EntryVisitor& visit) const;
   std::optional<Item> item_like(const Item& item) const;
+  bool has_entry(Lane lane, const Id& behind, const Id& up_to) const;
+  // Returns the siblings of a group, after check_cursors().
+  std::vector<Group> checked_siblings(const Row& row);
 
   KeyState key_;
   std::optional<std::vector<HeldTop>> tops_;
@@ -130,7 +138,7 @@ class Stream {
   static constexpr size_t kKindBytes = 5;  // The ids of all tops share so many bytes, as do those of groups.
 
   void merge_lanes(Heads heads, bool descending, const EntryVisitor& visit) const;
-  // Empties the cursors of a sibling that may have passed an entry without a delivery that this replica has.
+  // Reopens the ids that a sibling may have passed without a delivery that this replica has.
   void check_cursors(Group& sibling);
   // Visits the rows whose ids share their first `bytes` bytes with the id of `like`.
   void walk_named(const Item& like, size_t bytes, const std::function<bool(const Row&)>& visit) const;

@@ -44,6 +44,13 @@ std::vector<Group> Stream::groups() {
   return all;
 }
 
+void Stream::rewind_to_unread(Group& group) const {
+  for (auto& [lane, cursor] : group.cursors)
+    for (const auto& [from, to] : std::exchange(cursor.holes, {}))
+      if (from < cursor.to && has_entry(lane, from, to) && !canary(Canary::stream_copy_skips_holes))
+        cursor.to = from;
+}
+
 bool Stream::Progress::has_gaps_from(const Id& id) const {
   return length > 0 && std::max(first, id) <= totals.max_deleted;
 }

@@ -72,8 +72,16 @@ struct ValueWriter {
     out.uint(cursors.size());
     for (const auto& [lane, cursor] : cursors) (*this)(lane, cursor.from, cursor.to);
   }
+  template <typename First>
+  void put(const std::map<First, Id>& pairs) {
+    out.uint(pairs.size());
+    for (const auto& [first, id] : pairs) (*this)(first, id);
+  }
 
   // Format 12 appends these members, unless they have their defaults.
+  void extension(const Top& top) {
+    if (top.returned) (*this)(top.returned->series, top.returned->from, top.returned->to);
+  }
   void extension(const Pending& pending) {
     if (pending.acks_owed != 1) put(pending.acks_owed);
   }
@@ -81,10 +89,8 @@ struct ValueWriter {
     if (!group.relies_on) return;
     put(group.relies_on->size());
     for (const Dot& dot : *group.relies_on) put(dot);
-    for (const auto& [lane, cursor] : group.cursors) {
-      (*this)(cursor.fork, cursor.holes.size());
-      for (const auto& [from, to] : cursor.holes) (*this)(from, to);
-    }
+    for (const auto& [lane, cursor] : group.cursors) (*this)(cursor.fork, cursor.holes, cursor.borrowed);
+    put(group.returns);
   }
 };
 
@@ -106,7 +112,20 @@ struct ValueReader {
       (*this)(cursor.from, cursor.to);
     }
   }
+  template <typename First>
+  void take(std::map<First, Id>& pairs) {
+    for (uint64_t left = in.uint(); left > 0 && in.ok(); --left) {
+      First first{};
+      take(first);
+      take(pairs[first]);
+    }
+  }
 
+  void extension(Top& top) {
+    if (in.done()) return;
+    Return& returned = top.returned.emplace();
+    (*this)(returned.series, returned.from, returned.to);
+  }
   void extension(Pending& pending) {
     if (!in.done()) take(pending.acks_owed);
   }
@@ -114,14 +133,8 @@ struct ValueReader {
     if (in.done()) return;
     std::vector<Dot>& dots = group.relies_on.emplace();
     for (uint64_t left = in.uint(); left > 0 && in.ok(); --left) take(dots.emplace_back());
-    for (auto& [lane, cursor] : group.cursors) {
-      take(cursor.fork);
-      for (uint64_t left = in.uint(); left > 0 && in.ok(); --left) {
-        Id from;
-        take(from);
-        take(cursor.holes[from]);
-      }
-    }
+    for (auto& [lane, cursor] : group.cursors) (*this)(cursor.fork, cursor.holes, cursor.borrowed);
+    take(group.returns);
   }
 };
 
@@ -135,6 +148,7 @@ void layout(auto& io, auto& item) {
     io(consumer->name, consumer->seen_ms);
   else if (auto* pending = std::get_if<Pending>(&item))
     io(pending->consumer, pending->delivered_ms, pending->deliveries, pending->awaited);
+  if (auto* top = std::get_if<Top>(&item)) io.extension(*top);
   if (auto* group = std::get_if<Group>(&item)) io.extension(*group);
   if (auto* pending = std::get_if<Pending>(&item)) io.extension(*pending);
 }
@@ -199,6 +213,33 @@ Id id_in(const RowId& row) {
   const uint64_t code = static_cast<uint64_t>(position) & band.mask();
   return {static_cast<uint64_t>((position - band.base) >> band.sequence_bits),
           code < band.first_high_code() ? code : code | ~band.mask()};
+}
+
+// -- Ranges
+
+void add_range(IdRanges& ranges, Id from, Id to) {
+  if (from >= to) return;
+  for (auto at = ranges.upper_bound(to); at != ranges.begin() && (--at)->second >= from;
+       at = ranges.erase(at)) {
+    from = std::min(from, at->first);
+    to = std::max(to, at->second);
+  }
+  ranges.emplace(from, to);
+}
+
+void remove_range(IdRanges& ranges, Id from, Id to) {
+  if (from >= to) return;
+  add_range(ranges, from, to);
+  const auto joined = ranges.extract(std::prev(ranges.upper_bound(from)));
+  add_range(ranges, joined.key(), from);
+  add_range(ranges, to, joined.mapped());
+}
+
+IdRanges Cursor::delivered() const {
+  IdRanges ranges;
+  add_range(ranges, from, to);
+  for (const auto& [low, high] : holes) remove_range(ranges, low, high);
+  return ranges;
 }
 
 // -- Items

@@ -60,12 +60,24 @@ struct Entry {
   Bytes fields;  // packed
 };
 
+// Disjoint ranges, each of which holds the ids behind its key, up to its value.
+using IdRanges = std::map<Id, Id>;
+void add_range(IdRanges& ranges, Id from, Id to);
+void remove_range(IdRanges& ranges, Id from, Id to);
+
+// A series of put-backs has added entries behind `from`, up to `to`, where cursors may have passed already.
+struct Return {
+  uint64_t series = 0;
+  Id from, to;
+};
+
 // A top outlasts the entries of its lane. The stream has the maximum of each id, and the sum of `added`.
 struct Top {
   Lane lane = kImportedLane;
   Id last = {}, max_deleted = {};
   uint64_t added = 0;
-  std::optional<RegionId> owner = {};  // local: the region that appends to the lane
+  std::optional<RegionId> owner = {};   // local: the region that appends to the lane
+  std::optional<Return> returned = {};  // local: A sibling with a return holds nothing else.
 
   void include(const Top& other) {
     last = std::max(last, other.last);
@@ -77,9 +89,12 @@ struct Top {
 // A group has begun to read a lane behind `from`, and has delivered the lane's entries up to `to`.
 struct Cursor {
   Id from, to;
-  // local: The ids behind each key, up to its value, are not delivered, because they had no entries.
-  std::map<Id, Id> holes = {};
-  uint64_t fork = 0;  // local: the fork of the lane that the deliveries have seen, or 0
+  IdRanges holes = {};     // local: These ids are not delivered.
+  IdRanges borrowed = {};  // local: These ids are delivered only if Group::relies_on has arrived.
+  uint64_t fork = 0;       // local: the fork of the lane that the deliveries have seen, or 0
+
+  IdRanges delivered() const;
+  void reopen(const Id& low, const Id& high) { add_range(holes, std::max(low, from), std::min(high, to)); }
 };
 
 struct Group {
@@ -91,8 +106,9 @@ struct Group {
   uint64_t generation = 0;              // local: the timestamp of the latest CREATE or SETID
   std::optional<RegionId> writer = {};  // local
   // local: the writes of other regions whose deliveries the cursors include. A value of format 11 has
-  // nothing here, and neither holes nor forks.
+  // nothing here, no returns, and no local members in its cursors.
   std::optional<std::vector<Dot>> relies_on = {};
+  std::map<uint64_t, Id> returns = {};  // local: how far the cursors have seen each series of put-backs
 
   Cursor cursor(Lane lane) const {
     const auto at = cursors.find(lane);

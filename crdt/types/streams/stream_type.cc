@@ -95,7 +95,10 @@ class StateType final : public PlacedItems {
 
 // Nobody owns a lane that is put back, because the lane may have gone on elsewhere.
 Bytes value_for_piece(Item&& item) {
-  if (auto* top = std::get_if<Top>(&item)) top->owner.reset();
+  if (auto* top = std::get_if<Top>(&item)) {
+    top->owner.reset();
+    top->returned.reset();
+  }
   if (auto* pending = std::get_if<Pending>(&item)) {
     pending->awaited.reset();
     pending->acks_owed = 1;
@@ -160,6 +163,35 @@ class StreamPieces final : public PieceType {
     if (wanted.row.tag == RowTag::entry && is_in_another_lane(key, wanted)) return 0;
     parts.push_back({.name = wanted.row, .live = wanted.values, .subject = wanted.name});
     return 1;
+  }
+
+  // A row takes one value from each update, so a return makes the piece's own top wait for a repetition.
+  bool announce(Replica& replica, Hlc hlc, Delta& delta) const override {
+    std::map<Lane, IdRange> added;
+    for (const Part& part : delta.parts)
+      if (const RowId& row = part.name.id; part.name.tag == RowTag::entry)
+        added.try_emplace(lane_or_group_in(row), IdRange{id_in(row)}).first->second.last = id_in(row);
+    StreamUpdate stream(replica, delta.key, delta.dot(), hlc);
+    size_t postponed = 0;
+    for (const auto& [lane, range] : added)
+      if (std::optional<Part> top = stream.announce(lane, range, delta.after)) {
+        postponed += std::erase_if(delta.parts, [&top](const Part& part) { return part.name == top->name; });
+        delta.parts.push_back(std::move(*top));
+      }
+    sort_parts(delta.parts);
+    return postponed > 0;
+  }
+
+  void finish_dump(const Replica& replica, Piece& piece) const override {
+    Stream stream(replica, piece.key);
+    for (PieceItem& item : piece.items) {
+      if (lane_or_group_in(row_of(item.name).id) != kLastLane + 1) continue;
+      const std::optional<Item> dumped = decode_item(item.name, item.values.front().value);
+      if (!dumped || !std::holds_alternative<Group>(*dumped)) continue;
+      Group group = stream.group(std::get<Group>(*dumped).name).value_or(std::get<Group>(*dumped));
+      stream.rewind_to_unread(group);
+      item.values.front().value = value_for_piece(std::move(group));
+    }
   }
 };
 

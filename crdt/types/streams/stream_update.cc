@@ -1,6 +1,7 @@
 #include "crdt/types/streams/stream_update.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "crdt/base/canary.h"
 #include "crdt/base/prng.h"
@@ -14,6 +15,10 @@ namespace {
 // An approximate trim removes whole blocks, which have about the size of the nodes of a stream in Redis.
 constexpr uint64_t kBlockEntriesMax = 100, kBlockBytes = 4'096;
 
+constexpr size_t kBorrowedRangesMax = 8;
+// Once a lane has this many returns, a series of put-backs also continues across entries that the lane has.
+constexpr size_t kExactReturnsMax = 16;
+
 // With several regions, the last decimal digits of a generated sequence are the region's number, so generated
 // ids never collide. Returns the first such id from `least` on, unless its millisecond has none.
 std::optional<Id> first_id_of(const Origin& origin, const Id& least) {
@@ -25,15 +30,38 @@ std::optional<Id> first_id_of(const Origin& origin, const Id& least) {
 
 // Entries that were trimmed or have expired can return, so the delivery of a lane's first entry leaves a hole
 // below that entry. That hole replaces all lower ones, which bounds their number.
-void pass_entry(Cursor& cursor, const Id& id, bool is_first) {
+// A put-back can overtake the lane's additions, so the gap below a return remains a hole, too.
+void pass_entry(Cursor& cursor, const Id& id, bool is_first, const std::map<Dot, Return>& returns) {
+  Id gap_from = cursor.to;
   if (auto hole = cursor.holes.lower_bound(id); hole != cursor.holes.begin() && id <= (--hole)->second) {
-    if (id < hole->second) cursor.holes.emplace(id, hole->second);
-    cursor.holes.erase(hole);
+    gap_from = hole->first;
+    remove_range(cursor.holes, gap_from, id);
   }
   cursor.to = std::max(cursor.to, id);
+  for (const auto& [dot, one] : returns)
+    if (one.from < id && !canary(Canary::stream_return_hides_gap)) cursor.reopen(gap_from, one.from);
   if (!is_first || canary(Canary::stream_holes_forgotten)) return;
   cursor.holes.erase(cursor.holes.begin(), cursor.holes.lower_bound(id));
   if (const Id below = predecessor(id).value_or(Id{}); cursor.from < below) cursor.holes[cursor.from] = below;
+}
+
+// Returns about how many milliseconds lie between two ids. Requires: `low` is below `high`.
+double time_between(const Id& low, const Id& high) {
+  return low.ms < high.ms ? static_cast<double>(high.ms - low.ms)
+                          : static_cast<double>(high.seq - low.seq) / 1e6;
+}
+
+// Closes the gaps that are shortest for their age, because other regions mostly lack recent deliveries.
+void limit_borrowed(IdRanges& ranges) {
+  while (ranges.size() > kBorrowedRangesMax) {
+    std::vector<std::tuple<double, Id, Id>> gaps;
+    for (auto low = ranges.begin(), high = std::next(low); high != ranges.end(); low = high++)
+      gaps.emplace_back(
+          time_between(low->second, high->first) / time_between(high->first, ranges.rbegin()->second),
+          low->second, high->first);
+    const auto [share, from, to] = std::ranges::min(gaps);
+    add_range(ranges, from, to);
+  }
 }
 
 }  // namespace
@@ -46,6 +74,17 @@ void StreamUpdate::put(const Item& item) {
   Part& part = parts_[name] = row ? key_.seen_item(name, *row) : Part{.name = name};
   part.live.push_back({.dot = dot_, .hlc = hlc_, .value = value_of(item)});
   part.subject = subject_of(name);
+}
+
+void StreamUpdate::keep_siblings(const RowName& name, const std::vector<Dot>& kept) {
+  if (kept.empty()) return;
+  const Row row = key_.get(name).value_or(Row());
+  Part& part = parts_[name];
+  part.context = Part::kNoContext;
+  DotSet staying;
+  for (const Dot& dot : kept) staying.insert(dot);
+  for (const Live& l : row.live) part.extra.insert(l.dot);
+  part.extra.subtract(staying);
 }
 
 bool StreamUpdate::remove_row(const RowName& name, const Row& row) {
@@ -67,7 +106,7 @@ Mutation StreamUpdate::finish(Mutation&& result) {
   if (added_) put(std::move(*added_));
   if (tops_)
     for (const HeldTop& held : *tops_)
-      if (held.is_changed) put(held.top);
+      if (held.is_changed) put_top(held);
   if (parts_.empty()) return std::move(result);
   Delta& delta = result.delta.emplace(key_.begin_delta(dot_));
   delta.contexts.push_back(key_.clock());
@@ -79,6 +118,52 @@ Mutation StreamUpdate::finish(Mutation&& result) {
 }
 
 // -- Lanes
+
+// A return stays for as long as its range has an entry.
+void StreamUpdate::put_top(const HeldTop& held) {
+  put(held.top);
+  std::vector<Dot> kept;
+  for (const auto& [dot, one] : held.returns)
+    if (has_entry(held.top.lane, one.from, one.to)) kept.push_back(dot);
+  keep_siblings(row_named(row_id_of(held.top)), kept);
+}
+
+// A lane that is put back from its beginning needs no return, because its pieces follow each other.
+std::optional<Part> StreamUpdate::announce(Lane lane, const IdRange& added, DotSet& after) {
+  const auto can_follow = [this](const Dot& dot) {
+    return dot.actor == dot_.actor && key_.clock().contains(dot);
+  };
+  const auto has_passed = [&](const Group& one) {
+    return one.cursors.contains(lane) && one.cursor(lane).to >= added.first;
+  };
+  if (find_top(lane) == nullptr && !has_entry(lane, added.first, kLastId) &&
+      std::ranges::none_of(groups(), has_passed)) {
+    walk_lane(lane, {}, true, [&](const FoundEntry& last) {
+      if (can_follow(last.dot)) after.insert(last.dot);
+      return false;
+    });
+    return std::nullopt;
+  }
+  const RowName name = row_named(row_id_of(Top{lane}));
+  Part part{.name = name, .subject = Bytes(subject_of(name))};
+  Return next{Prng(Prng(Prng(hlc_.value).next() + raw(dot_.actor.node)).next() + lane).next(),
+              predecessor(added.first).value_or(Id{}), added.last};
+  const std::map<Dot, Return> returns = returns_of(lane);
+  const auto before = std::ranges::find_if(returns.rbegin(), returns.rend(), [&](const auto& one) {
+    return can_follow(one.first) && one.second.to < added.first &&
+           (returns.size() >= kExactReturnsMax || !has_entry(lane, one.second.to, added.first));
+  });
+  if (before != returns.rend()) {
+    next = {before->second.series, before->second.from, added.last};
+    after.insert(before->first);
+    part.extra.insert(before->first);
+  }
+  for (const auto& [dot, one] : returns)
+    if (!has_entry(lane, one.from, one.to)) part.extra.insert(dot);
+  // The lowest timestamp keeps the return from being the row's winning value.
+  part.live.push_back({.dot = dot_, .hlc = Hlc{1}, .value = value_of(Top{.lane = lane, .returned = next})});
+  return part;
+}
 
 // Returns the top of this region's lane, in order to change it. A top that a repair has brought ahead of its
 // update cannot be followed, so its lane is not continued. Neither is a forked lane, whose top must keep its
@@ -200,32 +285,52 @@ uint64_t StreamUpdate::remove_entries(const Id& id) {
 
 // -- Groups
 
+// An id is borrowed if the group had delivered it before this update, but not in this region.
+void StreamUpdate::note_borrowed(Group& group, const Row& row) {
+  const std::vector<Group> siblings = checked_siblings(row);
+  for (auto& [lane, cursor] : group.cursors) {
+    IdRanges own;
+    for (const Group& one : siblings) {
+      if (one.generation != group.generation) continue;
+      Cursor before = one.cursor(lane);
+      for (const auto& [from, to] : before.delivered()) add_range(cursor.borrowed, from, to);
+      if ((one.writer && one.writer != group.writer) || canary(Canary::stream_doubts_all)) continue;
+      for (const auto& [from, to] : before.borrowed) before.reopen(from, to);
+      for (const auto& [from, to] : before.delivered()) add_range(own, from, to);
+    }
+    for (const auto& [from, to] : own) remove_range(cursor.borrowed, from, to);
+    limit_borrowed(cursor.borrowed);
+  }
+}
+
 // If a cursor overtook this region's earlier deliveries, their pending entries could be lost with the region.
 // The deliveries of other regions are not followed. Their siblings stay instead, so that a replica that lacks
-// those deliveries can read from the cursors that it has.
+// those deliveries repeats only the borrowed ids that its own siblings do not cover.
 void StreamUpdate::put_group(Group&& group, bool is_delivery) {
   const Origin& origin = replica_.origin();
   const RowName name = row_named(row_id_of(Group{group.name}));
   const Row row = key_.get(name).value_or(Row());
   std::vector<Dot> kept;
-  DotSet replaced;
   for (const Live& l : row.live) {
     const auto writer = std::get<Group>(decode_item(row.subject, l.value).value_or(Group())).writer;
     if (writer == origin.region) follow(l.dot);
     if (is_delivery && origin.checks_deliveries && writer && writer != origin.region &&
         key_.clock().contains(l.dot))
       kept.push_back(l.dot);
-    else
-      replaced.insert(l.dot);
   }
   group.writer = origin.region;
-  group.relies_on = origin.checks_deliveries ? std::optional(kept) : std::nullopt;
-  for (auto& [lane, cursor] : group.cursors) cursor.fork = fork_of(lane);
+  for (auto& [lane, cursor] : group.cursors) {
+    cursor.fork = fork_of(lane);
+    cursor.borrowed.clear();
+  }
+  if (!kept.empty()) note_borrowed(group, row);
+  group.returns.clear();
+  for (const HeldTop& held : tops())
+    for (const auto& [dot, one] : held.returns) group.returns[one.series] = one.to;
+  // A return proves that all nodes read format 12, even if this node has not heard so yet.
+  group.relies_on = origin.checks_deliveries || !group.returns.empty() ? std::optional(kept) : std::nullopt;
   put(std::move(group));
-  if (kept.empty()) return;
-  Part& part = parts_[name];
-  part.context = Part::kNoContext;
-  part.extra.join(replaced);
+  keep_siblings(name, kept);
 }
 
 Status StreamUpdate::start_group(BytesView name, std::optional<Id> id, std::optional<uint64_t> entries_read) {
@@ -306,7 +411,7 @@ void StreamUpdate::deliver(Group group, BytesView consumer, bool stays_pending, 
   const Progress before = may_have_gaps || !group.entries_read ? progress() : Progress{};
   for (const FoundEntry& entry : delivered) {
     Cursor& cursor = group.cursors.try_emplace(entry.lane(), Cursor{group.start, group.start}).first->second;
-    pass_entry(cursor, entry.id, entry.id == lanes().at(entry.lane()));
+    pass_entry(cursor, entry.id, entry.id == lanes().at(entry.lane()), returns_of(entry.lane()));
     const bool is_counted =
         entry.id > group.last || has_several_lanes();  // A returned entry has counted before.
     group.last = std::max(group.last, entry.id);

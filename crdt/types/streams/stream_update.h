@@ -40,6 +40,9 @@ class StreamUpdate : public Stream {
   uint64_t remove_entries(const Id& id);
   // Requires: no entry lies above `last`.
   void set_totals(const Id& last, std::optional<uint64_t> added, std::optional<Id> max_deleted);
+  // Tells the groups that a put-back adds the entries from `added.first` to `added.last` to a lane.
+  // Returns the part for the lane's top, if one is needed, and adds the updates to follow to `after`.
+  std::optional<Part> announce(Lane lane, const IdRange& added, DotSet& after);
 
   // -- Groups
 
@@ -63,6 +66,10 @@ class StreamUpdate : public Stream {
   uint64_t round_to_blocks(uint64_t excess, uint64_t entries, uint64_t limit);
   bool remove_row(const RowName& name, const Row& row);
   void put_group(Group&& group, bool is_delivery);
+  void note_borrowed(Group& group, const Row& row);
+  void put_top(const HeldTop& held);
+  // Makes the row's part replace only those siblings that are not `kept`.
+  void keep_siblings(const RowName& name, const std::vector<Dot>& kept);
   uint64_t acks_owed(GroupNumber group, const Id& id) const;
   uint64_t limit_to_entries(uint64_t acks, const Id& id);
   void follow(const Dot& earlier);

@@ -370,11 +370,12 @@ Result<Response> dump_page(const NodeState& node, Partition& partition, const Re
   return DumpWalk(node, partition, *query, request.key).read(*cursor);
 }
 
-Result<crdt::Mutation> put_back_piece(const NodeState&, Partition& partition, const Request& request,
+Result<crdt::Mutation> put_back_piece(const NodeState& node, Partition& partition, const Request& request,
                                       const Dot& dot, crdt::Hlc stamp) {
   auto put = put_back_of(request);
   if (!put) return put.error();
-  return crdt::put_back(partition.data(), std::move(*put), dot, stamp);
+  return crdt::put_back(partition.data(), std::move(*put), dot, stamp,
+                        node.compatibility.allows(Feature::checked_deliveries));
 }
 
 }  // namespace atolldb::region

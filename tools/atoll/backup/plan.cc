@@ -87,8 +87,6 @@ Status Plan::add_of_cluster(const Line& line) {
   saved->has_counter |= content->has_counter;
   saved->expires = content->expires;
   ++(saved->state == State::equal ? counts_.equal : counts_.different);
-  if (saved->state == State::different && line.piece.kind == crdt::Piece::Kind::stream)
-    different_stream_ = key;
   return ok();
 }
 

@@ -33,8 +33,6 @@ class Plan {
   Status add_of_cluster(const Line& line);
 
   const Counts& counts() const { return counts_; }
-  // Returns one of the cluster's streams that differ from the backup.
-  const std::optional<Key>& different_stream() const { return different_stream_; }
   // Whether a restore has to send the key. An equal counter may still lack its base: a counter of 3 that was
   // deleted and then incremented three times must become 6, unless the restore replaces it.
   bool must_send(KeyView key, bool replaces);
@@ -64,7 +62,6 @@ class Plan {
   bool is_sorted_ = false;
   Spool extra_keys_;
   Counts counts_;
-  std::optional<Key> different_stream_;
 };
 
 }  // namespace atolldb::tools::backup

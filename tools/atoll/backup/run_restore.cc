@@ -46,7 +46,6 @@ class Restore {
     if (!status) return status;
     print_plan();
     warn_of_unwritten(arguments_, survey_);
-    warn_of_consumers();
     for (const std::string& sentence : cluster_.cut_off_regions())
       arguments_.warn(sentence + "; a delete among those writes would still remove keys after the restore");
     if (arguments_.dry_run || !plan_) return ok();
@@ -212,16 +211,6 @@ class Restore {
     if (all.expired > 0) row(all.expired, "expired", "will be skipped");
     if (all.extra > 0) row(all.extra, "not in the backup", arguments_.deletes ? "will be deleted" : "stay");
     std::cout << std::flush;
-  }
-
-  // A group that reads a newer entry in the middle of the restore passes the entries that are still to come.
-  void warn_of_consumers() const {
-    if (!plan_ || arguments_.replace) return;
-    if (const std::optional<Key>& stream = plan_->different_stream())
-      arguments_.warn(
-          "existing streams, such as " + key_text(*stream) +
-          ", get their missing entries back, and a consumer group that reads meanwhile can skip "
-          "those entries; stop the consumers first, or rewind the group with XGROUP SETID afterwards");
   }
 
   JsonObject begin_json(std::string& json) const {
