@@ -155,7 +155,7 @@ class CheckedCall {
     checks_.is_command = true;
     command.value = region::encode_checks(checks_);
     Response response = exchange_.door.ask(std::move(command));
-    result_ = static_cast<CheckResult>(response.number);
+    if (response.outcome != region::Outcome::unknown) result_ = static_cast<CheckResult>(response.number);
     return response;
   }
 

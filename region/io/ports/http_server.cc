@@ -339,7 +339,9 @@ http::Answer HttpServer::answer(Connection& connection) {
   do {
     if (size > small && held + size > limits_.output_bytes_all_max) {
       ++refused_;
-      return unread();
+      // A pop or a Redis command has run by now, so its error must not say that it had no effect.
+      if (connection.call.method != "POST") return unread();
+      return http::failure(uncertain(Errc::busy, "this node's buffer for unread responses is full"));
     }
   } while (!output_bytes_.compare_exchange_weak(held, held + size));
   if (Allowance* limits = connection.seat.limits(); limits != nullptr && !is_free)
