@@ -30,8 +30,10 @@ namespace atolldb::client {
 struct Quorum {
   uint8_t r = 0, w = 0;  // 0 selects the topology's quorum.
   bool sloppy = false;   // Other nodes may stand in for unreachable replicas.
+  uint8_t regions = 0;   // A write is acknowledged only once this many regions hold it.
 
   void apply_to(region::Request& request) const {
+    if (regions != 0) request.regions = regions;
     request.r = r;
     // A W beyond 127 stays too large for every region, and is refused.
     request.w = static_cast<uint8_t>(std::min<int>(w, region::kSloppy - 1) + (sloppy ? region::kSloppy : 0));

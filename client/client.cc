@@ -129,7 +129,9 @@ bool Client::submit(Request&& request, Callback callback) {
 
 bool Client::submit_of_session(Request&& request, bool elsewhere, Callback callback) {
   if (request.deadline_ms == 0) request.deadline_ms = deadline_ms_;
+  const uint8_t regions = request.regions != 0 ? request.regions : quorum_.regions;
   if (request.r == 0 && request.w == 0) quorum_.apply_to(request);
+  request.regions = regions;
   request.local =
       request.local || (local_ && (region::is_read(request.op) || request.op == region::Op::command));
   if (request.key.database() == 0 && !region::has_trait(request.op, region::op_table::kNamesDatabase))

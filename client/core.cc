@@ -134,6 +134,7 @@ void Core::prepare(Instant now, Slot& slot, region::Request&& request, const Tar
   slot.request.id.reset();
   // A program that was compiled for version 0.3 has padding in the place of these members.
   slot.request.passes_holds = slot.request.needs_quorum = false;
+  if (region::is_read(slot.request.op)) slot.request.regions = 0;
   slot.last_code = Errc::unavailable;
   slot.region = target.node     ? topology_->find(*target.node)->region
                 : target.region ? *target.region

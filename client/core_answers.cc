@@ -136,6 +136,8 @@ bool Core::may_wait_on(const Slot& slot) const {
 // Handles an attempt that has certainly had no effect.
 void Core::handle_rejected(Instant now, uint32_t index, LinkId link, Response&& response) {
   Slot& slot = slots_[index];
+  if (slot.request.regions > 1 && region::is_unknown_operation(response))
+    response.message = "the node's version cannot wait for other regions; upgrade the cluster";
   const NodeNumber node = node_of(link);
   slot.last_code = response.code;
   slot.last_error = describe(node) + ": " + response.message;
@@ -171,7 +173,7 @@ void Core::handle_rejected(Instant now, uint32_t index, LinkId link, Response&& 
 
 void Core::handle_unknown(Instant now, uint32_t index, Response&& response) {
   Slot& slot = slots_[index];
-  if (!may_repeat(slot)) return complete(index, std::move(response));
+  if (!may_repeat(slot) || response.code == Errc::unreplicated) return complete(index, std::move(response));
   leave_open(slot);
   slot.last_code = response.code;
   slot.last_error = describe(node_of(LinkId{slot.link})) + ": " + response.message;
@@ -240,6 +242,9 @@ void Core::handle_timeout(Instant now, uint32_t index) {
     slot.attempt_due = due;
     return arm(index, due);
   }
+  // A node that waits for other regions is not slow.
+  if (slot.request.regions > 1 && slot.state == State::sent && !links_[slot.link].silent)
+    return arm(index, now + config_.attempt_timeout);
   links_[slot.link].avoid_until = now + kAvoid;
   // A guarded write also keeps waiting at a node that shows signs of life, since an inquiry would cancel it.
   const bool is_guarded = region::has_receipt_id(slot.request) && !slot.inquiry && !links_[slot.link].silent;

@@ -346,6 +346,11 @@ namespace atolldb {
   X(removal_overtakes, "the removal of an expired key overtakes a third region's updates")                  \
   X(removal_waits_for_gone, "expired keys wait for a region that is gone")                                  \
   X(gone_actors_stay, "rows wait for ever for updates that were lost with a region")                        \
+  X(frontier_of_deposed, "a wait trusts the version vector of a deposed coordinator")                       \
+  X(frontier_of_committed, "a wait omits the updates that a new coordinator has yet to commit")             \
+  X(uncommitted_copy_confirms, "a region confirms updates that it has not committed")                       \
+  X(any_answer_confirms, "the confirmation of an earlier write counts for later writes")                    \
+  X(question_not_repeated, "a wait never asks the other regions again")                                     \
   X(estimated_time_is_safe, "the safe moment rests on the estimated age of a dropped update")               \
   X(unsent_writes_are_safe, "a region reports writes as replicated that it has not sent")                   \
   X(any_rows_win, "a replica takes different rows from any other, whatever the vote says")                  \

@@ -37,6 +37,8 @@ inline const char* name_of(Errc code) {
       return "refused";
     case Errc::forbidden:
       return "forbidden";
+    case Errc::unreplicated:
+      return "unreplicated";
   }
   return "other";
 }

@@ -49,6 +49,9 @@ struct Placement {
     const PartitionId partition = partition_by_slots(key);
     return {partition, scale_into(partition, hash)};
   }
+  PartitionId partition_of_key(KeyView key) const {
+    return by_slots && !is_reply_record(key) ? partition_by_slots(key) : place(key).partition;
+  }
   // Equals place(key), and is faster. Requires: the key belongs to the partition.
   KeyPlace place_in(PartitionId partition, KeyView key) const {
     if (is_reply_record(key)) return place_record(key);

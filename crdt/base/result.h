@@ -21,12 +21,13 @@ enum class Errc : unsigned char {
   full = 7,        // no room (disk, queue); try again when there is
   io = 8,          // the operating system refused
   not_found = 9,
-  busy = 10,         // over a limit of work in flight; nothing happened; try again soon
-  unavailable = 11,  // no quorum or no coordinator now; nothing happened
-  behind = 12,       // this replica has not yet seen what was asked for
-  timeout = 13,      // the deadline passed
-  refused = 14,      // not allowed
-  forbidden = 15,    // not to this user
+  busy = 10,          // over a limit of work in flight; nothing happened; try again soon
+  unavailable = 11,   // no quorum or no coordinator now; nothing happened
+  behind = 12,        // this replica has not yet seen what was asked for
+  timeout = 13,       // the deadline passed
+  refused = 14,       // not allowed
+  forbidden = 15,     // not to this user
+  unreplicated = 16,  // The write has happened, but too few regions have confirmed it in time.
 };
 
 struct Error {

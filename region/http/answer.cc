@@ -16,8 +16,8 @@ namespace atolldb::http {
 namespace {
 
 constexpr int64_t kDeadlineMaxMs = 60'000;  // A waiting HTTP call occupies a thread.
-constexpr std::array<const char*, 7> kKeyParameters{"r",           "w",         "sloppy",  "local",
-                                                    "deadline_ms", "on_behind", "database"};
+constexpr std::array<const char*, 8> kKeyParameters{"r",           "w",         "sloppy",   "local",
+                                                    "deadline_ms", "on_behind", "database", "regions"};
 
 std::vector<BytesView> parts_of(BytesView pattern) {
   std::vector<BytesView> out;
@@ -111,6 +111,9 @@ Result<region::Request> common_of(const Path& path, const Target& target) {
       return {Errc::invalid, "found another value of on_behind, expected wait, stale or fail"};
     out.on_behind = static_cast<region::OnBehind>(at - kNames.begin());
   }
+  const auto regions = number(target, "regions", 1, UINT8_MAX, 0);
+  if (!regions) return regions.error();
+  out.regions = static_cast<uint8_t>(*regions);
   out.by_user = true;
   out.r = static_cast<uint8_t>(*r);
   out.w = static_cast<uint8_t>(*w + (*sloppy ? region::kSloppy : 0));

@@ -19,7 +19,7 @@ inline constexpr size_t kOps = [] {
   while (!region::is_known(static_cast<region::Op>(end - 1))) --end;
   return end;
 }();
-inline constexpr size_t kCodes = 16;  // of Errc
+inline constexpr size_t kCodes = 17;  // of Errc
 inline constexpr size_t kOutcomes = 3;
 
 // Upper bounds of a histogram's buckets, in seconds; the last bucket has none.

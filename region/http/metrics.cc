@@ -98,7 +98,7 @@ void add_latencies(Families& families, const Counts& counts) {
 bool starts_at_zero(region::Outcome outcome, size_t code) {
   const auto error = static_cast<Errc>(code);
   if (outcome == region::Outcome::done) return code == 0;
-  if (outcome == region::Outcome::rejected) return code != 0;
+  if (outcome == region::Outcome::rejected) return code != 0 && error != Errc::unreplicated;
   return error == Errc::timeout || error == Errc::unavailable;
 }
 
@@ -364,6 +364,13 @@ void add_node(Families& families, const json& status) {
   gauge("outbox_bytes", "atoll_outbox_bytes", "Size of the updates in the replication backlog.");
   gauge("outbox_bytes_max", "atoll_outbox_bytes_max",
         "Size limit of the replication backlog (outbox_bytes_max in the topology).");
+  gauge("copy_waits_open", "atoll_waits",
+        "Requests that are waiting for other regions or for further replicas.");
+  families.counter("atoll_waits_total", "Finished waits for other regions or for further replicas.",
+                   number(status, "copy_waits"));
+  families.counter("atoll_waits_failed_total",
+                   "Waits that ended with fewer copies than their clients required.",
+                   number(status, "copy_waits_failed"));
   gauge("only_here", "atoll_only_here", "Acknowledged writes that no other region is known to have.");
   families.gauge("atoll_only_here_seconds",
                  "Age of the oldest acknowledged write that no other region is known to have.",

@@ -11,6 +11,7 @@
 #include "region/core/state/value_share.h"
 #include "region/node/broker_port.h"
 #include "region/node/console_report.h"
+#include "region/node/copy_waits.h"
 #include "region/node/departures.h"
 #include "region/node/detour_port.h"
 #include "region/node/health.h"
@@ -21,6 +22,7 @@
 #include "region/request/dispatch.h"
 #include "region/request/refusals.h"
 #include "region/request/request_revision.h"
+#include "region/request/request_transaction.h"
 #include "wan/core/reach.h"
 
 namespace atolldb::node {
@@ -46,6 +48,12 @@ bool only_asks_for_state(const region::Request& request) {
   using region::Op;
   return request.op == Op::ping || request.op == Op::status ||
          (request.op == Op::file && region::need_of(request) == region::Need::user);
+}
+
+// A transaction waits once, when it has committed. Topology changes must work while regions are down.
+bool waits_for_regions(const region::Request& request) {
+  return request.regions > 1 && region::info_of(request.op).effect == region::OpEffect::write &&
+         !region::is_uncommitted(request) && !region::is_own(request.key);
 }
 }  // namespace
 
@@ -114,8 +122,10 @@ class Engine::Impl {
     if (node.state().own.joining) return;
     if (pubsub::is_peer_message(message.bytes)) return handle_broker_message(now, message);
     port.set_relayed(message.relayed);
-    if (const Status handled = streams.handle_message(now, message.from, message.bytes); !handled)
-      note_broken(message.from, handled.error());
+    const Status handled = wan::is_of_confirmations(message.bytes)
+                               ? confirmations.handle_message(now.monotonic, message.from, message.bytes)
+                               : streams.handle_message(now, message.from, message.bytes);
+    if (!handled) note_broken(message.from, handled.error());
   }
 
   void handle_broker_message(Now now, const region::Node::WanMessage& message) {
@@ -169,6 +179,8 @@ class Engine::Impl {
   bool tell_streams() {
     const Now now = node.state().now;
     region::Effects::StreamNews& news = node.work().effects.for_streams();
+    if (confirmations.owes_answers())
+      for (const auto& [partition, issuer] : news.committed) confirmations.handle_committed(partition);
     if (!news.committed.empty())
       streams.handle_committed(now, std::exchange(news.committed, {}));
     else if (!news.marked.empty())
@@ -222,6 +234,9 @@ class Engine::Impl {
   }
   static void refuse_command(const region::Request& /*request*/, region::Response& response) {
     response = region::rejected(Errc::invalid, "this node has no Redis port");
+  }
+  void check_wait(const region::Request& request, region::Response& response) const {
+    if (const Status valid = copy_waits.check(request); !valid) response = region::rejected(valid.error());
   }
   void answer_status(const region::Request& request, region::Response& response) {
     response.value = status();
@@ -352,6 +367,8 @@ class Engine::Impl {
   region::Node node;
   WanPort port;
   wan::Streams streams;
+  wan::Confirmations confirmations{port};
+  CopyWaits copy_waits{node, confirmations};
   wan::Reach reach;
   std::set<NodeNumber> renewed;  // peers whose connection is being replaced by a new one
   decltype(declared_state(node.state())) declared;
@@ -427,6 +444,9 @@ std::optional<Error> Engine::refusal_of_long_key(size_t bytes) const {
   const Status fits = state.compatibility.has_agreed() ? region::check_key_format(state, bytes) : ok();
   return fits ? std::nullopt : std::optional(fits.error());
 }
+std::optional<Error> Engine::refusal_of_regions(uint32_t regions) const {
+  return node::refusal_of_regions(impl_->node.state(), regions);
+}
 bool Engine::predates_disks(const region::SeenIn& seen) const {
   return impl_->node.state().predates_disks(seen);
 }
@@ -436,15 +456,20 @@ Result<int64_t> Engine::audience(pubsub::Kind kind, BytesView channel) const {
 void Engine::announce_stop() { impl_->node.host().stopping = true; }
 void Engine::begin_drain(Now now) { impl_->node.begin_drain(now); }
 void Engine::end_notice(Now now) { impl_->node.end_notice(now); }
-bool Engine::drained() const { return impl_->node.drained(); }
+bool Engine::drained() const { return impl_->node.drained() && !impl_->copy_waits.has_clients(); }
 const std::vector<RegionId>& Engine::cut_regions() const { return impl_->cuts.links(); }
 
 void Engine::handle_request(Now now, const ClientId& client, region::Admitted&& admitted) {
   region::Request&& request = std::move(admitted).take();
   impl_->node.set_now(now);
   const region::ReplyTo to{.client = client.route, .correlation = request.correlation};
-  if (std::optional<region::Response> response = impl_->answer(request))
+  if (std::optional<region::Response> response = impl_->answer(request)) {
+    if (request.op == region::Op::await_copies && response->outcome == region::Outcome::done)
+      return impl_->copy_waits.begin(to, request);
     return impl_->node.work().out.reply(to, std::move(*response));
+  }
+  if (waits_for_regions(request)) return impl_->copy_waits.write(to, std::move(request));
+  request.regions = 0;
   if (region::info_of(request.op).site == region::OpSite::broker)
     return impl_->broker.handle_request(now.monotonic, {client.route, to.correlation}, std::move(request));
   impl_->node.handle_request(now, to, std::move(request));
@@ -454,6 +479,7 @@ void Engine::handle_tick(Now now) {
   impl_->node.handle_tick(now);
   impl_->follow_regions();
   impl_->streams.handle_tick(now);
+  impl_->confirmations.handle_tick(now.monotonic);
   impl_->detours.handle_tick(now);
   impl_->broker.handle_tick(now.monotonic);
   impl_->check_links(now);
@@ -467,6 +493,8 @@ bool Engine::has_much_output() const {
 
 Output Engine::take_output() {
   impl_->follow_regions();
+  const bool has_waits = !impl_->copy_waits.is_idle();
+  if (has_waits) impl_->copy_waits.advance();
   while (impl_->tell_streams()) continue;
   impl_->broker.flush(impl_->node.state().now.monotonic);
   Output out;
@@ -475,7 +503,7 @@ Output Engine::take_output() {
   impl_->node.take_frames(frames);
   for (auto& [to, bytes] : frames) impl_->streams.append_shipped(to, bytes);
   out.frames = impl_->route(std::move(frames));
-  out.replies = impl_->node.work().out.take_replies();
+  out.replies = has_waits ? impl_->copy_waits.take_replies() : impl_->node.work().out.take_replies();
   if (impl_->node.take_revised())
     out.revision = std::make_shared<topology::Revision>(impl_->node.state().revision);
   const region::NodeState& state = impl_->node.state();
@@ -486,6 +514,7 @@ Output Engine::take_output() {
   out.heartbeat_changed = std::exchange(impl_->declared, declared) != declared;
   out.renewals = impl_->reach.take_renewals();
   out.next_deadline = std::min(impl_->node.next_deadline(), impl_->streams.next_deadline());
+  if (has_waits) out.next_deadline = std::min(out.next_deadline, impl_->copy_waits.next_deadline());
   out.fatal = impl_->node.work().fatal;
   return out;
 }

@@ -1,6 +1,7 @@
 node_lib = static_library('node',
   'broker_port.cc',
   'console_report.cc',
+  'copy_waits.cc',
   'detour_port.cc',
   'engine.cc',
   'health.cc',

@@ -54,6 +54,12 @@ using Offset = Number<Op::setrange>;
 using TimeoutMs = Number<Op::await_items>;
 using DatabasePlusOne = Number<Op::dump>;
 
+// -- Waits for copies
+
+using Copies = Field<uint8_t, 0xff, Op::await_copies>;
+using OfReplicas = Flag<0x100, Op::await_copies>;  // This region's replicas are counted instead of regions.
+using WaitMs = Field<uint32_t, int64_t{UINT32_MAX} << 16, Op::await_copies>;
+
 // -- Keys and collections
 
 // This is `scard`, `hlen`, `zcard` or `llen`. The key is deleted only if it has that operation's type.

@@ -132,6 +132,7 @@ inline constexpr const char* kDecimals = "decimal increments can be used";
 inline constexpr const char* kRangeArgs = "a range consists of its kind and two bounds; found {} arguments";
 inline constexpr const char* kTransactions = "transactions run as one update, and keys can be watched,";
 inline constexpr const char* kLists = "lists can be used";
+inline constexpr const char* kCopyWaits = "waits for other regions and replicas can be used";
 inline constexpr const char* kStreams = "streams can be used";
 inline constexpr const char* kOneIndex = "an item of a list is named by one index; found {} arguments";
 inline constexpr const char* kTwoIndexes = "a range of a list has two indexes; found {} arguments";

@@ -18,6 +18,14 @@ inline Response uncertain(Errc code, std::string message) {
   return {.outcome = Outcome::unknown, .code = code, .message = std::move(message)};
 }
 
+// The outcome is unknown, because the write would be lost if its region were destroyed.
+inline Response unreplicated(uint32_t reached, uint32_t required) {
+  return uncertain(Errc::unreplicated,
+                   "the write has happened in this region, but only " + std::to_string(reached) + " of the " +
+                       std::to_string(required) +
+                       " required regions have confirmed it in time; its replication continues");
+}
+
 inline constexpr const char* kTooManyLargeReplies =
     "this node has too many large replies in flight; try again soon";
 // In the error message, this text follows the number of the operation.

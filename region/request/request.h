@@ -115,6 +115,8 @@ struct Request {
   // The request is part of a command that reads and then writes, or of a transaction. It goes to the
   // coordinator whatever its R and W are. This member is not encoded.
   bool needs_quorum = false;
+  // From 2 on, a write is acknowledged only once this many regions hold it, including the client's region.
+  uint8_t regions = 0;
 };
 
 inline bool is_sloppy(const Request& request) { return (request.w & kSloppy) != 0; }

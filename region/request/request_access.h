@@ -60,6 +60,7 @@ struct User {
   std::shared_ptr<Allowance> allowance = {};
   // Without these, the user has the same rights to channels as to the keys of the same names.
   std::optional<ChannelRights> channels = {};
+  uint8_t regions = 0;  // The user's writes are acknowledged only once this many regions hold them.
 
   const std::vector<KeyPattern>& may_publish() const { return channels ? channels->publish : write; }
   // The rights in effect, whether the file names them or not.
@@ -117,6 +118,10 @@ class Access {
   bool knows_certificates() const;
   // The user behind a secret. nullptr: nobody, and not the node itself either.
   const User* user_of(Who who) const;
+  uint8_t regions_of(Who who) const {
+    const User* user = user_of(who);
+    return user != nullptr ? user->regions : 0;
+  }
   bool knows(Who who) const { return is_open() || who == kNodeItself || user_of(who) != nullptr; }
   bool may(Who who, Need need, KeyView key = {}) const;
   // Whether `who` may subscribe to the channel, or to every channel that the glob pattern matches.

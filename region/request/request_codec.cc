@@ -22,6 +22,9 @@ constexpr uint64_t kKindResponse = 2;
 constexpr size_t kFrameHeaderBytesMax = 16;
 constexpr size_t kMessageFixedBytesMax = 200;  // every number of a message at its widest
 constexpr size_t kBinHeaderBytesMax = 5;
+// Request::regions is a part of the operation's number. An older node thus rejects that one request as an
+// unknown operation, whereas a new field would make the node refuse the whole frame.
+constexpr int kRegionsShift = 16;
 
 // The bits in the order of their fields. Persistent; those that most messages have come first, so that the
 // bitmap is one byte.
@@ -211,7 +214,8 @@ void put_request(Writer& out, const Request& request) {
   out.array(3 + fields_of(bits, kRequestFlags));
   out.uint(bits);
   out.uint(request.correlation);
-  out.uint(static_cast<uint8_t>(request.op));
+  out.uint(static_cast<uint8_t>(request.op) |
+           (request.regions > 1 ? uint64_t{request.regions} << kRegionsShift : 0));
   if (bits & kKey) out.bin(request.key.bytes());
   if (bits & kValue) out.bin(request.value);
   if (bits & kId) put_id(out, *request.id);
@@ -234,7 +238,11 @@ Request take_request(FrameReader& frame) {
   Reader& in = frame.in;
   const uint32_t bits = frame.bitmap(kRequestBits, kRequestFlags, 2);
   request.correlation = in.uint();
-  const uint64_t op = in.uint();
+  uint64_t op = in.uint();
+  if (const uint64_t regions = op >> kRegionsShift; regions > 1 && regions <= UINT8_MAX) {
+    request.regions = static_cast<uint8_t>(regions);
+    op -= regions << kRegionsShift;
+  }
   request.op = static_cast<Op>(op > UINT8_MAX ? 0 : op);  // 0 is never assigned
   if (bits & kKey) request.key = frame.bytes();
   if (bits & kValue) request.value = frame.bytes();

@@ -50,7 +50,8 @@ inline Request inquiry_about(const Request& write) {
           .w = write.w,
           .forwarded = write.forwarded,
           .deadline_ms = write.deadline_ms,
-          .session = write.session || !write.token.empty()};
+          .session = write.session || !write.token.empty(),
+          .regions = write.regions};
 }
 
 // Returns whether the response to an inquiry is final. Otherwise, the inquiry may be repeated.

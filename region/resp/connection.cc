@@ -83,7 +83,7 @@ bool Connection::is_unread() const {
 bool Connection::blocked() const {
   return wrong_password_ || barrier_ != nullptr || is_in_transaction() || (awaits_all_ && !slots_.empty()) ||
          slots_.size() >= pipeline_max() || items_in_work_ >= limits_.pipeline_items_max || is_unread() ||
-         postponed_.any() || slowed_until_ ||
+         postponed_.any() || slowed_until_ || (!held_.empty() && (held_.is_full() || session_.subscriber)) ||
          (is_muted_ == (session_.replies == Replies::on) && !slots_.empty());
 }
 
@@ -119,6 +119,9 @@ void Connection::go_on(std::vector<Asked>& asked) {
   if (session_.subscriber && !holds_messages()) release_messages();
   if (input_.size() != read_ && !blocked()) begin_buffered(asked);
   order_.release(asked);
+  if (held_.empty()) return;
+  while (auto wait = held_.take_wait(session_, node_))
+    asked.emplace_back(first_slot_ - 1, wait->number, std::move(wait->request), region::kNodeItself);
 }
 
 void Connection::begin_buffered(std::vector<Asked>& asked) {
@@ -200,14 +203,14 @@ void Connection::resume(std::vector<Asked>& asked) {
 
 // A reply goes straight to the output if no earlier reply is pending. Otherwise it waits in its slot.
 Output& Connection::output_for_new_slot(Slot& slot) {
-  return slots_.empty() && !execution_ ? replies() : slot.reply;
+  return slots_.empty() && !execution_ && !held_.is_active() ? replies() : slot.reply;
 }
 
 // Records a finished command, whose reply has already been written to output_for_new_slot().
 void Connection::push_done(Slot&& slot) {
   slot.reply_bytes = slot.reply.size();
   note_done(slot);
-  if (!slots_.empty() || execution_) slots_.push_back(std::move(slot));
+  if (!slots_.empty() || execution_ || held_.is_active()) slots_.push_back(std::move(slot));
   finish_slots();
 }
 
@@ -259,6 +262,10 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
   }
   if (session_.queued && is_named(*command, {"client"}) && equals(words[1], "reply"))
     return reject("NOTOFFERED 'client|reply' cannot be part of a transaction; send it before MULTI");
+  if (session_.queued && (command->flags & Command::kOnCopies) != 0)
+    return reject("NOTOFFERED '" + Bytes(command->name) + "' cannot be part of a transaction");
+  if ((command->flags & Command::kWrite) != 0)
+    if (const auto fault = held_.admit_write(session_, node_)) return reject(*fault);
   if (session_.subscriber || session_.queued)
     if (const auto fault = why_not_with_messages(*command)) return reject(*fault);
   session_.is_default |=
@@ -284,7 +291,7 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
   if (!call.request) {
     slot.later = call.later;
     slot.protocol = session_.protocol;
-    if (call.later != nullptr && slots_.empty() && !execution_) {
+    if (call.later != nullptr && slots_.empty() && !execution_ && !held_.is_active()) {
       Writer reply = writer(replies(), session_.protocol);
       call.later(reply, session_, node_);
     }
@@ -304,6 +311,7 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
   prepare(*call.request, false);
   add_own_region(*call.request, session_, node_);
   const uint32_t number = next_slot();
+  if (slot.writes) held_.note_request(number, *call.request, session_, node_);
   postponed_.note_request(number, *call.request, who, node_.placement);
   asked.emplace_back(number, 0, std::move(*call.request), who);
   if (!execution_) order_.admit(asked, session_.is_bulk ? EntryKind::none : command.entry, is_last_input_);
@@ -329,7 +337,7 @@ void Connection::tick(Instant now, std::vector<Asked>& asked) {
   wrong_password_.reset();
   const uint32_t index = wrong_slot_ - first_slot_;
   Slot& slot = slots_[index];
-  const bool direct = index == 0 && !execution_;
+  const bool direct = index == 0 && !execution_ && !held_.is_active();
   const size_t before = output_.size();
   node_.statistics->leave();
   writer(direct ? replies() : slot.reply, slot.protocol)
@@ -428,6 +436,8 @@ void Connection::take_asked(uint32_t slot, Conversation& conversation, std::vect
     if (lone_) LoneCommand::make_patient(one.request, session_);
     conversation.has_read |= region::is_read(one.request.op);
     one.request.needs_quorum |= conversation.writes && conversation.has_read;
+    if (conversation.writes || region::info_of(one.request.op).effect == region::OpEffect::write)
+      held_.note_request(slot, one.request, session_, node_);
     add_own_region(one.request, session_, node_);
     asked.emplace_back(slot, one.number, std::move(one.request), conversation.who);
     if (is_ordered) order_.admit(asked, conversation.entry, is_last_input_ && all.size() == 1);
@@ -467,7 +477,7 @@ void Connection::deliver(uint32_t number, uint32_t part, region::Response&& resp
                  code_after(response));
   if (hang_up_.is_safe()) hang_up_if_due(slot, response);
   node_.statistics->go_on(slot.command);
-  const bool direct = index == 0 && !execution_;
+  const bool direct = index == 0 && !execution_ && !held_.is_active();
   const size_t before = output_.size();
   if (slot.conversation) {
     slot.conversation->answer(part, std::move(response));
@@ -499,31 +509,6 @@ void Connection::deliver(uint32_t number, uint32_t part, region::Response&& resp
   node_.statistics->end(slot.command, slot.begun);
   note_done(slot);
   finish_slots();
-}
-
-void Connection::finish_slots() {
-  while (!slots_.empty() && (slots_.front().done || slots_.front().later != nullptr)) {
-    Slot& slot = slots_.front();
-    ahead_bytes_ -= slot.reply_bytes;
-    items_in_work_ -= slot.items;
-    if (slot.later != nullptr) {
-      Writer reply = writer(slot.reply, slot.protocol);
-      slot.later(reply, session_, node_);
-    } else {
-      session_.behind = slot.behind;
-      session_.has_run_despite_error = slot.of_script && !execution_;
-    }
-    if (execution_)
-      execution_->end_step(std::move(slot.reply), slot.of_script);
-    else
-      replies().append(std::move(slot.reply));
-    slots_.pop_front();
-    if (first_slot_ == exec_slot_) exec_group_.reset();
-    postponed_.forget(first_slot_++);
-  }
-  failed_.note_written(first_slot_, received_);
-  if (is_muted_) dropped_ = {};
-  output_bytes_ = output_.size();
 }
 
 std::vector<Bytes> Connection::take_output() {

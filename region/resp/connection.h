@@ -28,6 +28,7 @@
 #include "region/resp/protocol/parser.h"
 #include "region/resp/protocol/postponed_reads.h"
 #include "region/resp/request_order.h"
+#include "region/resp/waits/held_replies.h"
 
 namespace atolldb::resp {
 
@@ -102,12 +103,16 @@ class Connection {
     return !has_work() && output_.empty() && (closing() || (ended_ && !(has_input() && blocked())));
   }
   bool idle() const { return !has_work() && !has_input() && !session_.subscriber; }
-  // A transaction, or a write of several steps, has begun and has more to ask.
-  bool is_half_done() const { return is_in_transaction() || (barrier_ != nullptr && barrier_writes_); }
+  // A transaction, or a write of several steps, has begun and has more to ask, or a write has yet to reach
+  // other regions.
+  bool is_half_done() const {
+    return is_in_transaction() || (barrier_ != nullptr && barrier_writes_) ||
+           (held_.is_active() && (!held_.empty() || (!slots_.empty() && barrier_ == nullptr)));
+  }
   // The beginning of a command waits for its end.
   bool is_half_sent() const { return has_input() && !blocked(); }
   size_t input_bytes() const { return input_.capacity(); }
-  size_t output_bytes() const { return output_bytes_ + ahead_bytes_; }  // not taken yet
+  size_t output_bytes() const { return output_bytes_ + ahead_bytes_ + held_.bytes(); }  // not taken yet
   uint64_t commands() const { return commands_; }
   uint32_t first_slot() const { return first_slot_; }  // of the commands in work
   const Session& session() const { return session_; }
@@ -133,14 +138,14 @@ class Connection {
 
   bool has_input() const { return input_.size() != read_ || parser_.passes_over(); }
   bool is_in_transaction() const { return execution_ != nullptr || lone_ != nullptr; }
-  bool has_work() const { return !slots_.empty() || is_in_transaction(); }
+  bool has_work() const { return !slots_.empty() || is_in_transaction() || !held_.empty(); }
   size_t input_wanted() const;
   size_t output_bytes_max() const {
     return pressed_ ? limits_.output_bytes_pressed : limits_.output_bytes_max;
   }
   bool is_unread() const;
   // The same without the replies that wait behind the oldest command, which the client cannot read yet.
-  bool is_backed_up() const { return output_bytes_ + unwritten_ >= output_bytes_max(); }
+  bool is_backed_up() const { return output_bytes_ + unwritten_ + held_.bytes() >= output_bytes_max(); }
   bool blocked() const;
   bool is_known() const { return node_.access->knows(session_.who); }
   void refuse_late(Slot&& slot);
@@ -197,7 +202,7 @@ class Connection {
   void refuse(BytesView text);
   void reply_error(BytesView text);
   Writer writer(Output& output, Protocol protocol) { return Writer(output, protocol, *node_.statistics); }
-  Output& replies() { return is_muted_ ? dropped_ : output_; }
+  Output& replies() { return is_muted_ ? dropped_ : held_.is_active() ? held_.open_reply() : output_; }
   Output& output_for_new_slot(Slot& slot);
   void push_done(Slot&& slot);
   void note_done(Slot& slot);
@@ -221,6 +226,7 @@ class Connection {
   PostponedReads postponed_;
   RequestOrder order_;
   FailedWrites failed_;
+  HeldReplies held_;
   // While this is set, all commands in work belong to this group, and `exec_slot_` is that of the last EXEC.
   std::optional<Key> exec_group_;
   uint32_t exec_slot_ = 0;

@@ -50,7 +50,8 @@ void Connection::take_turn(std::vector<Asked>& asked) {
   if (first == nullptr || !first->awaits_turn || (!first->output.empty() && is_backed_up())) return;
   first->awaits_turn = false;
   if (is_muted_) first->output = {};
-  output_.append(std::move(first->output));
+  replies().append(std::move(first->output));
+  held_.pass_if_large(output_);
   output_bytes_ = output_.size();
   --awaiting_turn_;
   take_asked(first_slot_, *first, asked);
@@ -59,7 +60,7 @@ void Connection::take_turn(std::vector<Asked>& asked) {
 // The reply to EXEC is written in pieces, and no message may stand between them.
 bool Connection::holds_messages() const {
   const region::Allowance* limits = session_.seat.limits();
-  return execution_ || session_.subscriber->is_confirming ||
+  return execution_ || !held_.empty() || session_.subscriber->is_confirming ||
          (limits != nullptr && limits->owes_bytes(node_.statistics->now()));
 }
 

@@ -7,6 +7,7 @@
 #include "region/request/refusals.h"
 #include "region/resp/connection.h"
 #include "region/resp/dispatch/one_group.h"
+#include "region/resp/execution.h"
 #include "region/resp/lone_command.h"
 #include "region/resp/pipelined_exec.h"
 
@@ -37,6 +38,7 @@ void Connection::run_alone(const region::Request& options, const std::vector<Byt
   session_.database = options.key.database();
   session_.r = options.local ? 1 : options.r;
   session_.w = options.w;
+  session_.regions = options.regions;
   session_.timeout_ms = options.deadline_ms;
   session_.seen = options.seen;
   session_.continued = !options.seen.empty();
@@ -53,12 +55,47 @@ void Connection::run_alone(const region::Request& options, const std::vector<Byt
 // All answers are delivered before further commands begin, so that these commands can share a bundle.
 void Connection::answer(uint32_t slot, uint32_t number, region::Response&& response,
                         std::vector<Asked>& asked) {
+  if (HeldReplies::is_wait(number)) {
+    if (!held_.answer(number, response, node_, output_)) stop();
+    output_bytes_ = output_.size();
+    return go_on(asked);
+  }
   std::vector<RequestOrder::Answer> others;
   if (const std::optional<uint32_t> part = order_.finish(number, response, others))
     deliver(slot, *part, std::move(response), asked);
   for (RequestOrder::Answer& other : others)
     deliver(other.slot, other.number, std::move(other.response), asked);
   go_on(asked);
+}
+
+// Passes on the finished replies in the order of their commands.
+void Connection::finish_slots() {
+  while (!slots_.empty() && (slots_.front().done || slots_.front().later != nullptr)) {
+    Slot& slot = slots_.front();
+    ahead_bytes_ -= slot.reply_bytes;
+    items_in_work_ -= slot.items;
+    if (slot.later != nullptr) {
+      Writer reply = writer(slot.reply, slot.protocol);
+      slot.later(reply, session_, node_);
+    } else {
+      session_.behind = slot.behind;
+      session_.has_run_despite_error = slot.of_script && !execution_;
+    }
+    if (execution_)
+      execution_->end_step(std::move(slot.reply), slot.of_script);
+    else
+      replies().append(std::move(slot.reply));
+    if (held_.is_active()) {
+      held_.end_slot(first_slot_);
+      if (!execution_) held_.end_reply(slot.of_script, output_);
+    }
+    slots_.pop_front();
+    if (first_slot_ == exec_slot_) exec_group_.reset();
+    postponed_.forget(first_slot_++);
+  }
+  failed_.note_written(first_slot_, received_);
+  if (is_muted_) dropped_ = {};
+  output_bytes_ = output_.size();
 }
 
 // Returns whether the command, which is nullptr if it is unknown, must wait for all earlier commands:

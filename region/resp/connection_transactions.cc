@@ -37,8 +37,9 @@ void Connection::run_transaction(std::vector<Asked>& asked) {
     Output reply;
     if (!is_unread() && execution_->write_next(reply)) {
       if (has_hung_up_ || is_muted_) continue;
-      output_bytes_ += reply.size();
-      output_.append(std::move(reply));
+      replies().append(std::move(reply));
+      held_.pass_if_large(output_);
+      output_bytes_ = output_.size();
     } else if (execution_->is_written()) {
       end_execution();
     } else if (execution_->can_begin() && barrier_ == nullptr && !wrong_password_ && !postponed_.any() &&
@@ -81,6 +82,10 @@ void Connection::end_execution() {
 
 void Connection::end_transaction() {
   lone_.reset();
+  if (held_.is_active()) {
+    held_.end_reply(false, output_);
+    output_bytes_ = output_.size();
+  }
   if (!last_error_.empty() && !has_hung_up_) reply_error(std::exchange(last_error_, {}));
 }
 

@@ -41,7 +41,7 @@ bool is_celery_bookkeeping(const Command& command, const std::vector<BytesView>&
 
 bool survives_reconnect(const Session& session) {
   return session.watched.tokens.empty() && !session.watched.failed && !session.continued && session.r == 0 &&
-         session.w == 0 && !session.subscriber;
+         session.w == 0 && session.regions <= 1 && !session.subscriber;
 }
 
 }  // namespace

@@ -227,6 +227,7 @@ Does what(Op op) {
       {Op::file, Does::operate},     {Op::script_alone, Does::ask},
       {Op::find_scripts, Does::ask}, {Op::forget_scripts, Does::write_any},
       {Op::hot, Does::ask},          {Op::cluster, Does::ask_node},
+      {Op::await_copies, Does::ask}, {Op::frontier, Does::ask_node},
       {Op::await_items, Does::ask},  {Op::end_wait, Does::ask},
       {Op::announce, Does::ask},     {Op::channels, Does::all},
       {Op::subscribers, Does::all},  {Op::forget_disk, Does::operate},

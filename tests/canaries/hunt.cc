@@ -23,6 +23,7 @@
 #include "tests/sim/run.h"
 #include "tests/sim/schedule_runs.h"
 #include "tests/sim/swarm.h"
+#include "tests/sim/wait_runs.h"
 #include "tests/sim/weak_runs.h"
 #include "tests/storage/lives.h"
 
@@ -259,6 +260,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("pipeline: ")) {
     const auto wrong = sim::run_pipeline(where, seed);
     return wrong ? Catch{"pipelines", *wrong} : Catch{};
+  }
+  if (where.starts_with("wait: ")) {
+    const auto wrong = sim::run_wait(where, seed);
+    return wrong ? Catch{"G16", *wrong} : Catch{};
   }
   if (where.starts_with("group: ")) {
     const auto wrong = sim::run_group(where, seed);

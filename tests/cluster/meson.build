@@ -136,6 +136,14 @@ test('cluster detour', python, args: [files('detour_test.py'), 'Detour'], env: d
 test('cluster detours, hard cases', python, args: [files('detour_test.py'), 'HardDetours'], env: detour_environment,
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 
+foreach name, suite : {'Waits': 'cluster', 'DestroyedRegions': 'long'}
+  test('cluster wait ' + name, python,
+    args: [files('wait_test.py'), name] + (suite == 'long' ? ['--long'] : []),
+    env: {'ATOLL': atoll_exe.full_path()},
+    depends: [atoll_exe, atolld_exe],
+    suite: suite,
+    timeout: 1200)
+endforeach
 foreach name, suite : {'Operators': 'cluster', 'Disasters': 'long', 'UnderLoad': 'long'}
   test('cluster regions ' + name, python,
     args: [files('regions_test.py'), name],

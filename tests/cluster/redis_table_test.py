@@ -82,7 +82,7 @@ class RedisTableTest(ClusterTest):
         cls.port = str(cls.cluster.base_port + 1)
 
     def test_every_command_of_redis_is_in_the_table(self):
-        newer = {name for name in table() if re.fullmatch("HP?(EXPIRE.*|TTL)|HPERSIST|H[GS]ETEX|HGETDEL", name)}
+        newer = {name for name in table() if re.fullmatch("HP?(EXPIRE.*|TTL)|HPERSIST|H[GS]ETEX|HGETDEL|WAITAOF", name)}
         self.assertEqual(commands_of("-p", self.redis_port) | newer, set(table()))
 
     def test_what_the_table_offers_is_what_a_node_offers(self):

@@ -49,7 +49,7 @@ SUB_FOLDERS = {
     "storage": ["interface", "files", "log", "tables"],
     "region/core": ["formats", "cluster", "state", "replica", "operations", "quorum", "coordinator", "election", "routing",
                     "repair", "folding", "healing"],
-    "region/resp": ["protocol", "dispatch", "commands", "commands/bits", "commands/geo"],
+    "region/resp": ["protocol", "dispatch", "commands", "commands/bits", "commands/geo", "waits"],
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "net", "ring", "ports"],
     "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "deploy", "keys", "status", "bench",

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "tests/sim/failover_runs.h"
+#include "tests/sim/wait_runs.h"
 
 namespace atolldb::sim {
 
@@ -23,6 +24,19 @@ TEST_CASE("failovers: pipelines under random faults, each request gets its true 
   const uint64_t seed = GENERATE(range(uint64_t{2}, uint64_t{16}));
   INFO("seed " << seed);
   CHECK(run_failover("failover: pipelines", seed).value_or("") == "");
+}
+
+TEST_CASE("waits: cuts, failovers and lost regions, no write is acknowledged too early (G16)", "[sim]") {
+  const std::string name = GENERATE(from_range(wait_runs()));
+  INFO(name);
+  CHECK(run_wait(name, 1).value_or("") == "");
+}
+
+TEST_CASE("waits: a region is destroyed under 500 seeds, no acknowledged write is lost (G16)",
+          "[.failover-seeds]") {
+  const uint64_t seed = GENERATE(range(uint64_t{2}, uint64_t{502}));
+  INFO("seed " << seed);
+  CHECK(run_wait("wait: destroyed", seed).value_or("") == "");
 }
 
 TEST_CASE("failovers: pipelines under 1,000 seeds, each request gets its true reply once",

@@ -10,6 +10,7 @@
 #include "tests/sim/shrink.h"
 #include "tests/sim/stage.h"
 #include "tests/sim/swarm.h"
+#include "tests/sim/wait_runs.h"
 
 namespace {
 
@@ -98,8 +99,9 @@ int simulate(const Call& call, const Scenario& scenario, Seeds seeds) {
 }
 
 int repeat_failover(const Call& call, Seeds seeds) {
-  const std::string name = "failover: " + call.failover;
-  if (std::ranges::count(failover_runs(), name) == 0) {
+  const bool is_wait = call.failover.starts_with("wait: ");
+  const std::string name = is_wait ? call.failover : "failover: " + call.failover;
+  if (std::ranges::count(is_wait ? wait_runs() : failover_runs(), name) == 0) {
     std::cerr << "atoll-sim: found --failover " << call.failover
               << ", expected the name of a run, such as pipelines\n";
     return 2;
@@ -107,7 +109,7 @@ int repeat_failover(const Call& call, Seeds seeds) {
   if (call.trace) Stage::trace_to = &std::cout;
   uint64_t runs = 0, violations = 0;
   for (; runs <= seeds.last - seeds.next && !(call.until_failure && violations > 0); ++runs)
-    if (const auto wrong = run_failover(name, seeds.next + runs)) {
+    if (const auto wrong = (is_wait ? run_wait : run_failover)(name, seeds.next + runs)) {
       std::cout << "VIOLATION seed " << seeds.next + runs << "\n  " << *wrong << "\n" << std::flush;
       ++violations;
     }
@@ -131,7 +133,7 @@ int main(int argc, char** argv) {
           "Clusters, loads and faults to draw from; without it, each seed draws its own")
       .called("FILE");
   app.add("--failover", call.failover,
-          "Repeat this scripted failover, such as pipelines, instead of a scenario")
+          "Repeat this scripted failover, such as pipelines or 'wait: destroyed', instead of a scenario")
       .called("NAME")
       .excludes(minutes);
   app.add("--until-failure", call.until_failure, "End at the first violation");

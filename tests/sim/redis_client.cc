@@ -65,6 +65,12 @@ RedisClient::RedisClient(World& world) : port_(std::make_shared<Port>(world)) {
   port_->node.wall_us = [&world] { return static_cast<uint64_t>(world.now().ns / 1'000); };
 }
 
+RedisClient::RedisClient(World& world, const topology::Region& region) : RedisClient(world) {
+  port_->node.n = region.n;
+  port_->node.r = region.r;
+  port_->node.w = region.w;
+}
+
 void RedisClient::send(uint32_t machine, const Bytes& lines, OnRedisReply then) {
   port_->node.statistics->set_now(port_->world.now());
   const auto call = std::make_shared<Call>(port_, machine, std::move(then));

@@ -22,6 +22,8 @@ using OnRedisReply = std::function<void(const RedisReply&)>;
 class RedisClient {
  public:
   explicit RedisClient(World& world);
+  // This overload tells the port the quorums of a region, which ATOLL.QUORUM and WAIT need.
+  RedisClient(World& world, const topology::Region& region);
 
   // Sends inline commands, and reports their replies as one. No value may begin like a line of the protocol.
   void send(uint32_t machine, const Bytes& lines, OnRedisReply then);

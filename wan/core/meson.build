@@ -4,6 +4,7 @@ wan_forms_dep = declare_dependency(link_with: wan_forms_lib, include_directories
 wan_core_with_canaries = files(
   'backlog_survey.cc',
   'backlog_syncs.cc',
+  'confirmations.cc',
   'departed_regions.cc',
   'detours.cc',
   'reach.cc',

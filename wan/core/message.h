@@ -30,7 +30,9 @@ namespace atolldb::wan {
   X(44, probe, Probe)                  \
   X(50, holds, Holds)                  \
   X(51, shipped, Shipped)              \
-  X(113, unsent, Unsent)
+  X(113, unsent, Unsent)               \
+  X(120, await, Await)                 \
+  X(121, reached, Reached)
 
 enum class MessageType : uint8_t {
 #define X(number, name, Message) name = (number),
@@ -121,6 +123,17 @@ struct Shipped {
   uint64_t until_ms = 0;  // by the sender's wall clock
   BytesView partitions;   // a bit for each partition
 };
+// Asks for a Reached as soon as the receiver's region has committed `dots` (confirmations.h).
+struct Await {
+  PartitionId partition{};
+  bool of_all_regions = false;  // Otherwise both messages name only updates of the asking region.
+  crdt::DotSet dots;
+};
+struct Reached {
+  PartitionId partition{};
+  bool of_all_regions = false;
+  crdt::DotSet committed;
+};
 struct Unheard {};  // Says that the sender hears nothing on the receiver's connection (reach.h).
 
 // A frame of node `from` for node `to`, which a node of a third region passes on unchanged (detours.h).
@@ -147,6 +160,7 @@ struct Probe {
 ATOLL_WAN_MESSAGES(X)
 #undef X
 bool is_unheard(BytesView message);
+bool is_of_confirmations(BytesView message);
 bool is_of_detours(BytesView message);  // Returns whether the message is a Via or a Probe.
 
 class MessageHandler {

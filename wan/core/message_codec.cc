@@ -62,6 +62,14 @@ void fields(Io& io, Shipped& m) {
 template <typename Io>
 void fields(Io&, Unheard&) {}
 template <typename Io>
+void fields(Io& io, Await& m) {
+  io(m.partition, m.of_all_regions, m.dots);
+}
+template <typename Io>
+void fields(Io& io, Reached& m) {
+  io(m.partition, m.of_all_regions, m.committed);
+}
+template <typename Io>
 void fields(Io& io, Via& m) {
   io(m.from, m.to, m.frame);
 }
@@ -96,6 +104,11 @@ ATOLL_WAN_MESSAGES(X)
 #undef X
 
 bool is_unheard(BytesView message) { return type_of(message) == type(MessageType::unheard); }
+
+bool is_of_confirmations(BytesView message) {
+  const uint64_t found = type_of(message);
+  return found == type(MessageType::await) || found == type(MessageType::reached);
+}
 
 bool is_of_detours(BytesView message) {
   const uint64_t found = type_of(message);

@@ -2,6 +2,9 @@
 
 #include <utility>
 
+#include "crdt/base/canary.h"
+#include "crdt/causality/restrict.h"
+#include "crdt/encoding/codec.h"
 #include "region/core/coordinator/coordinator.h"
 #include "region/core/coordinator/move_steps.h"
 #include "region/core/coordinator/retries.h"
@@ -32,12 +35,36 @@ struct Coordinator::Handlers {
     self.term_.raise_to_seen(request);
     answer_watch(self.term_, self.reads_, request, to, deadline);
   }
+  void read_frontier() const;
 
   Coordinator& self;
   const Request& request;
   const ReplyTo& to;
   Instant deadline;
 };
+
+// The vector includes the updates that are not committed under this epoch, because an earlier coordinator may
+// have acknowledged them. It is confirmed like any read, because a later coordinator may have (rule 57).
+void Coordinator::Handlers::read_frontier() const {
+  const Term& term = self.term_;
+  crdt::DotSet dots = term.partition.data().clock();
+  for (const auto& [dot, pending] : term.partition.conditional.pending()) dots.insert(dot);
+  if (canary(Canary::frontier_of_committed)) dots = term.partition.commits.committed();
+  if (!request.value.empty()) {
+    crdt::Reader reader(request.value);
+    dots = crdt::read_dot_set(reader);
+    if (!reader.done()) return term.replies.reject(to, Errc::invalid, "the value is not a version vector");
+  }
+  Response response;
+  {
+    crdt::Writer writer(response.value);
+    crdt::write(writer, dots);
+  }
+  response.number = term.quorum.count_holders(crdt::restrict_to(
+      dots, [&](const Actor& actor) { return term.node.region_of(actor.node) == term.node.region; }));
+  if (canary(Canary::frontier_of_deposed)) return term.replies.send(to, std::move(response));
+  self.reads_.answer(request, to, deadline, std::move(response));
+}
 
 void Coordinator::execute(const Request& request, const ReplyTo& to, Instant deadline) {
   ensure(term_.active || to.weak, "only weak writes come to a candidate");

@@ -39,6 +39,7 @@ enum class Feature : uint8_t {
   fast_guard = 10,      // A guarded SET or INCR takes the fast path, and has a short receipt.
   groups = 10,          // Keys may be placed by slots, and an update may then change several keys of a group.
   checked_writes = 12,  // These are writes with idempotency keys or entity tags (rule 58).
+  copy_waits = 12,      // Clients can wait until other regions hold their writes (rule 57).
   streams = 11,
   checked_deliveries = 12,  // A consumer group records what its cursors rely on (rule 52).
   bit_operations = 11,      // These include the operations on HyperLogLogs.

@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
+#include "crdt/causality/restrict.h"
 
 namespace atolldb::region {
 
@@ -115,6 +116,13 @@ bool Quorum::holds(const crdt::DotSet& dots) const {
   return is_enough(
       own_.covers(dots), [&](const Follower& follower) { return follower.stream.acked().covers(dots); },
       &RingMembers::w);
+}
+
+uint32_t Quorum::count_holders(const crdt::DotSet& dots) const {
+  const Counts holders = count(own_.covers(dots), [&](const Follower& follower) {
+    return follower.judged.covers(crdt::minus(dots, follower.stream.acked()));
+  });
+  return members_.rings().size() == 1 ? holders[0] : std::min(holders[0], holders[1]);
 }
 
 crdt::DotSet Quorum::held_by_all() const {

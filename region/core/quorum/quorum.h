@@ -83,6 +83,8 @@ class Quorum {
   bool has_copies(const Dot& dot, uint32_t copies) const;
   bool holds(const Dot& dot) const;            // W logs have the update.
   bool holds(const crdt::DotSet& dots) const;  // W logs each have all these updates.
+  // Counts the replicas whose logs have all these updates. During a ring change, the lower count applies.
+  uint32_t count_holders(const crdt::DotSet& dots) const;
   crdt::DotSet held_by_all() const;
   // Returns the subset of `dots` that W logs have. A conditional write counts at another replica only once
   // that replica has applied the decision on it.

@@ -119,7 +119,9 @@ bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request) c
                                        std::to_string(node_.topology.regions.size()) + " regions");
   if (in_work() >= kInWorkMax)
     return refuse(Errc::busy, "this node has too many requests in flight; try again soon");
-  if (node_.leaving) return refuse(Errc::unavailable, "this node is stopping; use another one");
+  const bool completes_write = request.op == Op::frontier && !request.forwarded;
+  if (node_.leaving && !completes_write)
+    return refuse(Errc::unavailable, "this node is stopping; use another one");
   if (std::string why = why_closed(node_); !why.empty()) return refuse(Errc::unavailable, std::move(why));
   return false;
 }

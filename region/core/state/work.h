@@ -37,6 +37,7 @@ struct Work {
     size_t open_draft_bytes = 0;  // requests whose writes are buffered in uncommitted transactions
     size_t parked_bytes = 0;      // requests that wait for a coordinator or for an increment's outcome
     uint64_t ids = 0;             // request ids that are kept to recognize retries
+    uint64_t copy_waits = 0;      // requests that wait for copies of their writes (rule 57)
     size_t busy_partitions = 0;   // partitions that had work under way in the last tick
   };
   // These counters start at 0 with the process, and are reported in the status and the metrics.
@@ -44,6 +45,8 @@ struct Work {
     uint64_t expired = 0;              // keys that this node has removed, wholly or in part
     uint64_t superseded = 0;           // conditional writes whose condition no longer held
     uint64_t slowed = 0;               // writes that waited for room in the memtables
+    uint64_t copy_waits = 0;           // finished waits for copies (rule 57)
+    uint64_t copy_waits_failed = 0;    // those that ended with too few copies
     uint64_t reads_passed_on = 0;      // reads with R = 1 that found this replica behind its coordinator
     uint64_t weak_writes_dropped = 0;  // weak writes that a replica could not hand off when it left the ring
     uint64_t conflicts_dropped = 0;    // the oldest records of full conflict journals

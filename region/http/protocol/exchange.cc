@@ -18,7 +18,7 @@ constexpr const char* kJson = "application/json";
 constexpr const char* kRetrySeconds = "1";
 
 int status_of(const Response& response) {
-  if (response.outcome == Outcome::unknown) return 504;
+  if (response.outcome == Outcome::unknown && response.code != Errc::unreplicated) return 504;
   switch (response.code) {
     case Errc::invalid:
     case Errc::corrupt:
@@ -35,6 +35,8 @@ int status_of(const Response& response) {
       return 403;
     case Errc::refused:
       return 421;
+    case Errc::unreplicated:  // Proxies and libraries would repeat the write after a status from 500 on.
+      return 424;
     case Errc::io:
       return 500;
     case Errc::full:
@@ -65,7 +67,7 @@ Answer failure(int status, const char* code, const std::string& message) {
 
 Answer failure(const Response& response) {
   return failure(status_of(response), name_of(response.code),
-                 response.outcome == Outcome::unknown
+                 response.outcome == Outcome::unknown && response.code != Errc::unreplicated
                      ? response.message + " (it may have happened, or may yet)"
                      : response.message);
 }

@@ -58,6 +58,9 @@ Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted& accepted) {
   } else if (operates) {
     log_.write(LogLevel::info, "an operator changes the cluster" + about(accepted, op));
   }
+  // The Redis port waits once for each command, and not for each of its requests.
+  if (!access_->is_open() && !RespServer::is_own(accepted.client))
+    accepted.request.regions = std::max(accepted.request.regions, access_->regions_of(accepted.who));
   if (admitted && !access_->is_open() && has_trait(op, op_table::kListsKeys))
     lists_[accepted.client.route] = {accepted.who, op};
   return admitted;

@@ -132,6 +132,7 @@ HttpServer::~HttpServer() {
 }
 
 void HttpServer::start() {
+  const std::lock_guard lock(mutex_);  // A worker may start further workers.
   connections_thread_ = std::thread([this] { look_after(); });
   for (size_t i = 0; i < limits_.workers; ++i) workers_.emplace_back([this] { work(keys_); });
   for (size_t i = 0; i < limits_.node_workers; ++i) workers_.emplace_back([this] { work(node_calls_); });
@@ -181,17 +182,32 @@ Response HttpServer::ask(Request&& request, Who who, http::Figures* figures) {
   if (request.deadline_ms == 0) request.deadline_ms = default_deadline_ms(request);
   const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(request.deadline_ms) +
                      std::chrono::nanoseconds(kGrace.ns);
+  const bool waits_far = !read && std::max(request.regions, access()->regions_of(who)) > 1;
   Ticket ticket;
   ticket.figures = figures;
   std::unique_lock lock(mutex_);
   if (stopping_) return rejected(Errc::unavailable, "this node is stopping; use another one");
+  if (waits_far && far_waits_ == limits_.far_workers)
+    return rejected(Errc::busy, "too many HTTP requests wait for other regions; try again soon");
+  if (waits_far && far_waits_ == far_workers_) {
+    try {
+      workers_.emplace_back([this] { work(keys_); });
+    } catch (const std::system_error&) {
+      return rejected(Errc::busy,
+                      "this node cannot start a thread to wait for other regions; try again soon");
+    }
+    ++far_workers_;
+  }
+  far_waits_ += waits_far ? 1 : 0;
   const uint64_t number = ++last_ticket_;
   Bytes name(kNameBytes, kDoor);
   memcpy(name.data() + 1, &number, sizeof number);
   tickets_.emplace(number, &ticket);
   asked_.push_back({{name}, std::move(request), who});
   asked_fd_.signal();
-  if (ticket.answered.wait_until(lock, until, [&] { return ticket.done; })) return std::move(ticket.response);
+  ticket.answered.wait_until(lock, until, [&] { return ticket.done; });
+  far_waits_ -= waits_far ? 1 : 0;
+  if (ticket.done) return std::move(ticket.response);
   tickets_.erase(number);
   const auto queued = std::find_if(asked_.begin(), asked_.end(),
                                    [&](const auto& accepted) { return accepted.client.route == name; });

@@ -42,6 +42,7 @@ struct HttpLimits {
   size_t connections_max = 512;
   size_t refused_max = 128;  // surplus connections; the oldest of them gives its place to a new one
   size_t workers = 32;
+  size_t far_workers = 512;  // These are started on demand, in place of workers that wait for other regions.
   size_t node_workers = 2;   // for requests about the node instead of keys
   size_t waiting_max = 256;  // requests that wait for a worker of either kind
   size_t head_bytes_max = 32u << 10;
@@ -181,6 +182,7 @@ class HttpServer {
   std::atomic<size_t> output_bytes_{0}, count_{0};
   std::atomic<uint64_t> opened_{0}, refused_{0};
   std::unique_ptr<Handshakes> handshakes_;  // null without TLS
+  size_t far_waits_ = 0, far_workers_ = 0;
   std::vector<std::thread> workers_;
   std::thread connections_thread_;
 };

@@ -26,6 +26,8 @@ const char* remedy_without_connection(const resp::Command& command, const std::v
   if (is_named(command, {"select"})) return "name the database in the request's options";
   if (is_named(command, {"auth", "hello"})) return "send the request with a user's password or key";
   if (is_named(command, {"atoll.quorum"})) return "name the quorums in the request's options";
+  if ((command.flags & resp::Command::kOnCopies) != 0)
+    return "name the regions or the quorum in the write's options";
   if (is_named(command, {"atoll.token"})) return "send the request in a session";
   if (would_block(command, words))
     return "use a form that does not wait, such as LPOP, or XREAD without BLOCK";
@@ -60,6 +62,7 @@ void move_error_to_outcome(Response& response) {
                                                    {"BEHIND ", Errc::behind},
                                                    {"TIMEOUT ", Errc::timeout},
                                                    {"UNKNOWN ", Errc::timeout},
+                                                   {"UNREPLICATED ", Errc::unreplicated},
                                                    {"NOPERM ", Errc::forbidden},
                                                    {"NOAUTH ", Errc::forbidden},
                                                    {"NOSCRIPT ", Errc::not_found}};
@@ -68,6 +71,7 @@ void move_error_to_outcome(Response& response) {
   response.outcome = response.message.starts_with("UNKNOWN ") ? Outcome::unknown : Outcome::rejected;
   for (const auto& [prefix, code] : kCodes)
     if (response.message.starts_with(prefix)) response.code = code;
+  if (response.code == Errc::unreplicated) response.outcome = Outcome::unknown;
 }
 
 }  // namespace
@@ -118,6 +122,11 @@ void RespServer::end_relay(Peer& peer) {
   Peer::Relayed& relayed = *peer.relayed;
   Response& response = relayed.response;
   response.number = peer.connection.session().check_result;
+  // A large reply that has failed to reach other regions lacks its end (held_replies.h).
+  if (response.value.ends_with('\r'))
+    response.value = "-" +
+                     resp::failure_text(unreplicated(1, regions_required(peer.connection.session(), node_))) +
+                     "\r\n";
   if (relayed.reply_bytes > kRelayedReplyBytesMax) {
     response.value = Bytes();
     response.outcome = relayed.writes ? Outcome::unknown : Outcome::rejected;
@@ -125,7 +134,8 @@ void RespServer::end_relay(Peer& peer) {
     response.message = "TOOLARGE the reply has more than " + std::to_string(kRelayedReplyBytesMax >> 20) +
                        " MiB; read less at once";
   } else if (response.value.starts_with('-') && !response.value.starts_with("-COUNTED ") &&
-             !peer.connection.session().has_run_despite_error) {
+             (!peer.connection.session().has_run_despite_error ||
+              response.value.starts_with("-UNREPLICATED "))) {
     move_error_to_outcome(response);
   }
   relayed_replies_.push_back({{std::move(relayed.route)}, std::move(response)});

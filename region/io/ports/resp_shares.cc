@@ -50,8 +50,9 @@ bool RespTurns::take(const RespPeers& peers, ClientServer::Accepted& request) {
 std::vector<resp::Connection::Asked>::iterator RespTurns::next_of(RespPeer& peer) const {
   const auto begin = peer.asked.begin() + static_cast<ptrdiff_t>(peer.handed);
   if (peer.unwritten + peer.connection.output_bytes() < output_bytes_max_) return begin;
-  return std::ranges::find(begin, peer.asked.end(), peer.connection.first_slot(),
-                           &resp::Connection::Asked::slot);
+  return std::find_if(begin, peer.asked.end(), [&](const resp::Connection::Asked& one) {
+    return one.slot == peer.connection.first_slot() || resp::HeldReplies::is_wait(one.number);
+  });
 }
 
 // Gives one request to the engine. The number per round is limited, because the replies may be large.

@@ -89,7 +89,7 @@ void read_secrets(const Section& section, User& user) {
 
 User read_user(Section section) {
   section.allow({"name", "write", "read", "publish", "subscribe", "may", "secrets", "requests_per_second_max",
-                 "bytes_per_second_max", "connections_max"});
+                 "bytes_per_second_max", "connections_max", "regions"});
   User user;
   constexpr std::string_view kName = "a name without blanks and colons, of at most 128 characters";
   user.name = section.required_text("name", kName);
@@ -105,6 +105,7 @@ User read_user(Section section) {
     (right == "status" ? user.status : user.operate) = true;
   }
   read_secrets(section, user);
+  user.regions = static_cast<uint8_t>(section.number("regions", {1, UINT8_MAX}).value_or(0));
   for (const LimitInfo& info : kUserLimits)
     user.limits[info.limit] = section.number(info.key, {1, info.max}).value_or(0);
   return user;

@@ -36,6 +36,9 @@ void reset(Call& call) {
   call.session.r = call.session.w = call.session.database = 0;
   call.session.is_bulk = false;
   call.session.seen.clear();
+  call.session.written = {};
+  call.session.regions = 0;
+  call.session.regions_timeout_ms = region::kDeadlineDefaultMs;
   call.session.continued = call.session.has_lost_history = false;
   call.session.on_behind = region::OnBehind::wait;
   call.reply.simple("RESET");

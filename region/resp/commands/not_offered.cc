@@ -17,9 +17,6 @@ constexpr NotOffered kNotOffered[] = {
     {"monitor ", "no node sees all commands; atoll hot shows which keys are used most"},
     {"fcall fcall_ro function ", "Redis functions are not implemented; use EVAL instead"},
     {"module debug lolwut pfdebug pfselftest ", "these commands are specific to redis-server"},
-    {"wait ",
-     "every acknowledged write is already on W disks; use ATOLL.QUORUM for a larger quorum, or a session "
-     "to read the write in another region"},
     {"bgrewriteaof bgsave save lastsave shutdown sync psync replconf replicaof slaveof failover ",
      "persistence, replication and failover are automatic; atoll status shows their state"},
     {"asking cluster readonly readwrite ",

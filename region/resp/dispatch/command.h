@@ -67,6 +67,7 @@ struct Command {
     kAnybody = 2048,         // is allowed before authentication
     kScript = 4096,          // runs a script
     kSetsQuorum = 1U << 15,  // the commands before it have to be answered first
+    kOnCopies = 1U << 17,    // concerns the copies of finished writes, so it cannot be part of a transaction
     kBlocks = 1U << 24,      // may wait
     kOneGroup = 1U << 25,    // its two keys have to be in one group
     kPortions = 1U << 26,    // a coroutine that sends its arguments in batches, not in one request each

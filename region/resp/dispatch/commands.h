@@ -32,16 +32,19 @@ std::span<const Command> zset_commands();
 std::span<const Command> zset_combining_commands();
 std::span<const Command> transaction_commands();
 std::span<const Command> script_commands();
+std::span<const Command> wait_commands();
 std::span<const Command> acl_commands();
 std::span<const Command> atoll_commands();  // what Redis has no words for
 
 inline constexpr std::array kCommandGroups{
-    connection_commands, client_commands, server_commands,         memory_commands,
-    key_commands,        expiry_commands, bitmap_commands,         hyperloglog_commands,
-    lcs_commands,        geo_commands,    string_commands,         set_commands,
-    hash_commands,       zset_commands,   zset_combining_commands, list_commands,
-    blocking_commands,   stream_commands, transaction_commands,    script_commands,
-    acl_commands,        atoll_commands,  pubsub_commands,         copy_commands,
-    dump_commands,       sort_commands};
+    connection_commands,  client_commands,      server_commands,
+    memory_commands,      key_commands,         expiry_commands,
+    bitmap_commands,      hyperloglog_commands, lcs_commands,
+    geo_commands,         string_commands,      set_commands,
+    hash_commands,        zset_commands,        zset_combining_commands,
+    list_commands,        blocking_commands,    stream_commands,
+    transaction_commands, script_commands,      acl_commands,
+    atoll_commands,       pubsub_commands,      copy_commands,
+    dump_commands,        sort_commands,        wait_commands};
 
 }  // namespace atolldb::resp

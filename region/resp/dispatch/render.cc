@@ -6,7 +6,8 @@ namespace atolldb::resp {
 namespace {
 
 const char* prefix_of(const region::Response& response) {
-  if (response.outcome == region::Outcome::unknown) return "UNKNOWN ";
+  if (response.outcome == region::Outcome::unknown)
+    return response.code == Errc::unreplicated ? "UNREPLICATED " : "UNKNOWN ";
   switch (response.code) {
     case Errc::wrong_type:
       return "WRONGTYPE ";

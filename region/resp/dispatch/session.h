@@ -20,6 +20,7 @@
 #include "region/resp/dispatch/subscriber.h"
 #include "region/resp/dispatch/transaction.h"
 #include "region/resp/dispatch/writer.h"
+#include "region/resp/dispatch/written.h"
 #include "region/resp/protocol/room.h"
 
 namespace atolldb::resp {
@@ -56,6 +57,9 @@ struct Session {
   Bytes write_checks;
   uint8_t check_result = 0;
   WatchedKeys watched;
+  WrittenPartitions written;
+  uint8_t regions = 0;  // ATOLL.REGIONS sets this number and its timeout.
+  uint32_t regions_timeout_ms = region::kDeadlineDefaultMs;
   std::unique_ptr<Subscriber> subscriber;  // set while the connection has subscriptions
   // The timestamps that the session has seen in this region and, if it has passed a token, in other regions.
   region::Seen seen;
@@ -105,6 +109,7 @@ struct Node {
   std::function<bool()> copies_keys = [] { return true; };
   // Returns an error while the cluster uses a format without long keys.
   std::function<std::optional<Error>(size_t bytes)> refusal_of_long_key = [](size_t) { return std::nullopt; };
+  std::function<std::optional<Error>(uint32_t)> refusal_of_regions = [](uint32_t) { return std::nullopt; };
   std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
   pubsub::Audience audience = [](pubsub::Kind, BytesView) { return Result<int64_t>(0); };
   std::function<std::vector<ClientState>()> clients = [] { return std::vector<ClientState>(); };

@@ -21,10 +21,10 @@ struct ShellState {
   client::WhenBehind when_behind = client::WhenBehind::wait;
   bool lines_from_input = false;  // standard input holds the commands, and no values
 
-  // Clients by topology, key, region, node, any_region, local, database, deadline, and r, w and sloppy: a
+  // Clients by topology, key, region, node, any_region, local, database, deadline, and the quorum: a
   // connection is opened once.
   using Key = std::tuple<std::string, std::string, std::string, std::string, bool, bool, uint8_t, uint32_t,
-                         uint8_t, uint8_t, bool>;
+                         uint8_t, uint8_t, bool, uint8_t>;
   std::map<Key, std::shared_ptr<client::Client>> clients;
 };
 

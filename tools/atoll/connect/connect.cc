@@ -71,6 +71,11 @@ void add_write_quorum(CLI::App& command, client::Quorum& quorum) {
                   "1 the write is lost if that disk is")
       ->check(CLI::Range(1, region::kSloppy - 1));
   command.add_flag("--sloppy", quorum.sloppy, "Let other nodes stand in for replicas that are away");
+  command
+      .add_option_function<int>(
+          "--write-regions", [&quorum](int regions) { quorum.regions = static_cast<uint8_t>(regions); },
+          "Wait until this many regions hold the write")
+      ->check(CLI::Range(1, UINT8_MAX));
 }
 
 void add_span_option(CLI::App& command, const char* name, uint64_t& ms, const char* help) {

@@ -20,9 +20,9 @@ Bytes without_lines(Bytes text) {
 
 // Opens a client, or reuses the client that the shell has opened with the same options.
 Result<std::shared_ptr<Client>> connect(const Globals& globals, const Whom& whom) {
-  const ShellState::Key key{topology_path(globals), key_file(),    whom.region,       whom.node,
-                            whom.any_region,        whom.local,    whom.database,     whom.deadline_ms,
-                            whom.quorum.r,          whom.quorum.w, whom.quorum.sloppy};
+  const ShellState::Key key{topology_path(globals), key_file(),    whom.region,        whom.node,
+                            whom.any_region,        whom.local,    whom.database,      whom.deadline_ms,
+                            whom.quorum.r,          whom.quorum.w, whom.quorum.sloppy, whom.quorum.regions};
   if (globals.shell != nullptr)
     if (const auto open = globals.shell->clients.find(key); open != globals.shell->clients.end())
       return open->second;

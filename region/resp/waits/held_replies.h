@@ -1,0 +1,80 @@
+#pragma once
+// Holds a connection's finished replies until enough regions have its writes (docs/internals/replication.md,
+// rule 57). The commands themselves run as on any connection, so they keep no key locked while they wait, and
+// the waits of a pipeline overlap. From the first write that needs other regions on, all replies pass through
+// this class in their order.
+
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "region/resp/dispatch/command.h"
+
+namespace atolldb::resp {
+
+// Returns how many regions have to hold the session's writes. A user's setting is a minimum.
+uint8_t regions_required(const Session& session, const Node& node);
+
+class HeldReplies {
+ public:
+  bool is_active() const { return is_active_; }
+  bool empty() const { return held_.empty(); }
+  bool is_full() const { return held_.size() >= kRepliesMax; }
+  size_t bytes() const { return bytes_; }
+
+  // Prepares for a command that may write. Returns its error reply if the command must not run.
+  std::optional<std::string> admit_write(const Session& session, const Node& node) {
+    regions_ = 0;
+    return session.regions == 0 && node.access->is_open() ? std::nullopt : require_regions(session, node);
+  }
+  // Records a request of a command that may write. Reads count, because the reply may rest on them alone.
+  void note_request(uint32_t slot, Request& request, Session& session, const Node& node);
+
+  // The connection writes the next reply here.
+  Output& open_reply() { return open_.reply; }
+  // Makes the open reply wait for the requests of this slot.
+  void end_slot(uint32_t slot);
+  // Ends the open reply. An error acknowledges nothing and need not wait, unless a script has returned it.
+  void end_reply(bool of_script, Output& output);
+  // Lets the beginning of a large reply pass, so that a transaction's reply need not fit into memory.
+  void pass_if_large(Output& output);
+
+  struct Wait {
+    uint32_t number = 0;
+    Request request;
+  };
+  static bool is_wait(uint32_t number) { return number >> kTicketBits == 1; }
+  std::optional<Wait> take_wait(const Session& session, const Node& node);
+  // Returns false if the connection has to close, because the beginning of a failed reply has passed.
+  bool answer(uint32_t number, const Response& response, const Node& node, Output& output);
+
+ private:
+  static constexpr size_t kRepliesMax = 1024;
+  static constexpr uint32_t kTicketBits = 30, kTicketMask = (1U << kTicketBits) - 1;
+
+  struct Need {
+    std::set<PartitionId> partitions;
+    uint8_t regions = 0;  // This is 0 if there is nothing to wait for.
+  };
+  struct Held {
+    Output reply;
+    Need need = {};
+    bool has_begun = false;  // The client may have received the reply's beginning.
+    bool has_failed = false;
+  };
+
+  std::optional<std::string> require_regions(const Session& session, const Node& node);
+  void hold(Held&& held, Output& output);
+  void release(Output& output);
+
+  bool is_active_ = false, is_broken_ = false;
+  uint8_t regions_ = 0;
+  std::map<uint32_t, Need> needs_;  // by slot
+  Held open_;
+  std::map<uint64_t, Held> held_;  // by ticket
+  uint64_t next_ticket_ = 0, first_unasked_ = 0;
+  size_t bytes_ = 0;
+};
+
+}  // namespace atolldb::resp

@@ -1,0 +1,134 @@
+#!/usr/bin/env python3
+"""Writes that wait for other regions, through every port (G16)."""
+
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from cluster import Cluster, ClusterTest, insist, long_only, main, rounds, wait_until
+from resp_client import Client, Error
+
+HTTP_PORT_OFFSET = 1000  # from a node's Redis port
+USERS = 'plain = "any"\n[[user]]\nname = "default"\nwrite = ["*"]\nmay = ["operate"]\nsecrets = ["none"]\nregions = 2\n'
+
+
+def pipeline(client, *lines):
+    """Returns the replies, with only the code of each error."""
+    client.raw(b"".join(Client.encode(*line.split()) for line in lines))
+    replies = [client.read() for _ in lines]
+    return [str(reply).split()[0] if isinstance(reply, Error) else reply for reply in replies]
+
+
+def over_http(cluster, method, path, body=None, headers=None):
+    """Returns the status, and the code of an error."""
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", cluster.port("eu-1") + HTTP_PORT_OFFSET)) as site:
+        site.request(method, path, body, headers or {})
+        answer = site.getresponse()
+        return answer.status, json.load(answer)["code"] if answer.status >= 400 else None
+
+
+class Waits(ClusterTest):
+    def check_linked(self, cluster, client):
+        self.assertEqual(pipeline(client, "INCR n", "ATOLL.WAIT 2 0"), [1, 2])
+        self.assertEqual(cluster.atoll("get", "n", "--region", "us"), "1")
+        self.assertEqual(pipeline(client, "WAIT 1 10", "WAITAOF 1 0 0", "WAIT 1 -1", "ATOLL.REGIONS 0"),
+                         [0, [1, 0], "ERR", "ERR"])
+        self.assertEqual(pipeline(client, "MULTI", "ATOLL.WAIT 2 0", "EXEC"), ["OK", "NOTOFFERED", "EXECABORT"])
+        self.assertEqual(pipeline(client, "ATOLL.REGIONS 3", "INCR n", "GET n"), ["OK", "UNAVAILABLE", b"1"])
+        self.assertEqual(pipeline(client, "ATOLL.REGIONS 2 60000", *["INCR n"] * 1500), ["OK", *range(2, 1502)])
+        large = bytes(1 << 20)
+        client.call("SET", "large", large)
+        self.assertEqual(pipeline(client, "MULTI", "INCR m", *["GET large"] * 3, "EXEC")[-1], [1, large, large, large])
+        self.assertEqual(over_http(cluster, "PUT", "/v1/kv/k?regions=2&deadline_ms=60000", "v"), (204, None))
+        self.assertEqual(over_http(cluster, "PUT", "/v1/kv/k?regions=3", "v"), (400, "invalid"))
+        cluster.atoll("set", "k", "v", "--region", "eu", "--write-regions", "2")
+
+    def check_cut(self, cluster, client):
+        self.assertEqual(pipeline(client, "ATOLL.REGIONS 2 50", "SETNX a 1", "GET a", "SETNX a 1", "ATOLL.WAIT 2 50"),
+                         ["OK", "UNREPLICATED", b"1", "UNREPLICATED", 1])
+        client.raw(b"MULTI\r\nINCR m\r\nGET large\r\nGET large\r\nEXEC\r\n")
+        self.assertFalse(client.file.read().endswith(b"\r\n"), "a large reply must stay incomplete")
+        once = {"Idempotency-Key": "once"}
+        for method, path, headers in [("POST", "redis", {})] + 2 * [("POST", "redis", once), ("PUT", "kv/k", once)]:
+            self.assertEqual(over_http(cluster, method, f"/v1/{path}?regions=2&deadline_ms=1000", '["INCR", "b"]',
+                                       headers),
+                             (424, "unreplicated"))
+        self.assertEqual(cluster.atoll("get", "b", "--region", "eu"), "2")
+        failed = cluster.run("set", "-t", cluster.topology, "k", "v", "--region", "eu", "--write-regions", "2",
+                             check=False)
+        self.assertEqual(failed.returncode, 3, failed.stderr)
+        with ThreadPoolExecutor(40) as pool:  # These are more requests than the HTTP port has ordinary workers.
+            writes = [pool.submit(over_http, cluster, "PUT", "/v1/kv/k?regions=2&deadline_ms=60000", "w")
+                      for _ in range(40)]
+            wait_until("all writes wait", lambda: cluster.status("eu-1")["copy_waits_open"] == 40)
+            self.assertEqual(over_http(cluster, "PUT", "/v1/kv/k", "x"), (204, None))
+            cluster.heal()
+            self.assertEqual({write.result() for write in writes}, {(204, None)})
+
+    def check_user(self, cluster):
+        users = os.path.join(cluster.dir, "access.toml")
+        with open(users, "w") as file:
+            file.write(USERS)
+        cluster.add_settings(f'[access]\nfile = "{users}"\n')
+        cluster.kill("us")
+        with Client(cluster.port("eu-1")) as client:
+            self.assertEqual(pipeline(client, "ATOLL.REGIONS 1 50", "ATOLL.REGIONS", "INCR n"),
+                             ["OK", [2, 50], "UNREPLICATED"])
+        self.assertEqual(over_http(cluster, "PUT", "/v1/kv/k?deadline_ms=1000", "v"), (424, "unreplicated"))
+
+    def test_g16_every_port_waits_for_the_other_region(self):
+        with Cluster(regions="eu,us", nodes=1, partitions=4) as cluster, Client(cluster.port("eu-1")) as client:
+            self.check_linked(cluster, client)
+            cluster.cut("eu", "us")
+            self.check_cut(cluster, client)
+            self.check_user(cluster)
+
+
+class DestroyedRegions(ClusterTest):
+    @staticmethod
+    def write_until_killed(port, name, regions, acknowledged):
+        with contextlib.suppress(OSError, EOFError), Client(port) as client:
+            client.call("ATOLL.REGIONS", regions)
+            for batch in itertools.count():
+                keys = [f"{name}:{batch}:{i}" for i in range(1 if regions == 1 else 10)]
+                client.raw(b"".join(Client.encode(("SET", "SADD", "RPUSH", "INCRBY")[batch % 4], key, 1)
+                                    for key in keys))
+                for key in keys:
+                    if not isinstance(client.read(), Error):
+                        acknowledged.append(key)
+
+    def destroy_region(self):
+        """One client requires no other region. Its losses show that the test can detect a loss."""
+        cluster = Cluster(wan_delay="30ms")
+        cluster.placement += ["--partitions", "16"]
+        with cluster:
+            safe, plain = [], []
+            loads = [(cluster.port(node), node, 2, safe) for node in cluster.names("eu")]
+            loads += [(cluster.port("eu-1"), "plain", 1, plain)]
+            writers = [threading.Thread(target=self.write_until_killed, args=load, daemon=True) for load in loads]
+            for writer in writers:
+                writer.start()
+            wait_until("writes are acknowledged", lambda: len(safe) >= 500)
+            cluster.kill("eu")
+            for writer in writers:
+                writer.join()
+            cluster.dev("remove", "eu", "--dead")
+            for node in ("us-1", "ap-1"):
+                with Client(cluster.port(node)) as client:
+                    self.assertEqual(insist(client, "EXISTS", *safe), len(safe), node)
+                    lost = len(plain) - insist(client, "EXISTS", *plain)
+            print(f"all {len(safe)} writes with two regions survive; {lost} of {len(plain)} other writes are lost",
+                  flush=True)
+
+    @long_only
+    def test_g16_no_acknowledged_write_is_lost_with_its_region(self):
+        for _ in range(rounds(20)):
+            self.destroy_region()
+
+
+if __name__ == "__main__":
+    main()
