@@ -178,6 +178,7 @@ namespace atolldb {
   X(relayed_for_anybody, "a forwarder relays frames that are not its sender's own")                         \
   X(any_origin_is_vouched_for, "a forwarder may speak for nodes of the receiver's region")                  \
   X(heartbeats_suffice, "a node that sends heartbeats counts as well, whatever it says")                    \
+  X(withdraws_unheard, "a stopping node redirects clients before the others know that it stops")            \
   X(timeout_stays_longest, "a node with a steady rhythm is waited for as long as any")                      \
   X(rhythm_not_learned, "a node that often stalls gets no longer timeout")                                  \
   X(timeout_without_floor, "a steady rhythm makes the timeout as short as it likes")                        \

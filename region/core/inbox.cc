@@ -291,6 +291,7 @@ void Inbox::on(const LeafVote& m) { compare(m); }
 void Inbox::on(const AskHotKeys& m) { parts_.hot.on_asked(from_, m); }
 void Inbox::on(const HotAnswer& m) { parts_.hot.on_answer(from_, m); }
 void Inbox::on(const ItemWait& m) { parts_.waiters.on(from_, m); }
+void Inbox::on(const Leads& m) { parts_.slots.on(from_, process_, m); }
 void Inbox::on(const AskScripts& m) { parts_.lookups.on_asked(from_, m); }
 void Inbox::on(const Scripts& m) { parts_.lookups.on_answer(from_, m); }
 

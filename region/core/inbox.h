@@ -20,6 +20,7 @@
 #include "region/core/replica/held_partitions.h"
 #include "region/core/routing/router.h"
 #include "region/core/routing/script_lookups.h"
+#include "region/core/routing/slot_owners.h"
 #include "region/core/routing/waiters.h"
 #include "region/core/state/node_state.h"
 #include "region/core/upkeep.h"
@@ -52,6 +53,7 @@ class Inbox final : private MessageHandler {
     Upkeep& upkeep;
     ScriptLookups& lookups;
     Waiters& waiters;
+    SlotOwners& slots;
     HotSurvey& hot;
     Steward& steward;
     std::function<void()> hurry;  // Asks the node to run its next tick soon.

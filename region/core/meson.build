@@ -71,6 +71,7 @@ region_core_with_canaries = files(
   'routing/key_order.cc',
   'routing/replica_reads.cc',
   'routing/router.cc',
+  'routing/slot_owners.cc',
   'state/cut_off.cc',
   'state/dump_snapshots.cc',
   'state/old_baselines.cc',

@@ -60,9 +60,10 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
       hot_(state_, state_.work, partitions_, seed),
       steward_(state_, state_.work, partitions_, coordinators_,
                [this](const topology::Revision& next) { return moves_.adopt(next); }),
-      inbox_(state_, state_.work,
-             {reports_, partitions_, coordinators_, moves_, exchanges_, hints_, folding_, memory_, router_,
-              versions_, fitness_, upkeep_, lookups_, waiters_, hot_, steward_, [this] { hurry(); }}) {
+      inbox_(
+          state_, state_.work,
+          {reports_, partitions_, coordinators_, moves_, exchanges_, hints_, folding_, memory_, router_,
+           versions_, fitness_, upkeep_, lookups_, waiters_, slots_, hot_, steward_, [this] { hurry(); }}) {
   partitions_.hold_own();
 }
 
@@ -167,6 +168,7 @@ void Node::handle_link(Now now, NodeNumber peer, bool up) {
   state_.now = now;
   state_.peers.link(peer, up);
   if (Peer* gone = up ? nullptr : state_.peers.find(peer)) gone->twin.reset();
+  if (!up) slots_.tick();
 }
 
 void Node::handle_renewal(Now now, NodeNumber peer) {
@@ -293,6 +295,7 @@ void Node::handle_tick(Now now) {
   hints_.tick();
   lookups_.tick();
   waiters_.tick();
+  slots_.tick();
   hot_.tick();
   exchanges_.tick();
   reports_.tick();
@@ -368,6 +371,10 @@ void Node::tick_second() {
 void Node::dismiss() {
   state_.unneeded = true;
   if (!state_.host.gives_notice || state_.revision.has_left(state_.self)) begin_drain(state_.now);
+}
+
+void Node::withdraw() {
+  if (!std::exchange(state_.host.withdraws, true)) partitions_.wake_all();
 }
 
 void Node::begin_drain(Now now) {

@@ -28,6 +28,7 @@
 #include "region/core/routing/router.h"
 #include "region/core/routing/script_lookups.h"
 #include "region/core/routing/script_runner.h"
+#include "region/core/routing/slot_owners.h"
 #include "region/core/routing/waiters.h"
 #include "region/core/state/node_state.h"
 #include "region/core/upkeep.h"
@@ -77,6 +78,7 @@ class Node {
   void handle_request(Now now, const ReplyTo& to, Request&& request);  // keyed requests, and scripts
   void handle_storage(Now now);
   void handle_tick(Now now);
+  void withdraw();
   void begin_drain(Now now);
   void end_notice(Now now);
   bool drained() const;
@@ -159,6 +161,7 @@ class Node {
   ScriptRunner scripts_;
   ScriptLookups lookups_;
   Waiters waiters_{state_, state_.work, partitions_};
+  SlotOwners slots_{state_, state_.work, state_.peers, coordinators_};
   HotSurvey hot_;
   Steward steward_;
   Inbox inbox_;

@@ -454,6 +454,7 @@ Result<int64_t> Engine::audience(pubsub::Kind kind, BytesView channel) const {
   return impl_->broker.audience(kind, channel);
 }
 void Engine::announce_stop() { impl_->node.host().stopping = true; }
+void Engine::withdraw() { impl_->node.withdraw(); }
 void Engine::begin_drain(Now now) { impl_->node.begin_drain(now); }
 void Engine::end_notice(Now now) { impl_->node.end_notice(now); }
 bool Engine::drained() const { return impl_->node.drained() && !impl_->copy_waits.has_clients(); }

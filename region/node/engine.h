@@ -142,6 +142,8 @@ class Engine {
   Result<int64_t> audience(pubsub::Kind kind, BytesView channel) const;
   // Makes the node report that it is not ready, ahead of a drain. The node still serves requests.
   void announce_stop();
+  // Gives the node's partitions and slots to other nodes, while it still serves requests (rule 56).
+  void withdraw();
   // Hands over the partitions that this node leads, and refuses new requests. drained() reports completion.
   void begin_drain(Now now);
   // Ends the grace period of a removed node, after its clients have been disconnected.

@@ -316,6 +316,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"ready", unserved == 0 && !state.own.joining && !is_leaving && state.region_serves() &&
                     state.own.standing == region::Standing::vote && !protection.refuses_clients()},
       {"leaving", is_leaving},
+      {"cluster_port", state.host.slot_map ? state.host.slot_map->members.front().address.text() : ""},
       {"epochs_held", coordinated},
       {"partitions", held},
       // These fields describe the file from `atoll topology apply`, and the partitions that move to its ring.

@@ -173,6 +173,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::relayed_for_anybody, "detour: forged", 1, 1},
       {Canary::any_origin_is_vouched_for, "detour: forged", 1, 1},
       {Canary::heartbeats_suffice, "half_broken", 1, 60},  // hazard 92
+      {Canary::withdraws_unheard, "failover: slot map", 1, 2},
       {Canary::timeout_stays_longest, "failover: frozen", 1, 1},
       {Canary::rhythm_not_learned, "failover: regular stalls", 1, 1},
       {Canary::timeout_without_floor, "failover: one stall", 1, 1},

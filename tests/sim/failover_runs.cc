@@ -4,6 +4,7 @@
 
 #include "tests/sim/checked_write_runs.h"
 #include "tests/sim/receipt_runs.h"
+#include "tests/sim/slot_runs.h"
 #include "tests/sim/stage.h"
 
 namespace atolldb::sim {
@@ -288,6 +289,7 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: regular stalls", node_stalls_regularly},
       {"failover: all stall", all_nodes_stall},
       {"failover: cut off", minority_is_cut_off},
+      {"failover: slot map", slot_maps_follow},
       {"failover: pipelines", pipelines_survive_failovers},
       {"failover: missed write", missed_write_returns},
       {"failover: missed set", missed_set_returns},

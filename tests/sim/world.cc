@@ -227,6 +227,11 @@ void World::drain(uint32_t i) {
   flush(i, "a drain");
 }
 
+void World::withdraw(uint32_t i) {
+  machines_[i].process->engine.withdraw();
+  flush(i, "a withdrawal");
+}
+
 // -- disks
 
 void World::wipe(uint32_t i) {

@@ -51,6 +51,7 @@ struct WorldOptions {
   bool by_slots = false;
   uint16_t whole_databases = kUsualWholeDatabases;  // This counts only with `by_slots`.
   bool strict_disks = false;
+  bool has_cluster_ports = false;
   DiskOptions disk;
   NetworkOptions network;  // distances are drawn from the seed where there are none
   Duration sync_time = Duration::micros(150);
@@ -151,6 +152,9 @@ class World {
   void pause(uint32_t machine);
   void resume(uint32_t machine);
   void drain(uint32_t machine);  // SIGTERM: it hands over and ends by itself
+  // These two require `has_cluster_ports`, and a running process.
+  void withdraw(uint32_t machine);
+  const topology::SlotMap& slot_map(uint32_t machine) const { return *machines_[machine].slot_map; }
   bool running(uint32_t machine) const { return machines_[machine].process != nullptr; }
   bool paused(uint32_t machine) const { return machines_[machine].paused; }
   bool draining(uint32_t machine) const;
@@ -256,6 +260,7 @@ class World {
     std::shared_ptr<const topology::Revision> kept;      // the last one that its process has stored
     region::FileVote vote;                               // on its disk
     std::unique_ptr<Process> process;
+    std::shared_ptr<topology::SlotMap> slot_map;
     bool paused = false, mute = false;
     bool joins = false;  // it has come with a later file
     bool known = true;   // to clients

@@ -26,6 +26,9 @@ struct World::Process final : EventLog {
     config.host.guards_plain_sets = world.options_.guards_plain_sets;
     if (world.options_.keep_facts) config.host.on_batch = std::bind_front(&Facts::note_batch, &world.facts_);
     config.host.awaits_file = world.machines_[machine].joins;
+    if (world.options_.has_cluster_ports)
+      config.host.slot_map = world.machines_[machine].slot_map = std::make_shared<topology::SlotMap>(
+          topology::SlotMap::Member{config.self, {"localhost", raw(config.self)}}, world.options_.partitions);
     config.host.interpreter = world.interpreter_;
     config.host.keep_file = [&kept = world.machines_[machine].kept](const topology::Revision& revision) {
       kept = std::make_shared<topology::Revision>(revision);

@@ -93,6 +93,7 @@ Peers::Heard Peers::hear(Now now, NodeNumber from, const FrameHeader& header) {
   if (std::exchange(peer.speaks, header.random) != header.random) {
     peer.deaf = false;  // It was the peer's previous process that could not hear this node.
     peer.suspicion.forget_rhythm();
+    peer.withdraws = false;
   }
   const bool news = !peer.deaf && (!peer.up || (!same && !header.joining));
   if (news || (peer.full && !header.full)) peer.up_since = now.monotonic;

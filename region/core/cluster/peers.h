@@ -33,6 +33,7 @@ struct Peer {
   Instant told_configuration{INT64_MIN / 2};  // when it last was
   bool vote = false, joining = false, leaving = false, full = false;
   bool gone = false;                     // see Peers::is_gone()
+  bool withdraws = false;                // see Leads
   bool gives_notice = false;             // see FrameHeader
   bool disk_full = false;                // see FrameHeader
   uint64_t hint_bytes = 0;               // see FrameHeader

@@ -205,14 +205,19 @@ std::optional<NodeNumber> Fitness::better(const Members& members) const {
   });
   const Trouble least = has_quorum ? Trouble::shaky : Trouble::apart;
   bool earlier = true;  // in the preference list than this node
+  // A node of an older version would hand the partition back.
+  const bool withdraws =
+      node_.host.withdraws && !node_.leaving && node_.compatibility.allows(Feature::cluster_port);
   for (const NodeNumber node : replicas) {
+    if (node == node_.self && withdraws) continue;
     if (node == node_.self && all_well_) return std::nullopt;
     if (node == node_.self) {
       earlier = false;
       continue;
     }
     const Peer* peer = peers_.find(node);
-    if (!fit(node) || peer->full || node_.now.monotonic - peer->up_since <= kReturnAfter) continue;
+    if (!fit(node) || peer->full || peer->withdraws || node_.now.monotonic - peer->up_since <= kReturnAfter)
+      continue;
     if (all_well_) return node;
     const uint32_t theirs = links(node, replicas, least);
     const bool steady = !is_shaky(node) &&

@@ -40,6 +40,7 @@ enum class Feature : uint8_t {
   groups = 10,          // Keys may be placed by slots, and an update may then change several keys of a group.
   checked_writes = 12,  // These are writes with idempotency keys or entity tags (rule 58).
   copy_waits = 12,      // Clients can wait until other regions hold their writes (rule 57).
+  cluster_port = 12,    // Nodes announce what they lead, and a stopping node hands over early (rule 56).
   streams = 11,
   checked_deliveries = 12,  // A consumer group records what its cursors rely on (rule 52).
   bit_operations = 11,      // These include the operations on HyperLogLogs.

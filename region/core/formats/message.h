@@ -79,6 +79,7 @@ inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
   X(173, ask_report, AskReport)       \
   X(174, report, Report)              \
   X(185, item_wait, ItemWait)         \
+  X(200, leads, Leads)                \
   X(130, ask_scripts, AskScripts)     \
   X(131, scripts, Scripts)            \
   X(156, ask_survey, AskSurvey)       \
@@ -472,6 +473,15 @@ struct ItemWait {
   uint64_t connection = 0, since_us = 0;
   bool for_sorted_set = false;
   Bytes reader = {};  // This is set if the client reads a stream (request_list.h).
+};
+// Tells the region where the sender's cluster port is, and which partitions the sender has led (rule 56).
+struct Leads {
+  uint64_t number = 0;  // This rises with each such message of the sending process.
+  Bytes host;
+  uint32_t port = 0;
+  bool withdraws = false;                                // The sender wants neither clients nor partitions.
+  bool knows_withdrawal = false;                         // The sender has heard the same from the receiver.
+  std::vector<std::pair<PartitionId, uint64_t>> epochs;  // the sender's latest epoch numbers, by partition
 };
 // Asks the other nodes of the region for script sources (script_lookups.h).
 struct AskScripts {

@@ -278,6 +278,10 @@ void fields(Io& io, ItemWait& m) {
   io.behind(!m.reader.empty(), m.reader);
 }
 template <typename Io>
+void fields(Io& io, Leads& m) {
+  io(m.number, m.host, m.port, m.withdraws, m.knows_withdrawal, m.epochs);
+}
+template <typename Io>
 void fields(Io& io, AskScripts& m) {
   io(m.token, m.digests);
 }

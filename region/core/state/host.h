@@ -13,6 +13,7 @@
 #include "region/request/known_scripts.h"
 #include "region/request/request_script.h"
 #include "topology/revision.h"
+#include "topology/slot_map.h"
 
 namespace atolldb::region {
 
@@ -48,6 +49,9 @@ struct Host {
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
   // Once the node is no longer needed, the process warns its clients first, and starts the drain itself.
   bool gives_notice = false;
+  // The node keeps this map up to date. It is null if the node has no cluster port.
+  std::shared_ptr<topology::SlotMap> slot_map;
+  bool withdraws = false;        // The node is about to stop, and gives up its partitions and slots.
   std::string token_key;         // the fingerprint of the token secret, or empty without a secret
   bool stopping = false;         // The process was told to stop, but still serves for a moment.
   std::string access;            // the digest of the users file, or empty without a file

@@ -1,0 +1,182 @@
+#include "region/core/routing/slot_owners.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "region/core/routing/ways.h"
+#include "topology/names.h"
+
+namespace atolldb::region {
+
+namespace {
+using topology::SlotMap;
+
+constexpr Duration kLeadsEvery = Duration::seconds(1);
+// Busy clients stop using a node within this time after it has lost its last slot.
+constexpr Duration kPartingFor = Duration::millis(700);
+
+// Chooses the likely next coordinator, or else any candidate. The candidates map to their index in the map.
+uint16_t owner_without_claim(std::span<const NodeNumber> replicas,
+                             const std::map<NodeNumber, uint16_t>& candidates, size_t partition) {
+  for (const NodeNumber replica : replicas)
+    if (const auto found = candidates.find(replica); found != candidates.end()) return found->second;
+  return std::next(candidates.begin(), static_cast<ptrdiff_t>(partition % candidates.size()))->second;
+}
+}  // namespace
+
+void SlotOwners::on(NodeNumber from, uint32_t process, const Leads& leads) {
+  Peer& peer = *peers_.find(from);
+  if (!peer.local || peer.speaks != process || !topology::is_host(leads.host) || leads.port > UINT16_MAX)
+    return;
+  Heard& heard = heard_[from];
+  if (heard.process == process && leads.number <= heard.leads.number) return;
+  has_new_claims_ |= heard.process != process || heard.leads.epochs != leads.epochs;
+  heard = {process, leads};
+  if (std::exchange(peer.withdraws, leads.withdraws) != leads.withdraws) told_.erase(from);
+  if (has_new_claims_ || leads.withdraws || own_.withdraws) tick();
+}
+
+// A broken link counts at once, so that clients need not wait for the failure detector after a crash.
+const Leads* SlotOwners::leads_of(NodeNumber node) const {
+  if (node == node_.self) return &own_;
+  const Peer* peer = node_.peers.find(node);
+  const auto heard = heard_.find(node);
+  if (peer == nullptr || heard == heard_.end()) return nullptr;
+  return peer->up && peer->linked && peer->speaks == heard->second.process ? &heard->second.leads : nullptr;
+}
+
+void SlotOwners::tick() {
+  std::erase_if(heard_, [this](const auto& heard) { return node_.peers.find(heard.first) == nullptr; });
+  SlotMap* map = node_.host.slot_map.get();
+  if (map == nullptr) return;
+  View view;
+  update_own_leads(view);
+  look_at_peers(view);
+  if (std::exchange(has_new_claims_, false) || view != view_) {
+    view_ = std::move(view);
+    assign(*map);
+    note_owners(*map);
+  }
+  expire_owners(*map);
+  announce();
+}
+
+void SlotOwners::update_own_leads(View& view) {
+  const bool withdraws = node_.host.withdraws || node_.leaving || node_.unneeded ||
+                         node_.configurations.protection().refuses_clients();
+  bool has_changed = std::exchange(own_.withdraws, withdraws) != withdraws;
+  coordinators_.each([&](const Coordinator& coordinator) {
+    if (!coordinator.active() || coordinator.deposed()) return;
+    const PartitionId id = view.led.emplace_back(coordinator.term().partition.id);
+    auto claim = std::ranges::lower_bound(own_.epochs, id, {}, &std::pair<PartitionId, uint64_t>::first);
+    if (claim == own_.epochs.end() || claim->first != id) claim = own_.epochs.emplace(claim, id, 0);
+    has_changed |= std::exchange(claim->second, coordinator.epoch().number) != coordinator.epoch().number;
+  });
+  has_new_claims_ |= has_changed;
+  if (has_changed) told_.clear();
+}
+
+void SlotOwners::look_at_peers(View& view) const {
+  size_t up = 1, down = 0;
+  bool has_heard_all = true, is_withdrawal_known = true;
+  for (const auto& [number, peer] : node_.peers.all()) {
+    if (!peer.local) continue;
+    up += peer.up ? 1 : 0;
+    down += peer.up ? 0 : 1;
+    const Leads* leads = leads_of(number);
+    has_heard_all = has_heard_all && leads != nullptr;
+    if (leads == nullptr) continue;
+    is_withdrawal_known = is_withdrawal_known && leads->knows_withdrawal;
+    if (!leads->withdraws && !peer.joining && !peer.leaving) view.others.push_back(number);
+  }
+  view.revision = node_.revision.number;
+  // The other nodes may still believe the claims of this node's previous process.
+  view.is_new =
+      node_.joined_at.ns == INT64_MIN || node_.now.monotonic - node_.joined_at <= Peers::kSuspectAfter;
+  // After automatic re-replication, a minority of the nodes can hold all quorums.
+  const auto has_quorum = [this](PartitionId id) {
+    const auto is_up = [this](NodeNumber node) { return node == node_.self || node_.peers.up(node); };
+    return std::ranges::count_if(node_.replicas(id), is_up) >= int64_t{node_.home().w};
+  };
+  const bool is_cut_off = up < down && !has_loose_quorums(node_.home()) &&
+                          (view.led.empty() || !std::ranges::all_of(view.led, has_quorum));
+  view.is_down = is_cut_off || node_.own.joining || (view.is_new && !has_heard_all);
+  view.is_withdrawn =
+      own_.withdraws && !view.others.empty() && (is_withdrawal_known || canary(Canary::withdraws_unheard));
+}
+
+void SlotOwners::assign(SlotMap& map) const {
+  map.members.resize(1);
+  std::map<NodeNumber, uint16_t> candidates;
+  if (!view_.is_withdrawn) candidates[node_.self] = 0;
+  for (const NodeNumber number : view_.others) {
+    const Leads& leads = heard_.at(number).leads;
+    candidates[number] = static_cast<uint16_t>(map.members.size());
+    map.members.push_back({number, {leads.host, static_cast<uint16_t>(leads.port)}});
+  }
+  std::vector<uint64_t> highest(map.routes.size());
+  for (const auto& [number, index] : candidates)
+    for (const auto& [id, epoch] : (index == 0 ? own_ : heard_.at(number).leads).epochs) {
+      if (raw(id) >= highest.size() || epoch < highest[raw(id)]) continue;
+      highest[raw(id)] = epoch;
+      map.routes[raw(id)].owner = index;
+    }
+  bool has_lost = false;
+  for (size_t i = 0; i < map.routes.size(); ++i) {
+    const PartitionId id{static_cast<uint16_t>(i)};
+    SlotMap::Route& route = map.routes[i];
+    if (highest[i] == 0) route.owner = owner_without_claim(node_.replicas(id), candidates, i);
+    route.redirects = route.owner != 0 && (view_.is_withdrawn || (highest[i] != 0 && !view_.is_new));
+    route.is_led_here = std::ranges::binary_search(view_.led, id);
+    route.is_held_here = std::ranges::count(node_.replicas(id), node_.self) > 0;
+    if (route.owner == 0 && !view_.is_down)
+      route.last_owned = map.version + 1;
+    else
+      has_lost |= route.last_owned == map.version;
+  }
+  ++map.version;
+  constexpr uint64_t kLossesPerStart = 13;
+  map.losses = std::max(map.losses, kLossesPerStart * node_.own.start) + (has_lost ? 1 : 0);
+  map.is_down = view_.is_down;
+  map.is_withdrawn = view_.is_withdrawn;
+}
+
+void SlotOwners::note_owners(const SlotMap& map) {
+  if (map.is_down) return;
+  std::vector<bool> owns(map.members.size());
+  const size_t last = raw(topology::partition_for_slot(node_.topology.placement, kSlots - 1));
+  for (size_t i = 0; i <= last; ++i) owns[map.routes[i].owner] = true;
+  for (auto& [number, owner] : owners_)
+    owner.until = std::min(owner.until, node_.now.monotonic + kPartingFor);
+  for (size_t i = 0; i < owns.size(); ++i)
+    if (owns[i]) owners_[map.members[i].number] = {map.members[i]};
+}
+
+void SlotOwners::expire_owners(SlotMap& map) {
+  map.departures += std::erase_if(owners_, [this](const auto& owner) {
+    return owner.second.until <= node_.now.monotonic || leads_of(owner.first) == nullptr;
+  });
+  map.parting.clear();
+  for (const auto& [number, owner] : owners_)
+    if (owner.until != Instant::never()) map.parting.push_back(owner.member);
+}
+
+void SlotOwners::announce() {
+  const topology::Address& address = node_.host.slot_map->members.front().address;
+  for (const auto& [number, peer] : node_.peers.all()) {
+    if (!peer.local || !peer.up || peer.forms < format_of(Feature::cluster_port)) continue;
+    const auto told = told_.find(number);
+    if (told != told_.end() && told->second.process == peer.speaks &&
+        node_.now.monotonic - told->second.at < (view_.is_new ? Peers::kHeartbeatLocal : kLeadsEvery))
+      continue;
+    told_[number] = {peer.speaks, node_.now.monotonic};
+    ++own_.number;
+    own_.host = address.host;
+    own_.port = address.port;
+    own_.knows_withdrawal = peer.withdraws;
+    work_.out.send(number, own_);
+  }
+}
+
+}  // namespace atolldb::region

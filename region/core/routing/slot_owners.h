@@ -1,0 +1,68 @@
+#pragma once
+// Keeps the slot map of the cluster port (docs/internals/replication.md, rule 56). Each node that has the
+// port tells its region the latest epoch under which it has led each partition. The highest such claim owns
+// the partition's slots. Node owns this object.
+//
+// Invariant: redirections form no loop. A process never retracts a claim, so each redirection leads to a
+// higher epoch. Only a withdrawn node ignores its own claims, and no node redirects to a withdrawn node.
+
+#include <map>
+#include <vector>
+
+#include "region/core/election/coordinators.h"
+#include "region/core/formats/message.h"
+#include "region/core/state/node_state.h"
+
+namespace atolldb::region {
+
+class SlotOwners {
+ public:
+  SlotOwners(const NodeState& node, Work& work, Peers& peers, const Coordinators& coordinators)
+      : node_(node), work_(work), peers_(peers), coordinators_(coordinators) {}
+
+  void on(NodeNumber from, uint32_t process, const Leads& leads);
+  void tick();
+
+ private:
+  struct Heard {
+    uint32_t process = 0;
+    Leads leads;
+  };
+  struct Told {
+    uint32_t process = 0;
+    Instant at;
+  };
+  // The map depends on these facts, and on the claims.
+  struct View {
+    std::vector<NodeNumber> others;  // These nodes want clients.
+    std::vector<PartitionId> led;
+    uint64_t revision = 0;
+    bool is_new = true, is_down = true, is_withdrawn = false;
+    bool operator==(const View&) const = default;
+  };
+  struct Owner {
+    topology::SlotMap::Member member;
+    Instant until = Instant::never();  // This is set once the node has no slots.
+  };
+
+  const Leads* leads_of(NodeNumber node) const;
+  void update_own_leads(View& view);
+  void look_at_peers(View& view) const;
+  void assign(topology::SlotMap& map) const;
+  void note_owners(const topology::SlotMap& map);
+  void expire_owners(topology::SlotMap& map);
+  void announce();
+
+  const NodeState& node_;
+  Work& work_;
+  Peers& peers_;
+  const Coordinators& coordinators_;
+  Leads own_;
+  std::map<NodeNumber, Heard> heard_;
+  std::map<NodeNumber, Told> told_;     // These peers were sent the present `own_`.
+  std::map<NodeNumber, Owner> owners_;  // These nodes have slots, or are parting.
+  View view_;
+  bool has_new_claims_ = false;
+};
+
+}  // namespace atolldb::region

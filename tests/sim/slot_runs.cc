@@ -1,0 +1,129 @@
+#include "tests/sim/slot_runs.h"
+
+#include "tests/sim/stage.h"
+
+namespace atolldb::sim {
+namespace {
+
+WorldOptions with_cluster_ports(uint64_t seed) {
+  WorldOptions out = Stage::options(seed, 1, 3);
+  out.nodes = out.zones = seed % 2 == 0 ? 5 : 3;
+  out.partitions = 16;
+  out.by_slots = out.has_cluster_ports = true;
+  return out;
+}
+
+class SlotStage : public Stage {
+ public:
+  explicit SlotStage(uint64_t seed) : Stage(with_cluster_ports(seed)) {}
+
+  // A peer stalls meanwhile, and so learns of the stop late.
+  void stop(uint32_t machine) {
+    const uint32_t slow = (machine + 1) % world.machines();
+    world.pause(slow);
+    world.withdraw(machine);
+    watch(150 + dice.below(200), true);
+    world.resume(slow);
+    watch(700, true);
+    expect(world.slot_map(machine).is_withdrawn, "a stopping node keeps its slots");
+    expect_leaders_own(machine);
+    world.drain(machine);
+    watch(500 + dice.below(1000), true);
+    expect(!world.running(machine), "a node does not stop");
+    world.start(machine);
+  }
+
+  void kill(uint32_t machine) {
+    world.kill(machine, false);
+    const bool stays_away = dice.below(2) == 0;
+    watch(stays_away ? 1000 : dice.below(300), false);
+    if (stays_away) expect_leaders_own(machine);
+    world.start(machine);
+    watch(2000, false);
+  }
+
+  void cut_off(uint32_t machine) {
+    for (uint32_t other = 0; other < world.machines(); ++other)
+      if (other != machine) world.cut(machine, other);
+    watch(2500, false);
+    expect(world.slot_map(machine).is_down, "a node that is cut off offers its map");
+    expect_leaders_own(machine);
+  }
+
+  void settle() {
+    watch(5000, true);
+    watch(500, false);
+    expect_leaders_own(world.machines());
+    expect(unanswered_ == 0, "planned work fails or delays a request");
+  }
+
+ private:
+  uint32_t owner_at(uint32_t machine, size_t partition) const {
+    const topology::SlotMap& map = world.slot_map(machine);
+    return world.machine(map.members[map.routes[partition].owner].number);
+  }
+
+  // Returns the machine at which a client's redirections end.
+  uint32_t follow(uint32_t machine, size_t partition) const {
+    for (uint32_t hops = 0; world.running(machine) && world.slot_map(machine).routes[partition].redirects;
+         ++hops) {
+      expect(hops < world.machines(), "redirections form a loop");
+      machine = owner_at(machine, partition);
+    }
+    return machine;
+  }
+
+  void expect_leaders_own(uint32_t absent) const {
+    for (uint32_t machine = 0; machine < world.machines(); ++machine)
+      for (size_t partition = 0; partition < world.options().partitions && machine != absent; ++partition) {
+        const uint32_t owner = owner_at(machine, partition);
+        expect(owner != absent && world.slot_map(owner).routes[partition].is_led_here &&
+                   follow(machine, partition) == owner && !world.slot_map(machine).is_down,
+               world.name(machine) + " does not send clients to the coordinator");
+      }
+  }
+
+  void increment() {
+    const auto asked = static_cast<uint32_t>(dice.below(world.machines()));
+    if (!world.running(asked) || world.draining(asked) || world.slot_map(asked).is_down) return;
+    region::Request request{.op = region::Op::add, .key = Key("key" + std::to_string(dice.below(100)))};
+    request.amount = 1;
+    const uint32_t owner = follow(asked, raw(world.topology().placement.place(request.key).partition));
+    ++unanswered_;
+    world.request(
+        owner, std::move(request),
+        [this, due = world.now() + Duration::seconds(1)](const region::Response* response) {
+          if (response != nullptr && response->outcome == region::Outcome::done && world.now() <= due)
+            --unanswered_;
+        });
+  }
+
+  void watch(uint64_t ms, bool under_load) {
+    for (uint64_t step = 0; step < ms / 5; ++step) {
+      if (under_load && step % 4 == 0) increment();
+      world.run_for(Duration::millis(5));
+      for (uint32_t machine = 0; machine < world.machines(); ++machine)
+        for (size_t partition = 0; partition < world.options().partitions; ++partition)
+          follow(machine, partition);
+    }
+  }
+
+  size_t unanswered_ = 0;
+};
+
+}  // namespace
+
+void slot_maps_follow(uint64_t seed) {
+  SlotStage at(seed);
+  const auto any = [&] { return static_cast<uint32_t>(at.dice.below(at.world.machines())); };
+  at.settle();
+  for (int round = 0; round < 2; ++round) {
+    at.stop(any());
+    at.settle();
+    at.kill(any());
+    at.settle();
+  }
+  at.cut_off(any());
+}
+
+}  // namespace atolldb::sim
