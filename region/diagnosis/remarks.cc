@@ -76,6 +76,20 @@ std::string find_token_keys(const Reports& nodes) {
          "): give every node the same token.key, and restart the nodes that had another";
 }
 
+// Names the nodes that lack the cluster port although another node of their region has it.
+std::string find_closed_cluster_ports(const Reports& nodes) {
+  const auto has_port = [](const Json& node) { return !node.value("cluster_port", "").empty(); };
+  std::string names;
+  for (const Json& node : nodes) {
+    const auto is_open_neighbour = [&](const Json& other) {
+      return has_port(other) && other.value("region", "") == node.value("region", "");
+    };
+    if (!node.contains("unreachable") && !has_port(node) && std::ranges::any_of(nodes, is_open_neighbour))
+      names += (names.empty() ? "" : ", ") + node.value("node", "");
+  }
+  return names;
+}
+
 }  // namespace
 
 Lines find_lasting_differences(const Reports& nodes) {
@@ -108,6 +122,11 @@ Lines find_remarks(const Reports& nodes) {
         "these nodes are refused because they were started with a version that cannot read the "
         "cluster's data; upgrade and restart them: " +
         too_old);
+  if (const std::string closed = find_closed_cluster_ports(nodes); !closed.empty())
+    lines.push_back(
+        "these nodes have no [cluster_port] in their settings, so cluster clients reach their keys through "
+        "other nodes: " +
+        closed);
   for (const auto& [region, alone] : find_alone(nodes))
     lines.push_back(region + " has " + std::to_string(alone.count) +
                     " acknowledged writes that no other region has yet, the oldest for " +

@@ -128,6 +128,11 @@ void add_doors(Families& families, const Figures& figures) {
   families.counter("atoll_pipeline_entries_delayed_total",
                    "Queue entries in Redis pipelines that waited for an earlier write of another group.",
                    static_cast<double>(figures.delayed_entries));
+  MetricFamily& routed = families.add(MetricType::Counter, "atoll_cluster_port_commands_total",
+                                      "Commands with keys at the cluster port, by where they went.");
+  Families::set(routed, {{"route", "local"}}, static_cast<double>(figures.routed_local));
+  Families::set(routed, {{"route", "forwarded"}}, static_cast<double>(figures.routed_forwarded));
+  Families::set(routed, {{"route", "redirected"}}, static_cast<double>(figures.routed_redirected));
   fill(MetricType::Gauge, "atoll_connections", "Open client connections, by client port (door).",
        [](const DoorFigures& door) { return door.connections; });
   fill(MetricType::Counter, "atoll_connections_opened_total",

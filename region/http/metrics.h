@@ -31,6 +31,7 @@ struct Figures {
   std::vector<region::UserFigures> users;  // only the users who have limits
   LinkBytes sent_to_regions, received_from_regions;
   uint64_t delayed_entries = 0;
+  uint64_t routed_local = 0, routed_forwarded = 0, routed_redirected = 0;  // commands at the cluster port
   uint64_t resident_bytes = 0;
   double cpu_seconds = 0;
   double uptime_seconds = 0;

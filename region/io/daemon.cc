@@ -15,6 +15,7 @@
 #include "region/core/formats/forms.h"
 #include "region/io/config/kept_topology.h"
 #include "region/io/config/memory_limits.h"
+#include "region/io/config/mixed_up_nodes.h"
 #include "region/io/config/node_key.h"
 #include "region/io/config/settings.h"
 #include "region/io/config/token_key.h"
@@ -37,7 +38,6 @@
 #include "region/node/engine.h"
 #include "region/script/interpreter.h"
 #include "storage/disk_store.h"
-#include "topology/names.h"
 #include "topology/topology.h"
 #include "wan/io/curve_keys.h"
 #include "wan/io/transport.h"
@@ -81,6 +81,7 @@ struct Daemon {
   std::shared_ptr<script::LuaInterpreter> interpreter;
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
   std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
+  std::shared_ptr<topology::SlotMap> slot_map;  // null without a cluster port
   std::unique_ptr<RespServer> resp;
   std::unique_ptr<HttpServer> http;
   http::Meter meter;
@@ -94,19 +95,6 @@ uint64_t entropy() {
   uint64_t value = 0;
   ensure(getrandom(&value, sizeof value, 0) == sizeof value, "the system gives random bytes");
   return value;
-}
-
-std::string no_such_node(const topology::Topology& topology, const DaemonOptions& options) {
-  std::string names;
-  std::vector<std::string_view> candidates;
-  for (const auto& node : topology.nodes) {
-    names += (names.empty() ? "" : ", ") + node.name;
-    candidates.push_back(node.name);
-  }
-  std::string text = options.topology_file + " has no node " + options.node + "; ";
-  if (const auto meant = topology::nearest(options.node, candidates))
-    text += "did you mean " + std::string(*meant) + "? ";
-  return text + "its nodes are " + names;
 }
 
 Refusal find_settings(const DaemonOptions& options, Daemon& daemon) {
@@ -140,7 +128,8 @@ Refusal find_self(const DaemonOptions& options, Daemon& daemon) {
   daemon.revision = daemon.kept.revision;
   daemon.topology = daemon.revision.with_leaving();
   const topology::Node* self = daemon.topology.find(options.node);
-  if (self == nullptr) return {{ExitCode::usage, no_such_node(daemon.topology, options)}};
+  if (self == nullptr)
+    return {{ExitCode::usage, no_such_node(daemon.topology, options.topology_file, options.node)}};
   daemon.self = *self;
   return std::nullopt;
 }
@@ -186,13 +175,6 @@ void adopt(EventLog& log, Daemon& daemon, const topology::Revision& revision) {
                     daemon.self->name);
       break;
     }
-}
-
-// Names the node that owns this key, to help an operator who has mixed up keys.
-std::string owner_hint(const topology::Topology& topology, const std::string& public_key) {
-  for (const auto& node : topology.nodes)
-    if (node.public_key == public_key) return "; it is the key of " + node.name + ": is --node right?";
-  return "; correct the topology or put the right key there";
 }
 
 std::string key_path(const DaemonOptions& options) {
@@ -389,8 +371,17 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
   if (!ring)
     return {{ring.error().code == Errc::io ? ExitCode::address : ExitCode::usage, ring.error().message}};
   daemon.ring = std::move(*ring);
-  auto resp = RespServer::open(listen_addresses(listen.resp, daemon.self->resp), facts_of(options, daemon),
-                               entropy(), limits.resp, log);
+  ListenAddresses resp_addresses = listen_addresses(listen.resp, daemon.self->resp);
+  resp::Node facts = facts_of(options, daemon);
+  if (daemon.settings.cluster_port) {
+    const auto at = addresses_of(*daemon.settings.cluster_port, listen, *daemon.self);
+    if (!at) return {{ExitCode::usage, options.settings_file + ": " + at.error().message}};
+    resp_addresses.insert(resp_addresses.end(), at->listen.begin(), at->listen.end());
+    facts.cluster_port = at->listen.front().port;
+    facts.slot_map = daemon.slot_map = std::make_shared<topology::SlotMap>(
+        topology::SlotMap::Member{daemon.self->number, at->announced}, facts.placement.partitions);
+  }
+  auto resp = RespServer::open(resp_addresses, std::move(facts), entropy(), limits.resp, log);
   if (!resp) return {{ExitCode::address, resp.error().message}};
   daemon.resp = std::move(*resp);
   if (daemon.tls) daemon.resp->encrypt(*daemon.tls);
@@ -411,6 +402,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.host.token_key = daemon.tokens->fingerprint();
   config.host.interpreter = daemon.interpreter;
   config.host.scripts = daemon.scripts;
+  config.host.slot_map = daemon.slot_map;
   config.subscriptions = daemon.subscriptions;
   daemon.interpreter->set_audience(
       [&daemon](auto... channel) { return daemon.engine->audience(channel...); });

@@ -36,6 +36,8 @@ constexpr Duration kFarFor = Duration::millis(5), kNearFor = Duration::millis(15
 constexpr Duration kLongEvent = Duration::millis(10), kStall = Duration::millis(50);
 // Slow links need no timer of their own: the engine's ticks wake the loop more often than this.
 constexpr Duration kLookAtLinksEvery = Duration::millis(200);
+// The notice period grows in these steps while cluster clients are moving to other nodes.
+constexpr Duration kRedirectingStep = Duration::millis(50);
 constexpr Duration kDrain = Duration::seconds(5);
 // A node that has left the cluster runs for at most kLeave. Once idle, it rejects single requests for
 // kRefuse, so that operators and load balancers see why. It then turns all clients away for kTurnAway.
@@ -425,7 +427,11 @@ void EventLoop::handle_signals(Now now) {
     parts_.service.tell_stopping();
     serves_until_ = now.monotonic + parts_.notice;
   }
-  if (serves_until_ && (now.monotonic >= *serves_until_ || drain_until_)) begin_drain();
+  if (!serves_until_) return;
+  if (parts_.resp.has_had_cluster_clients()) parts_.engine.withdraw();
+  if (parts_.resp.redirect_cluster_clients(now.monotonic))
+    serves_until_ = std::max(*serves_until_, now.monotonic + kRedirectingStep);
+  if (now.monotonic >= *serves_until_ || drain_until_) begin_drain();
 }
 
 void EventLoop::begin_drain() {
@@ -465,6 +471,9 @@ http::Figures EventLoop::figures() const {
   out.sent_to_regions = {far.bytes_sent, far.plain_bytes_sent};
   out.received_from_regions = {far.bytes_received, far.plain_bytes_received};
   out.delayed_entries = node.delayed_entries;
+  out.routed_local = node.routed.local;
+  out.routed_forwarded = node.routed.forwarded;
+  out.routed_redirected = node.routed.redirected;
   out.resident_bytes = node.resident_bytes;
   out.cpu_seconds = node.cpu_user_seconds + node.cpu_system_seconds;
   out.uptime_seconds = static_cast<double>(node.uptime_seconds);
@@ -473,6 +482,8 @@ http::Figures EventLoop::figures() const {
 
 void EventLoop::take_farewell_step(Now now) {
   const auto is_finishing = [this] { return parts_.resp.is_finishing() || !http_.empty(); };
+  if (unneeded_ && parts_.resp.redirect_cluster_clients(now.monotonic))
+    farewell_.extend_notice(now.monotonic + kRedirectingStep);
   switch (farewell_.next(now.monotonic, unneeded_, is_finishing)) {
     case Farewell::Step::none:
       return;

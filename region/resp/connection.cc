@@ -57,6 +57,9 @@ Connection::Connection(uint64_t id, Endpoint&& endpoint, const Node& node, Prng&
   session_.id = id;
   session_.endpoint = std::move(endpoint);
   session_.since = node.statistics->now();
+  if (!session_.endpoint.is_cluster_port) return;
+  redirects_ = std::make_unique<Redirects>(node);
+  session_.map_version = node.slot_map->version;
 }
 
 Connection::Connection(Connection&&) noexcept = default;
@@ -101,6 +104,7 @@ void Connection::note_reply(size_t bytes) {
 void Connection::receive(BytesView bytes, std::vector<Asked>& asked) {
   if (closing()) return;
   received_ += bytes.size();
+  if (redirects_) redirects_->note_input(bytes.size());
   if (input_.size() == read_) {  // Nothing is buffered, so commands are parsed in place without a copy.
     if (!has_work() && !session_.queued && output_.empty() && unwritten_ == 0) hang_up_.note_new_pipeline();
     bytes.remove_prefix(begin_commands(bytes, asked));
@@ -164,7 +168,9 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
       }
       apply_reply_mode(command, words);
       is_last_input_ = begun + parser_.size() == bytes.size();
-      failed_.note_command_at(received_ - (bytes.size() - begun));
+      const uint64_t at = received_ - (bytes.size() - begun);
+      failed_.note_command_at(at);
+      if (redirects_) redirects_->note_command(at, parser_.size(), first_slot_, next_slot());
       begin_command(command, words, asked);
       if (is_in_transaction()) run_transaction(asked);
     }
@@ -244,7 +250,7 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
                                std::vector<Asked>& asked) {
   ++commands_;
   if (session_.subscriber) release_messages();  // The command may end the subscriptions.
-  if (command == nullptr) {
+  if (command == nullptr || ((command->flags & Command::kClusterPort) != 0 && !redirects_)) {
     // These words reveal a web page's HTTP request, whose body would otherwise be run as commands.
     if (equals(words.front(), "post") || equals(words.front(), "host:")) session_.closing = true;
     return refuse(unknown_command(words, session_.queued != nullptr));
@@ -268,6 +274,8 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
     if (const auto fault = held_.admit_write(session_, node_)) return reject(*fault);
   if (session_.subscriber || session_.queued)
     if (const auto fault = why_not_with_messages(*command)) return reject(*fault);
+  if (redirects_)
+    if (const auto error = redirects_->turn_away(*command, words, session_, is_muted_)) return reject(*error);
   session_.is_default |=
       !node_.access->is_open() && session_.who == region::Who{} && !is_for_anybody(*command, words);
   if (session_.queued && (command->flags & Command::kAtOnce) == 0) return queue(*command, words);
@@ -287,7 +295,12 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
             writer(output_for_new_slot(slot), session_.protocol)};
   command.run(call);
   if (call.executes) return begin_execution(command, asked);
-  if (call.refused) return refuse_late(std::move(slot));
+  if (call.refused) {  // After a wrong password, this connection begins no command for a second.
+    slot.protocol = session_.protocol;
+    wrong_slot_ = next_slot();
+    wrong_password_ = node_.statistics->now();
+    return slots_.push_back(std::move(slot));
+  }
   if (!call.request) {
     slot.later = call.later;
     slot.protocol = session_.protocol;
@@ -316,14 +329,6 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
   asked.emplace_back(number, 0, std::move(*call.request), who);
   if (!execution_) order_.admit(asked, session_.is_bulk ? EntryKind::none : command.entry, is_last_input_);
   slots_.push_back(std::move(slot));
-}
-
-// After a wrong password, this connection begins no command for a second. Other connections do not wait.
-void Connection::refuse_late(Slot&& slot) {
-  slot.protocol = session_.protocol;
-  wrong_slot_ = next_slot();
-  slots_.push_back(std::move(slot));
-  wrong_password_ = node_.statistics->now();
 }
 
 void Connection::tick(Instant now, std::vector<Asked>& asked) {
@@ -477,7 +482,8 @@ void Connection::deliver(uint32_t number, uint32_t part, region::Response&& resp
                  code_after(response));
   if (hang_up_.is_safe()) hang_up_if_due(slot, response);
   node_.statistics->go_on(slot.command);
-  const bool direct = index == 0 && !execution_ && !held_.is_active();
+  const bool direct = index == 0 && !execution_ && !held_.is_active() &&
+                      (!redirects_ || response.outcome == region::Outcome::done);
   const size_t before = output_.size();
   if (slot.conversation) {
     slot.conversation->answer(part, std::move(response));
@@ -488,6 +494,7 @@ void Connection::deliver(uint32_t number, uint32_t part, region::Response&& resp
     if (!slot.conversation->done() && !try_restart(slot))
       return take_asked(number, *slot.conversation, asked);
     if (barrier_ == slot.conversation.get()) barrier_ = nullptr;
+    if (redirects_ && !ended_) slot.conversation->blocking.gave_up = false;  // The client is redirected.
     session_.closing |= slot.conversation->blocking.gave_up;
     slot.reply = std::move(slot.conversation->output);
     const bool is_stopped = slot.conversation->blocking.gave_up && hang_up_.is_safe() && !ended_;
@@ -506,6 +513,8 @@ void Connection::deliver(uint32_t number, uint32_t part, region::Response&& resp
     slot.reply_bytes = slot.reply.size();
     note_reply(direct ? output_.size() - before : slot.reply_bytes);
   }
+  if (redirects_ && !execution_ && !slot.of_script && redirects_->offer_retry(slot.reply, session_, number))
+    slot.reply_bytes = slot.reply.size();
   node_.statistics->end(slot.command, slot.begun);
   note_done(slot);
   finish_slots();

@@ -20,6 +20,7 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/prng.h"
+#include "region/resp/cluster/redirects.h"
 #include "region/resp/dispatch/command.h"
 #include "region/resp/dispatch/session.h"
 #include "region/resp/failed_writes.h"
@@ -94,6 +95,11 @@ class Connection {
   bool is_waiting() const { return barrier_ != nullptr && barrier_->blocking.is_waiting; }
   // Asks to end that wait, if the connection is closed or closing. Requires: is_waiting().
   void end_abandoned_wait(std::vector<Asked>& asked);
+  // Makes a blocked command of a cluster client end with MOVED. Requires: the node has withdrawn.
+  void redirect_wait() {
+    if (redirects_ && is_waiting() && !is_tied_to_connection(session_))
+      barrier_->blocking.is_abandoned = true;
+  }
 
   bool has_output() const { return !output_.empty(); }
   bool takes_input() const { return !closing() && !ended_ && input_.size() - read_ < input_wanted(); }
@@ -148,7 +154,6 @@ class Connection {
   bool is_backed_up() const { return output_bytes_ + unwritten_ + held_.bytes() >= output_bytes_max(); }
   bool blocked() const;
   bool is_known() const { return node_.access->knows(session_.who); }
-  void refuse_late(Slot&& slot);
   size_t pipeline_max() const;
   void note_reply(size_t bytes);
   // Begins the commands that lie in `bytes`; how many bytes they were.
@@ -226,6 +231,7 @@ class Connection {
   PostponedReads postponed_;
   RequestOrder order_;
   FailedWrites failed_;
+  std::unique_ptr<Redirects> redirects_;  // This is set at the cluster port.
   HeldReplies held_;
   // While this is set, all commands in work belong to this group, and `exec_slot_` is that of the last EXEC.
   std::optional<Key> exec_group_;

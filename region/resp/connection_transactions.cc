@@ -70,7 +70,8 @@ void Connection::end_execution() {
   if (lone_ && !has_hung_up_ && ended->has_failed_without_effect()) {
     if (lone_->retries_after(ended->error())) return;
     node_.statistics->go_on(lone_->command().number);
-    writer(replies(), session_.protocol).error(ended->error());
+    writer(replies(), session_.protocol)
+        .error(redirects_ ? redirects_->make_retryable(ended->error(), session_) : Bytes(ended->error()));
     output_bytes_ = output_.size();
   }
   if (ended->has_lost_writes()) {

@@ -10,9 +10,6 @@
 
 namespace atolldb::resp {
 
-inline constexpr const char* kFollowsFailedWrite =
-    "not carried out, because an earlier write of this pipeline has failed, and this command may refer to it";
-
 // Returns whether the error is caused by the state of the node or its region, and not by the request.
 constexpr bool is_temporary(Errc code) {
   return code == Errc::unavailable || code == Errc::busy || code == Errc::full || code == Errc::behind ||

@@ -1,5 +1,7 @@
 resp_lib = static_library('resp',
   'bundle.cc',
+  'cluster/commands_cluster.cc',
+  'cluster/redirects.cc',
   'commands/bits/commands_bitmap.cc',
   'commands/bits/commands_hyperloglog.cc',
   'commands/bits/commands_lcs.cc',

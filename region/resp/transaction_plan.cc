@@ -78,6 +78,7 @@ Contents contents_of(const TransactionPlan& plan) {
 bool ends_all_groups(const QueuedCommand& queued, const Contents& contents) {
   const Command& command = *queued.command;
   if (is_named(command, {"atoll.token", "atoll.quorum", "hello"})) return queued.words.size() > 1;
+  if (is_named(command, {"readonly", "readwrite"})) return true;
   if (is_named(command, {"script"}))
     return equals(queued.words[1], "load") ? contents.has_evalsha_ro : contents.has_script;
   if (is_named(command, {"flushdb", "flushall"})) return contents.combines_keys && flushes_keys(queued);

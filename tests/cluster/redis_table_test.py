@@ -21,7 +21,7 @@ from cluster import Cluster, ClusterTest, main
 from redis_server import RedisServer
 
 DOCUMENT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "reference", "redis.md")
-OFFERED = ("same", "with differences", "in part")
+OFFERED = ("same", "with differences", "in part", "cluster port")
 # What the subcommands that are offered need to be answered.
 ARGUMENTS = {"SETNAME": ["me"], "SETINFO": ["LIB-NAME", "me"], "NO-EVICT": ["off"], "NO-TOUCH": ["off"],
              "GET": ["port"], "ENCODING": ["key"], "GETKEYS": ["GET", "key"], "LOAD": ["return"], "EXISTS": ["0"],

@@ -14,6 +14,23 @@ std::string why_refused(const std::string& toml) {
   return settings ? "" : settings.error().message;
 }
 
+TEST_CASE("settings: the cluster port, announces what the file says or refuses it") {
+  const auto announced = [](const std::string& line) -> std::string {
+    const auto settings = parse_settings("[cluster_port]\n" + line, "f");
+    if (!settings) return "refused";
+    const auto at =
+        addresses_of(*settings->cluster_port, settings->listen, {.name = "eu-1", .resp = {"db", 7000}});
+    return at ? at->announced.text() : "refused";
+  };
+  CHECK(announced("") == "db:13000");
+  CHECK(announced("port = 6379\nannounce = '{node}.example.com'") == "eu-1.example.com:6379");
+  CHECK(announced("announce = '::1'") == "[::1]:13000");
+  CHECK(announced("announce = { eu-1 = '[::1]:5', eu-2 = 'other' }") == "[::1]:5");
+  for (const char* line : {"port = 7000", "announce = 'a:0'", "announce = 'a:65536'", "announce = 'a b'",
+                           "announce = ''", "announce = '0.0.0.0'", "announce = { eu-2 = 'other' }"})
+    CHECK(announced(line) == "refused");
+}
+
 TEST_CASE("settings: the example of the docs, read", "[region]") {
   const auto settings = read_settings("docs/examples/atolld.toml");
   REQUIRE(settings);

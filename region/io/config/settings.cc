@@ -4,10 +4,13 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
 
 #include "storage/files/error_reason.h"
 #include "topology/document.h"
+#include "topology/names.h"
 #include "topology/section.h"
+#include "topology/slot_map.h"
 
 namespace atolldb::region {
 namespace {
@@ -34,9 +37,47 @@ std::vector<std::string> ip_addresses(const Section& section, std::string_view k
 }
 
 Settings::Listen read_listen(const Section& section) {
-  section.allow({"resp", "http", "client", "peer", "ring"});
+  section.allow({"resp", "http", "client", "peer", "ring", "cluster"});
   return {ip_addresses(section, "resp"), ip_addresses(section, "http"), ip_addresses(section, "client"),
-          ip_addresses(section, "peer"), ip_addresses(section, "ring")};
+          ip_addresses(section, "peer"), ip_addresses(section, "ring"), ip_addresses(section, "cluster")};
+}
+
+constexpr std::string_view kAnnounceForm =
+    R"("HOST", "HOST:PORT" or "[IPV6]:PORT" at which clients reach the node)";
+
+// Replaces "{node}" with `node`. `port` applies if the text names none.
+std::optional<topology::Address> parse_announced(std::string text, const std::string& node, uint16_t port) {
+  constexpr std::string_view kNode = "{node}";
+  if (const size_t at = text.find(kNode); at != std::string::npos) text.replace(at, kNode.size(), node);
+  if (const size_t colon = text.rfind(':');
+      colon != std::string::npos && !is_ip_address(text) && !text.ends_with(']')) {
+    const char* const end = text.data() + text.size();
+    const auto [rest, error] = std::from_chars(text.data() + colon + 1, end, port);
+    if (error != std::errc{} || rest != end || port == 0) return std::nullopt;
+    text.resize(colon);
+  }
+  if (text.starts_with('[') && text.ends_with(']')) text = text.substr(1, text.size() - 2);
+  if (!topology::is_host(text) || is_every_address(text)) return std::nullopt;
+  return topology::Address{std::move(text), port};
+}
+
+std::string read_announced(const Section& section, std::string_view key) {
+  std::string text = section.required_text(key, kAnnounceForm);
+  if (!parse_announced(text, "node", 1)) section.fail_value(key, kAnnounceForm);
+  return text;
+}
+
+Settings::ClusterPort read_cluster_port(const Section& section) {
+  section.allow({"port", "announce"});
+  Settings::ClusterPort set{section.number("port", {1, UINT16_MAX}), {}};
+  const topology::Value* announce = section.find("announce");
+  if (announce == nullptr) return set;
+  if (announce->kind != topology::Value::Kind::table)
+    set.announce[""] = read_announced(section, "announce");
+  else if (const auto by_node = section.table("announce", kAnnounceForm))
+    for (const topology::Entry& entry : announce->entries)
+      set.announce[entry.key] = read_announced(*by_node, entry.key);
+  return set;
 }
 
 bool is_host_name(const std::string& text) {
@@ -105,7 +146,7 @@ void read_replication(const Section& section, Settings& settings) {
 
 Settings read_document(const Section& document) {
   Settings settings;
-  document.allow({"listen", "http", "access", "tls", "scripts", "healing", "replication"});
+  document.allow({"listen", "http", "access", "tls", "scripts", "healing", "replication", "cluster_port"});
   if (const auto section = document.section("listen")) settings.listen = read_listen(*section);
   if (const auto section = document.section("http")) settings.http = read_http(*section);
   if (const auto section = document.section("access")) settings.access_file = read_access(*section);
@@ -113,6 +154,8 @@ Settings read_document(const Section& document) {
   if (const auto section = document.section("scripts")) settings.script_steps_max = read_scripts(*section);
   if (const auto section = document.section("healing")) settings.out_after_s = read_healing(*section);
   if (const auto section = document.section("replication")) read_replication(*section, settings);
+  if (const auto section = document.section("cluster_port"))
+    settings.cluster_port = read_cluster_port(*section);
   return settings;
 }
 
@@ -142,6 +185,24 @@ ListenAddresses listen_addresses(const std::vector<std::string>& set, const topo
   ListenAddresses out;
   for (const std::string& host : set) out.push_back({host, usual.port});
   return out;
+}
+
+Result<ClusterPortAddresses> addresses_of(const Settings::ClusterPort& set, const Settings::Listen& listen,
+                                          const topology::Node& self) {
+  const uint64_t port = set.port.value_or(uint64_t{self.resp.port} + topology::kClusterPortOffset);
+  if (port > UINT16_MAX || port == self.resp.port)
+    return {Errc::invalid, "found the cluster port " + std::to_string(port) +
+                               ", expected a port of its own up to 65535; set port under [cluster_port]"};
+  const topology::Address usual{self.resp.host, static_cast<uint16_t>(port)};
+  std::optional<topology::Address> announced;
+  if (set.announce.empty()) announced = usual;
+  for (const auto& [name, text] : set.announce)
+    if (name.empty() || name == self.name) announced = parse_announced(text, self.name, usual.port);
+  if (!announced)
+    return {Errc::invalid, "found no address for " + self.name +
+                               " in announce under [cluster_port], expected " + std::string(kAnnounceForm)};
+  return ClusterPortAddresses{listen_addresses(listen.cluster.empty() ? listen.resp : listen.cluster, usual),
+                              *announced};
 }
 
 // A node that listens only on loopback addresses has only local callers, which use the topology's host names.

@@ -6,6 +6,7 @@
 // docs/reference/settings.md and a line in docs/examples/atolld.toml, which a test reads.
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -26,7 +27,14 @@ struct Settings {
   // Lists each port's IPv4 and IPv6 addresses. An empty list means the node's address in the topology.
   struct Listen {
     std::vector<std::string> resp, http, client, peer, ring;
+    std::vector<std::string> cluster = {};  // An empty list means the addresses of `resp`.
   } listen;
+  struct ClusterPort {
+    std::optional<uint64_t> port;
+    // Holds "HOST" or "HOST:PORT" by node name. The empty name stands for all nodes.
+    std::map<std::string, std::string> announce;
+  };
+  std::optional<ClusterPort> cluster_port;
   struct Http {
     std::optional<uint64_t> idle_s;
     // Lists the host names that clients may use, or "*" for any. sites_of() defines the default.
@@ -53,6 +61,14 @@ Result<Settings> read_settings(const std::string& path);
 
 // Returns the hosts in `set` with the port of `usual`, or `usual` itself if `set` is empty.
 ListenAddresses listen_addresses(const std::vector<std::string>& set, const topology::Address& usual);
+
+struct ClusterPortAddresses {
+  ListenAddresses listen;
+  topology::Address announced;
+};
+// Fails with Errc::invalid if the settings give the node `self` no usable port or address.
+Result<ClusterPortAddresses> addresses_of(const Settings::ClusterPort& set, const Settings::Listen& listen,
+                                          const topology::Node& self);
 
 // Which web pages may call the HTTP port of the node `self`.
 http::Sites sites_of(const Settings& settings, const topology::Topology& cluster, const topology::Node& self);

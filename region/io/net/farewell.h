@@ -8,6 +8,7 @@
 //
 // Undoing the removal ends this at any step. The event loop owns it and carries the steps out.
 
+#include <algorithm>
 #include <cstdint>
 #include <utility>
 
@@ -38,6 +39,9 @@ class Farewell {
     if (!is_finishing()) return enter(Step::drain, Instant::never());
     due_ = now + kClosing;
     return Step::none;
+  }
+  void extend_notice(Instant until) {
+    if (done_ == Step::give_notice) due_ = std::max(due_, until);
   }
   Instant next_deadline() const { return due_; }
 

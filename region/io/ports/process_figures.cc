@@ -39,6 +39,7 @@ resp::NodeFigures RespServer::figures() const {
   out.uptime_seconds = static_cast<uint64_t>((now_ - started_).as_millis() / 1000);
   out.clients = peers_.open_count();
   out.delayed_entries = node_.statistics->delayed_entries();
+  out.routed = node_.statistics->routed;
   out.clients_max = limits_.connections_max;
   out.idle_seconds_max = static_cast<uint64_t>(limits_.idle_max.as_millis() / 1000);
   rusage usage{};

@@ -168,6 +168,7 @@ void RespServer::stop_finished_pipelines() {
 
 void RespServer::end_drain() {
   draining_ = false;
+  redirecting_.reset();
   pipelines_until_.reset();
   for (const auto& peer : peers_)
     if (peer) took(*peer);

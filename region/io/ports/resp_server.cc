@@ -103,10 +103,13 @@ RespPeer* RespServer::welcome(int fd, const std::string& from, std::unique_ptr<T
     return nullptr;
   }
   set_client_socket_options(fd);
+  const std::string local = local_address(fd);
+  const bool is_cluster_port = node_.slot_map && local.ends_with(":" + std::to_string(node_.cluster_port));
+  has_had_cluster_clients_ |= is_cluster_port;
   Peer& peer = peers_.add(fd, [&](const Name& name) {
     return resp::Connection(++counted_.connections,
-                            {from, local_address(fd), fd, stream != nullptr, name.packed()}, node_, random_,
-                            limits_.connection);
+                            {from, local, fd, stream != nullptr, name.packed(), is_cluster_port}, node_,
+                            random_, limits_.connection);
   });
   peer.heard = peer.wrote = now_;
   peer.begun = stream != nullptr;

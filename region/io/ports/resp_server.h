@@ -52,7 +52,7 @@ struct RespLimits {
 
 class RespServer {
  public:
-  // Returns Errc::io if an address cannot be bound.
+  // Returns Errc::io if an address cannot be bound. `addresses` includes those of the cluster port.
   static Result<std::unique_ptr<RespServer>> open(const ListenAddresses& addresses, resp::Node&& node,
                                                   uint64_t seed, const RespLimits& limits, EventLog& log);
 
@@ -92,6 +92,9 @@ class RespServer {
   void set_access(std::shared_ptr<const Access> access);
   // Closes the connections of all subscribers. `why` is for the log.
   void dismiss_subscribers(const char* why);
+  bool has_had_cluster_clients() const { return has_had_cluster_clients_; }
+  // Call this in each iteration while the node is about to leave. Returns false once the drain may begin.
+  bool redirect_cluster_clients(Instant now);
   // Takes no more connections, and begins no more commands.
   void begin_drain();
   // Works like begin_drain(), but first lets each client finish its pipeline, for a limited time. redis-py
@@ -184,7 +187,12 @@ class RespServer {
   size_t pushed_bytes_ = 0;                   // bytes published since the last bound_unread_messages()
   Instant now_, next_tick_, started_;
   std::optional<Instant> pipelines_until_;  // This is set while a drain waits for pipelines.
-  bool draining_ = false, accepting_ = false;
+  struct Redirecting {
+    Instant began, heard, looked;
+    resp::Routed routed;
+  };
+  std::optional<Redirecting> redirecting_;
+  bool draining_ = false, accepting_ = false, has_had_cluster_clients_ = false;
   resp::NodeFigures counted_;     // Only its counters are kept up to date.
   uint64_t commands_before_ = 0;  // the number of commands at the last tick
   std::unique_ptr<char[]> scratch_;

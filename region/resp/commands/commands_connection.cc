@@ -119,7 +119,7 @@ void hello(Call& call) {
   call.reply.entry("version").bulk(BytesView(kRedisVersion));
   call.reply.entry("proto").integer(static_cast<int64_t>(protocol));
   call.reply.entry("id").integer(static_cast<int64_t>(call.session.id));
-  call.reply.entry("mode").bulk(BytesView("standalone"));
+  call.reply.entry("mode").bulk(BytesView(call.session.endpoint.is_cluster_port ? "cluster" : "standalone"));
   call.reply.entry("role").bulk(BytesView("master"));
   call.reply.entry("modules").array(0);
   if (user) end_forbidden_subscriptions(call);

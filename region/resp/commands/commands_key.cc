@@ -42,6 +42,33 @@ void type(Call& call) {
   });
 }
 
+// Cluster clients add up the replies of all nodes, so each node lists only its share of the keys. Within a
+// transaction, which cannot restart, a command covers the whole region.
+bool lists_share(const Conversation& c, const Node& node) {
+  return is_at_cluster_port(c) && c.may_restart && !node.slot_map->is_down;
+}
+
+// Returns the partitions that this node has owned in any slot map from `version` on.
+WalkedPartitions share_since(const Node& node, uint64_t version) {
+  WalkedPartitions partitions(node.placement, 0);
+  for (const auto& route : node.slot_map->routes) partitions.skipped.push_back(route.last_owned < version);
+  return partitions;
+}
+
+WalkedPartitions listed_partitions(const Conversation& c, const Node& node) {
+  return lists_share(c, node) ? share_since(node, node.slot_map->version)
+                              : WalkedPartitions(node.placement, c.database);
+}
+
+// Returns the bits that identify this node's share in a cursor, which stays below 2^53. Returns 0 if the scan
+// covers all partitions. It does so once the share has shrunk, because the new owner's scan may be over.
+uint64_t share_mark(const Conversation& c, const Node& node, uint64_t cursor) {
+  constexpr uint64_t kMarks = 31;
+  if (!lists_share(c, node)) return 0;
+  const uint64_t mark = (1 + node.slot_map->losses % kMarks) * (kKeyCursorMax + 1);
+  return cursor == 0 || (cursor & ~kKeyCursorMax) == mark ? mark : 0;
+}
+
 // One SCAN returns at most kScanShownMax keys, whatever its COUNT. The other two constants govern how many
 // keys and partitions it examines when few keys match.
 constexpr size_t kScanShownMax = 10'000, kScanLooksMin = 1000, kScanPartitionsMax = 1024;
@@ -52,7 +79,10 @@ Routine scan(Conversation& c, const Node& node) {
   const auto wanted = std::min<size_t>(options->count, kScanShownMax);
   std::vector<Bytes> shown;
   size_t weight = 0;  // of the keys that were examined
-  KeyWalk walk(options->cursor & kKeyCursorMax, {node.placement, c.database}, true);
+  const uint64_t mark = share_mark(c, node, options->cursor);
+  const WalkedPartitions partitions =
+      mark != 0 ? share_since(node, c.session->map_version) : WalkedPartitions(node.placement, c.database);
+  KeyWalk walk(options->cursor & kKeyCursorMax, partitions, true);
   do {
     std::vector<Response> pages = co_await c.ask_all(walk.ask(wanted - shown.size()));
     if (c.any_failed(pages)) co_return;
@@ -64,7 +94,7 @@ Routine scan(Conversation& c, const Node& node) {
   } while (walk.cursor() != 0 && shown.size() < wanted && walk.found() < std::max(wanted, kScanLooksMin) &&
            walk.asked() < kScanPartitionsMax && weight < kScanShownMax);
   c.reply.array(2);
-  c.reply.bulk(std::to_string(walk.cursor()));
+  c.reply.bulk(std::to_string(walk.cursor() == 0 ? 0 : walk.cursor() | mark));
   c.reply.strings(shown);
 }
 
@@ -73,7 +103,7 @@ constexpr size_t kKeysBytesMax = 64u << 20;
 Routine keys(Conversation& c, const Node& node) {
   std::vector<Bytes> shown;
   size_t bytes = 0;
-  WholeWalk walk({node.placement, c.database});
+  WholeWalk walk(listed_partitions(c, node));
   do {
     std::vector<Response> pages = co_await c.ask_all(walk.ask());
     if (c.any_failed(pages)) co_return;
@@ -123,7 +153,7 @@ Routine randomkey(Conversation& c, const Node& node) {
 }
 
 Routine dbsize(Conversation& c, const Node& node) {
-  WholeWalk walk({node.placement, c.database});
+  WholeWalk walk(listed_partitions(c, node));
   do {
     std::vector<Response> pages = co_await c.ask_all(walk.ask());
     if (c.any_failed(pages)) co_return;

@@ -97,6 +97,12 @@ bool may_know_of(const Node& node, region::Who who, pubsub::Kind kind, BytesView
          (kind != pubsub::Kind::pattern && node.access->may(who, region::Need::publish, name));
 }
 
+// Cluster clients add up the replies of all nodes, so each node reports only its own subscribers to them.
+int64_t own_subscribers(const Node& node, pubsub::Kind kind, BytesView name) {
+  const auto* subscribers = node.subscriptions->topics().find(kind, name);
+  return subscribers != nullptr ? std::ssize(*subscribers) : 0;
+}
+
 // CHANNELS and SHARDCHANNELS list the names that the user may use, and NUMPAT counts them.
 Routine list_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
   if (c.words.size() > 3) {
@@ -108,7 +114,10 @@ Routine list_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
   Request request = question_about(Op::channels, kind, c.words.from(2));
   Response listed = co_await c.ask(std::move(request));
   if (c.failed(listed)) co_return;
-  std::erase_if(listed.values, [&](const Bytes& name) { return !may_know_of(node, who, kind, name); });
+  std::erase_if(listed.values, [&](const Bytes& name) {
+    return !may_know_of(node, who, kind, name) ||
+           (is_at_cluster_port(c) && own_subscribers(node, kind, name) == 0);
+  });
   if (kind == pubsub::Kind::pattern)
     c.reply.integer(std::ssize(listed.values));
   else
@@ -128,7 +137,8 @@ Routine count_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
   counted.values.resize(names.size());
   c.reply.array(2 * names.size());
   for (size_t i = 0; i < names.size(); ++i)
-    c.reply.entry(names[i]).integer(parse_number(counted.values[i]).value_or(0));
+    c.reply.entry(names[i]).integer(is_at_cluster_port(c) ? own_subscribers(node, kind, names[i])
+                                                          : parse_number(counted.values[i]).value_or(0));
 }
 
 Routine help_on_pubsub(Conversation& c) {

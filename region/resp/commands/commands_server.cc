@@ -20,6 +20,7 @@ std::vector<const char*> flags_of(const Command& command) {
   if (command.flags & Command::kFast) out.push_back("fast");
   if (command.flags & Command::kAdmin) out.push_back("admin");
   if (command.flags & Command::kBlocks) out.push_back("blocking");
+  if (command.flags & (Command::kPublishes | Command::kSubscribes)) out.push_back("pubsub");
   if (has_movable_keys(command)) out.push_back("movablekeys");
   return out;
 }
@@ -223,7 +224,7 @@ Routine info(Conversation& c, const Node& node) {
   Response status = co_await c.ask(std::move(wanted));
   if (c.failed(status)) co_return;
   if (!node.access->may(who, region::Need::status)) {
-    c.reply.verbatim(short_info(status, node.access->knows(who)));
+    c.reply.verbatim(short_info(status, node.access->knows(who), is_at_cluster_port(c)));
     co_return;
   }
   std::vector<Bytes> sections;
@@ -240,7 +241,7 @@ Routine info(Conversation& c, const Node& node) {
     if (c.failed(page)) co_return;
     status.values[database] = std::to_string(partition.estimate_keys(page));
   }
-  c.reply.verbatim(info_text(node, status, sections));
+  c.reply.verbatim(info_text(node, status, sections, is_at_cluster_port(c)));
 }
 
 // Returns the settings that programs check before they trust a Redis server, as the topology implies them.

@@ -20,7 +20,7 @@ constexpr NotOffered kNotOffered[] = {
     {"bgrewriteaof bgsave save lastsave shutdown sync psync replconf replicaof slaveof failover ",
      "persistence, replication and failover are automatic; atoll status shows their state"},
     {"asking cluster readonly readwrite ",
-     "every node serves every key, so connect in standalone mode instead of cluster mode"},
+     "this port serves every key in standalone mode; connect cluster clients to the cluster port"},
     {"latency slowlog ", "latency statistics are at /metrics on the HTTP port"},
     // These are unsupported subcommands of supported commands.
     {"acl|cat acl|deluser acl|dryrun acl|genpass acl|getuser acl|list acl|load acl|log acl|save acl|setuser "
@@ -29,6 +29,12 @@ constexpr NotOffered kNotOffered[] = {
     {"client|caching client|getredir client|tracking client|trackinginfo ",
      "client-side caching is not implemented"},
     {"client|pause client|unpause ", "a failover does not need clients to pause"},
+    {"cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|count-failure-reports "
+     "cluster|delslots "
+     "cluster|delslotsrange cluster|failover cluster|flushslots cluster|forget cluster|links cluster|meet "
+     "cluster|replicate cluster|reset cluster|saveconfig cluster|set-config-epoch cluster|setslot ",
+     "slots follow their coordinators; use atoll status and atoll topology apply"},
+    {"cluster|countkeysinslot cluster|getkeysinslot ", "keys are not indexed by slot; use SCAN"},
     {"config|rewrite config|set ", "change settings in the topology file or in the node's settings file"},
     {"memory|doctor memory|malloc-stats memory|purge memory|stats ",
      "memory statistics are at /metrics on the HTTP port"},

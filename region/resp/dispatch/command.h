@@ -63,6 +63,7 @@ struct Command {
     kSubscribes = 1U << 21,  // changes the connection's subscriptions
     kConnection = 64,
     kAtOnce = 128,           // runs immediately even after MULTI, instead of being queued
+    kClusterPort = 512,      // exists only at the cluster port
     kAllKeys = 1024,         // requires access to every key
     kAnybody = 2048,         // is allowed before authentication
     kScript = 4096,          // runs a script
@@ -145,6 +146,9 @@ constexpr bool takes(int arity, size_t words) {
 }
 
 // -- for handlers
+inline bool is_at_cluster_port(const Conversation& c) {
+  return c.session != nullptr && c.session->endpoint.is_cluster_port;
+}
 region::Request request_of(region::Op op, BytesView key);
 region::Request request_to_end_wait(uint64_t connection, region::WaitEnd how);
 inline void add_args(region::Request& request, const Words<BytesView>& words) {
@@ -175,6 +179,8 @@ inline constexpr const char* kTooManyAgain =
     "TOOLARGE so many at random are larger than 64 MiB together; ask for fewer at once";
 inline constexpr const char* kNoRoomForCommands =
     "this node's buffer for commands in flight is full; try again soon";
+inline constexpr const char* kFollowsFailedWrite =
+    "not carried out, because an earlier write of this pipeline has failed, and this command may refer to it";
 inline constexpr const char* kSyntax = "ERR syntax error";
 Bytes random_place(Prng& random);
 // A client name must be printable and have no spaces, because CLIENT INFO separates fields with spaces.

@@ -121,29 +121,31 @@ void write_atoll(Text& out, const Node& node, const json& status) {
 
 }  // namespace
 
-std::string short_info(const region::Response& response, bool signed_in) {
+std::string short_info(const region::Response& response, bool signed_in, bool is_cluster_port) {
   const json status = json::parse(response.value, nullptr, false);
   const bool ready = status.is_object() && status.value("ready", false);
   const std::string replication =
       std::string("# Replication\r\nrole:master\r\nready:") + (ready ? "1" : "0") + "\r\n";
   if (!signed_in) return replication;
   return std::string("# Server\r\nredis_version:") + kRedisVersion +
-         "\r\nredis_mode:standalone\r\n\r\n# Persistence\r\nloading:0\r\n\r\n" + replication;
+         "\r\nredis_mode:" + (is_cluster_port ? "cluster" : "standalone") +
+         "\r\n\r\n# Persistence\r\nloading:0\r\n\r\n" + replication +
+         (is_cluster_port ? "\r\n# Cluster\r\ncluster_enabled:1\r\n" : "");
 }
 
-std::string info_text(const Node& node, const region::Response& response,
-                      const std::vector<Bytes>& sections) {
+std::string info_text(const Node& node, const region::Response& response, const std::vector<Bytes>& sections,
+                      bool is_cluster_port) {
   json status = json::parse(response.value, nullptr, false);
   if (!status.is_object()) status = json::object();
   const NodeFigures figures = node.figures();
   Text out(sections);
   if (out.section("server", "Server")) {
     out.line("redis_version", kRedisVersion);
-    out.line("redis_mode", "standalone");
+    out.line("redis_mode", is_cluster_port ? "cluster" : "standalone");
     out.line("arch_bits", uint64_t{8 * sizeof(void*)});
     out.line("multiplexing_api", node.sockets_by);
     out.line("process_id", node.pid);
-    out.line("tcp_port", node.port);
+    out.line("tcp_port", is_cluster_port ? node.cluster_port : node.port);
     out.line("uptime_in_seconds", figures.uptime_seconds);
     out.line("uptime_in_days", figures.uptime_seconds / 86'400);
     out.line("config_file", node.topology_file);
@@ -203,7 +205,7 @@ std::string info_text(const Node& node, const region::Response& response,
   if (out.section("errorstats", "Errorstats"))
     for (const auto& [word, count] : node.statistics->errors())
       out.line("errorstat_" + word, "count=" + std::to_string(count));
-  if (out.section("cluster", "Cluster")) out.line("cluster_enabled", uint64_t{0});
+  if (out.section("cluster", "Cluster")) out.line("cluster_enabled", is_cluster_port ? "1" : "0");
   if (out.section("keyspace", "Keyspace"))
     for (size_t i = 0; i < response.values.size(); ++i)
       if (!response.values[i].empty() && response.values[i] != "0")

@@ -11,11 +11,12 @@ namespace atolldb::resp {
 
 // For those who may not see the node's state: what libraries look for when they connect, and for whoever has
 // not signed in whether the node is ready.
-std::string short_info(const region::Response& status, bool signed_in);
+std::string short_info(const region::Response& status, bool signed_in, bool is_cluster_port);
 
 // `status`: the answer to Op::status with the argument "keys". `sections`: lower case, none is "default".
 // Each is shown once, in Redis' order; "default" leaves out what has a line for each command, "all" and
 // "everything" do not.
-std::string info_text(const Node& node, const region::Response& status, const std::vector<Bytes>& sections);
+std::string info_text(const Node& node, const region::Response& status, const std::vector<Bytes>& sections,
+                      bool is_cluster_port);
 
 }  // namespace atolldb::resp

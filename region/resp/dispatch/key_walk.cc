@@ -34,6 +34,11 @@ bool is_inside(uint64_t cursor, uint64_t partition, uint64_t partitions) {
   return cursor != 0 && (partition + 1 == partitions || cursor < first_cursor(partition + 1, partitions));
 }
 
+uint64_t next_walked(uint64_t partition, uint64_t end, const std::vector<bool>& skipped) {
+  while (!skipped.empty() && partition < end && skipped[partition]) ++partition;
+  return partition;
+}
+
 void append(std::vector<Bytes>& keys, std::vector<Bytes>&& more) {
   std::move(more.begin(), more.end(), std::back_inserter(keys));
 }
@@ -66,8 +71,14 @@ uint64_t WalkedPartitions::estimate_keys(const region::Response& page) const {
 KeyWalk::KeyWalk(uint64_t cursor, const WalkedPartitions& partitions, bool goes_on)
     : partitions_(partitions.all),
       end_(partitions.end),
-      cursor_(std::max(cursor, first_cursor(partitions.first, partitions_))),
+      skipped_(partitions.skipped),
+      cursor_(skip_from(std::max(cursor, first_cursor(partitions.first, partitions_)))),
       several_pages_(goes_on && cursor_ != first_cursor(partition_at(cursor_, partitions_), partitions_)) {}
+
+uint64_t KeyWalk::skip_from(uint64_t cursor) const {
+  return std::max(cursor,
+                  first_cursor(next_walked(partition_at(cursor, partitions_), end_, skipped_), partitions_));
+}
 
 std::vector<region::Request> KeyWalk::ask(size_t wanted) {
   // Four times as many as before where those had nothing.
@@ -76,10 +87,11 @@ std::vector<region::Request> KeyWalk::ask(size_t wanted) {
   std::vector<region::Request> requests;
   cursors_.clear();
   uint64_t partition = partition_at(cursor_, partitions_);
-  for (uint64_t cursor = cursor_; requests.size() < count; cursor = first_cursor(partition, partitions_)) {
+  for (uint64_t cursor = cursor_; requests.size() < count && partition < end_;
+       cursor = first_cursor(partition, partitions_)) {
     cursors_.push_back(cursor);
     requests.push_back(page_from(cursor));
-    if (++partition >= end_) break;
+    partition = next_walked(partition + 1, end_, skipped_);
   }
   return requests;
 }
@@ -91,6 +103,7 @@ std::vector<Bytes> KeyWalk::take(std::vector<region::Response>&& pages) {
     found_ += pages[i].hidden;  // a page ends with what others may see, too
     cursor_ = key_cursor(pages[i].value);
     if (is_inside(cursor_, partition_at(cursors_[i], partitions_), partitions_)) several_pages_ = true;
+    if (cursor_ != 0) cursor_ = skip_from(cursor_);
     append(keys, std::move(pages[i].values));
   }
   if (partition_at(cursor_, partitions_) >= end_) cursor_ = 0;
@@ -99,7 +112,10 @@ std::vector<Bytes> KeyWalk::take(std::vector<region::Response>&& pages) {
 }
 
 WholeWalk::WholeWalk(const WalkedPartitions& partitions)
-    : partitions_(partitions.all), end_(partitions.end), next_(partitions.first) {}
+    : partitions_(partitions.all),
+      end_(partitions.end),
+      skipped_(partitions.skipped),
+      next_(next_walked(partitions.first, end_, skipped_)) {}
 
 std::vector<region::Request> WholeWalk::ask() {
   size_t count = found_ == 0 ? 1 + 3 * pages_ : kKeysAtOnce * pages_ / found_;
@@ -112,6 +128,7 @@ std::vector<region::Request> WholeWalk::ask() {
     const uint64_t cursor = begun ? open_.back() : first_cursor(next_, partitions_);
     asked_.push_back(begun ? partition_at(cursor, partitions_) : next_++);
     if (begun) open_.pop_back();
+    next_ = next_walked(next_, end_, skipped_);
     requests.push_back(page_from(cursor));
   }
   return requests;

@@ -28,6 +28,7 @@ struct WalkedPartitions {
   uint64_t estimate_keys(const region::Response& page) const;
 
   uint64_t all, first = 0, end;
+  std::vector<bool> skipped;  // The walk leaves these partitions out. The vector may be empty.
 };
 
 // In the order of the hashes, from any place on.
@@ -46,7 +47,10 @@ class KeyWalk {
   size_t asked() const { return asked_; }      // pages
 
  private:
+  uint64_t skip_from(uint64_t cursor) const;
+
   uint64_t partitions_, end_;
+  std::vector<bool> skipped_;
   uint64_t cursor_;
   std::vector<uint64_t> cursors_;  // of the questions that are open
   // A partition had more than a page. What lies behind it would have to be asked for again, so that from then
@@ -71,6 +75,7 @@ class WholeWalk {
 
  private:
   uint64_t partitions_, end_;
+  std::vector<bool> skipped_;
   uint64_t next_;                // partition that nothing was asked of yet
   std::vector<uint64_t> open_;   // cursors inside partitions that have more
   std::vector<uint64_t> asked_;  // partitions, of the questions that are open

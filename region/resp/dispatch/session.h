@@ -22,6 +22,7 @@
 #include "region/resp/dispatch/writer.h"
 #include "region/resp/dispatch/written.h"
 #include "region/resp/protocol/room.h"
+#include "topology/slot_map.h"
 
 namespace atolldb::resp {
 
@@ -31,6 +32,7 @@ struct Endpoint {
   int descriptor = -1;
   bool encrypted = false;
   uint64_t handle = 0;  // The socket's owner uses this to find a subscriber.
+  bool is_cluster_port = false;
 };
 
 enum class Replies : uint8_t { on, off, skip_next };
@@ -57,6 +59,7 @@ struct Session {
   Bytes write_checks;
   uint8_t check_result = 0;
   WatchedKeys watched;
+  uint64_t map_version = 0;  // A cluster client may still use this version of the slot map.
   WrittenPartitions written;
   uint8_t regions = 0;  // ATOLL.REGIONS sets this number and its timeout.
   uint32_t regions_timeout_ms = region::kDeadlineDefaultMs;
@@ -83,13 +86,15 @@ struct NodeFigures {
   uint64_t idle_seconds_max = 0;  // A connection is closed after being idle for this long.
   uint64_t commands = 0, commands_a_second = 0, input_bytes = 0, output_bytes = 0;
   uint64_t delayed_entries = 0;
+  Routed routed;
   uint64_t resident_bytes = 0, resident_peak_bytes = 0, system_bytes = 0;
   double cpu_user_seconds = 0, cpu_system_seconds = 0;
 };
 
 struct Node {
   std::string name, region, cluster, version, topology_file;
-  uint16_t port = 0;
+  uint16_t port = 0, cluster_port = 0;
+  std::shared_ptr<const topology::SlotMap> slot_map;  // This is null without a cluster port.
   uint64_t pid = 0;
   uint32_t n = 0, r = 0, w = 0;
   Placement placement{{}, 1};

@@ -12,6 +12,12 @@
 
 namespace atolldb::resp {
 
+// Counts the cluster port's commands with keys, by where they went.
+struct Routed {
+  uint64_t local = 0, forwarded = 0, redirected = 0;
+  bool operator==(const Routed&) const = default;
+};
+
 class Statistics {
  public:
   struct OfCommand {
@@ -57,6 +63,8 @@ class Statistics {
   const std::vector<OfCommand>& commands() const { return commands_; }  // by Command::number
   const std::map<std::string, uint64_t, std::less<>>& errors() const { return errors_; }  // by first word
   uint64_t errors_total() const { return errors_total_; }
+
+  Routed routed;  // reset() keeps these counts.
 
  private:
   static constexpr uint16_t kNone = UINT16_MAX;

@@ -1,0 +1,153 @@
+#include "region/resp/cluster/redirects.h"
+
+#include <algorithm>
+
+#include "region/request/refusals.h"
+#include "region/resp/dispatch/one_group.h"
+#include "region/resp/protocol/script_digest.h"
+
+namespace atolldb::resp {
+namespace {
+
+// For this long, commands may arrive that the client has sent before it read a MOVED.
+constexpr Duration kMovedUnreadFor = Duration::seconds(1);
+constexpr const char* kFollowsRetriedCommand =
+    "TRYAGAIN not carried out, because an earlier command of this pipeline has to be repeated first";
+
+bool reads_one_replica(const Command& command, const Session& session) {
+  return session.r == 1 && (command.flags & Command::kReadOnly) != 0;
+}
+
+// A queue entry that follows a failed write must not be repeated, because its job may still be missing.
+bool is_worth_retrying(BytesView error) {
+  const auto says = [&](BytesView text) { return error.find(text) != BytesView::npos; };
+  return (error.starts_with("UNAVAILABLE ") || error.starts_with("TIMEOUT ") || error.starts_with("BUSY ")) &&
+         !says(kFollowsFailedWrite) && !says(region::kOnceAllSupport) && !says(region::kRefusesClients);
+}
+
+Bytes digest_of_command(const std::vector<BytesView>& words) {
+  Bytes all;
+  append_command(all, words);
+  return script_digest(all);
+}
+
+}  // namespace
+
+void Redirects::note_command(uint64_t at, size_t bytes, uint32_t first, uint32_t next) {
+  command_at_ = at;
+  command_end_ = at + bytes;
+  number_ = next;
+  if (first == next) begun_.clear();
+  while (!begun_.empty() && static_cast<int32_t>(begun_.front().number - first) < 0) begun_.pop_front();
+  if (at >= closed_until_byte_ && node_.statistics->now() >= closed_until_) closed_.clear();
+}
+
+std::optional<std::string> Redirects::turn_away(const Command& command, const std::vector<BytesView>& words,
+                                                Session& session, bool is_muted) {
+  if (command.keys.empty()) {
+    if (!is_named(command, {"select"}) || parse_number(words[1]).value_or(0) == 0) return std::nullopt;
+    return "ERR SELECT is not allowed in cluster mode";
+  }
+  std::vector<KeyView> several;
+  if (!has_one_key(command)) several = placed_keys_of(command, words, 0, node_.placement);
+  const KeyView only(words[1], 0);
+  const auto keys = has_one_key(command) ? std::span(&only, 1) : std::span<const KeyView>(several);
+  if (keys.empty() || is_muted) return std::nullopt;
+  const uint32_t slot = slot_of(keys.front().bytes());
+  Begun begun{number_, slot, lane_of(slot)};
+  bool is_closed = !closed_.empty() && closed_[begun.lane];
+  for (const KeyView key : keys.subspan(1)) {
+    const uint32_t lane = lane_of(slot_of(key.bytes()));
+    if (lane != begun.lane) begun.lane = kSeveralSlots;
+    is_closed = is_closed || (!closed_.empty() && closed_[lane]);
+  }
+  const bool moves = route_of(slot).redirects && (is_closed || may_redirect(command, session));
+  if (moves || (is_closed && command_at_ < closed_until_byte_)) {
+    for (const KeyView key : keys) close_lane(lane_of(slot_of(key.bytes())));
+    // A pipelined EXEC must not go ahead without its watch.
+    if (is_named(command, {"watch"})) session.watched.failed = true;
+    if (!moves) return kFollowsRetriedCommand;
+    session.map_version = map_.version;
+    return redirect(slot);
+  }
+  if ((prompt_ || departures_ != map_.departures) && is_node_redis(session) &&
+      may_redirect(command, session) && try_prompt(begun, words))
+    return redirect(slot);
+  begun_.push_back(begun);
+  count(command, session, keys.front().bytes(), begun);
+  return std::nullopt;
+}
+
+// Most libraries pass a MOVED within a transaction on to the application, and ioredis does so for pipelines.
+bool Redirects::may_redirect(const Command& command, const Session& session) const {
+  if (session.queued || is_named(command, {"watch"}) || is_tied_to_connection(session)) return false;
+  if (reads_one_replica(command, session) && !map_.is_withdrawn && !is_node_redis(session)) return false;
+  return !session.lib_name.starts_with("ioredis") ||
+         (command_at_ == latest_input_at_ && command_end_ == received_);
+}
+
+// Returns whether the command gets MOVED although this node may own it. After a node has gone, one command
+// does, and so do the later commands of its lane until the client has repeated that command.
+bool Redirects::try_prompt(const Begun& begun, const std::vector<BytesView>& words) {
+  const Instant now = node_.statistics->now();
+  if (prompt_) {
+    if (now >= prompt_->until || (begun.lane == prompt_->lane && digest_of_command(words) == prompt_->digest))
+      prompt_.reset();
+    return prompt_ && begun.lane == prompt_->lane;
+  }
+  if (command_end_ != received_ || map_.is_down) return false;
+  departures_ = map_.departures;
+  prompt_ = {begun.lane, digest_of_command(words), now + kMovedUnreadFor};
+  return true;
+}
+
+void Redirects::close_lane(uint32_t lane) {
+  closed_.resize(kSlots);
+  if (lane == kSeveralSlots)
+    closed_.assign(kSlots, true);
+  else
+    closed_[lane] = true;
+  closed_until_byte_ = received_;
+  closed_until_ = node_.statistics->now() + kMovedUnreadFor;
+}
+
+std::string Redirects::redirect(uint32_t slot) const {
+  ++node_.statistics->routed.redirected;
+  return "MOVED " + std::to_string(slot) + " " + host_and_port(map_.members[route_of(slot).owner].address);
+}
+
+void Redirects::count(const Command& command, const Session& session, BytesView key,
+                      const Begun& begun) const {
+  const auto& route = node_.placement.by_slots ? route_of(begun.slot)
+                                               : map_.routes[raw(node_.placement.place({key, 0}).partition)];
+  const bool is_local = route.is_led_here || (route.is_held_here && reads_one_replica(command, session));
+  Routed& routed = node_.statistics->routed;
+  ++(is_local && begun.lane != kSeveralSlots ? routed.local : routed.forwarded);
+}
+
+// After CLUSTERDOWN, redis-py repeats a whole pipeline, including the commands that have succeeded. That
+// error is therefore kept for the case in which the client must look for another node.
+std::string Redirects::make_retryable(BytesView error, const Session& session,
+                                      std::optional<uint32_t> number) {
+  const auto failed = std::ranges::find(begun_, number.value_or(number_), &Begun::number);
+  if (failed == begun_.end() || !is_worth_retrying(error) || is_tied_to_connection(session))
+    return std::string(error);
+  const auto shares_lane = [&](const Begun& later) {
+    return later.lane == failed->lane || later.lane == kSeveralSlots || failed->lane == kSeveralSlots;
+  };
+  if (std::any_of(std::next(failed), begun_.end(), shares_lane)) return std::string(error);
+  close_lane(failed->lane);
+  if (map_.is_withdrawn) return redirect(failed->slot);
+  return (map_.is_down ? "CLUSTERDOWN " : "TRYAGAIN ") + std::string(error);
+}
+
+bool Redirects::offer_retry(Output& reply, const Session& session, uint32_t number) {
+  const BytesView line = reply.front();
+  if (!line.starts_with('-')) return false;
+  const std::string error = make_retryable(line.substr(1, line.size() - 3), session, number);
+  reply = {};
+  reply.append("-" + error + "\r\n");
+  return true;
+}
+
+}  // namespace atolldb::resp
