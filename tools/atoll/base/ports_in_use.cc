@@ -5,7 +5,9 @@
 
 #include <cerrno>
 
+#include "region/io/config/settings.h"
 #include "topology/resolver.h"
+#include "topology/slot_map.h"
 
 namespace atolldb::tools {
 namespace {
@@ -27,7 +29,7 @@ int error_of_binding(const topology::Address& named) {
 
 }  // namespace
 
-std::string ports_in_use(std::span<const topology::Node* const> nodes) {
+std::string ports_in_use(std::span<const topology::Node* const> nodes, bool with_cluster_port) {
   std::string taken;
   const auto look = [&](const topology::Address& address, const char* what, const topology::Node& node) {
     if (error_of_binding(address) != EADDRINUSE) return;
@@ -40,8 +42,23 @@ std::string ports_in_use(std::span<const topology::Node* const> nodes) {
     look(node->peer, "peers", *node);
     look(node->client, "clients", *node);
     look(node->ring, "ring", *node);
+    if (with_cluster_port && has_room_for_cluster_port(*node))
+      look({node->resp.host, static_cast<uint16_t>(node->resp.port + topology::kClusterPortOffset)},
+           "cluster port", *node);
   }
   return taken;
+}
+
+bool has_room_for_cluster_port(const topology::Node& node) {
+  return node.resp.port <= UINT16_MAX - topology::kClusterPortOffset;
+}
+
+std::optional<topology::Address> announced_cluster_port(const std::string& settings,
+                                                        const topology::Node& node) {
+  const auto set = region::read_settings(settings);
+  if (!set || !set->cluster_port) return std::nullopt;
+  const auto at = region::addresses_of(*set->cluster_port, set->listen, node);
+  return at ? std::optional(at->announced) : std::nullopt;
 }
 
 bool is_own_address(const std::string& host) { return error_of_binding({host, 0}) != EADDRNOTAVAIL; }

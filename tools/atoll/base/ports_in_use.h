@@ -1,6 +1,7 @@
 #pragma once
 // Ports that a node could not listen on, found out before anything is written for it.
 
+#include <optional>
 #include <span>
 #include <string>
 
@@ -9,7 +10,13 @@
 namespace atolldb::tools {
 
 // "7001 (RESP of eu-1), 9001 (peers of eu-1)": those that somebody else holds. "": none.
-std::string ports_in_use(std::span<const topology::Node* const> nodes);
+std::string ports_in_use(std::span<const topology::Node* const> nodes, bool with_cluster_port = false);
+
+// Returns whether the node's default cluster port is a valid port number.
+bool has_room_for_cluster_port(const topology::Node& node);
+// Returns where cluster clients reach the node, or nothing if the settings file opens no cluster port.
+std::optional<topology::Address> announced_cluster_port(const std::string& settings,
+                                                        const topology::Node& node);
 
 // False: no interface of this machine has the address.
 bool is_own_address(const std::string& host);

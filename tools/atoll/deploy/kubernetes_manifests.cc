@@ -48,6 +48,7 @@ spec:
   ports:
     - {name: resp, port: 7000}
     - {name: http, port: 8000}
+    - {name: cluster, port: 13000}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -120,6 +121,7 @@ spec:
             - {name: client, containerPort: 10000}
             - {name: ring, containerPort: 11000}
             - {name: keyed-client, containerPort: 12000}
+            - {name: cluster, containerPort: 13000}
           # A node opens its ports after it has recovered its log, for which it gets an hour.
           startupProbe:
             httpGet: {path: /healthz, port: http, scheme: @SCHEME@}

@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "tools/atoll/base/command.h"
+#include "tools/atoll/base/ports_in_use.h"
 #include "tools/atoll/base/progress.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
@@ -111,6 +112,8 @@ std::string next_steps(const DevCluster& cluster) {
     text += "  " + region.name + ": RESP 127.0.0.1:" + std::to_string(first->resp.port) + ", C++ clients " +
             first->client.endpoint() + "\n";
   }
+  if (const auto at = announced_cluster_port(cluster.paths().settings(), cluster.topology().nodes.front()))
+    text += "  cluster port: " + at->text() + "\n";
   if (cluster.spec().secure) {
     const DevPaths& paths = cluster.paths();
     const Node& first = cluster.topology().nodes.front();

@@ -20,6 +20,7 @@
 #include "region/io/security/access_rules.h"
 #include "tools/atoll/base/new_certificate.h"
 #include "tools/atoll/base/new_secret.h"
+#include "tools/atoll/base/ports_in_use.h"
 #include "topology/format.h"
 
 namespace atolldb::tools {
@@ -34,9 +35,23 @@ constexpr const char* kHealingSection =
     "# A node that its region has missed for this many seconds goes out of the ring, and its partitions are\n"
     "# copied to other nodes (docs/operations/self-healing.md). 0 turns that off.\n"
     "out_after_s = 600\n";
+constexpr const char* kClusterPortSection =
+    "[cluster_port]\n"
+    "# This section opens the port for Redis Cluster clients, 6000 above the Redis port\n"
+    "# (docs/reference/cluster-port.md).\n";
 
 Error cannot(const std::string& what, const std::string& path) {
   return {Errc::io, "cannot " + what + " " + path + ": " + std::strerror(errno)};
+}
+
+// Appending keeps the owner and the permissions of the operator's file.
+Status append_section(const std::string& settings, const char* section) {
+  std::error_code error;
+  if (!fs::exists(settings, error)) return replace_file(settings, section, 0644);
+  const std::string text = read_whole(settings);
+  std::ofstream file(settings, std::ios::app);
+  file << (text.empty() || text.ends_with('\n') ? "\n" : "\n\n") << section << std::flush;
+  return file ? ok() : Status(cannot("append to", settings));
 }
 
 Result<json> read_json(const std::string& path) {
@@ -112,16 +127,12 @@ std::string read_whole(const std::string& path) {
   return {std::istreambuf_iterator<char>(file), {}};
 }
 
-Status enable_healing(const std::string& settings) {
-  std::error_code error;
-  if (!fs::exists(settings, error)) return replace_file(settings, kHealingSection, 0644);
+Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes) {
   const std::string text = read_whole(settings);
-  if (text.find("[healing]") != std::string::npos || text.find("out_after_s") != std::string::npos)
-    return ok();
-  // Appending keeps the owner and the permissions of the operator's file.
-  std::ofstream file(settings, std::ios::app);
-  file << (text.empty() || text.ends_with('\n') ? "\n" : "\n\n") << kHealingSection << std::flush;
-  return file ? ok() : Status(cannot("append to", settings));
+  const auto has = [&](const char* word) { return text.find(word) != std::string::npos; };
+  if (!has("cluster_port") && std::ranges::all_of(nodes, has_room_for_cluster_port))
+    if (Status added = append_section(settings, kClusterPortSection); !added) return added;
+  return has("[healing]") || has("out_after_s") ? ok() : append_section(settings, kHealingSection);
 }
 
 Result<std::optional<DevSpec>> read_manifest(const DevPaths& paths) {
@@ -185,7 +196,7 @@ Status write_cluster_files(const DevPaths& paths, const DevSpec& spec) {
   if (Status kept = replace_file(paths.token_secret(), *token_secret + "\n", 0600); !kept) return kept;
   if (spec.secure)
     if (Status secured = write_secure_files(paths); !secured) return secured;
-  if (Status enabled = enable_healing(paths.settings()); !enabled) return enabled;
+  if (Status enabled = add_new_settings(paths.settings(), made.nodes); !enabled) return enabled;
   for (topology::Node& node : made.nodes) {
     auto key = make_node_key(paths, node.name);
     if (!key) return key.error();

@@ -5,6 +5,7 @@
 #include <sys/types.h>
 
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -31,8 +32,9 @@ Status replace_file(const std::string& path, const std::string& content, mode_t 
 // Returns an empty text if the file cannot be read.
 std::string read_whole(const std::string& path);
 
-// Enables automatic re-replication in a new cluster's settings file, unless the file already configures it.
-Status enable_healing(const std::string& settings);
+// Enables the cluster port and automatic re-replication in the settings file of these new nodes, unless the
+// file already configures them.
+Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes);
 Status write_topology(const std::string& path, const topology::Topology& topology);
 
 struct Cut {

@@ -78,6 +78,9 @@ void print_ports(const InitOptions& options, const topology::Node& node) {
   const std::string redis = "redis-cli -h " + node.resp.host + " -p " + std::to_string(node.resp.port);
   Table table({{"FOR"}, {"ADDRESS"}, {"TRY"}});
   table.add({"Redis clients", node.resp.text(), redis + " set greeting hello"});
+  if (const auto at = announced_cluster_port(options.files().settings(), node))
+    table.add(
+        {"cluster clients", at->text(), "redis-cli -c -h " + at->host + " -p " + std::to_string(at->port)});
   table.add({"HTTP clients", node.http.text(), "curl http://" + node.http.text() + "/v1/kv/greeting"});
   table.add({"web console", node.http.text(), "http://" + node.http.text() + "/console"});
   table.add({"atoll, C++ clients", node.client.text(),
@@ -194,7 +197,7 @@ int print_section(const InitOptions& options, const topology::Topology* known) {
   if (!key) return report("node init", key.error());
   node.public_key = *std::move(key);
   // A machine that has a topology file has its settings from that cluster.
-  if (const Status written = known == nullptr ? write_new_settings(options.files()) : ok(); !written)
+  if (const Status written = known == nullptr ? write_new_settings(options.files(), node) : ok(); !written)
     std::cerr << "Automatic re-replication stays off on this machine (docs/operations/self-healing.md): "
               << written.error().message << "\n";
   std::cout << region_text << topology::format(region, node);
@@ -242,7 +245,7 @@ int make_cluster(const InitOptions& options) {
       node_at(options.name, options.address.empty() ? kLoopback : options.address, options.base_port);
   if (options.number != 0) node.number = NodeNumber{options.number};
   const topology::Node* const alone = &node;
-  if (const std::string taken = ports_in_use({&alone, 1}); !taken.empty())
+  if (const std::string taken = ports_in_use({&alone, 1}, true); !taken.empty())
     return refuse("another process holds port " + taken +
                   "; stop that process, or choose other ports with --base-port");
   const bool sets_addresses = read_whole(files.settings()).find("listen") != std::string::npos;
@@ -263,7 +266,7 @@ int make_cluster(const InitOptions& options) {
   auto key = keep_node_key(files);
   if (!key) return report("node init", key.error());
   node.public_key = *std::move(key);
-  if (const Status written = write_cluster_of_one(files, text()); !written)
+  if (const Status written = write_cluster_of_one(files, node, text()); !written)
     return report("node init", written.error());
   return start(options, node);
 }

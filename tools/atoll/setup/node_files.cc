@@ -78,16 +78,16 @@ std::string cluster_of_one(const std::string& cluster, const std::string& region
          region_of_one(region) + topology::format(topology::Region{region, {}, 1, 1, 1, {}}, node);
 }
 
-Status write_new_settings(const NodeFiles& files) {
+Status write_new_settings(const NodeFiles& files, const topology::Node& node) {
   const fs::path folder = fs::path(files.topology).parent_path();
   std::error_code error;
   if (!folder.empty()) fs::create_directories(folder, error);
   if (error) return {Errc::io, "cannot create " + folder.string() + ": " + error.message()};
-  return enable_healing(files.settings());
+  return add_new_settings(files.settings(), {&node, 1});
 }
 
-Status write_cluster_of_one(const NodeFiles& files, const std::string& topology) {
-  if (Status written = write_new_settings(files); !written) return written;
+Status write_cluster_of_one(const NodeFiles& files, const topology::Node& node, const std::string& topology) {
+  if (Status written = write_new_settings(files, node); !written) return written;
   if (std::error_code error; !fs::exists(files.token(), error)) {
     const auto secret = random_hex(kTokenSecretBytes);
     if (!secret) return secret.error();

@@ -34,9 +34,9 @@ std::string cluster_of_one(const std::string& cluster, const std::string& region
                            const Placement& placement, const topology::Node& node);
 
 // Prepares the settings of a machine that has no cluster yet.
-Status write_new_settings(const NodeFiles& files);
+Status write_new_settings(const NodeFiles& files, const topology::Node& node);
 
 // Writes the settings, token.key and then the topology, so that where the topology is, all is there.
-Status write_cluster_of_one(const NodeFiles& files, const std::string& topology);
+Status write_cluster_of_one(const NodeFiles& files, const topology::Node& node, const std::string& topology);
 
 }  // namespace atolldb::tools
