@@ -111,16 +111,19 @@ class WithSlots(PortTest):
     def test_shards_and_nodes_agree_with_slots(self):
         client = self.client(self.ports[0])
         client.call("HELLO", 3)
-        for shard, line in zip(client.call("CLUSTER", "SHARDS"), client.call("CLUSTER", "NODES").splitlines(), strict=True):
+        lines = client.call("CLUSTER", "NODES").splitlines()
+        for shard, line in zip(client.call("CLUSTER", "SHARDS"), lines, strict=True):
             node, ranges = shard[b"nodes"][0], list(zip(shard[b"slots"][::2], shard[b"slots"][1::2]))
             self.assertEqual([slot for first, last in ranges for slot in range(first, last + 1)],
                              [slot for slot in range(SLOTS) if self.owners[slot] == node[b"port"]])
-            self.assertEqual(line.split()[:2], [call(node[b"port"], "CLUSTER", "MYID"), b"127.0.0.1:%d@0" % node[b"port"]])
+            self.assertEqual(line.split()[:2],
+                             [call(node[b"port"], "CLUSTER", "MYID"), b"127.0.0.1:%d@0" % node[b"port"]])
             self.assertEqual(line.split()[8:], [b"%d-%d" % one for one in ranges])
 
     @unittest.skipIf(shutil.which("redis-cli") is None, "needs redis-cli")
     def test_redis_cli_finds_nothing_wrong(self):
-        text = subprocess.check_output(["redis-cli", "--cluster", "check", f"127.0.0.1:{self.ports[0]}"], text=True, timeout=60)
+        text = subprocess.check_output(["redis-cli", "--cluster", "check", f"127.0.0.1:{self.ports[0]}"],
+                                       text=True, timeout=60)
         self.assertIn(f"[OK] {len(KEYS)} keys in 3 masters", text)
         self.assertNotRegex(text, "ERR|WARNING")
 
@@ -130,7 +133,8 @@ class WithSlots(PortTest):
         wait_until("the node redirects", lambda: call(self.ports[0], "GET", other) == moved)
         self.assertEqual(call(self.ports[0], "EVAL", "return 1", 1, other), moved)
         client = self.client(self.ports[0])
-        client.raw(b"GET %s\r\nMULTI\r\nGET %s\r\nEXEC\r\nREADONLY\r\nGET %s\r\nREADWRITE\r\nDEL %s\r\n" % (own, other, other, other))
+        client.raw(b"GET %s\r\nMULTI\r\nGET %s\r\nEXEC\r\nREADONLY\r\nGET %s\r\nREADWRITE\r\nDEL %s\r\n"
+                   % (own, other, other, other))
         replies = [client.read() for _ in range(8)]
         self.assertIn(replies.pop(5), (other, None))  # One replica may lag.
         self.assertEqual(replies, [own, "OK", "QUEUED", [other], "OK", "OK", moved])
@@ -175,6 +179,19 @@ class WithSlots(PortTest):
         self.assertEqual(set(sum(continued, [])), set(KEYS))
 
 
+class TwoRegions(ClusterTest):
+    def test_a_wait_covers_the_writes_of_other_connections(self):
+        with Cluster(regions="eu,us", nodes=1, room_for=2) as cluster:
+            port = cluster.cluster_port("eu-1")
+            self.assertRegex(str(call(port, "ATOLL.REGIONS", 2)), "^NOTOFFERED ")
+            cluster.cut("eu", "us")
+            self.assertEqual(call(port, "SET", "payment", 1), "OK")
+            self.assertEqual(call(port, "ATOLL.WAIT", 2, 200), 1)
+            cluster.heal()
+            self.assertEqual(call(port, "ATOLL.WAIT", 2, 0), 2)
+            self.assertEqual(call(cluster.port("us-1"), "GET", "payment"), b"1")
+
+
 @long_only
 class WithoutSlots(PortTest):
     options = {"placement": "hash"}
@@ -189,7 +206,8 @@ class WithoutSlots(PortTest):
         self.cluster.kill("eu-2")
         settings.write_text(text.replace("[cluster_port]", '[cluster_port]\nannounce = "{node}.localhost:99"'))
         self.cluster.start("eu-2")
-        wait_until("the address is known", lambda: "eu-2.localhost:99@0" in str(call(self.ports[0], "CLUSTER", "NODES")))
+        wait_until("the address is known",
+                   lambda: "eu-2.localhost:99@0" in str(call(self.ports[0], "CLUSTER", "NODES")))
         self.cluster.kill("eu-2")
         settings.write_text(text.replace("[cluster_port]", ""))
         self.cluster.start("eu-2")

@@ -41,6 +41,9 @@ Routine wait_for_copies(Conversation& c, const Node& node) {
   int64_t left_ms = parse_number(c.words.back()).value_or(0);
   if (left_ms == 0) left_ms = INT64_MAX;
   WrittenPartitions& written = c.session->written;
+  // A cluster client writes on other connections too, so its wait covers all earlier writes of the region.
+  for (uint32_t i = 0; is_at_cluster_port(c) && i < node.placement.partitions; ++i)
+    written.add(PartitionId{static_cast<uint16_t>(i)}, node.placement.partitions);
   int64_t copies = kOfReplicas ? node.w : 1;
   for (bool goes_on = copies < wanted; goes_on;) {
     const std::vector<PartitionId> partitions = written.lacking(kOfReplicas, wanted);
@@ -68,6 +71,10 @@ void set_regions(Call& call) {
     call.reply.integer(regions_required(call.session, call.node));
     return call.reply.integer(call.session.regions_timeout_ms);
   }
+  if (call.session.endpoint.is_cluster_port)
+    return call.reply.error(
+        "NOTOFFERED the setting would not reach a cluster client's other connections; give its user "
+        "`regions` in the users file, or use ATOLL.WAIT");
   const int64_t regions = parse_number(call.words[1]).value_or(0);
   const int64_t ms =
       call.words.size() == 3 ? parse_number(call.words[2]).value_or(0) : region::kDeadlineDefaultMs;
