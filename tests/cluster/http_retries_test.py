@@ -193,7 +193,9 @@ class UsersAndRegionsTest(ClusterTest):
             cluster.cut("eu", "us")
             for node in "eu-1", "us-1":
                 self.assertEqual(call("shop", node, "POST", "/counter/n", "both").status, 200)
+            self.assertEqual(call("shop", "eu-1", "POST", "/counter/n?regions=2&deadline_ms=1000", "both").status, 424)
             cluster.heal()
+            self.assertEqual(call("shop", "eu-1", "POST", "/counter/n?regions=2&deadline_ms=60000", "both").status, 200)
             wait_until("the regions agree", lambda: call("ops", "us-1", "GET", "/kv/n").body == b"4")
             self.assertEqual(call("shop", "us-1", "POST", "/counter/n").json(), {"value": 2})
             self.assertEqual(call("ops", "us-1", "GET", "/conflicts").json()["conflicts"], [])
