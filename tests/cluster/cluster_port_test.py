@@ -132,6 +132,10 @@ class WithSlots(PortTest):
         moved = Error(f"MOVED {slot_of(other)} 127.0.0.1:{self.ports[1]}")
         wait_until("the node redirects", lambda: call(self.ports[0], "GET", other) == moved)
         self.assertEqual(call(self.ports[0], "EVAL", "return 1", 1, other), moved)
+        waiter = self.client(self.ports[0])
+        waiter.raw(b"SET %s 1\r\nWAIT 1 0\r\n" % other)
+        self.assertEqual(waiter.read(), moved)
+        self.assertRegex(str(waiter.read()), "^TRYAGAIN ")
         client = self.client(self.ports[0])
         client.raw(b"GET %s\r\nMULTI\r\nGET %s\r\nEXEC\r\nREADONLY\r\nGET %s\r\nREADWRITE\r\nDEL %s\r\n"
                    % (own, other, other, other))
@@ -172,11 +176,16 @@ class WithSlots(PortTest):
 
         outdated = [self.client(port) for port in rest]
         pages = [client.call("SCAN", 0) for client in outdated]
+        reader = self.client(rest[0])
+        reader.call("CLUSTER", "SLOTS")
         self.cluster.start("eu-1")
         wait_until("the node has its slots again", lambda: all(owners(port) == self.owners for port in self.ports))
         self.assertEqual({key for client in outdated for key in scan(client)}, set(KEYS))
-        continued = [keys + scan(self.client(port), cursor) for port, (cursor, keys) in zip(rest, pages)]
-        self.assertEqual(set(sum(continued, [])), set(KEYS))
+        for begun in (pages, [client.call("SCAN", 0) for client in outdated]):
+            continued = [keys + scan(self.client(port), cursor) for port, (cursor, keys) in zip(rest, begun)]
+            self.assertEqual(set(sum(continued, [])), set(KEYS))
+        self.assertRegex(str(reader.call("KEYS", "*")), "^CLUSTERDOWN .* reload")
+        self.assertIsInstance(reader.call("DBSIZE"), int)
 
 
 class TwoRegions(ClusterTest):

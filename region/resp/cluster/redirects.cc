@@ -1,6 +1,7 @@
 #include "region/resp/cluster/redirects.h"
 
 #include <algorithm>
+#include <set>
 
 #include "region/request/refusals.h"
 #include "region/resp/dispatch/one_group.h"
@@ -31,6 +32,15 @@ Bytes digest_of_command(const std::vector<BytesView>& words) {
   return script_digest(all);
 }
 
+std::vector<NodeNumber> sorted_slot_owners(const Node& node) {
+  const topology::SlotMap& map = *node.slot_map;
+  std::set<NodeNumber> owners;
+  const size_t last = raw(topology::partition_for_slot(node.placement, kSlots - 1));
+  for (size_t i = raw(topology::partition_for_slot(node.placement, 0)); i <= last; ++i)
+    owners.insert(map.members[map.routes[i].owner].number);
+  return {owners.begin(), owners.end()};
+}
+
 }  // namespace
 
 void Redirects::note_command(uint64_t at, size_t bytes, uint32_t first, uint32_t next) {
@@ -44,10 +54,7 @@ void Redirects::note_command(uint64_t at, size_t bytes, uint32_t first, uint32_t
 
 std::optional<std::string> Redirects::turn_away(const Command& command, const std::vector<BytesView>& words,
                                                 Session& session, bool is_muted) {
-  if (command.keys.empty()) {
-    if (!is_named(command, {"select"}) || parse_number(words[1]).value_or(0) == 0) return std::nullopt;
-    return "ERR SELECT is not allowed in cluster mode";
-  }
+  if (command.keys.empty()) return turn_away_keyless(command, words, session);
   std::vector<KeyView> several;
   if (!has_one_key(command)) several = placed_keys_of(command, words, 0, node_.placement);
   const KeyView only(words[1], 0);
@@ -68,6 +75,7 @@ std::optional<std::string> Redirects::turn_away(const Command& command, const st
     if (is_named(command, {"watch"})) session.watched.failed = true;
     if (!moves) return kFollowsRetriedCommand;
     session.map_version = map_.version;
+    owners_shown_.clear();
     return redirect(slot);
   }
   if ((prompt_ || departures_ != map_.departures) && is_node_redis(session) &&
@@ -76,6 +84,26 @@ std::optional<std::string> Redirects::turn_away(const Command& command, const st
   begun_.push_back(begun);
   count(command, session, keys.front().bytes(), begun);
   return std::nullopt;
+}
+
+std::optional<std::string> Redirects::turn_away_keyless(const Command& command,
+                                                        const std::vector<BytesView>& words,
+                                                        const Session& session) {
+  if (is_named(command, {"select"}) && parse_number(words[1]).value_or(0) != 0)
+    return "ERR SELECT is not allowed in cluster mode";
+  // The wait would confirm a write that the client has yet to repeat.
+  if ((command.flags & Command::kOnCopies) != 0 && command_at_ < closed_until_byte_)
+    return kFollowsRetriedCommand;
+  if (is_named(command, {"cluster"}) && !map_.is_down &&
+      (equals(words[1], "slots") || equals(words[1], "shards") || equals(words[1], "nodes")))
+    owners_shown_ = sorted_slot_owners(node_);
+  // The client adds up the shares of the nodes that it knows. CLUSTERDOWN makes it reload its map.
+  if (!is_named(command, {"keys", "dbsize"}) || session.queued) return std::nullopt;
+  if (map_.is_down) return "CLUSTERDOWN this node is starting or cut off, and does not know its slots";
+  if (owners_shown_.empty() || std::ranges::includes(owners_shown_, sorted_slot_owners(node_)))
+    return std::nullopt;
+  owners_shown_.clear();
+  return "CLUSTERDOWN the slot map that this connection has read lacks a node; reload it, and try again";
 }
 
 // Most libraries pass a MOVED within a transaction on to the application, and ioredis does so for pipelines.

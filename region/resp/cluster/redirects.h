@@ -67,6 +67,8 @@ class Redirects {
   const topology::SlotMap::Route& route_of(uint32_t slot) const {
     return map_.routes[raw(topology::partition_for_slot(node_.placement, slot))];
   }
+  std::optional<std::string> turn_away_keyless(const Command& command, const std::vector<BytesView>& words,
+                                               const Session& session);
   bool may_redirect(const Command& command, const Session& session) const;
   bool try_prompt(const Begun& begun, const std::vector<BytesView>& words);
   void close_lane(uint32_t lane);
@@ -83,6 +85,7 @@ class Redirects {
   Instant closed_until_;
   uint64_t departures_;  // The client has had a chance to learn of this many of the map's departures.
   std::optional<Prompt> prompt_;
+  std::vector<NodeNumber> owners_shown_;  // These nodes had slots when this connection last read the map.
 };
 
 }  // namespace atolldb::resp

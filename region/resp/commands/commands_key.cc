@@ -48,16 +48,14 @@ bool lists_share(const Conversation& c, const Node& node) {
   return is_at_cluster_port(c) && c.may_restart && !node.slot_map->is_down;
 }
 
-// Returns the partitions that this node has owned in any slot map from `version` on.
-WalkedPartitions share_since(const Node& node, uint64_t version) {
+WalkedPartitions own_share(const Node& node) {
   WalkedPartitions partitions(node.placement, 0);
-  for (const auto& route : node.slot_map->routes) partitions.skipped.push_back(route.last_owned < version);
+  for (const auto& route : node.slot_map->routes) partitions.skipped.push_back(route.owner != 0);
   return partitions;
 }
 
 WalkedPartitions listed_partitions(const Conversation& c, const Node& node) {
-  return lists_share(c, node) ? share_since(node, node.slot_map->version)
-                              : WalkedPartitions(node.placement, c.database);
+  return lists_share(c, node) ? own_share(node) : WalkedPartitions(node.placement, c.database);
 }
 
 // Returns the bits that identify this node's share in a cursor, which stays below 2^53. Returns 0 if the scan
@@ -65,6 +63,12 @@ WalkedPartitions listed_partitions(const Conversation& c, const Node& node) {
 uint64_t share_mark(const Conversation& c, const Node& node, uint64_t cursor) {
   constexpr uint64_t kMarks = 31;
   if (!lists_share(c, node)) return 0;
+  // The client may not know the new owner. Only the cursor can record that, because the client may learn of
+  // the owner, or change its connection, without adding the owner to its scan.
+  const auto is_lost = [&](const auto& route) {
+    return route.owner != 0 && route.last_owned >= c.session->map_version;
+  };
+  if (cursor == 0 && std::ranges::any_of(node.slot_map->routes, is_lost)) return 0;
   const uint64_t mark = (1 + node.slot_map->losses % kMarks) * (kKeyCursorMax + 1);
   return cursor == 0 || (cursor & ~kKeyCursorMax) == mark ? mark : 0;
 }
@@ -81,7 +85,7 @@ Routine scan(Conversation& c, const Node& node) {
   size_t weight = 0;  // of the keys that were examined
   const uint64_t mark = share_mark(c, node, options->cursor);
   const WalkedPartitions partitions =
-      mark != 0 ? share_since(node, c.session->map_version) : WalkedPartitions(node.placement, c.database);
+      mark != 0 ? own_share(node) : WalkedPartitions(node.placement, c.database);
   KeyWalk walk(options->cursor & kKeyCursorMax, partitions, true);
   do {
     std::vector<Response> pages = co_await c.ask_all(walk.ask(wanted - shown.size()));
