@@ -406,7 +406,13 @@ TEST_CASE("http answer: a resolved conflict, keeps the key's deadline") {
   found.values = {region::encode(entry)};
   siblings.values = {"=a", "=b", "?set"};
   node.responses = {found, siblings, done(), done()};
-  CHECK(node.call("POST", "/v1/conflicts/0123456789ab/resolve").status == 204);
+  Call call;
+  call.method = "POST";
+  call.target = "/v1/conflicts/0123456789ab/resolve";
+  call.idempotency_key = "Some HTTP libraries send one with every POST.";
+  const Answer resolved = node.call(call);
+  CHECK(resolved.status == 204);
+  CHECK(header(resolved, "Atoll-Idempotency") == "ignored");
   REQUIRE(node.asked.size() == 4);
   for (const size_t write : {2u, 3u}) CHECK(node.asked[write].expiry.kind == region::Expiry::Kind::keep);
 }

@@ -233,10 +233,6 @@ Answer write_resolution(const Exchange& exchange, const ConflictEntry& conflict,
 // Without a context this is a guess, so the coordinator journals the values that the caller may not have
 // seen.
 Answer resolve(const Exchange& exchange) {
-  if (exchange.call.idempotency_key)
-    return invalid(
-        "found an Idempotency-Key, expected none: a resolution takes several steps; leave the header out, or "
-        "PUT the key with its Atoll-Context");
   auto choice = choice_of(exchange.call);
   if (!choice) return invalid(choice.error().message);
   const Found found = find(exchange);

@@ -137,9 +137,6 @@ class CheckedCall {
       if (failed(read)) failed_read_ = read;
       return read;
     }
-    // Restoring or dropping a conflict record removes that record, so a repetition has no effect.
-    if (region::info_of(request.op).site == region::OpSite::partition)
-      return ask_unchecked(std::move(request));
     Request transaction = region::checked_write(exchange_.common, request, checks_);
     region::arg::WantsContext::set(transaction, wants_context_);
     Response response = exchange_.door.ask(std::move(transaction));
@@ -191,6 +188,12 @@ class CheckedCall {
 Answer answer_checked(const Path& path, const Path::Method& method, const Exchange& exchange) {
   if (method.name == BytesView("GET"))
     return path.has_entity_tag ? answer_tagged_read(method, exchange) : method.handler(exchange);
+  // A retry could not find its record, because only the conflict, which is then gone, names the key.
+  if (exchange.call.idempotency_key && BytesView(path.pattern).starts_with("/v1/conflicts/")) {
+    Answer out = method.handler(exchange);
+    out.headers.emplace_back("Atoll-Idempotency", "ignored");
+    return out;
+  }
   auto checks = checks_of(path, method, exchange);
   const auto wants_context = flag(exchange.target, "context");
   if (!checks || !wants_context) return invalid((checks ? wants_context.error() : checks.error()).message);
