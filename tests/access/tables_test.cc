@@ -207,6 +207,7 @@ TEST_CASE("access: every Redis command, those who may are served, the others cha
   for (const resp::Command& command : resp::all_commands())
     for (const std::string& name : kUsers)
       for (const char* key : {kInside, kOutside}) {
+        if ((command.flags & resp::Command::kClusterPort) != 0) continue;  // The plain port lacks these.
         Site site;
         const Bytes before = site.held(), reply = site.run(name, words_of(command, key));
         INFO(command.name << " " << key << " by " << name << ": " << reply.substr(0, 200));
