@@ -2,6 +2,7 @@
 """`atoll dev` with real daemons: what docs/tutorials/region-failure.md promises."""
 
 import os
+import shutil
 import socket
 
 from cluster import Cluster, ClusterTest, main, wait_until
@@ -76,6 +77,14 @@ class Dev(ClusterTest):
             self.assertIn("node.key", result.stderr)
             self.assertIn("eu-1 runs; to stop: atoll dev down --dir " + cluster.dir, result.stderr)
             wait_until("eu-1 serves", lambda: cluster.processes()["eu-1"]["ready"])
+
+    def test_a_new_cluster_does_without_a_cluster_port_that_is_taken(self):
+        with Cluster(regions="eu", nodes=1) as cluster:
+            cluster.kill("eu-1")
+            shutil.rmtree(cluster.dir)
+            with socket.create_server(("127.0.0.1", cluster.cluster_port("eu-1"))):
+                result = cluster.dev("up", "--regions", "eu", "--nodes", "1", "--base-port", str(cluster.base_port))
+            self.assertIn("The cluster port stays closed", result.stderr)
 
     def test_a_port_that_somebody_took(self):
         with Cluster(regions="eu,us", nodes=1) as cluster:

@@ -29,7 +29,7 @@ int error_of_binding(const topology::Address& named) {
 
 }  // namespace
 
-std::string ports_in_use(std::span<const topology::Node* const> nodes, bool with_cluster_port) {
+std::string ports_in_use(std::span<const topology::Node* const> nodes) {
   std::string taken;
   const auto look = [&](const topology::Address& address, const char* what, const topology::Node& node) {
     if (error_of_binding(address) != EADDRINUSE) return;
@@ -42,15 +42,17 @@ std::string ports_in_use(std::span<const topology::Node* const> nodes, bool with
     look(node->peer, "peers", *node);
     look(node->client, "clients", *node);
     look(node->ring, "ring", *node);
-    if (with_cluster_port && has_room_for_cluster_port(*node))
-      look({node->resp.host, static_cast<uint16_t>(node->resp.port + topology::kClusterPortOffset)},
-           "cluster port", *node);
   }
   return taken;
 }
 
 bool has_room_for_cluster_port(const topology::Node& node) {
   return node.resp.port <= UINT16_MAX - topology::kClusterPortOffset;
+}
+
+bool is_cluster_port_taken(const topology::Node& node) {
+  const auto port = static_cast<uint16_t>(node.resp.port + topology::kClusterPortOffset);
+  return error_of_binding({node.resp.host, port}) == EADDRINUSE;
 }
 
 std::optional<topology::Address> announced_cluster_port(const std::string& settings,

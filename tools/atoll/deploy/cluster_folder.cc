@@ -146,7 +146,8 @@ Status ClusterFolder::create(topology::Topology& planned) const {
   if (!secret) return secret.error();
   // Of two commands that fill one folder at the same time, the second one fails here.
   if (Status written = write_secret(token(), *secret + "\n"); !written) return written;
-  if (Status written = add_new_settings(settings(), planned.nodes); !written) return written;
+  if (Status written = add_new_settings(settings(), planned.nodes, NodesRun::elsewhere); !written)
+    return written;
   if (Status made = make_keys(planned, NodeNumber{0}); !made) return made;
   return replace_file(topology(), topology::format_to_edit(planned), 0644);
 }

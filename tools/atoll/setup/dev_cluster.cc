@@ -40,8 +40,8 @@ std::vector<NodeNumber> numbers_of(const NodeList& nodes) {
   return numbers;
 }
 
-Status check_ports(const NodeList& nodes, bool with_cluster_port) {
-  const std::string taken = ports_in_use(nodes, with_cluster_port);
+Status check_ports(const NodeList& nodes) {
+  const std::string taken = ports_in_use(nodes);
   if (taken.empty()) return ok();
   return {Errc::refused, "another process holds port " + taken +
                              "; end it, or make a cluster elsewhere with --dir and --base-port"};
@@ -54,7 +54,7 @@ Status check_new(const DevSpec& spec) {
   const topology::Topology planned = make_topology(spec);
   NodeList nodes;
   for (const Node& node : planned.nodes) nodes.push_back(&node);
-  return check_ports(nodes, true);
+  return check_ports(nodes);
 }
 
 Status wait_until_killed(const ProcessId& process) {
@@ -165,7 +165,7 @@ Result<NodeList> DevCluster::start_with(const NodeList& nodes, const std::vector
   if (missing.empty()) return missing;
   const auto daemon = find_daemon();
   if (!daemon) return daemon.error();
-  if (Status free = check_ports(missing, false); !free) return free.error();
+  if (Status free = check_ports(missing); !free) return free.error();
   for (const Node* node : missing) {
     if (const auto process = spawn(*node, *daemon, how); !process) return process.error();
   }

@@ -12,6 +12,7 @@
 #include <deque>
 #include <filesystem>
 #include <fstream>
+#include <iostream>
 #include <iterator>
 #include <nlohmann/json.hpp>
 #include <tuple>
@@ -22,6 +23,7 @@
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/ports_in_use.h"
 #include "topology/format.h"
+#include "topology/slot_map.h"
 
 namespace atolldb::tools {
 namespace {
@@ -127,11 +129,20 @@ std::string read_whole(const std::string& path) {
   return {std::istreambuf_iterator<char>(file), {}};
 }
 
-Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes) {
+Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes, NodesRun where) {
   const std::string text = read_whole(settings);
   const auto has = [&](const char* word) { return text.find(word) != std::string::npos; };
-  if (!has("cluster_port") && std::ranges::all_of(nodes, has_room_for_cluster_port))
-    if (Status added = append_section(settings, kClusterPortSection); !added) return added;
+  if (!has("cluster_port")) {
+    const auto lacking = std::ranges::find_if(nodes, [&](const topology::Node& node) {
+      return !has_room_for_cluster_port(node) || (where == NodesRun::here && is_cluster_port_taken(node));
+    });
+    if (lacking != nodes.end())
+      std::cerr << "The cluster port stays closed, because port "
+                << lacking->resp.port + topology::kClusterPortOffset
+                << " is not available (docs/reference/cluster-port.md).\n";
+    else if (Status added = append_section(settings, kClusterPortSection); !added)
+      return added;
+  }
   return has("[healing]") || has("out_after_s") ? ok() : append_section(settings, kHealingSection);
 }
 
@@ -196,7 +207,8 @@ Status write_cluster_files(const DevPaths& paths, const DevSpec& spec) {
   if (Status kept = replace_file(paths.token_secret(), *token_secret + "\n", 0600); !kept) return kept;
   if (spec.secure)
     if (Status secured = write_secure_files(paths); !secured) return secured;
-  if (Status enabled = add_new_settings(paths.settings(), made.nodes); !enabled) return enabled;
+  if (Status enabled = add_new_settings(paths.settings(), made.nodes, NodesRun::here); !enabled)
+    return enabled;
   for (topology::Node& node : made.nodes) {
     auto key = make_node_key(paths, node.name);
     if (!key) return key.error();

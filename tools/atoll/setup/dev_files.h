@@ -4,6 +4,7 @@
 
 #include <sys/types.h>
 
+#include <cstdint>
 #include <optional>
 #include <span>
 #include <string>
@@ -32,9 +33,10 @@ Status replace_file(const std::string& path, const std::string& content, mode_t 
 // Returns an empty text if the file cannot be read.
 std::string read_whole(const std::string& path);
 
+enum class NodesRun : uint8_t { here, elsewhere };
 // Enables the cluster port and automatic re-replication in the settings file of these new nodes, unless the
-// file already configures them.
-Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes);
+// file already configures them. A cluster port that cannot be opened is left out, with a warning.
+Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes, NodesRun where);
 Status write_topology(const std::string& path, const topology::Topology& topology);
 
 struct Cut {

@@ -245,7 +245,7 @@ int make_cluster(const InitOptions& options) {
       node_at(options.name, options.address.empty() ? kLoopback : options.address, options.base_port);
   if (options.number != 0) node.number = NodeNumber{options.number};
   const topology::Node* const alone = &node;
-  if (const std::string taken = ports_in_use({&alone, 1}, true); !taken.empty())
+  if (const std::string taken = ports_in_use({&alone, 1}); !taken.empty())
     return refuse("another process holds port " + taken +
                   "; stop that process, or choose other ports with --base-port");
   const bool sets_addresses = read_whole(files.settings()).find("listen") != std::string::npos;

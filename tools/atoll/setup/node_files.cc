@@ -83,7 +83,7 @@ Status write_new_settings(const NodeFiles& files, const topology::Node& node) {
   std::error_code error;
   if (!folder.empty()) fs::create_directories(folder, error);
   if (error) return {Errc::io, "cannot create " + folder.string() + ": " + error.message()};
-  return add_new_settings(files.settings(), {&node, 1});
+  return add_new_settings(files.settings(), {&node, 1}, NodesRun::here);
 }
 
 Status write_cluster_of_one(const NodeFiles& files, const topology::Node& node, const std::string& topology) {
