@@ -98,7 +98,7 @@ void CopyWaits::start(uint64_t id) {
   Wait& wait = waits_.at(id);
   timeouts_.emplace(wait.deadline, id);
   for (const PartitionId partition : wait.partitions) {
-    uint64_t& round = unread_[{partition, wait.goal}];
+    uint64_t& round = unread_[{partition, wait.goal.of_replicas, wait.goal.copies}];
     if (!rounds_.contains(round)) {
       round = ++last_id_;
       rounds_.emplace(round, Round{partition, wait.goal});

@@ -9,6 +9,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -44,7 +45,6 @@ class CopyWaits {
   struct Goal {
     bool of_replicas = false;  // Otherwise regions are counted.
     uint32_t copies = 0;
-    friend auto operator<=>(const Goal&, const Goal&) = default;
   };
   struct Wait {
     region::ReplyTo to;
@@ -89,7 +89,7 @@ class CopyWaits {
   uint64_t last_id_ = 0;  // Waits, rounds and questions share their numbers.
   std::map<uint64_t, Wait> waits_;
   std::map<uint64_t, Round> rounds_;
-  std::map<std::pair<PartitionId, Goal>, uint64_t> unread_;  // Further waits may join these rounds.
+  std::map<std::tuple<PartitionId, bool, uint32_t>, uint64_t> unread_;  // Further waits may join these.
   std::map<uint64_t, uint64_t> round_of_question_;
   std::set<std::pair<Instant, uint64_t>> timeouts_, reads_due_;
   size_t reads_in_flight_ = 0, bytes_ = 0;
