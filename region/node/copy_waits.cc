@@ -15,6 +15,8 @@ namespace {
 constexpr BytesView kRouteOfHeldWrite = "\xffw", kRouteOfRound = "\xffr";
 constexpr size_t kWaitBytesMax = 128U << 20, kBytesOfAwaitedPartition = 512;
 constexpr Duration kReadPauseMax = Duration::millis(100), kWaitWhileStopping = Duration::seconds(2);
+// All repeated reads share this pace, so that many waits for a dead replica do not slow down other clients.
+constexpr Duration kPausePerRepeatedRead = Duration::micros(200);
 constexpr const char* kTooManyWaits = "too many requests wait for other regions; try again soon";
 
 // An operator may withdraw an arriving region, and a leaving region is about to drop its data.
@@ -27,12 +29,25 @@ uint32_t count_with_own(const region::NodeState& node, const std::vector<RegionI
   return 1 + static_cast<uint32_t>(
                  std::ranges::count_if(regions, [&](RegionId region) { return keeps_copies(node, region); }));
 }
+
+uint32_t count_within_reach(const region::NodeState& node) {
+  std::vector<RegionId> regions = node.present;
+  std::erase_if(regions, [&](RegionId region) {
+    return std::ranges::none_of(node.peers.all(), [region](const auto& peer) {
+      return peer.second.region == region && peer.second.up;
+    });
+  });
+  return count_with_own(node, regions);
+}
 }  // namespace
 
-std::optional<Error> refusal_of_regions(const region::NodeState& node, uint32_t regions) {
+std::optional<Error> refusal_of_regions(const region::NodeState& node, uint32_t regions, bool pops) {
   if (!node.compatibility.has_agreed_on(region::Feature::copy_waits))
     return Error{Errc::unavailable, node.why_not_agreed(region::op_table::kCopyWaits)};
   const uint32_t serving = count_with_own(node, node.present);
+  if (regions <= serving && pops && count_within_reach(node) < regions)
+    return Error{Errc::unavailable, "nothing was removed: this node reaches fewer than the " +
+                                        std::to_string(regions) + " required regions; try again later"};
   if (regions <= serving) return std::nullopt;
   return Error{Errc::invalid, "nothing was done: writes have to reach " + std::to_string(regions) +
                                   " regions, but the cluster has " + std::to_string(serving) +
@@ -40,7 +55,7 @@ std::optional<Error> refusal_of_regions(const region::NodeState& node, uint32_t 
 }
 
 Status CopyWaits::check(const region::Request& request) const {
-  if (auto refusal = refusal_of_regions(node_.state(), 1)) return *refusal;
+  if (auto refusal = refusal_of_regions(node_.state(), 1, false)) return *refusal;
   const uint32_t partitions = node_.state().topology.placement.partitions;
   const BytesView list = request.value;
   for (size_t at = 0; at < list.size(); at += 2)
@@ -61,7 +76,8 @@ void CopyWaits::begin(const region::ReplyTo& to, const region::Request& request)
 
 void CopyWaits::write(const region::ReplyTo& to, region::Request&& request) {
   const Goal goal{false, std::exchange(request.regions, uint8_t{0})};
-  std::optional<Error> refusal = refusal_of_regions(node_.state(), goal.copies);
+  const bool pops = has_trait(request.op, region::op_table::kReadsFirst) && region::removes(request);
+  std::optional<Error> refusal = refusal_of_regions(node_.state(), goal.copies, pops);
   // The other half is for the Redis port, whose waits begin when their writes have happened.
   if (bytes_ >= kWaitBytesMax / 2) refusal = Error{Errc::busy, kTooManyWaits};
   if (refusal) return region::reject(node_.state(), node_.work(), to, refusal->code, refusal->message);
@@ -143,7 +159,9 @@ void CopyWaits::on_read(uint64_t id, region::Response&& response) {
     }
     round.dots = std::move(response.value);
   }
-  reads_due_.emplace(now() + round.pause, id);
+  const Duration paced = kPausePerRepeatedRead * static_cast<int64_t>(reads_due_.size());
+  round.read_due = now() + std::max(round.pause, paced);
+  reads_due_.emplace(round.read_due, id);
   round.pause = std::min(round.pause * 2, kReadPauseMax);
 }
 
@@ -168,6 +186,7 @@ bool CopyWaits::finish_if_reached(uint64_t id) {
 
 void CopyWaits::drop_round(uint64_t id) {
   const Round& round = rounds_.at(id);
+  reads_due_.erase({round.read_due, id});
   confirmations_.withdraw(round.subject(), round.question);
   round_of_question_.erase(round.question);
   rounds_.erase(id);

@@ -19,7 +19,9 @@
 namespace atolldb::node {
 
 // Returns an error if no write can be acknowledged with that many regions, whichever nodes are up.
-std::optional<Error> refusal_of_regions(const region::NodeState& node, uint32_t regions);
+// A pop also needs that many regions within reach. A timeout loses its item, so a worker would otherwise
+// discard its whole queue during an outage.
+std::optional<Error> refusal_of_regions(const region::NodeState& node, uint32_t regions, bool pops);
 
 class CopyWaits {
  public:
@@ -66,6 +68,7 @@ class CopyWaits {
     std::vector<RegionId> holders = {};
     uint32_t replicas = 0;
     Duration pause = Duration::millis(1);  // before the next read
+    Instant read_due = {};
 
     // Another region's update is in two regions already, so it matters only for a higher goal.
     wan::Confirmations::Subject subject() const { return {partition, goal.copies > 2}; }

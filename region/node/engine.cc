@@ -444,8 +444,8 @@ std::optional<Error> Engine::refusal_of_long_key(size_t bytes) const {
   const Status fits = state.compatibility.has_agreed() ? region::check_key_format(state, bytes) : ok();
   return fits ? std::nullopt : std::optional(fits.error());
 }
-std::optional<Error> Engine::refusal_of_regions(uint32_t regions) const {
-  return node::refusal_of_regions(impl_->node.state(), regions);
+std::optional<Error> Engine::refusal_of_regions(uint32_t regions, bool pops) const {
+  return node::refusal_of_regions(impl_->node.state(), regions, pops);
 }
 bool Engine::predates_disks(const region::SeenIn& seen) const {
   return impl_->node.state().predates_disks(seen);

@@ -134,8 +134,8 @@ class Engine {
   bool copies_keys() const;
   // Returns an error if the cluster has agreed on a format without long keys.
   std::optional<Error> refusal_of_long_key(size_t bytes) const;
-  // Returns an error if the cluster has too few regions, or nodes that cannot wait for regions.
-  std::optional<Error> refusal_of_regions(uint32_t regions) const;
+  // Returns an error if a write that requires so many regions must not begin (copy_waits.h).
+  std::optional<Error> refusal_of_regions(uint32_t regions, bool pops) const;
   // Whether a session has seen a region before that region lost all of its disks.
   bool predates_disks(const region::SeenIn& seen) const;
   // Counts the subscribers that a message would have now. Errc::unavailable: pub/sub cannot be used.

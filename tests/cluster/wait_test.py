@@ -50,6 +50,11 @@ class Waits(ClusterTest):
     def check_cut(self, cluster, client):
         self.assertEqual(pipeline(client, "ATOLL.REGIONS 2 50", "SETNX a 1", "GET a", "SETNX a 1", "ATOLL.WAIT 2 50"),
                          ["OK", "UNREPLICATED", b"1", "UNREPLICATED", 1])
+        with Client(cluster.port("eu-1")) as other:
+            self.assertEqual(pipeline(other, "ATOLL.WAIT 2 50", "ATOLL.WAIT 2 50"), [1, 1])
+            self.assertEqual(pipeline(other, "RPUSH jobs a", "RESET", "ATOLL.WAIT 2 50"), [1, "RESET", 1])
+        wait_until("the node notices the cut", lambda: pipeline(client, "LPOP none") == ["UNAVAILABLE"])
+        self.assertEqual(pipeline(client, "BRPOP jobs 1", "LLEN jobs"), ["UNAVAILABLE", 1])
         client.raw(b"MULTI\r\nINCR m\r\nGET large\r\nGET large\r\nEXEC\r\n")
         self.assertFalse(client.file.read().endswith(b"\r\n"), "a large reply must stay incomplete")
         once = {"Idempotency-Key": "once"}

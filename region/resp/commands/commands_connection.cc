@@ -36,7 +36,7 @@ void reset(Call& call) {
   call.session.r = call.session.w = call.session.database = 0;
   call.session.is_bulk = false;
   call.session.seen.clear();
-  call.session.written = {};
+  call.session.written.has_weak_writes = false;
   call.session.regions = 0;
   call.session.regions_timeout_ms = region::kDeadlineDefaultMs;
   call.session.continued = call.session.has_lost_history = false;

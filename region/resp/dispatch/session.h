@@ -114,7 +114,9 @@ struct Node {
   std::function<bool()> copies_keys = [] { return true; };
   // Returns an error while the cluster uses a format without long keys.
   std::function<std::optional<Error>(size_t bytes)> refusal_of_long_key = [](size_t) { return std::nullopt; };
-  std::function<std::optional<Error>(uint32_t)> refusal_of_regions = [](uint32_t) { return std::nullopt; };
+  std::function<std::optional<Error>(uint32_t regions, bool pops)> refusal_of_regions = [](uint32_t, bool) {
+    return std::nullopt;
+  };
   std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
   pubsub::Audience audience = [](pubsub::Kind, BytesView) { return Result<int64_t>(0); };
   std::function<std::vector<ClientState>()> clients = [] { return std::vector<ClientState>(); };

@@ -30,6 +30,7 @@ class WrittenPartitions {
     fresh_ += marks_[raw(partition)] != kFresh ? 1 : 0;
     marks_[raw(partition)] = kFresh;
   }
+  bool empty() const { return marks_.empty(); }
   // Returns whether add() would change nothing.
   bool has_all(uint32_t partitions) const { return fresh_ == partitions; }
 

@@ -13,6 +13,12 @@ constexpr int64_t kWaitStepMs = 60'000;
 
 enum class WaitCommand : uint8_t { regions, replicas, logs };
 
+// A cluster client writes on other connections too. So does a client whose connection has no writes: its
+// library has taken another connection from a pool, or repeats the wait after it has reconnected.
+bool covers_whole_region(const Conversation& c, WaitCommand command) {
+  return is_at_cluster_port(c) || (command == WaitCommand::regions && c.session->written.empty());
+}
+
 // Returns the error reply for a wait that cannot begin, or nullptr.
 const char* fault_of_wait(const Conversation& c, const Node& node, WaitCommand command) {
   const auto timeout = parse_number(c.words.back());
@@ -25,6 +31,9 @@ const char* fault_of_wait(const Conversation& c, const Node& node, WaitCommand c
     return "ERR value is out of range, value must between 0 and 1";
   if (command == WaitCommand::logs && !node.strict)
     return R"(NOTOFFERED WAITAOF needs durability = "strict" in the topology file)";
+  if (covers_whole_region(c, command) && node.w == 1 && node.r < node.n)
+    return "NOTOFFERED this region's quorums make writes weak, so their copies cannot be counted; give the "
+           "user `regions` in the users file";
   if (!c.session->written.has_weak_writes) return nullptr;
   return "NOTOFFERED this connection has made weak writes, whose copies cannot be counted; use ATOLL.REGIONS "
          "or a larger quorum before you write";
@@ -40,9 +49,10 @@ Routine wait_for_copies(Conversation& c, const Node& node) {
   const auto wanted = static_cast<uint8_t>(std::clamp<int64_t>(named, 0, UINT8_MAX - 1) + kUncounted);
   int64_t left_ms = parse_number(c.words.back()).value_or(0);
   if (left_ms == 0) left_ms = INT64_MAX;
-  WrittenPartitions& written = c.session->written;
-  // A cluster client writes on other connections too, so its wait covers all earlier writes of the region.
-  for (uint32_t i = 0; is_at_cluster_port(c) && i < node.placement.partitions; ++i)
+  const bool covers_all = covers_whole_region(c, kCommand);
+  WrittenPartitions all;
+  WrittenPartitions& written = covers_all ? all : c.session->written;
+  for (uint32_t i = 0; covers_all && i < node.placement.partitions; ++i)
     written.add(PartitionId{static_cast<uint16_t>(i)}, node.placement.partitions);
   int64_t copies = kOfReplicas ? node.w : 1;
   for (bool goes_on = copies < wanted; goes_on;) {

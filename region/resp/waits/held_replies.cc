@@ -14,18 +14,24 @@ bool may_be_acknowledged_weakly(const Request& request, const Node& node) {
   const bool asks = request.w == 0 ? node.w == 1 && node.r < node.n : request.w == 1 || is_sloppy(request);
   return asks && node.n != 1 && !request.needs_quorum && has_trait(request.op, region::op_table::kMayBeWeak);
 }
+
+bool hands_out_removed_data(const Command& command) {
+  return is_named(command, {"blmpop", "blpop", "brpop", "bzmpop", "bzpopmax", "bzpopmin", "getdel", "hgetdel",
+                            "lmpop", "lpop", "rpop", "spop", "zmpop", "zpopmax", "zpopmin"});
+}
 }  // namespace
 
 uint8_t regions_required(const Session& session, const Node& node) {
   return std::max({uint8_t{1}, session.regions, node.access->regions_of(session.who)});
 }
 
-std::optional<std::string> HeldReplies::require_regions(const Session& session, const Node& node) {
+std::optional<std::string> HeldReplies::require_regions(const Command& command, const Session& session,
+                                                        const Node& node) {
   const uint8_t regions = regions_required(session, node);
   if (regions == 1) return std::nullopt;
   regions_ = regions;
   is_active_ = true;
-  const std::optional<Error> refusal = node.refusal_of_regions(regions);
+  const std::optional<Error> refusal = node.refusal_of_regions(regions, hands_out_removed_data(command));
   return refusal ? std::optional("UNAVAILABLE " + refusal->message) : std::nullopt;
 }
 

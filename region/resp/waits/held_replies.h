@@ -24,9 +24,10 @@ class HeldReplies {
   size_t bytes() const { return bytes_; }
 
   // Prepares for a command that may write. Returns its error reply if the command must not run.
-  std::optional<std::string> admit_write(const Session& session, const Node& node) {
+  std::optional<std::string> admit_write(const Command& command, const Session& session, const Node& node) {
     regions_ = 0;
-    return session.regions == 0 && node.access->is_open() ? std::nullopt : require_regions(session, node);
+    return session.regions == 0 && node.access->is_open() ? std::nullopt
+                                                          : require_regions(command, session, node);
   }
   // Records a request of a command that may write. Reads count, because the reply may rest on them alone.
   void note_request(uint32_t slot, Request& request, Session& session, const Node& node);
@@ -64,7 +65,8 @@ class HeldReplies {
     bool has_failed = false;
   };
 
-  std::optional<std::string> require_regions(const Session& session, const Node& node);
+  std::optional<std::string> require_regions(const Command& command, const Session& session,
+                                             const Node& node);
   void hold(Held&& held, Output& output);
   void release(Output& output);
 
