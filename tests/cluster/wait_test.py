@@ -78,6 +78,7 @@ class Waits(ClusterTest):
         users = os.path.join(cluster.dir, "access.toml")
         with open(users, "w") as file:
             file.write(USERS)
+        self.assertRegex(cluster.run("access", "list", "--file", users).stdout, r"(?i)regions *\ndefault .* 2 *\n")
         cluster.add_settings(f'[access]\nfile = "{users}"\n')
         cluster.kill("us")
         with Client(cluster.port("eu-1")) as client:

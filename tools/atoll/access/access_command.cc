@@ -407,6 +407,8 @@ int run_list(const AccessOptions& options, bool json) {
     for (const char* key : {"publish", "subscribe"}) columns.push_back({key});
   const bool has_limits = std::ranges::any_of(rules->users, [](const User& one) { return one.limits.any(); });
   if (has_limits) columns.push_back({"limits on each node"});
+  const bool has_regions = std::ranges::any_of(rules->users, [](const User& one) { return one.regions > 1; });
+  if (has_regions) columns.push_back({"regions"});
   Table table(columns);
   Json users = Json::array();
   for (const User& user : rules->users) {
@@ -426,6 +428,8 @@ int run_list(const AccessOptions& options, bool json) {
       if (has_channels) cells.push_back(list_of_names(values_of(user, key)));
     }
     if (has_limits) cells.push_back(user.limits.any() ? text_of_limits(user.limits) : "-");
+    if (user.regions > 1) users.back()["regions"] = user.regions;
+    if (has_regions) cells.push_back(std::to_string(std::max<int>(1, user.regions)));
     table.add(std::move(cells));
   }
   if (json)
