@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "crdt/base/time.h"
 #include "topology/topology.h"
 
 namespace atolldb::topology {
@@ -39,6 +40,7 @@ struct SlotMap {
   std::vector<Member> parting;  // These nodes are up, and have just lost their last slot.
   uint64_t version = 1;
   uint64_t losses = 0;        // This changes when this node loses a partition, or restarts.
+  Instant lost_at;            // This node has last lost a partition at this time.
   uint64_t departures = 0;    // This rises when a former owner has failed, or has finished parting.
   bool is_down = true;        // This node is starting or cut off, so clients should get their map elsewhere.
   bool is_withdrawn = false;  // This node owns nothing, and no other node sends clients to it.

@@ -163,11 +163,12 @@ class WithSlots(PortTest):
 
     def test_stop_redirects_clients_and_return_hides_no_key_from_scans(self):
         first, *rest = self.ports
-        blocked, queue = self.client(first), self.key_at(first, b"queue")
+        lister, blocked, queue = self.client(first), self.client(first), self.key_at(first, b"queue")
         blocked.send("BLPOP", queue, 0)
         wait_until("the pop waits", lambda: b"blocked_clients:1" in call(first, "INFO", "clients"))
         os.kill(self.cluster.processes()["eu-1"]["pid"], signal.SIGTERM)
         self.assertRegex(str(blocked.read()), "^MOVED ")
+        self.assertIn(self.key_at(first), lister.call("KEYS", "*"))
         self.assertRegex(str(blocked.call("LPUSH", queue, "job")), "^MOVED ")
         for port in self.ports:
             self.assertEqual(set(owners(port)), set(rest))

@@ -136,6 +136,7 @@ void SlotOwners::assign(SlotMap& map) const {
       has_lost |= route.last_owned == map.version;
   }
   ++map.version;
+  if (has_lost) map.lost_at = node_.now.monotonic;
   constexpr uint64_t kLossesPerStart = 13;
   map.losses = std::max(map.losses, kLossesPerStart * node_.own.start) + (has_lost ? 1 : 0);
   map.is_down = view_.is_down;
