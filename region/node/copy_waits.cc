@@ -95,6 +95,7 @@ void CopyWaits::write(const region::ReplyTo& to, region::Request&& request) {
 uint64_t CopyWaits::add(Wait&& wait) {
   bytes_ += kBytesOfAwaitedPartition * wait.partitions.size();
   ++node_.work().load.copy_waits;
+  wait.began = now();
   waits_.emplace(++last_id_, std::move(wait));
   return last_id_;
 }
@@ -216,6 +217,15 @@ void CopyWaits::finish(uint64_t id) {
   reply(id, std::move(failure));
 }
 
+// The Redis port's held replies delay a stop, and a supervisor would kill the node before its handover.
+void CopyWaits::finish_long_waits() {
+  constexpr Duration kLong = Duration::millis(region::kDeadlineDefaultMs);
+  for (auto at = waits_.begin(); at != waits_.end() && now() - at->second.began >= kLong;) {
+    const auto& [id, wait] = *at++;
+    if (!wait.rounds.empty()) finish(id);
+  }
+}
+
 void CopyWaits::reply(uint64_t id, region::Response&& response) {
   const Wait& wait = waits_.at(id);
   response.correlation = wait.to.correlation;
@@ -258,6 +268,7 @@ void CopyWaits::advance() {
       read(reads_due_.extract(reads_due_.begin()).value().second);
     collect_replies();
   } while (!own_replies_.empty());
+  if (node_.state().host.stopping) finish_long_waits();
   stop_at_ = node_.state().leaving ? std::min(stop_at_, now() + kWaitWhileStopping) : Instant::never();
   while (!timeouts_.empty() && std::min(timeouts_.begin()->first, stop_at_) <= now())
     finish(timeouts_.begin()->second);

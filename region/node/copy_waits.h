@@ -54,6 +54,7 @@ class CopyWaits {
     Instant deadline;
     std::vector<PartitionId> partitions;
     bool is_inquiry = false;
+    Instant began = {};
     std::optional<region::Response> held = {};
     std::set<uint64_t> rounds = {};  // These rounds have not reached the goal yet.
     uint32_t copies = UINT32_MAX;    // the lowest count of the rounds that have ended
@@ -85,6 +86,7 @@ class CopyWaits {
   bool finish_if_reached(uint64_t id);
   void drop_round(uint64_t id);
   void finish(uint64_t id);
+  void finish_long_waits();
   void reply(uint64_t id, region::Response&& response);
 
   region::Node& node_;
