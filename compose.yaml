@@ -28,11 +28,27 @@ x-node: &node
   stop_grace_period: 30s
 
 services:
-  # This service creates the topology file and the keys, unless the volume already has them.
+  # This service creates the topology file and the keys, unless the volume already has them. It also makes the
+  # nodes announce their published cluster ports.
   setup:
     <<: *container
     build: {context: ., dockerfile: Containerfile}
-    command: [atoll, topology, init, /var/lib/atoll, --regions, "eu,us,ap", --nodes, "3"]
+    command:
+      - sh
+      - -ec
+      - |
+        atoll topology init /var/lib/atoll --regions eu,us,ap --nodes 3
+        grep -qF '[cluster_port.announce]' /var/lib/atoll/atolld.toml || echo '
+        [cluster_port.announce]
+        eu-1 = "127.0.0.1:13001"
+        eu-2 = "127.0.0.1:13002"
+        eu-3 = "127.0.0.1:13003"
+        us-1 = "127.0.0.1:13101"
+        us-2 = "127.0.0.1:13102"
+        us-3 = "127.0.0.1:13103"
+        ap-1 = "127.0.0.1:13201"
+        ap-2 = "127.0.0.1:13202"
+        ap-3 = "127.0.0.1:13203"' >>/var/lib/atoll/atolld.toml
     volumes: ["cluster:/var/lib/atoll"]
     network_mode: none
     healthcheck: {disable: true}
@@ -40,49 +56,49 @@ services:
   eu-1:
     <<: *node
     hostname: eu-1
-    ports: ["127.0.0.1:7001:7000", "127.0.0.1:8001:8000"]
+    ports: ["127.0.0.1:7001:7000", "127.0.0.1:8001:8000", "127.0.0.1:13001:13000"]
     volumes: ["eu-1:/var/lib/atoll", "cluster:/etc/atoll:ro"]
   eu-2:
     <<: *node
     hostname: eu-2
-    ports: ["127.0.0.1:7002:7000", "127.0.0.1:8002:8000"]
+    ports: ["127.0.0.1:7002:7000", "127.0.0.1:8002:8000", "127.0.0.1:13002:13000"]
     volumes: ["eu-2:/var/lib/atoll", "cluster:/etc/atoll:ro"]
   eu-3:
     <<: *node
     hostname: eu-3
-    ports: ["127.0.0.1:7003:7000", "127.0.0.1:8003:8000"]
+    ports: ["127.0.0.1:7003:7000", "127.0.0.1:8003:8000", "127.0.0.1:13003:13000"]
     volumes: ["eu-3:/var/lib/atoll", "cluster:/etc/atoll:ro"]
 
   us-1:
     <<: *node
     hostname: us-1
-    ports: ["127.0.0.1:7101:7000", "127.0.0.1:8101:8000"]
+    ports: ["127.0.0.1:7101:7000", "127.0.0.1:8101:8000", "127.0.0.1:13101:13000"]
     volumes: ["us-1:/var/lib/atoll", "cluster:/etc/atoll:ro"]
   us-2:
     <<: *node
     hostname: us-2
-    ports: ["127.0.0.1:7102:7000", "127.0.0.1:8102:8000"]
+    ports: ["127.0.0.1:7102:7000", "127.0.0.1:8102:8000", "127.0.0.1:13102:13000"]
     volumes: ["us-2:/var/lib/atoll", "cluster:/etc/atoll:ro"]
   us-3:
     <<: *node
     hostname: us-3
-    ports: ["127.0.0.1:7103:7000", "127.0.0.1:8103:8000"]
+    ports: ["127.0.0.1:7103:7000", "127.0.0.1:8103:8000", "127.0.0.1:13103:13000"]
     volumes: ["us-3:/var/lib/atoll", "cluster:/etc/atoll:ro"]
 
   ap-1:
     <<: *node
     hostname: ap-1
-    ports: ["127.0.0.1:7201:7000", "127.0.0.1:8201:8000"]
+    ports: ["127.0.0.1:7201:7000", "127.0.0.1:8201:8000", "127.0.0.1:13201:13000"]
     volumes: ["ap-1:/var/lib/atoll", "cluster:/etc/atoll:ro"]
   ap-2:
     <<: *node
     hostname: ap-2
-    ports: ["127.0.0.1:7202:7000", "127.0.0.1:8202:8000"]
+    ports: ["127.0.0.1:7202:7000", "127.0.0.1:8202:8000", "127.0.0.1:13202:13000"]
     volumes: ["ap-2:/var/lib/atoll", "cluster:/etc/atoll:ro"]
   ap-3:
     <<: *node
     hostname: ap-3
-    ports: ["127.0.0.1:7203:7000", "127.0.0.1:8203:8000"]
+    ports: ["127.0.0.1:7203:7000", "127.0.0.1:8203:8000", "127.0.0.1:13203:13000"]
     volumes: ["ap-3:/var/lib/atoll", "cluster:/etc/atoll:ro"]
 
 volumes:

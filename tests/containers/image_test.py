@@ -26,6 +26,8 @@ class OneNode(ContainerTest):
         first = self.serve(self.volume("data"))
         self.assertIn(OPEN, first.log)
         self.assertEqual(redis("127.64.0.9", "set", "greeting", "hello"), "OK")  # It listens on all addresses.
+        self.assertEqual(redis("127.64.0.9", "-c", "get", "greeting", port=13000), "hello")
+        self.assertIn(" 127.0.0.1:13000@", redis("127.64.0.9", "cluster", "nodes", port=13000))
         self.assertTrue(answers("http://127.64.0.9:8000/console"))
         self.assertEqual(self.succeed(first, "cat", "/proc/1/comm"), "atolld\n")
         self.assertIn("Read-only", first.execute("touch", "/tmp/file").stdout)
@@ -110,6 +112,9 @@ class Compose(ContainerTest):
             self.assertTrue(redis(self.names[name], "incrby", "visits", "14").isdigit())
         self.succeed(nodes["eu-1"], "atoll", "digest", "--wait", "120")
         self.assertEqual(redis(self.names["us-1"], "get", "visits"), "42")
+        for name, service in services.items():
+            published, = (port.removesuffix(":13000") for port in service["ports"] if port.endswith(":13000"))
+            self.assertRegex(redis(self.names[name], "cluster", "nodes", port=13000), published + r"@\S+ myself")
 
 
 if __name__ == "__main__":

@@ -54,6 +54,8 @@ class Pods(ContainerTest):
         self.wait_for_pods()
         self.succeed(self.pods["atoll-eu-0"].container, "atoll", "digest", "--wait", "120")
         self.assertEqual({redis(pod.address, "get", "visits") for pod in self.pods.values()}, {value})
+        for name, pod in self.pods.items():
+            self.assertRegex(redis(pod.address, "cluster", "nodes", port=13000), name + r"\.\S+:13000@\S+ myself")
 
     def test_two_regions_converge_while_pods_change_their_addresses(self):
         self.apply("--regions", "eu,us", publish=False)

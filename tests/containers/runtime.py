@@ -46,8 +46,8 @@ def answers(url):
         return False
 
 
-def redis(address, *command):
-    done = subprocess.run(["redis-cli", "-h", address, "-p", "7000", *command], capture_output=True, text=True,
+def redis(address, *command, port=7000):
+    done = subprocess.run(["redis-cli", "-h", address, "-p", str(port), *command], capture_output=True, text=True,
                           timeout=SECONDS_MAX)
     return (done.stdout + done.stderr).strip()
 

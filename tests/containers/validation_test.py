@@ -221,7 +221,7 @@ class Validation(unittest.TestCase):
         services = json.loads(done.stdout)["services"]
         ports = [port for service in services.values() for port in service.get("ports", [])]
         self.assertEqual(({port["host_ip"] for port in ports}, len({port["published"] for port in ports})),
-                         ({"127.0.0.1"}, 18))
+                         ({"127.0.0.1"}, 27))
         self.assertTrue(all(service["read_only"] for service in services.values()))
 
 
