@@ -24,6 +24,7 @@ class System(NamedTuple):
     port: int  # for Redis clients
     pids: list[int]
     topology: Optional[str] = None  # the file of an Atoll cluster
+    cluster_mode: bool = False  # whether the port speaks Redis Cluster
 
 
 def say(text: str) -> None:

@@ -8,6 +8,8 @@ starts of the same program differ, too, so the rounds are spread over several fr
 Prints a table in Markdown: the requests per second, the processor time for each request over all processes of a system
 and the load generator, and the ratio of Atoll's throughput to Valkey's. The last row is the latency at a fixed rate.
 
+With --cluster-port, Atoll is loaded through its cluster port, and the baseline is the plain port of the same nodes.
+
     tests/bench/valkey_compare.py --valkey ~/valkey/bin --write docs/reference/performance.md"""
 
 from __future__ import annotations
@@ -26,12 +28,17 @@ from typing import Callable, NamedTuple, Sequence, TypeVar
 
 from paced_load import Request, percentile, run_paced
 from servers import Client, System, atoll, cpu_seconds, redis_server, say, seconds_to_converge, write_into
+from ports import CLUSTER_PORT_OFFSET  # The module servers has added its folder to the path.
 
 KEY = "key:__rand_int__"
 SET, GET, INCR = ("SET", KEY, "__data__"), ("GET", KEY), ("INCR", "counter:__rand_int__")
 WAIT = (";", "WAITAOF", "1", "1", "0")
 TAIL = "Latency at 1,000 requests a second, values of 10 KB, half of them reads"
 TAIL_VALUE_BYTES, TAIL_RATE, TAIL_STARTS = 10_000, 1_000, 2
+SLOTS = 16_384
+# In cluster mode, valkey-benchmark has a thread for each node, and rounds the measured time up to a quarter of a second.
+# For a fair comparison, all systems then get as many threads, and longer runs.
+THREADED_RUN_FACTOR = 5
 Result = TypeVar("Result")
 
 
@@ -69,6 +76,11 @@ class Figure(NamedTuple):
 def run_load(options: argparse.Namespace, system: System, setup: Setup, row: Row, more: Sequence[str] = ()) -> Figure:
     """A command and the WAITAOF behind it count as one request."""
     waits = row.valkey_waits and system.topology is None
+    if options.cluster_port and not more:
+        row, more = row._replace(requests=row.requests * THREADED_RUN_FACTOR), ["--threads", str(setup.nodes)]
+    if system.cluster_mode:  # The load generator replaces {tag} with the hash tag of a random slot.
+        row = row._replace(command=[word.replace(":", ":{tag}:") for word in row.command])
+        setup, more = setup._replace(keys=max(1, setup.keys // SLOTS)), ["--cluster"]
     before, own_before = sum(map(cpu_seconds, system.pids)), os.times()
     result = subprocess.run(
         [program(options, "valkey-benchmark"), "-p", str(system.port), "-c", "50", "-P", str(row.depth), "-n",
@@ -107,6 +119,8 @@ def start(options: argparse.Namespace, stack: contextlib.ExitStack, setup: Setup
         systems.append(stack.enter_context(atoll(build, ["eu"], setup.nodes, options.base_port + 300 * i)))
         if setup.reads_one_replica:
             use_one_replica(build, str(systems[-1].topology))
+    if options.cluster_port:
+        systems.insert(1, systems[1]._replace(port=systems[1].port + CLUSTER_PORT_OFFSET, cluster_mode=True))
     for system in systems[::-1] if number % 2 else systems:
         fill(options, system, setup)
     os.sync()  # Otherwise the first rounds would share the disk with the data of the filling.
@@ -114,7 +128,8 @@ def start(options: argparse.Namespace, stack: contextlib.ExitStack, setup: Setup
 
 
 def fill(options: argparse.Namespace, system: System, setup: Setup) -> None:
-    run_load(options, system, setup, Row("", SET, setup.keys, 16 if setup.value_bytes < 1000 else 1), ["--sequential"])
+    writes = 4 * max(setup.keys, SLOTS) if system.cluster_mode else setup.keys  # Random writes reach 98 % of the keys.
+    run_load(options, system, setup, Row("", SET, writes, 16 if setup.value_bytes < 1000 else 1), ["--sequential"])
     if system.topology:
         seconds_to_converge(options.build, system.topology)
 
@@ -183,7 +198,9 @@ def compare_tails(options: argparse.Namespace) -> str:
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--build", default="build")
-    parser.add_argument("--baseline", metavar="BUILD", help="the programs of an earlier Atoll, which take part too")
+    third = parser.add_mutually_exclusive_group()
+    third.add_argument("--baseline", metavar="BUILD", help="the programs of an earlier Atoll, which take part too")
+    third.add_argument("--cluster-port", action="store_true", help="compare the cluster port with the plain port")
     parser.add_argument("--valkey", metavar="DIR", help="the folder of Valkey's programs (default: PATH)")
     parser.add_argument("--rounds", type=int, default=18)
     parser.add_argument("--starts", type=int, default=6, help="of each system; the last row has two")
@@ -200,17 +217,21 @@ def main() -> None:
     columns = ["Load", "Valkey", "Atoll", "Atoll's throughput relative to Valkey's"]
     if options.baseline:
         columns.append("Atoll's throughput relative to the baseline's")
+    if options.cluster_port:
+        columns.append("The cluster port's throughput relative to the plain port's")
     lines = ["| {} |".format(" | ".join(columns)), "| --- " * len(columns) + "|"]
     for setup, rows in ROWS.items():
+        if options.cluster_port and setup.nodes == 1:
+            continue
         wanted = [row for row in rows if re.search(options.only, row.name)]
         for row, rounds in measure_rows(options, setup, wanted).items():
             lines.append(compare(row, rounds))
             say(lines[-1])
-    if re.search(options.only, TAIL):
+    if re.search(options.only, TAIL) and not options.cluster_port:
         lines.append(compare_tails(options))
     print("\n".join(lines))
     if options.write:
-        write_into(options.write, "valkey_compare", lines)
+        write_into(options.write, "cluster_port" if options.cluster_port else "valkey_compare", lines)
 
 
 if __name__ == "__main__":
