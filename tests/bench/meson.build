@@ -25,6 +25,9 @@ executable('returned_bench', 'returned_bench.cc',
 executable('hedge_bench', 'hedge_bench.cc',
   include_directories: root_inc,
   dependencies: [client_dep, command_line_dep])
+executable('availability_load', 'availability_load.cc',
+  include_directories: root_inc,
+  dependencies: [client_dep, command_line_dep])
 executable('recovery_bench', 'recovery_bench.cc',
   include_directories: root_inc,
   dependencies: [node_dep, lmdb_dep, command_line_dep, json_dep])

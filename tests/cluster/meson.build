@@ -189,6 +189,10 @@ foreach name : ['referee', 'expiry_node', 'locks_node', 'locks_cut', 'transactio
     timeout: 600)
 endforeach
 
+test('cluster applications, snippets of the manual', python, args: [files('applications_test.py'), 'Manual'], suite: 'cluster')
+test('cluster applications', python, args: [files('applications_test.py'), '--long'], env: {'ATOLL': atoll_exe.full_path()},
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
+
 test('cluster queue programs', python, args: [files('queue_programs_test.py')], env: {'ATOLL': atoll_exe.full_path()},
   depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 900)
 test('cluster group programs', python, args: [files('group_programs_test.py')], env: {'ATOLL': atoll_exe.full_path()},
