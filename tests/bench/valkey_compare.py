@@ -36,7 +36,7 @@ WAIT = (";", "WAITAOF", "1", "1", "0")
 TAIL = "Latency at 1,000 requests a second, values of 10 KB, half of them reads"
 TAIL_VALUE_BYTES, TAIL_RATE, TAIL_STARTS = 10_000, 1_000, 2
 SLOTS = 16_384
-# In cluster mode, valkey-benchmark has a thread for each node, and rounds the measured time up to a quarter of a second.
+# In cluster mode, valkey-benchmark has a thread for each node, and rounds the measured time up to quarter seconds.
 # For a fair comparison, all systems then get as many threads, and longer runs.
 THREADED_RUN_FACTOR = 5
 Result = TypeVar("Result")
