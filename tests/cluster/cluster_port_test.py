@@ -187,6 +187,8 @@ class WithSlots(PortTest):
             self.assertEqual(set(sum(continued, [])), set(KEYS))
         self.assertRegex(str(reader.call("KEYS", "*")), "^CLUSTERDOWN .* reload")
         self.assertIsInstance(reader.call("DBSIZE"), int)
+        self.assertCountEqual(call(first, "KEYS", "*"), KEYS)
+        self.assertCountEqual(scan(self.client(first)), KEYS)
 
 
 class TwoRegions(ClusterTest):

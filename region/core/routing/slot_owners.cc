@@ -15,6 +15,7 @@ using topology::SlotMap;
 constexpr Duration kLeadsEvery = Duration::seconds(1);
 // Busy clients stop using a node within this time after it has lost its last slot.
 constexpr Duration kPartingFor = Duration::millis(700);
+constexpr Duration kFoundingFor = Duration::seconds(30);
 
 // Chooses the likely next coordinator, or else any candidate. The candidates map to their index in the map.
 uint16_t owner_without_claim(std::span<const NodeNumber> replicas,
@@ -136,7 +137,11 @@ void SlotOwners::assign(SlotMap& map) const {
       has_lost |= route.last_owned == map.version;
   }
   ++map.version;
-  if (has_lost) map.lost_at = node_.now.monotonic;
+  // A restart loses the slots of the previous process. The first handovers of a new cluster do not count.
+  const bool has_restarted = node_.own.start > 1;
+  if (view_.is_new ? has_restarted
+                   : has_lost && (has_restarted || node_.now.monotonic - node_.joined_at > kFoundingFor))
+    map.lost_at = node_.now.monotonic;
   constexpr uint64_t kLossesPerStart = 13;
   map.losses = std::max(map.losses, kLossesPerStart * node_.own.start) + (has_lost ? 1 : 0);
   map.is_down = view_.is_down;

@@ -62,14 +62,19 @@ bool is_lost_unnoticed(const topology::SlotMap::Route& route, const Session& ses
   return route.owner != 0 && route.last_owned >= session.map_version;
 }
 
-// While clients are still learning of a handover, KEYS lists a key twice rather than not at all.
-WalkedPartitions listed_or_just_lost(const Conversation& c, const Node& node) {
-  constexpr Duration kMapsLagFor = Duration::seconds(10);
+// For a while after a handover, even a new connection may belong to a client that has missed the new owner.
+bool has_just_lost_slots(const Node& node) {
+  constexpr Duration kMapsLagFor = Duration::seconds(120);
+  const Instant lost_at = node.slot_map->lost_at;
+  return lost_at != Instant{} && node.statistics->now() - lost_at < kMapsLagFor;
+}
+
+// KEYS lists a key twice rather than not at all.
+WalkedPartitions listed_or_lost(const Conversation& c, const Node& node) {
   WalkedPartitions partitions = listed_partitions(c, node);
-  if (partitions.skipped.empty() || node.statistics->now() - node.slot_map->lost_at >= kMapsLagFor)
-    return partitions;
   for (size_t i = 0; i < partitions.skipped.size(); ++i)
-    if (is_lost_unnoticed(node.slot_map->routes[i], *c.session)) partitions.skipped[i] = false;
+    if (has_just_lost_slots(node) || is_lost_unnoticed(node.slot_map->routes[i], *c.session))
+      partitions.skipped[i] = false;
   return partitions;
 }
 
@@ -81,7 +86,8 @@ uint64_t share_mark(const Conversation& c, const Node& node, uint64_t cursor) {
   // The client may not know the new owner. Only the cursor can record that, because the client may learn of
   // the owner, or change its connection, without adding the owner to its scan.
   const auto is_lost = [&](const auto& route) { return is_lost_unnoticed(route, *c.session); };
-  if (cursor == 0 && std::ranges::any_of(node.slot_map->routes, is_lost)) return 0;
+  if (cursor == 0 && (has_just_lost_slots(node) || std::ranges::any_of(node.slot_map->routes, is_lost)))
+    return 0;
   const uint64_t mark = (1 + node.slot_map->losses % kMarks) * (kKeyCursorMax + 1);
   return cursor == 0 || (cursor & ~kKeyCursorMax) == mark ? mark : 0;
 }
@@ -120,7 +126,7 @@ constexpr size_t kKeysBytesMax = 64u << 20;
 Routine keys(Conversation& c, const Node& node) {
   std::vector<Bytes> shown;
   size_t bytes = 0;
-  WholeWalk walk(listed_or_just_lost(c, node));
+  WholeWalk walk(listed_or_lost(c, node));
   do {
     std::vector<Response> pages = co_await c.ask_all(walk.ask());
     if (c.any_failed(pages)) co_return;
