@@ -257,7 +257,9 @@ Status wipe_cluster_files(const DevPaths& paths, const topology::Topology& topol
   if (const auto spec = read_json(paths.manifest()); spec && spec->value("secure", false))
     files.insert(files.begin(), {paths.certificate(), paths.certificate_key(), paths.user_key(),
                                  paths.password(), paths.users(), paths.settings()});
-  if (read_whole(paths.settings()) == kHealingSection) files.insert(files.begin(), paths.settings());
+  const std::string settings = read_whole(paths.settings());
+  if (settings == kHealingSection || settings == std::string(kClusterPortSection) + "\n" + kHealingSection)
+    files.insert(files.begin(), paths.settings());
   for (const std::string& file : files) {
     fs::remove(file, error);
     if (error) return {Errc::io, "cannot remove " + file + ": " + error.message()};
