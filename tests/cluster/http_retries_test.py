@@ -23,7 +23,7 @@ DELETE /zset/z?start=0&stop=0 | DELETE /zset/z/c | POST /pop/list/l?end=left | P
 POST /list/l ["a","b","c","d","e"] | POST /pop/list/l?end=left | PUT /list/l/0 x | DELETE /list/l?item=c
 POST /trim/list/l?start=1 | POST /redis ["INCR","c"] | POST /redis ["XADD","x","1-*","f","v"]
 POST /redis ["LPUSH","c","type"] | POST /redis ["LMOVE","l","l","LEFT","RIGHT"] | POST /redis ["PFADD","p","a"]
-POST /counter/c?w=1 | POST /counter/c?w=3
+POST /counter/c?w=1 | POST /map/m/a?w=1 | POST /counter/c?w=3
 """
 READS = ["/kv/s", "/kv/c", "/kv/d", "/kv/t", "/map/h", "/map/m", "/zset/z", "/list/l", "/kv/c?database=1"]
 
@@ -88,6 +88,11 @@ class RetriesTest(SharedClusterTest):
         self.assertEqual(self.call("PUT", "/kv/" + "k" * 65_508, "v", key).status, 413)
         self.call("PUT", "/kv/large", "x" * 1_100_000)
         self.assertEqual([self.redis(key, "GETDEL", "large").status for _ in range(2)], [200, 410])
+
+    def test_weak_writes_and_empty_keys_have_no_record(self):
+        for target, headers in ("/kv/weak?w=1", once()), ("/kv/empty", {"Idempotency-Key": ""}):
+            answer = self.call("PUT", target, "v", headers)
+            self.assertEqual((answer.status, answer.headers["Atoll-Idempotency"]), (204, "ignored"))
 
     def test_scripts_and_groups(self):
         key, by_digest, move = once(), once(), once()

@@ -4,8 +4,11 @@
 #include <memory>
 #include <utility>
 
+#include "region/checks/write_checks.h"
 #include "region/core/coordinator/retries.h"
 #include "region/core/routing/router.h"
+#include "region/core/routing/ways.h"
+#include "region/request/request_codec.h"
 #include "region/request/request_move.h"
 
 namespace atolldb::region {
@@ -14,9 +17,23 @@ Guarding Router::guarding_for(const Job& job) const {
   return job.request.by_user && !job.to.weak ? guarding_of(node_) : Guarding::nothing;
 }
 
-// Errc::version tells the HTTP port that the cluster is being upgraded, and so has no reply records (rule
-// 58). A node that is still joining cannot know that.
+namespace {
+// A record needs a quorum, so a weak write gets one only if a repetition would count twice.
+bool stays_weak(const NodeState& node, const Request& checked) {
+  if (!has_weak_quorums(node, checked) || checked.forwarded || arg::WantsContext::of(checked)) return false;
+  const auto checks = decode_checks(checked.args.front());
+  if (!checks || checks->is_command || checks->preconditions.any()) return false;
+  auto writes = decode_requests(checked.value);
+  if (!writes || writes->size() != 1 || takes_request_id(writes->front().op)) return false;
+  writes->front().seen = checked.seen;
+  return way_of(node, writes->front()) == Way::weak_write;
+}
+}  // namespace
+
+// Errc::version tells the HTTP port to write without a reply record (rule 58). A node that is still joining
+// cannot know whether the cluster is being upgraded.
 std::optional<Error> Router::refusal_of_checks(const Request& request) const {
+  if (stays_weak(node_, request)) return Error{Errc::version, "a weak write has no reply record"};
   if (node_.compatibility.has_agreed_on(Feature::checked_writes)) return std::nullopt;
   const bool is_upgrading = node_.compatibility.has_agreed() && !node_.own.joining && !request.forwarded;
   return Error{is_upgrading ? Errc::version : Errc::unavailable,

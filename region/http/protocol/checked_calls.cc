@@ -92,8 +92,6 @@ Result<region::WriteChecks> checks_of(const Path& path, const Path::Method& meth
   if (!call.idempotency_key) return checks;
   BytesView name = *call.idempotency_key;
   if (name.size() > 1 && name.starts_with('"') && name.ends_with('"')) name = name.substr(1, name.size() - 2);
-  if (name.empty())
-    return {Errc::invalid, "found an empty Idempotency-Key, expected a unique text such as a UUID"};
   const region::User* user = exchange.door.user;
   // A node without users serves `default`, so that retries stay safe while users are being introduced.
   checks.record_id =
@@ -101,6 +99,8 @@ Result<region::WriteChecks> checks_of(const Path& path, const Path::Method& meth
   checks.fingerprint = fingerprint_of_call(method, exchange);
   return checks;
 }
+
+bool deletes_by_name(Op op) { return op == Op::del || op == Op::srem || op == Op::hdel || op == Op::zrem; }
 
 // Stands between a handler and the node for one call.
 class CheckedCall {
@@ -123,8 +123,9 @@ class CheckedCall {
                      "large to be kept");
     if (has_failed_precondition_) out = precondition_failed();
     if (wants_context_ && out.status == 204) out.headers.emplace_back("Atoll-Context", base64(context_));
-    if (is_ignored_) out.headers.emplace_back("Atoll-Idempotency", "ignored");
-    if (!checks_.record_id.empty() && result_ != CheckResult::unchecked)
+    if (is_ignored_ && result_ != CheckResult::replayed)
+      out.headers.emplace_back("Atoll-Idempotency", "ignored");
+    else if (!checks_.record_id.empty() && result_ != CheckResult::unchecked)
       out.headers.emplace_back("Atoll-Idempotency", result_ == CheckResult::ran ? "recorded" : "replayed");
     return out;
   }
@@ -140,9 +141,16 @@ class CheckedCall {
     Request transaction = region::checked_write(exchange_.common, request, checks_);
     region::arg::WantsContext::set(transaction, wants_context_);
     Response response = exchange_.door.ask(std::move(transaction));
+    // A full disk has no room for a record, but must still take the deletes that can be repeated.
+    if (response.outcome == region::Outcome::rejected && response.code == Errc::full &&
+        !checks_.record_id.empty() && deletes_by_name(request.op)) {
+      is_ignored_ = true;
+      checks_.kept_ms = 0;
+      response = exchange_.door.ask(region::checked_write(exchange_.common, request, checks_));
+    }
     if (!failed(response)) return unwrap(std::move(response));
     if (response.outcome != region::Outcome::rejected || response.code != Errc::version) return response;
-    // The cluster is being upgraded. Its older nodes ignore the header, and their clients must keep working.
+    // The cluster is being upgraded, or the write is weak. The clients of version 0.4 must keep working.
     if (!wants_context_ && !checks_.preconditions.any()) return ask_unchecked(std::move(request));
     response.code = Errc::unavailable;
     return response;
@@ -183,23 +191,34 @@ class CheckedCall {
   Bytes context_;
 };
 
-}  // namespace
-
-Answer answer_checked(const Path& path, const Path::Method& method, const Exchange& exchange) {
-  if (method.name == BytesView("GET"))
-    return path.has_entity_tag ? answer_tagged_read(method, exchange) : method.handler(exchange);
-  // A retry could not find its record, because only the conflict, which is then gone, names the key.
-  if (exchange.call.idempotency_key && BytesView(path.pattern).starts_with("/v1/conflicts/")) {
-    Answer out = method.handler(exchange);
-    out.headers.emplace_back("Atoll-Idempotency", "ignored");
-    return out;
-  }
+Answer answer_write(const Path& path, const Path::Method& method, const Exchange& exchange) {
   auto checks = checks_of(path, method, exchange);
   const auto wants_context = flag(exchange.target, "context");
   if (!checks || !wants_context) return invalid((checks ? wants_context.error() : checks.error()).message);
   if (checks->record_id.empty() && !checks->preconditions.any() && !*wants_context)
     return method.handler(exchange);
   return CheckedCall(exchange, std::move(*checks), *wants_context).run(method.handler);
+}
+
+// The retry of a call on a conflict could not find its record, because only that conflict names the key.
+bool is_idempotency_key_ignored(const Path& path, const Call& call) {
+  const std::optional<std::string>& name = call.idempotency_key;
+  return name && (name->empty() || *name == R"("")" || BytesView(path.pattern).starts_with("/v1/conflicts/"));
+}
+
+}  // namespace
+
+Answer answer_checked(const Path& path, const Path::Method& method, const Exchange& exchange) {
+  if (method.name == BytesView("GET"))
+    return path.has_entity_tag ? answer_tagged_read(method, exchange) : method.handler(exchange);
+  if (is_idempotency_key_ignored(path, exchange.call)) {
+    Call call = exchange.call;
+    call.idempotency_key.reset();
+    Answer out = answer_write(path, method, {call, exchange.target, exchange.door, exchange.common});
+    out.headers.emplace_back("Atoll-Idempotency", "ignored");
+    return out;
+  }
+  return answer_write(path, method, exchange);
 }
 
 }  // namespace atolldb::http
