@@ -576,6 +576,8 @@ void register_access(CLI::App& app, Globals& globals) {
   limit->add_option("NAME", options->name, "The user's name")->required();
   for (const LimitOption& option : kLimitOptions)
     limit->add_option(option.flag, options->limits[option.limit], option.help)->type_name("NUMBER|none");
+  limit->add_option("--regions", options->limits.regions, "Make every write wait for this many regions")
+      ->check(CLI::Range(1, UINT8_MAX));
 
   CLI::App* list =
       add_command("list", "List the users with their permissions and kinds of credentials", run_list);

@@ -27,7 +27,7 @@ Result<uint64_t> parse_limit(const LimitOption& option, const std::string& text)
 }  // namespace
 
 Status check_limits(const GivenLimits& given) {
-  bool has_any = false;
+  bool has_any = given.regions != 0;
   for (const LimitOption& option : kLimitOptions) {
     const std::optional<std::string>& text = given[option.limit];
     if (!text) continue;
@@ -35,10 +35,9 @@ Status check_limits(const GivenLimits& given) {
     has_any = true;
   }
   if (has_any) return ok();
-  return {
-      Errc::invalid,
-      "found no limit, expected --requests-per-second, --bytes-per-second or --connections; `atoll access "
-      "list` shows the present limits"};
+  return {Errc::invalid,
+          "found no limit, expected --requests-per-second, --bytes-per-second, --connections or --regions; "
+          "`atoll access list` shows the present limits"};
 }
 
 Status set_limits(AccessText& access, const std::string& name, const GivenLimits& given) {
@@ -53,7 +52,7 @@ Status set_limits(AccessText& access, const std::string& name, const GivenLimits
                                  "application a user without the permission operate"};
     if (Status changed = access.set_limit(name, limit_of(option), *value); !changed) return changed;
   }
-  return ok();
+  return given.regions == 0 ? ok() : access.set_regions(name, static_cast<uint8_t>(given.regions));
 }
 
 std::string text_of_limits(const region::UserLimits& limits) {
@@ -74,6 +73,10 @@ std::vector<std::string> remarks_on_limits(const region::AccessRules& rules) {
     out.emplace_back(
         "Nodes of version 0.3 refuse a users file with limits, and so miss every later change, including "
         "revoked passwords: upgrade all nodes before you copy this file.");
+  for (const region::User& user : rules.users)
+    if (user.regions > 1)
+      out.push_back("The writes of " + printable(user.name) + " wait for " + std::to_string(user.regions) +
+                    " regions. Nodes before version 0.5 refuse this file, and do not wait.");
   return out;
 }
 

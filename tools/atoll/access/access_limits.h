@@ -24,7 +24,9 @@ inline constexpr std::array<LimitOption, region::kUserLimits.size()> kLimitOptio
 }};
 
 // The values of the options as they were typed. A limit without a value stays as it is.
-using GivenLimits = region::ByLimit<std::optional<std::string>>;
+struct GivenLimits : region::ByLimit<std::optional<std::string>> {
+  int regions = 0;  // This is 0 if the option is absent.
+};
 
 // Errc::invalid: no option was given, or a value is neither "none" nor a number in its range.
 Status check_limits(const GivenLimits& given);

@@ -188,6 +188,7 @@ std::vector<std::vector<std::string>> meaning_of(const std::vector<User>& users)
       out.push_back(values);
     }
     for (const uint64_t limit : user.limits.values) out.push_back({std::to_string(limit)});
+    out.push_back({std::to_string(user.regions)});
   }
   return out;
 }
@@ -355,13 +356,26 @@ Status AccessText::remove_value(const std::string& name, std::string_view key, c
 }
 
 Status AccessText::set_limit(const std::string& name, const region::LimitInfo& limit, uint64_t value) {
-  const Value* table = find_table(document_, name);
-  if (table == nullptr) return {Errc::not_found, file_ + ": found no user \"" + name + "\""};
+  if (find(name) == nullptr) return {Errc::not_found, file_ + ": found no user \"" + name + "\""};
   std::vector<User> expected = rules_.users;
   if (std::exchange(std::ranges::find(expected, name, &User::name)->limits[limit.limit], value) == value)
     return ok();
-  const Value* before = find_value(*table, limit.key);
-  if (before == nullptr) return accept(with_entry(text_, *table, limit.key, std::to_string(value)), expected);
+  return set_number(name, limit.key, value, expected);
+}
+
+Status AccessText::set_regions(const std::string& name, uint8_t regions) {
+  if (find(name) == nullptr) return {Errc::not_found, file_ + ": found no user \"" + name + "\""};
+  std::vector<User> expected = rules_.users;
+  const uint8_t value = regions == 1 ? uint8_t{0} : regions;
+  if (std::exchange(std::ranges::find(expected, name, &User::name)->regions, value) == value) return ok();
+  return set_number(name, "regions", value, expected);
+}
+
+Status AccessText::set_number(const std::string& name, const char* key, uint64_t value,
+                              const std::vector<User>& expected) {
+  const Value& table = *find_table(document_, name);
+  const Value* before = find_value(table, key);
+  if (before == nullptr) return accept(with_entry(text_, table, key, std::to_string(value)), expected);
   std::string changed = text_;
   const size_t at = offset_of(text_, before->place), line = line_begin(text_, at);
   if (value == 0) return accept(changed.erase(line, next_line(text_, at) - line), expected);

@@ -31,8 +31,13 @@ class AccessText {
   Status remove_value(const std::string& name, std::string_view key, const std::string& value);
   // The value 0 removes the limit.
   Status set_limit(const std::string& name, const region::LimitInfo& limit, uint64_t value);
+  // The value 1 removes the entry.
+  Status set_regions(const std::string& name, uint8_t regions);
 
  private:
+  // Requires: the user exists. The value 0 removes the entry.
+  Status set_number(const std::string& name, const char* key, uint64_t value,
+                    const std::vector<region::User>& expected);
   AccessText(std::string text, std::string file) : text_(std::move(text)), file_(std::move(file)) {}
   // Writes the rights to channels into the file, if they follow from the user's keys so far.
   Status name_channels(const std::string& name);
