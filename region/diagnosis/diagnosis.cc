@@ -46,6 +46,7 @@ Diagnosis diagnose(const topology::Topology& topology, const Reports& nodes,
   add(Severity::warning, find_regions_away(nodes), kCheckLink);
   add(Severity::warning, find_detours(nodes), kCheckLink);
   add(Severity::warning, find_lagging(nodes), kWatchLag);
+  add(Severity::warning, find_failed_waits(nodes), "Bring the other regions back, or require fewer regions.");
 
   add(Severity::warning, find_suspected(nodes),
       "If the suspected node runs, check the network between the nodes, and the load of its machine.");

@@ -149,4 +149,13 @@ Lines find_remarks(const Reports& nodes) {
   return lines;
 }
 
+Lines find_failed_waits(const Reports& nodes) {
+  Lines lines;
+  for (const Json& node : nodes)
+    if (const std::string why = node.value("copy_waits_fault", ""); !why.empty())
+      lines.push_back("writes that require other regions have failed at " + node.value("node", "") +
+                      " in the last minute: " + why);
+  return lines;
+}
+
 }  // namespace atolldb::diagnosis

@@ -39,7 +39,6 @@ uint32_t count_within_reach(const region::NodeState& node) {
   });
   return count_with_own(node, regions);
 }
-}  // namespace
 
 std::optional<Error> refusal_of_regions(const region::NodeState& node, uint32_t regions, bool pops) {
   if (!node.compatibility.has_agreed_on(region::Feature::copy_waits))
@@ -52,6 +51,20 @@ std::optional<Error> refusal_of_regions(const region::NodeState& node, uint32_t 
   return Error{Errc::invalid, "nothing was done: writes have to reach " + std::to_string(regions) +
                                   " regions, but the cluster has " + std::to_string(serving) +
                                   "; require fewer regions, or add a region"};
+}
+}  // namespace
+
+std::optional<Error> CopyWaits::admit(uint32_t regions, bool pops) {
+  std::optional<Error> refusal = refusal_of_regions(node_.state(), regions, pops);
+  if (refusal) {
+    fault_ = refusal->message;
+    fault_at_ = now();
+  }
+  return refusal;
+}
+
+std::string CopyWaits::recent_fault() const {
+  return now() < fault_at_ + Duration::seconds(60) ? fault_ : "";
 }
 
 Status CopyWaits::check(const region::Request& request) const {
@@ -77,7 +90,7 @@ void CopyWaits::begin(const region::ReplyTo& to, const region::Request& request)
 void CopyWaits::write(const region::ReplyTo& to, region::Request&& request) {
   const Goal goal{false, std::exchange(request.regions, uint8_t{0})};
   const bool pops = has_trait(request.op, region::op_table::kReadsFirst) && region::removes(request);
-  std::optional<Error> refusal = refusal_of_regions(node_.state(), goal.copies, pops);
+  std::optional<Error> refusal = admit(goal.copies, pops);
   // The other half is for the Redis port, whose waits begin when their writes have happened.
   if (bytes_ >= kWaitBytesMax / 2) refusal = Error{Errc::busy, kTooManyWaits};
   if (refusal) return region::reject(node_.state(), node_.work(), to, refusal->code, refusal->message);
@@ -208,6 +221,10 @@ void CopyWaits::finish(uint64_t id) {
   }
   ++node_.work().counted.copy_waits;
   if (copies < wait.goal.copies) ++node_.work().counted.copy_waits_failed;
+  if (copies < wait.goal.copies && !wait.goal.of_replicas) {
+    fault_ = "too few regions have confirmed them in time";
+    fault_at_ = now();
+  }
   if (!wait.held) return reply(id, {.number = copies, .node = state.self});
   bytes_ -= region::bytes_of_values(*wait.held);
   if (copies >= wait.goal.copies) return reply(id, std::move(*wait.held));

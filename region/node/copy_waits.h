@@ -9,6 +9,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <string>
 #include <tuple>
 #include <utility>
 #include <vector>
@@ -18,16 +19,15 @@
 
 namespace atolldb::node {
 
-// Returns an error if no write can be acknowledged with that many regions, whichever nodes are up.
-// A pop also needs that many regions within reach. A timeout loses its item, so a worker would otherwise
-// discard its whole queue during an outage.
-std::optional<Error> refusal_of_regions(const region::NodeState& node, uint32_t regions, bool pops);
-
 class CopyWaits {
  public:
   CopyWaits(region::Node& node, wan::Confirmations& confirmations)
       : node_(node), confirmations_(confirmations) {}
 
+  // Returns an error if no write can be acknowledged with that many regions, whichever nodes are up.
+  // A pop also needs that many regions within reach. A timeout loses its item, so a worker would otherwise
+  // discard its whole queue during an outage.
+  std::optional<Error> admit(uint32_t regions, bool pops);
   // Checks a request of Op::await_copies.
   Status check(const region::Request& request) const;
   // Requires: check() has succeeded.
@@ -42,6 +42,8 @@ class CopyWaits {
   // Returns the node's replies to its clients, without those that are held.
   std::vector<region::ClientReply> take_replies();
   Instant next_deadline() const;
+  // Says why a client has last failed to get its regions, or returns "" after a minute without a failure.
+  std::string recent_fault() const;
 
  private:
   struct Goal {
@@ -98,6 +100,8 @@ class CopyWaits {
   std::map<uint64_t, uint64_t> round_of_question_;
   std::set<std::pair<Instant, uint64_t>> timeouts_, reads_due_;
   size_t reads_in_flight_ = 0, bytes_ = 0;
+  std::string fault_;
+  Instant fault_at_;
   Instant stop_at_ = Instant::never();
   std::vector<region::ClientReply> own_replies_, replies_;
 };

@@ -195,7 +195,8 @@ class Engine::Impl {
   }
 
   std::string status() {
-    return status_json(node, streams, reach, detours, health, departures, cuts, broker);
+    return status_json(node, streams, reach, detours, health, departures, cuts, broker,
+                       copy_waits.recent_fault());
   }
 
   // Some clients ask for the key counts whenever they connect, so the counts are cached for a second.
@@ -445,7 +446,7 @@ std::optional<Error> Engine::refusal_of_long_key(size_t bytes) const {
   return fits ? std::nullopt : std::optional(fits.error());
 }
 std::optional<Error> Engine::refusal_of_regions(uint32_t regions, bool pops) const {
-  return node::refusal_of_regions(impl_->node.state(), regions, pops);
+  return impl_->copy_waits.admit(regions, pops);
 }
 bool Engine::predates_disks(const region::SeenIn& seen) const {
   return impl_->node.state().predates_disks(seen);

@@ -13,7 +13,7 @@ from cluster import Cluster, ClusterTest, insist, long_only, main, rounds, wait_
 from resp_client import Client, Error
 
 HTTP_PORT_OFFSET = 1000  # from a node's Redis port
-USERS = 'plain = "any"\n[[user]]\nname = "default"\nwrite = ["*"]\nmay = ["operate"]\nsecrets = ["none"]\nregions = 2\n'
+USERS = 'plain = "any"\n[[user]]\nname = "default"\nwrite = ["*"]\nmay = ["operate"]\nsecrets = ["none"]\n'
 
 
 def pipeline(client, *lines):
@@ -39,6 +39,7 @@ class Waits(ClusterTest):
                          [0, [1, 0], "ERR", "ERR"])
         self.assertEqual(pipeline(client, "MULTI", "ATOLL.WAIT 2 0", "EXEC"), ["OK", "NOTOFFERED", "EXECABORT"])
         self.assertEqual(pipeline(client, "ATOLL.REGIONS 3", "INCR n", "GET n"), ["OK", "UNAVAILABLE", b"1"])
+        self.assertIn("writes have to reach 3 regions", cluster.atoll("status", check=False))
         self.assertEqual(pipeline(client, "ATOLL.REGIONS 2 60000", *["INCR n"] * 1500), ["OK", *range(2, 1502)])
         large = bytes(1 << 20)
         client.call("SET", "large", large)
@@ -50,6 +51,7 @@ class Waits(ClusterTest):
     def check_cut(self, cluster, client):
         self.assertEqual(pipeline(client, "ATOLL.REGIONS 2 50", "SETNX a 1", "GET a", "SETNX a 1", "ATOLL.WAIT 2 50"),
                          ["OK", "UNREPLICATED", b"1", "UNREPLICATED", 1])
+        self.assertIn("too few regions have confirmed", cluster.atoll("status", check=False))
         with Client(cluster.port("eu-1")) as other:
             self.assertEqual(pipeline(other, "ATOLL.WAIT 2 50", "ATOLL.WAIT 2 50"), [1, 1])
             self.assertEqual(pipeline(other, "RPUSH jobs a", "RESET", "ATOLL.WAIT 2 50"), [1, "RESET", 1])
@@ -78,6 +80,9 @@ class Waits(ClusterTest):
         users = os.path.join(cluster.dir, "access.toml")
         with open(users, "w") as file:
             file.write(USERS)
+        for regions in "3", "1", "2":
+            cluster.run("access", "limit", "default", "--regions", regions, "--file", users)
+        cluster.run("access", "add", "other", "--read", "*", "--file", users)
         self.assertRegex(cluster.run("access", "list", "--file", users).stdout, r"(?i)regions *\ndefault .* 2 *\n")
         cluster.add_settings(f'[access]\nfile = "{users}"\n')
         cluster.kill("us")
