@@ -21,6 +21,7 @@ class Deadline:
 
     def __init__(self, at: float = math.inf) -> None:
         self.at = at  # seconds since 1970; infinite: PERSIST
+        self.is_by_expire = False  # The deadline was given to an existing value.
 
 
 @dataclass(frozen=True)
@@ -31,6 +32,7 @@ class Write:
     value: Any  # bytes, or of an increment a number
     deadline: Optional[Deadline] = None
     type: str = "string"  # as a list of conflicts says it
+    keeps_ttl: bool = False
 
     def ends(self) -> float:
         return math.inf if self.deadline is None else self.deadline.at
@@ -110,8 +112,9 @@ class Key:
 
     # ---- what a client does
 
-    def put(self, name: bytes, value: Union[bytes, int], deadline: Optional[Deadline] = None) -> None:
-        write = Write(next(NUMBERS), name, value, deadline, LISTED_AS[self.type])
+    def put(self, name: bytes, value: Union[bytes, int], deadline: Optional[Deadline] = None,
+            keeps_ttl: bool = False) -> None:
+        write = Write(next(NUMBERS), name, value, deadline, LISTED_AS[self.type], keeps_ttl)
         self.writes[write.number] = write
 
     def replace(self, name: bytes, value: bytes) -> None:
@@ -145,7 +148,7 @@ class Key:
         if keep and self.writes:
             deadline = self.concurrent()[0].deadline
         self.take({b""}, seen_all)
-        self.put(b"", value, deadline)
+        self.put(b"", value, deadline, keep and deadline is not None)
 
     def delete(self) -> None:
         self.take({write.name for write in self.writes.values()})
@@ -154,6 +157,7 @@ class Key:
         """EXPIRE and PERSIST: of an absent key they do nothing, nor does PERSIST where there is no deadline."""
         if not self.writes or (deadline.at == math.inf and self.ends() == math.inf):
             return
+        deadline.is_by_expire = True
         if self.type == "string":
             self.writes = {number: replace(write, deadline=deadline) for number, write in self.writes.items()}
         else:
@@ -180,6 +184,17 @@ class Key:
                                                               self.behind.deadline, None)
 
 
+def extend_kept_ttls(joined: Key, base: Key, sides: list[Key]) -> None:
+    """A value that has kept its TTL lasts as long as each concurrent EXPIRE says, and as each other such value."""
+    known = [write.deadline for write in base.writes.values()]
+    extending = [write for write in joined.writes.values() if write.keeps_ttl]
+    extending += [write for side in sides for write in side.writes.values()
+                  if write.deadline and write.deadline.is_by_expire and write.deadline not in known]
+    for number, write in joined.writes.items():
+        if write.keeps_ttl:
+            joined.writes[number] = replace(write, deadline=max(extending, key=Write.ends).deadline)
+
+
 def join(base: Key, one: Key, other: Key) -> Key:
     """What both regions hold once they have told each other what they did since `base`."""
     if one.type != other.type:  # where there was nothing before
@@ -198,6 +213,7 @@ def join(base: Key, one: Key, other: Key) -> Key:
             out.writes[number] = replace(before, deadline=deadline)
         elif before is None:
             out.writes[number] = here or there
+    extend_kept_ttls(out, base, [one, other])
     out.deadline = joined_deadline(base.deadline, one.deadline, other.deadline)
     # What survives a delete has the deadline that it was written under.
     if base.writes and not (one.writes and other.writes):

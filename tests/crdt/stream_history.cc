@@ -5,6 +5,7 @@
 #include <span>
 
 #include "crdt/base/prng.h"
+#include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
 #include "crdt/types/streams/stream_update.h"
 #include "tests/crdt/map_rows.h"

@@ -57,6 +57,7 @@ struct NodeParts {
                       [this] { node.leaving = true; }};
   region::ScriptLookups lookups{node, node.work};
   region::Waiters waiters{node, node.work, held};
+  region::SlotOwners slots{node, node.work, node.peers, coordinators};
   region::HotSurvey hot{node, node.work, held, 1};
   region::Steward steward{node, node.work, held, coordinators,
                           [this](const topology::Revision& next) { return moves.adopt(next); }};
@@ -65,7 +66,7 @@ struct NodeParts {
   region::Inbox inbox{node,
                       node.work,
                       {reports, held, coordinators, moves, exchanges, hints, folding, memory, router,
-                       versions, fitness, upkeep, lookups, waiters, hot, steward, [] {}}};
+                       versions, fitness, upkeep, lookups, waiters, slots, hot, steward, [] {}}};
 };
 
 }  // namespace atolldb::testing

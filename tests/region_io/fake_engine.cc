@@ -70,6 +70,8 @@ void Engine::handle_unread(Now, NodeNumber) {}
 void Engine::handle_backlog(Now, NodeNumber, Duration) {}
 void Engine::handle_unsent(NodeNumber, size_t) {}
 void Engine::handle_refused(Now, NodeNumber) {}
+void Engine::withdraw() {}
+std::optional<Error> Engine::refusal_of_regions(uint32_t, bool) const { return std::nullopt; }
 std::string Engine::status() const { return "{}"; }
 void Engine::set_access(const region::Access&, const std::string&) {}
 void Engine::handle_stranger_refused(NodeNumber) {}

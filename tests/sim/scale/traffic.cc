@@ -63,6 +63,8 @@ Cause cause_of(uint64_t type) {
       return Cause::acknowledge;
     case wan::MessageType::marker:
     case wan::MessageType::ask_marker:
+    case wan::MessageType::await:
+    case wan::MessageType::reached:
     case wan::MessageType::session_marker:
     case wan::MessageType::same_markers:
       return Cause::marker;
