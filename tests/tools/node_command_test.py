@@ -64,12 +64,14 @@ class NodeInit(unittest.TestCase):
 
     def test_settings_that_exist_are_kept(self):
         os.makedirs(self.path("etc"), exist_ok=True)
-        for text, is_extended in (("[cluster_port]\n[healing]\nout_after_s = 0\n", False), ("[http]\nidle_s = 9", True)):
+        for text, is_extended in (("[cluster_port]\n[healing]\nout_after_s = 0\n", False),
+                                  ("[http]\nidle_s = 9", True)):
             with open(self.path("etc/atolld.toml"), "w", encoding="utf-8") as file:
                 file.write(text)
             self.done("--address", ADDRESS)
             written = self.files()["etc/atolld.toml"]
-            self.assertTrue(written.startswith(text + "\n\n[cluster_port]\n") if is_extended else written == text, written)
+            self.assertTrue(written.startswith(text + "\n\n[cluster_port]\n") if is_extended else written == text,
+                            written)
             os.unlink(self.path("etc/topology.toml"))
 
     def test_given_again_changes_nothing(self):
