@@ -68,7 +68,7 @@ bool ends_unseen(const Live& timer, const Row& row, const Live& l) {
          std::ranges::any_of(names_in(timer), [&](const Dot& named) { return holds_write(row, named); });
 }
 
-// Such a total still lasts as long as the siblings on top of which it counts.
+// A total that a concurrent timer ends still lasts as long as the siblings on top of which it counts.
 uint64_t concurrent_deadline(const Row& row, const Live& total) {
   uint64_t by_timers = kNever;
   for (const Live& timer : row.live)
