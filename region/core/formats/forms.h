@@ -47,11 +47,12 @@ enum class Feature : uint8_t {
   score_bounds = 11,        // Concurrent writes of ZADD GT or LT merge by their maximum or minimum.
   field_ttls = 11,
   kept_ttls = 12,  // A TTL reaches concurrent writes that keep the TTL, and concurrent increments of a field.
+  change_feed = 13,
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }
 
-inline constexpr uint32_t kForms = 12;  // This is the newest format that this program reads.
+inline constexpr uint32_t kForms = 13;  // This is the newest format that this program reads.
 // Nodes ignore peers that read only older formats. Such peers know neither TTLs nor databases.
 inline constexpr uint32_t kFormsOfOldestPeer = 2;
 // An agreement on this format or a later one is final. The data directory gets the format's number, so that
