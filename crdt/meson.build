@@ -36,6 +36,7 @@ crdt_with_canaries_lib = static_library('crdt_with_canaries', crdt_with_canaries
 crdt_lib = static_library('crdt',
   'base/redis_reply.cc',
   'base/decimal.cc',
+  'base/reply_records.cc',
   'bits/bitmap.cc',
   'bits/sketch.cc',
   'causality/dot_set.cc',

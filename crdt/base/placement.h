@@ -36,25 +36,34 @@ struct Placement {
   bool is_whole(uint8_t database) const { return ((whole_databases >> database) & 1) != 0; }
   // Returns a name that two keys share exactly if they are in one group. The name borrows from `key`.
   KeyView group_of(KeyView key) const {
-    if (is_reply_record(key)) key = owner_of_record(key);
+    if (has_record_shape(key)) key = anchor_of(key);
     if (!by_slots) return key;
     return {is_whole(key.database()) ? BytesView() : tag_of(key.bytes()), key.database()};
+  }
+  // Equals group_of(), but also joins an unmarked reply record to its owner. Use it within one partition.
+  KeyView stored_group_of(KeyView key) const {
+    const KeyView group = group_of(key);
+    return !by_slots && has_record_shape(group) ? owner_of_record(group) : group;
   }
   bool are_in_one_group(KeyView a, KeyView b) const { return group_of(a) == group_of(b); }
 
   KeyPlace place(KeyView key) const {
-    if (is_reply_record(key)) return place_record(key);
+    if (has_record_shape(key)) return place_record_shaped(key);
     const uint64_t hash = siphash24(seed, key.bytes());
     if (!by_slots) return {partition_of(hash), hash};
     const PartitionId partition = partition_by_slots(key);
     return {partition, scale_into(partition, hash)};
   }
   PartitionId partition_of_key(KeyView key) const {
-    return by_slots && !is_reply_record(key) ? partition_by_slots(key) : place(key).partition;
+    return by_slots && !has_record_shape(key) ? partition_by_slots(key) : place(key).partition;
   }
-  // Equals place(key), and is faster. Requires: the key belongs to the partition.
+  // Equals place(key), except for an unmarked reply record that `holder` stores.
+  KeyPlace place_stored(PartitionId holder, KeyView key) const {
+    return has_record_shape(key) ? place_record_shaped(key, holder) : place(key);
+  }
+  // Equals place_stored(), and is faster. Requires: the key belongs to the partition.
   KeyPlace place_in(PartitionId partition, KeyView key) const {
-    if (is_reply_record(key)) return place_record(key);
+    if (has_record_shape(key)) return place_record_shaped(key, partition);
     const uint64_t hash = siphash24(seed, key.bytes());
     return {partition, by_slots ? scale_into(partition, hash) : hash};
   }
@@ -93,14 +102,10 @@ struct Placement {
     return is_whole(key.database()) ? partition_of_whole(key.database())
                                     : partition_of_slot(slot_of(key.bytes()));
   }
-  // The records of one key spread over all leaves of that key's partition.
-  [[gnu::noinline]] KeyPlace place_record(KeyView record) const {
-    const KeyView owner = owner_of_record(record);
-    const PartitionId partition =
-        by_slots ? partition_by_slots(owner) : partition_of(siphash24(seed, owner.bytes()));
-    return {partition,
-            first_hash(raw(partition)) + siphash24(seed, record.bytes()) % (UINT64_MAX / partitions)};
-  }
+  // These two require has_record_shape(), and are defined in reply_records.cc. A key's anchor is the name
+  // that decides the key's group.
+  KeyView anchor_of(KeyView key) const;
+  KeyPlace place_record_shaped(KeyView key, std::optional<PartitionId> holder = {}) const;
   // Maps a hash into the partition's range, so that a large group spreads over all leaves. The first term
   // exceeds first_hash() by less than kSlots, and needs no division of 128 bits.
   uint64_t scale_into(PartitionId partition, uint64_t hash) const {

@@ -56,6 +56,7 @@ struct Origin {
   RegionId region{};
   size_t regions = 1;
   bool checks_deliveries = false;  // All nodes can read the longer values of consumer groups.
+  bool marks_records = false;      // All nodes look for marked reply records.
 };
 
 class Replica {
@@ -73,7 +74,7 @@ class Replica {
   const Placement& placement() const { return placement_; }
   // Requires: the key belongs to this partition.
   KeyPlace place_of(KeyView key) const {
-    const KeyPlace place = placement_.place(key);
+    const KeyPlace place = placement_.place_stored(partition_, key);
     ensure(place.partition == partition_, "a key is handed to its own partition");
     return place;
   }

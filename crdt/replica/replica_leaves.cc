@@ -93,7 +93,8 @@ bool Replica::repair_leaf(uint32_t leaf, const DotSet& clock, bool whole,
   for (const auto& [place, bytes] : rows) {
     if (const std::optional<Bytes> prefix = prefix_named_at(place)) {
       const KeyView key(bytes, key_in(*prefix).database());
-      if (partition_of(place) != partition_ || key_prefix(placement_.place(key), key) != *prefix)
+      if (partition_of(place) != partition_ ||
+          key_prefix(placement_.place_stored(partition_, key), key) != *prefix)
         return false;
       names.emplace(*prefix, key);
     } else {
@@ -147,7 +148,8 @@ bool Replica::repair_rows(uint32_t leaf, const DotSet& clock, bool whole,
   Digest with_missing = sum, with_theirs = sum, theirs_alone;
   for (const auto& [key, bytes] : rows) {
     const std::optional<RowKeyParts> parts = parse_row_key(key);
-    if (!parts || (!is_of_long_key(key) && placement_.place(parts->key).hash != parts->place.hash) ||
+    if (!parts ||
+        (!is_of_long_key(key) && placement_.place_stored(partition_, parts->key).hash != parts->place.hash) ||
         parts->place.partition != partition_ || placement_.leaf_of(parts->place.hash) != leaf)
       return false;
     Result<Row> row = decode_row(parts->name, bytes);

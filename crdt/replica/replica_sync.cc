@@ -230,7 +230,7 @@ std::vector<Bytes> own_rows(const Replica& replica, const Leaves& equal, BytesVi
 Status check_units(const Replica& replica, const Units& units, BytesView cursor, BytesView next) {
   Bytes previous;
   for (const KeyUnits& key : units.keys) {
-    const KeyPlace place = replica.placement().place(key.key);
+    const KeyPlace place = replica.placement().place_stored(replica.partition(), key.key);
     if (place.partition != replica.partition()) return {Errc::corrupt, "units: a key of another partition"};
     const Bytes prefix = key_prefix(place, key.key);
     if (prefix <= previous) return {Errc::corrupt, "units: keys out of order"};

@@ -5,6 +5,7 @@
 
 #include "crdt/rows/row_key.h"
 #include "crdt/types/strings/strings.h"
+#include "region/core/operations/checked_write.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/core/routing/ways.h"
@@ -310,7 +311,8 @@ class Engine::Impl {
         if (!key) continue;
         steps.left -= std::min(steps.left, kEntriesOfRead * key_weight(*key));
         const auto shown = crdt::strings::read(partition->data(), *key);
-        const bool wanted = key->database() == request.key.database() && !is_reply_record(*key);
+        const bool wanted = key->database() == request.key.database() && !is_reply_record(*key) &&
+                            !region::is_unmarked_record(partition->data(), *key);
         if (wanted && (!shown || shown->type != crdt::Type::none))
           response.values.push_back(std::move(*key).bytes());
       }

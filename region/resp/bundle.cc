@@ -53,7 +53,9 @@ Response response_of_member(const Request& request, std::span<Bytes> replies, co
 
 bool can_be_bundled(const Request& request) {
   using namespace region;
-  if (request.passes_holds || is_own(request.key) || request.key.size() > kKeyBytesMax) return false;
+  if (request.passes_holds || is_own(request.key) || has_record_shape(request.key) ||
+      request.key.size() > kKeyBytesMax)
+    return false;
   if (is_transaction(request.op))
     return uses_group(request) && !arg::MayBlock::of(request) && !arg::IsWoken::of(request);
   if (runs_script(request.op)) return true;

@@ -505,7 +505,7 @@ void Streams::on(const Batch& m) {
     if (!held) held = std::make_shared<const crdt::DotSet>(m.held);
     const Placement placement = port_.placement();
     const uint64_t group =
-        siphash24(placement.seed, placement.group_of(decoded->key).bytes()) + decoded->key.database();
+        siphash24(placement.seed, placement.stored_group_of(decoded->key).bytes()) + decoded->key.database();
     if (backlog_.add(key, {decoded->dot(), Bytes(delta), crdt::only_removes(*decoded), group, held}))
       continue;
     if (!misses(m.partition, receiving)) receiving.missing = decoded->dot();

@@ -289,7 +289,8 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   term_.raise_to_seen(request);
   KeyDraft::Setting setting{term_.next_dot(), term_.next_stamp(), term_.node.compatibility.dot_sharing()};
   setting.origin = {term_.node.region, term_.node.topology.regions.size(),
-                    term_.node.compatibility.allows(Feature::checked_deliveries)};
+                    term_.node.compatibility.allows(Feature::checked_deliveries),
+                    term_.node.compatibility.allows(Feature::marked_records)};
   if (!is_batched(request.op)) setting.first_dot.counter += kProvisionalAhead;
   if (is_batched(request.op)) setting.direct = &term_.partition.data();
   if (KeyBatch* open = first.batch.get()) {

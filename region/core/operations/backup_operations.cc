@@ -8,6 +8,7 @@
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
 #include "crdt/types/registers/register.h"
+#include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/replies.h"
 #include "region/core/replica/partition.h"
@@ -165,7 +166,7 @@ class DumpWalk {
       lacks_name_ = lacks_name_ || !long_key;
     }
     const KeyView key = long_key ? KeyView(*long_key) : first.key;
-    const bool selected = !lacks_name_ && selects(key);
+    const bool selected = !lacks_name_ && selects(key) && !is_unmarked_record(partition_.data(), key);
     if (is_full() && (selected || first.place.hash != hash_)) {
       page_.value = first.place.hash != hash_
                         ? Bytes(first.prefix.substr(kRowKeyPartitionBytes, kCursorHashBytes))

@@ -6,6 +6,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/base/reply_records.h"
 #include "crdt/deltas/context_codec.h"
+#include "crdt/types/strings/strings.h"
 #include "region/checks/write_checks.h"
 #include "region/request/request_codec.h"
 
@@ -14,6 +15,7 @@ namespace atolldb::region {
 namespace {
 // A record's value consists of the request's fingerprint, one of these marks, and the reply.
 constexpr char kRecordHasReply = '=', kRecordLacksReply = '-';
+constexpr size_t kRecordFingerprintBytes = 16;
 constexpr size_t kCheckedReplyBytesMax = kClientFrameBytesMax - (1U << 20);
 
 Bytes context_of_one(const Dot& written, KeyView key) {
@@ -22,7 +24,8 @@ Bytes context_of_one(const Dot& written, KeyView key) {
 
 class CheckedWrite final : public TransactionCommands {
  public:
-  explicit CheckedWrite(std::unique_ptr<TransactionCommands> commands) : commands_(std::move(commands)) {}
+  CheckedWrite(std::unique_ptr<TransactionCommands> commands, bool marks_records)
+      : commands_(std::move(commands)), marks_records_(marks_records) {}
 
   Result<const Request*> next(const Request& transaction) override {
     if (step_ == Step::none) begin(transaction);
@@ -41,7 +44,8 @@ class CheckedWrite final : public TransactionCommands {
     if (step_ == Step::write) return write_record(encode_responses(std::array{&std::as_const(response)}));
     if (step_ == Step::read_target) return compare(response);
     if (response.outcome != Outcome::done) return fail({response.code, response.message});
-    if (step_ == Step::read_record) return response.values.empty() ? read_target() : replay(response);
+    if (step_ == Step::read_record) return response.values.empty() ? read_unmarked() : replay(response);
+    if (step_ == Step::read_unmarked) return response.values.empty() ? read_target() : replay(response);
     step_ = Step::done;
   }
 
@@ -55,7 +59,16 @@ class CheckedWrite final : public TransactionCommands {
   std::vector<Bytes> end_part() override { return {}; }
 
  private:
-  enum class Step : uint8_t { none, read_record, read_target, write, command, write_record, done };
+  enum class Step : uint8_t {
+    none,
+    read_record,
+    read_unmarked,
+    read_target,
+    write,
+    command,
+    write_record,
+    done
+  };
 
   void ask(Step step, Request&& request) {
     step_ = step;
@@ -85,6 +98,12 @@ class CheckedWrite final : public TransactionCommands {
                                         " bytes, expected at most " + std::to_string(kMax) +
                                         " in a request with an Idempotency-Key"});
     ask(Step::read_record, {.op = Op::siblings, .key = reply_record_of(key_, checks_.record_id)});
+  }
+
+  // The original request may have run under format 12, which refuses keys that have the shape of a record.
+  void read_unmarked() {
+    if (has_record_shape(key_)) return read_target();
+    ask(Step::read_unmarked, {.op = Op::siblings, .key = unmarked_record_of(key_, checks_.record_id)});
   }
 
   // The record has the same dot as the string that the original request has written.
@@ -129,14 +148,16 @@ class CheckedWrite final : public TransactionCommands {
     step_ = Step::done;
     if (checks_.record_id.empty() || checks_.kept_ms == 0) return;
     const bool fits = reply_.size() <= kRecordedReplyBytesMax;
+    const auto record_of = marks_records_ || has_record_shape(key_) ? reply_record_of : unmarked_record_of;
     ask(Step::write_record,
         {.op = Op::set,
-         .key = reply_record_of(key_, checks_.record_id),
+         .key = record_of(key_, checks_.record_id),
          .value = checks_.fingerprint + (fits ? kRecordHasReply + reply_ : Bytes(1, kRecordLacksReply)),
          .expiry = {Expiry::Kind::in, checks_.kept_ms}});
   }
 
   std::unique_ptr<TransactionCommands> commands_;
+  const bool marks_records_;
   WriteChecks checks_;
   Key key_;
   Request write_, asked_;
@@ -147,8 +168,20 @@ class CheckedWrite final : public TransactionCommands {
 };
 }  // namespace
 
-std::unique_ptr<TransactionCommands> begin_checked_write(std::unique_ptr<TransactionCommands> commands) {
-  return std::make_unique<CheckedWrite>(std::move(commands));
+std::unique_ptr<TransactionCommands> begin_checked_write(std::unique_ptr<TransactionCommands> commands,
+                                                         bool marks_records) {
+  return std::make_unique<CheckedWrite>(std::move(commands), marks_records);
+}
+
+bool is_unmarked_record(crdt::Replica& data, KeyView key) {
+  if (!has_record_shape(key)) return false;
+  if (data.placement().partition_of_key(key) != data.partition()) return true;
+  if (!has_random_record_id(key)) return false;
+  const auto shown = crdt::strings::read(data, key);
+  if (!shown || shown->until_ms == crdt::kNever || shown->value.size() <= kRecordFingerprintBytes)
+    return false;
+  const BytesView rest = BytesView(shown->value).substr(kRecordFingerprintBytes);
+  return rest.front() == kRecordHasReply || (rest.size() == 1 && rest.front() == kRecordLacksReply);
 }
 
 void add_written_context(const Request& transaction, const Dot& update, Response& response) {

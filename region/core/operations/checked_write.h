@@ -6,12 +6,17 @@
 #include <memory>
 #include <optional>
 
+#include "crdt/replica/replica.h"
 #include "region/request/request_transaction.h"
 
 namespace atolldb::region {
 
 // `commands` performs the write if that is a Redis command.
-std::unique_ptr<TransactionCommands> begin_checked_write(std::unique_ptr<TransactionCommands> commands);
+std::unique_ptr<TransactionCommands> begin_checked_write(std::unique_ptr<TransactionCommands> commands,
+                                                         bool marks_records);
+
+// Returns whether a stored key is a reply record of format 12, which listings and backups omit.
+bool is_unmarked_record(crdt::Replica& data, KeyView key);
 
 // Gives the response of a checked write that has just run the context of the string that `update` writes.
 void add_written_context(const Request& transaction, const Dot& update, Response& response);

@@ -7,6 +7,7 @@
 #include "crdt/base/ensure.h"
 #include "crdt/replica/expiry.h"
 #include "crdt/rows/row_key.h"
+#include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
@@ -109,7 +110,7 @@ class KeyPage {
       type = partition_.data().type(key);
       steps_.left -= std::min(steps_.left, kRowsOfLookUp);
     }
-    if (*type == crdt::Type::none || is_own(key)) return true;
+    if (*type == crdt::Type::none || is_own(key) || is_unmarked_record(partition_.data(), key)) return true;
     ++keys_;
     visit_(key, *type);
     return true;

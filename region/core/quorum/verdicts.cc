@@ -70,8 +70,8 @@ std::set<Dot> Verdicts::never_committed() const {
     if (write.judged < partition_.epochs.entered() && !canary(Canary::takeover_gives_no_verdict))
       out.insert(dot);
     else
-      by_group[canary(Canary::rivals_by_key) ? KeyView(write.key) : placement.group_of(write.key)].push_back(
-          {dot, &write});
+      by_group[canary(Canary::rivals_by_key) ? KeyView(write.key) : placement.stored_group_of(write.key)]
+          .push_back({dot, &write});
   }
   if (!rivals_are_judged()) return out;
   for (auto& [group, writes] : by_group) find_losers(writes, placement.by_slots, out);

@@ -44,7 +44,7 @@ void ConditionalWrites::count_keys(const Pending& write) const {
 void ConditionalWrites::count(const Pending& write) {
   pending_bytes_ += write.bytes();
   if (!of_key_.empty()) count_keys(write);
-  if (write.is_inherited()) ++inherited_[Key(placement_.group_of(write.key))];
+  if (write.is_inherited()) ++inherited_[Key(placement_.stored_group_of(write.key))];
 }
 
 void ConditionalWrites::uncount(const Pending& write) {
@@ -58,7 +58,7 @@ void ConditionalWrites::uncount(const Pending& write) {
     for (const Key& key : write.more_keys) take_one(of_key_, key);
   }
   if (!write.is_inherited()) return;
-  take_one(inherited_, placement_.group_of(write.key));
+  take_one(inherited_, placement_.stored_group_of(write.key));
 }
 
 void ConditionalWrites::add(const Dot& dot, Pending&& pending) {

@@ -63,7 +63,7 @@ class ConditionalWrites {
   // These two return whether an inherited write is pending, in any group or in the key's group (rule 47).
   bool has_inherited() const { return !inherited_.empty(); }
   bool has_inherited(KeyView key) const {
-    return has_inherited() && inherited_.contains(placement_.group_of(key));
+    return has_inherited() && inherited_.contains(placement_.stored_group_of(key));
   }
   // Returns the total size of the pending deltas and their receipts.
   size_t pending_bytes() const { return pending_bytes_; }

@@ -120,7 +120,8 @@ std::optional<crdt::NamedContext> ConflictIndex::first_read(KeyView key, const c
 // Returns true if the conflict is new.
 bool ConflictIndex::set(const KeyPlace& at, KeyView key, const crdt::RowName& place, bool in_conflict,
                         storage::Batch& batch) {
-  if (is_reply_record(key)) return false;  // Two regions may each have recorded a reply.
+  // Two regions may each have recorded a reply. Only an unmarked record can lie outside its key's partition.
+  if (is_reply_record(key) || (has_record_shape(key) && at.partition != data_.partition())) return false;
   Bytes name = name_of(at, key, place), value;
   const bool was_listed = store_.get_meta(name, value) == storage::Found::yes;
   const bool is_unread = was_listed && counting_in_ != 0 && value.starts_with(count_of_reads());

@@ -399,7 +399,7 @@ void Partition::unstage(storage::Batch& batch) {
 
 bool Partition::may_show_part(KeyView key) const {
   if (!staging.is_merging()) return false;
-  const Bytes prefix = crdt::key_prefix(node_.topology.placement.place(key), key);
+  const Bytes prefix = crdt::key_prefix(node_.topology.placement.place_stored(id, key), key);
   const auto end = chunk_ends_.lower_bound(prefix);
   return data_.pull_cursor().starts_with(prefix) || (end != chunk_ends_.end() && end->starts_with(prefix));
 }

@@ -20,7 +20,8 @@ bool checkpoints_await_merges() { return !canary(Canary::half_merged_is_kept); }
 Result<crdt::Delta> Partition::decode(BytesView update) const {
   auto delta = crdt::decode_outline(update, node_.clears.merged_at_once_max);
   const auto is_outside = [&](KeyView key) {
-    return !node_.topology.placement.are_in_one_group(key, delta->key);
+    const Placement& placement = node_.topology.placement;
+    return placement.stored_group_of(key) != placement.stored_group_of(delta->key);
   };
   if (delta && !delta->more.empty() && delta->any_key(is_outside))
     delta = Error{Errc::corrupt, "an update has keys of several groups, expected one group"};

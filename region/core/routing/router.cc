@@ -41,6 +41,8 @@ const char* awaits_agreement(const NodeState& node, const Request& request) {
     return info.feature;
   if (has_receipt_id(request) && !request.forwarded && !node.compatibility.has_agreed_on(Feature::receipts))
     return "writes can have receipts";
+  if (has_record_shape(request.key) && node.compatibility.agreed == format_of(Feature::checked_writes))
+    return "keys that begin like reply records can be used";  // Format 12 takes them for records.
   if (node.compatibility.has_agreed()) return nullptr;
   if (request.key.database() != 0) return "databases other than 0 can be used";
   if (request.op == Op::script) return "scripts may set TTLs, and can write";
