@@ -68,8 +68,10 @@ std::string read_announced(const Section& section, std::string_view key) {
 }
 
 Settings::ClusterPort read_cluster_port(const Section& section) {
-  section.allow({"port", "announce"});
-  Settings::ClusterPort set{section.number("port", {1, UINT16_MAX}), {}};
+  section.allow({"port", "offset", "announce"});
+  Settings::ClusterPort set{
+      section.number("port", {1, UINT16_MAX}), {}, section.number("offset", {1, UINT16_MAX})};
+  if (set.port && set.offset) section.fail_value("offset", "either port or offset");
   const topology::Value* announce = section.find("announce");
   if (announce == nullptr) return set;
   if (announce->kind != topology::Value::Kind::table)
@@ -189,7 +191,8 @@ ListenAddresses listen_addresses(const std::vector<std::string>& set, const topo
 
 Result<ClusterPortAddresses> addresses_of(const Settings::ClusterPort& set, const Settings::Listen& listen,
                                           const topology::Node& self) {
-  const uint64_t port = set.port.value_or(uint64_t{self.resp.port} + topology::kClusterPortOffset);
+  const uint64_t port =
+      set.port.value_or(uint64_t{self.resp.port} + set.offset.value_or(topology::kClusterPortOffset));
   if (port > UINT16_MAX || port == self.resp.port)
     return {Errc::invalid, "found the cluster port " + std::to_string(port) +
                                ", expected a port of its own up to 65535; set port under [cluster_port]"};

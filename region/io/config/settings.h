@@ -33,6 +33,7 @@ struct Settings {
     std::optional<uint64_t> port;
     // Holds "HOST" or "HOST:PORT" by node name. The empty name stands for all nodes.
     std::map<std::string, std::string> announce;
+    std::optional<uint64_t> offset = {};  // Without `port`, the port is this far above the Redis port.
   };
   std::optional<ClusterPort> cluster_port;
   struct Http {
