@@ -100,8 +100,6 @@ Result<region::WriteChecks> checks_of(const Path& path, const Path::Method& meth
   return checks;
 }
 
-bool deletes_by_name(Op op) { return op == Op::del || op == Op::srem || op == Op::hdel || op == Op::zrem; }
-
 // Stands between a handler and the node for one call.
 class CheckedCall {
  public:
@@ -141,9 +139,9 @@ class CheckedCall {
     Request transaction = region::checked_write(exchange_.common, request, checks_);
     region::arg::WantsContext::set(transaction, wants_context_);
     Response response = exchange_.door.ask(std::move(transaction));
-    // A full disk has no room for a record, but must still take the deletes that can be repeated.
+    // A full disk has no room for a record, but must still take the writes that free space.
     if (response.outcome == region::Outcome::rejected && response.code == Errc::full &&
-        !checks_.record_id.empty() && deletes_by_name(request.op)) {
+        !checks_.record_id.empty() && region::removes(request)) {
       is_ignored_ = true;
       checks_.kept_ms = 0;
       response = exchange_.door.ask(region::checked_write(exchange_.common, request, checks_));
