@@ -52,6 +52,12 @@ std::optional<Error> refusal_of_regions(const region::NodeState& node, uint32_t 
                                   " regions, but the cluster has " + std::to_string(serving) +
                                   "; require fewer regions, or add a region"};
 }
+
+bool replies_with_removed_data(region::Op op) {
+  using region::Op;
+  return op == Op::getdel || op == Op::hgetdel || op == Op::lpop || op == Op::rpop || op == Op::spop ||
+         op == Op::zpop;
+}
 }  // namespace
 
 std::optional<Error> CopyWaits::admit(uint32_t regions, bool pops) {
@@ -89,7 +95,7 @@ void CopyWaits::begin(const region::ReplyTo& to, const region::Request& request)
 
 void CopyWaits::write(const region::ReplyTo& to, region::Request&& request) {
   const Goal goal{false, std::exchange(request.regions, uint8_t{0})};
-  const bool pops = has_trait(request.op, region::op_table::kReadsFirst) && region::removes(request);
+  const bool pops = replies_with_removed_data(request.op);
   std::optional<Error> refusal = admit(goal.copies, pops);
   // The other half is for the Redis port, whose waits begin when their writes have happened.
   if (bytes_ >= kWaitBytesMax / 2) refusal = Error{Errc::busy, kTooManyWaits};
@@ -99,7 +105,8 @@ void CopyWaits::write(const region::ReplyTo& to, region::Request&& request) {
                            goal,
                            now() + Duration::millis(std::min(ms, region::kDeadlineMaxMs)),
                            {node_.state().topology.placement.place(request.key).partition},
-                           region::is_inquiry(request)});
+                           region::is_inquiry(request),
+                           pops});
   request.needs_quorum = true;
   node_.handle_request(node_.state().now, {.client = Bytes(kRouteOfHeldWrite), .correlation = id},
                        std::move(request));
@@ -119,6 +126,9 @@ void CopyWaits::on_written(uint64_t id, region::Response&& response) {
   const bool is_cancelled = at->second.is_inquiry && !response.found;
   if (response.outcome != region::Outcome::done || is_cancelled) return reply(id, std::move(response));
   bytes_ += region::bytes_of_values(response);
+  // A pop's reply has to arrive before its client gives up.
+  if (at->second.is_pop)
+    at->second.deadline = now() + Duration::millis((at->second.deadline - now()).as_millis() / 2);
   if (bytes_ > kWaitBytesMax) at->second.deadline = now();
   at->second.held = std::move(response);
   start(id);
@@ -227,7 +237,7 @@ void CopyWaits::finish(uint64_t id) {
   }
   if (!wait.held) return reply(id, {.number = copies, .node = state.self});
   bytes_ -= region::bytes_of_values(*wait.held);
-  if (copies >= wait.goal.copies) return reply(id, std::move(*wait.held));
+  if (copies >= wait.goal.copies || wait.is_pop) return reply(id, std::move(*wait.held));
   region::Response failure = region::unreplicated(copies, wait.goal.copies);
   failure.node = state.self;
   failure.seen = wait.held->seen;

@@ -25,8 +25,7 @@ class CopyWaits {
       : node_(node), confirmations_(confirmations) {}
 
   // Returns an error if no write can be acknowledged with that many regions, whichever nodes are up.
-  // A pop also needs that many regions within reach. A timeout loses its item, so a worker would otherwise
-  // discard its whole queue during an outage.
+  // A pop also needs that many regions within reach, so that few pops are answered without their copies.
   std::optional<Error> admit(uint32_t regions, bool pops);
   // Checks a request of Op::await_copies.
   Status check(const region::Request& request) const;
@@ -56,6 +55,7 @@ class CopyWaits {
     Instant deadline;
     std::vector<PartitionId> partitions;
     bool is_inquiry = false;
+    bool is_pop = false;  // The reply is sent even after the timeout, because it holds the removed items.
     Instant began = {};
     std::optional<region::Response> held = {};
     std::set<uint64_t> rounds = {};  // These rounds have not reached the goal yet.

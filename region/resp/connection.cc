@@ -271,7 +271,7 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
   if (session_.queued && (command->flags & Command::kOnCopies) != 0)
     return reject("NOTOFFERED '" + Bytes(command->name) + "' cannot be part of a transaction");
   if ((command->flags & Command::kWrite) != 0)
-    if (const auto fault = held_.admit_write(*command, session_, node_)) return reject(*fault);
+    if (const auto fault = held_.admit_write(*command, words, session_, node_)) return reject(*fault);
   if (session_.subscriber || session_.queued)
     if (const auto fault = why_not_with_messages(*command)) return reject(*fault);
   if (redirects_)

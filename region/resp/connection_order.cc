@@ -56,7 +56,7 @@ void Connection::run_alone(const region::Request& options, const std::vector<Byt
 void Connection::answer(uint32_t slot, uint32_t number, region::Response&& response,
                         std::vector<Asked>& asked) {
   if (HeldReplies::is_wait(number)) {
-    if (!held_.answer(number, response, node_, output_)) stop();
+    if (!held_.answer(number, response, !ended_ && !session_.closing, node_, output_)) stop();
     output_bytes_ = output_.size();
     return go_on(asked);
   }

@@ -6,6 +6,7 @@ import http.client
 import itertools
 import json
 import os
+import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -97,6 +98,41 @@ class Waits(ClusterTest):
             cluster.cut("eu", "us")
             self.check_cut(cluster, client)
             self.check_user(cluster)
+
+
+class SlowRegions(ClusterTest):
+    def test_a_timeout_loses_no_popped_item(self):
+        with Cluster(regions="eu,us", nodes=1, partitions=4, wan_delay="400ms") as cluster, \
+                Client(cluster.port("eu-1")) as client:
+            pipeline(client, "RPUSH q a b c d e f g h", "SADD s m", "MSET k 1 l 2 m 3", "ATOLL.WAIT 2 0",
+                     "ATOLL.REGIONS 2 1")
+            self.assertEqual(pipeline(client, "LPOP q", "INCR n", "BLPOP none q 1", "SPOP s", "GETDEL k", "DEL k"),
+                             [b"a", "UNREPLICATED", [b"q", b"b"], b"m", b"1", "UNREPLICATED"])
+            self.assertEqual(pipeline(client, "MULTI", "GET l", "DEL l", "EXEC")[-1], [b"2", 1])
+            self.assertEqual(pipeline(client, "MULTI", "GET m", "INCR m", "EXEC")[-1], "UNREPLICATED")
+            take = "local v = redis.call('lindex', 'q', 0) redis.call('ltrim', 'q', 1, -1) return v"
+            self.assertEqual(client.call("EVALSHA", client.call("SCRIPT", "LOAD", take), 1, "q"), b"c")
+            self.assertEqual(over_http(cluster, "POST", "/v1/redis?regions=2&deadline_ms=750", '["LPOP", "q"]'),
+                             (200, None))
+            self.assertEqual(cluster.atoll("lpop", "q", "--region", "eu", "--write-regions", "2", "--deadline",
+                                           "750"), "e")
+            self.check_pops_that_store(cluster, client)
+
+    def check_pops_that_store(self, cluster, client):
+        """These replies neither fail nor arrive before the other region has the writes."""
+        pipeline(client, "ATOLL.WAIT 2 0")
+        failed = cluster.status("eu-1")["copy_waits_failed"]
+        script = "local call = redis.call call('incr', '{q}n') return redis.call('lpop', 'q')"
+        pid = cluster.processes()["us-1"]["pid"]
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            client.raw(Client.encode("EVAL", script, 1, "q") + b"MULTI\r\nINCR {q}n\r\nLPOP q\r\nEXEC\r\n")
+            wait_until("both waits time out", lambda: cluster.status("eu-1")["copy_waits_failed"] >= failed + 2)
+            wait_until("both waits go on", lambda: cluster.status("eu-1")["copy_waits_open"] == 2)
+        finally:
+            os.kill(pid, signal.SIGCONT)
+        self.assertEqual([client.read() for _ in range(5)], [b"f", "OK", "QUEUED", "QUEUED", [2, b"g"]])
+        self.assertEqual(cluster.atoll("get", "{q}n", "--region", "us"), "2")
 
 
 class DestroyedRegions(ClusterTest):

@@ -75,9 +75,10 @@ void every_write_waits(uint64_t seed) {
   WaitStage s(seed, 2);
   s.expect_reply("RPUSH q 1 2\nSADD from a", "1");
   link_regions(s.world, 0, 1, false);
+  s.expect_reply("ATOLL.REGIONS 2 100\nRPOP q", "2");
   for (const char* write :
        {"SET k v NX", "SADD s a", "MSET a 1 b 2", "MSETNX {t}a 1 {t}b 2", "DEL a b", "SMOVE from to a",
-        "BLPOP q 1", "COPY k copy", "MULTI\nSET a 1\nSET b 1\nEXEC", "MULTI\nSET a 1\nEXEC\nPING",
+        "COPY k copy", "MULTI\nSET a 1\nSET b 1\nEXEC", "MULTI\nSET a 1\nEXEC\nPING",
         "EVAL \"redis.call('SET',KEYS[1],1) return {err='mine'}\" 1 k", "ATOLL.QUORUM 1 1\nSET k w",
         "FLUSHALL"})
     for (int attempt = 0; attempt < 2; ++attempt)

@@ -9,15 +9,35 @@ namespace atolldb::resp {
 
 namespace {
 constexpr size_t kOpenReplyBytesMax = 1U << 20;
+// Libraries give up on a reply after as little as one second, and the popped item would then be lost.
+constexpr uint32_t kPopWaitMsMax = 500;
+// A wait without a limit is repeated at this interval, so that it ends if its client has gone.
+constexpr uint32_t kRepeatedWaitMs = 2000;
 
 bool may_be_acknowledged_weakly(const Request& request, const Node& node) {
   const bool asks = request.w == 0 ? node.w == 1 && node.r < node.n : request.w == 1 || is_sloppy(request);
   return asks && node.n != 1 && !request.needs_quorum && has_trait(request.op, region::op_table::kMayBeWeak);
 }
 
-bool hands_out_removed_data(const Command& command) {
-  return is_named(command, {"blmpop", "blpop", "brpop", "bzmpop", "bzpopmax", "bzpopmin", "getdel", "hgetdel",
-                            "lmpop", "lpop", "rpop", "spop", "zmpop", "zpopmax", "zpopmin"});
+bool contains_bulk_string(BytesView reply) {
+  for (size_t at = reply.find('$'); at != BytesView::npos; at = reply.find('$', at + 1))
+    if ((at == 0 || reply[at - 1] == '\n') && !reply.substr(at).starts_with("$-1")) return true;
+  return false;
+}
+
+bool has_queued_write(const Session& session) {
+  const auto writes = [](const QueuedCommand& one) { return (one.command->flags & Command::kWrite) != 0; };
+  return session.queued &&
+         std::any_of(session.queued->commands().rbegin(), session.queued->commands().rend(), writes);
+}
+
+// A command from another port has one timeout for its write and its wait. A pop's reply has to arrive
+// earlier.
+uint32_t region_wait_ms(const Session& session, Instant now, bool is_pop) {
+  if (session.timeout_ms == 0)
+    return std::min(session.regions_timeout_ms, is_pop ? kPopWaitMsMax : UINT32_MAX);
+  const int64_t left_ms = session.timeout_ms - (now - session.since).as_millis();
+  return static_cast<uint32_t>(std::max<int64_t>(1, is_pop ? left_ms / 2 : left_ms));
 }
 }  // namespace
 
@@ -25,13 +45,18 @@ uint8_t regions_required(const Session& session, const Node& node) {
   return std::max({uint8_t{1}, session.regions, node.access->regions_of(session.who)});
 }
 
-std::optional<std::string> HeldReplies::require_regions(const Command& command, const Session& session,
-                                                        const Node& node) {
+std::optional<std::string> HeldReplies::require_regions(const Command& command,
+                                                        const std::vector<BytesView>& words,
+                                                        const Session& session, const Node& node) {
   const uint8_t regions = regions_required(session, node);
   if (regions == 1) return std::nullopt;
   regions_ = regions;
   is_active_ = true;
-  const std::optional<Error> refusal = node.refusal_of_regions(regions, hands_out_removed_data(command));
+  if (!has_queued_write(session)) effects_ = {};
+  effects_.add(write_effects_of(command, words, node));
+  const bool is_program = session.queued || (command.flags & Command::kScript) != 0;
+  const std::optional<Error> refusal =
+      node.refusal_of_regions(regions, effects_.pops || (is_program && effects_.removes));
   return refusal ? std::optional("UNAVAILABLE " + refusal->message) : std::nullopt;
 }
 
@@ -45,8 +70,9 @@ void HeldReplies::note_request(uint32_t slot, Request& request, Session& session
   const auto note = [&](PartitionId partition) {
     session.written.add(partition, partitions);
     if (regions_ == 0) return;
-    needs_[slot].partitions.insert(partition);
-    needs_[slot].regions = regions_;
+    // A slot makes its first request before the next command is admitted.
+    Need& need = needs_.try_emplace(slot, Need{{}, regions_, effects_}).first->second;
+    need.partitions.insert(partition);
   };
   const region::OpInfo& info = region::info_of(request.op);
   if (has_trait(request.op, region::op_table::kByCursor))
@@ -61,6 +87,7 @@ void HeldReplies::end_slot(uint32_t slot) {
   if (need.empty()) return;
   open_.need.partitions.merge(need.mapped().partitions);
   open_.need.regions = std::max(open_.need.regions, need.mapped().regions);
+  open_.need.effects.add(need.mapped().effects);
 }
 
 // Two errors say that a write exists: that of a counted increment, and that of an existing consumer group.
@@ -69,6 +96,9 @@ void HeldReplies::end_reply(bool of_script, Output& output) {
   if (text.starts_with('-') && !of_script && !open_.has_begun && !text.starts_with("-COUNTED") &&
       !text.starts_with("-BUSYGROUP"))
     open_.need = {};
+  const WriteEffects& effects = open_.need.effects;
+  if (effects.pops || (effects.removes && (open_.has_begun || contains_bulk_string(text))))
+    open_.on_timeout = effects.stores ? OnTimeout::wait : OnTimeout::reply;
   if (Held ended = std::exchange(open_, {}); !ended.reply.empty()) hold(std::move(ended), output);
 }
 
@@ -99,27 +129,38 @@ void HeldReplies::release(Output& output) {
   }
 }
 
-// A command from another port has one timeout for its write and its wait.
 std::optional<HeldReplies::Wait> HeldReplies::take_wait(const Session& session, const Node& node) {
   for (auto at = held_.lower_bound(first_unasked_); at != held_.end(); ++at) {
     first_unasked_ = at->first + 1;
-    const Need& need = at->second.need;
-    if (need.regions == 0) continue;
-    const int64_t left_ms = session.timeout_ms - (node.statistics->now() - session.since).as_millis();
-    const uint32_t ms = session.timeout_ms == 0 ? session.regions_timeout_ms
-                                                : static_cast<uint32_t>(std::max<int64_t>(1, left_ms));
+    Held& held = at->second;
+    const Need& need = held.need;
+    if (need.regions == 0 || held.asked_at) continue;
+    const Instant now = node.statistics->now();
+    held.asked_at = now;
+    const uint32_t ms = held.on_timeout == OnTimeout::wait && session.id != 0
+                            ? kRepeatedWaitMs
+                            : region_wait_ms(session, now, held.on_timeout == OnTimeout::reply);
     return Wait{(1U << kTicketBits) | static_cast<uint32_t>(at->first & kTicketMask),
                 request_to_await(need.partitions, false, need.regions, ms)};
   }
   return std::nullopt;
 }
 
-bool HeldReplies::answer(uint32_t number, const Response& response, const Node& node, Output& output) {
+bool HeldReplies::answer(uint32_t number, const Response& response, bool may_go_on, const Node& node,
+                         Output& output) {
   const auto at = held_.find(next_ticket_ - ((next_ticket_ - number) & kTicketMask));
   if (at == held_.end()) return true;
   Held& held = at->second;
   const auto reached = static_cast<uint32_t>(response.outcome == region::Outcome::done ? response.number : 1);
-  if (reached < held.need.regions) {
+  if (reached < held.need.regions && held.on_timeout != OnTimeout::reply) {
+    // An early answer means that the node is stopping, or has no room for the wait.
+    const bool has_timed_out =
+        held.asked_at && node.statistics->now() - *held.asked_at >= Duration::millis(kRepeatedWaitMs / 2);
+    if (held.on_timeout == OnTimeout::wait && may_go_on && has_timed_out) {
+      held.asked_at.reset();
+      first_unasked_ = std::min(first_unasked_, at->first);
+      return true;
+    }
     held.has_failed = true;
     bytes_ -= std::exchange(held.reply, {}).size();
     node.statistics->leave();

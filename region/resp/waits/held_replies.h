@@ -10,6 +10,7 @@
 #include <string>
 
 #include "region/resp/dispatch/command.h"
+#include "region/resp/waits/write_effects.h"
 
 namespace atolldb::resp {
 
@@ -24,10 +25,11 @@ class HeldReplies {
   size_t bytes() const { return bytes_; }
 
   // Prepares for a command that may write. Returns its error reply if the command must not run.
-  std::optional<std::string> admit_write(const Command& command, const Session& session, const Node& node) {
+  std::optional<std::string> admit_write(const Command& command, const std::vector<BytesView>& words,
+                                         const Session& session, const Node& node) {
     regions_ = 0;
     return session.regions == 0 && node.access->is_open() ? std::nullopt
-                                                          : require_regions(command, session, node);
+                                                          : require_regions(command, words, session, node);
   }
   // Records a request of a command that may write. Reads count, because the reply may rest on them alone.
   void note_request(uint32_t slot, Request& request, Session& session, const Node& node);
@@ -48,30 +50,37 @@ class HeldReplies {
   static bool is_wait(uint32_t number) { return number >> kTicketBits == 1; }
   std::optional<Wait> take_wait(const Session& session, const Node& node);
   // Returns false if the connection has to close, because the beginning of a failed reply has passed.
-  bool answer(uint32_t number, const Response& response, const Node& node, Output& output);
+  // `may_go_on` says that the client can still wait beyond the timeout.
+  bool answer(uint32_t number, const Response& response, bool may_go_on, const Node& node, Output& output);
 
  private:
   static constexpr size_t kRepliesMax = 1024;
   static constexpr uint32_t kTicketBits = 30, kTicketMask = (1U << kTicketBits) - 1;
 
+  // A reply that hands out removed data is sent if the write has stored nothing, and otherwise waits on.
+  enum class OnTimeout : uint8_t { fail, reply, wait };
   struct Need {
     std::set<PartitionId> partitions;
     uint8_t regions = 0;  // This is 0 if there is nothing to wait for.
+    WriteEffects effects = {};
   };
   struct Held {
     Output reply;
     Need need = {};
     bool has_begun = false;  // The client may have received the reply's beginning.
     bool has_failed = false;
+    OnTimeout on_timeout = OnTimeout::fail;
+    std::optional<Instant> asked_at = {};  // This is set while the wait is in flight.
   };
 
-  std::optional<std::string> require_regions(const Command& command, const Session& session,
-                                             const Node& node);
+  std::optional<std::string> require_regions(const Command& command, const std::vector<BytesView>& words,
+                                             const Session& session, const Node& node);
   void hold(Held&& held, Output& output);
   void release(Output& output);
 
   bool is_active_ = false, is_broken_ = false;
   uint8_t regions_ = 0;
+  WriteEffects effects_;            // of the latest write or transaction
   std::map<uint32_t, Need> needs_;  // by slot
   Held open_;
   std::map<uint64_t, Held> held_;  // by ticket
