@@ -40,6 +40,7 @@ def installed():
         commands = {"ioredis": ["node", folder + "/ioredis.mjs"], "redis-py-debian": python}
         if int(subprocess.check_output(["node", "-p", "parseInt(process.versions.node)"])) >= 20:
             commands["node-redis"] = ["node", folder + "/node_redis.mjs"]
+            commands["node-redis-multi"] = ["env", "APP_ONLY_MULTI=1", *commands["node-redis"]]
         if shutil.which("micromamba"):
             subprocess.run(["micromamba", "create", "-qy", "--no-deps", "-p", folder + "/python", "-c", "conda-forge",
                             RECENT_REDIS_PY], check=True)

@@ -147,6 +147,18 @@ class WithSlots(PortTest):
         for route in ("local", "forwarded", "redirected"):
             self.assertRegex(metrics, 'atoll_cluster_port_commands_total{route="%s"} [1-9]' % route)
 
+    def test_recent_node_redis_gets_transactions_redirected_by_their_first_key(self):
+        own, other = self.key_at(self.ports[0]), self.key_at(self.ports[1])
+        wait_until("the node redirects", lambda: is_moved(call(self.ports[0], "GET", other)))
+        for version, keys, moves in (("6.2.0", [other], False), ("6.2.1", [other], True),
+                                     ("10.0.0", [other], True), ("6.4.0", [own, other], False)):
+            client = self.client(self.ports[0])
+            client.call("CLIENT", "SETINFO", "LIB-NAME", "node-redis")
+            client.call("CLIENT", "SETINFO", "LIB-VER", version)
+            client.call("MULTI")
+            self.assertEqual([is_moved(client.call("GET", key)) for key in keys], [moves] * len(keys), version)
+            self.assertEqual(isinstance(client.call("EXEC"), Error), moves, version)
+
     def test_the_error_of_a_script_is_never_made_retryable(self):
         self.assertEqual(follow(self.ports[0], "EVAL", "return {err='BUSY mine'}", 1, "key"), Error("BUSY mine"))
 
@@ -186,7 +198,11 @@ class WithSlots(PortTest):
             continued = [keys + scan(self.client(port), cursor) for port, (cursor, keys) in zip(rest, begun)]
             self.assertEqual(set(sum(continued, [])), set(KEYS))
         self.assertRegex(str(reader.call("KEYS", "*")), "^CLUSTERDOWN .* reload")
-        self.assertIsInstance(reader.call("DBSIZE"), int)
+        for client in (reader, self.client(first)):
+            self.assertTrue(is_moved(client.call("GET", self.key_at(rest[1]))))
+            self.assertRegex(str(client.call("DBSIZE")), "^NOTOFFERED slots have moved")
+            client.call("CLUSTER", "SLOTS")
+            self.assertIsInstance(client.call("DBSIZE"), int)
         self.assertCountEqual(call(first, "KEYS", "*"), KEYS)
         self.assertCountEqual(scan(self.client(first)), KEYS)
 
@@ -202,6 +218,21 @@ class TwoRegions(ClusterTest):
             cluster.heal()
             self.assertEqual(call(port, "ATOLL.WAIT", 2, 0), 2)
             self.assertEqual(call(cluster.port("us-1"), "GET", "payment"), b"1")
+
+
+@long_only
+class OutdatedMap(PortTest):
+    def test_new_connections_miss_no_key_minutes_after_a_node_has_returned(self):
+        for node in self.cluster.names():
+            self.cluster.kill(node)
+            self.cluster.start(node)
+        for seconds in range(10, 140, 5):
+            wait_until("time passes", lambda: seconds <= int(
+                re.search(rb"uptime_in_seconds:(\d+)", call(self.ports[2], "INFO", "server"))[1]))
+        known = self.ports[:2]
+        self.assertEqual({key for port in known for key in call(port, "KEYS", "*")}, set(KEYS))
+        self.assertEqual({key for port in known for key in scan(self.client(port))}, set(KEYS))
+        self.assertRegex(str(call(known[0], "DBSIZE")), "^NOTOFFERED ")
 
 
 @long_only

@@ -1,6 +1,7 @@
 #include "region/resp/cluster/redirects.h"
 
 #include <algorithm>
+#include <array>
 #include <set>
 
 #include "region/request/refusals.h"
@@ -41,6 +42,21 @@ std::vector<NodeNumber> sorted_slot_owners(const Node& node) {
   return {owners.begin(), owners.end()};
 }
 
+// From version 6.2.1 on, node-redis repeats a transaction after MOVED, at the owner of its first key.
+bool may_redirect_queued(const Session& session) {
+  if (!is_node_redis(session)) return false;
+  std::array<int64_t, 3> version{};
+  BytesView rest = session.lib_version;
+  for (int64_t& part : version) {
+    const BytesView digits = rest.substr(0, rest.find('.'));
+    part = parse_number(digits).value_or(0);
+    rest.remove_prefix(std::min(rest.size(), digits.size() + 1));
+  }
+  const auto is_keyless = [](const QueuedCommand& queued) { return queued.command->keys.empty(); };
+  return version >= std::array<int64_t, 3>{6, 2, 1} && !session.queued->is_refused() &&
+         std::ranges::all_of(session.queued->commands(), is_keyless);
+}
+
 }  // namespace
 
 void Redirects::note_command(uint64_t at, size_t bytes, uint32_t first, uint32_t next) {
@@ -74,7 +90,6 @@ std::optional<std::string> Redirects::turn_away(const Command& command, const st
     // A pipelined EXEC must not go ahead without its watch.
     if (is_named(command, {"watch"})) session.watched.failed = true;
     if (!moves) return kFollowsRetriedCommand;
-    session.map_version = map_.version;
     owners_shown_.clear();
     return redirect(slot);
   }
@@ -108,7 +123,8 @@ std::optional<std::string> Redirects::turn_away_keyless(const Command& command,
 
 // Most libraries pass a MOVED within a transaction on to the application, and ioredis does so for pipelines.
 bool Redirects::may_redirect(const Command& command, const Session& session) const {
-  if (session.queued || is_named(command, {"watch"}) || is_tied_to_connection(session)) return false;
+  if (session.queued && !may_redirect_queued(session)) return false;
+  if (is_named(command, {"watch"}) || is_tied_to_connection(session)) return false;
   if (reads_one_replica(command, session) && !map_.is_withdrawn && !is_node_redis(session)) return false;
   return !session.lib_name.starts_with("ioredis") ||
          (command_at_ == latest_input_at_ && command_end_ == received_);

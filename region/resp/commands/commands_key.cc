@@ -62,7 +62,7 @@ bool is_lost_unnoticed(const topology::SlotMap::Route& route, const Session& ses
   return route.owner != 0 && route.last_owned >= session.map_version;
 }
 
-// For a while after a handover, even a new connection may belong to a client that has missed the new owner.
+// Soon after a handover, a client may have chosen the nodes to ask before it has read the new map.
 bool has_just_lost_slots(const Node& node) {
   constexpr Duration kMapsLagFor = Duration::seconds(120);
   const Instant lost_at = node.slot_map->lost_at;
@@ -175,7 +175,19 @@ Routine randomkey(Conversation& c, const Node& node) {
     c.reply.bulk(std::move(names[c.random.below(names.size())]));
 }
 
+bool may_lack_new_owner(const Session& session, const Node& node) {
+  const size_t last = raw(topology::partition_for_slot(node.placement, kSlots - 1));
+  for (size_t i = raw(topology::partition_for_slot(node.placement, 0)); i <= last; ++i)
+    if (is_lost_unnoticed(node.slot_map->routes[i], session)) return true;
+  return false;
+}
+
+// A count cannot cover the slots of other nodes to be safe, as a list of keys can.
 Routine dbsize(Conversation& c, const Node& node) {
+  if (lists_share(c, node) && may_lack_new_owner(*c.session, node))
+    co_return c.reply.error(
+        "NOTOFFERED slots have moved, so the sum of DBSIZE may lack a node; send CLUSTER SLOTS on this "
+        "connection first, or send DBSIZE to the plain Redis port");
   WholeWalk walk(listed_partitions(c, node));
   do {
     std::vector<Response> pages = co_await c.ask_all(walk.ask());

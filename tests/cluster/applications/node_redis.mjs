@@ -34,6 +34,7 @@ async function features() {
 }
 
 if (mode === "features") await features();
+else if (process.env.APP_ONLY_MULTI) await count((key) => client.multi().incr(key).get(key).exec());
 else
   await count(
     (key) => client.incr(key),
