@@ -5,6 +5,7 @@
 #include <span>
 
 #include "crdt/base/prng.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
 #include "crdt/types/streams/stream_update.h"
@@ -40,14 +41,9 @@ class StreamHistory {
     if (!survives_backup(first)) return "a put-back has changed the stream";
     if (has_twins_) acknowledge_one_of_each_id(first);
     if (!has_twins_ && dice_.chance(1, 2)) trim_and_restore(first);
-    while (read(first) || acknowledge(first)) continue;
+    work(first);
     if (has_dropped_early_) return "a pending entry was removed before its entry had arrived";
-    std::string missed;
-    streams::Stream(first.replica, key_).walk({}, false, [&](const streams::FoundEntry& entry) {
-      if (!processed_.contains(Bytes(entry.fields)))
-        missed = "the group has missed the entry " + text_of(entry.id);
-      return missed.empty();
-    });
+    std::string missed = find_missed(first);
     const bool has_pending =
         !streams::Stream(first.replica, key_).count_pending(streams::group_number("g")).empty();
     return missed.empty() && has_pending && survivors_ == 2 ? "a pending entry waits for a lost entry"
@@ -91,7 +87,108 @@ class StreamHistory {
     return delivered == 3 ? "" : "the group has missed an entry that a put-back had overtaken";
   }
 
+  // The second entry expires before its neighbours, and then its TTL is extended.
+  std::string run_late_extension(bool is_pending) {
+    Region &eu = regions_[0], &us = regions_[1];
+    rewind(eu);
+    add_at(eu, 1);
+    add_at(eu, 2, 1'000);
+    add_at(eu, 3);
+    hear_all(us);
+    while (is_pending && read(eu)) continue;
+    eu.replica.set_time(2'000);
+    work(eu);
+    if (processed_.size() != 2) return "the entry has not expired";
+    merge(eu, set_deadline(us.replica, key_, 9'000, us.next_dot(), Hlc{++time_})->update());
+    return finish_with(eu, 3);
+  }
+
+  // A region loses an entry, adds the entries 20 and 30, and gets the lost entry back.
+  std::string run_fork(uint64_t lost_ms, bool loses_top) {
+    Region& eu = regions_[0];
+    rewind(eu);
+    add_at(eu, 1);
+    const Delta lost = *update_of(eu, addition(lost_ms));
+    eu.fail_over();
+    add_at(eu, 20);
+    add_at(eu, 30);
+    work(eu);
+    if (loses_top) {  // A concurrent read lets the group survive the DEL.
+      hear_all(regions_[1]);
+      add_at(regions_[1], 40);
+      read(regions_[1]);
+      merge(eu, eu.replica.del(key_, eu.next_dot(), Hlc{++time_})->update());
+      hear_all(eu);
+    }
+    merge(eu, lost);
+    return finish_with(eu, loses_top ? 2 : 4);
+  }
+
+  // One put-back of the second and fourth entries overtakes the addition of the third.
+  std::string run_return_around_addition() {
+    Region &eu = regions_[0], &us = regions_[1];
+    rewind(eu);
+    add_at(eu, 1);
+    hear_all(us);
+    add_at(eu, 2);
+    remove_last(eu);
+    add_at(eu, 3);
+    add_at(eu, 4);
+    remove_last(eu);
+    restore(eu, {.key = key_,
+                 .kind = Piece::Kind::stream,
+                 .items = {streams::piece_item(removed_[0]), streams::piece_item(removed_[1])}});
+    merge(us, updates_.back());
+    work(us);
+    hear_all(us);
+    return finish_with(us, 4);
+  }
+
+  // After a failover, the third piece of a restore overtakes the second.
+  std::string run_interrupted_restore() {
+    Region &eu = regions_[0], &us = regions_[1];
+    rewind(us);
+    for (const uint64_t ms : {1U, 2U, 3U}) {
+      if (ms == 3) eu.fail_over();
+      restore(eu, {.key = key_,
+                   .kind = Piece::Kind::stream,
+                   .items = {streams::piece_item(streams::Entry{1, {ms, 0}, fields_of(ms)})}});
+      if (ms != 2) merge(us, updates_.back());
+    }
+    work(us);
+    hear_all(us);
+    add_at(us, 4);
+    return survives_backup(us) ? finish_with(us, 4) : "a put-back has doubled a lane that has no top";
+  }
+
+  // A claim finds its entry deleted. Only the claim leaves the region.
+  std::string run_lost_deletion() {
+    Region &eu = regions_[0], &us = regions_[1];
+    rewind(eu);
+    add_at(eu, 1);
+    read(eu);
+    hear_all(us);
+    remove_last(eu);
+    acknowledge(eu);
+    merge(us, updates_.back());
+    return finish_with(us, 0);
+  }
+
+  std::string run_many_failovers() {
+    Region& eu = regions_[0];
+    rewind(eu);
+    for (uint64_t ms = 1; ms <= 40; ++ms) {
+      eu.fail_over();
+      add_at(eu, ms);
+      if (!read(eu) || read(eu)) return "an entry is not delivered exactly once";
+    }
+    const streams::Group group = streams::Stream(eu.replica, key_).group("g").value_or(streams::Group());
+    return group.cursors.begin()->second.holes.size() == 17 ? "" : "the holes of a cursor have no bound";
+  }
+
  private:
+  using Change = std::function<void(streams::StreamUpdate&)>;
+
   static constexpr uint16_t kRegions = 3;
   static constexpr int kSteps = 80;
 
@@ -126,11 +223,16 @@ class StreamHistory {
     time_ = Hlc::from_wall(1).value;
   }
 
-  // Returns whether anything was written.
-  bool write(Region& region, const std::function<void(streams::StreamUpdate&)>& change) {
+  std::optional<Delta> update_of(Region& region, const Change& change) {
     streams::StreamUpdate stream(region.replica, key_, region.next_dot(), Hlc{++time_});
     change(stream);
-    const std::optional<Delta> update = stream.finish({}).delta;
+    return stream.finish({}).delta;
+  }
+
+  // Returns whether anything was written.
+  bool write(Region& region, const Change& change, uint64_t until_ms = kNever) {
+    std::optional<Delta> update = update_of(region, change);
+    if (update && until_ms != kNever) date(region.replica, *update, until_ms, false);
     if (update) merge(region, updates_.emplace_back(*decode_update(encode(*update))));
     return update.has_value();
   }
@@ -170,6 +272,40 @@ class StreamHistory {
     });
   }
 
+  static Bytes fields_of(uint64_t ms) {
+    return streams::pack_fields(std::vector<Bytes>{"f", std::to_string(ms)});
+  }
+  static Change addition(uint64_t ms) {
+    return [ms](streams::StreamUpdate& stream) { stream.add({ms, 0}, fields_of(ms)).value(); };
+  }
+  void add_at(Region& region, uint64_t ms, uint64_t until_ms = kNever) {
+    write(region, addition(ms), until_ms);
+  }
+
+  void hear_all(Region& region) {
+    for (const Delta& update : updates_) merge(region, update);
+  }
+
+  void work(Region& region) {
+    while (read(region) || acknowledge(region)) continue;
+  }
+
+  std::string find_missed(const Region& region) const {
+    std::string missed;
+    streams::Stream(region.replica, key_).walk({}, false, [&](const streams::FoundEntry& entry) {
+      if (!processed_.contains(Bytes(entry.fields)))
+        missed = "the group has missed the entry " + text_of(entry.id);
+      return missed.empty();
+    });
+    return missed;
+  }
+
+  std::string finish_with(Region& region, uint64_t entries) {
+    work(region);
+    const uint64_t length = streams::Stream(region.replica, key_).length();
+    return length == entries ? find_missed(region) : "the stream has " + std::to_string(length) + " entries";
+  }
+
   void rewind(Region& region) {
     write(region, [](auto& stream) { stream.start_group("g", streams::Id{}, 0).value(); });
   }
@@ -184,7 +320,7 @@ class StreamHistory {
 
   static bool has_received(const Region& region, const streams::Id& id) {
     const auto is_its_row = [&id](const Part& part) {
-      return part.name.tag == RowTag::entry && streams::id_in(part.name.id) == id;
+      return part.name.tag == RowTag::entry && !part.live.empty() && streams::id_in(part.name.id) == id;
     };
     return std::ranges::any_of(region.log, [&](const Delta& update) { return update.any_part(is_its_row); });
   }
@@ -199,11 +335,12 @@ class StreamHistory {
       for (const streams::Pending& one : all) {
         if (!stream.has_arrived(one)) continue;
         if (!has_received(region, one.id)) has_dropped_early_ = true;
-        stream.walk({one.id, one.id}, false, [this](const auto& entry) {
+        bool is_found = false;
+        stream.walk({one.id, one.id}, false, [&](const auto& entry) {
           processed_.emplace(entry.fields);
-          return true;
+          return is_found = true;
         });
-        stream.remove(one);
+        if (is_found || !stream.may_return(one.id)) stream.remove_pending(one);
       }
     });
   }
@@ -253,7 +390,7 @@ class StreamHistory {
   void trim_and_restore(Region& region) {
     const Piece backup = dump_key(region.replica, key_, {})->pieces.front();
     write(region, [](auto& stream) { stream.trim({.max_length = 2}); });
-    while (read(region) || acknowledge(region)) continue;
+    work(region);
     restore(region, backup, false);
   }
 
@@ -290,8 +427,29 @@ class StreamHistory {
 }  // namespace
 
 std::string run_stream_history(uint64_t seed) {
-  if (seed == 50) return StreamHistory(seed).run_early_return();
-  return seed % 20 == 0 ? StreamHistory(seed).run_cut_link() : StreamHistory(seed).run();
+  StreamHistory history(seed);
+  switch (seed) {
+    case 42:
+      return history.run_late_extension(false);
+    case 43:
+      return history.run_late_extension(true);
+    case 44:
+      return history.run_fork(10, true);
+    case 45:
+      return history.run_fork(25, false);
+    case 46:
+      return history.run_return_around_addition();
+    case 47:
+      return history.run_interrupted_restore();
+    case 48:
+      return history.run_lost_deletion();
+    case 49:
+      return history.run_many_failovers();
+    case 50:
+      return history.run_early_return();
+    default:
+      return seed % 20 == 0 ? history.run_cut_link() : history.run();
+  }
 }
 
 }  // namespace atolldb::crdt

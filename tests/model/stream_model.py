@@ -3,7 +3,7 @@
 
 Three regions add, trim, read, claim and acknowledge entries. They also delete the key, let it expire, and create,
 rewind and destroy one group. Updates arrive in any order, consumers crash, and one or two regions are given up, or
-one returns to an older state. Removed entries are put back in any order, and the oldest ones may return in the end.
+one returns to an older state. Removed entries are put back in any order, and expired ones may return in the end.
 Ids are small and are used again after a DEL, as explicit ids can be. The remaining regions must converge, and the group
 must process every surviving entry that it is owed. Each mutation drops one rule, and must fail."""
 
@@ -15,8 +15,9 @@ REGIONS, STEPS, SEEDS, HUNTED_SEEDS = 3, 50, 300, 20_000
 NEVER = 10**9
 MUTATIONS = ["one cursor", "additions in any order", "deliveries in any order", "no arrival check", "lane reused",
              "highest cursor wins", "cursors trusted", "no holes", "forks ignored", "pending entries in any order",
-             "returns ignored", "no hole below returns", "all deliveries doubted"]
-FIRST_SEEDS = {"lane reused": 900, "returns ignored": 600}  # Few seeds catch these mutations.
+             "returns ignored", "no hole below returns", "all deliveries doubted", "no hole between actors",
+             "no hole for expired entries", "expired taken for deleted", "deletion not repeated"]
+FIRST_SEEDS = {"no arrival check": 2000, "lane reused": 1200, "returns ignored": 600}  # Few seeds catch these.
 
 Dot = tuple[int, int]
 Row = tuple[Any, ...]  # ("entry", id, lane), ("top", lane), ("return", lane), ("group",) or ("pending", id)
@@ -49,8 +50,7 @@ class World:
         self.updates: list[Update] = []
         self.processed: dict[Dot, int] = {}  # the time at which each entry was last processed
         self.excused: set[Dot] = set()  # Users have skipped these entries, or have removed their deliveries.
-        self.passed: set[Row] = set()  # The group is not owed these entries if they are brought back.
-        self.dropped: set[Dot] = set()  # A claim has found these entries deleted. The deletion may get lost.
+        self.actors: dict[Dot, tuple[int, int]] = {}  # A region is a new actor after it has lost writes.
 
 
 class Region:
@@ -96,6 +96,7 @@ class Region:
                         replaced)
         self.merge(update)
         self.world.updates.append(update)
+        self.world.actors[update.dot] = (self.number, self.least_id)
 
     def lose_writes(self, count: int) -> None:
         """Generated ids follow the wall clock, so they do not repeat the lost ones."""
@@ -113,8 +114,21 @@ class Region:
     def bring_entries_back(self) -> None:
         """The late extension of a TTL does this."""
         for row, values in self.rows.items():
-            if row[0] == "entry" and row not in self.world.passed:
-                self.rows[row], self.void[row] = dict.fromkeys(values, (True, NEVER)), set()
+            if row[0] == "entry":
+                self.rows[row] = dict.fromkeys(values, (True, NEVER))
+
+    def expired(self) -> list[Row]:
+        return [row for row, values in self.rows.items()
+                if row[0] == "entry" and not self.live(row) and set(values) - self.cleared - self.void[row]]
+
+    def may_fill(self, gap: range, entry: Row) -> bool:
+        """Returns whether an entry can still appear in the gap below `entry`."""
+        lane = [row for row in self.names("entry") if row[2] == entry[2]]
+        before = next((row for row in lane if row[1] == gap.start - 1), lane[0])
+        actors = {self.world.actors[max(self.live(row))] for row in (before, entry)}
+        has_expired = any(row[1] in gap and row[2] == entry[2] for row in self.expired())
+        return (len(actors) > 1 and self.world.mutation != "no hole between actors") or (
+            has_expired and self.world.mutation != "no hole for expired entries")
 
     def add(self, until: int = NEVER) -> None:
         """A region begins a new lane whenever it finds no top of its own. A TTL can end a top before older entries."""
@@ -224,8 +238,7 @@ class Region:
                 passed = passed[-1:]
             delivered.update(passed)
             if any(self.lane_of(other) == lane and other < row for other in entries):
-                # No hole remembers the entries that are missing in the middle of a lane.
-                self.world.passed.update(("entry", id, row[2]) for id in passed[:-1])
+                delivered.difference_update(passed[:-1] if self.may_fill(passed, row) else ())
             elif self.world.mutation != "no holes":
                 delivered.difference_update(range(row[1]))
             group.cursors[lane] = (low, max(high, row[1]))
@@ -236,21 +249,27 @@ class Region:
     def claim_and_acknowledge(self) -> bool:
         for pending in self.names("pending"):
             found = [dot for row in self.names("entry") if row[1] == pending[1] for dot in self.live(row)]
+            may_return = not found and any(row[1] == pending[1] for row in self.expired())
+            if may_return and self.world.mutation != "expired taken for deleted":
+                continue
             if set(self.live(pending).values()) <= self.clock or self.world.mutation == "no arrival check":
                 self.world.processed.update(dict.fromkeys(found, self.world.now))
-                self.world.passed.update(row for row in self.rows if row[:2] == ("entry", pending[1]))
-                self.world.dropped.update(self.clock.intersection(() if found else self.live(pending).values()))
-                self.write({pending: None})
+                # Entries with one id share a pending entry, so the XACK also counts for an expired one.
+                self.world.excused.update(dot for row in self.expired() if found and row[1] == pending[1]
+                                          for dot in self.rows[row])
+                repeats = not found and not may_return and self.world.mutation != "deletion not repeated"
+                deleted = [row for row in self.rows if repeats and row[:2] == ("entry", pending[1])]
+                self.write(dict.fromkeys([pending, *deleted]))
                 return True
         return False
 
 
-def take_step(region: Region, dice: random.Random, ends_keys: bool) -> None:
+def take_step(region: Region, dice: random.Random) -> None:
     world = region.world
     world.now += 1
     steps: list[tuple[int, Any]] = [
-        (16, region.add), (3 * ends_keys, lambda: region.add(world.now + dice.randrange(1, 15))),
-        (20, region.read), (8, region.claim_and_acknowledge), (1, region.trim), (2 * ends_keys, region.delete),
+        (16, region.add), (3, lambda: region.add(world.now + dice.randrange(1, 15))),
+        (20, region.read), (8, region.claim_and_acknowledge), (1, region.trim), (2, region.delete),
         (8 * world.puts_back, lambda: region.remove_or_put_back(dice)),
         (1, region.destroy), (4, lambda: region.start(dice.random() < .3)),
         (45, lambda: [region.merge(dice.choice(world.updates[-8:])) for _ in range(2)])]
@@ -259,7 +278,8 @@ def take_step(region: Region, dice: random.Random, ends_keys: bool) -> None:
 
 def run(seed: int, mutation: str) -> bool:
     if seed == 0:
-        return run_cut_link(mutation) and run_early_return(mutation)
+        return all(story(mutation) for story in (run_cut_link, run_early_return, run_overlapping_fork, run_hidden_fork,
+                                                 run_late_extension, run_lost_deletion))
     dice, world = random.Random(seed), World(mutation)
     regions = [Region(number, world) for number in range(REGIONS)]
     regions[0].start(False)
@@ -270,7 +290,7 @@ def run(seed: int, mutation: str) -> bool:
     for step in range(STEPS):
         if step == STEPS // 2 and not lost_regions:
             dice.choice(regions).lose_writes(dice.randrange(1, 6))
-        take_step(dice.choice(regions), dice, lost_regions > 0)
+        take_step(dice.choice(regions), dice)
     regions = dice.sample(regions, REGIONS - lost_regions)
     first, second = regions[0], regions[-1]
     world.now += 1
@@ -287,11 +307,11 @@ def run(seed: int, mutation: str) -> bool:
         first.bring_entries_back()
     while first.read() or first.claim_and_acknowledge():
         pass
-    if lost_regions == 1 and first.names("pending"):  # A pending entry waits for a lost entry.
-        return False
+    if lost_regions == 1 and {row[1] for row in first.names("pending")} - {row[1] for row in first.expired()}:
+        return False  # A pending entry waits for a lost entry.
     done = world.excused | set(world.processed)
     return first.group() is None or all(
-        done & set(first.rows[row]) or world.dropped >= set(first.live(row)) if world.puts_back
+        done & set(first.rows[row]) if world.puts_back
         else done >= set(first.live(row)) for row in first.names("entry"))
 
 
@@ -325,6 +345,67 @@ def run_early_return(mutation: str) -> bool:
         us.merge(world.updates[at])
         delivered += us.read()
     return delivered == 3
+
+
+def run_overlapping_fork(mutation: str) -> bool:
+    """A lost entry returns between two later entries of one actor, where the group has left no hole."""
+    world = World(mutation)
+    eu = Region(0, world)
+    eu.start(False)
+    for id in (1, 3, 2, 4):
+        eu.write({("entry", id, (0, 0)): True, ("top", (0, 0)): id})
+        if id == 3:
+            eu.lose_writes(1)
+    delivered = sum(iter(eu.read, False))
+    eu.merge(world.updates[2])
+    return delivered == 3 and eu.read()
+
+
+def region_with_entries(mutation: str, *untils: int) -> Region:
+    region = Region(0, World(mutation))
+    region.start(False)
+    for until in untils:
+        region.add(until)
+    return region
+
+
+def run_hidden_fork(mutation: str) -> bool:
+    """A lost entry returns after the top of the other branch has expired."""
+    eu = region_with_entries(mutation, NEVER, NEVER)
+    eu.lose_writes(1)
+    eu.add(1)
+    delivered = sum(iter(eu.read, False))
+    eu.world.now = 1
+    eu.merge(eu.world.updates[2])
+    return delivered == 2 and eu.read()
+
+
+def run_late_extension(mutation: str) -> bool:
+    """The first and third entries expire and return. They are either unread or pending meanwhile."""
+    for is_pending in (False, True):
+        eu = region_with_entries(mutation, 1, NEVER, 1, NEVER)
+        while is_pending and eu.read():
+            pass
+        eu.world.now = 1
+        for _ in range(2):
+            while eu.read() or eu.claim_and_acknowledge():
+                pass
+            eu.bring_entries_back()
+        if len(eu.world.processed) != 4:
+            return False
+    return True
+
+
+def run_lost_deletion(mutation: str) -> bool:
+    """A claim finds its entry trimmed. The claim leaves the region, but the trim does not."""
+    eu = region_with_entries(mutation, NEVER, NEVER, NEVER)
+    eu.read()
+    eu.trim()
+    eu.claim_and_acknowledge()
+    us = Region(1, eu.world)
+    for update in eu.log[:-2] + eu.log[-1:]:
+        us.merge(update)
+    return sum(iter(us.read, False)) == len(us.names("entry"))
 
 
 def main() -> int:

@@ -49,6 +49,14 @@ std::map<Dot, Return> returns_in(const Row& row, const Top& highest) {
   return returns;
 }
 
+Id appended_in(const Row& row, const Top& highest) {
+  if (highest.owner) return highest.last;
+  Id last;
+  for (const auto& [top, l] : decoded_siblings<Top>(row))
+    if (top.owner) last = std::max(last, top.last);
+  return last;
+}
+
 // The merged cursor begins where the earliest one does, and ends before the first id that no sibling has
 // passed. The deliveries of an older generation do not count, because a rewind asks for them again.
 Cursor merge_cursors(const std::vector<Group>& siblings, uint64_t generation, Lane lane) {
@@ -127,8 +135,12 @@ void Stream::check_cursors(Group& sibling) {
     if (sibling.relies_on && held->fork != 0 && held->fork != cursor.fork)
       cursor = {cursor.from, cursor.from};
     if (canary(Canary::stream_return_ignored)) continue;
-    for (const auto& [dot, one] : held->returns)
+    for (const auto& [dot, one] : held->returns) {
       cursor.reopen(std::max(one.from, sibling.returns[one.series]), one.to);
+      if (const auto seen = sibling.returns.find(additions_key(one)); seen != sibling.returns.end())
+        cursor.reopen(std::max(one.from, seen->second),
+                      std::min(held->appended, predecessor(one.to).value_or(Id{})));
+    }
   }
 }
 
@@ -162,7 +174,8 @@ std::vector<Stream::HeldTop>& Stream::tops() {
   std::vector<HeldTop>& all = tops_.emplace();
   walk_named(Top{}, kKindBytes, [&all](const Row& row) {
     if (const auto highest = highest_top(row))
-      all.push_back({highest->first, highest->second->dot, fork_in(row), returns_in(row, highest->first)});
+      all.push_back({highest->first, highest->second->dot, fork_in(row), returns_in(row, highest->first),
+                     appended_in(row, highest->first)});
     return true;
   });
   return all;

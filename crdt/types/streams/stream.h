@@ -99,8 +99,11 @@ class Stream {
     Dot dot = {};       // of the sibling that `top` comes from; counter 0 for a new lane
     uint64_t fork = 0;  // identifies the branches of a lane that went on after a loss of writes, or is 0
     std::map<Dot, Return> returns = {};
+    Id appended = {};  // The additions of the lane's owner have arrived up to this id.
     bool is_changed = false;
   };
+  // Under this key, Group::returns holds HeldTop::appended while a return is ahead of the lane's additions.
+  static uint64_t additions_key(const Return& one) { return ~one.series; }
   // The counters from which Redis derives `entries-read` and `lag`.
   struct Progress {
     Top totals;

@@ -112,7 +112,8 @@ Bytes value_for_piece(Item&& item) {
 }
 
 // An entry changes its lane on its way through Redis or a payload. Only lanes with a top are searched, and
-// tops are put back after all entries, so a new copy keeps even equal entries of two regions.
+// tops are put back after all entries, so a new copy keeps even equal entries of two regions. The imported
+// lane is put back first, so its entries are also compared with lanes that have lost their top.
 bool is_in_another_lane(const KeyState& key, const WantedItem& entry) {
   if (key.type() != Type::stream || canary(Canary::stream_put_back_doubles)) return false;
   std::vector<Lane> lanes;
@@ -123,6 +124,14 @@ bool is_in_another_lane(const KeyState& key, const WantedItem& entry) {
   };
   key.walk_items_between(RowTag::stream_state, row_id_of(Top{}), row_id_of(Top{kLastLane}), false,
                          std::cref(note_lane));
+  if (!lanes.empty() && lane_or_group_in(entry.row.id) == kImportedLane) {
+    const Id id = id_in(entry.row.id);
+    lanes.clear();
+    Stream(key.replica(), key.name()).walk({id, id}, false, [&lanes](const FoundEntry& found) {
+      lanes.push_back(found.lane());
+      return true;
+    });
+  }
   return std::ranges::any_of(lanes, [&](Lane lane) {
     const std::optional<Row> row = key.get(row_named(positioned(lane, id_in(entry.row.id))));
     return row && std::ranges::count(row->live, entry.values.front().value, &Live::value) > 0;

@@ -16,6 +16,8 @@ namespace {
 constexpr uint64_t kBlockEntriesMax = 100, kBlockBytes = 4'096;
 
 constexpr size_t kBorrowedRangesMax = 8;
+// Each hole costs every read of its group one seek.
+constexpr size_t kHolesMax = 16;
 // Once a lane has this many returns, a series of put-backs also continues across entries that the lane has.
 constexpr size_t kExactReturnsMax = 16;
 
@@ -28,21 +30,13 @@ std::optional<Id> first_id_of(const Origin& origin, const Id& least) {
   return id >= least && check_id(id) ? std::optional(id) : std::nullopt;
 }
 
-// Entries that were trimmed or have expired can return, so the delivery of a lane's first entry leaves a hole
-// below that entry. That hole replaces all lower ones, which bounds their number.
-// A put-back can overtake the lane's additions, so the gap below a return remains a hole, too.
-void pass_entry(Cursor& cursor, const Id& id, bool is_first, const std::map<Dot, Return>& returns) {
-  Id gap_from = cursor.to;
-  if (auto hole = cursor.holes.lower_bound(id); hole != cursor.holes.begin() && id <= (--hole)->second) {
-    gap_from = hole->first;
-    remove_range(cursor.holes, gap_from, id);
-  }
-  cursor.to = std::max(cursor.to, id);
-  for (const auto& [dot, one] : returns)
-    if (one.from < id && !canary(Canary::stream_return_hides_gap)) cursor.reopen(gap_from, one.from);
-  if (!is_first || canary(Canary::stream_holes_forgotten)) return;
-  cursor.holes.erase(cursor.holes.begin(), cursor.holes.lower_bound(id));
-  if (const Id below = predecessor(id).value_or(Id{}); cursor.from < below) cursor.holes[cursor.from] = below;
+// Closes the oldest hole below `id`, except for those at the head of the lane and below a return.
+void close_oldest_hole(Cursor& cursor, const Id& id, const std::map<Dot, Return>& returns) {
+  const auto oldest = std::ranges::find_if(cursor.holes, [&](const auto& hole) {
+    return hole.first > cursor.from && hole.second < id &&
+           std::ranges::none_of(returns, [&](const auto& one) { return one.second.from == hole.second; });
+  });
+  if (oldest != cursor.holes.end()) cursor.holes.erase(oldest);
 }
 
 // Returns about how many milliseconds lie between two ids. Requires: `low` is below `high`.
@@ -326,7 +320,10 @@ void StreamUpdate::put_group(Group&& group, bool is_delivery) {
   if (!kept.empty()) note_borrowed(group, row);
   group.returns.clear();
   for (const HeldTop& held : tops())
-    for (const auto& [dot, one] : held.returns) group.returns[one.series] = one.to;
+    for (const auto& [dot, one] : held.returns) {
+      group.returns[one.series] = one.to;
+      if (held.appended < one.to) group.returns[additions_key(one)] = held.appended;
+    }
   // A return proves that all nodes read format 12, even if this node has not heard so yet.
   group.relies_on = origin.checks_deliveries || !group.returns.empty() ? std::optional(kept) : std::nullopt;
   put(std::move(group));
@@ -351,15 +348,19 @@ Status StreamUpdate::start_group(BytesView name, std::optional<Id> id, std::opti
   return ok();
 }
 
+// A delivery must not overtake this region's additions and XDELs, which could be lost with the region. A
+// pending entry would then wait for ever, or a cursor would hide an entry that is no longer deleted.
+void StreamUpdate::follow_own_tops() {
+  for (const HeldTop& held : tops())
+    if (held.top.owner == replica_.origin().region && !canary(Canary::pending_overtakes_top))
+      follow(held.dot);
+}
+
 // An entry of this actor may still have a provisional dot, which a value must not name.
 void StreamUpdate::put_pending(Pending pending, const Dot& entry) {
   const bool is_own = entry.actor == dot_.actor;
   if (is_own) follow(entry);
-  // If the row overtook an entry of this region's former coordinator, it could wait for a lost entry for
-  // ever.
-  for (const HeldTop& held : tops())
-    if (held.top.owner == replica_.origin().region && !canary(Canary::pending_overtakes_top))
-      follow(held.dot);
+  follow_own_tops();
   pending.awaited = is_own ? std::nullopt : std::optional(entry);
   pending.acks_owed = limit_to_entries(pending.acks_owed, pending.id);
   put(std::move(pending));
@@ -394,9 +395,83 @@ bool StreamUpdate::acknowledge(GroupNumber group, const Id& id) {
     rest->acks_owed = left;
     put(std::move(*rest));
   } else {
-    remove(Pending{group, id});
+    remove_pending({group, id});
   }
   return true;
+}
+
+// Only a cursor still names a lane whose rows are all deleted or expired.
+const std::set<Lane>& StreamUpdate::known_lanes() {
+  if (!known_lanes_.empty()) return known_lanes_;
+  for (const HeldTop& held : tops()) known_lanes_.insert(held.top.lane);
+  for (const Group& one : groups())
+    for (const auto& [lane, cursor] : one.cursors) known_lanes_.insert(lane);
+  return known_lanes_;
+}
+
+// Like has_entry(), but expired entries count, too.
+bool StreamUpdate::is_stored(Lane lane, const Id& behind, const Id& up_to) const {
+  const ReadTime::Rewound any_time(replica_.read_time());
+  return has_entry(lane, behind, up_to);
+}
+
+bool StreamUpdate::may_return(const Id& id) {
+  return replica_.origin().regions > 1 && replica_.dated() &&
+         std::ranges::any_of(known_lanes(),
+                             [&](Lane lane) { return is_stored(lane, predecessor(id).value_or(Id{}), id); });
+}
+
+// If the entry is deleted, the update repeats that deletion. The entry could otherwise outlive its pending
+// entry, because the deletion can be lost with its region.
+void StreamUpdate::remove_pending(const Pending& pending) {
+  remove(pending);
+  if (replica_.origin().regions == 1) return;
+  const auto is_in = [&](Lane lane) {
+    return !key_.stored(row_named(positioned(lane, pending.id))).live.empty();
+  };
+  if (std::ranges::any_of(tops(), is_in, [](const HeldTop& held) { return held.top.lane; })) return;
+  for (const Lane lane : known_lanes())
+    if (!is_in(lane)) remove(Entry{lane, pending.id, {}});
+}
+
+// Whether an entry can still appear between `gap_from` and `entry`. One actor's entries arrive in order, but
+// its successor may have lacked the last of them. If the entry at `gap_from` is gone, the lane's first entry
+// stands in, because a search could pass any number of deleted rows. `previous` only saves a look-up.
+bool StreamUpdate::may_fill(const Id& gap_from, const FoundEntry& entry, const FoundEntry* previous) {
+  const Id below = predecessor(entry.id).value_or(Id{});
+  if (replica_.origin().regions == 1 || gap_from >= below) return false;
+  std::optional<Actor> actor;
+  if (previous != nullptr && previous->id == gap_from) actor = previous->dot.actor;
+  const auto note_actor = [&actor](const FoundEntry& found) {
+    actor = found.dot.actor;
+    return false;
+  };
+  for (const Id& id : {gap_from, lanes().at(entry.lane())})
+    if (!actor) walk_lane(entry.lane(), {id, id}, false, note_actor);
+  return actor != entry.dot.actor || (replica_.passed() != 0 && is_stored(entry.lane(), gap_from, below));
+}
+
+// The gap below a delivered entry remains a hole if entries can still appear there. That always holds below a
+// lane's first entry, whose hole replaces all lower ones. It also holds below a return, because a put-back
+// can overtake the lane's additions.
+void StreamUpdate::pass_entry(Cursor& cursor, const FoundEntry& entry, const FoundEntry* previous) {
+  const Id id = entry.id, below = predecessor(id).value_or(Id{});
+  Id gap_from = cursor.to;
+  if (auto hole = cursor.holes.lower_bound(id); hole != cursor.holes.begin() && id <= (--hole)->second) {
+    gap_from = hole->first;
+    remove_range(cursor.holes, gap_from, id);
+  }
+  cursor.to = std::max(cursor.to, id);
+  const std::map<Dot, Return> returns = returns_of(entry.lane());
+  for (const auto& [dot, one] : returns)
+    if (one.from < id && !canary(Canary::stream_return_hides_gap)) cursor.reopen(gap_from, one.from);
+  if (canary(Canary::stream_holes_forgotten)) return;
+  if (id == lanes().at(entry.lane())) {
+    cursor.reopen(cursor.from, below);
+  } else if (may_fill(gap_from, entry, previous)) {
+    if (cursor.holes.size() > kHolesMax) close_oldest_hole(cursor, gap_from, returns);
+    cursor.reopen(gap_from, below);
+  }
 }
 
 void StreamUpdate::deliver(Group group, BytesView consumer, bool stays_pending, const EntryVisitor& visit) {
@@ -409,9 +484,10 @@ void StreamUpdate::deliver(Group group, BytesView consumer, bool stays_pending, 
   const GroupNumber number = group_number(group.name);
   const bool may_have_gaps = sum_of_tops().max_deleted >= delivered.front().id;
   const Progress before = may_have_gaps || !group.entries_read ? progress() : Progress{};
+  std::map<Lane, const FoundEntry*> previous;
   for (const FoundEntry& entry : delivered) {
     Cursor& cursor = group.cursors.try_emplace(entry.lane(), Cursor{group.start, group.start}).first->second;
-    pass_entry(cursor, entry.id, entry.id == lanes().at(entry.lane()), returns_of(entry.lane()));
+    pass_entry(cursor, entry, std::exchange(previous[entry.lane()], &entry));
     const bool is_counted =
         entry.id > group.last || has_several_lanes();  // A returned entry has counted before.
     group.last = std::max(group.last, entry.id);
@@ -426,6 +502,7 @@ void StreamUpdate::deliver(Group group, BytesView consumer, bool stays_pending, 
   // Concurrent reads in several regions make the count drift, so it is corrected whenever the group catches
   // up.
   if (has_several_lanes() && count_unread(group, 1) == 0) group.entries_read = sum_of_tops().added;
+  follow_own_tops();
   put(Consumer{number, Bytes(consumer), now_ms()});
   put_group(std::move(group), true);
 }

@@ -2,6 +2,8 @@
 // Collects one update of a stream. The reads of Stream do not show the collected changes. The result depends
 // only on the rows and the arguments, and not on the dot's counter, because a draft may repeat a write.
 
+#include <set>
+
 #include "crdt/types/streams/stream.h"
 
 namespace atolldb::crdt::streams {
@@ -55,6 +57,9 @@ class StreamUpdate : public Stream {
   void put_pending(Pending pending, const Dot& entry);
   // Returns false if the id is not pending.
   bool acknowledge(GroupNumber group, const Id& id);
+  // Whether an entry with this id has expired, and another region can still extend its TTL.
+  bool may_return(const Id& id);
+  void remove_pending(const Pending& pending);
   void put(const Item& item);
   // Returns false if this update has removed the row already.
   bool remove(const Item& item);
@@ -65,6 +70,11 @@ class StreamUpdate : public Stream {
   Result<Id> choose_id(const WantedId& wanted, const Id& last) const;
   uint64_t round_to_blocks(uint64_t excess, uint64_t entries, uint64_t limit);
   bool remove_row(const RowName& name, const Row& row);
+  const std::set<Lane>& known_lanes();
+  bool is_stored(Lane lane, const Id& behind, const Id& up_to) const;
+  bool may_fill(const Id& gap_from, const FoundEntry& entry, const FoundEntry* previous);
+  void pass_entry(Cursor& cursor, const FoundEntry& entry, const FoundEntry* previous);
+  void follow_own_tops();
   void put_group(Group&& group, bool is_delivery);
   void note_borrowed(Group& group, const Row& row);
   void put_top(const HeldTop& held);
@@ -80,6 +90,7 @@ class StreamUpdate : public Stream {
   std::map<RowName, Part> parts_;
   DotSet after_;
   std::optional<Entry> added_;
+  std::set<Lane> known_lanes_;
 };
 
 }  // namespace atolldb::crdt::streams

@@ -118,7 +118,7 @@ struct Claim {
       if (is_due) page.add(only_ids ? Reply(request).id(entry.id) : Reply(request).entry(entry));
       return true;
     });
-    if (!dot) return Found::deleted;
+    if (!dot) return stream.may_return(pending.id) ? Found::on_its_way : Found::deleted;
     if (!is_due) return Found::entry;
     pending.consumer = consumer.name;
     pending.delivered_ms = time_ms;
@@ -193,7 +193,7 @@ Written claim_ids(Claim& claim, const std::vector<Id>& ids, bool forces) {
     const bool is_forced = forces && !pending;
     if (is_forced) pending = Pending{.group = claim.consumer.group, .id = id, .deliveries = 1};
     if (pending && claim.take(*pending) == Claim::Found::deleted) {
-      if (!is_forced) claim.stream.remove(*pending);
+      if (!is_forced) claim.stream.remove_pending(*pending);
       pending.reset();
     }
     if (claim.page.bytes > kClaimedBytesMax)
@@ -215,12 +215,52 @@ crdt::Mutation claim_from(Claim& claim, const Id& first, uint64_t count) {
       break;
     }
     if (claim.take(one) != Claim::Found::deleted) continue;
-    claim.stream.remove(one);
+    claim.stream.remove_pending(one);
     deleted.push_back(Reply(claim.request).id(one.id).take());
   }
   return with_values({Reply(claim.request).id(next).take(),
                       Reply(claim.request).list(claim.page.values).take(),
                       Reply(claim.request).list(deleted).take()});
+}
+
+// -- XREADGROUP and XCLAIM
+
+Written read_group(Claim& claim, BytesView name, Arguments& args) {
+  std::optional<Group> group = claim.stream.group(name);
+  if (!group) return no_key_or_group(claim.stream, name, true);
+  const std::optional<Id> after = take_read_position(args, true);
+  claim.page.wanted = std::min<uint64_t>(all_unless_positive(args.number()), kPageEntries + 1);
+  const auto add = [&](const FoundEntry& entry) { return claim.page.add(Reply(claim.request).entry(entry)); };
+  Bytes position = after ? text_of(read_history(claim, *after)) : ">";
+  if (!after) claim.stream.deliver(std::move(*group), claim.consumer.name, !args.take("noack"), add);
+  if (claim.page.has_room() || claim.page.is_complete()) position.clear();
+  crdt::Mutation read = with_values(std::move(claim.page.values));
+  read.value = std::move(position);
+  return read;
+}
+
+Written claim_named(Claim& claim, BytesView name, Arguments& args) {
+  const std::optional<Group> group = claim.stream.group(name);
+  if (!group) return no_key_or_group(claim.stream, name);
+  claim.min_idle_ms = args.number("Invalid min-idle-time argument for XCLAIM");
+  std::vector<Id> ids;
+  while (args.has_more() && parse_id(args.rest().front())) ids.push_back(args.id());
+  Id last_id;
+  const bool forces = take_claim_options(args, claim, last_id);
+  if (last_id > group->last)
+    if (const Status moved = claim.stream.start_group(name, last_id, group->entries_read); !moved)
+      return moved.error();
+  return claim_ids(claim, ids, forces);
+}
+
+// Runs a command whose arguments begin with the names of a group and a consumer.
+Written serve_consumer(const Writing& by, Written (*serve)(Claim&, BytesView group, Arguments&)) {
+  Arguments args(by.request);
+  const BytesView group = args.name(), consumer = args.name();
+  return write_stream(by, args, [&](StreamUpdate& stream) {
+    Claim claim(stream, by.request, group, consumer);
+    return serve(claim, group, args);
+  });
 }
 
 }  // namespace
@@ -252,44 +292,12 @@ Result<crdt::Mutation> change_group(crdt::Replica& data, const Request& request,
 
 Result<crdt::Mutation> deliver_entries(crdt::Replica& data, const Request& request, const Dot& dot,
                                        crdt::Hlc stamp) {
-  using namespace stream_calls;
-  Arguments args(request);
-  const BytesView name = args.name(), consumer = args.name();
-  return write_stream({data, request, dot, stamp}, args, [&](StreamUpdate& stream) -> Written {
-    std::optional<Group> group = stream.group(name);
-    if (!group) return no_key_or_group(stream, name, true);
-    const std::optional<Id> after = take_read_position(args, true);
-    Claim claim(stream, request, name, consumer);
-    claim.page.wanted = std::min<uint64_t>(all_unless_positive(args.number()), kPageEntries + 1);
-    const auto add = [&](const FoundEntry& entry) { return claim.page.add(Reply(request).entry(entry)); };
-    Bytes position = after ? text_of(read_history(claim, *after)) : ">";
-    if (!after) stream.deliver(std::move(*group), consumer, !args.take("noack"), add);
-    if (claim.page.has_room() || claim.page.is_complete()) position.clear();
-    crdt::Mutation read = with_values(std::move(claim.page.values));
-    read.value = std::move(position);
-    return read;
-  });
+  return stream_calls::serve_consumer({data, request, dot, stamp}, stream_calls::read_group);
 }
 
 Result<crdt::Mutation> claim_entries(crdt::Replica& data, const Request& request, const Dot& dot,
                                      crdt::Hlc stamp) {
-  using namespace stream_calls;
-  Arguments args(request);
-  const BytesView name = args.name(), consumer = args.name();
-  return write_stream({data, request, dot, stamp}, args, [&](StreamUpdate& stream) -> Written {
-    const std::optional<Group> group = stream.group(name);
-    if (!group) return no_key_or_group(stream, name);
-    Claim claim(stream, request, name, consumer);
-    claim.min_idle_ms = args.number("Invalid min-idle-time argument for XCLAIM");
-    std::vector<Id> ids;
-    while (args.has_more() && parse_id(args.rest().front())) ids.push_back(args.id());
-    Id last_id;
-    const bool forces = take_claim_options(args, claim, last_id);
-    if (last_id > group->last)
-      if (const Status moved = stream.start_group(name, last_id, group->entries_read); !moved)
-        return moved.error();
-    return claim_ids(claim, ids, forces);
-  });
+  return stream_calls::serve_consumer({data, request, dot, stamp}, stream_calls::claim_named);
 }
 
 Result<crdt::Mutation> claim_idle_entries(crdt::Replica& data, const Request& request, const Dot& dot,
