@@ -252,7 +252,7 @@ class WithoutSlots(PortTest):
         wait_until("the address is known",
                    lambda: "eu-2.localhost:99@0" in str(call(self.ports[0], "CLUSTER", "NODES")))
         self.cluster.kill("eu-2")
-        settings.write_text(text.replace("[cluster_port]", ""))
+        settings.write_text(text[text.index("[healing]"):])
         self.cluster.start("eu-2")
         self.assertRegex(self.cluster.atoll("status", check=False), r"no \[cluster_port\][^:]*:\s+eu-2")
         self.assertEqual([follow(self.ports[0], "GET", key) for key in KEYS], KEYS)

@@ -86,6 +86,12 @@ class Dev(ClusterTest):
                 result = cluster.dev("up", "--regions", "eu", "--nodes", "1", "--base-port", str(cluster.base_port))
             self.assertIn("The cluster port stays closed", result.stderr)
 
+    def test_a_second_cluster_finds_its_ports_free(self):
+        with Cluster(regions="eu", nodes=1) as cluster:
+            socket.create_connection(("127.0.0.1", cluster.cluster_port("eu-1"))).close()
+            for distance in 10, 50, 100, 5000, 6000:
+                socket.create_server(("127.0.0.1", cluster.port("eu-1") + distance)).close()
+
     def test_a_port_that_somebody_took(self):
         with Cluster(regions="eu,us", nodes=1) as cluster:
             cluster.kill("us-1")

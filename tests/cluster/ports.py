@@ -3,11 +3,11 @@
 import random
 import socket
 
-# Below the ports that the kernel gives to outgoing connections; tests/wan/free_port.cc has those below these. `atoll
-# dev` spreads a cluster over seven ranges, 1000 ports apart, so 7000 ports hold three clusters of up to three regions.
+# Below the ports that the kernel gives to outgoing connections; tests/wan/free_port.cc has those below these. A
+# cluster spreads over up to seven ranges, 1000 ports apart, so 7000 ports hold three clusters of up to three regions.
 FIRST, END, SPAN, CLUSTER_PORTS, REGIONS_MAX = 11700, 32700, 7000, 300, 3
-CLUSTER_PORT_OFFSET = 6000
-RANGES = (0, 1000, 2000, 3000, 4000, 5000, CLUSTER_PORT_OFFSET)
+CLUSTER_PORT_OFFSET = 55
+RANGES = (0, 1000, 2000, 3000, 4000, 5000, 6000)
 BASES = [span + CLUSTER_PORTS * part for span in range(FIRST, END, SPAN) for part in range(3)]
 
 

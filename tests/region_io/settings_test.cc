@@ -23,6 +23,8 @@ TEST_CASE("settings: the cluster port, announces what the file says or refuses i
     return at ? at->announced.text() : "refused";
   };
   CHECK(announced("") == "db:13000");
+  CHECK(announced("offset = 55") == "db:7055");
+  CHECK(announced("offset = 55\nport = 6379") == "refused");
   CHECK(announced("port = 6379\nannounce = '{node}.example.com'") == "eu-1.example.com:6379");
   CHECK(announced("announce = '::1'") == "[::1]:13000");
   CHECK(announced("announce = { eu-1 = '[::1]:5', eu-2 = 'other' }") == "[::1]:5");

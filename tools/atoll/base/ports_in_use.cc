@@ -7,7 +7,6 @@
 
 #include "region/io/config/settings.h"
 #include "topology/resolver.h"
-#include "topology/slot_map.h"
 
 namespace atolldb::tools {
 namespace {
@@ -46,12 +45,12 @@ std::string ports_in_use(std::span<const topology::Node* const> nodes) {
   return taken;
 }
 
-bool has_room_for_cluster_port(const topology::Node& node) {
-  return node.resp.port <= UINT16_MAX - topology::kClusterPortOffset;
+bool has_room_for_cluster_port(const topology::Node& node, uint16_t offset) {
+  return node.resp.port <= UINT16_MAX - offset;
 }
 
-bool is_cluster_port_taken(const topology::Node& node) {
-  const auto port = static_cast<uint16_t>(node.resp.port + topology::kClusterPortOffset);
+bool is_cluster_port_taken(const topology::Node& node, uint16_t offset) {
+  const auto port = static_cast<uint16_t>(node.resp.port + offset);
   return error_of_binding({node.resp.host, port}) == EADDRINUSE;
 }
 

@@ -37,17 +37,23 @@ constexpr const char* kHealingSection =
     "# A node that its region has missed for this many seconds goes out of the ring, and its partitions are\n"
     "# copied to other nodes (docs/operations/self-healing.md). 0 turns that off.\n"
     "out_after_s = 600\n";
-constexpr const char* kClusterPortSection =
-    "[cluster_port]\n"
-    "# This section opens the port for Redis Cluster clients, 6000 above the Redis port\n"
-    "# (docs/reference/cluster-port.md).\n";
+// A development cluster keeps its cluster ports among the 100 Redis ports of each region, so that it needs no
+// further range. The offset is not round, because the base ports of other clusters usually are.
+constexpr uint16_t kDevClusterPortOffset = 55;
+
+std::string cluster_port_section(uint16_t offset) {
+  const std::string above = std::to_string(offset);
+  return "[cluster_port]\n# This section opens the port for Redis Cluster clients, " + above +
+         " above the Redis port\n# (docs/reference/cluster-port.md).\n" +
+         (offset == topology::kClusterPortOffset ? "" : "offset = " + above + "\n");
+}
 
 Error cannot(const std::string& what, const std::string& path) {
   return {Errc::io, "cannot " + what + " " + path + ": " + std::strerror(errno)};
 }
 
 // Appending keeps the owner and the permissions of the operator's file.
-Status append_section(const std::string& settings, const char* section) {
+Status append_section(const std::string& settings, const std::string& section) {
   std::error_code error;
   if (!fs::exists(settings, error)) return replace_file(settings, section, 0644);
   const std::string text = read_whole(settings);
@@ -129,18 +135,19 @@ std::string read_whole(const std::string& path) {
   return {std::istreambuf_iterator<char>(file), {}};
 }
 
-Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes, NodesRun where) {
+Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes, NodesRun where,
+                        uint16_t cluster_port_offset) {
   const std::string text = read_whole(settings);
   const auto has = [&](const char* word) { return text.find(word) != std::string::npos; };
   if (!has("cluster_port")) {
     const auto lacking = std::ranges::find_if(nodes, [&](const topology::Node& node) {
-      return !has_room_for_cluster_port(node) || (where == NodesRun::here && is_cluster_port_taken(node));
+      return !has_room_for_cluster_port(node, cluster_port_offset) ||
+             (where == NodesRun::here && is_cluster_port_taken(node, cluster_port_offset));
     });
     if (lacking != nodes.end())
-      std::cerr << "The cluster port stays closed, because port "
-                << lacking->resp.port + topology::kClusterPortOffset
+      std::cerr << "The cluster port stays closed, because port " << lacking->resp.port + cluster_port_offset
                 << " is not available (docs/reference/cluster-port.md).\n";
-    else if (Status added = append_section(settings, kClusterPortSection); !added)
+    else if (Status added = append_section(settings, cluster_port_section(cluster_port_offset)); !added)
       return added;
   }
   return has("[healing]") || has("out_after_s") ? ok() : append_section(settings, kHealingSection);
@@ -207,7 +214,9 @@ Status write_cluster_files(const DevPaths& paths, const DevSpec& spec) {
   if (Status kept = replace_file(paths.token_secret(), *token_secret + "\n", 0600); !kept) return kept;
   if (spec.secure)
     if (Status secured = write_secure_files(paths); !secured) return secured;
-  if (Status enabled = add_new_settings(paths.settings(), made.nodes, NodesRun::here); !enabled)
+  const uint16_t offset = spec.nodes + kDevClusterPortOffset <= kDevNodesMax ? kDevClusterPortOffset
+                                                                             : topology::kClusterPortOffset;
+  if (Status enabled = add_new_settings(paths.settings(), made.nodes, NodesRun::here, offset); !enabled)
     return enabled;
   for (topology::Node& node : made.nodes) {
     auto key = make_node_key(paths, node.name);
@@ -258,7 +267,9 @@ Status wipe_cluster_files(const DevPaths& paths, const topology::Topology& topol
     files.insert(files.begin(), {paths.certificate(), paths.certificate_key(), paths.user_key(),
                                  paths.password(), paths.users(), paths.settings()});
   const std::string settings = read_whole(paths.settings());
-  if (settings == kHealingSection || settings == std::string(kClusterPortSection) + "\n" + kHealingSection)
+  if (settings == kHealingSection ||
+      settings == cluster_port_section(kDevClusterPortOffset) + "\n" + kHealingSection ||
+      settings == cluster_port_section(topology::kClusterPortOffset) + "\n" + kHealingSection)
     files.insert(files.begin(), paths.settings());
   for (const std::string& file : files) {
     fs::remove(file, error);

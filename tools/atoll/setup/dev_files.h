@@ -13,6 +13,7 @@
 #include "crdt/base/result.h"
 #include "region/io/os/descriptor.h"
 #include "tools/atoll/connect/dev_layout.h"
+#include "topology/slot_map.h"
 #include "topology/topology.h"
 
 namespace atolldb::tools {
@@ -36,7 +37,8 @@ std::string read_whole(const std::string& path);
 enum class NodesRun : uint8_t { here, elsewhere };
 // Enables the cluster port and automatic re-replication in the settings file of these new nodes, unless the
 // file already configures them. A cluster port that cannot be opened is left out, with a warning.
-Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes, NodesRun where);
+Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes, NodesRun where,
+                        uint16_t cluster_port_offset = topology::kClusterPortOffset);
 Status write_topology(const std::string& path, const topology::Topology& topology);
 
 struct Cut {
