@@ -9,6 +9,7 @@ import itertools
 import json
 
 from cluster import Cluster, ClusterTest, insist, long_only, main, wait_until
+from http_node import Node
 from resp_client import Client
 from small_disk import SmallDisk
 
@@ -136,6 +137,30 @@ class DiskFull(ClusterTest):
                                             check=False).returncode, 0)
             self.assertEqual(starts, [cluster.status(node)["start"] for node in cluster.names("eu")])
             print("removed", removed + 1, "of", len(written), flush=True)
+
+    def test_removals_with_an_idempotency_key_go_on(self):
+        with Cluster(regions="eu", nodes=1, partitions=1, memtable_bytes=1 << 20) as cluster, \
+                contextlib.ExitStack() as stack:
+            def call(method, target, body=None):
+                answer = Node(cluster.port("eu-1") + 1000, []).call(
+                    method, "/v1" + target, body, {"Idempotency-Key": target})
+                return answer.status < 300, answer.headers.get("Atoll-Idempotency")
+
+            cluster.kill("eu")
+            disk = stack.enter_context(SmallDisk(cluster.node_dir("eu-1")))
+            stack.callback(cluster.kill, "eu")
+            cluster.start("eu")
+            wait_until("the list is written", lambda: call("POST", "/list/l", json.dumps(list("abcdef")))[0])
+            call("POST", "/zset/z", json.dumps({"a": 1, "b": 2, "c": 3}))
+            self.assertEqual(call("POST", "/pop/list/l?end=right"), (True, "recorded"))
+            disk.fill()
+            for i in range(2000):
+                if not call("PUT", "/kv/{}".format(i), "v" * 60000)[0] and count_full_disks(cluster):
+                    break
+            self.assertEqual(call("POST", "/pop/list/l?end=right"), (True, "replayed"))
+            for removal in ("POST /pop/list/l?end=left", "DELETE /list/l?item=c", "POST /trim/list/l?start=1",
+                            "POST /pop/zset/z?end=min", "DELETE /zset/z?start=0&stop=0", "DELETE /kv/z"):
+                self.assertEqual(call(*removal.split()), (True, "ignored"), removal)
 
     def test_pending_writes_block_neither_reads_nor_deletes(self):
         with Cluster(regions="eu", partitions=1, memtable_bytes=1 << 20) as cluster, contextlib.ExitStack() as stack:

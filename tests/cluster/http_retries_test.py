@@ -94,6 +94,14 @@ class RetriesTest(SharedClusterTest):
             answer = self.call("PUT", target, "v", headers)
             self.assertEqual((answer.status, answer.headers["Atoll-Idempotency"]), (204, "ignored"))
 
+    def test_a_key_with_the_prefix_of_records_is_an_ordinary_key(self):
+        before = self.redis({}, "DBSIZE").json()["value"]
+        for name in "0123456789abcdef", "0123456789abcdefkey", "%80123456789abcdefkey":
+            path, key = "/counter/%FFatoll:reply:" + name, once()
+            sums = [self.call("POST", path, headers=headers).json()["value"] for headers in ({}, key, key)]
+            self.assertEqual(sums, [1, 2, 2])
+        self.assertEqual(self.redis({}, "DBSIZE").json()["value"], before + 3)
+
     def test_scripts_and_groups(self):
         key, by_digest, move = once(), once(), once()
         self.assertEqual(self.redis(key, "EVALSHA", "0" * 40, 1, "{g}a").status, 404)
@@ -181,6 +189,19 @@ class RetriesTest(SharedClusterTest):
 
 class RetriesWithoutSlotsTest(RetriesTest):
     placement = "hash"
+
+
+class WithoutQuorumTest(ClusterTest):
+    def test_a_weak_increment_goes_on_without_a_record(self):
+        with Cluster(regions="eu", nodes=2, partitions=1) as cluster:
+            def increment():
+                answer = Node(cluster.port("eu-1") + HTTP_OFFSET, []).call(
+                    "POST", "/v1/counter/n?w=1&deadline_ms=500", None, once())
+                return answer.status, answer.headers.get("Atoll-Idempotency")
+
+            wait_until("an increment is recorded", lambda: increment() == (200, "recorded"))
+            cluster.kill("eu-2")
+            wait_until("an increment needs no quorum", lambda: increment() == (200, "ignored"))
 
 
 class UsersAndRegionsTest(ClusterTest):

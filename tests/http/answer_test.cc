@@ -417,13 +417,13 @@ TEST_CASE("http answer: a resolved conflict, keeps the key's deadline") {
   for (const size_t write : {2u, 3u}) CHECK(node.asked[write].expiry.kind == region::Expiry::Kind::keep);
 }
 
-TEST_CASE("http answer: a full disk, only a delete goes on without its reply record") {
+TEST_CASE("http answer: a full disk, only a removal goes on without its reply record") {
   for (const bool deletes : {false, true}) {
     Node node;
     node.responses = {failed(Outcome::rejected, Errc::full)};
     Call call;
-    call.method = deletes ? "DELETE" : "POST";
-    call.target = deletes ? "/v1/kv/k" : "/v1/pop/list/k?end=left";
+    call.method = "POST";
+    call.target = deletes ? "/v1/pop/list/k?end=left" : "/v1/counter/k";
     call.idempotency_key = "once";
     CHECK(header(node.call(call), "Atoll-Idempotency") == (deletes ? "ignored" : ""));
     CHECK(node.asked.size() == (deletes ? 2U : 1U));

@@ -17,6 +17,28 @@ Result<Topology> with_cluster_keys(const std::string& keys) {
   return parse(testing::small_with("0e0f\"\n", "0e0f\"\n" + keys), "t.toml");
 }
 
+TEST_CASE("placement: keys with the shape of reply records, stay where older formats have put them",
+          "[topology]") {
+  const Placement placement{.seed = {1, 2}, .partitions = 4};
+  const Bytes random_id =
+      "\x80"
+      "ghijklmnopqrstu";
+  for (int i = 0; i < 100; ++i) {
+    const Key owner(std::to_string(i)), users = unmarked_record_of(owner, "0123456789abcdef");
+    const KeyPlace place = placement.place(users);
+    CHECK(place.hash == siphash24(placement.seed, users.bytes()));
+    CHECK(placement.place_stored(place.partition, users).hash == place.hash);
+    CHECK_FALSE(placement.are_in_one_group(users, owner));
+    CHECK(placement.partition_of_key(reply_record_of(users, random_id)) == place.partition);
+    const PartitionId home = placement.partition_of_key(owner);
+    for (const Key& record : {unmarked_record_of(owner, random_id), reply_record_of(owner, random_id)}) {
+      CHECK(placement.place_stored(home, record).hash ==
+            placement.first_hash(raw(home)) + siphash24(placement.seed, record.bytes()) % (UINT64_MAX / 4));
+      CHECK(placement.stored_group_of(record).bytes() == owner.bytes());
+    }
+  }
+}
+
 TEST_CASE("slots: known keys, known partitions and hashes", "[topology]") {
   struct Known {
     uint32_t partitions;
