@@ -23,7 +23,7 @@ DELETE /zset/z?start=0&stop=0 | DELETE /zset/z/c | POST /pop/list/l?end=left | P
 POST /list/l ["a","b","c","d","e"] | POST /pop/list/l?end=left | PUT /list/l/0 x | DELETE /list/l?item=c
 POST /trim/list/l?start=1 | POST /redis ["INCR","c"] | POST /redis ["XADD","x","1-*","f","v"]
 POST /redis ["LPUSH","c","type"] | POST /redis ["LMOVE","l","l","LEFT","RIGHT"] | POST /redis ["PFADD","p","a"]
-POST /counter/c?w=1 | POST /map/m/a?w=1 | POST /counter/c?w=3
+POST /counter/c?sloppy=true | POST /counter/c?w=3
 """
 READS = ["/kv/s", "/kv/c", "/kv/d", "/kv/t", "/map/h", "/map/m", "/zset/z", "/list/l", "/kv/c?database=1"]
 
@@ -199,7 +199,7 @@ class WithoutQuorumTest(ClusterTest):
                     "POST", "/v1/counter/n?w=1&deadline_ms=500", None, once())
                 return answer.status, answer.headers.get("Atoll-Idempotency")
 
-            wait_until("an increment is recorded", lambda: increment() == (200, "recorded"))
+            wait_until("an increment is done", lambda: increment()[0] == 200)
             cluster.kill("eu-2")
             wait_until("an increment needs no quorum", lambda: increment() == (200, "ignored"))
 

@@ -1,7 +1,6 @@
 // Implements the router's part of rule 46: it guards the writes of the Redis and HTTP ports, and inquires
 // about those whose replies are lost. The C++ library does both for its own writes.
 
-#include <algorithm>
 #include <memory>
 #include <utility>
 
@@ -19,22 +18,14 @@ Guarding Router::guarding_for(const Job& job) const {
 }
 
 namespace {
-bool sees_quorum_of(const NodeState& node, KeyView key) {
-  const topology::Region& region = node.home();
-  const auto is_up = [&](NodeNumber replica) { return replica == node.self || node.peers.up(replica); };
-  return std::ranges::count_if(node.replicas(node.topology.placement.partition_of_key(key)), is_up) >=
-         int64_t{std::max({region.n / 2 + 1, region.r, region.w})};
-}
-
-// A record needs a quorum. A weak write gets a record only if a repetition would count twice, and only while
-// a quorum is up.
+// A record needs a quorum, so a weak write gets none. Trying the quorum first would not do: if that quorum
+// has just been lost, the undecided write blocks all weak writes of its key.
 bool stays_weak(const NodeState& node, const Request& checked) {
   if (!has_weak_quorums(node, checked) || checked.forwarded || arg::WantsContext::of(checked)) return false;
   const auto checks = decode_checks(checked.args.front());
   if (!checks || checks->is_command || checks->preconditions.any()) return false;
   auto writes = decode_requests(checked.value);
   if (!writes || writes->size() != 1) return false;
-  if (takes_request_id(writes->front().op) && sees_quorum_of(node, checked.key)) return false;
   writes->front().seen = checked.seen;
   return way_of(node, writes->front()) == Way::weak_write;
 }
