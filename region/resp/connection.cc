@@ -59,8 +59,7 @@ Connection::Connection(uint64_t id, Endpoint&& endpoint, const Node& node, Prng&
   session_.since = node.statistics->now();
   if (!session_.endpoint.is_cluster_port) return;
   redirects_ = std::make_unique<Redirects>(node);
-  // Once this node has lost slots, a new connection may belong to a client with a map of any age.
-  if (node.slot_map->lost_at == Instant{}) session_.map_version = node.slot_map->version;
+  session_.map_version = node.slot_map->version;
 }
 
 Connection::Connection(Connection&&) noexcept = default;

@@ -221,18 +221,16 @@ class TwoRegions(ClusterTest):
 
 
 @long_only
-class OutdatedMap(PortTest):
-    def test_new_connections_miss_no_key_minutes_after_a_node_has_returned(self):
+class AfterRestarts(PortTest):
+    def test_new_connections_get_each_key_once_minutes_after_a_node_has_returned(self):
         for node in self.cluster.names():
             self.cluster.kill(node)
             self.cluster.start(node)
-        for seconds in range(10, 140, 5):
+        for seconds in range(10, 160, 5):
             wait_until("time passes", lambda: seconds <= int(
                 re.search(rb"uptime_in_seconds:(\d+)", call(self.ports[2], "INFO", "server"))[1]))
-        known = self.ports[:2]
-        self.assertEqual({key for port in known for key in call(port, "KEYS", "*")}, set(KEYS))
-        self.assertEqual({key for port in known for key in scan(self.client(port))}, set(KEYS))
-        self.assertRegex(str(call(known[0], "DBSIZE")), "^NOTOFFERED ")
+        self.assertCountEqual([key for port in self.ports for key in call(port, "KEYS", "*")], KEYS)
+        self.assertEqual(sum(call(port, "DBSIZE") for port in self.ports), len(KEYS))
 
 
 @long_only

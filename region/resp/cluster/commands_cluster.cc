@@ -44,7 +44,7 @@ void unless_down(Call& call) {
   if (call.node.slot_map->is_down)
     return call.reply.error(
         "CLUSTERDOWN this node is starting, or is cut off from its region; ask another node");
-  call.session.map_version = call.node.slot_map->version;
+  call.session.map_version = call.session.map_version_read = call.node.slot_map->version;
   kWrite(call);
 }
 

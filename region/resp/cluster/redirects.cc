@@ -90,6 +90,7 @@ std::optional<std::string> Redirects::turn_away(const Command& command, const st
     // A pipelined EXEC must not go ahead without its watch.
     if (is_named(command, {"watch"})) session.watched.failed = true;
     if (!moves) return kFollowsRetriedCommand;
+    session.map_version = map_.version;
     owners_shown_.clear();
     return redirect(slot);
   }

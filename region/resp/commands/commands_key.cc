@@ -58,11 +58,11 @@ WalkedPartitions listed_partitions(const Conversation& c, const Node& node) {
   return lists_share(c, node) ? own_share(node) : WalkedPartitions(node.placement, c.database);
 }
 
-bool is_lost_unnoticed(const topology::SlotMap::Route& route, const Session& session) {
-  return route.owner != 0 && route.last_owned >= session.map_version;
+bool is_lost_unnoticed(const topology::SlotMap::Route& route, uint64_t map_version) {
+  return route.owner != 0 && route.last_owned >= map_version;
 }
 
-// Soon after a handover, a client may have chosen the nodes to ask before it has read the new map.
+// For a while after a handover, even a new connection may belong to a client that has missed the new owner.
 bool has_just_lost_slots(const Node& node) {
   constexpr Duration kMapsLagFor = Duration::seconds(120);
   const Instant lost_at = node.slot_map->lost_at;
@@ -73,7 +73,7 @@ bool has_just_lost_slots(const Node& node) {
 WalkedPartitions listed_or_lost(const Conversation& c, const Node& node) {
   WalkedPartitions partitions = listed_partitions(c, node);
   for (size_t i = 0; i < partitions.skipped.size(); ++i)
-    if (has_just_lost_slots(node) || is_lost_unnoticed(node.slot_map->routes[i], *c.session))
+    if (has_just_lost_slots(node) || is_lost_unnoticed(node.slot_map->routes[i], c.session->map_version))
       partitions.skipped[i] = false;
   return partitions;
 }
@@ -85,7 +85,7 @@ uint64_t share_mark(const Conversation& c, const Node& node, uint64_t cursor) {
   if (!lists_share(c, node)) return 0;
   // The client may not know the new owner. Only the cursor can record that, because the client may learn of
   // the owner, or change its connection, without adding the owner to its scan.
-  const auto is_lost = [&](const auto& route) { return is_lost_unnoticed(route, *c.session); };
+  const auto is_lost = [&](const auto& route) { return is_lost_unnoticed(route, c.session->map_version); };
   if (cursor == 0 && (has_just_lost_slots(node) || std::ranges::any_of(node.slot_map->routes, is_lost)))
     return 0;
   const uint64_t mark = (1 + node.slot_map->losses % kMarks) * (kKeyCursorMax + 1);
@@ -176,9 +176,10 @@ Routine randomkey(Conversation& c, const Node& node) {
 }
 
 bool may_lack_new_owner(const Session& session, const Node& node) {
+  const uint64_t known = has_just_lost_slots(node) ? session.map_version_read : session.map_version;
   const size_t last = raw(topology::partition_for_slot(node.placement, kSlots - 1));
   for (size_t i = raw(topology::partition_for_slot(node.placement, 0)); i <= last; ++i)
-    if (is_lost_unnoticed(node.slot_map->routes[i], session)) return true;
+    if (is_lost_unnoticed(node.slot_map->routes[i], known)) return true;
   return false;
 }
 
