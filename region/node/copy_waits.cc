@@ -52,12 +52,6 @@ std::optional<Error> refusal_of_regions(const region::NodeState& node, uint32_t 
                                   " regions, but the cluster has " + std::to_string(serving) +
                                   "; require fewer regions, or add a region"};
 }
-
-bool replies_with_removed_data(region::Op op) {
-  using region::Op;
-  return op == Op::getdel || op == Op::hgetdel || op == Op::lpop || op == Op::rpop || op == Op::spop ||
-         op == Op::zpop;
-}
 }  // namespace
 
 std::optional<Error> CopyWaits::admit(uint32_t regions, bool pops) {
@@ -95,7 +89,7 @@ void CopyWaits::begin(const region::ReplyTo& to, const region::Request& request)
 
 void CopyWaits::write(const region::ReplyTo& to, region::Request&& request) {
   const Goal goal{false, std::exchange(request.regions, uint8_t{0})};
-  const bool pops = replies_with_removed_data(request.op);
+  const bool pops = has_trait(request.op, region::op_table::kPops);
   std::optional<Error> refusal = admit(goal.copies, pops);
   // The other half is for the Redis port, whose waits begin when their writes have happened.
   if (bytes_ >= kWaitBytesMax / 2) refusal = Error{Errc::busy, kTooManyWaits};

@@ -77,6 +77,8 @@ constexpr OpArgs unlimited() { return {.unlimited = true}; }
 inline constexpr uint32_t kTakesRequestId = 1U << 0;
 // The write frees space, so a full disk accepts it as far as its reserve reaches.
 inline constexpr uint32_t kRemoves = 1U << 1;
+// The reply holds the data that the operation has removed.
+inline constexpr uint32_t kPops = 1U << 18;
 // The write frees space if it has no arguments.
 inline constexpr uint32_t kRemovesIfEmpty = 1U << 2;
 // The handler obeys Request::condition and want_old, and checks the arguments of such a request itself.
