@@ -1,0 +1,115 @@
+#pragma once
+// The operation `changes`, which reads one page of a partition's change feed (rule 59 of
+// docs/internals/replication.md; the bytes are in docs/internals/formats/client.md).
+//
+// A reader that applies all changes in order equals the partition after each complete page. Expiry is no
+// change, so the reader may drop each key and field whose time is not after the latest ChangePage::time_ms.
+
+#include <cstdint>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "crdt/causality/dot_set.h"
+#include "crdt/deltas/piece.h"
+#include "crdt/rows/row_key.h"
+#include "region/request/request.h"
+
+namespace atolldb::region {
+
+inline constexpr uint32_t kChangesMax = 1'000;
+// A coordinator without a feed rejects the request with Errc::invalid and this message.
+inline constexpr const char* kFeedIsOff =
+    "the change feed is off: set feed_hours in the topology's [defaults], and run `atoll topology apply`";
+
+struct ChangeQuery {
+  // ChangePage::cursor of the page before, which had the same prefix and database. Without a cursor, the
+  // page is a reset, and its cursor stands for the present.
+  Bytes cursor = {};
+  Bytes prefix = {};  // The user must have the right to read every key that begins with the prefix.
+  std::optional<uint8_t> database = {};  // Without a value, all databases are selected.
+  bool names_only = false;               // Every change has the kind `named`.
+  uint32_t page_size = kChangesMax;      // A page reads about this many keys and items, and at least one.
+};
+
+struct Change {
+  // These numbers are sent on the network, and must not change.
+  enum class Kind : uint8_t {
+    deleted = 0,  // The key does not exist.
+    whole = 1,    // The piece replaces the key.
+    // The piece has the collection's present type and expiry time, and the present content of some items,
+    // possibly none. The other items stay, except for `removed`. A copy of another type is dropped first.
+    items = 2,
+    named = 3,  // The key has changed or was deleted.
+  };
+
+  Kind kind = Kind::deleted;
+  // The key and the hash are always set. The feed has only shown pieces, with their losing siblings.
+  crdt::Piece piece = {};
+  std::vector<crdt::RowId> removed = {};  // The reader may never have had some of these items.
+  // A large key is one `whole` change followed by `items` changes. All but the last one have this flag. The
+  // series may also break off, and the key is then reported again before the next complete page.
+  bool continues = false;
+  friend bool operator==(const Change&, const Change&) = default;
+};
+
+// Returns the id under which Change::removed names an item.
+crdt::RowId row_id_of(crdt::Piece::Kind kind, BytesView item_name);
+
+// Says why the feed cannot continue from a cursor. These numbers are sent on the network.
+enum class ResetCause : uint8_t {
+  none = 0,
+  start = 1,     // The query had no cursor.
+  trimmed = 2,   // The changes are older than the coordinator's index.
+  synced = 3,    // The coordinator has received updates through an anti-entropy sync.
+  repaired = 4,  // The coordinator has repaired rows since the cursor was issued.
+};
+const char* to_string(ResetCause cause);
+
+struct ChangePage {
+  std::vector<Change> changes = {};
+  Bytes cursor = {};
+  // A reset has no changes. The reader dumps the partition, deletes what the dump lacks, and continues from
+  // `cursor`. The dump and the next page must come from this page's region, because only that next page's
+  // cursor covers what the dump has shown.
+  ResetCause reset = ResetCause::none;
+  // The coordinator lacks updates that the reader has seen. The page is empty, and the cursor is unchanged.
+  bool behind = false;
+  bool complete = false;  // The coordinator had no further changes. A reset is never complete.
+  uint64_t time_ms = 0;   // The coordinator has read the page, and judged expiry, at this time.
+  Bytes token = {};       // With Request::session, this token covers everything on the page.
+};
+
+// The content of ChangePage::cursor, which readers need not decode. It holds no key's name.
+struct FeedCursor {
+  // The position within an update that did not fit into its page.
+  struct Within {
+    Dot dot = {};             // The counter is 0 if there is no such update.
+    uint64_t keys_done = 0;   // This many keys of the update have been reported.
+    Bytes row = {};           // If not empty, the next key continues at this row's tag and id.
+    crdt::DotSet began = {};  // If not empty, that key has been reported whole since this version vector.
+  };
+
+  uint64_t scope = 0;       // This is a hash of the cluster, the partition and the selection.
+  crdt::DotSet done = {};   // These updates have been reported.
+  crdt::DotSet shown = {};  // The last page was read under this version vector.
+  uint64_t time_ms = 0;     // This is the latest time of any page.
+  uint64_t repairs = 0;     // This is the mark of the latest repair that the reader has made up for.
+  Within within = {};
+  // The hashes of large keys that were reported whole, each with the updates that the report has included.
+  std::vector<std::pair<uint64_t, crdt::DotSet>> large_keys = {};
+};
+// The encoding ends with a checksum.
+Bytes encode(const FeedCursor& cursor);
+// Fails with Errc::invalid.
+Result<FeedCursor> decode_feed_cursor(BytesView bytes);
+
+// `routing_key` is one of routing_keys(). Errc::unavailable is temporary, and Errc::invalid is final.
+Request changes_request(const Key& routing_key, const ChangeQuery& query);
+// Fails with Errc::invalid.
+Result<ChangeQuery> change_query_of(const Request& request);
+Response response_of(const ChangePage& page);
+// Requires that the response is `done`. Fails with Errc::corrupt or Errc::version.
+Result<ChangePage> change_page_of(const Response& response);
+
+}  // namespace atolldb::region
