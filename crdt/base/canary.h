@@ -25,6 +25,10 @@ namespace atolldb {
   X(promise_of_write_ignored, "a guarded write without effect is answered after a later read")              \
   X(write_needs_no_promise, "a forwarded write without effect is answered unconfirmed")                     \
   X(late_message_delivered, "a published message is delivered after a later one, or again")                 \
+  X(event_before_commit, "a keyspace notification is published before its update is committed")             \
+  X(expired_without_watermark, "a coordinator reports a key as expired by its own clock alone")             \
+  X(successor_repeats_expired, "a new coordinator reports the expiries that its predecessor has reported")  \
+  X(extended_ttl_not_awaited, "a key whose TTL was extended is not looked at again when it falls due")      \
   X(unknown_is_nobody, "a node whose subscriptions are not known gets no messages")                         \
   X(outdated_copy_is_current, "the subscriptions of a node that was down count as known")                   \
   X(pause_outdates_no_copy, "a node trusts its copies of subscriptions after its own pause")                \

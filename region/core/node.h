@@ -115,6 +115,7 @@ class Node {
     return state_.own.joining && !memory_.joined() ? memory_.waits_for() : "";
   }
   bool has_regained(const Partition& partition) const { return memory_.has_regained(partition); }
+  NodeDisk& disk() { return disk_; }
   Steward& steward() { return steward_; }
   Exchanges& exchanges() { return exchanges_; }
   const HintStore& hints() const { return hints_.store(); }

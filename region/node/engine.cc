@@ -240,6 +240,12 @@ class Engine::Impl {
   void check_wait(const region::Request& request, region::Response& response) const {
     if (const Status valid = copy_waits.check(request); !valid) response = region::rejected(valid.error());
   }
+  void answer_event_flags(const region::Request& /*request*/, region::Response& response) {
+    response.number = node.disk().event_flags().flags;
+  }
+  static void check_event_flags(const region::Request& /*request*/, region::Response& response) {
+    response = region::rejected(Errc::invalid, "this node publishes no keyspace notifications");
+  }
   void answer_status(const region::Request& request, region::Response& response) {
     response.value = status();
     if (!request.args.empty())

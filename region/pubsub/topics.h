@@ -5,10 +5,12 @@
 #include <array>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/glob.h"
+#include "crdt/base/ids.h"
 #include "crdt/base/result.h"
 #include "region/request/arguments.h"
 
@@ -28,6 +30,7 @@ inline constexpr size_t kEntryBytes = 128;
 struct Message {
   Kind kind = Kind::channel;  // never Kind::pattern
   Bytes channel, payload;
+  std::optional<NodeNumber> notifier = {};  // For a keyspace notification, this node coordinates the key.
 };
 
 inline Status check_name(BytesView name) {

@@ -219,6 +219,9 @@ class World {
   void use_old_clients() { guards_writes_ = false; }
   // What a node says of itself, in no time: status, digest, inspect.
   std::string ask(uint32_t machine, region::Op op, const Key& key = {});
+  // The subscriptions of a machine's clients, which outlast its processes, and the messages for them.
+  pubsub::Subscriptions& subscriptions(uint32_t machine) { return *machines_[machine].subscriptions; }
+  std::function<void(uint32_t machine, const pubsub::Message&)> on_message;
   // Counts the rows of all its partitions.
   size_t rows_stored(uint32_t machine);
   bool has_vote(uint32_t machine);
@@ -261,6 +264,7 @@ class World {
     region::FileVote vote;                               // on its disk
     std::unique_ptr<Process> process;
     std::shared_ptr<topology::SlotMap> slot_map;
+    std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
     bool paused = false, mute = false;
     bool joins = false;  // it has come with a later file
     bool known = true;   // to clients

@@ -154,6 +154,7 @@ void Coordinator::log_entered() {
 void Coordinator::activate() {
   ensure(!term_.active, "a coordinator takes over once");
   term_.active = true;
+  inherited_stamp_ = term_.partition.stamp();
   // The partition's timestamp is raised above every watermark of earlier coordinators, because such a
   // watermark may have covered the timestamp of an uncommitted update that the election has found.
   term_.partition.raise_stamp(term_.next_stamp());

@@ -109,6 +109,9 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   // Asks for a watermark of this region, as Watermarks::want() does.
   bool want_watermark(crdt::Hlc at_least, bool entered);
   crdt::Hlc watermark() const { return watermarks_->latest(); }
+  // No earlier coordinator has committed an update or made a watermark after this timestamp. Requires:
+  // active().
+  crdt::Hlc inherited_stamp() const { return inherited_stamp_; }
 
   // -- Ring changes and handovers
 
@@ -180,6 +183,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   HandoverOffer handover_;
   Horizons horizons_;
   SyncDelegation delegation_{term_};
+  crdt::Hlc inherited_stamp_;
   bool has_lone_clients_;
   Instant recounted_{INT64_MIN / 2};
 };

@@ -37,7 +37,8 @@ namespace atolldb::region {
   X(15, StampRecord)           \
   X(16, DifferenceBeginRecord) \
   X(17, HintRecord)            \
-  X(18, WeakRecord)
+  X(18, WeakRecord)            \
+  X(19, EventFlagsRecord)
 
 struct StartRecord {  // A process began. This is the first record of that process.
   uint32_t start = 0, random = 0;
@@ -141,15 +142,19 @@ struct HintRecord {
 struct WeakRecord {  // This incarnation acknowledges writes before they are committed (rule 35).
   uint32_t start = 0;
 };
+struct EventFlagsRecord {  // The region's `notify-keyspace-events`; the highest version wins (rule 60).
+  uint64_t version = 0;
+  uint32_t flags = 0;
+};
 
 #define X(number, Type) void encode(const Type& record, Bytes& out);
 ATOLL_LOG_RECORDS(X)
 #undef X
 
-using Record =
-    std::variant<StartRecord, DeltaRecord, PromiseRecord, KnownRecord, ForgotRecord, StandingRecord,
-                 PullBeginRecord, PullChunkRecord, PullAbandonRecord, PullAppliedRecord, RegainedRecord,
-                 ResetRecord, VerdictRecord, StampRecord, DifferenceBeginRecord, HintRecord, WeakRecord>;
+using Record = std::variant<StartRecord, DeltaRecord, PromiseRecord, KnownRecord, ForgotRecord,
+                            StandingRecord, PullBeginRecord, PullChunkRecord, PullAbandonRecord,
+                            PullAppliedRecord, RegainedRecord, ResetRecord, VerdictRecord, StampRecord,
+                            DifferenceBeginRecord, HintRecord, WeakRecord, EventFlagsRecord>;
 
 template <typename R>
 Bytes to_bytes(const R& record) {

@@ -84,6 +84,10 @@ template <typename Io>
 void fields(Io& io, WeakRecord& r) {
   io(r.start);
 }
+template <typename Io>
+void fields(Io& io, EventFlagsRecord& r) {
+  io(r.version, r.flags);
+}
 
 namespace {
 

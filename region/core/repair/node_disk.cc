@@ -10,7 +10,7 @@ namespace atolldb::region {
 
 namespace {
 constexpr uint8_t kNodeStateVersion = 1;
-constexpr const char *kNodeKey = "n", *kFormsKey = "f", *kWeakStartKey = "w";
+constexpr const char *kNodeKey = "n", *kFormsKey = "f", *kWeakStartKey = "w", *kEventFlagsKey = "k";
 
 struct KnownPeer {
   NodeNumber node{};
@@ -181,6 +181,8 @@ Status NodeDisk::restore_meta() {
   if (Bytes start; journal_.store.get_meta(kWeakStartKey, start) == storage::Found::yes &&
                    start.size() == sizeof(uint64_t))
     work_.weak_start = static_cast<uint32_t>(read_big_endian(start));
+  if (Bytes record; journal_.store.get_meta(kEventFlagsKey, record) == storage::Found::yes)
+    if (Status replayed = replay({}, record); !replayed) return replayed;
   if (node_.revision.number > 0) hold_kept();
   const std::vector<storage::Batch::Range> lost = node_.store.rows_damaged();
   for (auto& [id, partition] : partitions_.all()) {
@@ -330,6 +332,11 @@ struct NodeDisk::Replay {
     return ok();
   }
 
+  Status apply(const EventFlagsRecord& r) const {
+    disk.event_flags_ = r;
+    return ok();
+  }
+
   NodeDisk& disk;
   const storage::LogPosition at;
 };
@@ -337,6 +344,11 @@ struct NodeDisk::Replay {
 Status NodeDisk::replay(storage::LogPosition at, BytesView bytes) {
   const auto record = decode_record(bytes);
   return record ? std::visit(Replay{*this, at}, *record) : Status(record.error());
+}
+
+void NodeDisk::store(const EventFlagsRecord& record) {
+  event_flags_ = record;
+  journal_.commit_from_reserve({.records = {to_bytes(record)}});
 }
 
 bool NodeDisk::checkpoint() {
@@ -347,6 +359,7 @@ bool NodeDisk::checkpoint() {
   meta.push_back({kNodeKey, encode_node()});
   if (compatibility_.agreed > 0)
     meta.push_back({kFormsKey, Bytes(1, static_cast<char>(compatibility_.agreed))});
+  if (event_flags_.version > 0) meta.push_back({kEventFlagsKey, to_bytes(event_flags_)});
   if (work_.weak_start > 0) {
     Bytes start;
     append_big_endian(start, uint64_t{work_.weak_start});

@@ -40,6 +40,10 @@ class NodeDisk {
   bool checkpoint_runs() const { return checkpoint_runs_; }
   void note_checkpoint_done() { checkpoint_runs_ = false; }
 
+  const EventFlagsRecord& event_flags() const { return event_flags_; }
+  // Logs the record, and keeps it in all later checkpoints. Requires: the store has a reserve.
+  void store(const EventFlagsRecord& record);
+
  private:
   struct Replay;
 
@@ -69,6 +73,7 @@ class NodeDisk {
   OutboxIndex outbox_index_;
   uint32_t start_ = 0;  // `start_` and `standing_` are the values read from the disk.
   Standing standing_ = Standing::unsure;
+  EventFlagsRecord event_flags_;
   bool checkpoint_runs_ = false;
 };
 

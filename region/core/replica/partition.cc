@@ -326,7 +326,6 @@ bool Partition::strip_retired(size_t rows_max) {
   return store_rows();
 }
 
-// Stores changed rows without a log record, so no other replica hears of the change.
 bool Partition::store_rows() {
   dirty_ = true;
   storage::Batch batch;

@@ -189,6 +189,8 @@ class Partition {
   // (rule 30). `issued` has all updates of those nodes that exist anywhere.
   void retire_given_up(uint64_t revision, const crdt::DotSet& issued);
   bool strip_retired(size_t rows_max);
+  // Stores the changes in rows() without a log record, so no other replica hears of them.
+  bool store_rows();
   // Takes the next step of ConflictIndex::build().
   size_t index_conflicts(size_t rows_max);
 
@@ -318,7 +320,6 @@ class Partition {
   bool carry_out_plain(ConditionalWrites::Place at);
   void enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<const Key> more_keys);
   void erase_all(storage::Batch& batch);
-  bool store_rows();
 
   struct KnownMembers {
     Members members;

@@ -19,12 +19,27 @@ Bytes begin_of(PartitionId partition, uint64_t at_ms) {
   return out;
 }
 
+DeadlineIndex::Due entry_named(BytesView name) {
+  Bytes prefix(name.substr(1, kPartitionBytes));
+  prefix.append(name.substr(kBeforeName));
+  return {Bytes(name), std::move(prefix), read_big_endian(name.substr(kBeforeTime, sizeof(uint64_t)))};
+}
+
+bool names_key(const DeadlineIndex::Due& entry) {
+  return crdt::parse_row_key(crdt::row_key(entry.prefix, crdt::header_row())).has_value();
+}
+
 }  // namespace
+
+Bytes DeadlineIndex::name_of(BytesView prefix, uint64_t at_ms) {
+  Bytes name = begin_of(crdt::partition_of(prefix), at_ms);
+  name.append(prefix.substr(kPartitionBytes));
+  return name;
+}
 
 void DeadlineIndex::note(BytesView prefix, uint64_t at_ms) {
   const PartitionId partition = crdt::partition_of(prefix);
-  Bytes name = begin_of(partition, at_ms);
-  name.append(prefix.substr(kPartitionBytes));
+  Bytes name = name_of(prefix, at_ms);
   const auto [first, is_new] = first_.try_emplace(partition, First{at_ms, name});
   if (name < first->second.name) first->second = {at_ms, name};
   noted_.push_back(std::move(name));
@@ -52,18 +67,28 @@ std::vector<DeadlineIndex::Due> DeadlineIndex::due(PartitionId partition, uint64
   const auto known = first_.extract(partition);
   const Bytes begin = known.empty() ? begin_of(partition, 0) : known.mapped().name;
   const auto visit = [&](BytesView name, BytesView) {
-    const uint64_t at_ms = read_big_endian(name.substr(kBeforeTime, sizeof at_ms));
-    if (at_ms > up_to_ms || out.size() == entries_max) {
-      first_[partition] = {at_ms, Bytes(name)};
+    Due entry = entry_named(name);
+    if (entry.at_ms > up_to_ms || out.size() == entries_max) {
+      first_[partition] = {entry.at_ms, std::move(entry.name)};
       return false;
     }
-    Bytes prefix(name.substr(1, kPartitionBytes));
-    prefix.append(name.substr(kBeforeName));
-    const Bytes row = crdt::row_key(prefix, crdt::header_row());
-    if (crdt::parse_row_key(row)) out.push_back({Bytes(name), prefix});
+    if (names_key(entry)) out.push_back(std::move(entry));
     return true;
   };
   store_.walk_meta(begin, begin_of(partition, UINT64_MAX), visit);
+  return out;
+}
+
+std::vector<DeadlineIndex::Due> DeadlineIndex::behind(PartitionId partition, BytesView after,
+                                                      size_t entries_max) const {
+  std::vector<Due> out;
+  const auto first = first_.find(partition);
+  if (first == first_.end()) return out;
+  const Bytes begin = std::max(first->second.name, Bytes(after) + '\0');
+  store_.walk_meta(begin, begin_of(partition, UINT64_MAX), [&](BytesView name, BytesView) {
+    if (Due entry = entry_named(name); names_key(entry)) out.push_back(std::move(entry));
+    return out.size() < entries_max;
+  });
   return out;
 }
 

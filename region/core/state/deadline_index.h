@@ -33,7 +33,11 @@ class DeadlineIndex {
   struct Due {
     Bytes name;  // of the entry
     Bytes prefix;
+    uint64_t at_ms = 0;
   };
+  static Bytes name_of(BytesView prefix, uint64_t at_ms);
+  // Returns the entries behind the name `after`, which may be empty. It does not affect due().
+  std::vector<Due> behind(PartitionId partition, BytesView after, size_t entries_max) const;
   // The first entries up to that time, at most so many. Without any, first_of() is exact afterwards.
   std::vector<Due> due(PartitionId partition, uint64_t up_to_ms, size_t entries_max);
   // How many there are up to that time, counted up to `entries_max`.

@@ -23,6 +23,7 @@
 namespace atolldb::region {
 
 struct KeyBatch;
+class KeyObserver;
 
 struct Work {
   explicit Work(uint64_t seed) : prng(seed) {}
@@ -66,6 +67,7 @@ struct Work {
   ScriptTurns scripts;
   Watches watches;
   AwaitedKeys awaited;
+  KeyObserver* key_observer = nullptr;  // This is set only while keyspace notifications have a subscriber.
   KeptReplies kept_replies;
   LargeUpdates large_updates;  // the large updates that this node holds
   // Only one transaction at a time may let its draft (its write buffer) grow large. This is that transaction.
