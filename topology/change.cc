@@ -56,6 +56,8 @@ class Comparison {
     compare("strict_disks", from_.strict_disks ? "true" : "false", to_.strict_disks ? "true" : "false");
     compare("outbox_bytes_max", std::to_string(from_.outbox_bytes_max), std::to_string(to_.outbox_bytes_max));
     compare("memtable_bytes", std::to_string(from_.memtable_bytes), std::to_string(to_.memtable_bytes));
+    compare("feed_hours", std::to_string(from_.feed_hours), std::to_string(to_.feed_hours));
+    compare("feed_bytes_max", std::to_string(from_.feed_bytes_max), std::to_string(to_.feed_bytes_max));
   }
 
   void compare_region(const Region& before) {

@@ -23,6 +23,8 @@ void write_head(std::ostream& out, const Topology& t) {
       << "durability = \"" << (t.durability == Durability::strict ? "strict" : "periodic") << "\"\n"
       << "outbox_bytes_max = " << t.outbox_bytes_max << "\n"
       << "memtable_bytes = " << t.memtable_bytes << "\n";
+  if (t.feed_hours != 0) out << "feed_hours = " << t.feed_hours << "\n";
+  if (t.feed_bytes_max != kFeedBytesDefault) out << "feed_bytes_max = " << t.feed_bytes_max << "\n";
 }
 
 void write_region(std::ostream& out, const Region& region, bool defaults) {

@@ -25,6 +25,7 @@ constexpr uint32_t kReplicasMax = 255;
 constexpr Range kNodeNumber{1, 65535}, kPort{1, 65535}, kPartitions{1, 65536}, kReplicas{1, kReplicasMax};
 constexpr Range kMemtableBytes{int64_t{1} << 20, int64_t{1} << 32};
 constexpr Range kOutboxBytes{int64_t{1} << 20, int64_t{1} << 50};
+constexpr Range kFeedHours{0, 8'760}, kFeedBytes{int64_t{1} << 20, int64_t{1} << 50};
 constexpr Range kDelayMs{0, 60'000}, kBytesPerSecond{1, int64_t{1} << 50};
 constexpr std::string_view kNameRule =
     "a name: a letter or digit, then letters, digits, '-', '_' or '.', at most 63 in all";
@@ -82,13 +83,16 @@ class Parser {
   void read_defaults() {
     const auto section = document_.section("defaults");
     if (!section) return;
-    section->allow({"n", "r", "w", "durability", "outbox_bytes_max", "memtable_bytes"});
+    section->allow(
+        {"n", "r", "w", "durability", "outbox_bytes_max", "memtable_bytes", "feed_hours", "feed_bytes_max"});
     defaults_ = replica_settings(*section);
     topology_.durability = durability_of(*section);
     topology_.outbox_bytes_max =
         section->number("outbox_bytes_max", kOutboxBytes).value_or(topology_.outbox_bytes_max);
     topology_.memtable_bytes =
         section->number("memtable_bytes", kMemtableBytes).value_or(topology_.memtable_bytes);
+    topology_.feed_hours = static_cast<uint32_t>(section->number("feed_hours", kFeedHours).value_or(0));
+    topology_.feed_bytes_max = section->number("feed_bytes_max", kFeedBytes).value_or(kFeedBytesDefault);
   }
 
   void read_region(Section section) {

@@ -23,6 +23,8 @@ class FlatSettings {
     add("strict_disks", topology.strict_disks ? "true" : "false");
     add("outbox_bytes_max", std::to_string(topology.outbox_bytes_max));
     add("memtable_bytes", std::to_string(topology.memtable_bytes));
+    add("feed_hours", std::to_string(topology.feed_hours));
+    add("feed_bytes_max", std::to_string(topology.feed_bytes_max));
     for (const Region& region : topology.regions) {
       if (is_gone(region)) continue;
       add_region(region);

@@ -172,8 +172,10 @@ template <typename Io>
 void fields(Io& io, Topology& t) {
   io(t.cluster, t.placement.seed.k0, t.placement.seed.k1, t.placement.partitions, t.durability,
      t.strict_disks, t.outbox_bytes_max, t.memtable_bytes, t.regions, t.nodes, t.links, t.digest);
-  io.behind(t.placement.by_slots, t.placement.by_slots, t.placement.whole_databases);
-  io.behind(t.first_format != 0, t.first_format);
+  const bool has_feed = t.has_feed_settings();
+  io.behind(t.placement.by_slots || has_feed, t.placement.by_slots, t.placement.whole_databases);
+  io.behind(t.first_format != 0 || has_feed, t.first_format);
+  io.behind(has_feed, t.feed_hours, t.feed_bytes_max);
 }
 template <typename Io>
 void fields(Io& io, RegionState& s) {

@@ -49,6 +49,8 @@ struct Link {
   uint64_t bytes_per_second_max = 0;  // 0: no cap
 };
 
+inline constexpr uint64_t kFeedBytesDefault = uint64_t{1} << 30;
+
 struct Topology {
   std::string cluster;
   Placement placement;
@@ -62,9 +64,13 @@ struct Topology {
   std::vector<Region> regions;                   // index = RegionId
   std::vector<Node> nodes;                       // sorted by number
   std::vector<Link> links;
-  std::string digest;  // a hexadecimal hash of the immutable settings: name, placement and first format
+  std::string digest;       // a hexadecimal hash of the immutable settings: name, placement and first format
+  uint32_t feed_hours = 0;  // The change feed reaches back this far. It is off at 0.
+  uint64_t feed_bytes_max = kFeedBytesDefault;  // This limits the size of each node's change index.
   // A further field here or in Placement needs a new ABI version of libatoll (client/meson.build).
 
+  // Programs before format 13 cannot read a topology with these settings.
+  bool has_feed_settings() const { return feed_hours != 0 || feed_bytes_max != kFeedBytesDefault; }
   const Node* find(std::string_view node_name) const;
   const Node* find(NodeNumber number) const;
   const Region* find_region(std::string_view name) const;

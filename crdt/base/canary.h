@@ -358,6 +358,14 @@ namespace atolldb {
   X(question_not_repeated, "a wait never asks the other regions again")                                     \
   X(estimated_time_is_safe, "the safe moment rests on the estimated age of a dropped update")               \
   X(unsent_writes_are_safe, "a region reports writes as replicated that it has not sent")                   \
+  X(feed_never_behind, "the feed serves a reader that has seen more than the coordinator")                  \
+  X(feed_skips_gaps, "the feed passes over updates that have no entry")                                     \
+  X(feed_replies_before_commit, "a page of the feed shows uncommitted updates")                             \
+  X(feed_indexes_when_logged, "the feed reports a conditional write before it is applied")                  \
+  X(feed_clear_as_items, "the feed reports only the items that a clear names")                              \
+  X(feed_ignores_repairs, "repaired rows cause no reset of the feed")                                       \
+  X(feed_extension_as_items, "the feed omits the items that a longer TTL brings back")                      \
+  X(feed_resets_on_folds, "the feed takes the fillers of a fold for a gap")                                 \
   X(any_rows_win, "a replica takes different rows from any other, whatever the vote says")                  \
   X(late_by_present_clock, "what came while an exchange was asked for does not count as late")
 

@@ -58,6 +58,8 @@ class PieceType {
   virtual bool announce(Replica&, Hlc, Delta&) const { return false; }
   // Corrects the items of a shown piece whose content depends on other rows.
   virtual void finish_dump(const Replica&, Piece&) const {}
+  // Appends the rows whose items finish_dump() may correct.
+  virtual void add_dependent_rows(const KeyState&, std::vector<RowName>&) const {}
 
  protected:
   ~PieceType() = default;

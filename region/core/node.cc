@@ -54,7 +54,12 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
             partitions_, exchanges_, memory_),
       moves_(
           state_, state_.work, state_.journal, state_.peers, partitions_, coordinators_, exchanges_, hints_,
-          [this](const topology::Revision& next) { state_.adopt(next); }, [this] { dismiss(); }),
+          [this](const topology::Revision& next) {
+            state_.adopt(next);
+            for (const auto& [id, partition] : partitions_.all())
+              partition->changes.configure(state_.topology);
+          },
+          [this] { dismiss(); }),
       scripts_(state_, state_.work, [this](PartitionId id) { return wake_coordinator(id); }),
       lookups_(state_, state_.work),
       hot_(state_, state_.work, partitions_, seed),

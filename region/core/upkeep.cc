@@ -11,6 +11,8 @@ namespace {
 constexpr size_t kForgetASecond = 20'000;
 constexpr size_t kForgetATick = 2'000;
 constexpr size_t kIndexLooksATick = 64, kIndexRowsATick = 512;
+constexpr size_t kTrimmedATick = 512;  // meta entries of the change indexes
+constexpr uint64_t kFeedHourMs = 3'600'000;
 constexpr size_t kCountedAStep = 1024;  // rows
 constexpr Duration kCountEvery = Duration::millis(4);
 // While a checkpoint runs, deleting large collections may erase only this many rows, so that most of the
@@ -48,6 +50,7 @@ void Upkeep::tick() {
   work_.kept_replies.expire(node_.now.monotonic);
   index_conflicts();
   spill_snapshots();
+  trim_changes();
   if (next_count_ == Instant::never()) count_items();
   if (next_removal_ == Instant::never()) remove_expired();
 }
@@ -55,6 +58,31 @@ void Upkeep::tick() {
 void Upkeep::spill_snapshots() {
   if (!node_.topology.placement.by_slots || !knows_its_data() || !node_.store.has_reserve()) return;
   storage::Batch batch = held_.rows.snapshots().spill(node_.clears.spilled_from_bytes);
+  if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
+}
+
+// The largest index gives way to the size limit, so that a busy partition does not evict the entries of quiet
+// ones. A full disk keeps only the open blocks, which suffice for readers that keep up.
+void Upkeep::trim_changes() {
+  if (!knows_its_data() || !node_.store.has_reserve()) return;
+  const uint64_t kept_ms = node_.topology.feed_hours * kFeedHourMs;
+  const auto is_due = [&](const ChangeIndex& index) {
+    if (index.has_stored_blocks() && (node_.store.disk_full() || index.oldest_ms() == 0)) return true;
+    return index.bytes() > 0 && index.oldest_ms() + kept_ms < node_.now.wall_ms;
+  };
+  storage::Batch batch;
+  uint64_t bytes = 0;
+  for (const auto& [id, partition] : partitions_) {
+    while (batch.meta.size() < kTrimmedATick && is_due(partition->changes)) partition->changes.trim(batch);
+    bytes += partition->changes.bytes();
+  }
+  const auto size_of = [](const auto& one) { return one.second->changes.bytes(); };
+  while (batch.meta.size() < kTrimmedATick && bytes > node_.topology.feed_bytes_max) {
+    ChangeIndex& largest = std::ranges::max_element(partitions_, {}, size_of)->second->changes;
+    bytes -= largest.bytes();
+    largest.trim(batch);
+    bytes += largest.bytes();
+  }
   if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
 }
 

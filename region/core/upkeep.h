@@ -54,6 +54,7 @@ class Upkeep {
   void remove_expired();
   void index_conflicts();
   void spill_snapshots();
+  void trim_changes();
   void count_items();
 
   const NodeState& node_;

@@ -64,6 +64,8 @@ Lines find_failed_waits(const Reports& nodes);
 Lines find_lost_messages(const Reports& nodes);
 // Names the nodes that hold acknowledged writes which the other replicas lack, and the nodes that keep hints.
 Lines find_weak_writes(const Reports& nodes);
+// Names the nodes at which a reader of the change feed has lately asked for trimmed changes.
+Lines find_late_feed_readers(const Reports& nodes);
 
 // Names each node that is suspected to be down, and says by whom, how strongly and for how long.
 Lines find_suspected(const Reports& nodes);

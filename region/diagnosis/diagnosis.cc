@@ -56,6 +56,9 @@ Diagnosis diagnose(const topology::Topology& topology, const Reports& nodes,
   add(Severity::warning, find_lost_messages(nodes),
       "Messages are not sent again. Check the links between the nodes, or publish less.");
 
+  add(Severity::warning, find_late_feed_readers(nodes),
+      "Keep the reader running, or raise feed_hours and feed_bytes_max.");
+
   add(Severity::warning, find_differing(nodes));
 
   add(Severity::warning, find_remarks(nodes));

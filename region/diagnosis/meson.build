@@ -1,5 +1,6 @@
 diagnosis_lib = static_library('diagnosis',
   'access_remarks.cc',
+  'change_feed.cc',
   'changes.cc',
   'diagnosis.cc',
   'differing.cc',

@@ -3,7 +3,7 @@
 // docs/internals/replication.md; the bytes are in docs/internals/formats/client.md).
 //
 // A reader that applies all changes in order equals the partition after each complete page. Expiry is no
-// change, so the reader may drop each key and field whose time is not after the latest ChangePage::time_ms.
+// change, so the reader drops each key and field whose time is not after the latest ChangePage::time_ms.
 
 #include <cstdint>
 #include <optional>
@@ -94,7 +94,10 @@ struct FeedCursor {
   crdt::DotSet done = {};   // These updates have been reported.
   crdt::DotSet shown = {};  // The last page was read under this version vector.
   uint64_t time_ms = 0;     // This is the latest time of any page.
-  uint64_t repairs = 0;     // This is the mark of the latest repair that the reader has made up for.
+  uint64_t repairs_ms = 0;  // The reader's last reset has made up for the repairs until this time.
+  Actor node = {};          // This process has read the last page.
+  crdt::DotSet reordered =
+      {};  // That process may have merged these updates in another order than its predecessor.
   Within within = {};
   // The hashes of large keys that were reported whole, each with the updates that the report has included.
   std::vector<std::pair<uint64_t, crdt::DotSet>> large_keys = {};

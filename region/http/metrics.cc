@@ -284,6 +284,16 @@ void add_folding(Families& families, const json& folding) {
                  number(folding, "waiting"));
 }
 
+void add_feed(Families& families, const json& feed) {
+  families.gauge("atoll_feed_bytes", "Size of the change feed's index.", number(feed, "bytes"));
+  families.gauge("atoll_feed_bytes_max", "Size limit of that index (feed_bytes_max in the topology).",
+                 number(feed, "bytes_max"));
+  families.counter("atoll_feed_pages_total", "Pages of the change feed that this node has read.",
+                   number(feed, "pages"));
+  families.counter("atoll_feed_resets_total", "Pages that told a reader to copy a partition again.",
+                   number(feed, "resets"));
+}
+
 void add_weak(Families& families, const json& weak) {
   families.gauge("atoll_weak_writes",
                  "Writes that this node has acknowledged and that are not committed yet.",
@@ -333,6 +343,7 @@ void add_node(Families& families, const json& status) {
         "Partitions for which this node is the coordinator (partition leader).");
   gauge("unserved", "atoll_partitions_unserved",
         "Partitions of this node that, as far as it knows, no coordinator serves.");
+  add_feed(families, status.value("feed", json::object()));
   add_weak(families, status.value("weak", json::object()));
   add_folding(families, status.value("folding", json::object()));
   gauge("partitions", "atoll_partitions", "Partitions of which this node holds a replica.");

@@ -336,6 +336,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"why_unserved", why_unserved},
       {"unsettled", uncommitted},
       {"weak", weak_json(node)},
+      {"feed", feed_json(node)},
       {"pubsub", pubsub_json(broker, state.now.monotonic)},
       {"folding", folding_json(node)},
       {"expired", state.work.counted.expired},

@@ -113,4 +113,23 @@ nlohmann::json weak_json(const region::Node& node) {
           {"hint_bytes_max", region::HintStore::kBytesMax}};
 }
 
+nlohmann::json feed_json(const region::Node& node) {
+  const region::NodeState& state = node.state();
+  uint64_t bytes = 0, pages = 0, resets = 0, too_late_ms = 0;
+  for (const auto& [id, partition] : node.partitions()) {
+    const region::ChangeIndex& index = partition->changes;
+    bytes += index.bytes();
+    pages += index.served.pages;
+    resets += index.served.resets;
+    too_late_ms = std::max(too_late_ms, index.served.too_late_ms);
+  }
+  nlohmann::json out{{"hours", state.topology.feed_hours},
+                     {"bytes", bytes},
+                     {"bytes_max", state.topology.feed_bytes_max},
+                     {"pages", pages},
+                     {"resets", resets}};
+  if (too_late_ms != 0) out["too_late_ms"] = state.now.wall_ms - std::min(state.now.wall_ms, too_late_ms);
+  return out;
+}
+
 }  // namespace atolldb::node

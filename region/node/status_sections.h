@@ -19,5 +19,7 @@ nlohmann::json nodes_held_json(const region::NodeState& state);
 nlohmann::json healing_json(const region::NodeState& state, const region::Steward& steward);
 // Reports the node's weak writes and hints.
 nlohmann::json weak_json(const region::Node& node);
+// Reports the size of the change indexes, and the pages that readers have asked for.
+nlohmann::json feed_json(const region::Node& node);
 
 }  // namespace atolldb::node

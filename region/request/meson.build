@@ -12,6 +12,7 @@ request_lib = static_library('request',
   'request_token.cc',
   'request_revision.cc',
   '../checks/write_checks.cc',
+  '../feed/changes.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [crdt_dep])

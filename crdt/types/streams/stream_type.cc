@@ -202,6 +202,10 @@ class StreamPieces final : public PieceType {
       item.values.front().value = value_for_piece(std::move(group));
     }
   }
+  void add_dependent_rows(const KeyState& key, std::vector<RowName>& rows) const override {
+    for (Group& group : Stream(key.replica(), key.name()).groups())
+      rows.push_back({RowTag::stream_state, row_id_of(std::move(group))});
+  }
 };
 
 constexpr EntryType kStreamEntryType;

@@ -51,6 +51,7 @@ void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadlin
   if (canary(Canary::write_needs_no_promise) && !is_read(request.op) && to.token != 0) answer.confirm = false;
   answers_.await_key(answer, partition.commits.uncommitted_of(request.key));
   answer.of_all_keys = of_all_keys || has_trait(request.op, op_table::kReadsPartition);
+  if (canary(Canary::feed_replies_before_commit) && request.op == Op::changes) answer.of_all_keys = false;
   if (const uint64_t passed = partition.data().passed(); passed > 0 && !canary(Canary::expired_not_raised)) {
     answer.raised = crdt::Hlc::from_wall(passed);
     if (watermarks_.latest() < answer.raised) watermarks_.want(answer.raised, false);

@@ -11,6 +11,7 @@
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/replies.h"
+#include "region/core/operations/whole_partition.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 #include "region/request/request_backup.h"
@@ -297,8 +298,7 @@ Result<Response> page_at_one_moment(const NodeState& node, Partition& partition,
   constexpr uint64_t kManyPages = 1'000;
   if (!node.topology.placement.by_slots)
     return {Errc::invalid, "only a cluster with placement by slots dumps a partition at one moment"};
-  if (partition.staging.is_merging() || partition.data().is_half_merged())
-    return {Errc::unavailable, "this node is merging a sync or a large update of the partition"};
+  if (const Status still = check_is_not_merging(partition); !still) return still.error();
   DumpSnapshots& snapshots = partition.rows().snapshots();
   const Instant now = node.now.monotonic;
   DumpSnapshots::OfPartition* snapshot =
@@ -329,6 +329,21 @@ void keep_shown_values(crdt::Piece& piece, uint64_t stamp) {
 }
 
 }  // namespace
+
+Status check_has_all_keys(const NodeState& node, const Partition& partition) {
+  if (lacks_rows(node, partition.id))
+    return {Errc::unavailable,
+            "rows of this partition are missing, and no other replica has supplied them yet"};
+  if (has_inherited_writes(node, partition))
+    return {Errc::unavailable, "the partition's new coordinator is still applying earlier writes"};
+  return ok();
+}
+
+Status check_is_not_merging(const Partition& partition) {
+  if (partition.staging.is_merging() || partition.data().is_half_merged())
+    return {Errc::unavailable, "this node is merging a sync or a large update of the partition"};
+  return ok();
+}
 
 Response get_page_of_pieces(crdt::Replica& data, const Request& request) {
   auto dumped = crdt::dump_key(data, request.key, request.args.empty() ? BytesView() : request.args.front());
@@ -362,11 +377,7 @@ Result<Response> dump_page(const NodeState& node, Partition& partition, const Re
   if (!query) return query.error();
   const auto cursor = parse_dump_cursor(query->cursor, node.topology.placement, partition.id);
   if (!cursor) return cursor.error();
-  if (lacks_rows(node, partition.id))
-    return {Errc::unavailable,
-            "rows of this partition are missing, and no other replica has supplied them yet"};
-  if (has_inherited_writes(node, partition))
-    return {Errc::unavailable, "the partition's new coordinator is still applying earlier writes"};
+  if (const Status whole = check_has_all_keys(node, partition); !whole) return whole.error();
   if (query->at_one_moment) return page_at_one_moment(node, partition, *query, *cursor, request.key);
   return DumpWalk(node, partition, *query, request.key).read(*cursor);
 }

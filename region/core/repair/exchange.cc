@@ -453,6 +453,8 @@ Status Exchanges::apply_rows(Partition& partition, const PullChunkRecord& record
   const StagedChunks& staging = partition.staging;
   if (staging.merged() == 0) partition.data().begin_pull(staging.clock(), staging.difference());
   const bool more = is(kRows, record.next);
+  const bool brings_updates = !partition.data().clock().covers(staging.clock());
+  const crdt::Digest before = partition.data().digest();
   const auto received = partition.data().receive(
       record.cursor.substr(1), {Bytes(record.units), more ? Bytes(record.next.substr(1)) : Bytes()}, true);
   if (!received) {
@@ -462,6 +464,8 @@ Status Exchanges::apply_rows(Partition& partition, const PullChunkRecord& record
   }
   held_.rows.drain(batch);
   partition.conflicts.begin_again(~staging.difference().equal, batch);
+  if (!brings_updates && partition.data().digest() != before)
+    partition.changes.note_repair(node_.now.wall_ms);
   if (*received) partition.recount();
   return ok();
 }

@@ -60,8 +60,10 @@ Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRo
       backlog(node, work, journal.store, data_, conditional),
       request_ids(journal.store, id_in, work.load.ids),
       conflicts(journal.store, node.topology.placement, data_),
+      changes(journal.store, data_),
       staging(journal.store, id_in) {
   data_.read_time().keep_expired_if([&node] { return node.compatibility.allows(Feature::safe_expiry); });
+  changes.configure(node.topology);
 }
 
 const Members& Partition::members() const {
@@ -111,6 +113,8 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
     apply(delta, entry.stamp, Receipts::kept_of(entry.request_id, record.verdict), fresh, batch, entry.delta);
     if (held_.damaged.contains(id)) return Merged::damaged;  // The partition will be reset; store nothing.
   }
+  if (canary(Canary::feed_indexes_when_logged) && waits && changes.is_on())
+    changes.add_before_merge(delta, stamp_);
   const storage::LogPosition at = journal_.commit(std::move(batch));
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
   if (promises) epochs.note_promise_logged(node_.store.log_end());
@@ -344,6 +348,7 @@ void Partition::erase_all(storage::Batch& batch) {
   held_.rows.snapshots().close_all_of(id);
   held_.sizes.erase(id);
   data_.reset();
+  changes.discard();
   commits.clear();
   conditional.clear();
   backlog.journalled.clear();

@@ -24,6 +24,7 @@
 #include "crdt/replica/replica.h"
 #include "crdt/types/counters/plain_add.h"
 #include "crdt/types/strings/plain_set.h"
+#include "region/core/feed/change_index.h"
 #include "region/core/formats/record.h"
 #include "region/core/replica/backlog.h"
 #include "region/core/replica/commits.h"
@@ -84,6 +85,7 @@ class Partition {
   Backlog backlog;
   RequestIds request_ids;
   ConflictIndex conflicts;
+  ChangeIndex changes;
   StagedChunks staging;
   EnteredDeltas entered_deltas;
   RemoteProgress remote;

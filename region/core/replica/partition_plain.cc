@@ -40,6 +40,7 @@ storage::LogPosition Partition::log_plain(const Epoch& epoch, const crdt::PlainH
   if (row) {
     held_.rows.write(std::move(*row), batch);
     request_ids.remember(entry.request_id, head.dot, batch);
+    if (changes.is_on()) changes.add_merged(head.dot, head.key, std::max(stamp_, entry.stamp), batch);
   }
   batch.records.emplace_back().reserve(kRecordFixedBytes + entry.request_id.size() + entry.delta.size());
   encode(DeltaRecord{id, epoch, entry.stamp, entry.request_id, entry.delta, entry.verdict, entry.judged},
@@ -153,6 +154,7 @@ bool Partition::carry_out_plain(ConditionalWrites::Place at) {
   batch.records.push_back(to_bytes(VerdictRecord{id, dot}));
   held_.rows.write(std::move(*row), batch);
   request_ids.remember(write.receipts, dot, batch);
+  if (changes.is_on()) changes.add_merged(dot, write.key, stamp_, batch);
   entered_deltas.note(write.at);
   conditional.remove(at);
   conditional.note_carried_out(dot, journal_.commit(std::move(batch)));

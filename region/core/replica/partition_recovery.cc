@@ -49,12 +49,14 @@ struct State {
   // The item counts of large collections. An older version that changes rows writes the state without them.
   Bytes counts;
   Bytes receipts;  // a page of Receipts
+  Bytes changes;   // the state of the ChangeIndex
 };
 template <typename Io>
 void fields(Io& io, State& s) {
   io(s.committed, s.confirmed, s.promised, s.stamp, s.lost_epoch, s.ids_forgotten_ms, s.ids, s.exchanging,
      s.sync.clock, s.sync.staged, s.sync.merged, s.sync.complete, s.data);
-  const bool counted = !s.receipts.empty() || !s.counts.empty(), aged = counted || !s.ages.empty();
+  const bool has_receipts = !s.changes.empty() || !s.receipts.empty();
+  const bool counted = has_receipts || !s.counts.empty(), aged = counted || !s.ages.empty();
   const bool applied = aged || !s.applied_by_quorum.empty(), differs = applied || !s.equal.empty();
   const bool idle = differs || !s.idle_sums.empty(), learns = idle || s.learns_in > 0,
              journalled = learns || !s.journalled.empty();
@@ -67,7 +69,8 @@ void fields(Io& io, State& s) {
   io.behind(applied, s.applied_by_quorum);
   io.behind(aged, s.ages);
   io.behind(counted, s.counts);
-  io.behind(!s.receipts.empty(), s.receipts);
+  io.behind(has_receipts, s.receipts);
+  io.behind(!s.changes.empty(), s.changes);
 }
 
 storage::Outbox::Entry image_of(const Dot& dot, const DeltaRecord& record, storage::LogPosition at) {
@@ -182,11 +185,12 @@ OutboxImage Partition::outbox_image(storage::LogRange range) const {
 }
 
 bool Partition::dirty() const {
-  return dirty_ || commits.has_changed || request_ids.has_changed || staging.has_changed;
+  return dirty_ || commits.has_changed || request_ids.has_changed || staging.has_changed ||
+         changes.has_changed;
 }
 
 void Partition::note_checkpoint(const std::optional<storage::LogRange>& imaged) {
-  dirty_ = commits.has_changed = request_ids.has_changed = staging.has_changed = false;
+  dirty_ = commits.has_changed = request_ids.has_changed = staging.has_changed = changes.has_changed = false;
   if (imaged) conditional.forget_places_before(imaged->end);
 }
 
@@ -201,6 +205,7 @@ Bytes Partition::encode_state() const {
   state.ids_forgotten_ms = request_ids.forgotten_ms();
   state.ids = request_ids.count();
   state.receipts = request_ids.receipts.page_for_checkpoint();
+  state.changes = changes.encode_state();
   state.exchanging = staging.any();
   state.sync = staging.image();
   state.data = data_.encode_state();
@@ -237,6 +242,7 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   if (auto restored = data_.restore(state.data); !restored) return restored;
   if (auto restored = data_.digests().restore_idle_sums(state.idle_sums); !restored) return restored;
   if (auto restored = data_.restore_counts(state.counts); !restored) return restored;
+  if (auto restored = changes.restore(state.changes); !restored) return restored;
   commits.restore(std::move(state.committed), std::move(state.applied_by_quorum));
   backlog.note_confirmed(state.confirmed);
   epochs.restore(state.promised, state.entered);
@@ -267,6 +273,7 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   conflicts.restore(start);
   if (held_.deadlines.reload(id)) data_.read_time().note_dated();
   note_checkpoint(std::nullopt);
+  changes.configure(node_.topology);
   return ok();
 }
 

@@ -30,15 +30,20 @@ Result<crdt::Delta> Partition::decode(BytesView update) const {
 
 void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch) {
   const auto index = [&](const crdt::SectionView& merged) { index_merged(merged, fresh, batch); };
-  if (delta.rows() > node_.clears.merged_at_once_max && !encoded.empty() &&
-      held_.half_merged.size() < kHalfMergedMax && data_.may_merge_in_steps(delta)) {
+  const bool in_steps = delta.rows() > node_.clears.merged_at_once_max && !encoded.empty() &&
+                        held_.half_merged.size() < kHalfMergedMax && data_.may_merge_in_steps(delta);
+  if (!in_steps && delta.omitted > 0)
+    return merge_rows(crdt::decode_update(encoded).value(), {}, fresh, batch);
+  if (changes.is_on()) changes.add_before_merge(delta, stamp_);
+  if (in_steps) {
     if (std::ranges::count(held_.half_merged, id) == 0) held_.half_merged.push_back(id);
     half_merged_is_fresh_ = fresh;
-    return data_.begin_steps(delta, encoded, index);
+    data_.begin_steps(delta, encoded, index);
+  } else {
+    data_.apply(delta);
+    for (const auto& section : delta.sections()) index(section);
   }
-  if (delta.omitted > 0) return merge_rows(crdt::decode_update(encoded).value(), {}, fresh, batch);
-  data_.apply(delta);
-  for (const auto& section : delta.sections()) index(section);
+  if (changes.is_on()) changes.store_if_full(batch);
 }
 
 void Partition::merge_on() {

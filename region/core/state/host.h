@@ -15,6 +15,10 @@
 #include "topology/revision.h"
 #include "topology/slot_map.h"
 
+namespace atolldb::crdt {
+class Replica;
+}
+
 namespace atolldb::region {
 
 struct Host {
@@ -23,6 +27,8 @@ struct Host {
   bool guards_plain_sets = true;  // the setting `guard_plain_sets` (rule 46)
   // If set, this observer learns which writes an encoded update combines, and in which order (rule 23).
   std::function<void(BytesView update, const std::vector<const Request*>& writes)> on_batch;
+  // If set, this observer sees each page of the change feed, with the data from which the page was read.
+  std::function<void(const crdt::Replica& data, const Response& page)> on_changes;
   // The node joins a running cluster, and does nothing until a topology file that lists it is applied.
   bool awaits_file = false;
   // Stores a topology file durably. If this fails, the node keeps its file until peers send the new one

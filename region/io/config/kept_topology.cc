@@ -83,6 +83,7 @@ Status write_topology(const std::string& data_directory, const KeptTopology& kep
   // follow this file, and version 0.3 would not understand region states or nodes that are out of the ring.
   unsigned format = kept.revision.regions.empty() ? 2 : format_of(Feature::region_changes);
   if (kept.revision.excludes_nodes()) format = format_of(Feature::self_healing);
+  if (kept.revision.file.has_feed_settings()) format = format_of(Feature::change_feed);
   if (Status raised = storage::raise_directory_format(data_directory, format); !raised) return raised;
   return write_whole(data_directory, path_of(data_directory), encode_versioned(kKeptVersion, kept));
 }

@@ -112,6 +112,8 @@ Json topology_json(const Topology& topology) {
               {"strict_disks", topology.strict_disks},
               {"outbox_bytes_max", topology.outbox_bytes_max},
               {"memtable_bytes", topology.memtable_bytes},
+              {"feed_hours", topology.feed_hours},
+              {"feed_bytes_max", topology.feed_bytes_max},
               {"regions", Json::array()},
               {"links", Json::array()},
               {"remarks", remarks_on(topology)}};

@@ -1,0 +1,309 @@
+// Reads one page of a partition's change feed (rule 59 of docs/internals/replication.md).
+
+#include <algorithm>
+#include <set>
+#include <unordered_map>
+#include <utility>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/base/canary.h"
+#include "crdt/replica/piece_type.h"
+#include "region/core/feed/change_entries.h"
+#include "region/core/operations/checked_write.h"
+#include "region/core/operations/handlers.h"
+#include "region/core/operations/whole_partition.h"
+#include "region/core/replica/partition.h"
+#include "region/feed/changes.h"
+#include "region/request/request_own_keys.h"
+
+namespace atolldb::region {
+
+namespace {
+
+// The work of a page is measured in entries passed. Reading a key or an item costs as much as this many.
+constexpr size_t kWorkOfChange = 16;
+// A page ends with the key or item that takes it to this size.
+constexpr size_t kChangePageBytes = 1U << 20;
+constexpr size_t kIndexBytesOfPage = 1U << 20;
+constexpr size_t kLargeKeysOfCursor = 16;
+
+uint64_t scope_of(const NodeState& node, PartitionId partition, const ChangeQuery& query) {
+  Bytes scope(node.topology.digest);
+  append_big_endian(scope, raw(partition), 2);
+  append_big_endian(scope, query.database.value_or(kDatabases), 1);
+  return crdt::hash_of(scope + query.prefix, {}).low;
+}
+
+// Turns the entries that a cursor lacks into changes, and advances the cursor.
+class ChangeWalk {
+ public:
+  ChangeWalk(Partition& partition, const ChangeQuery& query, FeedCursor& cursor, ChangePage& page)
+      : index_(partition.changes), data_(partition.data()), query_(query), cursor_(cursor), page_(page) {}
+
+  ResetCause read() {
+    const bool minds_gaps = !canary(Canary::feed_skips_gaps);
+    if (minds_gaps && !cursor_.done.covers(index_.base())) return ResetCause::trimmed;
+    size_t index_bytes = 0;
+    for (uint64_t number = index_.first_unread(cursor_.done); index_bytes < kIndexBytesOfPage; ++number) {
+      const std::optional<ChangeIndex::Block> block = index_.block(number);
+      if (!block) return ResetCause::trimmed;
+      ChangeEntries entries(block->entries);
+      while (const ChangeEntry* entry = entries.next())
+        if (!cursor_.done.contains(entry->dot) && !report(*entry)) return ResetCause::none;
+      if (!minds_gaps) cursor_.done.join(block->clock);
+      if (!cursor_.done.covers(block->clock)) return ResetCause::synced;
+      page_.complete = block->is_last;
+      if (page_.complete) break;
+      index_bytes += block->entries.size();
+    }
+    return ResetCause::none;
+  }
+
+ private:
+  // What this page has reported of one key. A page shows one state, so it reports nothing twice.
+  struct Reported {
+    bool is_whole = false;
+    std::optional<size_t> items;  // This is the position of the key's `items` change in the page.
+    std::set<crdt::RowName> rows;
+  };
+
+  bool is_full() const { return work_ >= kWorkOfChange * query_.page_size || bytes_ >= kChangePageBytes; }
+  bool selects(KeyView key) const {
+    return key.starts_with(query_.prefix) && query_.database.value_or(key.database()) == key.database() &&
+           !is_own(key) && !is_unmarked_record(data_, key);
+  }
+
+  // The `report` functions return false if the page has become full before they were finished.
+  bool report(const ChangeEntry& entry) {
+    FeedCursor::Within& within = cursor_.within;
+    if (within.dot != entry.dot) within = {.dot = entry.dot};
+    for (; within.keys_done < entry.keys.size(); ++within.keys_done) {
+      if (is_full() || !report(entry.keys[within.keys_done], entry.dot)) return false;
+      within.row.clear();
+      within.began.clear();
+      ++work_;
+    }
+    within = {};
+    cursor_.done.insert(entry.dot);
+    if (entry.fold && cursor_.done.covers(entry.fold->issued) && !canary(Canary::feed_resets_on_folds))
+      cursor_.done.join(entry.fold->floors);
+    return true;
+  }
+
+  bool report(const ChangedKey& changed, const Dot& dot) {
+    if (!selects(changed.key)) return true;
+    const Bytes prefix = crdt::key_prefix(data_.place_of(changed.key), changed.key);
+    const uint64_t hash = crdt::hash_of(prefix, {}).low;
+    const auto includes = [&](const auto& large) {
+      return large.first == hash && large.second.contains(dot);
+    };
+    Reported& reported = reported_[prefix];
+    if (reported.is_whole || std::ranges::any_of(cursor_.large_keys, includes)) return true;
+    if (query_.names_only) {
+      begin_change(Change::Kind::named, changed.key);
+      work_ += kWorkOfChange / 4;
+      return reported.is_whole = true;
+    }
+    if (!open_ || open_->prefix() != prefix) {
+      open_name_ = Key(changed.key);
+      open_.emplace(data_, open_name_, crdt::KeyState::to_read);
+      work_ += kWorkOfChange / 2;
+    }
+    std::vector<crdt::RowName> rows = changed.rows();
+    if (cursor_.within.began.empty() && !needs_whole(*open_, changed, rows, dot))
+      return report_items(*open_, std::move(rows), reported);
+    const size_t bytes_before = bytes_;
+    if (!report_whole(*open_)) return false;
+    const bool took_pages = !cursor_.within.row.empty();
+    reported.is_whole = !took_pages;
+    if (took_pages || bytes_ - bytes_before > kChangePageBytes / 2)
+      note_large_key(hash, took_pages ? cursor_.within.began : data_.clock());
+    return true;
+  }
+
+  bool needs_whole(const crdt::KeyState& key, const ChangedKey& changed,
+                   const std::vector<crdt::RowName>& rows, const Dot& dot) const {
+    const auto is_of_other_type = [&](const crdt::RowName& row) { return type_of(row.tag) != key.type(); };
+    if (key.type() <= crdt::Type::string || changed.whole_from_ms <= cursor_.time_ms ||
+        std::ranges::any_of(rows, is_of_other_type))
+      return true;
+    // The entry's time says nothing about states of the key that only another replica has passed through.
+    return cursor_.reordered.contains(dot) &&
+           (changed.whole_from_ms != crdt::kNever || key.altered() || key.deadline() != crdt::kNever);
+  }
+
+  void note_large_key(uint64_t hash, const crdt::DotSet& included) {
+    auto& known = cursor_.large_keys;
+    std::erase_if(known, [hash](const auto& large) { return large.first == hash; });
+    if (known.size() == kLargeKeysOfCursor) known.erase(known.begin());
+    known.emplace_back(hash, included);
+  }
+
+  // The pages of a large key show different states. Each update in between has its own entry, which follows.
+  bool report_whole(const crdt::KeyState& key) {
+    FeedCursor::Within& within = cursor_.within;
+    if (within.began.empty() || type_of(first_row().tag) != key.type()) within.row.clear();
+    if (key.type() == crdt::Type::none) {
+      begin_change(Change::Kind::deleted, key.name());
+      return true;
+    }
+    const bool begins = within.row.empty();
+    Change& change = begin_change(begins ? Change::Kind::whole : Change::Kind::items, key);
+    const crdt::PieceType& type = crdt::piece_type(key.type());
+    if (key.has_value()) add_item(change.piece, type.held(key, crdt::string_row()));
+    const crdt::RowName first = first_row();
+    size_t visited = 0;
+    const auto visit = [&](BytesView row_key, BytesView bytes) {
+      const crdt::RowName row = crdt::name_in(row_key);
+      if (visited++ > 0 && is_full()) return pause_at(row, change);
+      ++work_;
+      if (crdt::holds_live(bytes)) add_item(change.piece, crdt::decode_stored(row, bytes));
+      return true;
+    };
+    for (const crdt::Collection& one : crdt::kCollections)
+      if (one.type == key.type() && one.tag >= first.tag && !change.continues)
+        key.walk_items(one.tag, one.tag == first.tag ? crdt::id_before(first.id) : Bytes(), std::cref(visit));
+    type.finish_dump(data_, change.piece);
+    if (begins && change.continues) within.began = data_.clock();
+    return !change.continues;
+  }
+
+  bool report_items(const crdt::KeyState& key, std::vector<crdt::RowName>&& rows, Reported& reported) {
+    const crdt::PieceType& type = crdt::piece_type(key.type());
+    const crdt::RowName first = first_row();
+    // A continuation skips rows, so it cannot speak for the later updates of this page.
+    const size_t position = reported.items.value_or(page_.changes.size());
+    if (!reported.items) {
+      begin_change(Change::Kind::items, key);
+      type.add_dependent_rows(key, rows);
+      if (cursor_.within.row.empty()) reported.items = position;
+    }
+    std::ranges::sort(rows);
+    Change& change = page_.changes[position];
+    crdt::Piece read{.key = change.piece.key, .kind = change.piece.kind};
+    size_t visited = 0;
+    auto row = std::ranges::lower_bound(rows, first);
+    for (; row != rows.end() && (visited++ == 0 || !is_full()); ++row) {
+      ++work_;
+      if (!reported.rows.insert(*row).second) continue;
+      if (crdt::Row held = type.held(key, *row); !held.live.empty()) {
+        add_item(read, std::move(held));
+      } else {
+        change.removed.push_back(row->id);
+        work_ += kWorkOfChange;
+      }
+    }
+    type.finish_dump(data_, read);
+    std::ranges::move(read.items, std::back_inserter(change.piece.items));
+    if (row != rows.end()) set_first_row(*row);
+    return row == rows.end();
+  }
+
+  crdt::RowName first_row() const {
+    return cursor_.within.row.empty() ? crdt::header_row() : unpack_row(cursor_.within.row);
+  }
+  void set_first_row(const crdt::RowName& row) {
+    cursor_.within.row.clear();
+    append_packed(cursor_.within.row, row);
+  }
+  bool pause_at(const crdt::RowName& row, Change& change) {
+    set_first_row(row);
+    change.continues = true;
+    return false;
+  }
+
+  Change& begin_change(Change::Kind kind, KeyView key) {
+    bytes_ += key.size();
+    return page_.changes.emplace_back(
+        Change{.kind = kind, .piece = {.key = Key(key), .hash = data_.place_of(key).hash}});
+  }
+  Change& begin_change(Change::Kind kind, const crdt::KeyState& key) {
+    Change& change = begin_change(kind, key.name());
+    change.piece.kind = static_cast<crdt::Piece::Kind>(key.type());
+    change.piece.until_ms = crdt::to_piece_time(key.deadline());
+    return change;
+  }
+
+  void add_item(crdt::Piece& piece, crdt::Row&& row) {
+    const crdt::PieceType& type = crdt::piece_type(static_cast<crdt::Type>(piece.kind));
+    const crdt::PieceItem& item = piece.items.emplace_back(type.content_of(std::move(row), piece.key).item);
+    // A string's row was read together with its key.
+    work_ += piece.kind == crdt::Piece::Kind::string ? kWorkOfChange / 2 : kWorkOfChange;
+    bytes_ += item.name.size() + item.context.size();
+    for (const crdt::PieceValue& value : item.values) bytes_ += value.value.size();
+  }
+
+  const ChangeIndex& index_;
+  crdt::Replica& data_;
+  const ChangeQuery& query_;
+  FeedCursor& cursor_;
+  ChangePage& page_;
+  size_t work_ = 0, bytes_ = 0;
+  std::unordered_map<Bytes, Reported> reported_;  // The keys of this map are the prefixes of row keys.
+  Key open_name_;
+  std::optional<crdt::KeyState> open_;  // Consecutive updates of one key share this look-up.
+};
+
+Result<FeedCursor> cursor_of(const ChangeQuery& query, uint64_t scope) {
+  if (query.cursor.empty()) return FeedCursor{.scope = scope};
+  auto cursor = decode_feed_cursor(query.cursor);
+  if (!cursor) return cursor;
+  if (cursor->scope != scope)
+    return {Errc::invalid, "the cursor is from another cluster, partition, prefix or database"};
+  const BytesView row = cursor->within.row;
+  const bool has_valid_row =
+      row.empty() || (row.size() == kPackedRowBytes && crdt::is_row_tag(static_cast<uint8_t>(row.front())));
+  if (!has_valid_row || cursor->large_keys.size() > kLargeKeysOfCursor)
+    return {Errc::invalid, "the cursor has a position that no node has issued"};
+  return cursor;
+}
+
+ChangePage read_changes(const NodeState& node, Partition& partition, const ChangeQuery& query,
+                        FeedCursor&& cursor) {
+  const crdt::DotSet& clock = partition.data().clock();
+  const uint64_t now_ms = partition.data().time(), repaired_ms = partition.changes.repaired_ms();
+  if (!clock.covers(cursor.shown) && !canary(Canary::feed_never_behind))
+    return {.cursor = query.cursor, .behind = true, .time_ms = now_ms};
+  ChangePage page{.time_ms = now_ms};
+  cursor.shown = clock;
+  cursor.time_ms = std::max(cursor.time_ms, now_ms);
+  if (std::exchange(cursor.node, node.actor()) != node.actor()) cursor.reordered = clock;
+  if (query.cursor.empty())
+    page.reset = ResetCause::start;
+  else if (repaired_ms > cursor.repairs_ms && !canary(Canary::feed_ignores_repairs))
+    page.reset = ResetCause::repaired;
+  else
+    page.reset = ChangeWalk(partition, query, cursor, page).read();
+  if (page.reset != ResetCause::none) {
+    page.changes.clear();
+    // The cursor names no node, because any node may serve the reader's dump.
+    cursor = {cursor.scope, clock, clock, cursor.time_ms, std::max(repaired_ms + 1, now_ms) - 1};
+  }
+  if (cursor.done.covers(cursor.reordered)) cursor.reordered.clear();
+  std::erase_if(cursor.large_keys, [&](const auto& large) { return cursor.done.covers(large.second); });
+  page.cursor = encode(cursor);
+  return page;
+}
+
+}  // namespace
+
+Result<Response> page_of_changes(const NodeState& node, Partition& partition, const Request& request) {
+  const auto query = change_query_of(request);
+  if (!query) return query.error();
+  if (!partition.changes.is_on()) return {Errc::invalid, kFeedIsOff};
+  if (request.local || (request.r != 0 && request.r < partition.members().r()))
+    return {Errc::invalid, "the change feed shows only committed data, so it needs the region's read quorum"};
+  auto cursor = cursor_of(*query, scope_of(node, partition.id, *query));
+  if (!cursor) return cursor.error();
+  if (const Status whole = check_has_all_keys(node, partition); !whole) return whole.error();
+  if (const Status still = check_is_not_merging(partition); !still) return still.error();
+  const ChangePage page = read_changes(node, partition, *query, std::move(*cursor));
+  ++partition.changes.served.pages;
+  if (page.reset > ResetCause::start) ++partition.changes.served.resets;
+  if (page.reset == ResetCause::trimmed) partition.changes.served.too_late_ms = node.now.wall_ms;
+  Response response = response_of(page);
+  if (node.host.on_changes) node.host.on_changes(partition.data(), response);
+  return response;
+}
+
+}  // namespace atolldb::region
