@@ -25,7 +25,7 @@ constexpr uint32_t kReplicasMax = 255;
 constexpr Range kNodeNumber{1, 65535}, kPort{1, 65535}, kPartitions{1, 65536}, kReplicas{1, kReplicasMax};
 constexpr Range kMemtableBytes{int64_t{1} << 20, int64_t{1} << 32};
 constexpr Range kOutboxBytes{int64_t{1} << 20, int64_t{1} << 50};
-constexpr Range kFeedHours{0, 8'760}, kFeedBytes{int64_t{1} << 20, int64_t{1} << 50};
+constexpr Range kFeedHours{0, kFeedHoursMax}, kFeedBytes{int64_t{1} << 20, int64_t{1} << 50};
 constexpr Range kDelayMs{0, 60'000}, kBytesPerSecond{1, int64_t{1} << 50};
 constexpr std::string_view kNameRule =
     "a name: a letter or digit, then letters, digits, '-', '_' or '.', at most 63 in all";

@@ -49,6 +49,7 @@ struct Link {
   uint64_t bytes_per_second_max = 0;  // 0: no cap
 };
 
+inline constexpr uint32_t kFeedHoursMax = 365 * 24;
 inline constexpr uint64_t kFeedBytesDefault = uint64_t{1} << 30;
 
 struct Topology {

@@ -167,6 +167,7 @@ void Exchanges::give_up(PartitionId id) {
 void Exchanges::drop(Partition& partition, storage::Batch& batch) {
   batch.records.push_back(to_bytes(PullAbandonRecord{partition.id}));
   partition.staging.drop(batch);
+  if (partition.data().pulling()) partition.changes.note_repair(node_.now.wall_ms);
   partition.data().abandon_pull();
   held_.rows.drain(batch);
 }
@@ -558,6 +559,7 @@ Status Exchanges::replay(Partition& partition, const PullAppliedRecord& /*record
 Status Exchanges::replay(Partition& partition, const PullAbandonRecord& /*record*/) {
   storage::Batch batch;
   partition.staging.drop(batch);
+  if (partition.data().pulling()) partition.changes.note_repair(node_.now.wall_ms);
   partition.data().abandon_pull();
   partition.note_changed();
   held_.rows.drain(batch);

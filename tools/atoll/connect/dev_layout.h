@@ -40,6 +40,7 @@ struct DevSpec {
   bool secure = false;         // with users and certificates
   // This is the placement for a new cluster. An existing cluster keeps its placement in the topology file.
   Placement placement = kPlacementOfNewClusters;
+  uint32_t feed_hours = 0;  // This applies only to a new cluster, too.
   friend bool operator==(const DevSpec&, const DevSpec&) = default;
 };
 

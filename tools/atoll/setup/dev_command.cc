@@ -28,6 +28,7 @@ struct DevOptions {
   std::string regions = "eu,us,ap";
   uint32_t nodes = 3;
   uint32_t base_port = 7000;
+  uint32_t feed_hours = 0;
   std::string wan_delay = "40ms";
   PlacementChoice placement;
   std::string target;
@@ -37,6 +38,7 @@ struct DevOptions {
   CLI::Option* nodes_given = nullptr;
   CLI::Option* base_port_given = nullptr;
   CLI::Option* wan_delay_given = nullptr;
+  CLI::Option* feed_hours_given = nullptr;
 };
 
 nlohmann::json names_json(const NodeList& nodes) {
@@ -54,8 +56,13 @@ Result<DevSpec> spec_from(const DevOptions& options) {
   if (!delay) return delay.error();
   const auto placement = options.placement.applied_to();
   if (!placement) return placement.error();
-  DevSpec spec{
-      split_names(options.regions), options.nodes, options.base_port, *delay, options.secure, *placement};
+  DevSpec spec{split_names(options.regions),
+               options.nodes,
+               options.base_port,
+               *delay,
+               options.secure,
+               *placement,
+               options.feed_hours};
   if (Status valid = check(spec); !valid) return valid.error();
   return spec;
 }
@@ -71,6 +78,10 @@ Status check_same(const DevOptions& options, const DevSpec& asked, const DevClus
     return {Errc::refused, cluster.paths().dir() +
                                " holds a cluster that was made without --secure; choose another "
                                "--dir, or remove it: atoll dev down --wipe"};
+  if (*options.feed_hours_given && asked.feed_hours != cluster.topology().feed_hours)
+    return {Errc::refused, cluster.paths().dir() + " holds a cluster with feed_hours = " +
+                               std::to_string(cluster.topology().feed_hours) +
+                               "; change that setting with `atoll topology apply`"};
   if (!differs) return options.placement.check_same(cluster.topology().placement, cluster.paths().dir());
   return {Errc::refused,
           cluster.paths().dir() + " holds a cluster of " + describe(made) +
@@ -320,6 +331,10 @@ void add_up(CLI::App& dev, Globals& globals, const Options& options) {
       command.add_option("--wan-delay", options->wan_delay, "The simulated one-way delay between regions")
           ->capture_default_str();
   options->placement.add_options(command);
+  options->feed_hours_given = command
+                                  .add_option("--feed-hours", options->feed_hours,
+                                              "Turn the change feed on, and keep this many hours of it")
+                                  ->check(CLI::Range(uint32_t{0}, topology::kFeedHoursMax));
   command.add_flag("--secure", options->secure, "Also create a user, a password and TLS certificates");
   command.callback([options, &globals] {
     if (const Status done = up(*options, globals); !done) globals.exit_status = report("dev", done.error());

@@ -207,6 +207,7 @@ Status write_cluster_files(const DevPaths& paths, const DevSpec& spec) {
   if (Status written = write_manifest(paths, spec); !written) return written;
   topology::Topology made = make_topology(spec);
   made.first_format = topology::first_format_of_new(made.placement);
+  made.feed_hours = spec.feed_hours;
   // The seed is random, because a client that could guess it could aim all its keys at one partition.
   if (Status seeded = fill_random(&made.placement.seed, sizeof(SipKey)); !seeded) return seeded;
   const auto token_secret = random_hex(kTokenSecretBytes);

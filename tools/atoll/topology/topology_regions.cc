@@ -39,11 +39,12 @@ bool was_given_up(const Revision& now, const std::string& name) {
 }
 
 // Until the cluster has agreed on the format version, an unreachable node may be too old for the revision.
-std::string need_of_versions(const Revision& now, const Revision& next, const Statuses& statuses) {
-  const auto has = [](const auto& status, const char* field) {
-    return status.second.value(field, uint32_t{0}) >= region::format_of(region::Feature::region_changes);
+std::string need_of_versions(const Revision& now, const Revision& next, const Statuses& statuses,
+                             region::Feature feature, const std::string& ability) {
+  const auto has = [feature](const auto& status, const char* field) {
+    return status.second.value(field, uint32_t{0}) >= region::format_of(feature);
   };
-  const bool agreed = !now.regions.empty() ||
+  const bool agreed = (feature == region::Feature::region_changes && !now.regions.empty()) ||
                       std::ranges::any_of(statuses, [&](const auto& one) { return has(one, "data_format"); });
   std::string older, silent;
   for (const Node& node : next.with_leaving().nodes) {
@@ -52,10 +53,9 @@ std::string need_of_versions(const Revision& now, const Revision& next, const St
     if (status == statuses.end() && !agreed && now.file.find(node.number) != nullptr)
       append(silent, node.name);
   }
-  if (!older.empty())
-    return "upgrade " + older + ": older versions cannot add or remove regions while they run";
+  if (!older.empty()) return "upgrade " + older + ": older versions cannot " + ability;
   if (silent.empty()) return {};
-  return "start " + silent + ": the cluster does not know yet that all its nodes can add and remove regions";
+  return "start " + silent + ": the cluster does not know yet that all its nodes can " + ability;
 }
 
 // Returns what the operator must fix if some partition of the region may lack a quorum during the change.
@@ -130,8 +130,15 @@ Result<Dead> find_dead(const Revision& now, const Topology& file, const std::vec
 std::vector<std::string> find_region_needs(const Revision& now, const Revision& next,
                                            const Statuses& statuses) {
   std::vector<std::string> needs;
+  if (next.file.has_feed_settings() && !now.file.has_feed_settings())
+    if (std::string need =
+            need_of_versions(now, next, statuses, region::Feature::change_feed, "keep a change feed");
+        !need.empty())
+      needs.push_back(std::move(need));
   if (!next.changes_regions()) return needs;
-  if (std::string need = need_of_versions(now, next, statuses); !need.empty())
+  if (std::string need = need_of_versions(now, next, statuses, region::Feature::region_changes,
+                                          "add or remove regions while they run");
+      !need.empty())
     needs.push_back(std::move(need));
   for (const topology::RegionState& state : next.regions) {
     if (!state.given_up || state.left_in != next.number) continue;

@@ -21,7 +21,7 @@ struct Dead {
 Result<Dead> find_dead(const topology::Revision& now, const topology::Topology& file,
                        const std::vector<std::string>& names);
 
-// Lists what has to be put right before the regions can change as `next` says.
+// Lists what has to be put right before the regions or the change feed can change as `next` says.
 std::vector<std::string> find_region_needs(const topology::Revision& now, const topology::Revision& next,
                                            const Statuses& statuses);
 
