@@ -5,12 +5,15 @@
 //
 // A copy that applies every FeedStep in order equals the partition after each complete step. position()
 // describes that copy, so the two must be saved together.
+//
+// A dump does not tell which updates it has shown. Only the cursor of a later page from the same coordinator
+// covers them. A reset therefore begins again unless all its pages, and the page after them, have one epoch.
 
 #include <optional>
-#include <string>
 #include <string_view>
 #include <vector>
 
+#include "crdt/base/placement.h"
 #include "crdt/base/time.h"
 #include "region/feed/changes.h"
 
@@ -29,6 +32,7 @@ struct FeedStep {
   uint64_t time_ms = 0;   // Before it applies the changes, the copy drops what has expired by this time.
   Bytes token = {};       // This session token covers the changes.
   Instant asked_at = {};
+  bool is_idle = false;  // The step is complete, and nothing has changed since the last complete step.
 };
 
 struct ReaderOptions {
@@ -37,7 +41,8 @@ struct ReaderOptions {
   bool names_only = false;
   // A reader without a position begins at the present, and reports no reset for that.
   bool starts_now = false;
-  // If this is false, a reset begins and ends in one step without changes. The owner then reads the partition.
+  // If this is false, a reset begins and ends in one step without changes. The owner then reads the
+  // partition.
   bool dumps = true;
   // If this is false, a position from the middle of a reset begins that reset again.
   bool resumes_resets = false;
@@ -46,11 +51,18 @@ struct ReaderOptions {
   Duration behind_limit = Duration::seconds(60);  // A region that stays behind for so long causes a reset.
 };
 
+// Returns whether the partition can hold keys of the database, or of any database if none is given.
+bool has_feed(const Placement& placement, PartitionId partition, std::optional<uint8_t> database);
+
+// Appends a checksum to saved positions.
+Bytes with_checksum(Bytes bytes);
+// Returns the argument of with_checksum(), or nothing if the bytes are damaged.
+std::optional<BytesView> without_checksum(BytesView bytes);
+
 class PartitionReader {
  public:
-  // `routing_key` is the partition's entry of routing_keys(). All requests go to the region with this name.
-  // To change the region, make a new reader and resume() it.
-  PartitionReader(PartitionId partition, Key routing_key, std::string region, ReaderOptions options);
+  // `routing_key` is the partition's entry of routing_keys(). Each request may go to any region.
+  PartitionReader(PartitionId partition, Key routing_key, ReaderOptions options);
 
   // Continues from the position() of a reader with the same selection. Fails with Errc::invalid.
   Status resume(BytesView position);
@@ -64,12 +76,12 @@ class PartitionReader {
   // Returns the time for the next request. An earlier request does no harm.
   Instant due() const { return due_; }
   Request request(Instant now);
-  // Returns nothing if the request has to be repeated, and trouble() then says why. An error is final.
+  // Returns nothing if the response means nothing for the copy. An error is final.
   Result<std::optional<FeedStep>> receive(const Response& response, Instant now);
 
   // Returns whether the next request begins or continues a dump.
   bool is_dumping() const;
-  // Says why the latest response brought no step. The code is Errc::behind if the region is behind.
+  // Says why the latest request has to be repeated. The code is Errc::behind if the region is behind.
   const std::optional<Error>& trouble() const { return trouble_; }
 
  private:
@@ -85,25 +97,30 @@ class PartitionReader {
   struct Position {
     Stage stage = Stage::fresh;
     Bytes cursor = {};
+    bool is_complete = false;
     // The other members matter only during a reset.
-    std::string region = {};
-    Bytes dump_cursor = {};
-    bool is_within_key = false;  // The key at `dump_cursor` has had its `whole` change.
+    Epoch epoch = {};
     uint64_t time_ms = 0;
+    Bytes dump_cursor = {};
+    // If the collection at `dump_cursor` has had its `whole` change, these are its type and its expiry time.
+    crdt::Piece::Kind open_kind = crdt::Piece::Kind::string;
+    uint64_t open_until_ms = 0;
 
     bool is_in_reset() const { return stage == Stage::dumping || stage == Stage::dumped; }
-    Bytes encode() const;
   };
+  struct SavedPosition;
 
+  uint64_t scope() const;
+  Bytes encode_position(const Position& position) const;
   Result<std::optional<FeedStep>> take_changes(const Response& response, Instant now);
   Result<std::optional<FeedStep>> take_dump(const Response& response);
-  void begin_reset(ResetCause cause, FeedStep& step);
+  std::optional<Change> rest_of_open_key() const;
+  void begin_reset(ResetCause cause, const Epoch& epoch, FeedStep& step);
   void wait_for_region(Instant now);
   void retry(Error trouble, Instant now);
 
   PartitionId partition_;
   Key routing_key_;
-  std::string region_;
   ReaderOptions options_;
   Position at_, saved_;
   bool can_replay_ = true;  // Reading again from `saved_` repairs whatever the steps since then have dropped.

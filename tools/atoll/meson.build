@@ -110,7 +110,7 @@ dev_tools_lib = static_library('dev_tools',
   dependencies: dev_tools_deps)
 dev_tools_dep = declare_dependency(link_with: dev_tools_lib, include_directories: root_inc, dependencies: dev_tools_deps)
 # `atoll backup`, `restore`, `export` and `import`, apart from their command lines.
-backup_deps = [dev_tools_dep, openssl_dep, openssl_tls_dep, rdb_dep, zstd_dep]
+backup_deps = [dev_tools_dep, feed_dep, openssl_dep, openssl_tls_dep, rdb_dep, zstd_dep]
 backup_lib = static_library('backup',
   'backup/cluster.cc',
   'backup/dump.cc',
@@ -137,6 +137,7 @@ backup_lib = static_library('backup',
   'backup/saved_increments.cc',
   'backup/saved_number.cc',
   'backup/witnesses.cc',
+  'feed/feed_reader.cc',
   'import/command_check.cc',
   'import/follow/census.cc',
   'import/follow/comparison.cc',

@@ -1,6 +1,7 @@
 #pragma once
 // Requests in flight whose responses are handled on the caller's thread. The caller bounds their number.
 
+#include <chrono>
 #include <condition_variable>
 #include <deque>
 #include <functional>
@@ -9,6 +10,7 @@
 #include <utility>
 
 #include "client/client.h"
+#include "crdt/base/time.h"
 
 namespace atolldb::tools::backup {
 
@@ -49,6 +51,16 @@ class Calls {
       if (Status handled = answer.then(std::move(answer.response)); !handled) return handled;
     }
     return ok();
+  }
+  // Waits at most `wait` for a response, and handles the responses that have arrived.
+  Status run_arrived(Duration wait) {
+    if (ready_.empty()) {
+      std::unique_lock lock(inbox_->mutex);
+      inbox_->arrived.wait_for(lock, std::chrono::nanoseconds(wait.ns),
+                               [this] { return !inbox_->answers.empty(); });
+      ready_.swap(inbox_->answers);
+    }
+    return run_until([this] { return ready_.empty(); });
   }
   Status run_until_at_most(size_t open) {
     return run_until([this, open] { return open_ <= open; });

@@ -12,47 +12,6 @@ namespace {
 
 namespace streams = crdt::streams;
 
-void put_record(JsonObject& object, const streams::Entry& entry) {
-  std::string& out = object.text("id", text_of(entry.id)).number("lane", entry.lane).open("fields") += '[';
-  for (const BytesView field : streams::unpack_fields(entry.fields)) {
-    if (out.back() != '[') out += ',';
-    append_json_bytes(out, field);
-  }
-  out += ']';
-}
-
-void put_record(JsonObject& object, const streams::Top& top) {
-  object.text("last_id", text_of(top.last)).number("lane", top.lane);
-  object.text("max_deleted_id", text_of(top.max_deleted)).number("entries_added", top.added);
-}
-
-void put_record(JsonObject& object, const streams::Group& group) {
-  object.bytes("group", group.name).number("group_number", streams::group_number(group.name));
-  object.text("last_delivered_id", text_of(group.last)).text("start_id", text_of(group.start));
-  if (group.entries_read) object.number("entries_read", *group.entries_read);
-  std::string& out = object.open("cursors") += '[';
-  for (const auto& [lane, cursor] : group.cursors) {
-    if (out.back() != '[') out += ',';
-    JsonObject(out)
-        .number("lane", lane)
-        .text("from", text_of(cursor.from))
-        .text("to", text_of(cursor.to))
-        .close();
-  }
-  out += ']';
-}
-
-void put_record(JsonObject& object, const streams::Consumer& consumer) {
-  object.bytes("consumer", consumer.name).number("group_number", consumer.group);
-  object.number("seen_ms", consumer.seen_ms);
-}
-
-void put_record(JsonObject& object, const streams::Pending& pending) {
-  object.text("pending", text_of(pending.id)).number("group_number", pending.group);
-  object.bytes("consumer", pending.consumer).number("delivered_ms", pending.delivered_ms);
-  object.number("deliveries", pending.deliveries);
-}
-
 // Takes the members out of one object. The first mistake is kept, and later calls return arbitrary values.
 class RecordReader {
  public:
@@ -176,29 +135,6 @@ class RecordReader {
 };
 
 }  // namespace
-
-std::optional<Bytes> position_of(std::string_view digits) {
-  if (digits.size() != 2 * sizeof(crdt::RowId)) return std::nullopt;
-  Bytes out;
-  for (; !digits.empty(); digits.remove_prefix(2)) {
-    uint8_t byte = 0;
-    if (std::from_chars(digits.data(), digits.data() + 2, byte, 16).ptr != digits.data() + 2)
-      return std::nullopt;
-    out += static_cast<char>(byte);
-  }
-  return out;
-}
-
-// A record of the conflict journal names its entry in hexadecimal digits.
-void put_stream_record(JsonObject& object, const crdt::PieceItem& item) {
-  const crdt::PieceValue& value = item.values.front();
-  const auto decoded = streams::decode_item(position_of(item.name).value_or(item.name), value.value);
-  if (decoded)
-    std::visit([&object](const auto& record) { put_record(object, record); }, *decoded);
-  else  // Every reader refuses this record.
-    object.bytes("unknown", item.name).bytes("value", value.value);
-  if (value.stamp != 0) object.text("stamp", std::to_string(value.stamp));
-}
 
 Result<crdt::PieceItem> parse_stream_record(JsonNode&& record) {
   std::string mistake;

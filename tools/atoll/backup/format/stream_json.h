@@ -1,6 +1,6 @@
 #pragma once
-// The JSON form of a stream's items: one *record* for each entry, top, group, consumer and pending entry
-// (docs/internals/formats/backup.md).
+// Parses the JSON form of a stream's items: one *record* for each entry, top, group, consumer and pending
+// entry (docs/internals/formats/backup.md).
 
 #include <optional>
 #include <string>
@@ -10,10 +10,7 @@
 
 namespace atolldb::tools::backup {
 
-// Returns the 16 bytes that 32 hexadecimal digits stand for.
-std::optional<Bytes> position_of(std::string_view digits);
-
-void put_stream_record(JsonObject& object, const crdt::PieceItem& item);
+using region::position_of;
 
 // A value within a record. A number is kept as its text.
 struct JsonNode {
