@@ -39,8 +39,9 @@ bool matches(const Path& path, const Target& target) {
 }
 
 const Path* find_path(const Target& target) {
-  for (const auto& paths : {value_paths(), expiry_paths(), collection_paths(), sorted_set_paths(),
-                            list_paths(), redis_paths(), conflict_paths(), browsing_paths(), node_paths()})
+  for (const auto& paths :
+       {value_paths(), expiry_paths(), collection_paths(), sorted_set_paths(), list_paths(), redis_paths(),
+        conflict_paths(), feed_paths(), browsing_paths(), node_paths()})
     for (const Path& path : paths)
       if (matches(path, target)) return &path;
   return nullptr;

@@ -62,6 +62,7 @@ void register_all(CLI::App& app, Globals& globals) {
   if (globals.shell != nullptr) return;
   register_backup(app, globals);  // A shell omits these commands: they need its standard streams.
   register_import(app, globals);
+  register_changes(app, globals);
   register_shell(app, globals);
 }
 

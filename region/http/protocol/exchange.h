@@ -95,6 +95,7 @@ std::span<const Path> sorted_set_paths();
 std::span<const Path> list_paths();
 std::span<const Path> redis_paths();
 std::span<const Path> conflict_paths();
+std::span<const Path> feed_paths();
 std::span<const Path> node_paths();
 
 }  // namespace atolldb::http

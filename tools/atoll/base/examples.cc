@@ -125,6 +125,8 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll bench", "--region eu --mix get=90,set=10 --seconds 30"},
     {"atoll drill", "--in-flight 2 --limit 3000"},
     {"atoll drill members", "--only 'add two nodes' --megabytes 100"},
+    {"atoll changes", "--from-now --prefix cart:"},
+    {"atoll changes", "--cursor shop.cursor >> shop.jsonl"},
     {"atoll backup", "--to /backups/shop"},
     {"atoll backup", "--to /backups/shop --every 5m --keep 14d"},
     {"atoll backup", "--to - | rclone rcat remote:shop.jsonl.zst"},
