@@ -20,6 +20,9 @@ STORED = [(("SET", "string", "value", "EX", 100_000), ("GET", "string"), b"value
           (("SADD", "set", *range(2000)), ("SCARD", "set"), 2000),
           (("HSET", "hash", "a", 1, "b", 2), ("HLEN", "hash"), 2),
           (("SET", "large", "x" * 3_000_000), ("STRLEN", "large"), 3_000_000)]
+# These keys begin like the hidden records of idempotency keys.
+STORED += [(("SET", key, "mine"), ("GET", key), b"mine")
+           for key in (b"\xffatoll:reply:" + rest for rest in (b"", b"0123456789abcdefkey", bytes(range(200, 220))))]
 STORED_0_4 = [(("RPUSH", "list", *range(2000)), ("LINDEX", "list", -1), b"1999"),
               (("ZADD", "board", 2.5, "a", 1, "b"), ("ZRANGE", "board", 0, -1), [b"b", b"a"]),
               (("INCRBYFLOAT", "decimal", 0.25), ("GET", "decimal"), b"0.25")]
