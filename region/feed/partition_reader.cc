@@ -121,6 +121,8 @@ Bytes PartitionReader::replay_position() const {
   if (!earlier || !later) return encode_position({Stage::interrupted});
   earlier->shown.join(later->shown);
   earlier->time_ms = later->time_ms;
+  if (earlier->node != later->node) earlier->node = {};
+  earlier->reordered.join(later->reordered);
   return encode_position({Stage::following, encode(*earlier), saved_.is_complete});
 }
 

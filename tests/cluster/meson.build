@@ -203,6 +203,11 @@ foreach name : ['LostQuorum', 'Failovers']
     depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 900)
 endforeach
 
+foreach name, suite : {'Readers': 'cluster', 'Faults': 'long'}
+  test('cluster changes ' + name, python, args: [files('changes_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},
+    depends: [atoll_exe, atolld_exe], suite: suite, timeout: 600)
+endforeach
+
 test('cluster watch', python, args: [files('watch_test.py')], env: {'ATOLL': atoll_exe.full_path()},
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 300)
 

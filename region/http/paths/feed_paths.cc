@@ -76,7 +76,7 @@ Answer get_feed_page(const Exchange& exchange) {
     const Response response = exchange.door.ask(std::move(request));
     if (failed(response)) return failure(response);
     auto received = reader->receive(response, {});
-    if (!received) return failure(502, name_of(received.error().code), received.error().message);
+    if (!received) return failure(500, name_of(received.error().code), received.error().message);
     if (const std::optional<Error>& trouble = reader->trouble())
       return failure(503, name_of(trouble->code),
                      trouble->message + ": try again, or leave out the cursor to get a reset");

@@ -23,7 +23,7 @@ constexpr size_t kRequestsMax = 512;
 
 }  // namespace
 
-// The content of FeedReader::cursors() (docs/internals/formats/backup.md).
+// The content of FeedReader::cursors() (docs/internals/formats/cursors.md).
 struct SavedCursors {
   Bytes cluster_name, cluster_digest, prefix;
   uint8_t database = kDatabases;  // kDatabases selects all databases.
