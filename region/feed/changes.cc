@@ -13,7 +13,7 @@ namespace atolldb::region {
 template <typename Io>
 void fields(Io& io, FeedCursor& c) {
   io(c.scope, c.done, c.shown, c.time_ms, c.repairs_ms, c.node, c.reordered, c.within.dot, c.within.keys_done,
-     c.within.row, c.within.began, c.large_keys);
+     c.within.row, c.within.began, c.interrupted, c.large_keys);
 }
 
 namespace {

@@ -99,6 +99,8 @@ struct FeedCursor {
   crdt::DotSet reordered =
       {};  // That process may have merged these updates in another order than its predecessor.
   Within within = {};
+  // A replica with another order has broken off the whole report of a key of these updates.
+  crdt::DotSet interrupted = {};
   // The hashes of large keys that were reported whole, each with the updates that the report has included.
   std::vector<std::pair<uint64_t, crdt::DotSet>> large_keys = {};
 };

@@ -9,6 +9,9 @@
 
 namespace atolldb::region {
 
+// The keys of an update with more rows are reported whole, so that its entry stays small.
+inline constexpr size_t kNamedRowsMax = 5'000;
+
 // What an update has changed of one key. The views borrow from the block.
 struct ChangedKey {
   KeyView key;

@@ -68,10 +68,9 @@ void ChangeIndex::add_merged(const Dot& dot, KeyView key, crdt::Hlc stamp, stora
 void ChangeIndex::add_before_merge(const crdt::Delta& delta, crdt::Hlc stamp) {
   begin_entry(delta.dot(), delta.fold ? 0 : 1 + delta.more.size(), stamp);
   if (delta.fold) return append_fold(state_.open, *delta.fold);
-  // The limit keeps an entry small enough for a page to decode it again and again.
-  constexpr size_t kNamedRowsMax = 5'000;
+  const bool is_large = delta.rows() > kNamedRowsMax;
   for (const crdt::SectionView& section : delta.sections()) {
-    if (delta.omitted > 0 || section.parts.size() > kNamedRowsMax)
+    if (is_large || delta.omitted > 0)
       append_whole_key(state_.open, section.key);
     else
       append_section(state_.open, data_, section, stamp.wall_ms());

@@ -76,7 +76,10 @@ class ChangeWalk {
   // The `report` functions return false if the page has become full before they were finished.
   bool report(const ChangeEntry& entry) {
     FeedCursor::Within& within = cursor_.within;
-    if (within.dot != entry.dot) within = {.dot = entry.dot};
+    if (within.dot != entry.dot) {
+      if (!within.began.empty()) cursor_.interrupted.insert(within.dot);
+      within = {.dot = entry.dot};
+    }
     for (; within.keys_done < entry.keys.size(); ++within.keys_done) {
       if (is_full() || !report(entry.keys[within.keys_done], entry.dot)) return false;
       within.row.clear();
@@ -125,7 +128,7 @@ class ChangeWalk {
                    const std::vector<crdt::RowName>& rows, const Dot& dot) const {
     const auto is_of_other_type = [&](const crdt::RowName& row) { return type_of(row.tag) != key.type(); };
     if (key.type() <= crdt::Type::string || changed.whole_from_ms <= cursor_.time_ms ||
-        std::ranges::any_of(rows, is_of_other_type))
+        std::ranges::any_of(rows, is_of_other_type) || cursor_.interrupted.contains(dot))
       return true;
     // The entry's time says nothing about states of the key that only another replica has passed through.
     return cursor_.reordered.contains(dot) &&
@@ -253,7 +256,8 @@ Result<FeedCursor> cursor_of(const ChangeQuery& query, uint64_t scope) {
   const BytesView row = cursor->within.row;
   const bool has_valid_row =
       row.empty() || (row.size() == kPackedRowBytes && crdt::is_row_tag(static_cast<uint8_t>(row.front())));
-  if (!has_valid_row || cursor->large_keys.size() > kLargeKeysOfCursor)
+  const bool has_valid_dot = cursor->within.began.empty() || cursor->within.dot.counter != 0;
+  if (!has_valid_row || !has_valid_dot || cursor->large_keys.size() > kLargeKeysOfCursor)
     return {Errc::invalid, "the cursor has a position that no node has issued"};
   return cursor;
 }
@@ -280,6 +284,7 @@ ChangePage read_changes(const NodeState& node, Partition& partition, const Chang
     cursor = {cursor.scope, clock, clock, cursor.time_ms, std::max(repaired_ms + 1, now_ms) - 1};
   }
   if (cursor.done.covers(cursor.reordered)) cursor.reordered.clear();
+  cursor.interrupted.subtract(cursor.done);
   std::erase_if(cursor.large_keys, [&](const auto& large) { return cursor.done.covers(large.second); });
   page.cursor = encode(cursor);
   return page;

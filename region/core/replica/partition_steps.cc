@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "region/core/feed/change_entries.h"
 #include "region/core/replica/partition.h"
 
 namespace atolldb::region {
@@ -34,7 +35,13 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
                         held_.half_merged.size() < kHalfMergedMax && data_.may_merge_in_steps(delta);
   if (!in_steps && delta.omitted > 0)
     return merge_rows(crdt::decode_update(encoded).value(), {}, fresh, batch);
-  if (changes.is_on()) changes.add_before_merge(delta, stamp_);
+  if (changes.is_on()) {
+    // All replicas name the same rows, whether or not they hold the update as an outline.
+    if (delta.omitted > 0 && delta.rows() <= kNamedRowsMax)
+      changes.add_before_merge(crdt::decode_update(encoded).value(), stamp_);
+    else
+      changes.add_before_merge(delta, stamp_);
+  }
   if (in_steps) {
     if (std::ranges::count(held_.half_merged, id) == 0) held_.half_merged.push_back(id);
     half_merged_is_fresh_ = fresh;
