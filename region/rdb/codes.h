@@ -40,11 +40,29 @@ constexpr bool is_stream(TypeCode type) {
   return type == stream_1 || type == stream_2 || type == stream_3 || type == stream_4 || type == stream_5;
 }
 
+// These codes stand between the keys of a file.
+enum class Opcode : uint8_t {
+  slot_import = 243,  // Only Valkey's format gives the code this meaning.
+  slot_sizes = 244,
+  library = 245,
+  early_library = 246,  // of the release candidates of Redis 7.0
+  module_data = 247,
+  idle_time = 248,
+  frequency = 249,
+  property = 250,
+  database_sizes = 251,
+  expiry_ms = 252,
+  expiry_seconds = 253,
+  database = 254,
+  end = 255,
+};
+
 // These are the flags of a stream's entry.
 inline constexpr uint64_t kDeletedEntry = 1, kSharesFieldNames = 2;
 
 // A payload names its format version in this many bytes.
 inline constexpr int kVersionBytes = 2;
+inline constexpr uint64_t kVersionOfRedis5 = 9, kVersionOfRedis70 = 10, kVersionOfRedis74 = 12;
 inline constexpr uint64_t kFirstValkeyVersion = 80;
 
 }  // namespace atolldb::rdb

@@ -1,6 +1,7 @@
-# The RDB format of Redis, for DUMP, RESTORE and `atoll import`.
+# The RDB format of Redis, for DUMP, RESTORE, `atoll import` and `atoll export`.
 rdb_lib = static_library('rdb',
   'entry.cc',
+  'file_writer.cc',
   'foreign.cc',
   'input.cc',
   'output.cc',

@@ -11,6 +11,10 @@ void append_little_endian(Bytes& out, uint64_t value, int bytes = 8);
 // Appends a number in RDB's variable-length encoding.
 void append_number(Bytes& out, uint64_t number);
 void append_string(Bytes& out, BytesView text);
+// Before each field stands 0, or else its expiry time, counted so that 1 means the earliest time.
+inline void append_field_time(Bytes& out, uint64_t until_ms, uint64_t earliest_ms) {
+  append_number(out, until_ms == 0 ? 0 : until_ms - earliest_ms + 1);
+}
 
 class Listpack {
  public:

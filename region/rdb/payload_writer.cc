@@ -13,7 +13,7 @@ namespace {
 
 using Kind = crdt::Piece::Kind;
 
-constexpr uint64_t kVersionOfRedis5 = 9, kVersionOfRedis70 = 10, kVersionOfRedis74 = 12;
+}  // namespace
 
 TypeCode plain_code_of(Kind kind) {
   if (kind == Kind::string) return TypeCode::string;
@@ -22,7 +22,17 @@ TypeCode plain_code_of(Kind kind) {
   return kind == Kind::zset ? TypeCode::zset : TypeCode::list;
 }
 
-}  // namespace
+Status append_plain(Bytes& out, Kind kind, const crdt::PieceItem& item) {
+  if (kind != Kind::string && kind != Kind::list) append_string(out, item.name);
+  if (kind == Kind::zset) {
+    const std::optional<double> score = parse_score(item.values.front().value);
+    if (!score) return {Errc::overflow, "the key has a score that no payload can hold"};
+    append_little_endian(out, std::bit_cast<uint64_t>(*score));
+  } else if (kind != Kind::set) {
+    append_string(out, item.values.front().value);
+  }
+  return ok();
+}
 
 Status PayloadWriter::add(const crdt::Piece& piece) {
   if (kind_ && (kind_ != piece.kind || piece.kind == Kind::string))
@@ -31,22 +41,15 @@ Status PayloadWriter::add(const crdt::Piece& piece) {
   for (const crdt::PieceItem& item : piece.items) {
     if (item.values.empty() && kind_ != Kind::set) return {Errc::corrupt, "an item of the key has no value"};
     if (kind_ != Kind::stream)
-      add_plain(item);
+      add_plain(piece.kind, item);
     else if (Status added = stream_.add(item); !added)
       return added;
   }
   return status_;
 }
 
-void PayloadWriter::add_plain(const crdt::PieceItem& item) {
-  if (kind_ != Kind::string && kind_ != Kind::list) append_string(items_, item.name);
-  if (kind_ == Kind::zset) {
-    const std::optional<double> score = parse_score(item.values.front().value);
-    if (!score) status_ = {Errc::overflow, "the key has a score that no payload can hold"};
-    append_little_endian(items_, std::bit_cast<uint64_t>(score.value_or(0)));
-  } else if (kind_ != Kind::set) {
-    append_string(items_, item.values.front().value);
-  }
+void PayloadWriter::add_plain(Kind kind, const crdt::PieceItem& item) {
+  if (Status appended = append_plain(items_, kind, item); !appended) status_ = std::move(appended);
   if (item.until_ms != 0) {
     field_times_.emplace_back(count_, item.until_ms);
     earliest_ms_ = std::min(earliest_ms_, item.until_ms);
@@ -54,14 +57,13 @@ void PayloadWriter::add_plain(const crdt::PieceItem& item) {
   ++count_;
 }
 
-// Before each field stands 0, or else its expiry time, counted so that 1 means the earliest time.
 Steps PayloadWriter::write_timed_hash() {
   append_little_endian(payload_, earliest_ms_);
   append_number(payload_, count_);
   Input fields(items_);
   for (uint64_t index = 0; index < count_; ++index) {
     const bool has_ttl = !field_times_.empty() && field_times_.front().first == index;
-    append_number(payload_, has_ttl ? field_times_.front().second - earliest_ms_ + 1 : 0);
+    append_field_time(payload_, has_ttl ? field_times_.front().second : 0, earliest_ms_);
     if (has_ttl) field_times_.pop_front();
     const uint64_t begin = fields.offset();
     fields.skip_string();

@@ -4,9 +4,14 @@
 
 #include <optional>
 
+#include "region/rdb/codes.h"
 #include "region/rdb/stream_writer.h"
 
 namespace atolldb::rdb {
+
+// These two give the plain encoding of every kind but streams, without the TTLs of fields.
+TypeCode plain_code_of(crdt::Piece::Kind kind);
+Status append_plain(Bytes& out, crdt::Piece::Kind kind, const crdt::PieceItem& item);
 
 class PayloadWriter {
  public:
@@ -19,7 +24,7 @@ class PayloadWriter {
   Result<Bytes> take_payload();
 
  private:
-  void add_plain(const crdt::PieceItem& item);
+  void add_plain(crdt::Piece::Kind kind, const crdt::PieceItem& item);
   Steps write_timed_hash();
 
   std::optional<crdt::Piece::Kind> kind_;

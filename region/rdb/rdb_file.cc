@@ -6,6 +6,7 @@
 
 #include "crdt/base/printable.h"
 #include "crdt/base/slots.h"
+#include "region/rdb/codes.h"
 #include "region/rdb/foreign.h"
 #include "region/rdb/repeats.h"
 #include "region/rdb/value.h"
@@ -23,22 +24,6 @@ constexpr uint64_t kTextBytesMax = 1u << 20, kShownLineBytesMax = 80;
 constexpr const char* kAofAdvice =
     "start redis-server with the append-only files, and import from that server, or from the file that its "
     "SAVE command writes";
-
-enum class Opcode : uint8_t {
-  slot_import = 243,  // Only Valkey's format gives the code this meaning.
-  slot_sizes = 244,
-  library = 245,
-  early_library = 246,  // of the release candidates of Redis 7.0
-  module_data = 247,
-  idle_time = 248,
-  frequency = 249,
-  property = 250,
-  database_sizes = 251,
-  expiry_ms = 252,
-  expiry_seconds = 253,
-  database = 254,
-  end = 255,
-};
 
 bool is_digits(BytesView text, BytesView digits = "0123456789") {
   return !text.empty() && text.find_first_not_of(digits) == BytesView::npos;

@@ -88,8 +88,9 @@ void StreamWriter::take(const streams::Pending& pending) {
 void StreamWriter::note_head(streams::Lane lane, Status& status) {
   const std::deque<streams::Entry>& entries = lanes_[lane];
   if (entries.empty() || heads_.emplace(entries.front().id, lane).second) return;
-  status = {Errc::invalid, "two regions have added an entry with the id " + text_of(entries.front().id) +
-                               ", and a payload can hold only one; use COPY or 'atoll export'"};
+  status = {Errc::invalid,
+            "two regions have added an entry with the id " + text_of(entries.front().id) +
+                ", and a payload can hold only one; COPY and the JSON lines of 'atoll export' keep both"};
 }
 
 streams::Entry StreamWriter::pop_lowest(Status& status) {

@@ -4,13 +4,11 @@
 import os
 import shutil
 import signal
-import subprocess
-import tempfile
 import unittest
 
 from backups import YEAR_2200_MS, write
 from cluster import SharedClusterTest, main, wait_until
-from imports import UNSUPPORTED, ImportTest, carry, content, every_encoding, every_stream, timed_hashes
+from imports import UNSUPPORTED, ImportTest, carry, content, every_encoding, every_stream, newest_server, timed_hashes
 from redis_server import unused_port
 from resp_client import Client
 
@@ -101,15 +99,11 @@ class Faults(ImportTest, SharedClusterTest):
         self.assertEqual(list(self.held().values()), [("list", -1, [b"first", b"second"])] * 54)
 
 
-@unittest.skipIf(shutil.which("micromamba") is None, "needs micromamba to install Redis and Valkey from conda-forge")
 class OtherServers(ImportTest, SharedClusterTest):
     nodes = 1
 
     def check(self, package, newer_commands=()):
-        folder = os.path.join(os.environ.get("ATOLL_RELEASE_DIR", tempfile.gettempdir()), package)
-        program = os.path.join(folder, "bin", package)
-        if not os.path.exists(program):
-            subprocess.run(["micromamba", "create", "-qy", "-p", folder, "-c", "conda-forge", package], check=True)
+        program = newest_server(package)
         server = self.redis(program=program)
         server.run(*every_encoding(), *every_stream(), *timed_hashes())
         for command in newer_commands:  # Older versions refuse these commands.

@@ -5,10 +5,12 @@ import json
 import os
 import random
 import re
+import shutil
 import subprocess
 import tempfile
 import threading
 import time
+import unittest
 
 from backups import YEAR_2200_MS, BackupTest, pipeline, write
 from cluster import SharedClusterTest, wait_until
@@ -112,6 +114,17 @@ class RedisCluster:
         for server in (new, old, *self.servers):
             server.run(("CLUSTER", "SETSLOT", slot, "NODE", new.call("CLUSTER", "MYID")))
         self.await_agreement(*self.servers)
+
+
+def newest_server(package):
+    """Returns the program "redis-server" or "valkey-server" of conda-forge."""
+    if shutil.which("micromamba") is None:
+        raise unittest.SkipTest("needs micromamba to install Redis and Valkey from conda-forge")
+    folder = os.path.join(os.environ.get("ATOLL_RELEASE_DIR", tempfile.gettempdir()), package)
+    program = os.path.join(folder, "bin", package)
+    if not os.path.exists(program):
+        subprocess.run(["micromamba", "create", "-qy", "-p", folder, "-c", "conda-forge", package], check=True)
+    return program
 
 
 def fill(count, prefix="key:"):
@@ -254,9 +267,9 @@ class Writer(threading.Thread):
 class Follower:
     """Runs a command with --follow --json, and collects what it prints."""
 
-    def __init__(self, command):
-        self.process = subprocess.Popen([*command, "--follow", "--json"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                        stderr=subprocess.STDOUT, text=True, bufsize=1)
+    def __init__(self, command, *target):
+        self.process = subprocess.Popen([*command, "--follow", *target, "--json"], stdin=subprocess.PIPE,
+                                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, bufsize=1)
         self.states, self.said = [], ""
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()

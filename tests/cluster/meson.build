@@ -230,6 +230,11 @@ foreach name : ['Files', 'Servers', 'Manual']
   test('cluster import ' + name, python, args: [files('import_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},
     depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 endforeach
+test('cluster export', python, args: [files('export_test.py')], env: {'ATOLL': atoll_exe.full_path()},
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster export faults', python, args: [files('export_test.py')],
+  env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root(), 'ATOLL_CLUSTER_LONG': '1'},
+  depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
 test('cluster dump', python, args: [files('dump_test.py')], env: {'ATOLL': atoll_exe.full_path()},
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster import safety', python, args: [files('import_safety_test.py')], env: {'ATOLL': atoll_exe.full_path()},

@@ -54,7 +54,8 @@ SUB_FOLDERS = {
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "net", "ring", "ports"],
     "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "deploy", "keys", "status", "bench",
-                    "drill", "backup/format", "backup", "import/source", "import/follow", "import"],
+                    "drill", "backup/format", "backup", "import/source", "import/follow", "import",
+                    "export"],
 }
 
 # Library header -> files that may include it. Tests and benchmarks may include any.

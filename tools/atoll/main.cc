@@ -61,6 +61,7 @@ void register_all(CLI::App& app, Globals& globals) {
   register_drill(app, globals);
   if (globals.shell != nullptr) return;
   register_backup(app, globals);  // A shell omits these commands: they need its standard streams.
+  register_export(app, globals);
   register_import(app, globals);
   register_changes(app, globals);
   register_shell(app, globals);

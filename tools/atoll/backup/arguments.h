@@ -1,5 +1,5 @@
 #pragma once
-// Declares the backup, restore and export commands, without their option parsing. Each prints its result to
+// Declares the backup and restore commands, without their option parsing. Each prints its result to
 // standard output, and progress and warnings to standard error. The caller reports a returned error.
 
 #include <cstdint>
@@ -46,6 +46,5 @@ Status run_backup(const Arguments& arguments);
 Status run_list(const Arguments& arguments);
 Status run_verify(const Arguments& arguments);
 Status run_restore(const Arguments& arguments);
-Status run_export(const Arguments& arguments);
 
 }  // namespace atolldb::tools::backup

@@ -1,4 +1,4 @@
-// The command lines of `atoll backup`, `restore` and `export`.
+// The command lines of `atoll backup` and `atoll restore`.
 
 #include <unistd.h>
 
@@ -92,22 +92,11 @@ void register_restore(CLI::App& app, Globals& globals) {
   command.add_cluster_options();
 }
 
-void register_export(CLI::App& app, Globals& globals) {
-  BackupCommand command(app, globals, "export", "Print keys with their content as JSON lines",
-                        backup::run_export);
-  CLI::Option* const from =
-      command.app.add_option("--from", command.arguments().path, "Read a backup instead of the cluster")
-          ->type_name("BACKUP");
-  command.add_before()->needs(from);
-  command.add_cluster_options();
-}
-
 }  // namespace
 
 void register_backup(CLI::App& app, Globals& globals) {
   register_backup_command(app, globals);
   register_restore(app, globals);
-  register_export(app, globals);
 }
 
 }  // namespace atolldb::tools

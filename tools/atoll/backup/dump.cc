@@ -24,11 +24,13 @@ class Pages {
  public:
   Pages(const Cluster& cluster, const Selection& selection, Meter& meter, const DumpOptions& options)
       : cluster_(cluster), selection_(selection), meter_(meter), options_(options), calls_(cluster.client()) {
-    for (uint32_t partition = 0; partition < kPartitionsInFlight; ++partition) ask(partition, {});
+    for (uint32_t ahead = 0; ahead < kPartitionsInFlight; ++ahead) ask(partition_ + ahead, {});
   }
 
-  bool at_end() const { return partition_ == partitions(); }
-  uint32_t partitions() const { return static_cast<uint32_t>(routing_keys_.size()); }
+  bool at_end() const { return partition_ >= partitions(); }
+  uint32_t partitions() const {
+    return std::min(options_.end_partition, static_cast<uint32_t>(routing_keys_.size()));
+  }
   Bytes token() && { return std::move(token_); }
 
   // Whether the next page comes from the same snapshot as this piece of the latest page.
@@ -149,7 +151,7 @@ class Pages {
   const bool at_one_moment_ = options_.keeps_groups && cluster_.topology().placement.by_slots;
   Calls calls_;
   std::array<std::optional<region::Response>, kPartitionsInFlight> slots_;
-  uint32_t partition_ = 0;
+  uint32_t partition_ = options_.first_partition;
   Bytes token_;
   bool is_within_partition_ = false;  // The next page continues the snapshot of a partition.
   uint32_t lost_snapshots_ = 0;       // of that partition

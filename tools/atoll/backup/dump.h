@@ -15,6 +15,7 @@ struct DumpOptions {
   std::function<void(const std::string&)> warn = [](const std::string&) {};
   // Reads each group of keys in one state. With slots, `spool_folder` then holds a whole partition.
   bool keeps_groups = false;
+  uint32_t first_partition = 0, end_partition = UINT32_MAX;  // Only this half-open range is read.
 };
 
 // Visits every line of the selected keys, and returns a session token that covers all of them. The lines of a

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "region/request/request_backup.h"
 #include "tools/atoll/backup/calls.h"
 
 namespace atolldb::tools::backup {
@@ -14,6 +15,15 @@ constexpr size_t kReadsInFlightMax = 4096;
 void Witnesses::add(KeyView key) {
   std::optional<Key>& witness = keys_[raw(cluster_.topology().placement.place(key).partition)];
   if (!witness) witness.emplace(key);
+}
+
+void Witnesses::add_all(const Selection& selection) {
+  const Placement& placement = cluster_.topology().placement;
+  const Bytes name = selection.prefix + "\xff";
+  for (uint8_t database = 0; database < kDatabases; ++database) add({name, database});
+  // If the prefix has a hash tag, its keys are in no other partitions.
+  if (placement.by_slots && tag_of(name) != name) return;
+  for (const Key& key : region::keys_of_partitions(placement, name, 0)) add(key);
 }
 
 Result<Witnesses::Answers> Witnesses::read_in(const std::vector<RegionId>& regions, const Bytes& token,

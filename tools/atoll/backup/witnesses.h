@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "tools/atoll/backup/cluster.h"
+#include "tools/atoll/backup/format/line.h"
 
 namespace atolldb::tools::backup {
 
@@ -17,6 +18,8 @@ class Witnesses {
       : cluster_(cluster), keys_(cluster.topology().placement.partitions) {}
 
   void add(KeyView key);
+  // Adds a key for each partition that can hold selected keys.
+  void add_all(const Selection& selection);
   // Waits until the cluster's own region has everything that the token covers, except what the token's
   // region has lost since.
   Status await(const Bytes& token) const;

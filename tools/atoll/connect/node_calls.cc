@@ -43,10 +43,14 @@ NodeState state_of(const NodeAnswer& answer) {
 
 }  // namespace
 
-void find_key_beside(const std::string& topology_file) {
+std::string key_beside(const std::string& topology_file) {
   std::error_code ignored;
   const std::string beside = std::filesystem::path(topology_file).replace_filename(kDevKey);
-  if (key_file().empty() && std::filesystem::exists(beside, ignored)) key_file() = beside;
+  return std::filesystem::exists(beside, ignored) ? beside : "";
+}
+
+void find_key_beside(const std::string& topology_file) {
+  if (key_file().empty()) key_file() = key_beside(topology_file);
 }
 
 std::string& key_file() {

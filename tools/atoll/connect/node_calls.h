@@ -19,6 +19,8 @@ namespace atolldb::tools {
 std::string& key_file();
 // If key_file() is empty, uses the dev cluster's key if that lies beside the topology file.
 void find_key_beside(const std::string& topology_file);
+// Returns the key of the dev cluster that has this topology file, or an empty text.
+std::string key_beside(const std::string& topology_file);
 
 // Opens a client for requests that name their node. The client does not wait for nodes that are down.
 Result<std::unique_ptr<client::Client>> connect_to_nodes(const topology::Topology& topology,

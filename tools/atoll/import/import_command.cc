@@ -6,6 +6,7 @@
 #include "region/rdb/rdb_file.h"
 #include "tools/atoll/backup/backup_command.h"
 #include "tools/atoll/backup/run_import.h"
+#include "tools/atoll/import/connection_options.h"
 #include "tools/atoll/import/imports.h"
 
 namespace atolldb::tools {
@@ -43,27 +44,9 @@ std::vector<CLI::Option*> add_server_options(CLI::App& app, migration::ImportOpt
   CLI::Option* const eviction =
       app.add_flag("--allow-eviction", options.allows_eviction,
                    "Read a key even if the reply may take the server beyond its maxmemory");
-  CLI::Option* const primary =
-      app.add_option("--sentinel-primary", options.sentinel_primary,
-                     "Import from this primary, if the URL is a Sentinel that monitors several")
-          ->type_name("NAME");
-  const auto add_file = [&app](const char* name, std::string& path, const char* about) {
-    return app.add_option(name, path, about)->type_name("FILE");
-  };
-  CLI::Option* const password =
-      add_file("--password-from", options.password_file,
-               "Read the server's password from this file, or - for standard input");
-  CLI::Option* const authorities =
-      add_file("--cacert", options.tls.authorities,
-               "Trust these certificate authorities (default: those of the system)");
-  CLI::Option* const certificate =
-      add_file("--cert", options.tls.certificate, "Show this client certificate");
-  CLI::Option* const key =
-      add_file("--cert-key", options.tls.key, "The private key of --cert")->needs(certificate);
-  CLI::Option* const name = app.add_option("--tls-name", options.tls.name,
-                                           "Expect this name in the server's certificate (default: the host)")
-                                ->type_name("NAME");
-  return {follow, check, deletion, eviction, primary, password, authorities, certificate, key, name};
+  std::vector<CLI::Option*> all = add_connection_options(app, options.server);
+  all.insert(all.begin(), {follow, check, deletion, eviction});
+  return all;
 }
 
 }  // namespace

@@ -5,15 +5,14 @@
 
 #include "tools/atoll/backup/arguments.h"
 #include "tools/atoll/backup/format/file.h"
-#include "tools/atoll/import/source/redis_source.h"
+#include "tools/atoll/import/source/server_options.h"
 
 namespace atolldb::tools::migration {
 
 struct ImportOptions {
   bool skips_unsupported = false, follows = false, checks_commands = false;
   bool allows_mass_deletion = false, allows_eviction = false;
-  std::string password_file, sentinel_primary;
-  TlsFiles tls;
+  ServerOptions server;
 };
 
 Status run_rdb_import(const backup::Arguments& arguments, const ImportOptions& options,

@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "crdt/base/edited_line.h"
 #include "region/rdb/payload_reader.h"
 #include "region/rdb/repeats.h"
 #include "tools/atoll/backup/run_import.h"
@@ -17,36 +16,7 @@
 namespace atolldb::tools::migration {
 namespace {
 
-constexpr uint64_t kPasswordFileBytesMax = 64u << 10, kMissingShown = 10;
-
-Result<std::optional<std::string>> read_password(const std::string& path) {
-  if (path.empty()) return std::optional<std::string>();
-  const auto file = backup::File::open(path);
-  if (!file) return file.error();
-  Bytes text;
-  if (Status read = file->read(0, std::min(file->size(), kPasswordFileBytesMax), text); !read)
-    return read.error();
-  text.resize(std::min(text.size(), text.find_first_of("\r\n")));
-  if (text.starts_with(kByteOrderMark)) text.erase(0, kByteOrderMark.size());
-  if (text.empty()) return {Errc::invalid, "found no password in the first line of " + file->name()};
-  return std::optional(std::move(text));
-}
-
-Result<RedisSource> open_source(const backup::Arguments& arguments, const ImportOptions& options) {
-  const auto password = read_password(options.password_file);
-  if (!password) return password.error();
-  auto address = parse_address(arguments.path, *password);
-  if (!address) return address.error();
-  address->tls = options.tls;
-  if (!address->uses_tls && !(options.tls.authorities + options.tls.certificate + options.tls.name).empty())
-    return {Errc::invalid, "found options for TLS, expected a URL that begins with rediss://"};
-  backup::Selection selection = arguments.selection;
-  if (address->database && selection.database && address->database != selection.database)
-    return {Errc::invalid, "found one database in the URL and another in --database, expected one"};
-  if (address->database) selection.database = address->database;
-  return RedisSource::open(*address, {std::move(selection), options.sentinel_primary, options.allows_eviction,
-                                      !options.checks_commands});
-}
+constexpr uint64_t kMissingShown = 10;
 
 void warn_of_servers(const backup::Arguments& arguments, RedisSource& source) {
   if (source.servers().front().info().is_replica())
@@ -288,7 +258,10 @@ class LiveImport {
 
 Status run_live_import(const backup::Arguments& arguments, const ImportOptions& options) {
   if (options.follows) await_cut_over_signal();
-  auto source = open_source(arguments, options);
+  auto source = open_server(arguments.command, arguments.path, options.server,
+                            {.selection = arguments.selection,
+                             .may_evict = options.allows_eviction,
+                             .reads_keys = !options.checks_commands});
   if (options.checks_commands) return source ? run_command_check(arguments, *source) : source.error();
   if (!source) return backup::unwritten(source.error());
   warn_of_commands(arguments, *source);

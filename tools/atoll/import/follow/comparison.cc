@@ -4,55 +4,16 @@
 #include <array>
 #include <utility>
 
-#include "crdt/base/big_endian.h"
-#include "crdt/encoding/digest.h"
 #include "region/rdb/payload_reader.h"
 #include "tools/atoll/backup/dump.h"
 #include "tools/atoll/import/follow/copier.h"
+#include "tools/atoll/import/follow/fingerprint.h"
 #include "tools/atoll/import/follow/presence.h"
 
 namespace atolldb::tools::migration {
 namespace {
 
 constexpr size_t kComparedAtOnce = 500;
-
-// What clients read from a key. The hash does not depend on how the key is cut into pieces.
-struct Fingerprint {
-  uint64_t hash = 0, items = 0, until_ms = 0;
-  // Fields with TTLs are left out of the numbers above. These are their expiry times and hashes.
-  std::vector<std::pair<uint64_t, uint64_t>> expiring;
-
-  void add(const crdt::Piece& piece) {
-    until_ms = piece.until_ms;
-    Bytes head;
-    for (const crdt::PieceItem& item : piece.items) {
-      const bool is_list = piece.kind == crdt::Piece::Kind::list;
-      head.assign(1, static_cast<char>(piece.kind));
-      append_big_endian(head, is_list ? items : item.name.size());
-      if (!is_list) head += item.name;
-      append_big_endian(head, item.until_ms);
-      const uint64_t of_item =
-          crdt::hash_of(head, item.values.empty() ? BytesView() : item.values.front().value).low;
-      if (item.until_ms != 0) {
-        expiring.emplace_back(item.until_ms, of_item);
-      } else {
-        hash += of_item;
-        ++items;
-      }
-    }
-  }
-  bool exists() const { return items > 0 || !expiring.empty(); }
-
-  // Returns the fingerprint of the items that outlast this time.
-  Fingerprint after(uint64_t time_ms) const {
-    Fingerprint rest{hash, items, until_ms, {}};
-    for (const auto& [field_ms, of_field] : expiring) {
-      rest.hash += field_ms > time_ms ? of_field : 0;
-      rest.items += field_ms > time_ms ? 1 : 0;
-    }
-    return rest.exists() ? rest : Fingerprint();
-  }
-};
 
 class Comparison {
  public:
@@ -149,14 +110,8 @@ class Comparison {
   }
 
   bool differ(const Fingerprint& original, const Fingerprint& held) const {
-    const uint64_t time_ms = wall_now_ms() + (purpose_ == Purpose::copy ? 0 : kTimeSlackMs);
-    const Fingerprint a = original.after(time_ms), b = held.after(time_ms);
-    if (purpose_ != Purpose::copy && a.exists() != b.exists() &&
-        (is_about_to_expire(a.until_ms) || is_about_to_expire(b.until_ms)))
-      return false;
-    const auto [earlier_ms, later_ms] = std::minmax(a.until_ms, b.until_ms);
-    const bool has_slack = purpose_ == Purpose::verify && !source_.has_exact_times();
-    return a.hash != b.hash || a.items != b.items || later_ms - earlier_ms > (has_slack ? kTimeSlackMs : 0);
+    if (purpose_ == Purpose::copy) return original.differs_from(held, Slack::none);
+    return original.differs_from(held, source_.has_exact_times() ? Slack::of_clocks : Slack::of_ttls);
   }
 
   Status report(const NamesVisitor& visit, uint64_t database, Names different, size_t handled) {

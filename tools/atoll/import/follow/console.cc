@@ -32,8 +32,9 @@ void note_signal(int number) { (number == SIGUSR1 ? cut_over_asked : stop_asked)
 
 void await_cut_over_signal() { std::signal(SIGUSR1, note_signal); }
 
-Console::Console(const Backlog& backlog, bool json)
-    : backlog_(backlog),
+Console::Console(std::string command, const Backlog& backlog, bool json)
+    : command_(std::move(command)),
+      backlog_(backlog),
       json_(json),
       on_terminal_(!json && isatty(STDERR_FILENO) == 1),
       printed_at_(monotonic_now()),
@@ -64,7 +65,14 @@ void Console::count_changes(uint64_t keys) {
 void Console::say(const std::string& text) {
   const std::lock_guard lock(mutex_);
   clear_line();
-  std::cerr << "atoll import: " + text + "\n";
+  std::cerr << "atoll " + command_ + ": " + text + "\n";
+}
+
+void Console::invite() {
+  if (!std::exchange(has_invited_, true))
+    say("all keys are copied, and changes are being followed. To cut over, stop the writers, and then press "
+        "Enter or run: kill -USR1 " +
+        std::to_string(getpid()));
 }
 
 bool Console::wants_cut_over() const { return cut_over_asked; }
@@ -79,7 +87,7 @@ void Console::run() {
   while (!ends_) {
     read_input();
     if (stop_asked) {
-      say("stopped without a cut-over, so the cluster may lack changes. It is safe to run the same command "
+      say("stopped without a cut-over, so the copy may lack changes. It is safe to run the same command "
           "again.");
       std::_Exit(EXIT_FAILURE);
     }

@@ -1,6 +1,6 @@
 #pragma once
-// What the operator sees of `atoll import --follow`, and the operator's request for the cut-over. The console
-// has a thread of its own, so the lag is shown even while the follower waits for a server.
+// What the operator sees of an import or export with --follow, and the operator's request for the cut-over.
+// The console has a thread of its own, so the lag is shown even while the follower waits for a server.
 //
 // SIGINT and SIGTERM end the process at once, with a message that no cut-over has happened.
 
@@ -22,7 +22,7 @@ class Console {
   enum class Phase : uint8_t { waiting, copying, following, verifying };
 
   // With `json`, the state is printed as JSON lines on standard output.
-  Console(const Backlog& backlog, bool json);
+  Console(std::string command, const Backlog& backlog, bool json);
   ~Console();
   Console(const Console&) = delete;
   Console& operator=(const Console&) = delete;
@@ -32,6 +32,8 @@ class Console {
   void count_changes(uint64_t keys);
   // Prints a line that stays.
   void say(const std::string& text);
+  // Says how to ask for the cut-over, unless that has been said before.
+  void invite();
 
   bool wants_cut_over() const;
   void dismiss_cut_over();
@@ -49,12 +51,13 @@ class Console {
   void print(const State& state, Duration lag);
   void clear_line();
 
+  const std::string command_;
   const Backlog& backlog_;
   const bool json_, on_terminal_;
   std::mutex mutex_;  // of the output, and of the fields below
   State state_, seen_, printed_;
   Instant printed_at_, copied_until_;
-  bool has_open_line_ = false, has_input_ = true;
+  bool has_open_line_ = false, has_input_ = true, has_invited_ = false;
   std::atomic<bool> ends_ = false;
   std::thread thread_;
 };

@@ -1,7 +1,5 @@
 #include "tools/atoll/import/follow/follower.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <utility>
 
@@ -35,7 +33,7 @@ Follower::Follower(const backup::Arguments& arguments, bool skips_unsupported, c
       cluster_(cluster),
       source_(source),
       guard_(guard),
-      console_(backlog_, arguments.json),
+      console_(arguments.command, backlog_, arguments.json),
       copier_(
           cluster, source, guard, witnesses, arguments.rate,
           {[this](const rdb::Entry& entry, const rdb::Unfit& unfit) { return meet_unfit(entry, unfit); },
@@ -83,11 +81,7 @@ Result<Follower::Outcome> Follower::run_session() {
   if (Status copied = copy_differences(); !copied) return copied.error();
   guard_.begin_following();
   trouble_.clear();
-  if (!std::exchange(has_invited_, true))
-    console_.say(
-        "all keys are copied, and changes are being followed. To cut over, stop the writers, and then press "
-        "Enter or run: kill -USR1 " +
-        std::to_string(getpid()));
+  console_.invite();
   for (;; sleep_for(kChangesEvery)) {
     if (Status polled = streams_.is_due() ? streams_.poll(source_, backlog_) : ok(); !polled)
       return polled.error();

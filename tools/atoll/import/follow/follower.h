@@ -63,7 +63,7 @@ class Follower {
   Doubts doubts_{cluster_};
   Instant heard_until_, copied_until_, next_changes_at_, next_count_at_, next_discovery_at_;
   Instant cut_over_fails_at_ = Instant::never();
-  bool is_cutting_over_ = false, has_invited_ = false, is_first_session_ = true;
+  bool is_cutting_over_ = false, is_first_session_ = true;
   // Keys that the last comparison has found to differ, and that have not changed since it began.
   std::map<Bytes, uint64_t> suspects_;  // the database of each name
   rdb::Repeats changed_;                // The names that the source has reported since then.

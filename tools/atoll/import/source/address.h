@@ -26,6 +26,7 @@ struct Address {
   std::optional<std::string> password;
   std::optional<uint8_t> database;
   Duration connect_limit = Duration::seconds(10);
+  std::string command = "import";  // The command of `atoll` that connects.
 
   // Returns "HOST:PORT" or the socket's path, and never the password.
   std::string text() const;

@@ -36,7 +36,7 @@ Status Connection::greet(const Address& address) {
   if (address.password && address.user.empty()) queue({"AUTH", *address.password});
   auto replies = run();
   if (replies) {
-    queue({"CLIENT", "SETNAME", "atoll-import"});
+    queue({"CLIENT", "SETNAME", "atoll-" + address.command});
     replies = run();
     if (replies || replies.error().code == Errc::refused) return ok();
   }
@@ -47,7 +47,7 @@ Status Connection::greet(const Address& address) {
   return error;
 }
 
-void Connection::queue(std::initializer_list<BytesView> words) {
+void Connection::queue_words(std::span<const BytesView> words) {
   output_ += "*" + std::to_string(words.size()) + "\r\n";
   for (const BytesView word : words)
     output_.append("$").append(std::to_string(word.size())).append("\r\n").append(word).append("\r\n");
@@ -100,6 +100,7 @@ Error Connection::refusal(const std::string& command, const Bytes& text) const {
       peer_ + " has refused " + command + ": " + printable(utf8_beginning(text, kShownReplyBytesMax));
   if (begins_with_any(text, {"LOADING", "BUSY", "MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN", "ERR max number"}))
     return {Errc::unavailable, message};
+  if (text.starts_with("READONLY")) return {Errc::behind, message};
   if (text.starts_with("NOAUTH"))
     return {Errc::forbidden,
             peer_ + " requires a password: pass it with --password-from FILE, or in the URL"};

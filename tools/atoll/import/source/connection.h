@@ -1,11 +1,12 @@
 #pragma once
 // An authenticated connection to a Redis server, which sends commands in pipelines. It speaks RESP2 and
 // RESP3. Errc::unavailable means that the same commands may succeed later, on a new connection.
-// Errc::behind means that a key is on another node of a Redis Cluster.
+// Errc::behind means that a key is on another node of a Redis Cluster, or that a replica has refused a write.
 
 #include <cstdint>
 #include <functional>
 #include <initializer_list>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -28,7 +29,8 @@ class Connection {
  public:
   static Result<Connection> open(const Address& address);
 
-  void queue(std::initializer_list<BytesView> words);
+  void queue(std::initializer_list<BytesView> words) { queue_words(words); }
+  void queue_words(std::span<const BytesView> words);
   // Sends the queued commands, and returns their replies. Fails if the server refuses any of the commands.
   Result<std::vector<Reply>> run();
   Result<Reply> call(std::initializer_list<BytesView> words);

@@ -202,8 +202,9 @@ std::optional<std::string> Discovery::find_promotion() const {
     if (replica.is_connected) continue;
     const auto info = ask_info_once(replica.address.impatient(), "replication");
     if (info && !info->is_replica() && info->text("master_replid2") == replica.history)
-      return text + ", which was a replica of " + name() +
-             ", has become a primary. Run the import again with the address of the primary that the "
+      return text + ", which was a replica of " + name() + ", has become a primary. Run the " +
+             address_.command +
+             " again with the address of the primary that the "
              "application uses now, or with the address of a Sentinel";
   }
   return std::nullopt;

@@ -1,0 +1,28 @@
+#pragma once
+// The three exports, apart from their command line (docs/operations/leaving.md).
+
+#include <functional>
+#include <string>
+
+#include "tools/atoll/backup/arguments.h"
+#include "tools/atoll/export/key_content.h"
+#include "tools/atoll/import/source/server_options.h"
+
+namespace atolldb::tools::exporting {
+
+struct ExportOptions {
+  std::string rdb_path;
+  rdb::Format format = rdb::Format::redis_7_0;
+  bool drops_field_ttls = false, skips_unsupported = false;
+
+  std::string target;  // This is the URL of a Redis, or the topology file of a cluster.
+  migration::ServerOptions server;
+  std::string target_region, target_key;
+  bool skips_comparison = false;
+};
+
+Status run_json_export(const backup::Arguments& arguments);
+Status run_rdb_export(const backup::Arguments& arguments, const ExportOptions& options);
+Status run_follow(const backup::Arguments& arguments, const ExportOptions& options);
+
+}  // namespace atolldb::tools::exporting

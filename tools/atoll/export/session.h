@@ -1,0 +1,78 @@
+#pragma once
+// Keeps a target equal to a region, until the cut-over or the first failure (docs/operations/leaving.md).
+//
+// The feed supplies only names. A partition is *stale* from the session's start, or from a reset of its feed,
+// until it has been dumped. It is *unswept* until the target's surplus keys have been deleted after that
+// dump. Every key is therefore read after its last change.
+
+#include <cstdint>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "tools/atoll/export/mirror.h"
+#include "tools/atoll/feed/feed_reader.h"
+#include "tools/atoll/import/follow/console.h"
+#include "tools/atoll/import/follow/large_keys.h"
+
+namespace atolldb::tools::exporting {
+
+// The parts of `atoll export --follow` that outlast its sessions.
+struct Following {
+  const backup::Arguments& arguments;
+  const ExportOptions& options;
+  const backup::Cluster& source;
+  Target& target;
+  Claim claim{source, target};
+  Mirror mirror{source, target, claim, options.drops_field_ttls, arguments.rate};
+  migration::Backlog backlog{};
+  migration::Console console{arguments.command, backlog, arguments.json};
+  bool has_mentioned_skipping = false;
+};
+
+class Session {
+ public:
+  // Starts the feed at the present, and claims the target.
+  static Result<Session> begin(Following& following, bool replaces);
+  // Returns when the target is ready for the cut-over, with the counts of the last comparison.
+  Result<Tally> run();
+
+ private:
+  struct CutOver {
+    bool is_watching = false;  // A change now means that clients are still writing.
+    std::string obstacle = {};
+    Tally tally = {};
+    std::set<Key, KeyLess> suspects = {};  // These keys have differed.
+  };
+
+  Session(Following& following, feed::FeedReader feed, bool is_target_empty);
+
+  Status listen();
+  void take_step(const region::FeedStep& step);
+  Status copy_changes();
+  // Copies the changes now and then, so that a pass over all keys keeps at least half of the time.
+  Status copy_changes_in_between();
+  void note_copied(const KeyContent& key);
+  Status copy_stale_partitions();
+  Status sweep();
+  uint32_t partitions() const { return static_cast<uint32_t>(stale_.size()); }
+  uint32_t end_of_range(uint32_t first) const;
+  void show_progress(migration::Console::Phase phase, uint64_t keys, uint32_t partitions_done);
+
+  // These fail without a message if they have set CutOver::obstacle.
+  Status try_cut_over();
+  Status catch_up_with_all_regions();
+  Status compare_all();
+  Status judge_suspects();
+  Status check_regions() const;
+
+  Following& parts_;
+  feed::FeedReader feed_;
+  std::vector<bool> stale_, unswept_;
+  migration::LargeKeys large_keys_;
+  Instant heard_until_ = monotonic_now(), copied_until_ = heard_until_, next_changes_at_, next_check_at_;
+  bool is_feed_troubled_ = false, needs_copy_ = true, is_cutting_over_ = false;
+  CutOver cut_over_;
+};
+
+}  // namespace atolldb::tools::exporting

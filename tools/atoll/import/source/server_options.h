@@ -1,0 +1,19 @@
+#pragma once
+// What the command line of an import or export says about a Redis server, beside the server's URL.
+
+#include <string>
+
+#include "tools/atoll/import/source/redis_source.h"
+
+namespace atolldb::tools::migration {
+
+struct ServerOptions {
+  std::string password_file, sentinel_primary;
+  TlsFiles tls;
+};
+
+// A database in the URL narrows the selection.
+Result<RedisSource> open_server(const std::string& command, const std::string& url,
+                                const ServerOptions& options, RedisSource::Options reading);
+
+}  // namespace atolldb::tools::migration
