@@ -208,3 +208,11 @@ groups:
       summary: 'The backup to {{ $labels.target }} on {{ $labels.instance }} is overdue'
       action: 'Read the error with `journalctl -u atoll-backup`, and check that the timer is running. See
         docs/operations/monitoring.md#atollbackupoverdue.'
+  - alert: AtollBackupNotFollowing
+    expr: time() - atoll_backup_restorable_timestamp_seconds > 120
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: 'The continuous backup to {{ $labels.target }} on {{ $labels.instance }} is not keeping up'
+      action: 'Check that `atoll backup --follow` is running, and read its warnings. See
+        docs/operations/monitoring.md#atollbackupnotfollowing.'

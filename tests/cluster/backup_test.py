@@ -130,10 +130,11 @@ class OneNode(BackupTest):
                              preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (10_000, 10_000)))
         self.assertIn("File too large; no backup was written", said)
         self.assertEqual((self.files(), gauges()), (files, {**good, "atoll_backup_last_attempt_failed": 1}))
+        names = {*good, "atoll_backup_restorable_timestamp_seconds"}  # Only a follower writes this metric.
         source = GOLDEN.parents[2]
         page = (source / "docs/reference/metrics.md").read_text()
-        self.assertEqual(set(re.findall(r"atoll_backup_\w+", page)), set(good))
-        self.assertLess(set(re.findall(r"atoll_backup_\w+", (source / "tools/alerts.yml").read_text())), set(good))
+        self.assertEqual(set(re.findall(r"atoll_backup_\w+", page)), names)
+        self.assertLess(set(re.findall(r"atoll_backup_\w+", (source / "tools/alerts.yml").read_text())), names)
         if shutil.which("promtool"):
             subprocess.run(["promtool", "check", "metrics"], input=metrics.read_bytes(), check=True)
 

@@ -259,6 +259,10 @@ test('cluster restore', python, args: [files('restore_test.py'), 'Restores'],
   env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster restore into a rebuilt cluster', python, args: [files('restore_test.py'), 'Rebuilt'],
   env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 600)
+foreach name, suite : {'PointInTime': 'cluster', 'Faults': 'long'}
+  test('cluster continuous backup ' + name, python, args: [files('continuous_backup_test.py'), name],
+    env: backup_environment, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 900)
+endforeach
 # The last of these builds the last release, as the upgrade test does.
 foreach name : ['backup', 'backup_faults', 'backup_upgrade']
   test('cluster ' + name.replace('_', ' ') + ', all cases', python,

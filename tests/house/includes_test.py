@@ -54,8 +54,8 @@ SUB_FOLDERS = {
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "net", "ring", "ports"],
     "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "deploy", "keys", "status", "bench",
-                    "drill", "backup/format", "backup", "import/source", "import/follow", "import",
-                    "export"],
+                    "drill", "backup/format", "backup", "feed", "backup/saving", "import/source", "import/follow",
+                    "import", "export"],
 }
 
 # Library header -> files that may include it. Tests and benchmarks may include any.
@@ -67,7 +67,7 @@ LIBRARIES = [
     (r"liburing", r"region/io/os/socket_batch\.cc"),
     (r"openssl", r"(wan|region)/io/.*|tools/.*|region/resp/protocol/script_digest\.cc"),
     (r"lua", r"region/script/run\.h"),
-    (r"zstd", r"tools/atoll/backup/format/backup_(file|writer)\.cc|wan/io/zstd_stream\.cc"),
+    (r"zstd", r"tools/atoll/backup/format/(backup_file|backup_writer|page_file)\.cc|wan/io/zstd_stream\.cc"),
     (r"lzf", r"region/rdb/input\.cc"),
     (r"CLI/", r"(region/io|tools)/.*"),
     (r"histedit", r"tools/atoll/base/line_editor\.cc"),

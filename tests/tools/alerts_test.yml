@@ -40,6 +40,7 @@ tests:
   - {series: 'atoll_certificate_ends_seconds{instance="unencrypted"}', values: '0x240'}
   - {series: 'atoll_backup_last_success_timestamp_seconds{instance="well"}', values: '0x119 3600x120'}
   - {series: 'atoll_backup_overdue_after_seconds{instance="well"}', values: '4000x240'}
+  - {series: 'atoll_backup_restorable_timestamp_seconds{instance="well"}', values: '0+30x240'}
   promql_expr_test:
   - {expr: 'sum_over_time(ALERTS{alertstate="firing"}[2h])', eval_time: 2h, exp_samples: []}
 
@@ -73,6 +74,7 @@ tests:
   - {series: 'atoll_certificate_ends_seconds{instance="AtollCertificateEnds"}', values: '90000x90'}
   - {series: 'atoll_backup_last_success_timestamp_seconds{instance="AtollBackupOverdue"}', values: '60x90'}
   - {series: 'atoll_backup_overdue_after_seconds{instance="AtollBackupOverdue"}', values: '900x90'}
+  - {series: 'atoll_backup_restorable_timestamp_seconds{instance="AtollBackupNotFollowing"}', values: '60x90'}
   promql_expr_test:
   - expr: group by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 0m
@@ -110,4 +112,5 @@ tests:
     - {value: 1, labels: '{alertname="AtollUnknownOutcomes",instance="AtollUnknownOutcomes"}'}
     - {value: 1, labels: '{alertname="AtollBusy",instance="AtollBusy"}'}
     - {value: 1, labels: '{alertname="AtollCertificateEnds",instance="AtollCertificateEnds"}'}
+    - {value: 1, labels: '{alertname="AtollBackupNotFollowing",instance="AtollBackupNotFollowing"}'}
     - {value: 1, labels: '{alertname="AtollBackupOverdue",instance="AtollBackupOverdue"}'}

@@ -159,7 +159,7 @@ TEST_CASE("backup: increments outweigh the full backup, the chain is worn out") 
   const Backups backups;
   for (const char* const value : {"1", "2", "3"}) {
     backups.take(one_key(std::string(R"({"key":"a","value":)") + value + "}"));
-    CHECK(choose_backup(backups.path(), std::nullopt)->chain.is_worn_out() == (*value == '3'));
+    CHECK(Folder::read(backups.path())->is_worn_out(0) == (*value == '3'));
   }
 }
 

@@ -21,10 +21,12 @@ struct BackupOptions {
   uint32_t retry_limit_seconds = 60;
   std::function<void()> check;
 
-  Result<backup::Cluster> connect(const Globals& globals) const {
+  Result<backup::Cluster> connect(const Globals& globals, const std::string& region = {}) const {
     const auto topology = load_topology(globals);
     if (!topology) return topology.error();
-    return backup::Cluster::connect(*topology, options_for(whom), 1000 * retry_limit_seconds);
+    client::Options options = options_for(whom);
+    if (!region.empty()) options.region = region;
+    return backup::Cluster::connect(*topology, options, 1000 * retry_limit_seconds);
   }
 };
 
@@ -39,6 +41,9 @@ class BackupCommand {
       if (!command.get_subcommands().empty()) return;
       values->arguments.json = globals.json;
       values->arguments.connect = [&globals, &values] { return values->connect(globals); };
+      values->arguments.connect_to = [&globals, &values](const std::string& region) {
+        return values->connect(globals, region);
+      };
       if (values->check) values->check();
       // A closed pipe and a file size limit must become errors that say what is incomplete.
       std::signal(SIGPIPE, SIG_IGN);
@@ -83,19 +88,26 @@ class BackupCommand {
     return app.add_option_function<std::string>(name, take, about)->type_name("DURATION");
   }
 
-  CLI::Option* add_before() {
-    const auto take = [&before_ms = arguments().before_ms](const std::string& text) {
+  CLI::Option* add_time(const std::string& name, std::optional<uint64_t>& ms, const std::string& about) {
+    const auto take = [name, &ms](const std::string& text) {
       const uint64_t ago_ms = span_ms(text), now_ms = wall_now_ms();
-      before_ms = ago_ms > 0 && ago_ms < now_ms ? now_ms - ago_ms : parse_time(text);
-      if (!before_ms)
-        throw CLI::ValidationError("--before",
-                                   "found \"" + text +
-                                       "\", expected a time with its zone, such as 2026-12-25T21:40Z "
-                                       "or 2026-12-25T22:40:15+01:00, or an age such as 30m");
+      ms = ago_ms > 0 && ago_ms < now_ms ? now_ms - ago_ms : parse_time(text);
+      if (!ms)
+        throw CLI::ValidationError(name, "found \"" + text +
+                                             "\", expected a time with its zone, such as 2026-12-25T21:40Z "
+                                             "or 2026-12-25T22:40:15+01:00, or an age such as 30m");
     };
-    const char* const about =
-        "Use the last backup that ended before this time, such as 2026-12-25T21:40Z or 30m";
-    return app.add_option_function<std::string>("--before", take, about)->type_name("TIME");
+    return app.add_option_function<std::string>(name, take, about)->type_name("TIME");
+  }
+  CLI::Option* add_before() {
+    return add_time("--before", arguments().before_ms,
+                    "Use the last backup that ended before this time, such as 2026-12-25T21:40Z or 30m");
+  }
+  // Requires: add_before() has been called.
+  CLI::Option* add_at() {
+    return add_time("--at", arguments().at_ms,
+                    "Use the keys as they were at this time, by the clock of `atoll backup --follow`")
+        ->excludes("--before");
   }
 
   // `check` throws a CLI::Error if the options do not fit together.

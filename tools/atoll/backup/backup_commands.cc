@@ -7,9 +7,12 @@
 namespace atolldb::tools {
 namespace {
 
+constexpr uint64_t kFollowerBacksUpEveryMs = 3'600'000;
+
 void check_backup_target(const backup::Arguments& arguments) {
   if (arguments.path.empty()) throw CLI::RequiredError("--to");
   if (arguments.path != "-") return;
+  if (arguments.follow) throw CLI::ValidationError("--to", "found \"-\", expected a folder for --follow");
   if (arguments.every_ms > 0 || arguments.keep_ms > 0)
     throw CLI::ValidationError("--to", "found \"-\", expected a folder for --every and --keep");
   if (isatty(STDOUT_FILENO) == 1)
@@ -17,7 +20,8 @@ void check_backup_target(const backup::Arguments& arguments) {
 }
 
 void register_backup_inspection(CLI::App& parent, Globals& globals) {
-  BackupCommand list(parent, globals, "backup list", "List the backups in a folder", backup::run_list);
+  BackupCommand list(parent, globals, "backup list",
+                     "List the backups in a folder, and the times that can be restored", backup::run_list);
   list.app.add_option("DIR", list.arguments().path, "The folder of the backups")->required();
   list.add_span("--newer-than", list.arguments().newer_than_ms,
                 "Fail unless a complete backup has ended within this time, such as 15m");
@@ -40,8 +44,10 @@ void register_backup_command(CLI::App& app, Globals& globals) {
   command.app.add_option("--to", arguments.path, "The folder of the backups, or - for standard output")
       ->type_name("DIR");
   command.app.add_flag("--full", arguments.full, "Take a full backup, even if an increment is possible");
+  command.app.add_flag("--follow", arguments.follow,
+                       "Keep running, and save the changes of every second for `atoll restore --at`");
   command.add_span("--every", arguments.every_ms,
-                   "Keep running, and take a backup at this interval, such as 5m");
+                   "Keep running, and take a backup at this interval, such as 5m (with --follow: 1h)");
   command.add_span("--keep", arguments.keep_ms,
                    "Remove backups that are older than this, such as 14d, unless a newer backup needs them");
   CLI::Option* const metrics = command.app
@@ -63,7 +69,10 @@ void register_backup_command(CLI::App& app, Globals& globals) {
       ->check(CLI::Range(uint32_t{1}, region::kDumpKeysMax))
       ->capture_default_str();
   command.add_cluster_options();
-  command.check_with([&arguments] { check_backup_target(arguments); });
+  command.check_with([&arguments] {
+    check_backup_target(arguments);
+    if (arguments.follow && arguments.every_ms == 0) arguments.every_ms = kFollowerBacksUpEveryMs;
+  });
   register_backup_inspection(command.app, globals);
 }
 
@@ -74,6 +83,7 @@ void register_restore(CLI::App& app, Globals& globals) {
   command.app.add_option("BACKUP", arguments.path, "A folder of backups, one file, or - for standard input")
       ->required();
   command.add_before();
+  command.add_at();
   command.app.add_flag("--delete", arguments.deletes, "Also delete the selected keys that the backup lacks");
   command.add_writing_options("Also overwrite the keys that differ from the backup");
   command.app

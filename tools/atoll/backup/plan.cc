@@ -8,8 +8,6 @@
 namespace atolldb::tools::backup {
 namespace {
 
-bool is_past(uint64_t until_ms, uint64_t now_ms) { return until_ms != 0 && until_ms <= now_ms; }
-
 uint64_t chained_hash(uint64_t before, uint64_t number, BytesView bytes) {
   Bytes head;
   append_big_endian(head, before + number);
@@ -27,17 +25,6 @@ uint64_t hash_of_item(const crdt::PieceItem& item, uint64_t of_name, uint64_t no
     if (!is_past(sibling->until_ms, now_ms))
       sum += chained_hash(of_winner, sibling->until_ms, sibling->value);
   return sum;
-}
-
-bool has_expired(const crdt::Piece& piece, uint64_t now_ms) {
-  if (!is_past(piece.until_ms, now_ms))
-    return !piece.items.empty() && std::ranges::all_of(piece.items, [now_ms](const crdt::PieceItem& item) {
-      return is_past(item.until_ms, now_ms);
-    });
-  if (piece.kind != crdt::Piece::Kind::string) return true;
-  const std::vector<crdt::PieceValue>& values = piece.items.front().values;
-  return std::all_of(values.begin() + 1, values.end(),
-                     [now_ms](const crdt::PieceValue& sibling) { return is_past(sibling.until_ms, now_ms); });
 }
 
 // The hashes of items are summed, so the hash of a collection does not depend on how it was cut into pieces.

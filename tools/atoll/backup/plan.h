@@ -11,8 +11,6 @@
 
 namespace atolldb::tools::backup {
 
-// Whether every value of the piece has expired.
-bool has_expired(const crdt::Piece& piece, uint64_t now_ms);
 // Continues the hash `of_name` with the item's values. Siblings that have expired by `now_ms` are left out.
 uint64_t hash_of_item(const crdt::PieceItem& item, uint64_t of_name, uint64_t now_ms);
 

@@ -1,12 +1,15 @@
 // `atoll backup list` and `atoll backup verify`, which need no cluster.
 
 #include <algorithm>
+#include <filesystem>
 #include <set>
 
 #include "crdt/base/human_bytes.h"
 #include "tools/atoll/backup/arguments.h"
 #include "tools/atoll/backup/format/folder.h"
 #include "tools/atoll/backup/format/json_writer.h"
+#include "tools/atoll/backup/format/replay.h"
+#include "tools/atoll/backup/format/timeline.h"
 #include "tools/atoll/backup/meter.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/base/times.h"
@@ -51,9 +54,8 @@ void print_entry_json(const std::string& name, const Result<Envelope>& envelope,
     const Header& header = envelope->header;
     const Summary& summary = envelope->summary;
     object.flag("full", header.is_full()).text("cluster", header.cluster).text("region", header.region);
-    object.number("began_ms", header.began_ms)
-        .number("ended_ms", summary.ended_ms)
-        .number("keys", summary.keys);
+    object.number("began_ms", header.began_ms).number("ended_ms", summary.ended_ms);
+    summary.keys ? object.number("keys", *summary.keys) : object.null("keys");
     object.number("changed", summary.changed).number("deleted", summary.deleted);
     object.number("file_bytes", envelope->file_bytes).text("sha256", summary.sha256);
   }
@@ -77,7 +79,7 @@ void print_table(const Folder& folder, const std::vector<Status>& links) {
       continue;
     }
     const Summary& summary = entry.envelope->summary;
-    table.add({entry.name, time_of(summary.ended_ms), std::to_string(summary.keys),
+    table.add({entry.name, time_of(summary.ended_ms), summary.keys ? std::to_string(*summary.keys) : "-",
                std::to_string(summary.changed), std::to_string(summary.deleted),
                human_bytes(static_cast<double>(entry.envelope->file_bytes)),
                links[i] ? "complete" : "broken"});
@@ -85,12 +87,14 @@ void print_table(const Folder& folder, const std::vector<Status>& links) {
   table.print(std::cout);
 }
 
-Status check_age(const Folder& folder, const std::vector<Status>& links, uint64_t newer_than_ms) {
+Status check_age(const Folder& folder, const std::vector<Status>& links, const Timeline& timeline,
+                 uint64_t newer_than_ms) {
   size_t usable = links.size();
   while (usable > 0 && !links[usable - 1]) --usable;
   if (usable == 0) return {Errc::not_found, "found no complete backup in " + folder.path()};
   const uint64_t ended_ms = folder.entries()[usable - 1].envelope->summary.ended_ms, now_ms = wall_now_ms();
   if (ended_ms + newer_than_ms >= now_ms) return ok();
+  if (!timeline.spans().empty() && timeline.spans().back().until_ms + newer_than_ms >= now_ms) return ok();
   return {Errc::not_found, "the newest complete backup in " + folder.path() + " ended " +
                                span_text(now_ms - ended_ms) + " ago, expected one within " +
                                span_text(newer_than_ms)};
@@ -100,19 +104,15 @@ Status check_age(const Folder& folder, const std::vector<Status>& links, uint64_
 Status verify_lines(const BackupFile& file) {
   Meter meter("verifying " + file.name());
   LineCursor cursor(file);
-  for (;;) {
-    if (Status moved = cursor.advance(); !moved) return moved;
-    if (cursor.at_end()) {
-      meter.finish();
-      return ok();
-    }
-    const auto text = cursor.take();
-    if (!text) return text.error();
-    const auto line = cursor.parse(*text);
+  if (Status moved = cursor.advance(); !moved) return moved;
+  while (!cursor.at_end()) {
+    const auto line = cursor.read();
     if (!line) return line.error();
     if (!line->more) meter.count_key();
-    meter.advance_to(cursor.place().hash);
+    meter.advance_to(line->piece.hash);
   }
+  meter.finish();
+  return ok();
 }
 
 // Reads the chain as a restore does.
@@ -145,9 +145,45 @@ Status verify_entry(const Folder& folder, size_t index) {
 void print_verdict(const Arguments& arguments, const std::string& name, const Result<Envelope>& envelope,
                    const Status& status) {
   if (arguments.json) return print_entry_json(name, envelope, status);
-  std::cout << name << ": "
-            << (status ? "ok, " + counted(envelope->summary.keys, "key") : std::string("cannot be restored"))
-            << std::endl;
+  const std::optional<uint64_t> keys = status && envelope ? envelope->summary.keys : std::nullopt;
+  std::cout << name << (status ? ": ok" : ": cannot be restored")
+            << (keys ? ", " + counted(*keys, "key") : "") << std::endl;
+}
+
+// A torn last page is no problem, because no time that was ever listed depends on it.
+Timeline checked_timeline(const Arguments& arguments, const Folder& folder, Problems& problems) {
+  const auto paths = page_files_in(folder.path());
+  if (!paths) problems.note(paths.error());
+  Timeline timeline(folder, paths ? *paths : std::vector<std::string>());
+  for (const Error& problem : timeline.problems()) problems.note(problem);
+  for (const std::string& tear : timeline.tears()) arguments.warn(tear);
+  return timeline;
+}
+
+void print_intervals(const Arguments& arguments, const Timeline& timeline) {
+  const std::vector<Timeline::Interval> intervals = timeline.intervals();
+  if (arguments.json) {
+    for (const Timeline::Interval& interval : intervals) {
+      std::string text;
+      JsonObject(text)
+          .number("restorable_from_ms", interval.from_ms)
+          .number("restorable_until_ms", interval.until_ms)
+          .close();
+      std::cout << text << "\n";
+    }
+    return;
+  }
+  if (timeline.paths().empty()) return;
+  std::cout << "\ntimes for `atoll restore --at`:" << (intervals.empty() ? " none\n" : "\n");
+  for (size_t i = 0; i < intervals.size(); ++i) {
+    const bool is_last = i + 1 == intervals.size();
+    const uint64_t until_ms = intervals[i].until_ms,
+                   next_ms = is_last ? wall_now_ms() : intervals[i + 1].from_ms;
+    std::cout << precise_time_of(intervals[i].from_ms) << " to " << precise_time_of(until_ms)
+              << (is_last ? ", which was " : ", then a gap of ")
+              << span_text(next_ms - std::min(next_ms, until_ms) + (is_last ? 0 : 999))
+              << (is_last ? " ago\n" : "\n");
+  }
 }
 
 Status verify_file(const Arguments& arguments) {
@@ -172,7 +208,10 @@ Status run_list(const Arguments& arguments) {
   }
   problems.note(folder->check());
   problems.note(folder->check_newest());
-  if (arguments.newer_than_ms > 0) problems.note(check_age(*folder, links, arguments.newer_than_ms));
+  const Timeline timeline = checked_timeline(arguments, *folder, problems);
+  print_intervals(arguments, timeline);
+  if (arguments.newer_than_ms > 0)
+    problems.note(check_age(*folder, links, timeline, arguments.newer_than_ms));
   return problems.verdict();
 }
 
@@ -190,6 +229,13 @@ Status run_verify(const Arguments& arguments) {
     problems.note(own);
     if (!own || entry.envelope->header.is_full()) of_chain = own;
     print_verdict(arguments, entry.name, entry.envelope, of_chain);
+  }
+  const Timeline timeline = checked_timeline(arguments, *folder, problems);
+  for (const std::string& path : timeline.paths()) {
+    const Status verified = verify_page_file(path);
+    problems.note(verified);
+    print_verdict(arguments, std::filesystem::path(path).lexically_relative(arguments.path), Error{},
+                  verified);
   }
   return problems.verdict();
 }

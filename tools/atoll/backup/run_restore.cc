@@ -6,8 +6,9 @@
 #include <iomanip>
 #include <utility>
 
+#include "tools/atoll/backup/choose_source.h"
 #include "tools/atoll/backup/dump.h"
-#include "tools/atoll/backup/format/folder.h"
+#include "tools/atoll/backup/format/page_file.h"
 #include "tools/atoll/backup/load_steps.h"
 #include "tools/atoll/backup/plan.h"
 #include "tools/atoll/backup/read_back.h"
@@ -17,21 +18,21 @@ namespace atolldb::tools::backup {
 namespace {
 
 // A timer may have taken further backups after the mistake that the user wants to undo.
-void warn_if_shrunk(const Arguments& arguments, const ChosenBackup& chosen) {
-  const Envelope& own = chosen.chain.newest().envelope();
+void warn_if_shrunk(const Arguments& arguments, const ChosenBackup& chosen, uint64_t keys) {
   for (auto entry = chosen.earlier.rbegin(); entry != chosen.earlier.rend(); ++entry) {
-    if (!entry->envelope || entry->envelope->summary.keys <= 2 * own.summary.keys) continue;
-    return arguments.warn("this backup has " + counted(own.summary.keys, "key") +
-                          ", but the earlier backup " + entry->path + " has " +
-                          std::to_string(entry->envelope->summary.keys) +
-                          "; if keys were deleted by mistake in between, restore that file instead");
+    const uint64_t earlier_keys = entry->envelope ? entry->envelope->summary.keys.value_or(0) : 0;
+    if (earlier_keys <= 2 * keys) continue;
+    return arguments.warn("this backup has " + counted(keys, "key") + ", but the earlier backup " +
+                          entry->path + " has " + std::to_string(earlier_keys) +
+                          "; if keys were deleted by mistake in between, " +
+                          (arguments.at_ms ? "choose an earlier time" : "restore that file instead"));
   }
 }
 
 class Restore {
  public:
-  Restore(const Arguments& arguments, const Chain& chain, const Cluster& cluster, Selection selection)
-      : arguments_(arguments), chain_(chain), cluster_(cluster), selection_(std::move(selection)) {}
+  Restore(const Arguments& arguments, const ChosenBackup& chosen, const Cluster& cluster, Selection selection)
+      : arguments_(arguments), chosen_(chosen), cluster_(cluster), selection_(std::move(selection)) {}
 
   // Does everything that comes before the first write.
   Status prepare() {
@@ -121,15 +122,20 @@ class Restore {
 
   Status read_backup() {
     Meter meter("verifying");
-    Status walked = source()([&](Line&& line) {
+    KeyCounter all;
+    Status walked = chain_.walk([&](Line&& line) {
+      all.add(line);
+      if (!selection_.has(line.piece.key)) return ok();
       if (survey_.add(line)) meter.count_key();
       if (is_same_cluster() && line.is_shown()) increments_.add(line.piece);
       if (plan_) plan_->add_of_backup(line);
       meter.advance_to(line.piece.hash);
       return ok();
     });
-    if (walked) meter.finish();
-    return walked;
+    if (!walked) return walked;
+    meter.finish();
+    warn_if_shrunk(arguments_, chosen_, all.keys());
+    return ok();
   }
 
   // An increment that the backup includes, and that reached this region only after the restore, would count
@@ -322,7 +328,8 @@ class Restore {
   }
 
   const Arguments& arguments_;
-  const Chain& chain_;
+  const ChosenBackup& chosen_;
+  const Chain& chain_ = chosen_.chain;
   const Cluster& cluster_;
   const Selection selection_;
   Survey survey_{cluster_};
@@ -337,7 +344,7 @@ class Restore {
 }  // namespace
 
 Status run_restore(const Arguments& arguments) {
-  const auto chosen = choose_backup(arguments.path, arguments.before_ms);
+  const auto chosen = choose_source(arguments);
   if (!chosen) return unwritten(chosen.error());
   // --delete must never reach keys that the backup was not asked to hold.
   const Selection& saved = chosen->chain.newest().envelope().header.selection;
@@ -345,10 +352,14 @@ Status run_restore(const Arguments& arguments) {
   if (!selection)
     return unwritten({Errc::invalid, chosen->chain.newest().name() + " holds " + saved.text() +
                                          ", and none of " + arguments.selection.text()});
-  warn_if_shrunk(arguments, *chosen);
+  if (!arguments.at_ms && is_folder(arguments.path))
+    if (const auto pages = page_files_in(arguments.path); pages && !pages->empty())
+      arguments.warn(
+          "this restore leaves out the changes that `atoll backup --follow` has saved since the backup; --at "
+          "restores them");
   const auto cluster = arguments.connect();
   if (!cluster) return unwritten(cluster.error());
-  Restore restore(arguments, chosen->chain, *cluster, *selection);
+  Restore restore(arguments, *chosen, *cluster, *selection);
   const Status prepared = restore.prepare();
   return prepared ? restore.run() : unwritten(prepared.error());
 }

@@ -55,6 +55,13 @@ std::string time_of(uint64_t wall_ms) {
   return text;
 }
 
+std::string precise_time_of(uint64_t wall_ms) {
+  std::string text = time_of(wall_ms);
+  if (text.ends_with('Z'))
+    text.insert(text.size() - 1, "." + std::to_string(1000 + wall_ms % 1000).substr(1));
+  return text;
+}
+
 std::optional<uint64_t> parse_time(const std::string& text) {
   namespace chrono = std::chrono;
   TimeText in(text);

@@ -11,6 +11,8 @@ namespace atolldb::tools {
 
 // Returns a time such as "2026-11-21T10:50:23Z", or "-" for 0.
 std::string time_of(uint64_t wall_ms);
+// Returns a time with milliseconds, such as "2026-11-21T10:50:23.040Z".
+std::string precise_time_of(uint64_t wall_ms);
 // Parses an RFC 3339 time, whose seconds may be left out. A time without a zone is ambiguous, and is refused.
 std::optional<uint64_t> parse_time(const std::string& text);
 

@@ -75,6 +75,7 @@ void register_export(CLI::App& app, Globals& globals) {
       own.add_option("--from", command.arguments().path, "Read a backup instead of the cluster")
           ->type_name("BACKUP");
   command.add_before()->needs(from);
+  command.add_at()->needs(from);
   CLI::Option* const file = add_rdb_options(own, *options);
   CLI::Option* const follow = add_cut_over_options(command, *options)->excludes(from)->excludes(file);
   CLI::Option* const replace =

@@ -5,8 +5,8 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "tools/atoll/backup/choose_source.h"
 #include "tools/atoll/backup/dump.h"
-#include "tools/atoll/backup/format/folder.h"
 #include "tools/atoll/backup/format/json_writer.h"
 #include "tools/atoll/export/exports.h"
 
@@ -32,7 +32,7 @@ Status export_cluster(const Arguments& arguments, Meter& meter, const LineVisito
 }
 
 Status export_backup(const Arguments& arguments, Meter& meter, const LineVisitor& print) {
-  const auto chosen = backup::choose_backup(arguments.path, arguments.before_ms);
+  const auto chosen = backup::choose_source(arguments);
   if (!chosen) return chosen.error();
   Status walked = chosen->chain.walk([&](Line&& line) {
     meter.advance_to(line.piece.hash);

@@ -18,15 +18,14 @@ constexpr BytesView kZstdMagic = "\x28\xb5\x2f\xfd";
 }  // namespace
 
 Result<Envelope> BackupFile::read_envelope(const std::string& path) {
-  auto file = open(path, false);
+  auto file = load(File::open(path), false);
   if (!file) return file.error();
   return std::move(file->envelope_);
 }
 
-Result<BackupFile> BackupFile::open(const std::string& path) { return open(path, true); }
+Result<BackupFile> BackupFile::open(const std::string& path) { return load(File::open(path), true); }
 
-Result<BackupFile> BackupFile::open(const std::string& path, bool check) {
-  auto opened = File::open(path);
+Result<BackupFile> BackupFile::load(Result<File> opened, bool check) {
   if (!opened) return opened.error();
   BackupFile file(std::move(*opened));
   Status status = file.read_end();
@@ -167,9 +166,23 @@ Status LineCursor::advance() {
     return damage_in_line("the key " + key_text(place.key) + " is out of order");
   if (head->deleted && file_->envelope_.header.is_full())
     return damage_in_line("found a deletion, expected none in a full backup");
+  is_patch_ = head->patch.has_value();
+  if (is_patch_ && !file_->envelope_.header.from_feed)
+    return damage_in_line("found a patch, expected none in format 1");
   place_ = std::move(place);
   is_deletion_ = head->deleted;
   return ok();
+}
+
+Result<Line> LineCursor::read() {
+  const auto text = take();
+  if (!text) return text.error();
+  auto line = parse(*text);
+  if (!line) return line;
+  if (Status moved = advance(); !moved) return moved.error();
+  if (line->more == (!at_end_ && place_.key == line->piece.key)) return line;
+  return file_->damage(line->more ? "the last line of a key has \"more\""
+                                  : "the key " + key_text(line->piece.key) + " appears twice");
 }
 
 Result<Line> LineCursor::parse(BytesView text) const {
@@ -178,7 +191,7 @@ Result<Line> LineCursor::parse(BytesView text) const {
     return file_->damage("line " + std::to_string(lines_taken_) + ": " + reason);
   };
   if (!line) return damage(line.error().message);
-  if (line->piece.key != place_.key || line->deleted != is_deletion_)
+  if (line->piece.key != place_.key || line->deleted != is_deletion_ || line->patch.has_value() != is_patch_)
     return damage("found its names in another order than the format requires");
   return line;
 }

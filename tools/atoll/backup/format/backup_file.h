@@ -21,6 +21,9 @@ class BackupFile {
   // Also checks the checksum of the whole file. "-" is standard input.
   static Result<BackupFile> open(const std::string& path);
 
+  // Takes over a file that this process has just written.
+  static Result<BackupFile> adopt(File file) { return load(std::move(file), false); }
+
   const std::string& name() const { return file_.name(); }
   const Envelope& envelope() const { return envelope_; }
   // Returns "NAME is damaged: REASON".
@@ -29,7 +32,7 @@ class BackupFile {
  private:
   friend class LineCursor;
   explicit BackupFile(File file) : file_(std::move(file)) {}
-  static Result<BackupFile> open(const std::string& path, bool check);
+  static Result<BackupFile> load(Result<File> opened, bool check);
   Status read_end();
   Status check_checksum() const;
   Status read_header();
@@ -52,10 +55,13 @@ class LineCursor {
   bool at_end() const { return at_end_; }
   const Place& place() const { return place_; }
   bool is_deletion() const { return is_deletion_; }
+  bool is_patch() const { return is_patch_; }
+  bool is_at(const Place& place) const { return !at_end_ && place_ == place; }
+  const BackupFile& file() const { return *file_; }
   // Returns the line's text, which is valid until the next call.
   Result<BytesView> take();
-  // Parses the text that take() has returned.
-  Result<Line> parse(BytesView text) const;
+  // Takes the line, parses it, and moves to the next line.
+  Result<Line> read();
 
  private:
   friend class BackupFile;
@@ -63,6 +69,7 @@ class LineCursor {
   // Decompresses until the buffer holds a line feed, `wanted` bytes, or the rest of the file.
   Result<BytesView> peek(size_t wanted);
   Status decompress();
+  Result<Line> parse(BytesView text) const;
 
   const BackupFile* file_;
   std::unique_ptr<ZSTD_DCtx_s, size_t (*)(ZSTD_DCtx_s*)> context_;
@@ -71,7 +78,7 @@ class LineCursor {
   size_t input_used_ = 0, buffer_used_ = 0;
   bool frame_ended_ = false, drained_ = false;
   uint64_t lines_taken_ = 0, bytes_taken_ = 0;  // `bytes_taken_` does not count the header.
-  bool at_end_ = false, is_deletion_ = false;
+  bool at_end_ = false, is_deletion_ = false, is_patch_ = false;
   Place place_;
 };
 

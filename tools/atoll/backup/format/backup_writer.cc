@@ -33,7 +33,7 @@ BackupWriter::BackupWriter(File& out, Header header, const std::string& topology
 
 Status BackupWriter::add(const Line& line) {
   if (!within_key_)
-    if (Status begun = begin_key({line.piece.hash, line.piece.key}); !begun) return begun;
+    if (Status begun = begin_key(line); !begun) return begun;
   within_key_ = line.more;
   counter_.add(line);
   text_.clear();
@@ -41,14 +41,15 @@ Status BackupWriter::add(const Line& line) {
   return unchanged_ ? compare(text_) : write(text_);
 }
 
-Status BackupWriter::begin_key(Place place) {
+Status BackupWriter::begin_key(const Line& line) {
+  Place place{line.piece.hash, line.piece.key};
   if (place_ >= place)
     return {Errc::corrupt, "the cluster has returned the key " + key_text(place.key) + " out of order"};
   if (Status deleted = delete_keys_before(&place); !deleted) return deleted;
   unchanged_ = parent_ && parent_->place() != nullptr && *parent_->place() == place;
   place_ = std::move(place);
   parent_must_move_ = unchanged_;
-  if (!unchanged_) ++envelope_.summary.changed;
+  if (!unchanged_) ++(line.deleted ? envelope_.summary.deleted : envelope_.summary.changed);
   return ok();
 }
 
@@ -66,7 +67,8 @@ Status BackupWriter::delete_keys_before(const Place* place) {
   return ok();
 }
 
-// Equal lines agree on `more`, so both versions of the key end with the same line.
+// Equal lines agree on `more`, so both versions of the key end with the same line. A patch equals no line of
+// a dump, so a patched key is written again.
 Status BackupWriter::compare(BytesView text) {
   const auto old = parent_->next_line();
   if (!old) return old.error();
@@ -106,9 +108,10 @@ Status BackupWriter::compress(bool is_last) {
   return ok();
 }
 
-Result<Envelope> BackupWriter::finish(uint64_t ended_ms, Bytes token) {
+Result<Envelope> BackupWriter::finish(uint64_t ended_ms, Bytes token, uint64_t read_ms) {
   ensure(!within_key_, "the last line of a key has no `more`");
-  envelope_.summary.keys = counter_.keys();
+  if (!envelope_.header.from_feed) envelope_.summary.keys = counter_.keys();
+  envelope_.summary.read_ms = read_ms;
   envelope_.summary.ended_ms = ended_ms;
   envelope_.summary.token = std::move(token);
   Status status = delete_keys_before(nullptr);

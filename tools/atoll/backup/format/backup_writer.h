@@ -1,7 +1,7 @@
 #pragma once
 // Writes one backup file from the lines of all keys, which it receives in the order of their Place. For an
 // increment, it compares those lines with the parent chain in one merge pass. It then writes each changed key
-// whole, and each deleted key by name.
+// whole, and each deleted key by name. A file from the feed receives only changes, and compares nothing.
 
 #include <cstdint>
 #include <memory>
@@ -16,17 +16,18 @@ namespace atolldb::tools::backup {
 
 class BackupWriter {
  public:
-  // `parent` is null for a full backup. `out` and `parent` must outlive the writer. While a large key equals
-  // its parent's version, the key's lines wait in a temporary file in `spool_folder`.
+  // `parent` is null for a full backup, and for a file from the feed. `out` and `parent` must outlive the
+  // writer. While a large key equals its parent's version, the key's lines wait in a temporary file in
+  // `spool_folder`.
   BackupWriter(File& out, Header header, const std::string& topology, const Chain* parent,
                std::string spool_folder);
 
   Status add(const Line& line);
   // Writes the end line and syncs the file. Without the end line, no reader accepts the file.
-  Result<Envelope> finish(uint64_t ended_ms, Bytes token);
+  Result<Envelope> finish(uint64_t ended_ms, Bytes token, uint64_t read_ms = 0);
 
  private:
-  Status begin_key(Place place);
+  Status begin_key(const Line& line);
   // Writes a deletion for each key of the parent before `place`, or for all remaining keys if `place` is
   // null.
   Status delete_keys_before(const Place* place);

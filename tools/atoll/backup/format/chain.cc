@@ -2,7 +2,43 @@
 
 #include <utility>
 
+#include "crdt/base/placement.h"
+#include "tools/atoll/backup/format/patches.h"
+
 namespace atolldb::tools::backup {
+namespace {
+
+// The feed need not report expiry, so a chain can hold keys and fields that had expired before its newest
+// backup. This filter drops them. It holds one line back, because the key's further lines may all be dropped.
+class ExpiryFilter {
+ public:
+  ExpiryFilter(uint64_t time_ms, const LineVisitor& visit) : time_ms_(time_ms), visit_(visit) {}
+
+  Status add(Line&& line) {
+    const bool more = line.more;
+    if (!has_expired(line.piece, time_ms_)) {
+      std::erase_if(line.piece.items,
+                    [this](const crdt::PieceItem& item) { return is_past(item.until_ms, time_ms_); });
+      if (Status released = release(true); !released) return released;
+      held_ = std::move(line);
+    }
+    return more ? ok() : release(false);
+  }
+
+ private:
+  Status release(bool more) {
+    std::optional<Line> line = std::exchange(held_, std::nullopt);
+    if (!line) return ok();
+    line->more = more;
+    return visit_(std::move(*line));
+  }
+
+  const uint64_t time_ms_;
+  const LineVisitor& visit_;
+  std::optional<Line> held_;
+};
+
+}  // namespace
 
 Result<Chain> Chain::open(const std::vector<std::string>& paths) {
   ensure(!paths.empty(), "a chain has a file");
@@ -22,27 +58,31 @@ Result<Chain> Chain::open(const std::vector<std::string>& paths) {
   return chain;
 }
 
-bool Chain::is_worn_out() const {
-  uint64_t increment_bytes = 0;
-  for (size_t i = 1; i < files_.size(); ++i) increment_bytes += files_[i].envelope().summary.bytes;
-  return files_.size() >= kChainFilesMax || increment_bytes > files_.front().envelope().summary.bytes;
+void Chain::append(BackupFile file, std::vector<bool> replaced) {
+  files_.push_back(std::move(file));
+  replaced_ = std::move(replaced);
+}
+
+size_t Chain::first_file_for(uint64_t hash) const {
+  const Placement placement{.partitions = static_cast<uint32_t>(replaced_.size())};
+  return !replaced_.empty() && replaced_[raw(placement.partition_of(hash))] ? files_.size() - 1 : 0;
 }
 
 Status Chain::walk(const LineVisitor& visit) const {
+  const Summary& summary = newest().envelope().summary;
   ChainCursor cursor(*this);
   KeyCounter counter;
+  ExpiryFilter filter(summary.read_ms, visit);
+  const LineVisitor each = [&](Line&& line) {
+    counter.add(line);
+    return summary.read_ms == 0 ? visit(std::move(line)) : filter.add(std::move(line));
+  };
   for (;;) {
     if (Status moved = cursor.next_key(); !moved) return moved;
     if (cursor.place() == nullptr) break;
-    for (bool more = true; more;) {
-      auto line = cursor.next_parsed_line();
-      if (!line) return line.error();
-      more = line->more;
-      counter.add(*line);
-      if (Status visited = visit(std::move(*line)); !visited) return visited;
-    }
+    if (Status visited = cursor.visit_key(each); !visited) return visited;
   }
-  const uint64_t claimed = newest().envelope().summary.keys;
+  const uint64_t claimed = summary.keys.value_or(counter.keys());
   if (counter.keys() == claimed) return ok();
   return newest().damage("it yields " + std::to_string(counter.keys()) + " keys, but its end line claims " +
                          std::to_string(claimed));
@@ -56,7 +96,7 @@ Status ChainCursor::skip_lines_of(const Place& place) {
   if (std::exchange(line_taken_, false))
     if (Status moved = cursors_[current_].advance(); !moved) return moved;
   for (LineCursor& cursor : cursors_)
-    while (!cursor.at_end() && cursor.place() == place) {
+    while (cursor.is_at(place)) {
       if (const auto line = cursor.take(); !line) return line.error();
       if (Status moved = cursor.advance(); !moved) return moved;
     }
@@ -76,7 +116,8 @@ Status ChainCursor::next_key() {
     if (first == nullptr) break;
     place_ = first->place();
     current_ = static_cast<size_t>(first - cursors_.data());
-    if (!first->is_deletion()) return ok();
+    if (current_ < chain_.first_file_for(first->place().hash)) continue;
+    if (!first->is_deletion() || !chain_.has_full_backup()) return ok();
   }
   place_.reset();
   return ok();
@@ -93,18 +134,24 @@ Result<std::optional<BytesView>> ChainCursor::next_line() {
   return std::optional(*text);
 }
 
-Result<Line> ChainCursor::next_parsed_line() {
-  const BackupFile& file = chain_.files()[current_];
-  const auto text = next_line();
-  if (!text) return text.error();
-  const std::optional<BytesView>& found = *text;
-  if (!found) return file.damage("the last line of a key has \"more\"");
-  auto line = cursors_[current_].parse(*found);
-  if (!line || line->more) return line;
-  const auto further = next_line();
-  if (!further) return further.error();
-  if (*further) return file.damage("the key " + key_text(line->piece.key) + " appears twice");
-  return line;
+Status ChainCursor::visit_key(const LineVisitor& visit) {
+  LineCursor& newest = cursors_[current_];
+  if (newest.is_patch()) {
+    std::vector<LineCursor*> versions;
+    for (size_t i = chain_.first_file_for(newest.place().hash); i <= current_; ++i) {
+      if (!cursors_[i].is_at(newest.place())) continue;
+      if (!cursors_[i].is_patch()) versions.clear();
+      versions.push_back(&cursors_[i]);
+    }
+    return merge_versions(versions, chain_.has_full_backup(), visit);
+  }
+  for (bool more = true; more;) {
+    auto line = newest.read();
+    if (!line) return line.error();
+    more = line->more;
+    if (Status visited = visit(std::move(*line)); !visited) return visited;
+  }
+  return ok();
 }
 
 }  // namespace atolldb::tools::backup

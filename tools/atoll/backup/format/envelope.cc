@@ -3,11 +3,11 @@
 #include <openssl/evp.h>
 
 #include <array>
-#include <nlohmann/json.hpp>
 
 #include "crdt/base/base64.h"
 #include "crdt/base/printable.h"
 #include "region/request/request_token.h"
+#include "tools/atoll/backup/format/json_members.h"
 #include "tools/atoll/backup/format/json_writer.h"
 
 namespace atolldb::tools::backup {
@@ -24,39 +24,6 @@ Bytes raw_frame_header(size_t content_bytes) {
   for (int shift = 0; shift < 24; shift += 8) header += static_cast<char>(block >> shift);
   return header;
 }
-
-// Reads the members of a JSON object, and remembers whether one of them was missing or had another type.
-class Members {
- public:
-  explicit Members(std::string_view text)
-      : object_(nlohmann::json::parse(text.data(), text.data() + text.size(), nullptr, false)) {}
-
-  bool has(const char* name) const { return !at(name).is_null(); }
-  uint64_t number(const char* name) {
-    valid_ = valid_ && at(name).is_number_unsigned();
-    return valid_ ? at(name).get<uint64_t>() : 0;
-  }
-  std::string text(const char* name) {
-    valid_ = valid_ && at(name).is_string();
-    return valid_ ? at(name).get<std::string>() : "";
-  }
-  Bytes decoded(const char* name, std::optional<Bytes> (*decode)(BytesView)) {
-    std::optional<Bytes> bytes = decode(text(name));
-    valid_ = valid_ && bytes;
-    return bytes.value_or("");
-  }
-  bool valid() const { return valid_; }
-
- private:
-  const nlohmann::json& at(const char* name) const {
-    static const nlohmann::json kNull;
-    const auto found = object_.find(name);
-    return found == object_.end() ? kNull : *found;
-  }
-
-  const nlohmann::json object_;
-  bool valid_ = true;
-};
 
 }  // namespace
 
@@ -77,24 +44,30 @@ std::string Sha256::finish() {
 std::string header_line(const Header& header, const std::string& topology) {
   std::string line;
   JsonObject object(line);
-  object.number("atoll", kFormatVersion)
+  object.number("atoll", header.from_feed ? kFeedFormat : kDumpedFormat)
       .text("cluster", header.cluster)
       .text("cluster_id", header.cluster_id);
   object.text("region", header.region).number("began_ms", header.began_ms);
   header.is_full() ? object.null("parent") : object.text("parent", header.parent);
   if (!header.selection.prefix.empty()) object.text("prefix_base64", base64(header.selection.prefix));
   if (header.selection.database) object.number("database", *header.selection.database);
+  if (header.partitions > 0) object.number("partitions", header.partitions);
+  if (!header.cursors.empty()) object.text("cursors", base64(header.cursors));
   object.text("topology", topology).close();
   return line;
 }
 
 Result<Header> parse_header(std::string_view line) {
-  Members members(line);
-  if (const uint64_t version = members.number("atoll"); members.valid() && version != kFormatVersion)
-    return {Errc::version, "found backup format " + std::to_string(version) + ", expected format " +
-                               std::to_string(kFormatVersion) + "; use a newer `atoll`"};
+  JsonMembers members(line);
+  const uint64_t version = members.number("atoll");
+  if (members.valid() && version != kDumpedFormat && version != kFeedFormat)
+    return {Errc::version, "found backup format " + std::to_string(version) + ", expected at most format " +
+                               std::to_string(kFeedFormat) + "; use a newer `atoll`"};
   Header header{members.text("cluster"), members.text("cluster_id"), members.text("region"),
                 members.number("began_ms")};
+  header.from_feed = version == kFeedFormat;
+  if (members.has("cursors")) header.cursors = members.decoded("cursors", base64_decoded);
+  if (members.has("partitions")) header.partitions = static_cast<uint32_t>(members.number("partitions"));
   if (members.has("parent")) header.parent = members.text("parent");
   if (members.has("prefix_base64"))
     header.selection.prefix = members.decoded("prefix_base64", base64_decoded);
@@ -108,7 +81,10 @@ Result<Header> parse_header(std::string_view line) {
 Bytes end_frame(Summary& summary, Sha256& checksum) {
   std::string line;
   JsonObject object(line);
-  object.flag("end", true).number("keys", summary.keys).number("changed", summary.changed);
+  // Version 0.4 needs `keys` to get as far as the header, from which it learns that the format is newer.
+  object.flag("end", true).number("keys", summary.keys.value_or(0));
+  if (!summary.keys) object.number("read_ms", summary.read_ms);
+  object.number("changed", summary.changed);
   object.number("deleted", summary.deleted)
       .number("bytes", summary.bytes)
       .number("ended_ms", summary.ended_ms);
@@ -126,11 +102,15 @@ std::optional<EndFrame> parse_end_frame(BytesView tail) {
   const BytesView line = tail.substr(at);
   if (tail.substr(at - kRawFrameHeaderBytes, kRawFrameHeaderBytes) != raw_frame_header(line.size()))
     return std::nullopt;
-  Members members(line);
+  JsonMembers members(line);
   Summary summary{members.number("keys"),     members.number("changed"),
                   members.number("deleted"),  members.number("bytes"),
                   members.number("ended_ms"), members.decoded("token", region::token_from_text),
                   members.text("sha256")};
+  if (members.has("read_ms")) {
+    summary.keys.reset();
+    summary.read_ms = members.number("read_ms");
+  }
   const std::string unchecked = summary.sha256 + std::string(kEndLineEnds);
   if (!members.valid() || unchecked.size() != kUncheckedBytes || !line.ends_with(unchecked))
     return std::nullopt;

@@ -13,7 +13,8 @@ struct evp_md_ctx_st;
 
 namespace atolldb::tools::backup {
 
-inline constexpr uint64_t kFormatVersion = 1;
+// Only what comes from the change feed has format 2, so version 0.4 can read all other files.
+inline constexpr uint64_t kDumpedFormat = 1, kFeedFormat = 2;
 // A reader refuses a larger zstd window, which bounds its memory for each file of a chain.
 inline constexpr int kWindowLog = 18;
 
@@ -22,18 +23,23 @@ struct Header {
   uint64_t began_ms = 0;
   std::string parent;  // The checksum of the backup that this increment follows; empty in a full backup.
   Selection selection;
+  bool from_feed = false;   // The file may have patches, and its end line does not count the chain's keys.
+  Bytes cursors = {};       // The change feed stood here before the backup began. Empty if the feed was off.
+  uint32_t partitions = 0;  // Only page files state this number.
 
   bool is_full() const { return parent.empty(); }
 };
 
 struct Summary {
-  uint64_t keys = 0;     // The keys that a restore of this backup yields.
-  uint64_t changed = 0;  // The keys whose content is in this file.
+  std::optional<uint64_t> keys;  // The keys that a restore yields, unless the file is from the feed.
+  uint64_t changed = 0;          // The keys whose content is in this file.
   uint64_t deleted = 0;
   uint64_t bytes = 0;  // The uncompressed size of the lines between header and end line.
   uint64_t ended_ms = 0;
   Bytes token;         // The session token that covers everything that the backup has seen.
   std::string sha256;  // The checksum of all bytes of the file that precede the checksum's digits.
+  // In a file from the feed, every coordinator had reached this time. What expires until then is gone.
+  uint64_t read_ms = 0;
 };
 
 struct Envelope {

@@ -28,6 +28,7 @@ class File {
   static Result<File> standard_output();
 
   const std::string& name() const { return name_; }
+  void set_name(std::string name) { name_ = std::move(name); }
   // Returns the size at the time of opening, plus the bytes that were written since.
   uint64_t size() const { return size_; }
   // Replaces the content of `out` with exactly `bytes` bytes.
@@ -48,6 +49,9 @@ class File {
   std::string name_;
   uint64_t size_ = 0, written_back_ = 0;
 };
+
+// Backups hold all data unencrypted.
+inline constexpr unsigned kOwnerOnly = 0600;
 
 // Makes the creation, renaming or removal of a folder's files durable.
 Status sync_folder(const std::string& path);

@@ -21,8 +21,7 @@ constexpr std::string_view kSuffix = ".jsonl.zst", kFullSuffix = "-full.jsonl.zs
                            kIncrementSuffix = "-incr.jsonl.zst";
 constexpr std::string_view kMarkerPrefix = ".newest-";
 constexpr size_t kNumberDigitsMin = 6, kNumberDigitsMax = 18, kNameTimeBytes = 16;
-// Backups hold all data unencrypted.
-constexpr unsigned kOwnerOnly = 0600, kFolderOwnerOnly = 0700;
+constexpr unsigned kFolderOwnerOnly = 0700;
 
 std::string name_time(uint64_t time_ms) {
   std::string text = time_of(time_ms);
@@ -30,10 +29,8 @@ std::string name_time(uint64_t time_ms) {
   return text;
 }
 
-// Returns the time in the name of an entry, which is known even if the file is unreadable.
-std::string name_time(const Folder::Entry& entry) {
-  return entry.name.substr(entry.name.find('-') + 1, kNameTimeBytes);
-}
+// Returns the time in a file's name, which is known even if the file is unreadable.
+std::string name_time(const std::string& name) { return name.substr(name.find('-') + 1, kNameTimeBytes); }
 
 std::string digits_of(uint64_t number) {
   std::string digits = std::to_string(number);
@@ -44,17 +41,14 @@ std::string marker_path(const std::string& folder, uint64_t number) {
   return fs::path(folder) / (std::string(kMarkerPrefix) + digits_of(number));
 }
 
-std::string file_name(uint64_t number, const Header& header) {
-  return digits_of(number) + "-" + name_time(header.began_ms) +
-         std::string(header.is_full() ? kFullSuffix : kIncrementSuffix);
+std::optional<uint64_t> backup_number_in(const std::string& name) {
+  return number_in(name, name.ends_with(kFullSuffix) ? kFullSuffix : kIncrementSuffix);
 }
 
-std::optional<uint64_t> number_in(const std::string& name) {
-  const size_t digits = name.find_first_not_of("0123456789");
-  const bool fits = digits >= kNumberDigitsMin && digits <= kNumberDigitsMax && name[digits] == '-' &&
-                    name.size() == digits + 1 + kNameTimeBytes + kFullSuffix.size() &&
-                    (name.ends_with(kFullSuffix) || name.ends_with(kIncrementSuffix));
-  return fits ? std::optional(std::stoull(name.substr(0, digits))) : std::nullopt;
+Result<Envelope> envelope_without_cursors(const std::string& path) {
+  auto envelope = BackupFile::read_envelope(path);
+  if (envelope) Bytes().swap(envelope->header.cursors);
+  return envelope;
 }
 
 bool begins_chain(const Folder::Entry& entry) {
@@ -62,19 +56,8 @@ bool begins_chain(const Folder::Entry& entry) {
 }
 
 bool ended_before(const Folder::Entry& entry, uint64_t time_ms) {
-  return entry.envelope ? entry.envelope->summary.ended_ms < time_ms : name_time(entry) < name_time(time_ms);
-}
-
-Status create_folder(const std::string& path) {
-  if (is_folder(path)) return ok();
-  std::error_code ignored;
-  const fs::path parent = (fs::absolute(path, ignored) / "..").lexically_normal();
-  fs::create_directories(parent, ignored);
-  if (::mkdir(path.c_str(), kFolderOwnerOnly) != 0) {
-    const Error error = system_error("create the folder", path);
-    if (!is_folder(path)) return error;
-  }
-  return sync_folder(parent);
+  return entry.envelope ? entry.envelope->summary.ended_ms < time_ms
+                        : name_time(entry.name) < name_time(time_ms);
 }
 
 Result<ChosenBackup> choose_entry(const Folder& folder, size_t index) {
@@ -86,7 +69,7 @@ Result<ChosenBackup> choose_entry(const Folder& folder, size_t index) {
 
 Result<ChosenBackup> choose_file(const std::string& path) {
   const std::string name = fs::path(path).filename(), parent = fs::path(path).parent_path();
-  if (const auto folder = number_in(name) ? Folder::read(parent.empty() ? "." : parent) : Error{}) {
+  if (const auto folder = backup_number_in(name) ? Folder::read(parent.empty() ? "." : parent) : Error{}) {
     const auto found = std::ranges::find(folder->entries(), name, &Folder::Entry::name);
     if (found != folder->entries().end())
       return choose_entry(*folder, static_cast<size_t>(found - folder->entries().begin()));
@@ -101,6 +84,33 @@ Result<ChosenBackup> choose_file(const std::string& path) {
 bool is_folder(const std::string& path) {
   std::error_code ignored;
   return path != "-" && fs::is_directory(path, ignored);
+}
+
+Status create_folder(const std::string& path) {
+  if (is_folder(path)) return ok();
+  std::error_code ignored;
+  const fs::path parent = (fs::absolute(path, ignored) / "..").lexically_normal();
+  fs::create_directories(parent, ignored);
+  if (::mkdir(path.c_str(), kFolderOwnerOnly) != 0) {
+    const Error error = system_error("create the folder", path);
+    if (!is_folder(path)) return error;
+  }
+  return sync_folder(parent);
+}
+
+std::string numbered_name(uint64_t number, uint64_t time_ms, std::string_view suffix) {
+  return digits_of(number) + "-" + name_time(time_ms) + std::string(suffix);
+}
+
+std::optional<uint64_t> number_in(const std::string& name, std::string_view suffix) {
+  const size_t digits = name.find_first_not_of("0123456789");
+  const bool fits = digits >= kNumberDigitsMin && digits <= kNumberDigitsMax && name[digits] == '-' &&
+                    name.size() == digits + 1 + kNameTimeBytes + suffix.size() && name.ends_with(suffix);
+  return fits ? std::optional(std::stoull(name.substr(0, digits))) : std::nullopt;
+}
+
+bool is_named_after(const std::string& name, uint64_t time_ms) {
+  return name_time(name) > name_time(time_ms);
 }
 
 void Folder::read_markers() {
@@ -124,8 +134,8 @@ Result<Folder> Folder::read(const std::string& path) {
   std::error_code error;
   for (fs::directory_iterator at(path, error), end; !error && at != end; at.increment(error)) {
     const std::string name = at->path().filename();
-    if (const auto number = number_in(name))
-      folder.entries_.push_back({name, at->path(), *number, BackupFile::read_envelope(at->path())});
+    if (const auto number = backup_number_in(name))
+      folder.entries_.push_back({name, at->path(), *number, envelope_without_cursors(at->path())});
     else if (name.ends_with(kSuffix) && !name.starts_with('.'))
       folder.misnamed_.push_back(at->path());
   }
@@ -180,22 +190,34 @@ Status Folder::check_link(size_t index) const {
           entry.path + " is not an increment of " + before->name + ": one of them belongs to another chain"};
 }
 
-Result<Chain> Folder::open_chain(size_t index) const {
-  std::vector<std::string> paths;
-  for (;; --index) {
-    if (Status linked = check_link(index); !linked) return linked.error();
-    paths.insert(paths.begin(), entries_[index].path);
-    if (begins_chain(entries_[index])) return Chain::open(paths);
-    if (paths.size() == kChainFilesMax)
-      return {Errc::corrupt,
-              paths.back() + " has a chain of more than " + std::to_string(kChainFilesMax) + " files"};
+Result<size_t> Folder::first_of_chain(size_t index) const {
+  for (size_t first = index; index - first < kChainFilesMax; --first) {
+    if (Status linked = check_link(first); !linked) return linked.error();
+    if (begins_chain(entries_[first])) return first;
   }
+  return {Errc::corrupt,
+          entries_[index].path + " has a chain of more than " + std::to_string(kChainFilesMax) + " files"};
+}
+
+Result<Chain> Folder::open_chain(size_t index) const {
+  const auto first = first_of_chain(index);
+  if (!first) return first.error();
+  std::vector<std::string> paths;
+  for (size_t i = *first; i <= index; ++i) paths.push_back(entries_[i].path);
+  return Chain::open(paths);
+}
+
+bool Folder::is_worn_out(size_t first) const {
+  uint64_t increment_bytes = 0;
+  for (size_t i = first + 1; i < entries_.size(); ++i) increment_bytes += entries_[i].envelope->summary.bytes;
+  return entries_.size() - first >= kChainFilesMax ||
+         increment_bytes > entries_[first].envelope->summary.bytes;
 }
 
 Result<size_t> Folder::last_before(uint64_t time_ms) const {
   for (size_t index = entries_.size(); index-- > 0;) {
     const Entry& entry = entries_[index];
-    if (!entry.envelope && name_time(entry) <= name_time(time_ms)) return entry.envelope.error();
+    if (!entry.envelope && !is_named_after(entry.name, time_ms)) return entry.envelope.error();
     if (!ended_before(entry, time_ms)) continue;
     // A missing successor may have ended before the time, too.
     if (index + 1 < entries_.size() && entries_[index + 1].envelope)
@@ -221,6 +243,13 @@ Result<FolderWriter> FolderWriter::lock(const std::string& path) {
   return FolderWriter(std::move(lock), std::move(*folder));
 }
 
+Status FolderWriter::refresh() {
+  auto folder = Folder::read(folder_.path());
+  if (!folder) return folder.error();
+  folder_ = std::move(*folder);
+  return ok();
+}
+
 Result<Folder::Entry> FolderWriter::add(const std::function<Result<Envelope>(File&)>& write) {
   const std::string partial = fs::path(folder_.path()) / ".partial";
   ::unlink(partial.c_str());  // An interrupted backup has left it.
@@ -231,7 +260,9 @@ Result<Folder::Entry> FolderWriter::add(const std::function<Result<Envelope>(Fil
     return envelope.error();
   }
   const uint64_t number = folder_.next_number();
-  const std::string name = file_name(number, envelope->header), path = fs::path(folder_.path()) / name;
+  const std::string name = numbered_name(number, envelope->header.began_ms,
+                                         envelope->header.is_full() ? kFullSuffix : kIncrementSuffix);
+  const std::string path = fs::path(folder_.path()) / name;
   if (::rename(partial.c_str(), path.c_str()) != 0) return system_error("create", path);
   if (Status synced = sync_folder(folder_.path()); !synced) return synced.error();
   mark_newest(number);

@@ -20,7 +20,7 @@ class Folder {
   struct Entry {
     std::string name, path;
     uint64_t number = 0;
-    Result<Envelope> envelope;  // The checksum has not been checked.
+    Result<Envelope> envelope;  // The checksum has not been checked, and the cursors are left out.
   };
 
   static Result<Folder> read(const std::string& path);
@@ -35,7 +35,12 @@ class Folder {
   Status check_newest() const;
   // Fails unless the entry is a full backup, or an increment of the entry before it.
   Status check_link(size_t index) const;
+  // Checks the links of the entry's chain, and returns the index of its full backup.
+  Result<size_t> first_of_chain(size_t index) const;
   Result<Chain> open_chain(size_t index) const;
+  // Returns whether the newest chain, which begins at `first`, is long or has increments that outweigh its
+  // full backup. The next backup should then be a full one.
+  bool is_worn_out(size_t first) const;
   uint64_t next_number() const;
   // The paths of the files that record the newest backup. An interruption or a copy can leave several.
   const std::vector<std::string>& markers() const { return markers_; }
@@ -58,7 +63,9 @@ class FolderWriter {
   // Creates the folder if necessary. Errc::busy: another process writes to the folder.
   static Result<FolderWriter> lock(const std::string& path);
 
-  // Returns the backups from the time of locking.
+  // Reads the folder again.
+  Status refresh();
+  // Returns the backups from the time of locking or refreshing.
   const Folder& folder() const { return folder_; }
   // Lets `write` fill a new file, and returns the file's path. A failure leaves no file behind.
   Result<Folder::Entry> add(const std::function<Result<Envelope>(File&)>& write);
@@ -85,5 +92,14 @@ struct ChosenBackup {
 Result<ChosenBackup> choose_backup(const std::string& path, std::optional<uint64_t> before_ms);
 
 bool is_folder(const std::string& path);
+// Creates a folder that only its owner may read, unless the folder exists.
+Status create_folder(const std::string& path);
+
+// Returns a name such as 000042-20261225T214000Z, followed by `suffix`.
+std::string numbered_name(uint64_t number, uint64_t time_ms, std::string_view suffix);
+// Returns the number in such a name, or nothing for any other name.
+std::optional<uint64_t> number_in(const std::string& name, std::string_view suffix);
+// Returns whether the time in such a name is later than `time_ms`.
+bool is_named_after(const std::string& name, uint64_t time_ms);
 
 }  // namespace atolldb::tools::backup

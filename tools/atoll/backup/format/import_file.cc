@@ -164,6 +164,7 @@ class KeyLines {
   std::optional<std::string> add(Line& line) {
     crdt::Piece& piece = line.piece;
     if (line.deleted) return R"(found "deleted", expected content: an import deletes no keys)";
+    if (line.patch) return R"(found "patch", expected a whole key; `atoll restore` reads backups)";
     if (region::is_own(piece.key)) return "found the key " + key_text(piece.key) + ", but " + region::kWhyOwn;
     if (continues_ && piece.key != key_) return "found another key, expected " + continuation();
     if (!continues_) has_content_ = false;

@@ -23,6 +23,13 @@ const char* content_name(Piece::Kind kind) {
   return kind == Piece::Kind::zset ? "scores" : "items";
 }
 
+void put_patch(JsonObject& object, const Patch& patch, Piece::Kind kind) {
+  object.text("patch", content_name(kind)).number("read_ms", patch.read_ms);
+  Bytes ids;
+  for (const crdt::RowId& id : patch.removed) ids.append(id.data(), id.size());
+  if (!ids.empty()) object.text("removed", base64(ids));
+}
+
 void put_content(JsonObject& object, const Piece& piece, LineForm form) {
   if (piece.items.empty()) return;
   const bool for_backup = form == LineForm::backup;
@@ -46,6 +53,7 @@ void append_line(std::string& out, const Line& line, LineForm form) {
   object.bytes("key", piece.key.bytes());
   if (piece.key.database() != 0) object.number("database", piece.key.database());
   if (line.deleted) object.flag("deleted", true);
+  if (line.patch) put_patch(object, *line.patch, piece.kind);
   if (!line.is_shown()) object.text("state", piece.state == Piece::State::hidden ? "hidden" : "lost");
   put_content(object, piece, form);
   if (piece.until_ms != 0) object.number("expires_ms", piece.until_ms);

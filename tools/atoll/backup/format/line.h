@@ -2,11 +2,13 @@
 // One line of a backup or an export (docs/internals/formats/backup.md). A line holds one piece of a key. The
 // lines of a key are consecutive, and all but the last of them have `more` set.
 
+#include <algorithm>
 #include <compare>
 #include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "crdt/base/key.h"
 #include "crdt/base/printable.h"
@@ -19,14 +21,36 @@ namespace atolldb::tools::backup {
 // The largest piece has less than 32 MiB, and JSON escapes at most double its size.
 inline constexpr size_t kLineBytesMax = 64u << 20;
 
+// Marks a line that changes only some items of a collection. The line's piece has the collection's type and
+// expiry time, and the new content of those items.
+struct Patch {
+  uint64_t read_ms = 0;  // The coordinator has read the change at this time, by its own clock.
+  std::vector<crdt::RowId> removed;
+};
+
 struct Line {
   crdt::Piece piece;
   bool more = false;
   bool deleted = false;             // Only increments have such lines, and their pieces have no items.
   uint64_t number = 0, offset = 0;  // The line's number and position in an imported file.
+  std::optional<Patch> patch = {};  // Only lines from the change feed can be patches.
 
   bool is_shown() const { return piece.state == crdt::Piece::State::shown; }
 };
+
+inline bool is_past(uint64_t until_ms, uint64_t now_ms) { return until_ms != 0 && until_ms <= now_ms; }
+
+// Returns whether every value of the piece has expired.
+inline bool has_expired(const crdt::Piece& piece, uint64_t now_ms) {
+  if (!is_past(piece.until_ms, now_ms))
+    return !piece.items.empty() && std::ranges::all_of(piece.items, [now_ms](const crdt::PieceItem& item) {
+      return is_past(item.until_ms, now_ms);
+    });
+  if (piece.kind != crdt::Piece::Kind::string) return true;
+  const std::vector<crdt::PieceValue>& values = piece.items.front().values;
+  return std::all_of(values.begin() + 1, values.end(),
+                     [now_ms](const crdt::PieceValue& sibling) { return is_past(sibling.until_ms, now_ms); });
+}
 
 // Returns the size of all siblings of a string or field.
 inline size_t value_bytes(const crdt::PieceItem& item) {

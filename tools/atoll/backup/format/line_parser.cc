@@ -40,12 +40,15 @@ enum class Name : uint8_t {
   state,
   hash,
   deleted,
+  patch,
+  read_ms,
+  removed,
   base64,
 };
 constexpr auto kNames = std::to_array<std::string_view>(
-    {"key",      "value",      "members", "fields", "scores", "items",    "stream",
-     "database", "expires_ms", "field",   "member", "score",  "position", "stamp",
-     "siblings", "context",    "more",    "state",  "hash",   "deleted",  "base64"});
+    {"key",        "value", "members", "fields",  "scores",   "items",   "stream",   "database",
+     "expires_ms", "field", "member",  "score",   "position", "stamp",   "siblings", "context",
+     "more",       "state", "hash",    "deleted", "patch",    "read_ms", "removed",  "base64"});
 
 template <typename... Names>
 constexpr uint32_t bits(Names... names) {
@@ -55,7 +58,8 @@ constexpr uint32_t bits(Names... names) {
 constexpr uint32_t kOfString = bits(Name::value, Name::stamp, Name::siblings, Name::context);
 constexpr uint32_t kOfContent =
     bits(Name::value, Name::members, Name::fields, Name::scores, Name::items, Name::stream, Name::deleted);
-constexpr uint32_t kOfHead = bits(Name::hash, Name::key, Name::database, Name::deleted);
+constexpr uint32_t kOfHead = bits(Name::hash, Name::key, Name::database, Name::deleted, Name::patch);
+constexpr uint32_t kOfPatch = bits(Name::patch, Name::read_ms, Name::removed);
 
 // The arrays and objects of a line. An `entry` is a field of a hash, a member of a sorted set or an item of a
 // list. An `entry_map` is the short form of fields and scores, such as {"name":"Ada"}.
@@ -374,16 +378,41 @@ class LineBuilder {
       case Name::deleted:
         line_.deleted = true;
         return scalar.type == Scalar::Type::flag && scalar.text == "true";
+      case Name::patch:
+        return take_patched_type(scalar.text);
+      case Name::read_ms:
+        return line_.patch && number(Scalar::Type::number, line_.patch->read_ms);
+      case Name::removed:
+        return line_.patch && take_removed(scalar, *line_.patch);
       default:
         return false;
     }
+  }
+
+  bool take_patched_type(std::string_view content) {
+    // The collections have the same order in Name and in Piece::Kind.
+    const auto name = static_cast<Name>(std::ranges::find(kNames, content) - kNames.begin());
+    static_assert(static_cast<Piece::Kind>(Name::members) == Piece::Kind::set &&
+                  static_cast<Piece::Kind>(Name::stream) == Piece::Kind::stream);
+    if (name < Name::members || name > Name::stream) return false;
+    line_.patch = Patch();
+    line_.piece.kind = static_cast<Piece::Kind>(name);
+    return true;
+  }
+
+  bool take_removed(const Scalar& scalar, Patch& patch) {
+    Bytes ids;
+    if (!take_base64(scalar, ids) || ids.size() % sizeof(crdt::RowId) != 0) return false;
+    for (size_t at = 0; at < ids.size(); at += sizeof(crdt::RowId))
+      ids.copy(patch.removed.emplace_back().data(), sizeof(crdt::RowId), at);
+    return true;
   }
 
   bool finish_line(const Level& level) {
     if (!require(level, Name::key)) return false;
     if (head_only_) return require(level, Name::hash);
     Piece& piece = line_.piece;
-    const uint32_t content = level.given & kOfContent;
+    const uint32_t content = (level.given & kOfContent) | (line_.patch ? bits(piece.kind) : 0);
     if (content == 0 || (content & (content - 1)) != 0)
       return fail(
           "found " + (content == 0 ? "no content" : names_text(content)) +
@@ -394,7 +423,7 @@ class LineBuilder {
     if (content == bits(Name::members)) piece.kind = Piece::Kind::set;
     if (content == bits(Name::stream)) piece.kind = Piece::Kind::stream;
     if (content == bits(form_->content)) piece.kind = form_->kind;
-    if (piece.items.empty() && !line_.deleted)
+    if (piece.items.empty() && !line_.deleted && !line_.patch)
       return fail("found empty " + names_text(content) +
                   ", expected at least one: an empty key cannot exist");
     return fits("a key", piece.key.size(), kKeyBytesMax) &&
@@ -425,7 +454,7 @@ class LineBuilder {
     }
     if (depth_ == 1 && text == "atoll")
       return fail("found the header of a backup, expected a key; `atoll restore` reads backups");
-    const uint32_t internal = bits(Name::context, Name::position, Name::hash, Name::deleted);
+    const uint32_t internal = bits(Name::context, Name::position, Name::hash, Name::deleted) | kOfPatch;
     return fail("found the name " + in_quotes(text) + ", expected one of " +
                 names_text(names_within(top().within) & ~internal));
   }
@@ -446,6 +475,7 @@ class LineBuilder {
       return "a time in milliseconds since 1970 and before the year 10889, such as 1798300000000, or null "
              "for no TTL";
     if (is_at(Name::stamp) || is_at(Name::hash)) return "digits in quotes";
+    if ((bits(top().name) & kOfPatch) != 0) return "a patch as `atoll backup` writes it";
     if (is_at(Name::state)) return R"("hidden" or "lost")";
     if (is_at(Name::fields) || is_at(Name::scores)) return "an object or an array";
     return is_at(Name::more) || is_at(Name::deleted) ? "true" : "an array";

@@ -16,8 +16,8 @@ inline constexpr size_t kHeadBytesMax = 2 * kKeyBytesMax + 4096;
 // Errc::invalid: the message says what was found and what was expected, and names neither file nor line.
 Result<Line> parse_line(std::string_view text, uint64_t number = 0);
 
-// Parses only the hash, key, database and `deleted` with which a backup's line begins. The rest of the line
-// may be missing.
+// Parses only the hash, key, database, `deleted` and `patch` with which a backup's line begins. The rest of
+// the line may be missing.
 Result<Line> parse_head(std::string_view text);
 
 }  // namespace atolldb::tools::backup

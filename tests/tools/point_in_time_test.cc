@@ -1,0 +1,235 @@
+// Patches, page files and restores to a point in time, without a cluster.
+
+#include <catch2/catch.hpp>
+#include <filesystem>
+#include <map>
+
+#include "crdt/base/prng.h"
+#include "region/feed/changes.h"
+#include "tools/atoll/backup/format/backup_writer.h"
+#include "tools/atoll/backup/format/change_sorter.h"
+#include "tools/atoll/backup/format/replay.h"
+#include "tools/atoll/backup/format/timeline.h"
+
+namespace atolldb::tools::backup::point_in_time {
+namespace {
+
+using Kind = crdt::Piece::Kind;
+constexpr uint64_t kZeroMs = 1'798'000'000'000;
+
+// A reader of the feed that holds everything in memory.
+struct PlainCopy {
+  struct Content {
+    Kind kind{};
+    uint64_t until_ms = 0;
+    std::map<Bytes, crdt::PieceItem> items;
+    bool operator==(const Content&) const = default;
+  };
+  std::map<Bytes, Content> keys;
+
+  void add(const crdt::Piece& piece) {
+    Content& key = keys[Bytes(piece.key.bytes())];
+    key.kind = piece.kind;
+    key.until_ms = piece.until_ms;
+    for (const crdt::PieceItem& item : piece.items) key.items[item.name] = item;
+  }
+  void apply(const Line& line, uint64_t time_ms) {
+    drop_expired(time_ms);
+    Content& key = keys[Bytes(line.piece.key.bytes())];
+    if (!line.patch || key.kind != line.piece.kind) key.items.clear();
+    for (const crdt::RowId& id : line.patch.value_or(Patch()).removed)
+      std::erase_if(key.items,
+                    [&](const auto& item) { return region::row_id_of(key.kind, item.first) == id; });
+    add(line.piece);
+  }
+  void drop_expired(uint64_t time_ms) {
+    std::erase_if(keys, [&](const auto& key) {
+      return key.second.items.empty() || is_past(key.second.until_ms, time_ms);
+    });
+  }
+};
+
+PlainCopy copy_of(const Chain& chain) {
+  PlainCopy copy;
+  bool more = false;
+  REQUIRE(chain.walk([&](Line&& line) {
+    CHECK((!line.patch && !line.deleted && line.piece.items.size() <= crdt::kPieceItemsMax));
+    CHECK(std::exchange(more, line.more) == copy.keys.contains(Bytes(line.piece.key.bytes())));
+    copy.add(line.piece);
+    return ok();
+  }));
+  return copy;
+}
+
+Line random_change(Prng& dice, uint64_t time_ms) {
+  const uint64_t number = dice.below(6), choice = dice.below(30);
+  Line line{{Key(std::to_string(number)), number / 2 << 62, dice.below(20) == 0 ? Kind::set : Kind::map}};
+  line.deleted = choice == 0;
+  if (line.deleted) return line;
+  if (dice.below(6) == 0) line.piece.until_ms = time_ms + 1 + dice.below(10);
+  if (choice > 1)
+    line.patch = Patch{time_ms, {region::row_id_of(line.piece.kind, std::to_string(dice.below(8)))}};
+  for (uint64_t count = dice.below(3) + (line.patch ? 0 : 1); count > 0; --count) {
+    crdt::PieceItem& item = line.piece.items.emplace_back(crdt::PieceItem{std::to_string(dice.below(8))});
+    if (line.piece.kind == Kind::map) item.values.push_back({std::to_string(dice.next())});
+  }
+  return line;
+}
+
+void append_sorted(Chain& chain, ChangeSorter& sorter, uint64_t time_ms) {
+  auto file = File::temporary({});
+  BackupWriter writer(*file, {.parent = "parent", .from_feed = true}, {}, nullptr, {});
+  REQUIRE(sorter.drain([&](Line&& line) { return writer.add(line); }));
+  REQUIRE(writer.finish(0, {}, time_ms));
+  chain.append(*BackupFile::adopt(std::move(*file)));
+}
+
+// A folder with two partitions. Keys in lower case belong to partition 0. Times count from kZeroMs.
+class Recorded {
+ public:
+  Recorded() { REQUIRE(::mkdtemp(path_.data()) != nullptr); }
+  ~Recorded() { std::filesystem::remove_all(path_); }
+  const std::string& path() const { return path_; }
+
+  static Line line_of(char key) {
+    return {{Key(Bytes(1, key)), key >= 'a' ? 0 : UINT64_MAX, Kind::string, {}, 0, {{"", {{"v"}}}}}};
+  }
+  std::string back_up(std::string_view keys, uint64_t time_ms) const {
+    const auto entry = FolderWriter::lock(path_)->add([&](File& file) {
+      BackupWriter writer(file, {"shop", "id", "eu", kZeroMs + time_ms}, {}, nullptr, {});
+      for (const char key : keys) REQUIRE(writer.add(line_of(key)));
+      return writer.finish(kZeroMs + time_ms, {});
+    });
+    return entry->envelope->summary.sha256;
+  }
+  PageWriter begin_file(uint64_t time_ms, const std::string& link = {}) const {
+    return *PageWriter::create(path_, {.began_ms = kZeroMs + time_ms, .parent = link, .partitions = 2});
+  }
+  // A letter writes that key, a digit completes that partition, and "!" resets partition 0.
+  static void mark(PageWriter& pages, std::string_view steps, uint64_t time_ms) {
+    for (const char step : steps) {
+      if (step == '!') pages.add_reset(0);
+      if (step == '0' || step == '1') pages.add_complete(step - '0');
+      if (step >= 'A') REQUIRE(pages.add(line_of(step)));
+    }
+    REQUIRE(pages.add_mark({kZeroMs + time_ms, kZeroMs + time_ms - 100, 1}));
+  }
+  // Returns the names of the keys, or "refused".
+  std::string at(uint64_t time_ms) const {
+    const auto chosen = choose_time(path_, kZeroMs + time_ms, [](uint64_t, uint64_t) {});
+    if (!chosen) return "refused";
+    std::string keys;
+    for (const auto& [key, content] : copy_of(chosen->chain).keys) keys += key;
+    return keys;
+  }
+
+ private:
+  std::string path_ = std::filesystem::temp_directory_path() / ("atoll-pages-" + std::string(6, 'X'));
+};
+
+TEST_CASE("patches: random changes pass through runs and increments, the chain equals a plain copy") {
+  const Recorded folder;
+  folder.back_up("", 0);
+  Prng dice(1);
+  for (const size_t held_bytes_max : {size_t{1}, size_t{4'000}, ChangeSorter::kHeldBytesMax}) {
+    Chain chain = std::move(choose_backup(folder.path(), std::nullopt)->chain);
+    PlainCopy copy;
+    for (uint64_t time_ms = 1; chain.files().size() < 12;) {
+      ChangeSorter sorter({}, held_bytes_max);
+      for (uint64_t count = dice.below(40); count > 0; --count) {
+        Line line = random_change(dice, ++time_ms);
+        copy.apply(line, time_ms);
+        REQUIRE(sorter.add(std::move(line)));
+      }
+      append_sorted(chain, sorter, time_ms);
+      copy.drop_expired(time_ms);
+      REQUIRE((copy_of(chain).keys == copy.keys));
+    }
+  }
+}
+
+TEST_CASE("patches: one key outweighs the sorter's memory, all of its items come back in pieces") {
+  const Recorded folder;
+  folder.back_up("", 0);
+  Chain chain = std::move(choose_backup(folder.path(), std::nullopt)->chain);
+  ChangeSorter sorter({}, 700'000);
+  for (int member = 0; member < 3'000; ++member) {
+    Line line{{Key("set"), 0, Kind::set, {}, 0, {{std::to_string(member)}}}};
+    line.patch = Patch{1, {region::row_id_of(Kind::set, std::to_string(member - 2'500))}};
+    REQUIRE(sorter.add(std::move(line)));
+  }
+  append_sorted(chain, sorter, 1);
+  CHECK(copy_of(chain).keys["set"].items.size() == 2'500);
+}
+
+TEST_CASE("point in time: pages and resets are unfinished at a mark, only complete pages count") {
+  const Recorded folder;
+  PageWriter pages = folder.begin_file(0);
+  REQUIRE(pages.add_base(folder.back_up("aA", 0)));
+  Recorded::mark(pages, "b0cB1", 1'000);
+  Recorded::mark(pages, "0!dC", 2'000);
+  Recorded::mark(pages, "!e01", 3'000);
+  CHECK(folder.at(999) == "refused");
+  CHECK(folder.at(1'999) == "ABab");
+  CHECK(folder.at(2'000) == "ABabc");
+  CHECK(folder.at(3'000) == "ABCe");
+  CHECK(folder.at(3'001) == "refused");
+}
+
+TEST_CASE(
+    "point in time: the follower stalls and its clock jumps back, no stale or later state is restored") {
+  const Recorded folder;
+  PageWriter pages = folder.begin_file(0);
+  REQUIRE(pages.add_base(folder.back_up("", 0)));
+  Recorded::mark(pages, "a0", 1'000);
+  Recorded::mark(pages, "b0", 9'000);
+  Recorded::mark(pages, "c0", 10'000);
+  Recorded::mark(pages, "d0", 9'500);
+  Recorded::mark(pages, "e0", 10'500);
+  CHECK(folder.at(2'900) == "a");
+  CHECK(folder.at(2'901) == "refused");
+  CHECK(folder.at(9'700) == "ab");
+  CHECK(folder.at(10'500) == "abcde");
+}
+
+TEST_CASE("point in time: a backup is running, the earlier backup serves and is kept") {
+  const Recorded folder;
+  PageWriter pages = folder.begin_file(0);
+  REQUIRE(pages.add_base(folder.back_up("a", 0)));
+  Recorded::mark(pages, "b0", 1'000);
+  pages = folder.begin_file(1'500, *pages.finish());
+  Recorded::mark(pages, "c0", 2'000);
+  REQUIRE(pages.add_base(folder.back_up("abcd", 2'500)));
+  Recorded::mark(pages, "de0", 3'000);
+  CHECK(*remove_pages_before(*Folder::read(folder.path()), kZeroMs + 2'999, true) == kZeroMs);
+  CHECK(folder.at(1'999) == "ab");
+  CHECK(folder.at(2'999) == "abc");
+  CHECK(*remove_pages_before(*Folder::read(folder.path()), kZeroMs + 3'000, true) == kZeroMs + 2'500);
+  CHECK(folder.at(2'999) == "refused");
+  CHECK(folder.at(3'000) == "abcde");
+  REQUIRE(remove_pages_before(*Folder::read(folder.path()), kZeroMs + 3'001, false));
+  CHECK(page_files_in(folder.path())->empty());
+}
+
+TEST_CASE("point in time: a file is cut at any byte, no time rests on the lost part") {
+  const Recorded folder;
+  PageWriter pages = folder.begin_file(0);
+  REQUIRE(pages.add_base(folder.back_up("", 0)));
+  Recorded::mark(pages, "a0", 1'000);
+  const std::string first = page_files_in(folder.path())->front();
+  const uint64_t with_first_mark = std::filesystem::file_size(first);
+  Recorded::mark(pages, "b0", 2'000);
+  pages = folder.begin_file(2'500, *pages.finish());
+  Recorded::mark(pages, "c0", 3'000);
+  const auto backups = Folder::read(folder.path());
+  for (uint64_t size = std::filesystem::file_size(first); size-- > 0;) {
+    std::filesystem::resize_file(first, size);
+    const Timeline timeline(*backups, *page_files_in(folder.path()));
+    REQUIRE(timeline.problems().size() == 1);
+    REQUIRE(timeline.spans().size() == (size >= with_first_mark ? 1 : 0));
+    REQUIRE(timeline.find(kZeroMs + 1'001) == nullptr);
+  }
+}
+
+}  // namespace
+}  // namespace atolldb::tools::backup::point_in_time

@@ -1,0 +1,22 @@
+#pragma once
+// Builds the backup of a point in time: the chain of an earlier backup, and a temporary increment with each
+// partition's changes up to its last complete page before that time.
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "tools/atoll/backup/format/folder.h"
+
+namespace atolldb::tools::backup {
+
+// Hears that `done` of `all` steps are done.
+using ReplayProgress = std::function<void(uint64_t done, uint64_t all)>;
+
+// `path` is a folder of backups. Errc::not_found: the message names the nearest times that can be restored.
+Result<ChosenBackup> choose_time(const std::string& path, uint64_t time_ms, const ReplayProgress& progress);
+
+// Checks every block and line of a page file.
+Status verify_page_file(const std::string& path);
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,174 @@
+#include "tools/atoll/backup/saving/take_backup.h"
+
+#include <sys/resource.h>
+
+#include <utility>
+
+#include "crdt/base/human_bytes.h"
+#include "tools/atoll/backup/dump.h"
+#include "tools/atoll/backup/format/backup_writer.h"
+#include "tools/atoll/backup/format/json_writer.h"
+#include "tools/atoll/backup/format/timeline.h"
+#include "tools/atoll/backup/saving/feed_changes.h"
+#include "tools/atoll/base/times.h"
+#include "topology/format.h"
+
+namespace atolldb::tools::backup {
+namespace {
+
+// An increment from the feed does not read its chain. Every tenth increment and the first one of each day
+// therefore verify the chain's checksums, so that backups do not pile up on a damaged file.
+constexpr size_t kIncrementsBetweenChecks = 10;
+constexpr uint64_t kMsOfDay = 86'400'000;
+// However small the full backup is, this many bytes of changes are read from the feed.
+constexpr uint64_t kFeedBytesMin = 16U << 20;
+
+Result<Envelope> write_dump(const Arguments& arguments, const Cluster& cluster, File& out, Header header,
+                            const Chain* parent) {
+  BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), parent, arguments.path);
+  Meter meter("backing up", arguments.rate);
+  auto token = dump(cluster, arguments.selection, meter, [&writer](Line&& line) { return writer.add(line); },
+                    {arguments.page_keys, arguments.path == "-" ? "" : arguments.path,
+                     [&arguments](const std::string& text) { arguments.warn(text); }, true});
+  if (!token) return token.error();
+  return writer.finish(wall_now_ms(), std::move(*token));
+}
+
+// Fails with Errc::not_found before it writes anything if the feed cannot serve.
+Result<Envelope> write_from_feed(const Arguments& arguments, const Cluster& cluster, File& out, Header header,
+                                 const Envelope& parent, uint64_t full_bytes) {
+  ChangeSorter sorter(arguments.path);
+  auto read =
+      read_changes_since(arguments, cluster, parent.header.cursors, kFeedBytesMin + full_bytes, sorter);
+  if (!read) return read.error();
+  const uint64_t ended_ms = wall_now_ms();
+  header.parent = parent.summary.sha256;
+  header.from_feed = true;
+  BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), nullptr, {});
+  if (Status written = sorter.drain([&writer](Line&& line) { return writer.add(line); }); !written)
+    return written.error();
+  return writer.finish(ended_ms, std::move(read->token), read->read_ms);
+}
+
+// A damaged chain is not continued, and does not prevent further backups either.
+Result<Envelope> write_next(const Arguments& arguments, const Cluster& cluster, File& out,
+                            const Folder& folder, const Header& header) {
+  const auto full = [&] { return write_dump(arguments, cluster, out, header, nullptr); };
+  const auto full_because = [&](const Error& error) {
+    arguments.warn(error.message + "; taking a full backup");
+    return full();
+  };
+  if (const Status whole = folder.check_newest(); !whole) return full_because(whole.error());
+  if (arguments.full || folder.entries().empty()) return full();
+  const size_t last = folder.entries().size() - 1;
+  const auto first = folder.first_of_chain(last);
+  if (!first) return full_because(first.error());
+  if (folder.is_worn_out(*first)) return full();
+  const auto parent = BackupFile::read_envelope(folder.entries()[last].path);
+  if (!parent) return full_because(parent.error());
+  // The parent may hold writes that are newer than its cursors, and only its own region is sure to have them.
+  if (!header.cursors.empty() && !parent->header.cursors.empty() && parent->header.region == header.region) {
+    if ((last + 1 - *first) % kIncrementsBetweenChecks == 0 ||
+        parent->header.began_ms / kMsOfDay != header.began_ms / kMsOfDay)
+      if (const auto chain = folder.open_chain(last); !chain) return full_because(chain.error());
+    auto written = write_from_feed(arguments, cluster, out, header, *parent,
+                                   folder.entries()[*first].envelope->summary.bytes);
+    if (written || written.error().code != Errc::not_found || out.size() > 0) return written;
+    arguments.warn(written.error().message + "; reading all keys");
+  }
+  const auto chain = folder.open_chain(last);
+  return chain ? write_dump(arguments, cluster, out, header, &*chain) : full_because(chain.error());
+}
+
+// Each line is printed in one piece, because a follower prints from two threads.
+void print_backup(std::ostream& out, const Arguments& arguments, const std::string& path,
+                  const Envelope& backup) {
+  const Summary& summary = backup.summary;
+  if (arguments.json) {
+    std::string text;
+    JsonObject object(text);
+    object.bytes("file", path).flag("full", backup.header.is_full());
+    summary.keys ? object.number("keys", *summary.keys) : object.null("keys");
+    object.number("changed", summary.changed).number("deleted", summary.deleted);
+    object.number("file_bytes", backup.file_bytes).number("began_ms", backup.header.began_ms);
+    object.number("ended_ms", summary.ended_ms).text("sha256", summary.sha256).close();
+    out << text + "\n" << std::flush;
+    return;
+  }
+  std::string text = backup.header.is_full() ? "full backup" : "incremental backup";
+  text += summary.keys ? " of " + counted(*summary.keys, "key") : " from the change feed";
+  if (!backup.header.is_full())
+    text +=
+        " (" + std::to_string(summary.changed) + " changed, " + std::to_string(summary.deleted) + " deleted)";
+  text += ": " + (path == "-" ? "standard output" : path) + ", " +
+          human_bytes(static_cast<double>(backup.file_bytes));
+  out << text + "\n" << std::flush;
+}
+
+void remove_old_files(const Arguments& arguments, FolderWriter& writer) {
+  const uint64_t now_ms = wall_now_ms();
+  const auto keep_from_ms =
+      remove_pages_before(writer.folder(), now_ms - std::min(now_ms, arguments.keep_ms), arguments.follow);
+  const auto removed = keep_from_ms ? writer.remove_chains_before(*keep_from_ms) : keep_from_ms.error();
+  if (!removed)
+    arguments.warn(removed.error().message);
+  else if (*removed > 0 && !arguments.json)
+    std::cout << "removed " + counted(*removed, "old backup") + "\n" << std::flush;
+}
+
+}  // namespace
+
+Header header_for(const Arguments& arguments, const Cluster& cluster) {
+  const topology::Topology& topology = cluster.topology();
+  return {topology.cluster, topology.digest, cluster.region().name, wall_now_ms(), {}, arguments.selection};
+}
+
+Status check_same_source(const Folder& folder, const Cluster& cluster, const Selection& selection) {
+  for (const Folder::Entry& entry : folder.entries()) {
+    if (!entry.envelope) continue;
+    const Header& header = entry.envelope->header;
+    if (header.cluster_id != cluster.topology().digest)
+      return {Errc::invalid, entry.path + " is a backup of another cluster (" + header.cluster + ", id " +
+                                 header.cluster_id +
+                                 "), expected only backups of this cluster: use another folder"};
+    if (header.selection != selection)
+      return {Errc::invalid, entry.path + " holds " + header.selection.text() +
+                                 ", but this backup would hold " + selection.text() + ": use another folder"};
+  }
+  return ok();
+}
+
+Result<Envelope> back_up_to_folder(const Arguments& arguments, const Cluster& cluster, FolderWriter& writer) {
+  if (Status same = check_same_source(writer.folder(), cluster, arguments.selection); !same)
+    return same.error();
+  for (const std::string& sentence : cluster.cut_off_regions()) arguments.warn(sentence);
+  auto added = writer.add([&](File& file) -> Result<Envelope> {
+    Header header = header_for(arguments, cluster);
+    auto cursors = cursors_for_header(arguments, cluster);
+    if (!cursors) return cursors.error();
+    header.cursors = std::move(*cursors);
+    return write_next(arguments, cluster, file, writer.folder(), header);
+  });
+  if (!added) return {added.error().code, added.error().message + "; no backup was written"};
+  print_backup(std::cout, arguments, added->path, *added->envelope);
+  if (arguments.keep_ms > 0) remove_old_files(arguments, writer);
+  return added->envelope;
+}
+
+Result<Envelope> back_up_to_output(const Arguments& arguments) {
+  auto out = File::standard_output();
+  if (!out) return out.error();
+  const auto cluster = arguments.connect();
+  if (!cluster) return cluster.error();
+  for (const std::string& sentence : cluster->cut_off_regions()) arguments.warn(sentence);
+  auto backup = write_dump(arguments, *cluster, *out, header_for(arguments, *cluster), nullptr);
+  if (!backup) return {backup.error().code, backup.error().message + "; the output is not a complete backup"};
+  print_backup(std::cerr, arguments, arguments.path, *backup);
+  return backup;
+}
+
+void lower_priority(int nice) {
+  if (::getpriority(PRIO_PROCESS, 0) < nice) ::setpriority(PRIO_PROCESS, 0, nice);
+}
+
+}  // namespace atolldb::tools::backup
