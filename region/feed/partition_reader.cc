@@ -14,16 +14,19 @@ namespace {
 
 constexpr uint8_t kPositionVersion = 1;
 constexpr Duration kReaderPause = Duration::millis(250);
+// A reader that has had a page outlasts a node that briefly lacks the latest topology or users file.
+constexpr int kRefusalsTolerated = 12;
 
 std::optional<FeedStep> no_step() { return std::nullopt; }
 
 // Returns the error of a failed request unless a repetition may succeed.
-std::optional<Error> final_error_of(const Response& response) {
+std::optional<Error> final_error_of(const Response& response, bool has_cursor) {
   if (is_unknown_operation(response))
     return Error{Errc::version,
                  "found nodes of a version without a change feed: upgrade all nodes, and then set feed_hours "
                  "in the topology's [defaults]"};
-  if (response.code == Errc::unavailable && !is_outage(response))
+  // A cursor proves that the cluster has a feed, although a node on a new disk may not know that yet.
+  if (!has_cursor && response.code == Errc::unavailable && !is_outage(response))
     return Error{response.code, response.message};
   for (const Errc code : {Errc::invalid, Errc::forbidden, Errc::version, Errc::too_large})
     if (response.outcome == Outcome::rejected && response.code == code) return Error{code, response.message};
@@ -121,8 +124,7 @@ Bytes PartitionReader::replay_position() const {
   if (!earlier || !later) return encode_position({Stage::interrupted});
   earlier->shown.join(later->shown);
   earlier->time_ms = later->time_ms;
-  if (earlier->node != later->node) earlier->node = {};
-  earlier->reordered.join(later->reordered);
+  earlier->node = {};  // The copy does not match any coordinator's order of updates.
   return encode_position({Stage::following, encode(*earlier), saved_.is_complete});
 }
 
@@ -151,10 +153,12 @@ Result<std::optional<FeedStep>> PartitionReader::receive(const Response& respons
   due_ = now;
   trouble_.reset();
   if (response.outcome != Outcome::done) {
-    if (auto error = final_error_of(response)) return std::move(*error);
+    if (auto error = final_error_of(response, at_.stage != Stage::fresh); error && refusals_left_-- <= 0)
+      return std::move(*error);
     retry({Errc::unavailable, response.message}, now);
     return no_step();
   }
+  refusals_left_ = kRefusalsTolerated;
   if (at_.is_in_reset() && response.epoch != at_.epoch) {
     at_ = {Stage::interrupted};
     return no_step();

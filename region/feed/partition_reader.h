@@ -124,6 +124,7 @@ class PartitionReader {
   ReaderOptions options_;
   Position at_, saved_;
   bool can_replay_ = true;  // Reading again from `saved_` repairs whatever the steps since then have dropped.
+  int refusals_left_ = 0;
   Instant due_, asked_at_;
   std::optional<Instant> behind_since_;
   std::optional<Error> trouble_;

@@ -120,7 +120,8 @@ class FeedTest(BackupTest):
         changed = Path(self.cluster.root) / "changed.toml"
         text = re.sub(r"feed_hours = .*\n", "", Path(self.cluster.topology).read_text())
         changed.write_text(text.replace("[defaults]\n", f"[defaults]\nfeed_hours = {hours}\n"))
-        self.cluster.run("topology", "apply", str(changed), "-t", self.cluster.topology, "--yes")
+        self.cluster.run("topology", "apply", str(changed), "-t", self.cluster.topology)
+        changed.replace(self.cluster.topology)
 
 
 class Readers(FeedTest):
@@ -275,7 +276,7 @@ class Readers(FeedTest):
                     connection.request("GET", "/v1/changes/0?prefix=" + prefix, headers=headers)
                     return connection.getresponse().status
 
-            trust = ssl.create_default_context(cafile=next(Path(self.cluster.dir).rglob("ca.*")))
+            trust = ssl.create_default_context(cafile=os.path.join(self.cluster.dir, "tls.pem"))
             shop = "Basic " + base64.b64encode(b"shop:" + password).decode()
             self.assertEqual(status("shop:"), 401)
             self.assertEqual([status(prefix, Authorization=shop) for prefix in ("shop:", "s", "")], [200, 403, 403])
