@@ -1,7 +1,7 @@
 """The change feed (rule 59 of docs/internals/replication.md): python3 feed_model.py [RUNS]
 
 A reader follows one partition, and may send each request to another replica. Replicas receive updates in any order or
-by syncs, trim their indexes, and fold finished actors. After each complete page, the reader's copy must equal the replica.
+by syncs, trim their indexes, and fold finished actors. After each complete page, the copy must equal the replica.
 Without syncs and trimming, only the first read may be a reset. Commits and repairs are left to the simulator.
 """
 

@@ -342,6 +342,7 @@ void Facts::applied(Instant now, uint32_t machine, storage::LogPosition at, Part
   ++pull.applied;
   if (pull.applied == pull.rows) {
     const crdt::DotSet updates = without_fillers(partition, pull.clock);
+    brought_[{region, partition}].join(crdt::minus(updates, m.had[raw(partition)]));
     m.had[raw(partition)].join(updates);
     m.pending.push_back({at, partition, {}, updates, false});
     if (const auto own = m.takeovers.find(partition); own != m.takeovers.end())

@@ -146,6 +146,10 @@ class Facts {
   const crdt::DotSet& synced(uint32_t machine, PartitionId partition) const {
     return machines_[machine].synced[raw(partition)];
   }
+  // Returns the updates that any machine of the region has received as rows of a sync, without their deltas.
+  const crdt::DotSet& brought_by_syncs(uint32_t region, PartitionId partition) {
+    return brought_[{region, partition}];
+  }
   // How often a partition there began again because of a damaged row.
   uint64_t resets(uint32_t machine) const { return machines_[machine].resets; }
   // Rows of a partition there may be ahead of its clock: an exchange is being merged.
@@ -227,6 +231,7 @@ class Facts {
   std::vector<Machine> machines_;
   std::map<std::pair<uint32_t, PartitionId>, std::vector<Term>> terms_;  // by region and partition
   std::map<std::pair<NodeNumber, PartitionId>, std::map<Instant, Epoch>> candidacies_;
+  std::map<std::pair<uint32_t, PartitionId>, crdt::DotSet> brought_;
   Bytes batch_delta_;  // These two are the arguments of the latest note_batch().
   std::vector<region::Request> batch_writes_;
   Instant last_commit_;

@@ -45,6 +45,9 @@ sim_lib = static_library('sim',
   'faults_regions.cc',
   'faults_rings.cc',
   'feature_pairs.cc',
+  'feed_copy.cc',
+  'feed_load.cc',
+  'feed_story.cc',
   'frame_probe.cc',
   'gone_load.cc',
   'group_load.cc',
@@ -87,8 +90,8 @@ sim_lib = static_library('sim',
   'zset_reads.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [node_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep])
-sim_dep = declare_dependency(link_with: sim_lib, dependencies: [node_dep, script_dep, virtual_storage_dep, json_dep])
+  dependencies: [feed_dep, node_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep])
+sim_dep = declare_dependency(link_with: sim_lib, dependencies: [feed_dep, node_dep, script_dep, virtual_storage_dep, json_dep])
 
 atoll_sim_sources = files('main.cc')
 

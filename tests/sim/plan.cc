@@ -5,6 +5,7 @@
 
 #include "tests/sim/dated_load.h"
 #include "tests/sim/digits.h"
+#include "tests/sim/feed_story.h"
 #include "tests/sim/field_key.h"
 #include "tests/sim/gone_load.h"
 #include "tests/sim/group_load.h"
@@ -55,7 +56,7 @@ WorldOptions draw_world(const Scenario& scenario, Prng& dice) {
   out.w = quorum.w;
   out.zones = 1 + static_cast<uint32_t>(dice.below(out.nodes));
   out.partitions = static_cast<uint32_t>(scenario.partitions.draw(dice));
-  out.by_slots = scenario.by_slots && (!scenario.streams || dice.chance(2, 3));
+  out.by_slots = scenario.by_slots && (!(scenario.streams || scenario.feed) || dice.chance(2, 3));
   out.whole_databases = scenario.whole_databases;
   out.strict_disks = dice.chance(1, 4);
   // Small ones make checkpoints and cut outboxes common.
@@ -530,6 +531,7 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   draw_deadlines(plan);
   draw_faults(scenario, plan, faults);
   if (plan.streams) plan_stream_story(plan);
+  if (scenario.feed) plan_feed_story(plan);
   return plan;
 }
 

@@ -5,6 +5,7 @@
 
 #include "crdt/deltas/delta.h"
 #include "region/core/formats/message.h"
+#include "region/feed/changes.h"
 #include "tests/region/frames.h"
 #include "tests/sim/stage.h"
 #include "wan/core/message.h"
@@ -138,6 +139,35 @@ void region_has_other_rows(uint64_t seed, uint32_t regions) {
   expect(at.total("leaves_mended") == 3, "both sides have replaced their rows");
 }
 
+// A reader of the change feed has seen a wrong value, which a repair then replaces without an update. The
+// reader must be reset, also by a coordinator that has restarted, or that was a follower at the time.
+void feed_has_shown_wrong_rows(uint64_t seed) {
+  WorldOptions options = Stage::options(seed, 3, 3);
+  options.feed_bytes_max = 1U << 20;
+  Stage at(options);
+  region::ChangeQuery query;
+  uint32_t coordinator = at.world.machine(1, 0);
+  const auto read_page = [&] {
+    const region::Response response = at.call(coordinator, region::changes_request(Key("k"), query));
+    coordinator = at.world.machine(response.node);
+    const region::ChangePage page = *region::change_page_of(response);
+    query.cursor = page.cursor;
+    return page;
+  };
+  read_page();
+  alter_value(at, "k", [&](uint32_t to) { return at.world.region_of(to) == 1; });
+  const std::vector<region::Change> seen = read_page().changes;
+  expect(!seen.empty() && BytesView(seen.back().piece.items.at(0).values.at(0).value) == kWrong,
+         "the feed does not show the planted value");
+  expect_reported_and_repaired(at);
+  if (seed % 3 != 0) at.world.kill(coordinator, true);
+  if (seed % 3 == 1) at.world.start(coordinator);
+  if (seed % 3 == 2) coordinator = at.world.machine(1, (coordinator + 1) % 3);
+  at.world.run_for(Duration::seconds(10));
+  expect(read_page().reset == region::ResetCause::repaired, "the reader of the feed keeps the wrong value");
+  expect(read_page().complete, "one repair resets the reader twice");
+}
+
 // Region 1 hears region 0, but none of its updates get through. Regions 0 and 2 are cut off from each other,
 // and find no detour.
 void lag_and_cut_link(uint64_t seed) {
@@ -224,6 +254,7 @@ const std::map<std::string, PlantedRun, std::less<>>& all_planted() {
       {"planted: replica's rows", replica_has_other_rows},
       {"planted: region's rows", [](uint64_t seed) { region_has_other_rows(seed, 3); }},
       {"planted: tied rows", [](uint64_t seed) { region_has_other_rows(seed, 2); }},
+      {"planted: feed", feed_has_shown_wrong_rows},
       {"planted: lag", lag_and_cut_link},
       {"planted: new region", region_begins_empty},
       {"planted: restore", busy_after_restore}};

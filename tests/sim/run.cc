@@ -8,6 +8,7 @@
 
 #include "tests/sim/backup_story.h"
 #include "tests/sim/driver.h"
+#include "tests/sim/feed_story.h"
 #include "tests/sim/field_key.h"
 #include "tests/sim/stream_story.h"
 #include "tests/sim/zset_reads.h"
@@ -58,6 +59,8 @@ class Runner {
     forget_disks_later();
     if (plan_.backup) backup_.emplace(world_, plan_);
     const auto judge_streams = plan_.streams ? begin_stream_story(world_, plan_, faults_) : nullptr;
+    const auto judge_feed =
+        plan_.world.feed_bytes_max > 0 ? begin_feed_story(world_, plan_, faults_) : nullptr;
     world_.run_until(plan_.ends);
     faults_.heal();
     const bool changes = takes_another_change();
@@ -65,6 +68,8 @@ class Runner {
         world_.run_until([this] { return driver_.idle(); }, Duration::seconds(240), Duration::millis(500));
     if (backup_) add_verdict(backup_->finish());
     if (judge_streams) add_verdict(judge_streams());
+    if (judge_feed)
+      for (Verdict& verdict : judge_feed()) add_verdict(std::move(verdict));
     const bool converged =
         world_.run_until([this] { return world_.converged(); }, kConvergenceBound + time_on_slow_links(plan_),
                          Duration::millis(500));

@@ -87,6 +87,7 @@ struct Scenario {
   bool long_names = false;         // The keys of most loads are long, and so are a few members.
   bool backup = false;             // the story of backup_story.h runs beside the loads
   bool streams = false;            // The clients of stream_story.h run beside the loads.
+  bool feed = false;               // The writers and readers of feed_story.h run beside the loads.
   // This share of the clients are programs of releases 0.3 and 0.4, which do not guard their writes (rule
   // 46). Without a value, each seed draws a share.
   std::optional<uint64_t> old_clients_percent;

@@ -51,6 +51,10 @@ topology::Topology make_topology(const WorldOptions& options) {
   if (options.by_slots) out.placement.whole_databases = options.whole_databases;
   out.digest = "sim";
   out.strict_disks = options.strict_disks;
+  if (options.feed_bytes_max > 0) {
+    out.feed_hours = 1;
+    out.feed_bytes_max = options.feed_bytes_max;
+  }
   const uint32_t stride = options.nodes < 10 ? 10 : 100;
   for (uint32_t r = 0; r < options.regions; ++r) {
     topology::Region region;

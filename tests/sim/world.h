@@ -52,6 +52,7 @@ struct WorldOptions {
   uint16_t whole_databases = kUsualWholeDatabases;  // This counts only with `by_slots`.
   bool strict_disks = false;
   bool has_cluster_ports = false;
+  uint64_t feed_bytes_max = 0;  // If this is 0, the change feed is off.
   DiskOptions disk;
   NetworkOptions network;  // distances are drawn from the seed where there are none
   Duration sync_time = Duration::micros(150);
@@ -242,6 +243,8 @@ class World {
   const Turn& longest_turn() const { return longest_turn_; }
   // What a person would follow: log lines of the nodes. Called with true time.
   std::function<void(Instant, uint32_t machine, LogLevel, std::string_view)> on_line;
+  // This observer is Host::on_changes of all nodes. What it reads does not count for longest_turn().
+  std::function<void(const crdt::Replica&, const region::Response&)> on_changes;
 
  private:
   struct Process;

@@ -25,6 +25,12 @@ struct World::Process final : EventLog {
     config.host.walked_max = world.options_.walked_max;
     config.host.guards_plain_sets = world.options_.guards_plain_sets;
     if (world.options_.keep_facts) config.host.on_batch = std::bind_front(&Facts::note_batch, &world.facts_);
+    config.host.on_changes = [&world, machine](const crdt::Replica& data, const region::Response& page) {
+      Process& process = *world.machines_[machine].process;
+      const uint64_t before = process.store.inner().passed();
+      if (world.on_changes) world.on_changes(data, page);
+      process.passed += process.store.inner().passed() - before;
+    };
     config.host.awaits_file = world.machines_[machine].joins;
     if (world.options_.has_cluster_ports)
       config.host.slot_map = world.machines_[machine].slot_map = std::make_shared<topology::SlotMap>(
