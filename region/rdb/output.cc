@@ -47,10 +47,10 @@ void Listpack::add_all(const Listpack& other) {
   count_ += other.count_;
 }
 
-// An element ends with its size in groups of seven bits. From two groups on, Redis 7.0 expects a leading zero
-// before a size that consists of ones.
+// An element ends with its size in groups of seven bits.
 void Listpack::end_element(size_t begin) {
-  const uint64_t size = bytes() - begin, decisive = size <= INT8_MAX ? size : size + 1;
+  const uint64_t size = bytes() - begin,
+                 decisive = size <= INT8_MAX || form_ == SizeForm::shortest ? size : size + 1;
   int shift = 0;
   while (decisive >> shift > INT8_MAX) shift += 7;
   elements_ += static_cast<char>(size >> shift);

@@ -1,6 +1,7 @@
 #pragma once
 // Writes the numbers, strings and listpacks of which RDB data consists.
 
+#include <array>
 #include <cstdint>
 
 #include "crdt/base/bytes.h"
@@ -16,8 +17,16 @@ inline void append_field_time(Bytes& out, uint64_t until_ms, uint64_t earliest_m
   append_number(out, until_ms == 0 ? 0 : until_ms - earliest_ms + 1);
 }
 
+// Each element of a listpack ends with its size. If a size of several bytes consists only of ones, Redis 7.0
+// pads it with a zero, and some later servers do not. A server can crash when it reads the other form.
+enum class SizeForm : uint8_t { padded, shortest };
+// Of the texts that Atoll can hold, only those of these lengths have two forms.
+inline constexpr std::array<size_t, 2> kDisputedLengths{16'378, 2'097'146};
+
 class Listpack {
  public:
+  explicit Listpack(SizeForm form = SizeForm::padded) : form_(form) {}
+
   void add_integer(uint64_t twos_complement);
   void add_text(BytesView text);
   void add_all(const Listpack& other);
@@ -29,6 +38,7 @@ class Listpack {
  private:
   void end_element(size_t begin);
 
+  SizeForm form_;
   Bytes elements_;
   uint64_t count_ = 0;
 };

@@ -15,6 +15,8 @@ Status append_plain(Bytes& out, crdt::Piece::Kind kind, const crdt::PieceItem& i
 
 class PayloadWriter {
  public:
+  explicit PayloadWriter(SizeForm form = SizeForm::padded) : stream_(form) {}
+
   // Takes the shown pieces in the order of a dump.
   Status add(const crdt::Piece& piece);
   bool is_empty() const { return !kind_; }

@@ -104,7 +104,7 @@ streams::Entry StreamWriter::pop_lowest(Status& status) {
 void StreamWriter::write_node(Bytes& out, Status& status) {
   const streams::Entry first = pop_lowest(status);
   const std::vector<BytesView> fields = streams::unpack_fields(first.fields);
-  Listpack entries, node;
+  Listpack entries(form_), node(form_);
   pack_entry(entries, first, first.id, fields);
   size_t count = 1;
   for (; !heads_.empty() && count < kNodeEntriesMax && entries.bytes() < kNodeBytes; ++count)

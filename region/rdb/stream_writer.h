@@ -7,12 +7,15 @@
 #include <map>
 
 #include "crdt/types/streams/stream_items.h"
+#include "region/rdb/output.h"
 #include "region/rdb/steps.h"
 
 namespace atolldb::rdb {
 
 class StreamWriter {
  public:
+  explicit StreamWriter(SizeForm form) : form_(form) {}
+
   // Takes the items in the order of a dump.
   Status add(const crdt::PieceItem& item);
   // Appends the value without its type code. Sets `status` if the format cannot hold the stream.
@@ -40,6 +43,7 @@ class StreamWriter {
   crdt::streams::Entry pop_lowest(Status& status);
   void write_node(Bytes& out, Status& status);
 
+  SizeForm form_;
   std::map<crdt::streams::Lane, std::deque<crdt::streams::Entry>> lanes_;
   std::map<Id, crdt::streams::Lane> heads_;  // the first unwritten entry of each lane
   uint64_t length_ = 0;

@@ -41,10 +41,11 @@ class ExportTest(ImportTest, SharedClusterTest):
 
     @classmethod
     def set_feed_hours(cls, hours):
-        file = Path(cls.cluster.topology)
+        file, changed = Path(cls.cluster.topology), Path(cls.cluster.root, "changed.toml")
         text = re.sub(r"(?m)^feed_hours = .*\n", "", file.read_text())
-        file.write_text(text.replace("[defaults]\n", "[defaults]\nfeed_hours = {}\n".format(hours)))
-        cls.cluster.run("topology", "apply", str(file), "-t", str(file))
+        changed.write_text(text.replace("[defaults]\n", "[defaults]\nfeed_hours = {}\n".format(hours)))
+        cls.cluster.run("topology", "apply", str(changed), "-t", str(file))
+        file.write_text(changed.read_text())
 
     def setUp(self):
         super().setUp()
@@ -77,6 +78,8 @@ class ExportTest(ImportTest, SharedClusterTest):
 class Basics(ExportTest):
     def test_redis_loads_the_file_of_a_cluster_and_of_a_backup(self):
         self.write(*every_encoding(), *every_stream(), *large_keys(), ("SET", "k" * 9000, 1))
+        self.assertIn("exactly 16378 bytes", self.refusal(self.cluster, "export", "--rdb", "-"))
+        self.write(("XDEL", "sizes", self.write(("XREVRANGE", "sizes", "+", "-"))[0][0][0]))
         expected, file = self.held(), self.folder / "dump.rdb"
         self.assertEqual(self.result(self.cluster, "export", "--rdb", file)["keys"], len(expected))
         self.atoll(self.cluster, "backup", "--to", self.folder / "backups")
@@ -132,9 +135,10 @@ class Basics(ExportTest):
         self.assert_stops(self.follow(server.url), "is not empty")
 
     def test_unfit_targets_are_refused_and_left_alone(self):
-        self.write(("SELECT", 3), ("SET", "mine", "in 3"))
         server = self.redis("--databases", 2)
         server.run(("SET", "theirs", 1))
+        self.assert_stops(self.follow(server.url, "--replace"), "would only delete")
+        self.write(("SELECT", 3), ("SET", "mine", "in 3"))
         for target, reason in ((server.url, '"theirs"'), (self.cluster.topology, "the source itself"),
                                ("redis://127.0.0.1:{}".format(self.cluster.port("eu-1")), "a node of Atoll"),
                                (self.redis("--replicaof", "127.0.0.1", unused_port()).url, "is a replica"),
@@ -144,6 +148,7 @@ class Basics(ExportTest):
         self.assert_stops(self.follow(server.url, "--replace"), 'cannot hold the key "mine" in database 3')
         self.assertEqual((server.call("EXISTS", "mine"), server.call("EXISTS", MARK)), (0, 1))
 
+    @long_only
     def test_a_cluster_of_another_shape_gets_all_types(self):
         self.write(*every_encoding(), *every_stream(), *timed_hashes())
         with backups.OtherShape(3, regions="eu", nodes=1, placement="hash") as new:
@@ -251,12 +256,14 @@ class Faults(ExportTest):
         self.assertCountEqual(server.call("KEYS", "*"), [b"theirs", b"{a}1"])
 
     def test_newer_servers_get_the_ttls_of_fields(self):
-        self.write(*every_encoding(), *every_stream(), *timed_hashes())
         for package, name in (("redis-server", "redis-7.4"), ("valkey-server", "valkey-9")):
+            self.flush()
+            self.write(*every_encoding(), *every_stream(), *timed_hashes(), ("XADD", "sizes", "*", 1, "v" * 2_097_146))
             program = newest_server(package)
-            self.assert_copied(self.redis(program=program, data=self.rdb("--rdb-for", name)))
             server = self.redis(program=program)
             self.cut_over(self.following(server.url), server)
+            self.write(("DEL", "sizes"))
+            self.assert_copied(self.redis(program=program, data=self.rdb("--rdb-for", name)))
 
 
 @long_only

@@ -14,6 +14,18 @@ namespace {
 
 constexpr uint64_t kItemOverheadBytes = 32, kKeysListedMax = 10;
 
+std::string describe_if_disputed(const crdt::PieceItem& item) {
+  const Bytes& value = item.values.front().value;
+  if (value.size() < rdb::kDisputedLengths.front()) return {};
+  const auto decoded = crdt::streams::decode_item(item.name, value);
+  const auto* const entry = decoded ? std::get_if<crdt::streams::Entry>(&*decoded) : nullptr;
+  if (entry == nullptr) return {};
+  for (const BytesView text : crdt::streams::unpack_fields(entry->fields))
+    if (std::ranges::count(rdb::kDisputedLengths, text.size()) > 0)
+      return "its entry " + text_of(entry->id) + " has a field of exactly " + counted(text.size(), "byte");
+  return {};
+}
+
 }  // namespace
 
 Status KeyContent::add(crdt::Piece&& piece) {
@@ -42,15 +54,21 @@ void KeyContent::note(const crdt::Piece& piece) {
     if (item.until_ms != 0) outline_.earliest_field_ms = std::min(outline_.earliest_field_ms, item.until_ms);
     if (!item.values.empty()) siblings_ += item.values.size() - 1;
     has_unfit_score_ |= piece.kind == crdt::Piece::Kind::zset && !parse_score(item.values.front().value);
+    if (piece.kind == crdt::Piece::Kind::stream && !needs_size_form())
+      disputed_entry_ = describe_if_disputed(item);
     bytes_ += kItemOverheadBytes + item.name.size() + backup::value_bytes(item);
   }
 }
 
-Status KeyContent::fit_to_redis(bool skips) {
+Status KeyContent::fit_to_redis(bool skips, std::optional<rdb::SizeForm> form) {
   omissions_.siblings += std::exchange(siblings_, 0);
   if (has_unfit_score_) return reject("a score is beyond the range of a double", skips);
   if (outline_.kind != crdt::Piece::Kind::stream) return ok();
-  auto payload = drain_to_payload();
+  if (needs_size_form() && !form)
+    return reject(disputed_entry_ +
+                      ", on whose encoding in a file the versions of Redis disagree; --follow can copy it",
+                  skips);
+  auto payload = drain_to_payload(form.value_or(rdb::SizeForm::padded));
   if (!payload)
     return payload.error().code == Errc::invalid ? reject(payload.error().message, skips) : payload.error();
   stream_payload_ = std::move(*payload);
@@ -78,9 +96,9 @@ Status KeyContent::drain(const std::function<Status(crdt::Piece&&)>& visit) {
   });
 }
 
-Result<Bytes> KeyContent::drain_to_payload() {
+Result<Bytes> KeyContent::drain_to_payload(rdb::SizeForm form) {
   if (!stream_payload_.empty()) return std::exchange(stream_payload_, {});
-  rdb::PayloadWriter writer;
+  rdb::PayloadWriter writer(form);
   if (Status added = drain([&writer](crdt::Piece&& piece) { return writer.add(piece); }); !added)
     return added.error();
   writer.finish().finish();

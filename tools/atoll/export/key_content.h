@@ -4,10 +4,12 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "region/rdb/file_writer.h"
+#include "region/rdb/output.h"
 #include "tools/atoll/backup/arguments.h"
 #include "tools/atoll/backup/format/file.h"
 #include "tools/atoll/backup/format/json_writer.h"
@@ -29,7 +31,9 @@ class KeyContent {
   Status add(crdt::Piece&& piece);
   // Merges the lanes of a stream, and counts the siblings as left out. If Redis cannot hold the key, this
   // fails, or with `skips` makes the key absent.
-  Status fit_to_redis(bool skips);
+  Status fit_to_redis(bool skips, std::optional<rdb::SizeForm> form = {});
+  // Returns whether the key is a stream that fits only a server whose form is known.
+  bool needs_size_form() const { return !disputed_entry_.empty(); }
 
   const Key& key() const { return key_; }
   bool exists() const { return outline_.items > 0; }
@@ -43,7 +47,7 @@ class KeyContent {
 
   // Each of these two consumes the pieces.
   Status drain(const std::function<Status(crdt::Piece&&)>& visit);
-  Result<Bytes> drain_to_payload();
+  Result<Bytes> drain_to_payload(rdb::SizeForm form = rdb::SizeForm::padded);
 
  private:
   void note(const crdt::Piece& piece);
@@ -59,6 +63,7 @@ class KeyContent {
   crdt::Piece first_;
   backup::Spool further_;
   Bytes stream_payload_;
+  std::string disputed_entry_;  // This describes an entry with one of rdb::kDisputedLengths.
 };
 
 using ContentVisitor = std::function<Status(KeyContent&&)>;

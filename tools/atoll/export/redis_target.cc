@@ -6,6 +6,7 @@
 #include <bitset>
 #include <utility>
 
+#include "region/rdb/input.h"
 #include "tools/atoll/export/target.h"
 
 namespace atolldb::tools::exporting {
@@ -139,7 +140,10 @@ class RedisTarget final : public Target {
   }
 
   Status fit(KeyContent& key) override {
-    if (Status fitted = key.fit_to_redis(options_.skips_unsupported); !fitted || !key.exists()) return fitted;
+    if (Status learnt = key.needs_size_form() ? learn_size_form(key.key()) : ok(); !learnt) return learnt;
+    if (Status fitted = key.fit_to_redis(options_.skips_unsupported, link_of(key.key()).size_form);
+        !fitted || !key.exists())
+      return fitted;
     if (Status checked = check_database(key.key()); !checked) return checked;
     if (!key.stream_payload().empty() && link_of(key.key()).server->info().number("redis_version") < 7)
       return cannot_hold(key.key(), "streams can be exported only to Redis 7.0 or later");
@@ -177,6 +181,7 @@ class RedisTarget final : public Target {
     uint64_t argument_bytes_max = UINT64_MAX;
     std::bitset<kDatabases> databases;
     bool has_field_ttls = false;
+    std::optional<rdb::SizeForm> size_form;
 
     std::vector<Command> commands;
     size_t bytes = 0;
@@ -219,6 +224,30 @@ class RedisTarget final : public Target {
     if (link.has_field_ttls) return ok();
     return cannot_hold(key,
                        "its fields have TTLs. Use Redis 7.4, Valkey 9 or later, or pass --drop-field-ttls");
+  }
+
+  // The key's server packs a text of a disputed length into a temporary stream, and so shows its form.
+  Status learn_size_form(const Key& key) {
+    Link& link = link_of(key);
+    if (Status checked = check_database(key); !checked || link.size_form) return checked;
+    Bytes probe;
+    for (uint64_t tag = wall_now_ms(); probe.empty() || &link_of(probe) != &link; ++tag)
+      probe = key.bytes() + ":atoll:export:" + std::to_string(tag);
+    const auto replies = link.server->ask([&](Connection& connection) {
+      connection.queue({"SELECT", std::to_string(key.database())});
+      connection.queue({"XADD", probe, "1-1", "f", Bytes(rdb::kDisputedLengths.front(), 'v')});
+      connection.queue({"DUMP", probe});
+      connection.queue({"UNLINK", probe});
+    });
+    if (!replies) return replies.error();
+    rdb::Input payload((*replies)[2].text);
+    payload.skip(2);        // These are the type and the number of nodes.
+    payload.skip_string();  // This is the node's id.
+    Bytes node;
+    payload.string(node, kPayloadBytesMax);
+    if (!payload.is_ok()) return migration::strange_reply(link.server->address(), "DUMP");
+    link.size_form = node.find("v\x7f\xff") == Bytes::npos ? rdb::SizeForm::padded : rdb::SizeForm::shortest;
+    return ok();
   }
 
   Status write_in_portions(KeyContent& content) {

@@ -21,6 +21,15 @@ Status check_lost_regions(const backup::Arguments& arguments, const backup::Clus
   return ok();
 }
 
+// An empty source suggests that the source and the target have been swapped.
+Status check_source_has_keys(const backup::Cluster& source, const Target& target) {
+  backup::Meter meter("checking");
+  const auto has_keys = backup::has_keys(source, target.selection(), meter);
+  if (!has_keys || *has_keys) return has_keys ? ok() : has_keys.error();
+  return {Errc::refused, "the source has no selected keys, so --replace would only delete the keys of " +
+                             target.name() + "; -t names the source"};
+}
+
 // --replace applies only to the first session. Keys that appear later may belong to a running application.
 Result<Tally> run_sessions(Following& following) {
   std::string trouble;
@@ -66,6 +75,8 @@ Status run_follow(const backup::Arguments& arguments, const ExportOptions& optio
   const auto target = migration::is_url(options.target) ? open_redis(arguments, options)
                                                         : open_cluster(arguments, options, *source);
   if (!target) return backup::unwritten(target.error());
+  if (Status checked = arguments.replace ? check_source_has_keys(*source, **target) : ok(); !checked)
+    return backup::unwritten(checked.error());
   for (const std::string& sentence : source->cut_off_regions()) arguments.warn(sentence);
   // The console must have stopped before the result is printed.
   const Result<Tally> tally = [&] {
