@@ -173,11 +173,13 @@ class FeedReader::Impl {
     std::string first, why;
     for (const Followed& partition : followed_) {
       const std::optional<Error>& error = partition.reader.trouble();
-      if (!error || error->code != code || partition.troubled_since > limit || count++ > 0) continue;
+      if (!error || error->code != code) continue;
+      ++count;
+      if (!first.empty() || partition.troubled_since > limit) continue;
       first = std::to_string(raw(partition.id));
       why = error->message;
     }
-    if (count == 0) return std::nullopt;
+    if (first.empty()) return std::nullopt;
     return Error{code, "cannot read the changes of partition " + first +
                            (count > 1 ? " and " + std::to_string(count - 1) + " more" : "") + " in region " +
                            cluster_.region().name + ": " + why};
