@@ -5,6 +5,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
 #include "crdt/replica/expiry.h"
+#include "region/core/state/key_observer.h"
 
 namespace atolldb::region {
 
@@ -116,6 +117,7 @@ bool Removals::step(Partition& partition, uint64_t now_ms) {
   if (coordinator != nullptr)
     up_to = std::min({up_to, advance_spread(partition, ask_for_watermarks(partition, now_ms)),
                       marked(*coordinator, partition.id, now_ms)});
+  if (work_.key_observer != nullptr) up_to = std::min(up_to, work_.key_observer->expiries_seen_ms(partition));
   // A key that has expired and been rewritten too often is indexed at time 1, so that it is trimmed at once.
   up_to = std::max<uint64_t>(up_to, 1);
   const auto due =

@@ -316,12 +316,16 @@ void add_pubsub(Families& families, const json& pubsub) {
   families.gauge("atoll_pubsub_subscriptions",
                  "Subscriptions of this node's clients to channels and patterns.",
                  number(pubsub, "subscriptions"));
-  constexpr std::array<std::array<const char*, 3>, 5> kCounters{{
+  constexpr std::array<std::array<const char*, 3>, 7> kCounters{{
+      {"notified", "atoll_pubsub_notifications_total",
+       "Keyspace notifications that this node has sent to subscribers."},
+      {"notification_gaps", "atoll_pubsub_notification_gaps_total",
+       "Elections and syncs of partitions at which keyspace notifications may have been lost."},
       {"published", "atoll_pubsub_published_total", "Messages that this node's clients have published."},
       {"delivered", "atoll_pubsub_delivered_total",
        "Messages for this node's clients, once for each subscriber."},
       {"dropped", "atoll_pubsub_dropped_total",
-       "Messages that were not sent to another node, whose link was full."},
+       "Messages that were not sent because a link or the queue of notifications was full."},
       {"missed", "atoll_pubsub_missed_total", "Messages that were lost on their way to this node."},
       {"disconnected", "atoll_pubsub_disconnected_total",
        "Subscribers that were disconnected for reading too slowly."},

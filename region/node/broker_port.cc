@@ -78,6 +78,8 @@ nlohmann::json pubsub_json(const pubsub::Broker& broker, Instant now) {
       {"delivered", own.counted.delivered},
       {"disconnected", own.counted.disconnected},
       {"dropped", counted.dropped},
+      {"notified", counted.notified},
+      {"notification_gaps", counted.event_gaps},
       {"missed", counted.missed},
       {"last_loss_ms", has_lost ? nlohmann::json((now - counted.last_loss).as_millis()) : nlohmann::json()}};
 }

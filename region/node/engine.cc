@@ -15,6 +15,8 @@
 #include "region/node/copy_waits.h"
 #include "region/node/departures.h"
 #include "region/node/detour_port.h"
+#include "region/node/events/event_setting.h"
+#include "region/node/events/notifier.h"
 #include "region/node/health.h"
 #include "region/node/region_report.h"
 #include "region/node/report.h"
@@ -47,7 +49,7 @@ auto declared_state(const region::NodeState& state) {
 // A node that refuses clients still answers these requests, so that operators and peers can see its state.
 bool only_asks_for_state(const region::Request& request) {
   using region::Op;
-  return request.op == Op::ping || request.op == Op::status ||
+  return request.op == Op::ping || request.op == Op::status || request.op == Op::event_flags ||
          (request.op == Op::file && region::need_of(request) == region::Need::user);
 }
 
@@ -123,7 +125,9 @@ class Engine::Impl {
     if (node.state().own.joining) return;
     if (pubsub::is_peer_message(message.bytes)) return handle_broker_message(now, message);
     port.set_relayed(message.relayed);
-    const Status handled = wan::is_of_confirmations(message.bytes)
+    const Status handled = EventSetting::is_own(message.bytes)
+                               ? event_setting.handle_message(message.from, message.bytes)
+                           : wan::is_of_confirmations(message.bytes)
                                ? confirmations.handle_message(now.monotonic, message.from, message.bytes)
                                : streams.handle_message(now, message.from, message.bytes);
     if (!handled) note_broken(message.from, handled.error());
@@ -243,8 +247,8 @@ class Engine::Impl {
   void answer_event_flags(const region::Request& /*request*/, region::Response& response) {
     response.number = node.disk().event_flags().flags;
   }
-  static void check_event_flags(const region::Request& /*request*/, region::Response& response) {
-    response = region::rejected(Errc::invalid, "this node publishes no keyspace notifications");
+  void check_event_flags(const region::Request& request, region::Response& response) const {
+    if (const Status valid = event_setting.check(request); !valid) response = region::rejected(valid.error());
   }
   void answer_status(const region::Request& request, region::Response& response) {
     response.value = status();
@@ -390,6 +394,8 @@ class Engine::Impl {
   const std::shared_ptr<const pubsub::Subscriptions> subscriptions;
   BrokerPort broker_port;
   pubsub::Broker broker;
+  EventSetting event_setting{node, broker_port};
+  Notifier notifier{node, broker};
   region::KeyCounts keys_known{};
   Instant keys_again{INT64_MIN};
 };
@@ -476,6 +482,8 @@ void Engine::handle_request(Now now, const ClientId& client, region::Admitted&& 
   if (std::optional<region::Response> response = impl_->answer(request)) {
     if (request.op == region::Op::await_copies && response->outcome == region::Outcome::done)
       return impl_->copy_waits.begin(to, request);
+    if (request.op == region::Op::set_event_flags && response->outcome == region::Outcome::done)
+      return impl_->event_setting.set({client.route, to.correlation}, request);
     return impl_->node.work().out.reply(to, std::move(*response));
   }
   if (waits_for_regions(request)) return impl_->copy_waits.write(to, std::move(request));
@@ -492,6 +500,7 @@ void Engine::handle_tick(Now now) {
   impl_->confirmations.handle_tick(now.monotonic);
   impl_->detours.handle_tick(now);
   impl_->broker.handle_tick(now.monotonic);
+  impl_->notifier.handle_tick();
   impl_->check_links(now);
   impl_->health.tick();
 }
@@ -506,6 +515,8 @@ Output Engine::take_output() {
   const bool has_waits = !impl_->copy_waits.is_idle();
   if (has_waits) impl_->copy_waits.advance();
   while (impl_->tell_streams()) continue;
+  impl_->event_setting.flush();
+  impl_->notifier.flush();
   impl_->broker.flush(impl_->node.state().now.monotonic);
   Output out;
   if (impl_->broker.message_bytes() > 0) out.messages = impl_->broker.take_messages();
@@ -523,7 +534,8 @@ Output Engine::take_output() {
   const auto declared = declared_state(state);
   out.heartbeat_changed = std::exchange(impl_->declared, declared) != declared;
   out.renewals = impl_->reach.take_renewals();
-  out.next_deadline = std::min(impl_->node.next_deadline(), impl_->streams.next_deadline());
+  out.next_deadline = std::min(
+      {impl_->node.next_deadline(), impl_->streams.next_deadline(), impl_->notifier.next_deadline()});
   if (has_waits) out.next_deadline = std::min(out.next_deadline, impl_->copy_waits.next_deadline());
   out.fatal = impl_->node.work().fatal;
   return out;

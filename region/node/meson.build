@@ -1,9 +1,20 @@
+# These hold canaries: tests/canaries compiles all of them once more, and takes none from here.
+events_with_canaries = files(
+  'events/due_keys.cc',
+  'events/notifier.cc',
+)
+events_lib = static_library('events', events_with_canaries,
+  include_directories: root_inc,
+  override_options: batch_options,
+  dependencies: [region_core_dep, broker_dep])
 node_lib = static_library('node',
   'broker_port.cc',
   'console_report.cc',
   'copy_waits.cc',
   'detour_port.cc',
   'engine.cc',
+  'events/event_setting.cc',
+  'events/key_change.cc',
   'health.cc',
   'region_report.cc',
   'report.cc',
@@ -12,5 +23,5 @@ node_lib = static_library('node',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [region_core_dep, region_progress_dep, wan_core_dep, broker_dep, json_dep])
-node_dep = declare_dependency(link_with: node_lib, include_directories: root_inc,
+node_dep = declare_dependency(link_with: [node_lib, events_lib], include_directories: root_inc,
   dependencies: [region_core_dep, region_progress_dep, wan_core_dep, broker_dep])

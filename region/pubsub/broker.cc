@@ -5,6 +5,7 @@
 #include <string>
 
 #include "crdt/base/canary.h"
+#include "region/pubsub/key_events.h"
 #include "region/request/dispatch.h"
 #include "region/request/refusals.h"
 
@@ -38,6 +39,17 @@ Status check_message(const region::Request& request) {
   return check_name(request.key.bytes());
 }
 
+template <typename Holders, typename Counts>
+bool has_event_topic(const Topics<Holders>& topics, const Counts& counts) {
+  const auto& channels = topics[Kind::channel];
+  for (auto at = channels.lower_bound(kEventChannelPrefix);
+       at != channels.end() && at->first.starts_with(kEventChannelPrefix); ++at)
+    if (counts(at->second)) return true;
+  return std::ranges::any_of(topics[Kind::pattern], [&](const auto& pattern) {
+    return may_match_events(pattern.first) && counts(pattern.second);
+  });
+}
+
 }  // namespace
 
 // -- peers
@@ -48,6 +60,7 @@ void Broker::look(Instant now) {
   if (is_in_use_ && now - next_look_ >= kPauseMin - kLookEvery) note_pause(now - next_look_);
   next_look_ = now + kLookEvery;
   is_in_use_ = is_due_ = true;
+  tracked_version_ = 0;
   const uint64_t process = port_.process();
   if (process != 0 && std::exchange(process_, process) != process) links_.clear();
   std::erase_if(links_, [this](const auto& link) { return !port_.peer(link.first); });
@@ -88,12 +101,16 @@ Status Broker::handle_message(Instant now, NodeNumber from, BytesView message) {
   const Head head = std::visit([](const auto& one) { return one.head; }, *decoded);
   if (!link.admit(head, published != nullptr, counted_.missed)) return ok();
   if (counted_.missed != missed_before) counted_.last_loss = now;
-  if (const auto* interests = std::get_if<Interests>(&*decoded)) link.on_interests(now, *interests);
+  if (const auto* interests = std::get_if<Interests>(&*decoded)) {
+    link.on_interests(now, *interests);
+    tracked_version_ = 0;
+  }
   if (const auto* receipt = std::get_if<Receipt>(&*decoded)) link.on_receipt(now, *receipt);
   if (published == nullptr || own_.count() == 0) return ok();
   if (published->kind != Kind::channel && published->kind != Kind::shard)
     return {Errc::corrupt, "a published message names no kind of channel"};
-  keep_for_subscribers({published->kind, Bytes(published->channel), Bytes(published->payload)});
+  keep_for_subscribers({published->kind, Bytes(published->channel), Bytes(published->payload),
+                        published->is_notification ? std::optional(from) : std::nullopt});
   return ok();
 }
 
@@ -164,36 +181,56 @@ void Broker::reject(const Caller& caller, const Error& error) {
   port_.reply(caller, region::rejected(error));
 }
 
-// A peer that is down still gets the messages for its subscribers, since it may only have paused. The reply
-// does not count those subscribers.
 void Broker::publish(const Caller& caller, region::Request&& request) {
   if (const Status valid = check_message(request); !valid) return reject(caller, valid.error());
   Message message{*kind_of_request(request), std::move(request.key).bytes(), std::move(request.value)};
+  ++counted_.published;
+  region::Response response;
+  response.number = route(std::move(message));
+  port_.reply(caller, std::move(response));
+}
+
+void Broker::notify(Instant now, Message&& message) {
+  now_ = now;
+  is_due_ = true;
+  if (route(std::move(message)) > 0) ++counted_.notified;
+}
+
+bool Broker::track_event_subscribers() {
+  wants_copies_ = true;
+  if (std::exchange(tracked_version_, own_.log().version()) == own_.log().version())
+    return has_event_subscribers_;
+  const auto is_in_region = [this](const Directory::Holders& holders) {
+    return std::ranges::any_of(holders, [this](const auto& one) { return links_.at(one.node).peer().local; });
+  };
+  has_event_subscribers_ = has_event_topic(own_.topics(), [](const auto&) { return true; }) ||
+                           has_event_topic(directory_.topics(), is_in_region);
+  return has_event_subscribers_;
+}
+
+// A peer that is down still gets the messages for its subscribers, since it may only have paused. The result
+// does not count those subscribers.
+int64_t Broker::route(Message&& message) {
   matches_.clear();
   directory_.topics().each_match(message.kind, message.channel, [this](const Bytes*, const auto& holders) {
     matches_.insert(matches_.end(), holders.begin(), holders.end());
   });
   std::ranges::sort(matches_, {}, &Directory::Holder::node);
-  region::Response response;
+  int64_t reached = 0;
   auto match = matches_.begin();
   for (auto& [node, link] : links_) {
     int64_t subscribers = 0;
     for (; match != matches_.end() && match->node == node; ++match) subscribers += match->subscribers;
     const bool may_have_others = link.peer().up && !link.is_current() && !canary(Canary::unknown_is_nobody);
-    if (subscribers == 0 && !may_have_others) continue;
-    if (link.publish(now_, message)) {
-      response.number += link.peer().up ? subscribers : 0;
-    } else {
-      ++counted_.dropped;
-      counted_.last_loss = now_;
-    }
+    if ((subscribers == 0 && !may_have_others) || (message.notifier && !link.peer().local)) continue;
+    if (link.publish(now_, message))
+      reached += link.peer().up ? subscribers : 0;
+    else
+      count_dropped(now_);
   }
-  ++counted_.published;
-  if (const int64_t subscribers = own_audience(message.kind, message.channel); subscribers > 0) {
-    response.number += subscribers;
-    keep_for_subscribers(std::move(message));
-  }
-  port_.reply(caller, std::move(response));
+  const int64_t here = own_audience(message.kind, message.channel);
+  if (here > 0) keep_for_subscribers(std::move(message));
+  return reached + here;
 }
 
 void Broker::announce(const Caller& caller, const region::Request& /*request*/) {

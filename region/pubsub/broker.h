@@ -27,9 +27,11 @@ class Broker {
  public:
   // Since the process began.
   struct Counted {
-    uint64_t published = 0;  // by this node's clients
-    uint64_t dropped = 0;    // messages for other nodes whose window was full
-    uint64_t missed = 0;     // messages of other nodes that were lost on their way here
+    uint64_t published = 0;   // by this node's clients
+    uint64_t dropped = 0;     // messages for other nodes whose window was full, and events for a full queue
+    uint64_t missed = 0;      // messages of other nodes that were lost on their way here
+    uint64_t notified = 0;    // keyspace notifications that had a subscriber
+    uint64_t event_gaps = 0;  // elections and syncs, at which notifications may be lost
     Instant last_loss{INT64_MIN / 2};
   };
 
@@ -59,6 +61,17 @@ class Broker {
   const Subscriptions& subscriptions() const { return own_; }
   const Counted& counted() const { return counted_; }
 
+  // Returns whether a subscription in this region may match keyspace notifications (rule 60). From the first
+  // call on, the broker keeps its copies of the other nodes' subscriptions current.
+  bool track_event_subscribers();
+  // Publishes a keyspace notification to this region only.
+  void notify(Instant now, Message&& message);
+  void count_event_gap() { ++counted_.event_gaps; }
+  void count_dropped(Instant now) {
+    ++counted_.dropped;
+    counted_.last_loss = now;
+  }
+
   // The handlers of region/request/operations.def.
   void publish(const Caller& caller, region::Request&& request);
   void announce(const Caller& caller, const region::Request& request);
@@ -85,6 +98,7 @@ class Broker {
   bool must_wait() const;
   void serve_waiting();
   void serve(const Caller& caller, region::Request&& request);
+  int64_t route(Message&& message);
   void confirm_announcements();
   void reject(const Caller& caller, const Error& error);
   bool is_up(NodeNumber node) const;
@@ -102,6 +116,9 @@ class Broker {
   bool is_in_use_ = false, is_due_ = false;
   bool wants_copies_ = false;  // This node's clients have used pub/sub.
   uint64_t flushed_version_ = ChangeLog::kUnchanged;
+  bool has_event_subscribers_ = false;
+  uint64_t tracked_version_ =
+      0;  // of the own subscriptions when that was computed; 0: a copy may have changed
   std::deque<Waiting> waiting_;  // while the node starts or wakes
   size_t waiting_bytes_ = 0;
   std::deque<Announcement> announcements_;  // by version

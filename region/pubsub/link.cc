@@ -66,7 +66,7 @@ bool Link::publish(Instant now, const Message& message) {
   if (!has_unacknowledged()) retry_at_ = now + retry_after();
   ++out_.messages;
   out_.bytes += kHeadBytes + message.channel.size() + message.payload.size();
-  send(Published{next_head(), message.kind, message.channel, message.payload});
+  send(Published{next_head(), message.kind, message.channel, message.payload, message.notifier.has_value()});
   return true;
 }
 

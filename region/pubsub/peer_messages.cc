@@ -17,6 +17,7 @@ void fields(Io& io, Interest& m) {
 template <typename Io>
 void fields(Io& io, Published& m) {
   io(m.head, m.kind, m.channel, m.payload);
+  io.behind(m.is_notification, m.is_notification);
 }
 template <typename Io>
 void fields(Io& io, Interests& m) {

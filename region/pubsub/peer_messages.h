@@ -22,6 +22,7 @@ struct Published {
   Head head;
   Kind kind = Kind::channel;
   BytesView channel, payload;
+  bool is_notification = false;
 };
 
 // The sender's entries with versions above `from` and up to `to`.

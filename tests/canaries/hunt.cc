@@ -16,6 +16,7 @@
 #include "tests/sim/group_runs.h"
 #include "tests/sim/healing_runs.h"
 #include "tests/sim/move_runs.h"
+#include "tests/sim/notification_runs.h"
 #include "tests/sim/pipeline_runs.h"
 #include "tests/sim/planted.h"
 #include "tests/sim/pubsub/run.h"
@@ -252,6 +253,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("expiry: ")) {
     const auto wrong = sim::run_expiry(where, seed);
     return wrong ? Catch{wrong->starts_with("G4") ? "G4" : "expiry", *wrong} : Catch{};
+  }
+  if (where.starts_with("notifications: ")) {
+    const auto wrong = sim::run_notifications(where, seed);
+    return wrong ? Catch{"notifications", *wrong} : Catch{};
   }
   if (where.starts_with("commit: ")) {
     const auto wrong = sim::run_commit(where, seed);

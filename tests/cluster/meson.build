@@ -130,6 +130,8 @@ test('cluster port, other placements', python, args: [files('cluster_port_test.p
   env: cluster_environment, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 600)
 test('cluster pub/sub', python, args: [files('pubsub_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster keyspace notifications', python, args: [files('notifications_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 foreach name : ['pubsub_faults', 'pubsub_programs']
   test('cluster ' + name.replace('_', ' '), python, args: [files(name + '_test.py')], env: detour_environment,
     depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)

@@ -81,7 +81,6 @@ class OneNode(PubsubTest):
             self.assertRegex(str(client.call(command, "a", "x" * 1025)), "^TOOLARGE .* at most 1024")
         self.assertRegex(str(client.call("PUBLISH", "x" * 1025, "")), "^TOOLARGE")
         self.assertRegex(str(client.call("EVAL_RO", "return redis.call('publish', 'a', 1)", 0)), "^ERR Write commands")
-        self.assertRegex(str(client.call("CONFIG", "SET", "notify-keyspace-events", "KEA")), "not offered")
         self.assertEqual(client.call("MULTI"), "OK")
         self.assertRegex(str(client.call("SUBSCRIBE", "a")), "^NOTOFFERED")
         self.assertRegex(str(client.call("EXEC")), "^EXECABORT")

@@ -26,7 +26,7 @@ OFFERED = ("same", "with differences", "in part", "cluster port")
 ARGUMENTS = {"SETNAME": ["me"], "SETINFO": ["LIB-NAME", "me"], "NO-EVICT": ["off"], "NO-TOUCH": ["off"],
              "GET": ["port"], "ENCODING": ["key"], "GETKEYS": ["GET", "key"], "LOAD": ["return"], "EXISTS": ["0"],
              "UNBLOCK": ["0"], "GETKEYSANDFLAGS": ["GET", "key"], "REPLY": ["ON"], "USAGE": ["key"],
-             "CLIENT KILL": ["TYPE", "pubsub"]}
+             "CLIENT KILL": ["TYPE", "pubsub"], "CONFIG SET": ["notify-keyspace-events", "Ex"]}
 
 
 def cli(*args):

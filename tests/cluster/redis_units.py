@@ -16,7 +16,7 @@ from cluster import Cluster, insist
 from resp_client import Client
 
 UNITS = ["multi", "scripting", "keyspace", "sort", "type/list", "type/stream", "type/stream-cgroups"]
-UNITS += ["bitops", "bitfield", "hyperloglog", "geo", "dump"]
+UNITS += ["bitops", "bitfield", "hyperloglog", "geo", "dump", "pubsub"]
 SILENCE_SECONDS_MAX = 300  # The unit sort makes 30,000 durable writes between two tests.
 
 # The suite chooses encodings and removes functions between its tests, and would stop at a refusal. Its tests of COPY

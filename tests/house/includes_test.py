@@ -50,6 +50,7 @@ SUB_FOLDERS = {
     "storage": ["interface", "files", "log", "tables"],
     "region/core": ["formats", "cluster", "state", "feed", "replica", "operations", "quorum", "coordinator", "election",
                     "routing", "repair", "folding", "healing"],
+    "region/node": ["events"],
     "region/resp": ["protocol", "dispatch", "cluster", "commands", "commands/bits", "commands/geo", "waits"],
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "net", "ring", "ports"],

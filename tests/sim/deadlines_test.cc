@@ -1,6 +1,7 @@
 // When keys have to be there, and when they have to be gone: the checkers of deadlines and of availability.
 
 #include "tests/sim/expiry_runs.h"
+#include "tests/sim/notification_runs.h"
 #include "tests/sim/story.h"
 
 using namespace atolldb;
@@ -180,4 +181,10 @@ TEST_CASE("expiry: a coordinator acts on an outdated TTL, nothing is lost (G4, h
   const std::string name = GENERATE(from_range(expiry_runs()));
   INFO(name);
   CHECK(run_expiry(name, 1).value_or("") == "");
+}
+
+TEST_CASE("notifications: failovers and cuts, no event is false or repeated (rule 60)", "[sim]") {
+  const std::string name = GENERATE(from_range(notification_runs()));
+  INFO(name);
+  CHECK(run_notifications(name, 1).value_or("") == "");
 }

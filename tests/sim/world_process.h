@@ -40,6 +40,7 @@ struct World::Process final : EventLog {
       kept = std::make_shared<topology::Revision>(revision);
       return ok();
     };
+    config.subscriptions = world.machines_[machine].subscriptions;
     config.out_after = world.options_.out_after;
     config.vote = world.machines_[machine].vote;
     config.host.keep_vote = [&kept = world.machines_[machine].vote](const region::FileVote& vote) {

@@ -47,6 +47,10 @@ Result<ListPosition> position_to_push(const KeyRows& key, const Writing& by, End
   return {Errc::too_large, "no position is left at this end of the list; remove the item at this end"};
 }
 
+bool may_be_pushed(ListPosition position, Hlc hlc) {
+  return (std::max(position, kListEnd - 1 - position) - kListMiddle) >> kBitsBelowStamp >= hlc.value;
+}
+
 // Halving a gap uses up one of its 40 or more bits. Repeated insertions at one place therefore stay close to
 // the previous insertion instead.
 Result<ListPosition> position_between(const std::vector<Neighbour>& left, const std::vector<Neighbour>& right,

@@ -22,4 +22,7 @@ inline constexpr size_t kNeighbours = 3;
 Result<ListPosition> position_between(const std::vector<Neighbour>& left, const std::vector<Neighbour>& right,
                                       const Writing& by);
 
+// Returns whether a push with this timestamp can have chosen the position.
+bool may_be_pushed(ListPosition position, Hlc hlc);
+
 }  // namespace atolldb::crdt::lists

@@ -2,6 +2,7 @@
 // the general Partition::merge().
 
 #include "region/core/replica/partition.h"
+#include "region/core/state/key_observer.h"
 
 namespace atolldb::region {
 
@@ -38,6 +39,7 @@ storage::LogPosition Partition::log_plain(const Epoch& epoch, const crdt::PlainH
                                           std::optional<crdt::PlainRow>&& row) {
   storage::Batch batch;
   if (row) {
+    if (work_.key_observer != nullptr) work_.key_observer->before_plain(*this, head.key, head.dot, row->key);
     held_.rows.write(std::move(*row), batch);
     request_ids.remember(entry.request_id, head.dot, batch);
     if (changes.is_on()) changes.add_merged(head.dot, head.key, std::max(stamp_, entry.stamp), batch);
@@ -152,6 +154,7 @@ bool Partition::carry_out_plain(ConditionalWrites::Place at) {
   if (!row) return false;
   storage::Batch batch;
   batch.records.push_back(to_bytes(VerdictRecord{id, dot}));
+  if (work_.key_observer != nullptr) work_.key_observer->before_plain(*this, write.key, dot, row->key);
   held_.rows.write(std::move(*row), batch);
   request_ids.remember(write.receipts, dot, batch);
   if (changes.is_on()) changes.add_merged(dot, write.key, stamp_, batch);

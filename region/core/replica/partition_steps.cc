@@ -6,6 +6,7 @@
 #include "crdt/base/canary.h"
 #include "region/core/feed/change_entries.h"
 #include "region/core/replica/partition.h"
+#include "region/core/state/key_observer.h"
 
 namespace atolldb::region {
 
@@ -42,6 +43,8 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
     else
       changes.add_before_merge(delta, stamp_);
   }
+  KeyObserver* observer = work_.key_observer;
+  if (observer != nullptr) observer->before_merge(*this, delta, in_steps);
   if (in_steps) {
     if (std::ranges::count(held_.half_merged, id) == 0) held_.half_merged.push_back(id);
     half_merged_is_fresh_ = fresh;
@@ -49,6 +52,7 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
   } else {
     data_.apply(delta);
     for (const auto& section : delta.sections()) index(section);
+    if (observer != nullptr) observer->after_merge(*this, false);
   }
   if (changes.is_on()) changes.store_if_full(batch);
 }
@@ -60,6 +64,7 @@ void Partition::merge_on() {
   data_.take_step(node_.clears.merged_a_step, [&](const crdt::SectionView& merged) {
     index_merged(merged, half_merged_is_fresh_, batch);
   });
+  if (work_.key_observer != nullptr && !data_.is_half_merged()) work_.key_observer->after_merge(*this, true);
   held_.rows.drain(batch);
   dirty_ = true;
   if (held_.damaged.contains(id)) return data_.abandon_steps();  // The partition is fetched again.

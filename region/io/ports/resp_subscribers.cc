@@ -30,6 +30,7 @@ void RespServer::deliver(const pubsub::Message& message) {
     for (const uint64_t handle : handles) {
       Peer* peer = peers_.find(Name::unpack(handle));
       if (peer == nullptr || peer->is_deaf) continue;
+      if (message.notifier && !resp::gets_notification(node_, peer->connection.session(), message)) continue;
       if (copied_bytes >= kCopiedByUnreadBytes * limits_.message_bytes_all_max) {
         ++node_.subscriptions->counted.disconnected;
         disconnect_subscriber(*peer, "a message is too large for so many subscribers");

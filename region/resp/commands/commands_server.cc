@@ -4,6 +4,7 @@
 #include <array>
 #include <bit>
 
+#include "region/pubsub/key_events.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/info.h"
 #include "region/resp/dispatch/key_walk.h"
@@ -259,26 +260,75 @@ std::vector<std::pair<const char*, std::string>> settings(const Node& node) {
           {"timeout", std::to_string(node.figures().idle_seconds_max)}};
 }
 
-void get_settings(Call& call) {
-  const Words patterns = call.words.from(2);
+constexpr const char* kEventsSetting = "notify-keyspace-events";
+
+bool is_asked_for(const Conversation& c, BytesView name) {
+  return std::ranges::any_of(c.words.from(2),
+                             [name](BytesView pattern) { return matches(lower(pattern), name); });
+}
+
+Routine get_settings(Conversation& c, const Node& node) {
   std::vector<std::pair<const char*, std::string>> shown;
-  for (auto& setting : settings(call.node))
-    if (std::ranges::any_of(patterns,
-                            [&](BytesView pattern) { return matches(lower(pattern), setting.first); }))
-      shown.push_back(std::move(setting));
-  call.reply.map(shown.size());
-  for (const auto& [name, value] : shown) call.reply.entry(name).bulk(value);
+  for (auto& setting : settings(node))
+    if (is_asked_for(c, setting.first)) shown.push_back(std::move(setting));
+  if (is_asked_for(c, kEventsSetting)) {
+    c.who = region::kNodeItself;
+    Request request = request_of(Op::event_flags, {});
+    const Response flags = co_await c.ask(std::move(request));
+    if (c.failed(flags)) co_return;
+    shown.emplace_back(kEventsSetting, pubsub::EventFlags{static_cast<uint32_t>(flags.number)}.letters());
+  }
+  c.reply.map(shown.size());
+  for (const auto& [name, value] : shown) c.reply.entry(name).bulk(value);
 }
 
-void reset_statistics(Call& call) {
-  if (!call.node.access->may(call.session.who, region::Need::operate))
-    return call.reply.error("NOPERM this user has no permissions to run the 'config|resetstat' command");
-  call.node.statistics->reset();
-  call.reply.ok();
+// Hosted Redis services refuse CONFIG SET with ERR, so programs try it when they start and carry on without
+// it. With another error code, phpredis would throw an exception and end those programs.
+void refuse_setting(Conversation& c, const std::string& why) {
+  c.reply.error(std::string("ERR CONFIG SET of '") + kEventsSetting + "' failed: " + why);
 }
 
-constexpr Subcommand kOfConfig[] = {{"get", -3, "<pattern> ...", get_settings},
-                                    {"resetstat", 2, "", reset_statistics}};
+Routine set_settings(Conversation& c, const Node& node) {
+  if (c.words.size() != 4 || !equals(c.words[2], kEventsSetting))
+    co_return c.reply.error(std::string("ERR unknown subcommand or option: CONFIG SET takes only '") +
+                            kEventsSetting +
+                            "' and its value (not offered: " + why_not_offered("config|rewrite") + ")");
+  const auto wanted = pubsub::EventFlags::parse(c.words[3]);
+  if (!wanted) co_return refuse_setting(c, wanted.error().message);
+  const region::Who who = std::exchange(c.who, region::kNodeItself);
+  // Any user may ask for the value that is set already, as programs do whenever they start.
+  const bool may_change =
+      node.access->may(who, region::Need::operate) || node.access->may(who, region::Need::all_write);
+  Request request = request_of(may_change ? Op::set_event_flags : Op::event_flags, {});
+  if (may_change) request.value = wanted->letters();
+  const Response response = co_await c.ask(std::move(request));
+  if (response.outcome != region::Outcome::done) co_return refuse_setting(c, response.message);
+  if (may_change || response.number == wanted->bits) co_return c.reply.ok();
+  refuse_setting(
+      c,
+      "a change needs the permission 'operate', or the permission to write all keys; ask an operator to set "
+      "it to '" +
+          wanted->letters() + "'");
+}
+
+Routine reset_statistics(Conversation& c, const Node& node) {
+  if (!node.access->may(c.who, region::Need::operate))
+    co_return c.reply.error("NOPERM this user has no permissions to run the 'config|resetstat' command");
+  node.statistics->reset();
+  c.reply.ok();
+}
+
+Routine help_on_config(Conversation& c) { co_return write_help(c.reply, *find_command(c.words[0])); }
+
+Routine configure(Conversation& c, const Node& node) {
+  if (equals(c.words[1], "get")) return get_settings(c, node);
+  if (equals(c.words[1], "set")) return set_settings(c, node);
+  return equals(c.words[1], "resetstat") ? reset_statistics(c, node) : help_on_config(c);
+}
+
+constexpr Subcommand kOfConfig[] = {{"get", -3, "<pattern> ...", nullptr},
+                                    {"resetstat", 2, "", nullptr},
+                                    {"set", -4, "notify-keyspace-events <flags>", nullptr}};
 
 void time(Call& call) {
   const uint64_t now = call.node.wall_us();
@@ -298,8 +348,8 @@ void role(Call& call) {
 constexpr Command kServerCommands[] = {
     {"command", -1, Command::kConnection, 0, 0, 0, "server", "Describes the commands.", command, nullptr,
      kOfCommand},
-    {"config", -2, Command::kAdmin, 0, 0, 0, "server", "Shows settings, or resets statistics.",
-     run_subcommand, nullptr, kOfConfig},
+    {"config", -2, Command::kAdmin, 0, 0, 0, "server",
+     "Shows settings, selects keyspace notifications, or resets statistics.", nullptr, configure, kOfConfig},
     {"info", -1, Command::kReadOnly, 0, 0, 0, "server", "Returns information about the node.", nullptr, info},
     {"role", 1, Command::kFast, 0, 0, 0, "server", "Says that the node accepts writes.", role, nullptr},
     {"time", 1, Command::kFast, 0, 0, 0, "server", "Returns the node's time.", time, nullptr},

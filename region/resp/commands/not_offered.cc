@@ -35,7 +35,7 @@ constexpr NotOffered kNotOffered[] = {
      "cluster|replicate cluster|reset cluster|saveconfig cluster|set-config-epoch cluster|setslot ",
      "slots follow their coordinators; use atoll status and atoll topology apply"},
     {"cluster|countkeysinslot cluster|getkeysinslot ", "keys are not indexed by slot; use SCAN"},
-    {"config|rewrite config|set ", "change settings in the topology file or in the node's settings file"},
+    {"config|rewrite ", "change settings in the topology file or in the node's settings file"},
     {"memory|doctor memory|malloc-stats memory|purge memory|stats ",
      "memory statistics are at /metrics on the HTTP port"},
     {"object|freq object|idletime object|refcount ",

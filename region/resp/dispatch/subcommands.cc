@@ -12,10 +12,6 @@ std::string upper(const char* name) {
   return out;
 }
 
-// Hosted Redis services refuse CONFIG SET with ERR, so programs try it when they start and carry on without
-// it. With another error code, phpredis would throw an exception and end those programs.
-bool is_refused_by_hosted_redis(BytesView name) { return name == "config|set"; }
-
 }  // namespace
 
 const Subcommand kHelp{"help", 2, "",
@@ -38,7 +34,7 @@ std::optional<std::string> subcommand_fault(const Command& command, const std::v
     const Bytes name = std::string(command.name) + "|" + lower(shown);
     const char* why = why_not_offered(name);
     if (why == nullptr) return "ERR" + text;
-    return (is_refused_by_hosted_redis(name) ? "ERR" : "NOTOFFERED") + text + " (not offered: " + why + ")";
+    return "NOTOFFERED" + text + " (not offered: " + why + ")";
   }
   if (takes(found->arity, words.size())) return std::nullopt;
   return std::string("ERR wrong number of arguments for '") + command.name + "|" + found->name + "' command";

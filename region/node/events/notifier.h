@@ -1,0 +1,99 @@
+#pragma once
+// Publishes the keyspace notifications of the partitions that this node coordinates (rule 60 of
+// docs/internals/replication.md). The engine owns and drives it.
+//
+// Invariants:
+// - Events are published in the order of their merges, and only after their updates are committed.
+// - An expiry is published only when a watermark covers it, so a deposed coordinator publishes none.
+// - A coordinator publishes nothing up to its inherited timestamp, which its predecessors may have published.
+// - Without a subscriber in the region, the notifier holds no state and observes no merge.
+
+#include <array>
+#include <deque>
+#include <map>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "region/core/node.h"
+#include "region/core/state/key_observer.h"
+#include "region/node/events/due_keys.h"
+#include "region/node/events/key_change.h"
+#include "region/pubsub/broker.h"
+
+namespace atolldb::node {
+
+class Notifier final : public region::KeyObserver {
+ public:
+  Notifier(region::Node& node, pubsub::Broker& broker) : node_(node), broker_(broker) {}
+
+  void handle_tick();
+  // Follows the setting and the subscriptions, and publishes what is committed. The engine calls this before
+  // it sends anything, so a subscription or setting is in force by the time it is acknowledged.
+  void flush() {
+    if (flags().bits != 0 || is_observing()) flush_now();
+  }
+  Instant next_deadline() const { return next_step_; }
+
+  void before_merge(region::Partition& partition, const crdt::Delta& delta, bool in_steps) override;
+  void after_merge(region::Partition& partition, bool in_steps) override;
+  void before_plain(region::Partition& partition, KeyView key, const Dot& dot, BytesView row_key) override;
+  uint64_t expiries_seen_ms(const region::Partition& partition) const override;
+
+ private:
+  struct Update {
+    Dot dot;
+    crdt::Hlc stamp;
+  };
+  struct Queued {
+    std::optional<Dot> awaited;
+    Key key;
+    pubsub::KeyEvents events;
+  };
+  struct Merging {
+    Update update;
+    Key key;
+    KeyChange change;
+    uint64_t next_expiry_ms;
+    bool had_values;  // Expired values count, too.
+  };
+  // The state of one partition during one term of its coordinator.
+  struct Led {
+    PartitionId id;
+    Epoch epoch;
+    crdt::Hlc inherited;
+    uint64_t syncs;
+    DueKeys due;
+    Instant next_watermark{INT64_MIN};
+    std::array<std::vector<Merging>, 2> merging = {};  // The second merge runs in steps.
+    std::deque<Queued> queue = {};
+  };
+
+  pubsub::EventFlags flags() const { return {node_.disk().event_flags().flags}; }
+  bool is_observing() const { return next_step_ != Instant::never(); }
+  uint64_t now_ms() const { return node_.state().peers.clamped_wall(node_.state().now); }
+  static Update update_of(const region::Partition& partition, const Dot& dot);
+  void flush_now();
+  void start();
+  void stop();
+  Led* follow_term(PartitionId id);
+  void end_term(PartitionId id);
+  size_t report_due(Led& led, size_t entries_max);
+  Merging begin_change(Led& led, const region::Partition& partition, const crdt::Delta& delta,
+                       const crdt::SectionView& section);
+  pubsub::KeyEvents end_change(Led& led, const crdt::Replica& data, const Merging& merging);
+  bool claim(Led& led, const crdt::KeyRows& key, uint64_t at_ms);
+  void enqueue(Led& led, const std::optional<Update>& update, KeyView key, pubsub::KeyEvents events);
+  void publish_committed(Led& led);
+
+  region::Node& node_;
+  pubsub::Broker& broker_;
+  uint64_t since_ms_ = 0;  // The region has had subscribers since this time.
+  Instant next_step_ = Instant::never();
+  std::map<PartitionId, Led> led_;
+  std::set<PartitionId> with_queue_;
+  PartitionId last_stepped_{};
+  size_t queued_bytes_ = 0;
+};
+
+}  // namespace atolldb::node
