@@ -10,11 +10,12 @@ import ssl
 import subprocess
 import threading
 import time
+import unittest
 from http.client import HTTPSConnection
 from pathlib import Path
 
 from backups import YEAR_2200_MS, BackupTest, OtherShape, every_kind, ordered_kinds, pipeline, write
-from cluster import main, wait_until
+from cluster import LONG_RUN, main, wait_until
 from http_node import Node
 from resp_client import Client
 
@@ -42,11 +43,13 @@ def raw(value):
 TYPES = {
     "string": (["GET"], bytes, raw),
     "set": (["SMEMBERS"], set, lambda items: {raw(i["member"]) for i in items}),
-    "hash": (["HGETALL"], lambda r: dict(zip(r[::2], r[1::2])), lambda items: {raw(i["field"]): raw(i["value"]) for i in items}),
+    "hash": (["HGETALL"], lambda r: dict(zip(r[::2], r[1::2])),
+             lambda items: {raw(i["field"]): raw(i["value"]) for i in items}),
     "zset": (["ZRANGE", 0, -1, "WITHSCORES"], lambda r: dict(zip(r[::2], map(float, r[1::2]))),
              lambda items: {raw(i["member"]): float(i["score"]) for i in items}),
     "list": (["LRANGE", 0, -1], list, lambda items: [raw(i["value"]) for i in items]),
-    "stream": (["XRANGE", "-", "+"], dict, lambda items: {raw(i["id"]): [*map(raw, i["fields"])] for i in items if "id" in i}),
+    "stream": (["XRANGE", "-", "+"], dict,
+               lambda items: {raw(i["id"]): [*map(raw, i["fields"])] for i in items if "id" in i}),
 }
 
 
@@ -139,13 +142,14 @@ class Readers(FeedTest):
         write(self.cluster, [*every_kind(3), *ordered_kinds(1001), ("XADD", "stream", "1-1", "a", b"\xff")])
         events = read()
         self.assertEqual(causes(events), {"start"})
-        self.assertEqual([(e["event"], e.get("more")) for e in events if (e.get("database"), e.get("key")) == (0, "list")],
-                         [("put", True), ("update", None)])
+        of_list = [event for event in events if event.get("key") == "list" and event["database"] == 0]
+        self.assertEqual([(event["event"], event.get("more")) for event in of_list], [("put", True), ("update", None)])
         self.assert_equal_to("eu-1")
         self.assertEqual(read(), [])
         write(self.cluster, [("SREM", "set", b"\xff", 1), ("PERSIST", "set"), ("HDEL", "hash", 0), ("ZREM", "zset", 7),
-                             ("LSET", "list", 500, "new"), ("LPUSH", "list", "first"), ("RPOP", "list"), ("INCR", "counter"),
-                             ("DEL", "string", "empty"), ("SADD", "empty", "a set"), ("PEXPIREAT", "hash", YEAR_2200_MS),
+                             ("LSET", "list", 500, "new"), ("LPUSH", "list", "first"), ("RPOP", "list"),
+                             ("INCR", "counter"), ("DEL", "string", "empty"), ("SADD", "empty", "a set"),
+                             ("PEXPIREAT", "hash", YEAR_2200_MS),
                              ("XADD", "stream", "2-1", "b", 2), ("XDEL", "stream", "1-1"), ("SELECT", 3), ("FLUSHDB",)])
         events = read()
         self.assertEqual(causes(events), set())
@@ -182,8 +186,9 @@ class Readers(FeedTest):
         write(self.cluster, [("SREM", "set", 1), ("DEL", 5)])
         write(self.cluster, [("SET", "from us", 1)], "us-1")
         self.settle()
-        self.cluster.kill("eu")
-        self.addCleanup(self.cluster.start, "eu")
+        if LONG_RUN:
+            self.cluster.kill("eu")
+            self.addCleanup(self.cluster.start, "eu")
         events = self.by_command(region="us")
         self.assertEqual(causes(events), set())
         self.assertEqual(sorted(keys_in(events)), [("delete", "5"), ("put", "from us"), ("update", "set")])
@@ -218,7 +223,8 @@ class Readers(FeedTest):
         write(self.cluster, [("SET", "key", 1)])
         command, log = self.command(*self.words("--once")), Path(self.cluster.root) / "log"
         with open("/dev/full", "w") as full:
-            self.assertIn(b"No space left", subprocess.run(command, stdout=full, stderr=subprocess.PIPE, timeout=100).stderr)
+            self.assertIn(b"No space left",
+                          subprocess.run(command, stdout=full, stderr=subprocess.PIPE, timeout=100).stderr)
         log.write_text('{"event":"pu')
         with log.open("a") as output:
             subprocess.run(command, stdout=output, check=True, timeout=100)
@@ -248,12 +254,14 @@ class Readers(FeedTest):
             self.assertIn("is damaged" if bad else "found no cursor", self.refusal(*self.words()))
             self.assertEqual(self.cursor.read_bytes(), bad)
         self.page(0)
-        for target, why in (("0?cursor=A{}", "damaged"), ("0?cursor=!", "damaged"), ("1?cursor={}", "another partition"),
-                            ("0?prefix=a&cursor={}", "prefix"), ("4", "partition"), ("x", "partition"), ("0?limit=0", "limit")):
+        for target, why in (("0?cursor=A{}", "damaged"), ("0?cursor=!", "damaged"), ("0?limit=0", "limit"),
+                            ("1?cursor={}", "another partition"), ("0?prefix=a&cursor={}", "prefix"),
+                            ("4", "partition"), ("x", "partition")):
             answer = http(self.cluster).get("/v1/changes/" + target.format(self.cursors[0]))
             self.assertEqual(answer.status, 400, target)
             self.assertIn(why, answer.json()["error"])
 
+    @unittest.skipUnless(LONG_RUN, "needs a second cluster")
     def test_another_cluster_refuses_the_cursor_and_checks_its_users_rights(self):
         self.by_command()
         with with_feed(regions="eu", nodes=1, secure=True) as self.cluster:
@@ -261,9 +269,11 @@ class Readers(FeedTest):
             self.cursor.unlink()
             key, password = os.path.join(self.cluster.root, "shop.key"), b"a password for the shop"
             for credential in (["--password-from", "-"], ["--key", key]):
-                subprocess.run([self.cluster.program, "access", "add", "shop", "--write", "shop:*", *credential, "--file",
-                                os.path.join(self.cluster.dir, "access.toml")], input=password, check=True, capture_output=True)
-            wait_until("shop is known", lambda: self.cluster.atoll("set", "shop:1", "1", "--key", key, check=False) == "OK")
+                subprocess.run([self.cluster.program, "access", "add", "shop", "--write", "shop:*", *credential,
+                                "--file", os.path.join(self.cluster.dir, "access.toml")],
+                               input=password, check=True, capture_output=True)
+            wait_until("shop is known",
+                       lambda: self.cluster.atoll("set", "shop:1", "1", "--key", key, check=False) == "OK")
             self.assertIn("may not read all keys", self.refusal(*self.words("--key", key)))
             self.assertIn("may not read", self.refusal(*self.words("--key", key, "--prefix", "s", "--from-now")))
             for name in ("shop:1", "shop:2"):
@@ -272,7 +282,8 @@ class Readers(FeedTest):
                 self.assertEqual(keys_in(self.by_command("--key", key, "--prefix", "shop:")), [("put", name)])
 
             def status(prefix, **headers):
-                with contextlib.closing(HTTPSConnection("127.0.0.1", http(self.cluster).port, context=trust)) as connection:
+                with contextlib.closing(HTTPSConnection("127.0.0.1", http(self.cluster).port,
+                                                        context=trust)) as connection:
                     connection.request("GET", "/v1/changes/0?prefix=" + prefix, headers=headers)
                     return connection.getresponse().status
 

@@ -10,6 +10,10 @@ from resp_client import Client
 
 
 class ConsolePaths:
+    def test_the_change_feed_is_off_by_default(self):
+        self.assertEqual(self.eu.get("/v1/changes").json()["partitions"][0], 0)
+        self.assert_error(self.eu.insist("GET", "/v1/changes/0"), 400, "invalid", "feed_hours")
+
     def test_the_console_is_one_page_whose_policy_admits_its_script_alone(self):
         page = self.eu.get("/console")
         policy = page.headers["Content-Security-Policy"]

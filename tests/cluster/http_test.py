@@ -63,10 +63,6 @@ class HttpTest(ConflictCalls, ConsolePaths, MetricsPage, OrderedPaths, SharedClu
 
         wait_until("the key is listed at another node", is_listed)
 
-    def test_the_change_feed_is_off_by_default(self):
-        self.assertEqual(self.eu.get("/v1/changes").json()["partitions"][0], 0)
-        self.assert_error(self.eu.insist("GET", "/v1/changes/0"), 400, "invalid", "feed_hours")
-
     def test_zz_the_document_describes_what_was_seen(self):
         """The last one by its name: it compares what all the others have called with docs/openapi.json."""
         with open(DOCUMENT, "rb") as file:

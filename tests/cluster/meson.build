@@ -205,8 +205,8 @@ foreach name : ['LostQuorum', 'Failovers']
     depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 900)
 endforeach
 
-foreach name, suite : {'Readers': 'cluster', 'Faults': 'long'}
-  test('cluster changes ' + name, python, args: [files('changes_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},
+foreach cases, suite : {'Readers': 'cluster', '--long': 'long'}
+  test('cluster changes, suite ' + suite, python, args: [files('changes_test.py'), cases], env: {'ATOLL': atoll_exe.full_path()},
     depends: [atoll_exe, atolld_exe], suite: suite, timeout: 600)
 endforeach
 
