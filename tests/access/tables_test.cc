@@ -220,31 +220,20 @@ TEST_CASE("access: every Redis command, those who may are served, the others cha
 }
 
 Does what(Op op) {
-  static const std::map<Op, Does> kWithoutKey{{Op::ping, Does::greet},
-                                              {Op::keys, Does::ask},
-                                              {Op::status, Does::ask_node},
-                                              {Op::digest, Does::ask_node},
-                                              {Op::scan, Does::all},
-                                              {Op::dump, Does::all},
-                                              {Op::cut, Does::operate},
-                                              {Op::heal, Does::operate},
-                                              {Op::file, Does::operate},
-                                              {Op::script_alone, Does::ask},
-                                              {Op::find_scripts, Does::ask},
-                                              {Op::forget_scripts, Does::write_any},
-                                              {Op::hot, Does::ask},
-                                              {Op::cluster, Does::ask_node},
-                                              {Op::await_copies, Does::ask},
-                                              {Op::frontier, Does::ask_node},
-                                              {Op::await_items, Does::ask},
-                                              {Op::end_wait, Does::ask},
-                                              {Op::announce, Does::ask},
-                                              {Op::channels, Does::all},
-                                              {Op::subscribers, Does::all},
-                                              {Op::forget_disk, Does::operate},
-                                              {Op::command, Does::ask},
-                                              {Op::event_flags, Does::ask},
-                                              {Op::set_event_flags, Does::operate}};
+  static const std::map<Op, Does> kWithoutKey{
+      {Op::ping, Does::greet},       {Op::keys, Does::ask},
+      {Op::status, Does::ask_node},  {Op::digest, Does::ask_node},
+      {Op::scan, Does::all},         {Op::dump, Does::all},
+      {Op::cut, Does::operate},      {Op::heal, Does::operate},
+      {Op::file, Does::operate},     {Op::script_alone, Does::ask},
+      {Op::find_scripts, Does::ask}, {Op::forget_scripts, Does::write_any},
+      {Op::hot, Does::ask},          {Op::cluster, Does::ask_node},
+      {Op::await_copies, Does::ask}, {Op::frontier, Does::ask_node},
+      {Op::await_items, Does::ask},  {Op::end_wait, Does::ask},
+      {Op::announce, Does::ask},     {Op::channels, Does::all},
+      {Op::subscribers, Does::all},  {Op::forget_disk, Does::operate},
+      {Op::command, Does::ask},      {Op::changes, Does::all},
+      {Op::event_flags, Does::ask},  {Op::set_event_flags, Does::operate}};
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;
   const bool only_looks =
       op == Op::inspect || op == Op::inspect_all || op == Op::route || op == Op::transaction_replies;
