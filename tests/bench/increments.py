@@ -4,11 +4,15 @@
     tests/bench/increments.py [--build build] [--keys 100000 1000000] [--dir DIR]
 
 Every tenth increment also verifies the checksums of its chain, and is shown apart. The exit status is 1 if the median
-in the large cluster is more than 1.5 times that in the small cluster."""
+in the large cluster is more than 1.5 times that in the small cluster.
+
+A follower runs while the keys are written. A further line shows its gaps, and the time and memory that it takes to read
+all keys from its pages."""
 
 from __future__ import annotations
 
 import argparse
+import contextlib
 import json
 import os
 import random
@@ -24,10 +28,38 @@ from backup import Pipeline  # noqa: E402
 CHANGES, RATIO_MAX = 100, 1.5
 
 
+def fill_beside_follower(program: str, directory: str, pipeline: Pipeline, keys: int) -> None:
+    command = [program, "backup", "-t", ".atoll-dev/topology.toml", "--to", "followed", "--follow"]
+    with subprocess.Popen(command, cwd=directory, stdout=subprocess.PIPE) as follower:
+        try:
+            assert follower.stdout and any(b"can be restored" in line for line in follower.stdout)
+            seconds = pipeline.set(list(range(keys)))
+            written_ms, ends = time.time() * 1000, [0]
+            while ends[-1] < written_ms + 2000:
+                time.sleep(1)
+                listed = subprocess.check_output([program, "backup", "list", "followed", "--json"], cwd=directory)
+                ends = [json.loads(line)["restorable_until_ms"] for line in listed.splitlines() if b"restorable" in line]
+        finally:
+            follower.terminate()
+    at = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(ends[-1] // 1000)) + ".%03dZ" % (ends[-1] % 1000)
+    began, lines, peak = time.perf_counter(), 0, 0
+    with subprocess.Popen([program, "export", "--from", "followed", "--at", at], cwd=directory,
+                          stdout=subprocess.PIPE) as export:
+        while export.stdout and (chunk := export.stdout.read(1 << 16)):
+            lines += chunk.count(b"\n")
+            with contextlib.suppress(OSError), open("/proc/%d/status" % export.pid) as status:
+                peak = max([peak, *(int(line.split()[1]) >> 10 for line in status if line.startswith("VmHWM"))])
+    assert lines == keys, lines
+    print("%9d keys: %d gaps at %.0f writes a second, export --at %.1f s and %d MiB"
+          % (keys, len(ends) - 1, keys / seconds, time.perf_counter() - began, peak), flush=True)
+
+
 def measure(options: argparse.Namespace, directory: str, keys: int) -> float:
     """Prints one line of figures, and returns the median seconds of an increment."""
+    program = os.path.abspath(os.path.join(options.build, "atoll"))
+
     def atoll(*words: str) -> bytes:
-        return subprocess.check_output([os.path.abspath(os.path.join(options.build, "atoll")), *words], cwd=directory)
+        return subprocess.check_output([program, *words], cwd=directory)
 
     def back_up(changed: int) -> float:
         began = time.perf_counter()
@@ -39,7 +71,7 @@ def measure(options: argparse.Namespace, directory: str, keys: int) -> float:
         atoll("dev", "up", "--regions", "eu", "--nodes", "3", "--base-port", str(options.base_port), "--feed-hours", "1")
         pipeline = Pipeline(options.base_port + 1)
         pipeline.scan_and_get()  # Every partition has a coordinator afterwards.
-        pipeline.set(list(range(keys)))
+        fill_beside_follower(program, directory, pipeline, keys)
         full, seconds = back_up(keys), []
         for _ in range(10):
             pipeline.set(random.sample(range(keys), CHANGES))

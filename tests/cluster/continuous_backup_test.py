@@ -89,8 +89,8 @@ class FollowerTest(BackupTest):
 class PointInTime(FollowerTest):
     def test_increments_from_the_feed_hold_only_changes_and_yield_the_cluster(self):
         self.begin()
-        persist = [("PERSIST", key) for key in ("set", "zset", "list")]  # The feed may report keys with TTLs whole.
-        write(self.cluster, every_kind(1100) + ordered_kinds(1100) + STREAM + persist)
+        # The feed may report a collection whole if it has had a TTL.
+        write(self.cluster, [words for words in every_kind(1100) + ordered_kinds(1100) + STREAM if words[0] != "PEXPIREAT"])
         full = self.back_up()
         write(self.cluster, [("SADD", "reborn", "old"), ("PEXPIRE", "reborn", 700), ("SET", "gone", 1, "PX", 700)])
         self.back_up()

@@ -3,7 +3,8 @@
 
     backup_files_test.py ATOLL
 
-The backups in golden/backups were written by version 0.4.0, and must stay readable. Never regenerate them."""
+The backups in golden/backups were written by version 0.4.0, and those in golden/continuous by version 0.5.0. They must
+stay readable. Never regenerate them."""
 
 import hashlib
 import json
@@ -21,6 +22,7 @@ ATOLL = os.path.abspath(sys.argv.pop())
 GOLDEN = Path(__file__).resolve().with_name("golden")
 FULL, SECOND, THIRD = sorted(path.name for path in (GOLDEN / "backups").iterdir())
 MAGIC, BLOCK_BYTES = b"\x28\xb5\x2f\xfd", 1 << 17
+BEFORE_FLUSH = "2026-12-29T19:57:18.918Z"  # golden/continuous.jsonl is an export of the cluster at this time.
 KEY = b'{"hash":"0000000000000001","key":"a","value":"1"}\n'
 
 
@@ -64,6 +66,35 @@ class Files(unittest.TestCase):
         self.assertEqual(self.atoll("export", "--from", "b"), (GOLDEN / "backup.jsonl").read_text())
         self.assertEqual(re.findall(r"(\S+): ok", self.atoll("backup", "verify", "b")), [FULL, SECOND, THIRD])
         self.assertIn(": ok", self.atoll("backup", "verify", "-", feed=(self.folder / FULL).read_bytes()))
+
+    def continuous(self):
+        """Copies the golden continuous backup to the folder "c", and returns its page files."""
+        return sorted(Path(shutil.copytree(GOLDEN / "continuous", self.dir / "c")).glob("changes/*"))
+
+    def test_the_golden_continuous_backup_yields_its_times(self):
+        self.continuous()
+        self.assertEqual(self.atoll("export", "--from", "c", "--at", BEFORE_FLUSH),
+                         (GOLDEN / "continuous.jsonl").read_text())
+        self.assertEqual(self.atoll("backup", "verify", "c").count(": ok"), 5)
+        (first, last), = re.findall(r"(\S+Z) to (\S+Z)", self.atoll("backup", "list", "c"))
+        self.assertEqual(self.atoll("export", "--from", "c", "--at", last), "")
+        self.assertIn("later time is --at " + first, self.atoll("restore", "c", "--at", "2020-01-01T00:00Z", status=1))
+        self.assertIn("earlier time is --at " + last, self.atoll("restore", "c", "--at", "2200-01-01T00:00Z", status=1))
+        self.assertIn("--before restores", self.atoll("restore", "b", "--at", "2200-01-01T00:00Z", status=1))
+
+    def test_damaged_and_torn_pages_are_named(self):
+        older, newer = self.continuous()
+        last = re.findall(r" to (\S+Z)", self.atoll("backup", "list", "c"))[0]
+        whole = newer.read_bytes()
+        for torn in (whole[:-1], whole[:-20] + bytes(20)):
+            newer.write_bytes(torn)
+            self.assertNotIn(last, self.atoll("backup", "list", "c"))
+            self.assertIn(newer.name + " ends with a torn page", self.atoll("restore", "c", "--at", last, status=1))
+        whole = older.read_bytes()
+        for at in (20, 100, 250, 600):
+            older.write_bytes(whole[:at] + bytes([whole[at] ^ 1]) + whole[at + 1:])
+            self.assert_refused(older.name + " is damaged", path="c",
+                                commands=(["backup", "verify"], ["restore", "--at", BEFORE_FLUSH]))
 
     @unittest.skipIf(shutil.which("zstd") is None, "needs zstd")
     def test_zstd_reads_a_backup_as_json_lines(self):

@@ -82,6 +82,8 @@ Result<ChangesRead> read_changes_since(const Arguments& arguments, const Cluster
     read = {std::move(*token), std::min(read.read_ms, step.time_ms)};
     return ok();
   });
+  // Cursors that the nodes refuse must not make every further backup fail.
+  if (!status && status.error().code == Errc::invalid) return {Errc::not_found, status.error().message};
   if (!status) return status.error();
   meter.finish();
   return read;
