@@ -38,7 +38,8 @@ def fill_beside_follower(program: str, directory: str, pipeline: Pipeline, keys:
             while ends[-1] < written_ms + 2000:
                 time.sleep(1)
                 listed = subprocess.check_output([program, "backup", "list", "followed", "--json"], cwd=directory)
-                ends = [json.loads(line)["restorable_until_ms"] for line in listed.splitlines() if b"restorable" in line]
+                ends = [json.loads(line)["restorable_until_ms"]
+                        for line in listed.splitlines() if b"restorable" in line]
         finally:
             follower.terminate()
     at = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(ends[-1] // 1000)) + ".%03dZ" % (ends[-1] % 1000)
@@ -68,7 +69,8 @@ def measure(options: argparse.Namespace, directory: str, keys: int) -> float:
         return time.perf_counter() - began
 
     try:
-        atoll("dev", "up", "--regions", "eu", "--nodes", "3", "--base-port", str(options.base_port), "--feed-hours", "1")
+        atoll("dev", "up", "--regions", "eu", "--nodes", "3", "--base-port", str(options.base_port),
+              "--feed-hours", "1")
         pipeline = Pipeline(options.base_port + 1)
         pipeline.scan_and_get()  # Every partition has a coordinator afterwards.
         fill_beside_follower(program, directory, pipeline, keys)

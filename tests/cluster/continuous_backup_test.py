@@ -90,7 +90,8 @@ class PointInTime(FollowerTest):
     def test_increments_from_the_feed_hold_only_changes_and_yield_the_cluster(self):
         self.begin()
         # The feed may report a collection whole if it has had a TTL.
-        write(self.cluster, [words for words in every_kind(1100) + ordered_kinds(1100) + STREAM if words[0] != "PEXPIREAT"])
+        commands = every_kind(1100) + ordered_kinds(1100) + STREAM
+        write(self.cluster, [words for words in commands if words[0] != "PEXPIREAT"])
         full = self.back_up()
         write(self.cluster, [("SADD", "reborn", "old"), ("PEXPIRE", "reborn", 700), ("SET", "gone", 1, "PX", 700)])
         self.back_up()
@@ -248,6 +249,15 @@ class Faults(FollowerTest):
         printed, said = self.atoll(self.cluster, "backup", "--to", self.folder, "--region", "eu")
         self.assertRegex(said + printed.decode(), "has a gap .*reading all keys\n(.*\n)*incremental backup of")
         self.assert_same(self.export("--from", self.folder), self.export())
+
+    def test_a_key_expires_while_its_removal_waits_for_another_region(self):
+        self.begin(regions="eu,us")
+        write(self.cluster, [("SET", "{a}stays", 1)])
+        self.cluster.kill("us")
+        self.follow("--region", "eu")
+        write(self.cluster, [("SET", "{a}expires", 1, "PX", 3000)])
+        wait_until("the key expires", lambda: write(self.cluster, [("EXISTS", "{a}expires")]) == [0])
+        self.assert_follows("--region", "eu")
 
     def test_keep_removes_page_files_and_backups(self):
         self.begin()
