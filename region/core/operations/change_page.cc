@@ -302,6 +302,7 @@ Result<Response> page_of_changes(const NodeState& node, Partition& partition, co
   if (!cursor) return cursor.error();
   if (const Status whole = check_has_all_keys(node, partition); !whole) return whole.error();
   if (const Status still = check_is_not_merging(partition); !still) return still.error();
+  partition.tell_time();  // Readers need the present time even if no key of the partition expires.
   const ChangePage page = read_changes(node, partition, *query, std::move(*cursor));
   ++partition.changes.served.pages;
   if (page.reset > ResetCause::start) ++partition.changes.served.resets;
