@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Instructions that all engines of a region execute for one request, by valgrind's callgrind: exact, however busy the
 machine is. Each line of the file is a kind of request, the nodes of the region, how many requests are in flight, the
-table (full: the keys were there before; dated: and one SET in a hundred has a deadline), and how many instructions such
-a request may take. One that takes more is reported, with exit status 1: find out why, or raise the figure in the same
-commit. Takes some minutes, and needs Debian's valgrind.
+table (full: the keys were there before; dated: and one SET in a hundred has a deadline; feed: full, with the change feed
+on), and how many instructions such a request may take. One that takes more is reported, with exit status 1: find out
+why, or raise the figure in the same commit. Takes some minutes, and needs Debian's valgrind.
 
     tests/bench/instructions.py [--build build] [FILE]"""
 
@@ -28,7 +28,7 @@ def of_one(bench: Path, case: list[str]) -> float:
                "--toggle-collect=atolldb::node::Engine::take_output*", str(bench), "--mix", mix, "--nodes", nodes,
                "--in-flight", in_flight, "--requests", str(2 * REQUESTS), "--counted", str(REQUESTS),
                "--keys", str(KEYS)]
-    command += {"empty": [], "full": ["--full"], "dated": ["--full", "--dated"]}[table]
+    command += {"empty": [], "full": ["--full"], "dated": ["--full", "--dated"], "feed": ["--full", "--feed"]}[table]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     found = re.search(r"Collected : (\d+)", done.stderr)
     if done.returncode != 0 or found is None:

@@ -47,7 +47,7 @@ struct Options {
   std::string mix = "set";
   uint64_t requests = 100'000, in_flight = 800, keys = 100'000, counted = 0;
   uint32_t nodes = 3, regions = 1, partitions = 64;
-  bool full = false, dated = false, unguarded_sets = false;
+  bool full = false, dated = false, feed = false, unguarded_sets = false;
   std::string allocations;
 };
 
@@ -74,6 +74,7 @@ sim::WorldOptions region_of(const Options& options) {
   out.disk.memtable_bytes = 64u << 20;
   out.keep_facts = false;
   out.measure = true;
+  if (options.feed) out.feed_bytes_max = topology::kFeedBytesDefault;
   out.guards_plain_sets = !options.unguarded_sets;
   return out;
 }
@@ -232,6 +233,7 @@ int main(int argc, char** argv) {
   app.add("--partitions", options.partitions);
   app.add("--full", options.full, "write the keys before they are written again");
   app.add("--dated", options.dated, "one SET in a hundred has a deadline");
+  app.add("--feed", options.feed, "turn the change feed on");
   app.add("--unguarded-sets", options.unguarded_sets, "as with guard_plain_sets = false");
   app.add("--nodes", options.nodes, "in each region").within(1, 7);
   app.add("--regions", options.regions).within(1, 7);

@@ -116,8 +116,8 @@ TEST_CASE("refused topology: wrong defaults and regions, place and remedy named"
        "t.toml:7:20: found outbox_bytes_max = 0 in [defaults], expected an integer from 1048576 to "
        "1125899906842624"},
       {"n = 1\n", "n = 1\nN = 3\n",
-       "t.toml:7:1: found unknown key \"N\" in [defaults], expected n, r, w, durability, outbox_bytes_max or "
-       "memtable_bytes; did you mean \"n\"?"},
+       "t.toml:7:1: found unknown key \"N\" in [defaults], expected n, r, w, durability, outbox_bytes_max, "
+       "memtable_bytes, feed_hours or feed_bytes_max; did you mean \"n\"?"},
       {"name = \"eu\"\n", "name = \"eu\"\nn = 3\n",
        "t.toml:10:5: found n = 3 in [[region]] \"eu\" for region \"eu\" with 2 nodes, expected at most one "
        "replica a node, so n from 1 to 2"},

@@ -31,6 +31,8 @@ TEST_CASE("reverts: an outdated copy would take any setting back, it is named un
       {"durability", [](Topology& t) { t.durability = Durability::periodic; }},
       {"strict_disks", [](Topology& t) { t.strict_disks = true; }},
       {"outbox_bytes_max", [](Topology& t) { ++t.outbox_bytes_max; }},
+      {"feed_hours", [](Topology& t) { ++t.feed_hours; }},
+      {"feed_bytes_max", [](Topology& t) { ++t.feed_bytes_max; }},
       {"n of region eu", [](Topology& t) { ++t.regions[0].n; }},
       {"r of region eu", [](Topology& t) { ++t.regions[0].r; }},
       {"w of region eu", [](Topology& t) { ++t.regions[0].w; }},

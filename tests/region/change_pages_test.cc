@@ -1,0 +1,307 @@
+// The change index and the pages of the change feed, on single replicas whose merges the tests control.
+
+#include <catch2/catch.hpp>
+#include <map>
+
+#include "crdt/replica/pieces.h"
+#include "region/core/operations/mutate_expiry.h"
+#include "region/core/operations/mutate_value.h"
+#include "region/core/operations/reads.h"
+#include "region/core/replica/held_partitions.h"
+#include "region/core/upkeep.h"
+#include "region/feed/changes.h"
+#include "tests/region/coordinator_rig.h"
+
+namespace atolldb::feed_tests {
+
+using region::Change;
+using region::ChangePage;
+using region::ChangeQuery;
+using region::Op;
+using region::ResetCause;
+
+namespace {
+
+constexpr uint64_t kBeginMs = 1'000'000;
+
+struct Site : testing::CoordinatorRig {
+  explicit Site(uint32_t number = 1, uint64_t bytes_max = 1U << 20) {
+    node.own.joining = false;
+    node.own.random = number;
+    node.compatibility.required = node.compatibility.lowest_up = region::kForms;
+    node.topology.feed_hours = 1;
+    node.topology.feed_bytes_max = bytes_max;
+    held.hold_own();
+    set_time(kBeginMs);
+  }
+  region::Partition& own() { return *held.wake(PartitionId{0}); }
+  void set_time(uint64_t now_ms) {
+    node.now.wall_ms = now_ms;
+    own().raise_stamp(crdt::Hlc::from_wall(now_ms));
+    own().tell_time();
+  }
+  void set_hours(uint32_t hours) {
+    node.topology.feed_hours = hours;
+    own().changes.configure(node.topology);
+  }
+  void merge(BytesView update) {
+    (void)own().merge(epoch, {own().stamp(), {}, update}, *own().decode(update));
+    own().finish_merge();
+    node.held.half_merged.clear();
+  }
+  // Returns the update, which is empty if the request has changed nothing.
+  Bytes write(const region::Request& request) {
+    const Dot next{node.actor(), own().last_of(node.actor()) + 1};
+    const crdt::Hlc stamp = own().raise_stamp({own().stamp().value + 1});
+    auto mutation = region::mutate_value(own().data(), request, next, stamp);
+    if (!mutation || !mutation->delta) return {};
+    if (own().data().dated() || request.expiry.gives_deadline()) region::give_deadline(own().data(), request, stamp, *mutation);
+    Bytes update = crdt::encode(*mutation->delta);
+    merge(update);
+    return update;
+  }
+  Bytes set(const Key& key) { return write({.op = Op::set, .key = key, .value = "v"}); }
+  Bytes add(int first, int count = 1) {
+    region::Request request{.op = Op::sadd, .key = Key("s")};
+    for (int i = 0; i < count; ++i) request.args.emplace_back(std::to_string(first + i));
+    return write(request);
+  }
+  Bytes expire(uint64_t at_ms) {
+    return write({.op = Op::expire, .key = Key("s"), .expiry = {region::Expiry::Kind::at, at_ms}});
+  }
+  region::Response ask(const ChangeQuery& query) {
+    return region::execute_read(node, own(), region::changes_request(Key("route"), query));
+  }
+
+  region::HeldPartitions held{node, node.work, node.journal, node.held, [] {}};
+  region::Upkeep upkeep{node, node.work, node.journal, node.held, held.all(), [] { return false; },
+                        [](region::Partition&) {}};
+};
+
+// Follows the feed, and keeps a copy of the key "s".
+struct Follower {
+  explicit Follower(Site& site, ChangeQuery first = {}) : query(std::move(first)) {
+    REQUIRE(read(site).reset == ResetCause::start);
+    REQUIRE(read(site).complete);
+  }
+  ChangePage read(Site& site) {
+    const region::Response response = site.ask(query);
+    REQUIRE(response.message.empty());
+    ChangePage page = *region::change_page_of(response);
+    query.cursor = page.cursor;
+    if (until_ms != 0 && until_ms <= page.time_ms) items.clear();
+    for (const Change& change : page.changes)
+      if (change.piece.key == Key("s")) apply(change);
+    return page;
+  }
+  void apply(const Change& change) {
+    if (change.kind != Change::Kind::items || kind != change.piece.kind) items.clear();
+    kind = change.piece.kind;
+    until_ms = change.piece.until_ms;
+    for (const crdt::RowId& id : change.removed) items.erase(id);
+    for (const crdt::PieceItem& item : change.piece.items) items[region::row_id_of(kind, item.name)] = item;
+  }
+  // Returns the number of items that the pages have carried.
+  size_t catch_up(Site& site) {
+    size_t carried = 0;
+    for (ChangePage page; !page.complete;) {
+      page = read(site);
+      REQUIRE((page.reset == ResetCause::none && !page.behind));
+      for (const Change& change : page.changes) carried += change.piece.items.size();
+    }
+    return carried;
+  }
+
+  ChangeQuery query;
+  crdt::Piece::Kind kind = crdt::Piece::Kind::string;
+  uint64_t until_ms = 0;
+  std::map<crdt::RowId, crdt::PieceItem> items;
+};
+
+void set_many(Site& site, int count) {
+  for (int i = 0; i < count; ++i) site.set(Key("key:" + std::to_string(i)));
+}
+
+size_t stored_entries(Site& site) {
+  size_t count = 0;
+  site.store.walk_meta("u", "w", [&](BytesView, BytesView) { return ++count > 0; });
+  return count;
+}
+
+}  // namespace
+
+TEST_CASE("feed: a large set changes a little, only the changed items travel") {
+  Site site;
+  Follower reader(site, {.page_size = 20});
+  site.add(0, 100);
+  site.expire(kBeginMs + 100);
+  reader.catch_up(site);
+  site.add(100);
+  site.expire(kBeginMs + 200);
+  site.write({.op = Op::srem, .key = Key("s"), .args = {"7"}});
+  CHECK(reader.catch_up(site) == 1);
+  CHECK(reader.items.size() == 100);
+  CHECK(reader.until_ms == kBeginMs + 200);
+}
+
+TEST_CASE("feed: many updates ask for a large key whole, it travels once") {
+  Site site;
+  Follower reader(site, {.page_size = 20});
+  for (int i = 0; i < 10; ++i) {
+    site.set(Key("s"));
+    site.write({.op = Op::del, .key = Key("s")});
+  }
+  site.add(0, 100);
+  CHECK(reader.catch_up(site) == 100);
+}
+
+TEST_CASE("feed: a late extension revives a set that the reader has dropped, the set is reported whole") {
+  Site one(1), two(2);
+  Follower reader(one);
+  two.merge(one.add(0, 5));
+  two.merge(one.expire(kBeginMs + 1'000));
+  const Bytes extension = two.expire(kBeginMs + 2'000);
+  two.merge(one.expire(kBeginMs + 100));
+  reader.catch_up(one);
+  for (Site* site : {&one, &two}) site->set_time(kBeginMs + 200);
+  reader.catch_up(one);
+  REQUIRE(reader.items.empty());
+  one.merge(extension);
+  reader.catch_up(GENERATE(true, false) ? one : two);
+  CHECK(reader.items.size() == 5);
+}
+
+TEST_CASE("feed: the reader moves within a large key to a replica of another order, the key begins again") {
+  Site one(1), two(2);
+  Follower reader(one, {.page_size = 2});
+  two.merge(one.add(0, 10));
+  reader.catch_up(one);
+  const Bytes other = two.set(Key("other"));
+  two.merge(one.add(10));
+  one.merge(other);
+  // The first replica reports the addition whole, as it does once a TTL has passed.
+  region::FeedCursor cursor = *region::decode_feed_cursor(reader.query.cursor);
+  cursor.within = {.dot = {one.node.actor(), 2}, .began = one.own().data().clock()};
+  reader.query.cursor = encode(cursor);
+  REQUIRE(reader.read(one).changes.back().continues);
+  reader.catch_up(two);
+  CHECK(reader.items.size() == 11);
+}
+
+TEST_CASE("feed: concurrent writes and TTLs in any order, a complete page leaves no member out") {
+  for (uint64_t seed = 0; seed < 100; ++seed) {
+    Prng dice(seed);
+    std::array<Site, 2> sites{Site(1, 400), Site(2, 400)};
+    Follower reader(sites[0], {.page_size = 2});
+    std::vector<Bytes> updates;
+    uint64_t now_ms = kBeginMs;
+    for (int step = 0; step < 120; ++step) {
+      INFO("seed " << seed << ", step " << step);
+      Site& site = sites[dice.below(2)];
+      site.set_time(now_ms += dice.below(10));
+      const uint64_t kind = dice.below(24), member = dice.below(6);
+      if (kind < 4) updates.push_back(site.add(static_cast<int>(member)));
+      if (kind == 4) updates.push_back(site.write({.op = Op::srem, .key = Key("s"), .args = {Bytes(std::to_string(member))}}));
+      if (kind == 5) updates.push_back(site.write({.op = member < 2 ? Op::del : Op::expire, .key = Key("s")}));
+      if (kind >= 6 && kind < 9) updates.push_back(site.expire(now_ms + 1 + dice.below(100)));
+      std::erase(updates, Bytes());
+      for (const Bytes& update : updates)
+        if (kind >= 9 && kind < 13 && dice.below(4) > 0) site.merge(update);
+      if (kind < 13 || !reader.read(site).complete) continue;
+      const crdt::DumpedKey dumped = *crdt::dump_key(site.own().data(), "s", {});
+      if (dumped.pieces.empty() || dumped.pieces.front().state != crdt::Piece::State::shown) continue;
+      for (const crdt::PieceItem& item : dumped.pieces.front().items)
+        REQUIRE(reader.items.contains(region::row_id_of(crdt::Piece::Kind::set, item.name)));
+    }
+  }
+}
+
+TEST_CASE("feed: a page is filtered, neither it nor its cursor names another key") {
+  Site site;
+  Follower reader(site, {.prefix = "a", .database = 0, .names_only = GENERATE(false, true), .page_size = 1});
+  for (int i = 0; i < 20; ++i)
+    for (const Key& key : {Key("secret"), Key("a-secret", 1), Key("atoll:topology:secret")}) site.set(key);
+  site.set(Key("apple"));
+  Bytes sent;
+  size_t pages = 0;
+  for (bool complete = false; !complete; ++pages) {
+    sent += site.ask(reader.query).values.at(0);
+    complete = reader.read(site).complete;
+  }
+  CHECK(pages > 2);
+  CHECK(sent.find("apple") != Bytes::npos);
+  CHECK(sent.find("secret") == Bytes::npos);
+}
+
+TEST_CASE("feed: a request is wrong, it is refused by name") {
+  Site site;
+  const Bytes cursor = Follower(site).query.cursor;
+  CHECK_THAT(site.ask({.cursor = cursor + "x"}).message, Catch::Contains("damaged"));
+  CHECK_THAT(site.ask({.cursor = cursor, .prefix = "a"}).message, Catch::Contains("prefix"));
+  CHECK_THAT(site.ask({.page_size = 0}).message, Catch::Contains("page size"));
+  region::Request weak = region::changes_request(Key("route"), {});
+  weak.r = 1;
+  CHECK_THAT(region::execute_read(site.node, site.own(), weak).message, Catch::Contains("quorum"));
+  site.node.topology.digest = "other";
+  CHECK_THAT(site.ask({.cursor = cursor}).message, Catch::Contains("another cluster"));
+  site.set_hours(0);
+  CHECK(site.ask({}).message == region::kFeedIsOff);
+}
+
+TEST_CASE("feed: entries are trimmed, the disk gets its space back and only a late reader resets") {
+  Site site(1, 1'000);
+  Follower late(site), current(site);
+  set_many(site, 50);
+  site.upkeep.tick();
+  CHECK(current.catch_up(site) == 50);
+  REQUIRE(stored_entries(site) > 0);
+  size_t entries_max = 0;
+  SECTION("by size") {
+    set_many(site, 200);
+    current.catch_up(site);
+    entries_max = 8;
+  }
+  SECTION("by age") { site.set_time(kBeginMs + 3'600'001); }
+  SECTION("on a full disk") { site.fill_disk(); }
+  SECTION("when the feed is turned off") { site.set_hours(0); }
+  site.upkeep.tick();
+  site.set_hours(1);
+  CHECK(stored_entries(site) <= entries_max);
+  CHECK(late.read(site).reset == ResetCause::trimmed);
+  CHECK(current.read(site).complete);
+}
+
+TEST_CASE("feed: rows change without an entry, the reader resets once") {
+  Site site(1, 1'000), other(2);
+  Follower reader(site);
+  ResetCause cause = ResetCause::trimmed;
+  SECTION("while the feed is off") {
+    site.set_hours(0);
+    site.set(Key("k"));
+    site.set_hours(1);
+  }
+  SECTION("by a sync") {
+    site.own().data().apply(*crdt::decode_update(other.set(Key("k"))));
+    cause = ResetCause::synced;
+  }
+  SECTION("by a repair") {
+    site.own().changes.note_repair(kBeginMs);
+    cause = ResetCause::repaired;
+  }
+  set_many(site, 50);
+  CHECK(reader.read(site).reset == cause);
+  CHECK(reader.read(site).complete);
+  CHECK(reader.read(other).behind);
+}
+
+TEST_CASE("feed: a partition is restored from a checkpoint, its reader continues") {
+  Site site(1, 1'000);
+  Follower reader(site);
+  set_many(site, 50);
+  const Bytes state = site.own().encode_state();
+  site.own().changes.discard();
+  REQUIRE(site.own().restore(state, 1));
+  CHECK(reader.catch_up(site) == 50);
+}
+
+}  // namespace atolldb::feed_tests
