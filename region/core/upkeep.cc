@@ -11,7 +11,7 @@ namespace {
 constexpr size_t kForgetASecond = 20'000;
 constexpr size_t kForgetATick = 2'000;
 constexpr size_t kIndexLooksATick = 64, kIndexRowsATick = 512;
-constexpr size_t kTrimmedATick = 512;  // meta entries of the change indexes
+constexpr size_t kTrimmedATick = 256;  // blocks of the change indexes
 constexpr uint64_t kFeedHourMs = 3'600'000;
 constexpr size_t kCountedAStep = 1024;  // rows
 constexpr Duration kCountEvery = Duration::millis(4);
@@ -71,13 +71,14 @@ void Upkeep::trim_changes() {
     return index.bytes() > 0 && index.oldest_ms() + kept_ms < node_.now.wall_ms;
   };
   storage::Batch batch;
+  size_t left = kTrimmedATick;
   uint64_t bytes = 0;
   for (const auto& [id, partition] : partitions_) {
-    while (batch.meta.size() < kTrimmedATick && is_due(partition->changes)) partition->changes.trim(batch);
+    for (; left > 0 && is_due(partition->changes); --left) partition->changes.trim(batch);
     bytes += partition->changes.bytes();
   }
   const auto size_of = [](const auto& one) { return one.second->changes.bytes(); };
-  while (batch.meta.size() < kTrimmedATick && bytes > node_.topology.feed_bytes_max) {
+  for (; left > 0 && bytes > node_.topology.feed_bytes_max; --left) {
     ChangeIndex& largest = std::ranges::max_element(partitions_, {}, size_of)->second->changes;
     bytes -= largest.bytes();
     largest.trim(batch);

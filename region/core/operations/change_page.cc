@@ -271,7 +271,10 @@ ChangePage read_changes(const NodeState& node, Partition& partition, const Chang
   ChangePage page{.time_ms = now_ms};
   cursor.shown = clock;
   cursor.time_ms = std::max(cursor.time_ms, now_ms);
-  if (std::exchange(cursor.node, node.actor()) != node.actor()) cursor.reordered = clock;
+  // Within one epoch, no other node of the region can have served a page or a dump.
+  const Actor server{node.self, node.own.start,
+                     node.own.random + static_cast<uint32_t>(partition.promised().number)};
+  if (std::exchange(cursor.node, server) != server) cursor.reordered = clock;
   if (query.cursor.empty())
     page.reset = ResetCause::start;
   else if (repaired_ms > cursor.repairs_ms && !canary(Canary::feed_ignores_repairs))
@@ -280,8 +283,7 @@ ChangePage read_changes(const NodeState& node, Partition& partition, const Chang
     page.reset = ChangeWalk(partition, query, cursor, page).read();
   if (page.reset != ResetCause::none) {
     page.changes.clear();
-    // The cursor names no node, because any node may serve the reader's dump.
-    cursor = {cursor.scope, clock, clock, cursor.time_ms, std::max(repaired_ms + 1, now_ms) - 1};
+    cursor = {cursor.scope, clock, clock, cursor.time_ms, std::max(repaired_ms + 1, now_ms) - 1, server};
   }
   if (cursor.done.covers(cursor.reordered)) cursor.reordered.clear();
   cursor.interrupted.subtract(cursor.done);

@@ -361,6 +361,8 @@ void Partition::reset(storage::Batch& batch) {
   last_forgotten_ = {Dot{node_.actor(), last_of(node_.actor())},
                      Dot{node_.hinting_actor(), last_of(node_.hinting_actor())}};
   ++resets_;
+  const auto is_own_leaf = [this](const auto& leaf) { return leaf.first.first == id; };
+  if (std::ranges::any_of(held_.missing, is_own_leaf)) changes.note_repair(node_.now.wall_ms);
   batch.records.push_back(to_bytes(ResetRecord{id}));
   erase_all(batch);
 }
