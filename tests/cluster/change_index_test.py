@@ -52,6 +52,7 @@ class Index(FeedTest):
         self.assert_equal_to("eu-1")
         self.assertIn("eu-1 no longer had its changes", self.cluster.run("status", "-t", self.cluster.topology).stdout)
         self.assertRegex(http(self.cluster).get("/metrics").body, rb"\natoll_feed_resets_total\S* [1-9]")
+        Path(self.cluster.topology).write_text((Path(self.cluster.root) / "changed.toml").read_text())
         self.turn_feed(0)
         wait_until("the index is erased", lambda: self.cluster.status("eu-1")["feed"]["bytes"] == 0)
 

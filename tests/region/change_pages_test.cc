@@ -55,7 +55,8 @@ struct Site : testing::CoordinatorRig {
     const crdt::Hlc stamp = own().raise_stamp({own().stamp().value + 1});
     auto mutation = region::mutate_value(own().data(), request, next, stamp);
     if (!mutation || !mutation->delta) return {};
-    if (own().data().dated() || request.expiry.gives_deadline()) region::give_deadline(own().data(), request, stamp, *mutation);
+    if (own().data().dated() || request.expiry.gives_deadline())
+      region::give_deadline(own().data(), request, stamp, *mutation);
     Bytes update = crdt::encode(*mutation->delta);
     merge(update);
     return update;
@@ -74,8 +75,8 @@ struct Site : testing::CoordinatorRig {
   }
 
   region::HeldPartitions held{node, node.work, node.journal, node.held, [] {}};
-  region::Upkeep upkeep{node, node.work, node.journal, node.held, held.all(), [] { return false; },
-                        [](region::Partition&) {}};
+  region::Upkeep upkeep{
+      node, node.work, node.journal, node.held, held.all(), [] { return false; }, [](region::Partition&) {}};
 };
 
 // Follows the feed, and keeps a copy of the key "s".
@@ -201,8 +202,11 @@ TEST_CASE("feed: concurrent writes and TTLs in any order, a complete page leaves
       site.set_time(now_ms += dice.below(10));
       const uint64_t kind = dice.below(24), member = dice.below(6);
       if (kind < 4) updates.push_back(site.add(static_cast<int>(member)));
-      if (kind == 4) updates.push_back(site.write({.op = Op::srem, .key = Key("s"), .args = {Bytes(std::to_string(member))}}));
-      if (kind == 5) updates.push_back(site.write({.op = member < 2 ? Op::del : Op::expire, .key = Key("s")}));
+      if (kind == 4)
+        updates.push_back(
+            site.write({.op = Op::srem, .key = Key("s"), .args = {Bytes(std::to_string(member))}}));
+      if (kind == 5)
+        updates.push_back(site.write({.op = member < 2 ? Op::del : Op::expire, .key = Key("s")}));
       if (kind >= 6 && kind < 9) updates.push_back(site.expire(now_ms + 1 + dice.below(100)));
       std::erase(updates, Bytes());
       for (const Bytes& update : updates)
@@ -262,7 +266,16 @@ TEST_CASE("feed: entries are trimmed, the disk gets its space back and only a la
     entries_max = 8;
   }
   SECTION("by age") { site.set_time(kBeginMs + 3'600'001); }
-  SECTION("on a full disk") { site.fill_disk(); }
+  SECTION("on a full disk") {
+    // The store first prepares the log segments that serve as its reserve.
+    for (int step = 0; step < 10'000 && site.store.has_room(); ++step) {
+      site.commit({.records = {Bytes(1'000, 'r')}});
+      if (step == 10) site.disk.capacity_bytes = 0;
+      site.store.run(Instant{} + Duration::seconds(step));
+      site.store.poll();
+    }
+    REQUIRE(site.store.room() == storage::Room::reserve);
+  }
   SECTION("when the feed is turned off") { site.set_hours(0); }
   site.upkeep.tick();
   site.set_hours(1);
