@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Instructions that all engines of a region execute for one request, by valgrind's callgrind: exact, however busy the
 machine is. Each line of the file is a kind of request, the nodes of the region, how many requests are in flight, the
-table (full: the keys were there before; dated: and one SET in a hundred has a deadline; feed: full, with the change feed
+table (full: the keys were there before; dated: and one SET in a hundred has a deadline; feed: full, with the feed
 on), and how many instructions such a request may take. One that takes more is reported, with exit status 1: find out
 why, or raise the figure in the same commit. Takes some minutes, and needs Debian's valgrind.
 

@@ -22,7 +22,8 @@ class Index(FeedTest):
         for target in (*self.cluster.names(), "eu"):
             self.cluster.kill(target)
             self.cluster.start(target)
-            write(self.cluster, [(command, f"{target}{command}{n:0400}", n) for n in range(50) for command in ("SET", "SADD")])
+            write(self.cluster, [(command, f"{target}{command}{n:0400}", n)
+                                 for n in range(50) for command in ("SET", "SADD")])
         self.assertEqual(causes(self.by_command()), set())
         self.assert_equal_to("eu-1")
 
@@ -33,8 +34,10 @@ class Index(FeedTest):
                              *[("EXPIRE", key, 1000) for key in "lhzx"]])
         self.by_command("--from-now")
         for commands in ([("LPOP", "l")], [("MULTI",), ("RPUSH", "l", 1), ("EXPIRE", "l", 2000), ("EXEC",)],
-                         [("HINCRBY", "h", 0, 1)], [("HEXPIRE", "h", 100, "FIELDS", 1, 2)], [("ZPOPMIN", "z"), ("PERSIST", "z")],
-                         [("XADD", "x", "MAXLEN", 50, "*", "n", 1)], [("XREADGROUP", "GROUP", "g", "c", "COUNT", 1, "STREAMS", "x", ">")]):
+                         [("HINCRBY", "h", 0, 1)], [("HEXPIRE", "h", 100, "FIELDS", 1, 2)],
+                         [("ZPOPMIN", "z"), ("PERSIST", "z")],
+                         [("XADD", "x", "MAXLEN", 50, "*", "n", 1)],
+                         [("XREADGROUP", "GROUP", "g", "c", "COUNT", 1, "STREAMS", "x", ">")]):
             write(self.cluster, commands)
             with self.subTest(commands):
                 self.assertEqual([event["event"] for event in self.by_command() if "key" in event], ["update"])
@@ -64,7 +67,7 @@ class Index(FeedTest):
         earlier_file.write_text(Path(self.cluster.topology).read_text())
         self.cluster.program = ATOLL
         for node in self.cluster.names():
-            self.assertIn("us-1: older versions cannot keep a change feed", self.apply_defaults("feed_hours = 1").stderr)
+            self.assertIn("us-1: older versions cannot keep", self.apply_defaults("feed_hours = 1").stderr)
             self.cluster.kill(node)
             self.cluster.start(node)
         self.turn_feed(1)

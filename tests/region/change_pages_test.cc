@@ -161,6 +161,7 @@ TEST_CASE("feed: a late extension revives a set that the reader has dropped, the
   Follower reader(one);
   two.merge(one.add(0, 5));
   two.merge(one.expire(kBeginMs + 1'000));
+  two.set_time(kBeginMs + 10);
   const Bytes extension = two.expire(kBeginMs + 2'000);
   two.merge(one.expire(kBeginMs + 100));
   reader.catch_up(one);
@@ -268,8 +269,8 @@ TEST_CASE("feed: entries are trimmed, the disk gets its space back and only a la
   SECTION("by age") { site.set_time(kBeginMs + 3'600'001); }
   SECTION("on a full disk") {
     // The store first prepares the log segments that serve as its reserve.
-    for (int step = 0; step < 10'000 && site.store.has_room(); ++step) {
-      site.commit({.records = {Bytes(1'000, 'r')}});
+    for (int step = 0; step < 1'000 && site.store.has_room(); ++step) {
+      site.commit({.records = {Bytes(100'000, 'r')}});
       if (step == 10) site.disk.capacity_bytes = 0;
       site.store.run(Instant{} + Duration::seconds(step));
       site.store.poll();

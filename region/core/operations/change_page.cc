@@ -11,7 +11,7 @@
 #include "region/core/feed/change_entries.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
-#include "region/core/operations/whole_partition.h"
+#include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/feed/changes.h"
 #include "region/request/request_own_keys.h"

@@ -20,6 +20,11 @@ inline constexpr const char* kWrongType = "Operation against a key holding the w
 // row, which may have been found by this very read.
 Response execute_read(const NodeState& node, Partition& partition, const Request& request);
 
+// Dumps and the change feed check that the rows hold every acknowledged write, and that they show exactly the
+// updates of the version vector. Both checks fail with Errc::unavailable.
+Status check_has_all_keys(const NodeState& node, const Partition& partition);
+Status check_is_not_merging(const Partition& partition);
+
 // Answers a read of one key's value, whatever holds its rows.
 Response read_value(crdt::Replica& data, const Request& request);
 
