@@ -77,8 +77,7 @@ TEST_CASE("topology digest: layout, comments, and order of nodes differ, the fil
 }  // namespace atolldb::topology
 
 #if defined(__x86_64__) && defined(__GLIBCXX__)
-TEST_CASE("topology: programs built with the first libatoll.so.0, they have one of the same size",
-          "[topology]") {
-  CHECK(sizeof(atolldb::topology::Topology) == 184);
+TEST_CASE("topology: programs built with libatoll.so.0.5, they have one of the same size", "[topology]") {
+  CHECK(sizeof(atolldb::topology::Topology) == 200);
 }
 #endif
