@@ -370,7 +370,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::feed_indexes_when_logged, "feed", 1, 100},
       {Canary::feed_clear_as_items, "feed", 1, 100},
       {Canary::feed_ignores_repairs, "planted: feed", 1, 3},
-      {Canary::feed_extension_as_items, "feed", 1, 100},
+      {Canary::feed_extension_as_items, "feed_apart", 1, 200},
       {Canary::feed_resets_on_folds, "feed", 1, 100},
       {Canary::any_rows_win, "planted: replica's rows", 1, 3},
       {Canary::late_by_present_clock, "differences", 1, 400},

@@ -22,8 +22,6 @@ class FeedStory {
       : world_(world), plan_(plan), faults_(faults), dice_(plan.seed ^ 0x66656564) {
     world_.on_changes = std::bind_front(&FeedStory::note_page, this);
     schedule_feed_writes(world, plan);
-    for (Instant at = kPlanBegins; at < plan.ends; at = at + up_to_ms(500))
-      world_.at(at, [this] { increment_tally(any_region()); });
     for (uint16_t p = 0; p < plan.world.partitions; ++p)
       for (const bool moves : {false, true}) add_reader(PartitionId{p}, moves);
   }
@@ -117,6 +115,8 @@ class FeedStory {
   void ask(Reader& reader) {
     if (verdict_.violation || reader.has_ended) return;
     if (reader.moves && world_.now() < plan_.ends) interrupt(reader);
+    // The page is then often read while this write is logged, and not yet committed.
+    if (world_.now() < plan_.ends && dice_.chance(1, 12)) increment_tally(reader.region);
     reader.owed = acknowledged_[reader.region];
     const region::Request request = reader.feed->request(world_.now());
     world_.request(draw_machine_of(world_, reader.region, dice_), region::Request(request),

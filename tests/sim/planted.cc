@@ -164,6 +164,8 @@ void feed_has_shown_wrong_rows(uint64_t seed) {
   if (seed % 3 == 1) at.world.start(coordinator);
   if (seed % 3 == 2) coordinator = at.world.machine(1, (coordinator + 1) % 3);
   at.world.run_for(Duration::seconds(10));
+  // A repair is not logged, so the restarted node may need another one.
+  expect(at.wait([&] { return at.world.converged(); }), "the replicas differ after the restart");
   expect(read_page().reset == region::ResetCause::repaired, "the reader of the feed keeps the wrong value");
   expect(read_page().complete, "one repair resets the reader twice");
 }
