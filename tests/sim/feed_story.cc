@@ -33,7 +33,7 @@ class FeedStory {
     const auto have_ended = [this] {
       return verdict_.violation || std::ranges::all_of(readers_, &Reader::has_ended);
     };
-    world_.run_until(have_ended, kConvergenceBound);
+    world_.run_until(have_ended, Duration::seconds(60));
     for (const Reader& reader : readers_)
       if (!reader.has_ended) fail(reader, "does not end equal: " + reader.obstacle);
     std::vector<Verdict> out{verdict_};

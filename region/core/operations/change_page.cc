@@ -182,6 +182,8 @@ class ChangeWalk {
       if (cursor_.within.row.empty()) reported.items = position;
     }
     std::ranges::sort(rows);
+    // A page that ended between two mentions of one row would be repeated for ever.
+    rows.erase(std::unique(rows.begin(), rows.end()), rows.end());
     Change& change = page_.changes[position];
     crdt::Piece read{.key = change.piece.key, .kind = change.piece.kind};
     size_t visited = 0;
