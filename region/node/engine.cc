@@ -123,7 +123,8 @@ class Engine::Impl {
       return;
     }
     if (node.state().own.joining) return;
-    if (pubsub::is_peer_message(message.bytes)) return handle_broker_message(now, message);
+    if (pubsub::is_peer_message(message.bytes) || EventHandover::is_one(message.bytes))
+      return handle_broker_message(now, message);
     port.set_relayed(message.relayed);
     const Status handled = EventSetting::is_own(message.bytes)
                                ? event_setting.handle_message(message.from, message.bytes)
@@ -135,8 +136,10 @@ class Engine::Impl {
 
   void handle_broker_message(Now now, const region::Node::WanMessage& message) {
     if (message.relayed) return;
-    if (const Status handled = broker.handle_message(now.monotonic, message.from, message.bytes); !handled)
-      note_broken(message.from, handled.error());
+    const Status handled = pubsub::is_peer_message(message.bytes)
+                               ? broker.handle_message(now.monotonic, message.from, message.bytes)
+                               : notifier.handle_message(message.from, message.bytes);
+    if (!handled) note_broken(message.from, handled.error());
   }
 
   void follow_regions() {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <charconv>
 
 namespace atolldb::pubsub {
@@ -55,6 +56,7 @@ constexpr auto kEventNames = std::to_array<EventName>({
     {"expired", 'x'},
 });
 static_assert(kEventNames.size() == static_cast<size_t>(KeyEvent::expired) + 1);
+static_assert(kEventNames.size() == 8 * sizeof(KeyEvents), "each bit that a peer may send has a name");
 
 struct MergedNames {
   BytesView names;  // Each name stands between two spaces.
@@ -68,7 +70,7 @@ constexpr auto kMergedNames = std::to_array<MergedNames>({
     {" sinterstore sunionstore sdiffstore ", "'sadd'"},
     {" zpopmin zpopmax zremrangebyscore zremrangebyrank zremrangebylex ", "'zrem'"},
     {" zinterstore zunionstore zdiffstore zrangestore georadiusstore geosearchstore ", "'zadd'"},
-    {" ltrim ", "'lpop' and 'rpop'"},
+    {" ltrim ", "'lpop', 'rpop' and 'lrem'"},
     {" xtrim ", "'xdel'"},
     {" rename_from move_from ", "'del'"},
     {" rename_to move_to copy_to restore sortstore ",
@@ -111,6 +113,12 @@ bool EventFlags::has(char letter) const { return (bits & letter_bit(letter)) != 
 
 bool EventFlags::selects(KeyEvent event) const {
   return (bits & kEventNames[static_cast<size_t>(event)].flag) != 0;
+}
+
+bool EventFlags::selects_any(KeyEvents events) const {
+  for (uint32_t left = events.bits; left != 0; left &= left - 1)
+    if (selects(static_cast<KeyEvent>(std::countr_zero(left)))) return true;
+  return false;
 }
 
 bool EventFlags::publish_any() const { return (bits & kBitsOfClasses) != 0 && (bits & ~kBitsOfClasses) != 0; }

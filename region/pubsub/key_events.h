@@ -12,7 +12,7 @@
 
 namespace atolldb::pubsub {
 
-// The events of one change of a key are published in this order.
+// The events of one change of a key are published in this order. The numbers are on the wire.
 enum class KeyEvent : uint8_t {
   created,
   set,
@@ -48,18 +48,16 @@ enum class KeyEvent : uint8_t {
   expired,
 };
 
-class KeyEvents {
- public:
+struct KeyEvents {
   KeyEvents() = default;
-  explicit KeyEvents(KeyEvent event) { add(event); }
-  void add(KeyEvent event) { bits_ |= bit(event); }
-  void remove(KeyEvent event) { bits_ &= ~bit(event); }
-  bool has(KeyEvent event) const { return (bits_ & bit(event)) != 0; }
-  bool empty() const { return bits_ == 0; }
+  explicit KeyEvents(KeyEvent event) : bits(1U << static_cast<int>(event)) {}
+  void add(KeyEvents more) { bits |= more.bits; }
+  void add(KeyEvent event) { add(KeyEvents(event)); }
+  void remove(KeyEvent event) { bits &= ~KeyEvents(event).bits; }
+  bool has(KeyEvent event) const { return (bits & KeyEvents(event).bits) != 0; }
+  bool empty() const { return bits == 0; }
 
- private:
-  static uint64_t bit(KeyEvent event) { return uint64_t{1} << static_cast<int>(event); }
-  uint64_t bits_ = 0;
+  uint32_t bits = 0;
 };
 
 struct EventFlags {
@@ -68,6 +66,7 @@ struct EventFlags {
   std::string letters() const;
   bool has(char letter) const;
   bool selects(KeyEvent event) const;
+  bool selects_any(KeyEvents events) const;
   // Events need both a class and a kind of channel.
   bool publish_any() const;
 

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Keyspace notifications on real processes. tests/sim/notification_runs.cc has the failovers and restarts."""
 
+from pathlib import Path
+
 from cluster import Cluster, insist, main, wait_until
 from http_node import Node
 from limited_users import HTTP_PORT_OFFSET, Users
@@ -17,7 +19,8 @@ LIKE_REDIS = f"""
     HSET h f 1 g 2; HSET h f 1; HINCRBY h f 1; HSETNX h f 1; HDEL h f; HDEL h g; HINCRBY h f 1; DEL h;
     ZADD z 1 a 2 b; ZADD z 1 a; ZADD z 3 a; ZINCRBY z 1 a; ZREM z a; ZREM z b;
     RPUSH l a b c; LPUSH l d; LSET l 0 e; LINSERT l BEFORE b f; LREM l 0 f; RPOPLPUSH l l; LPOP l; RPOP l; DEL l;
-    LPUSH l a; XADD x 1 f v; XADD x 2 f v; XGROUP CREATE x g 0; XREADGROUP GROUP g c COUNT 1 STREAMS x >;
+    LPUSH l a; LPOP l; RPUSH l a b; RPOP l 2; RPUSH l a b; LREM l 1 a; RPOPLPUSH l l; BLPOP l 1;
+    XADD x 1 f v; XADD x 2 f v; XGROUP CREATE x g 0; XREADGROUP GROUP g c COUNT 1 STREAMS x >;
     XREADGROUP GROUP g c STREAMS x >; XACK x g 1; XGROUP SETID x g 0; XDEL x 1; XGROUP DESTROY x g; DEL x;
     SADD big x {MANY}; SREM big {MANY}; RPUSH long {MANY}; LPOP long 4999; DEL long;
     EVAL redis.call('set','a',1);redis.call('sadd','b',1);redis.call('expire','b',900) 2 a b"""
@@ -27,7 +30,8 @@ UNLIKE_REDIS = {
     "HINCRBYFLOAT h f 0.5": "h:hincrby", "HEXPIRE h 900 FIELDS 1 f": "h:hexpire", "HPERSIST h FIELDS 1 f": "h:hpersist",
     "SADD a x y": "a:sadd", "SPOP a": "a:srem", "SUNIONSTORE b a": "b:sadd", "RENAME b c": "b:del c:sadd",
     "ZADD z 1 a": "z:zadd", "ZPOPMIN z": "z:zrem z:del", "RPUSH l a b": "l:rpush", "LTRIM l 0 0": "l:rpop",
-    "LPOP l": "l:lpop l:rpop l:del", "XADD x 1 f v": "x:xadd", "XTRIM x MAXLEN 0": "x:xdel", "XSETID x 9": "",
+    "EVAL redis.call('lpop','l') 1 l": "l:lrem l:del",
+    "XADD x 1 f v": "x:xadd", "XTRIM x MAXLEN 0": "x:xdel", "XSETID x 9": "",
 }
 
 
@@ -95,14 +99,18 @@ class OneNode(PubsubTest):
         node.call("PUT", "/v1/kv/order", b"1", {"Idempotency-Key": "once"})
         self.assertEqual(read_until_mark(subscriber, client), [(b"__keyevent@0__:set", b"order")])
 
-    def test_what_is_never_published_is_refused(self):
+    def test_other_settings_are_refused(self):
         _, client = self.listen("Ex")
         for words in ((SETTING, "Em"), (SETTING, "E?"), (SETTING, "KA", "port", 1), ("port", 1)):
             self.assertRegex(str(client.call("CONFIG", "SET", *words)), "^ERR ")
-        self.assertRegex(str(client.call("SUBSCRIBE", "a", "__keyevent@0__:append")), "^NOTOFFERED .* to 'set'")
         pipeline(client, [("MULTI",), ("CONFIG", "GET", "notify*"), ("CONFIG", "SET", SETTING, "")])
         self.assertEqual(client.call("EXEC"), [[SETTING.encode(), b"xE"], "OK"])
+
+    def test_a_subscription_to_an_unpublished_event_works_and_is_logged(self):
+        self.listen("Ex")
         self.subscriber("eu-1", "__keyevent@0__:append")
+        log = Path(self.cluster.node_dir("eu-1"), "log.txt")
+        wait_until("the node warns", lambda: "the event 'append' is never" in log.read_text())
 
 
 class TwoRegions(PubsubTest):
@@ -132,8 +140,8 @@ class TwoRegions(PubsubTest):
         far.call("PUBLISH", channel, "end")
         self.assert_receives(elsewhere, "end")
         client.call("PUBLISH", channel, "end")
-        shares = [key for one in sharded for key in iter(lambda: one.read()[-1], b"end")]
-        self.assertCountEqual(shares, keys + [b"far"])
+        for one in sharded:
+            self.assertCountEqual(iter(lambda: one.read()[-1], b"end"), keys + [b"far"])
 
 
 class WithUsers(PubsubTest):

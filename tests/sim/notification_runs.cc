@@ -118,6 +118,40 @@ void notify_across_failover(uint64_t seed) {
   }
 }
 
+// Keys expire and both regions write while the coordinator stops, and while it gets the partition back.
+void notify_across_restart(uint64_t seed) {
+  using region::Op;
+  NotifiedStage stage(seed, 2, 3, "Ksx");
+  World& world = stage.world;
+  const uint32_t old = stage.set(0, "other", "value"), other = (old + 1) % 3;
+  std::map<Bytes, Bytes> expected;
+  const auto send = [&](uint32_t machine, region::Request&& request, const char* events) {
+    const Bytes key = std::to_string(expected.size());
+    expected[key] = events;
+    request.key = key;
+    world.request(machine, std::move(request), [](const region::Response*) {});
+  };
+  const auto write_until = [&](Duration every, const auto& is_done) {
+    for (int step = 0; !is_done(step); ++step) {
+      expect(step < 1'000, "the coordinator does not change");
+      region::Request expiring{.op = Op::set};
+      expiring.expiry = {region::Expiry::Kind::in, 30};
+      send(other, std::move(expiring), "expired");
+      for (const uint32_t machine : {other, 3U}) send(machine, {.op = Op::sadd, .args = {"a"}}, "sadd");
+      world.run_for(every);
+    }
+  };
+  write_until(Duration::millis(2), [](int step) { return step == 50; });
+  world.drain(old);
+  write_until(Duration::millis(2), [](int step) { return step == 100; });
+  expect(stage.wait([&] { return !world.running(old); }), "the node does not stop");
+  world.start(old);
+  write_until(Duration::millis(40), [&](int) { return stage.set(other, "other", "value") == old; });
+  world.run_for(Duration::seconds(5));
+  for (const auto& [key, events] : expected) stage.expect_heard(other, key, events);
+  expect(stage.status(old)["pubsub"]["notification_gaps"] == 0, "a handover counts as a gap");
+}
+
 // Each life of a key begins with `new`, and ends with either `del` or `expired`. The replies count the lives.
 void notify_random_lives(uint64_t seed) {
   using region::Op;
@@ -205,6 +239,7 @@ constexpr std::array kNotificationRuns{
     NotificationRun{"notifications: random lives", notify_random_lives},
     NotificationRun{"notifications: setting", keep_notification_setting},
     NotificationRun{"notifications: no quorum", notify_without_quorum},
+    NotificationRun{"notifications: planned restart", notify_across_restart},
 };
 
 }  // namespace

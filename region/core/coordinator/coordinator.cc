@@ -8,6 +8,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
 #include "region/core/state/cut_off.h"
+#include "region/core/state/key_observer.h"
 
 namespace atolldb::region {
 
@@ -155,6 +156,7 @@ void Coordinator::activate() {
   ensure(!term_.active, "a coordinator takes over once");
   term_.active = true;
   inherited_stamp_ = term_.partition.stamp();
+  if (KeyObserver* observer = term_.work.key_observer) observer->after_term_change(term_.partition);
   // The partition's timestamp is raised above every watermark of earlier coordinators, because such a
   // watermark may have covered the timestamp of an uncommitted update that the election has found.
   term_.partition.raise_stamp(term_.next_stamp());

@@ -1,6 +1,7 @@
 #include "region/core/coordinator/write_path.h"
 
 #include <algorithm>
+#include <array>
 #include <map>
 #include <utility>
 
@@ -17,6 +18,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/replica/late_increments.h"
 #include "region/core/state/cut_off.h"
+#include "region/core/state/key_observer.h"
 #include "region/core/state/value_share.h"
 
 namespace atolldb::region {
@@ -283,6 +285,8 @@ bool WritePath::write_delta(Write& write) {
       write, {request.key, write.dot, entry, &delta, ends_watches(request, *mutation)}, std::move(response));
   if (merged == Merged::damaged) return refuse({Errc::unavailable, kBeingRepaired});
   ensure(merged == Merged::merged || merged == Merged::no_room, "a new delta merges");
+  if (KeyObserver* observer = term_.work.key_observer)
+    observer->after_writes(partition, write.dot, std::array{&request});
   return merged == Merged::merged;
 }
 

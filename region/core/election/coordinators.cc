@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "region/core/state/key_observer.h"
+
 namespace atolldb::region {
 
 namespace {
@@ -68,6 +70,7 @@ Coordinator* Coordinators::stand_alone(PartitionId id) {
 }
 
 void Coordinators::take_over(Partition& partition, uint32_t stage, bool alone) {
+  if (work_.key_observer != nullptr) work_.key_observer->before_election(partition);
   auto coordinator = std::make_shared<Coordinator>(node_, work_, partition, stage, weak_answers_, alone);
   running_[partition.id] = coordinator;
   partition.set_coordinator(coordinator.get());
@@ -91,6 +94,7 @@ void Coordinators::depose(PartitionId id) {
   running_.erase(at);
   partitions_.wake(id)->set_coordinator(nullptr);
   coordinator->resign("another node has taken over the key's partition");
+  if (work_.key_observer != nullptr) work_.key_observer->after_term_change(*partitions_.peek(id));
   on_returned_();
   takeover_after_[id] =
       node_.now.monotonic + Duration::millis(100 + static_cast<int64_t>(work_.prng.below(200)));

@@ -3,16 +3,26 @@
 // of docs/internals/replication.md). Work::key_observer points to the observer while there are subscribers.
 
 #include <cstdint>
+#include <span>
 
 #include "crdt/deltas/delta.h"
 
 namespace atolldb::region {
 
 class Partition;
+struct Request;
 
 class KeyObserver {
  public:
   virtual ~KeyObserver() = default;
+
+  // This node is about to promise an epoch of its own.
+  virtual void before_election(const Partition& partition) = 0;
+  // The partition's coordinator on this node has just won its election, or has resigned.
+  virtual void after_term_change(const Partition& partition) = 0;
+  // The coordinator has logged the update `dot`, which these requests have made.
+  virtual void after_writes(const Partition& partition, const Dot& dot,
+                            std::span<const Request* const> writes) = 0;
 
   // Each before_merge() is followed by an after_merge() with the same `in_steps`, unless the partition is
   // reset. Other merges may happen between the two calls for a merge in steps. The observer may add entries

@@ -82,7 +82,7 @@ bool DueKeys::visit(region::Coordinator& coordinator, const region::DeadlineInde
   if (!key) return true;
   const KeyAt after(data, *key, std::max(entry.at_ms, from_ms_));
   if (!canary(Canary::extended_ttl_not_awaited)) await(after.state, after.next_expiry_ms());
-  if (entry.at_ms <= from_ms_ || claimed_.contains(entry.name)) return true;
+  if (entry.at_ms <= from_ms_ || is_reported(entry.name)) return true;
   const pubsub::KeyEvents events = expiry_events(data, *key, entry.at_ms, after.is_present());
   const bool is_in_use = coordinator.scheduler().waits().locks().is_in_transaction(*key) ||
                          coordinator.term().partition.conditional.waits_for(*key);
@@ -92,24 +92,35 @@ bool DueKeys::visit(region::Coordinator& coordinator, const region::DeadlineInde
 }
 
 std::optional<uint64_t> DueKeys::unreported(const crdt::Replica& data, KeyView key, uint64_t now_ms) const {
-  const KeyAt at_cursor(data, key, std::max(from_ms_ + 1, cursor_ms_) - 1);
+  const KeyAt at_cursor(data, key, passed_ms());
   const uint64_t until_ms = at_cursor.state.deadline();
   if (until_ms > now_ms || until_ms <= from_ms_) return std::nullopt;
   const Bytes name = region::DeadlineIndex::name_of(at_cursor.state.prefix(), until_ms);
-  return name > cursor_ && !claimed_.contains(name) ? std::optional(until_ms) : std::nullopt;
+  return is_reported(name) ? std::nullopt : std::optional(until_ms);
 }
 
 bool DueKeys::claim(const crdt::KeyRows& key, uint64_t at_ms) {
-  if (claimed_.size() == kClaimedExpiriesMax) return false;
+  if (claimed_.size() >= kClaimedExpiriesMax) return false;
   claimed_.insert(region::DeadlineIndex::name_of(key.prefix(), at_ms));
   await(key, at_ms);  // The claim ends when the cursor passes this entry.
   return true;
 }
 
 void DueKeys::restart() {
-  from_ms_ = std::max(from_ms_, cursor_ms_);
+  from_ms_ = passed_ms();
+  reported_ = std::max(reported_, cursor_);
   cursor_.clear();
   cursor_ms_ = next_ms_ = 0;
+}
+
+DueKeys::Position DueKeys::position() const {
+  return {passed_ms(), std::max(reported_, cursor_), {claimed_.begin(), claimed_.end()}};
+}
+
+void DueKeys::resume(const Position& position) {
+  from_ms_ = position.from_ms;
+  reported_ = position.reported;
+  claimed_.insert(position.claimed.begin(), position.claimed.end());
 }
 
 }  // namespace atolldb::node

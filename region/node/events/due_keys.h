@@ -12,6 +12,7 @@
 #include <functional>
 #include <optional>
 #include <set>
+#include <vector>
 
 #include "crdt/replica/key_state.h"
 #include "region/core/coordinator/coordinator.h"
@@ -44,6 +45,12 @@ class KeyAt {
 class DueKeys {
  public:
   using Report = std::function<void(KeyView, pubsub::KeyEvents)>;
+  // Says which expiries must not be reported again. Entries have the same names at all replicas.
+  struct Position {
+    uint64_t from_ms = 0;
+    Bytes reported;
+    std::vector<Bytes> claimed;
+  };
 
   // Only expiries after `from_ms` are reported.
   explicit DueKeys(uint64_t from_ms) : from_ms_(from_ms) {}
@@ -63,13 +70,22 @@ class DueKeys {
   bool claim(const crdt::KeyRows& key, uint64_t at_ms);
   // Looks at all entries again, because keys have changed without await().
   void restart();
+  Position position() const;
+  // Continues the work of the previous coordinator. Requires: advance() has not been called.
+  void resume(const Position& position);
 
  private:
+  bool is_reported(const Bytes& name) const {
+    return name <= reported_ || name <= cursor_ || claimed_.contains(name);
+  }
+  // Keys that expire in the cursor's own millisecond may still lie behind the cursor.
+  uint64_t passed_ms() const { return std::max(from_ms_ + 1, cursor_ms_) - 1; }
   bool visit(region::Coordinator& coordinator, const region::DeadlineIndex::Due& entry, const Report& report);
 
   uint64_t from_ms_, next_ms_ = 0;
   Bytes cursor_;  // the name of the last entry that was handled
   uint64_t cursor_ms_ = 0;
+  Bytes reported_;           // An earlier cursor has got this far.
   std::set<Bytes> claimed_;  // the names of entries behind the cursor
 };
 

@@ -47,11 +47,12 @@ auto keep_first_item(std::optional<crdt::RowName>& found) {
 }  // namespace
 
 KeyChange::KeyChange(const crdt::KeyState& before, const crdt::Delta& delta,
-                     const std::vector<crdt::Part>& parts)
+                     const std::vector<crdt::Part>& parts, pubsub::KeyEvents list_removals)
     : type_(before.type()),
       until_ms_(before.deadline()),
       siblings_(before.string().live.size()),
-      is_concurrent_(delta.contexts.empty() || !delta.contexts.front().covers(before.clock())) {
+      is_concurrent_(delta.contexts.empty() || !delta.contexts.front().covers(before.clock())),
+      list_removals_(list_removals) {
   if (type_ == crdt::Type::list) {
     before.walk_items(crdt::RowTag::item, {}, keep_first_item(first_));
     before.walk_items_back(crdt::RowTag::item, keep_first_item(last_));
@@ -156,10 +157,18 @@ void KeyChange::add_removals(const crdt::KeyState& after, pubsub::KeyEvents& out
     if (!out.has(event) && !visible_item(after, name)) out.add(event);
   if (items_ && visible_items(after) < *items_) out.add(removal_event(type_));
   if (out.has(Event::group_destroy)) out.remove(Event::delete_consumer);
-  if (!out.has(Event::lrem) || !first_ || !last_) return;
-  if (!visible_item(after, *first_)) out.add(Event::lpop);
-  if (!visible_item(after, *last_)) out.add(Event::rpop);
-  if (out.has(Event::lpop) || out.has(Event::rpop)) out.remove(Event::lrem);
+  if (!out.has(Event::lrem)) return;
+  out.remove(Event::lrem);
+  out.add(name_list_removals(after));
+}
+
+// The rows do not show from which end the last items of a list were taken.
+pubsub::KeyEvents KeyChange::name_list_removals(const crdt::KeyState& after) const {
+  if (!list_removals_.empty()) return list_removals_;
+  pubsub::KeyEvents out;
+  if (first_ && last_ && !visible_item(after, *first_)) out.add(Event::lpop);
+  if (first_ && last_ && !visible_item(after, *last_)) out.add(Event::rpop);
+  return out.has(Event::lpop) == out.has(Event::rpop) ? pubsub::KeyEvents(Event::lrem) : out;
 }
 
 pubsub::KeyEvents KeyChange::events(const crdt::KeyState& after) const {

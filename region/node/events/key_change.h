@@ -17,8 +17,10 @@ namespace atolldb::node {
 
 class KeyChange {
  public:
-  // `parts` are those of the key in `delta`.
-  KeyChange(const crdt::KeyState& before, const crdt::Delta& delta, const std::vector<crdt::Part>& parts);
+  // `parts` are those of the key in `delta`. If the update's commands are known, `list_removals` has the
+  // events of those that removed items of this list.
+  KeyChange(const crdt::KeyState& before, const crdt::Delta& delta, const std::vector<crdt::Part>& parts,
+            pubsub::KeyEvents list_removals);
 
   bool was_present() const { return type_ != crdt::Type::none; }
   // Returns whether the update adds a value or a TTL.
@@ -35,6 +37,7 @@ class KeyChange {
   void note_stream_state(const crdt::KeyState& before, const crdt::RowName& name, const crdt::Live* added);
   void note_removal(const crdt::KeyState& before, const crdt::RowName& name, Event event);
   void add_removals(const crdt::KeyState& after, pubsub::KeyEvents& out) const;
+  pubsub::KeyEvents name_list_removals(const crdt::KeyState& after) const;
   std::optional<crdt::Live> read_item(const crdt::KeyState& before, const crdt::RowName& name);
 
   crdt::Type type_, written_type_ = crdt::Type::none;
@@ -43,7 +46,7 @@ class KeyChange {
   bool is_concurrent_;  // The update's writer has not seen all updates of the partition.
   bool has_timer_ = false, clears_ = false;
   size_t reads_left_ = 64;
-  pubsub::KeyEvents written_;
+  pubsub::KeyEvents written_, list_removals_;
   std::vector<std::pair<crdt::RowName, Event>> removed_;  // These items were visible before the merge.
   std::optional<crdt::RowName> first_, last_;             // the ends of a list
   std::optional<uint64_t> items_;  // The items are counted if `removed_` may be incomplete.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "region/request/arguments.h"
 #include "region/request/request_own_keys.h"
 
 namespace atolldb::node {
@@ -14,6 +15,9 @@ constexpr Duration kBusyDueStepEvery = Duration::millis(2), kDueStepEvery = Dura
 // Each watermark costs a log record at every replica.
 constexpr Duration kDueWatermarkEvery = Duration::millis(50);
 constexpr size_t kQueuedEventBytesMax = 32U << 20, kQueuedEventBytes = 96;
+constexpr size_t kEventHandoverBytesMax = 8U << 20;
+constexpr Duration kEventHandoverWithin = Duration::seconds(1), kConfirmEnteredEvery = Duration::millis(250);
+constexpr size_t kCheckedEventNamesMax = 256;
 
 // A reply record of format 12 has no mark, and its content cannot be asked once it has expired.
 bool has_no_events(KeyView key) {
@@ -26,6 +30,19 @@ bool extends_ttl(const std::vector<crdt::Part>& parts, uint64_t until_ms) {
   };
   return std::ranges::any_of(parts,
                              [&](const auto& part) { return std::ranges::any_of(part.timers, extends); });
+}
+
+std::optional<pubsub::KeyEvent> list_removal_by(const region::Request& write) {
+  using enum pubsub::KeyEvent;
+  if (write.op == region::Op::lmove) return region::arg::FromRight::of(write) ? rpop : lpop;
+  if (write.op == region::Op::lpop) return lpop;
+  if (write.op == region::Op::rpop) return rpop;
+  return write.op == region::Op::lrem ? std::optional(lrem) : std::nullopt;
+}
+
+// Scripts and transactions do not name their commands.
+bool may_remove_unnamed(const region::Request* write) {
+  return write->op == region::Op::ltrim || region::info_of(write->op).site != region::OpSite::value;
 }
 }  // namespace
 
@@ -44,7 +61,8 @@ void Notifier::flush_now() {
 
 void Notifier::start() {
   since_ms_ = now_ms();
-  for (const auto& [id, partition] : node_.partitions()) follow_term(id);
+  for (const auto& [id, partition] : node_.partitions())
+    if (Led* led = follow_term(id)) confirm_entered(*led);
   node_.work().key_observer = this;
   next_step_ = node_.state().now.monotonic + kDueStepEvery;
 }
@@ -53,8 +71,22 @@ void Notifier::stop() {
   node_.work().key_observer = nullptr;
   next_step_ = Instant::never();
   led_.clear();
+  successions_.clear();
   with_queue_.clear();
   queued_bytes_ = 0;
+}
+
+// Such a subscription is not refused, because programs often name it together with events that they do get.
+void Notifier::warn_of_silent_subscriptions() {
+  const pubsub::Subscriptions& own = broker_.subscriptions();
+  if (std::exchange(checked_version_, own.log().version()) == own.log().version()) return;
+  for (const pubsub::Kind kind : {pubsub::Kind::channel, pubsub::Kind::pattern}) {
+    const auto& names = own.topics()[kind];
+    auto at = names.lower_bound(pubsub::kEventChannelPrefix);
+    for (size_t left = kCheckedEventNamesMax; left > 0 && at != names.end(); --left, ++at)
+      if (const auto why = pubsub::why_never_notified(at->first); why && warnings_.insert(*why).second)
+        node_.state().note(LogLevel::warn, "subscription gets no events why=\"" + *why + "\"");
+  }
 }
 
 // Begins or ends the partition's state with its coordinator's term. Returns nullptr outside a term.
@@ -69,18 +101,106 @@ Notifier::Led* Notifier::follow_term(PartitionId id) {
       canary(Canary::successor_repeats_expired) ? crdt::Hlc{} : coordinator->inherited_stamp();
   // Earlier subscribers may have got the expiries up to the watermark, which can be ahead of the wall clock.
   const crdt::Hlc reported = is_observing() ? inherited : std::max(inherited, coordinator->watermark());
-  if (is_observing()) broker_.count_event_gap();
-  Led led{id, coordinator->epoch(), inherited, coordinator->term().syncs,
-          DueKeys(std::max(since_ms_, reported.wall_ms()))};
-  return &led_.emplace(id, std::move(led)).first->second;
+  Led begun{id, coordinator->epoch(),      inherited,
+            {}, coordinator->term().syncs, DueKeys(std::max(since_ms_, reported.wall_ms()))};
+  Led& led = led_.emplace(id, std::move(begun)).first->second;
+  if (!is_observing()) return &led;
+  const region::Partition& partition = coordinator->term().partition;
+  Succession& succession = successions_[id];
+  // The election has found that another coordinator has served in between.
+  if (partition.epochs.entered() > succession.predecessor) succession = {};
+  succession.deadline = node_.state().now.monotonic + kEventHandoverWithin;
+  succession.merged = partition.data().clock();
+  advance_succession(led);
+  return &led;
 }
 
 void Notifier::end_term(PartitionId id) {
   Led& led = led_.at(id);
+  if (awaits_handover(led)) end_succession(led);
   publish_committed(led);
-  for (const Queued& lost : led.queue) queued_bytes_ -= kQueuedEventBytes + lost.key.size();
-  with_queue_.erase(id);
+  if (const region::Partition* partition = node_.peek(id)) hand_over(led, *partition);
+  take_queue(led);
   led_.erase(id);
+}
+
+// -- Handovers
+
+// Later elections must find every epoch that has published, or they might adopt an older handover.
+void Notifier::confirm_entered(Led& led) {
+  const region::Coordinator* coordinator = led.has_entered ? nullptr : node_.peek_coordinator(led.id);
+  if (coordinator == nullptr || coordinator->epoch() != led.epoch) return;
+  const region::Term& term = coordinator->term();
+  if (!term.partition.epochs.has_logged_entered(led.epoch)) return;
+  const auto has_logged = [&](NodeNumber node) {
+    return term.quorum.find(node)->stands_round >= region::kRoundOfEntering;
+  };
+  led.has_entered =
+      term.quorum.is_in_logs(term.node.journal.durable >= term.partition.epochs.entered_at(), has_logged);
+  if (led.has_entered || term.now() < led.next_confirm) return;
+  led.next_confirm = term.now() + kConfirmEnteredEvery;
+  for (const region::Follower& follower : term.quorum.followers())
+    if (follower.counts != 0 && term.node.peers.up(follower.node))
+      node_.work().out.send(follower.node, region::Confirm{region::kRoundOfEntering, {{led.id, led.epoch}}});
+}
+
+// In a ring change, a coordinator resigns in order to succeed itself.
+void Notifier::hand_over(const Led& led, const region::Partition& partition) {
+  EventHandover handover{led.id,        led.epoch,          led.inherited,
+                         led.published, led.due.position(), {led.queue.begin(), led.queue.end()}};
+  handover.committed.join(partition.commits.committed());
+  const NodeNumber successor = partition.highest().node;
+  if (successor == node_.state().self) {
+    successions_[led.id] = {led.epoch, std::move(handover)};
+  } else if (node_.state().peers.find(successor) != nullptr) {
+    const Bytes message = handover.encode();
+    if (message.size() <= kEventHandoverBytesMax) node_.work().out.send_encoded(successor, message);
+  }
+}
+
+void Notifier::before_election(const region::Partition& partition) {
+  follow_term(partition.id);
+  Succession& succession = successions_[partition.id];
+  if (succession.predecessor != partition.highest()) succession = {partition.highest()};
+}
+
+Status Notifier::handle_message(NodeNumber from, BytesView message) {
+  Result<EventHandover> handover = EventHandover::decode(message);
+  if (!handover) return handover.error();
+  const PartitionId id = handover->partition;
+  const auto at = successions_.find(id);
+  if (at == successions_.end() || at->second.predecessor != handover->epoch || from != handover->epoch.node)
+    return ok();
+  at->second.handover = std::move(*handover);
+  if (Led* led = follow_term(id)) advance_succession(*led);
+  return ok();
+}
+
+void Notifier::advance_succession(Led& led) {
+  if (!awaits_handover(led)) return;
+  const Succession& succession = successions_.at(led.id);
+  const region::Peer* peer = node_.state().peers.find(succession.predecessor.node);
+  const bool runs = peer != nullptr && peer->up && peer->start == succession.predecessor.start;
+  if (succession.handover || !runs || node_.state().now.monotonic >= succession.deadline) end_succession(led);
+}
+
+void Notifier::end_succession(Led& led) {
+  Succession succession = std::move(successions_.extract(led.id).mapped());
+  std::deque<QueuedEvents> own = take_queue(led);
+  if (succession.handover) {
+    EventHandover& handover = *succession.handover;
+    led.inherited = handover.inherited;
+    led.published = std::move(handover.committed);
+    led.due.resume(handover.due);
+    // An update that the election has missed gets its events if it arrives later.
+    for (QueuedEvents& one : handover.queue)
+      if (!one.has_update() || succession.merged.contains(one.dot) || led.published.contains(one.dot))
+        push(led, std::move(one));
+  } else {
+    broker_.count_event_gap();
+  }
+  for (QueuedEvents& one : own)
+    if (!led.may_repeat(one)) push(led, std::move(one));
 }
 
 // -- Expiries
@@ -90,6 +210,10 @@ void Notifier::handle_tick() {
   if (now < next_step_) return;
   for (auto at = led_.begin(); at != led_.end();)
     if (const PartitionId id = at++->first; node_.peek(id) == nullptr) end_term(id);
+  std::erase_if(successions_, [this](const auto& one) {
+    return !led_.contains(one.first) && node_.peek_coordinator(one.first) == nullptr;
+  });
+  warn_of_silent_subscriptions();
   const region::Partitions& all = node_.partitions();
   size_t handled = 0;
   auto at = all.upper_bound(last_stepped_);
@@ -105,7 +229,9 @@ size_t Notifier::report_due(Led& led, size_t entries_max) {
   const region::NodeState& state = node_.state();
   const region::Partition& partition = *node_.peek(led.id);
   region::Coordinator& coordinator = *partition.coordinator();
-  if (partition.staging.is_merging() || partition.data().is_half_merged()) return 0;
+  confirm_entered(led);
+  advance_succession(led);
+  if (awaits_handover(led) || partition.staging.is_merging() || partition.data().is_half_merged()) return 0;
   if (std::exchange(led.syncs, coordinator.term().syncs) != coordinator.term().syncs) {
     broker_.count_event_gap();
     led.due.restart();
@@ -113,7 +239,7 @@ size_t Notifier::report_due(Led& led, size_t entries_max) {
   const uint64_t until_ms =
       canary(Canary::expired_without_watermark) ? now_ms() : coordinator.watermark().wall_ms();
   const auto report = [&](KeyView key, pubsub::KeyEvents events) {
-    if (!has_no_events(key)) enqueue(led, std::nullopt, key, events);
+    if (!has_no_events(key)) enqueue(led, {}, key, events);
   };
   size_t handled = 0;
   while (led.due.has_work(until_ms)) {
@@ -154,6 +280,17 @@ Notifier::Update Notifier::update_of(const region::Partition& partition, const D
   return {dot, pending != nullptr ? pending->stamp : partition.stamp()};
 }
 
+// All writes of lists are conditional, so they are merged after this call.
+void Notifier::after_writes(const region::Partition& partition, const Dot& dot,
+                            std::span<const region::Request* const> writes) {
+  Led* led = flags().selects(pubsub::KeyEvent::lpop) ? follow_term(partition.id) : nullptr;
+  if (led == nullptr || partition.conditional.find_pending(dot) == nullptr ||
+      std::ranges::any_of(writes, may_remove_unnamed))
+    return;
+  for (const region::Request* write : writes)
+    if (const auto event = list_removal_by(*write)) led->list_removals[dot][write->key].add(*event);
+}
+
 void Notifier::before_plain(region::Partition& partition, KeyView key, const Dot& dot, BytesView row_key) {
   using enum pubsub::KeyEvent;
   Led* led = flags().selects(set) || flags().selects(created) ? follow_term(partition.id) : nullptr;
@@ -171,6 +308,7 @@ void Notifier::before_merge(region::Partition& partition, const crdt::Delta& del
   for (const auto& section : delta.sections())
     if ((!section.parts.empty() || delta.omitted > 0) && !has_no_events(section.key))
       led->merging[in_steps ? 1 : 0].push_back(begin_change(*led, partition, delta, section));
+  led->list_removals.erase(delta.dot());
 }
 
 // The update may erase the traces of an expiry that is not reported yet, so that expiry is reported first.
@@ -181,8 +319,11 @@ Notifier::Merging Notifier::begin_change(Led& led, const region::Partition& part
   const Key& key = section.key;
   const KeyAt before(data, key, update.stamp.wall_ms());
   const bool has_expired = !before.is_present() && data.dated() && KeyAt(data, key, 0).is_present();
+  const auto named = led.list_removals.find(update.dot);
+  const pubsub::KeyEvents removals =
+      named != led.list_removals.end() ? named->second[key] : pubsub::KeyEvents();
   const auto begin_from = [&](const KeyAt& from) {
-    return Merging{update, key, KeyChange(from.state, delta, section.parts), from.next_expiry_ms(),
+    return Merging{update, key, KeyChange(from.state, delta, section.parts, removals), from.next_expiry_ms(),
                    has_expired || from.is_present()};
   };
   if (const auto at_ms = has_expired ? led.due.unreported(data, key, update.stamp.wall_ms()) : std::nullopt) {
@@ -217,21 +358,34 @@ pubsub::KeyEvents Notifier::end_change(Led& led, const crdt::Replica& data, cons
 
 // -- Publishing
 
-void Notifier::enqueue(Led& led, const std::optional<Update>& update, KeyView key, pubsub::KeyEvents events) {
-  if (events.empty() || (update && update->stamp <= led.inherited)) return;
+void Notifier::enqueue(Led& led, const Update& update, KeyView key, pubsub::KeyEvents events) {
+  if (!flags().selects_any(events)) return;
+  QueuedEvents queued{update.dot, update.stamp, Key(key), events};
+  if (awaits_handover(led) || !led.may_repeat(queued)) push(led, std::move(queued));
+}
+
+void Notifier::push(Led& led, QueuedEvents&& queued) {
   if (queued_bytes_ >= kQueuedEventBytesMax) return broker_.count_dropped(node_.state().now.monotonic);
-  queued_bytes_ += kQueuedEventBytes + key.size();
+  queued_bytes_ += kQueuedEventBytes + queued.key.size();
   if (led.queue.empty()) with_queue_.insert(led.id);
-  led.queue.push_back({update ? std::optional(update->dot) : std::nullopt, Key(key), events});
+  led.queue.push_back(std::move(queued));
+}
+
+std::deque<QueuedEvents> Notifier::take_queue(Led& led) {
+  for (const QueuedEvents& one : led.queue) queued_bytes_ -= kQueuedEventBytes + one.key.size();
+  with_queue_.erase(led.id);
+  return std::exchange(led.queue, {});
 }
 
 void Notifier::publish_committed(Led& led) {
   const region::Partition* partition = node_.peek(led.id);
-  for (; partition != nullptr && !led.queue.empty(); led.queue.pop_front()) {
-    const Queued& first = led.queue.front();
+  confirm_entered(led);
+  if (partition == nullptr || !led.has_entered || awaits_handover(led)) return;
+  for (; !led.queue.empty(); led.queue.pop_front()) {
+    const QueuedEvents& first = led.queue.front();
     // A later coordinator may itself merge and publish an update that was not committed in this term.
-    const bool is_committed = !first.awaited || (partition->highest() == led.epoch &&
-                                                 partition->commits.committed().contains(*first.awaited));
+    const bool is_committed = !first.has_update() || (partition->highest() == led.epoch &&
+                                                      partition->commits.committed().contains(first.dot));
     if (!is_committed && !canary(Canary::event_before_commit)) return;
     queued_bytes_ -= kQueuedEventBytes + first.key.size();
     each_notification(flags(), first.key, first.events, [this](pubsub::Message&& message) {

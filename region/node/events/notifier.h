@@ -5,7 +5,7 @@
 // Invariants:
 // - Events are published in the order of their merges, and only after their updates are committed.
 // - An expiry is published only when a watermark covers it, so a deposed coordinator publishes none.
-// - A coordinator publishes nothing up to its inherited timestamp, which its predecessors may have published.
+// - Up to its inherited timestamp, a coordinator publishes only what its predecessor has handed over.
 // - Without a subscriber in the region, the notifier holds no state and observes no merge.
 
 #include <array>
@@ -13,11 +13,12 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <string>
 #include <vector>
 
 #include "region/core/node.h"
 #include "region/core/state/key_observer.h"
-#include "region/node/events/due_keys.h"
+#include "region/node/events/event_handover.h"
 #include "region/node/events/key_change.h"
 #include "region/pubsub/broker.h"
 
@@ -28,6 +29,8 @@ class Notifier final : public region::KeyObserver {
   Notifier(region::Node& node, pubsub::Broker& broker) : node_(node), broker_(broker) {}
 
   void handle_tick();
+  // Takes an EventHandover. Errc::corrupt.
+  Status handle_message(NodeNumber from, BytesView message);
   // Follows the setting and the subscriptions, and publishes what is committed. The engine calls this before
   // it sends anything, so a subscription or setting is in force by the time it is acknowledged.
   void flush() {
@@ -35,6 +38,10 @@ class Notifier final : public region::KeyObserver {
   }
   Instant next_deadline() const { return next_step_; }
 
+  void before_election(const region::Partition& partition) override;
+  void after_term_change(const region::Partition& partition) override { follow_term(partition.id); }
+  void after_writes(const region::Partition& partition, const Dot& dot,
+                    std::span<const region::Request* const> writes) override;
   void before_merge(region::Partition& partition, const crdt::Delta& delta, bool in_steps) override;
   void after_merge(region::Partition& partition, bool in_steps) override;
   void before_plain(region::Partition& partition, KeyView key, const Dot& dot, BytesView row_key) override;
@@ -45,10 +52,12 @@ class Notifier final : public region::KeyObserver {
     Dot dot;
     crdt::Hlc stamp;
   };
-  struct Queued {
-    std::optional<Dot> awaited;
-    Key key;
-    pubsub::KeyEvents events;
+  // This lasts from a candidacy until the predecessor's handover is adopted or given up.
+  struct Succession {
+    Epoch predecessor;
+    std::optional<EventHandover> handover = {};
+    Instant deadline = Instant::never();
+    crdt::DotSet merged = {};  // The new coordinator had these updates when it was elected.
   };
   struct Merging {
     Update update;
@@ -61,12 +70,22 @@ class Notifier final : public region::KeyObserver {
   struct Led {
     PartitionId id;
     Epoch epoch;
+    // Predecessors may have published the updates up to `inherited` and those in `published`. A handover
+    // lowers the timestamp.
     crdt::Hlc inherited;
+    crdt::DotSet published;
     uint64_t syncs;
     DueKeys due;
-    Instant next_watermark{INT64_MIN};
+    Instant next_watermark{INT64_MIN}, next_confirm{INT64_MIN};
+    bool has_entered = false;                          // W logs say that the epoch serves.
     std::array<std::vector<Merging>, 2> merging = {};  // The second merge runs in steps.
-    std::deque<Queued> queue = {};
+    std::deque<QueuedEvents> queue = {};
+    std::map<Dot, std::map<Key, pubsub::KeyEvents, KeyLess>> list_removals =
+        {};  // of pending conditional writes
+
+    bool may_repeat(const QueuedEvents& one) const {
+      return one.has_update() && (one.stamp <= inherited || published.contains(one.dot));
+    }
   };
 
   pubsub::EventFlags flags() const { return {node_.disk().event_flags().flags}; }
@@ -78,12 +97,20 @@ class Notifier final : public region::KeyObserver {
   void stop();
   Led* follow_term(PartitionId id);
   void end_term(PartitionId id);
+  void confirm_entered(Led& led);
+  void hand_over(const Led& led, const region::Partition& partition);
+  bool awaits_handover(const Led& led) const { return successions_.contains(led.id); }
+  void advance_succession(Led& led);
+  void end_succession(Led& led);
+  std::deque<QueuedEvents> take_queue(Led& led);
+  void push(Led& led, QueuedEvents&& queued);
+  void warn_of_silent_subscriptions();
   size_t report_due(Led& led, size_t entries_max);
   Merging begin_change(Led& led, const region::Partition& partition, const crdt::Delta& delta,
                        const crdt::SectionView& section);
   pubsub::KeyEvents end_change(Led& led, const crdt::Replica& data, const Merging& merging);
   bool claim(Led& led, const crdt::KeyRows& key, uint64_t at_ms);
-  void enqueue(Led& led, const std::optional<Update>& update, KeyView key, pubsub::KeyEvents events);
+  void enqueue(Led& led, const Update& update, KeyView key, pubsub::KeyEvents events);
   void publish_committed(Led& led);
 
   region::Node& node_;
@@ -91,9 +118,12 @@ class Notifier final : public region::KeyObserver {
   uint64_t since_ms_ = 0;  // The region has had subscribers since this time.
   Instant next_step_ = Instant::never();
   std::map<PartitionId, Led> led_;
+  std::map<PartitionId, Succession> successions_;
   std::set<PartitionId> with_queue_;
   PartitionId last_stepped_{};
   size_t queued_bytes_ = 0;
+  uint64_t checked_version_ = 0;  // of this node's subscriptions
+  std::set<std::string> warnings_;
 };
 
 }  // namespace atolldb::node

@@ -5,7 +5,6 @@
 #include <memory>
 #include <utility>
 
-#include "region/pubsub/key_events.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/subcommands.h"
@@ -33,12 +32,6 @@ void drop_names(Session& session, pubsub::Kind kind, const std::vector<BytesView
   if (session.subscriber->empty()) session.subscriber.reset();
 }
 
-std::optional<std::string> why_any_is_silent(const Words<Bytes>& names) {
-  for (const Bytes& name : names)
-    if (auto why = pubsub::why_never_notified(name)) return why;
-  return std::nullopt;
-}
-
 // Subscribes to all of the names or to none. The connection may be closing when the other nodes answer.
 template <pubsub::Kind kKind>
 Routine subscribe(Conversation& c, const Node& node) {
@@ -60,17 +53,8 @@ Routine subscribe(Conversation& c, const Node& node) {
   session.subscriber->is_confirming = true;
   Request request = request_of(Op::announce, BytesView());
   const Response announced = co_await c.ask(std::move(request));
-  std::optional<std::string> refusal;
-  if (kKind != pubsub::Kind::shard) refusal = why_any_is_silent(c.words.from(1));
-  // Without the flag E, these are ordinary channels, on which programs may publish themselves.
-  if (refusal) {
-    Request question = request_of(Op::event_flags, BytesView());
-    const Response flags = co_await c.ask(std::move(question));
-    if (!pubsub::EventFlags{static_cast<uint32_t>(flags.number)}.has('E')) refusal.reset();
-  }
   if (session.subscriber) session.subscriber->is_confirming = false;
-  if (refusal) c.reply.error("NOTOFFERED " + *refusal);
-  if (refusal || c.failed(announced)) {
+  if (c.failed(announced)) {
     drop_names(session, kKind, added);
     co_return;
   }

@@ -52,17 +52,8 @@ void end_forbidden_subscriptions(Call& call) {
   if (subscriber->empty()) call.session.subscriber.reset();
 }
 
-// Cluster clients subscribe on every node of the slot map, so only one of these nodes delivers each event.
-// That is the key's coordinator, or else the node that owns the partition in the coordinator's place.
 bool gets_notification(const Node& node, const Session& session, const pubsub::Message& message) {
-  const KeyView key = pubsub::notified_key(message);
-  if (!node.access->may(session.who, region::Need::read, key)) return false;
-  if (!session.endpoint.is_cluster_port) return true;
-  const topology::SlotMap& map = *node.slot_map;
-  const auto is_notifier = [&](const auto& member) { return member.number == message.notifier; };
-  if (is_notifier(map.members.front())) return !map.is_withdrawn;
-  return std::ranges::none_of(map.members, is_notifier) &&
-         map.routes[raw(node.placement.place(key).partition)].owner == 0;
+  return node.access->may(session.who, region::Need::read, pubsub::notified_key(message));
 }
 
 pubsub::Grant grant_of(const Node& node, region::Who who) {
