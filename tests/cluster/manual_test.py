@@ -8,10 +8,14 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import unittest
 
-from cluster import main, wait_until
+import redis
+
+from cluster import Cluster, main, wait_until
 from pages import BUILD, SOURCE, PageTest
+from redis_server import RedisServer
 
 # Each machine is a directory. `ssh MACHINE atoll node init ...` runs with that machine's paths. Without systemd,
 # the command prints how to start the node, and this script does so in place of systemd.
@@ -92,6 +96,36 @@ class InstallationTest(PageTest):
         wait_until("all nodes vote and have 8/8 peers, as the page says", healthy)
         checked = subprocess.run(["build/atoll", "topology", "check", "--json"], cwd=self.dir, capture_output=True)
         self.assertEqual([region["n"] for region in json.loads(checked.stdout)["regions"]], [3, 3, 3])
+
+
+class MigrationTest(unittest.TestCase):
+    def test_keys_are_copied_with_their_ttls_and_the_rest_is_reported(self):
+        url = self.enterContext(RedisServer()).url
+        source = redis.Redis.from_url(url)
+        source.set("string", b"\xff\0", ex=3600)
+        source.incrby("counter", 41)
+        source.sadd("set", *range(1200))
+        source.hset("hash", mapping={field: -field for field in range(1200)})
+        source.expire("hash", 3600)
+        source.rpush("list", *range(600))
+        source.zadd("zset", {member: member / 7 for member in range(600)})
+        source.xadd("stream", {"a": 1})
+        source.set("k" * 65537, "the key is too long")
+        with Cluster(regions="eu", nodes=1) as cluster:
+            port = cluster.base_port + 1
+            target = redis.Redis(port=port)
+            target.sadd("set", "left by an interrupted copy")
+            done = subprocess.run([sys.executable, os.path.join(SOURCE, "docs/examples/copy_keys.py"), url,
+                                   "redis://127.0.0.1:{}".format(port)], capture_output=True, text=True, timeout=240)
+            self.assertEqual((done.returncode, done.stdout), (1, "6 keys copied, 2 skipped\n"), done.stderr)
+            self.assertIn("skipped b'stream'", done.stderr)
+            self.assertEqual((target.get("string"), target.incr("counter")), (b"\xff\0", 42))
+            self.assertEqual(target.smembers("set"), source.smembers("set"))
+            self.assertEqual(target.hgetall("hash"), source.hgetall("hash"))
+            self.assertEqual(target.lrange("list", 0, -1), source.lrange("list", 0, -1))
+            self.assertEqual(*(server.zrange("zset", 0, -1, withscores=True) for server in (target, source)))
+            for key in ("string", "counter", "set", "hash"):
+                self.assertEqual(*(server.execute_command("PEXPIRETIME", key) for server in (target, source)), key)
 
 
 class AlertsTest(unittest.TestCase):
