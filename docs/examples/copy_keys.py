@@ -28,7 +28,7 @@ def copy_members(source: Any, target: Any, key: bytes, kind: str) -> None:
 
 
 def copy_key(source: Any, target: Any, key: bytes) -> None:
-    """Raises ValueError for a data type that Atoll does not have."""
+    """Raises ValueError for a data type that this script cannot copy."""
     # The expiry time is read first: a key that expires during the copy must not arrive without its TTL.
     expires_ms = source.execute_command("PEXPIRETIME", key)  # -1: no TTL; -2: no such key
     kind = source.type(key).decode()
@@ -40,7 +40,7 @@ def copy_key(source: Any, target: Any, key: bytes) -> None:
             target.set(key, value, pxat=expires_ms if expires_ms > 0 else None)
         return
     if kind not in ("set", "hash", "zset", "list"):
-        raise ValueError(f"Atoll does not support the type {kind}")
+        raise ValueError(f"this script cannot copy the type {kind}")
     target.delete(key)
     if kind == "list":
         for first in range(0, source.llen(key), PAGE):

@@ -79,12 +79,11 @@ class Basics(ExportTest):
     def test_redis_loads_the_file_of_a_cluster_and_of_a_backup(self):
         self.write(*every_encoding(), *every_stream(), *large_keys(), ("SET", "k" * 9000, 1))
         self.assertIn("exactly 16378 bytes", self.refusal(self.cluster, "export", "--rdb", "-"))
-        self.write(("XDEL", "sizes", self.write(("XREVRANGE", "sizes", "+", "-"))[0][0][0]))
-        expected, file = self.held(), self.folder / "dump.rdb"
-        self.assertEqual(self.result(self.cluster, "export", "--rdb", file)["keys"], len(expected))
+        expected, file, sizes = self.held(), self.folder / "dump.rdb", ("--rdb-sizes", "padded")
+        self.assertEqual(self.result(self.cluster, "export", "--rdb", file, *sizes)["keys"], len(expected))
         self.atoll(self.cluster, "backup", "--to", self.folder / "backups")
         self.flush()
-        for data in (file.read_bytes(), self.rdb("--from", self.folder / "backups")):
+        for data in (file.read_bytes(), self.rdb("--from", self.folder / "backups", *sizes)):
             self.assert_same(content(self.redis("--sanitize-dump-payload", "yes", data=data).port), expected)
         self.assertEqual(content(self.redis(data=self.rdb()).port), {})
 
@@ -133,6 +132,16 @@ class Basics(ExportTest):
         writer.stop()
         self.cut_over(follower, server)
         self.assert_stops(self.follow(server.url), "is not empty")
+
+    def test_keys_are_compared_before_the_writes_stop(self):
+        self.write(*fill(200, "cold:"))
+        server, writer = self.redis(), self.writer(self.cluster.port("eu-1"), rate=300)
+        follower = self.following(server.url, "--last-comparison", 0)
+        writer.stop()
+        self.cut_over(follower, server)
+        self.assertNotIn("differs", follower.said)
+        self.assertFalse(follower.states[-1]["compared_at_cut_over"])
+        self.assertGreaterEqual(follower.states[-1]["keys"], 200)
 
     def test_unfit_targets_are_refused_and_left_alone(self):
         server = self.redis("--databases", 2)
@@ -183,13 +192,29 @@ class Faults(ExportTest):
     def test_writers_on_either_side_prevent_the_cut_over(self):
         server, writer = self.redis(), self.writer(self.cluster.port("eu-1"), rate=100)
         self.write(("SET", "k", 1))
-        follower = self.following(server.url)
+        follower = self.following(server.url, "--last-comparison", 600)
         follower.press_enter()
         follower.hear("clients are still writing")
         writer.stop()
         server.run(("SET", "k", 2), ("SET", "early", 1))
-        self.assert_no_cut_over(follower, "has found 2 keys")
+        self.assert_no_cut_over(follower, "has found at least 2 keys")
         self.assertEqual(server.call("GET", "k"), b"2")
+
+    def test_a_repeated_comparison_finds_writes_to_the_target_among_those_to_the_source(self):
+        self.write(*fill(3, "cold:"))
+        server, writer = self.redis(), self.writer(self.cluster.port("eu-1"), rate=300)
+        follower = self.following(server.url, "--last-comparison", 0)
+        server.run(("SET", "cold:0", "theirs"), ("DEL", "cold:1"), ("SET", "early", 1))
+        follower.hear("warning: the comparison has found at least 3 keys")
+        writer.stop()
+        self.assert_no_cut_over(follower, "no cut-over: the comparison has found at least 3 keys")
+        self.assertEqual(server.call("GET", "cold:0"), b"theirs")
+
+    def test_the_cut_over_ignores_the_rate(self):
+        server = self.redis()
+        follower = self.following(server.url, "--rate", 1)
+        self.write(*fill(2000))
+        self.cut_over(follower, server)
 
     def test_keys_that_expire_do_not_prevent_the_cut_over(self):
         follower = self.following(self.redis().url)
@@ -202,14 +227,14 @@ class Faults(ExportTest):
         first, second = self.following(server.url), self.following(server.url, "--replace")
         self.assert_stops(first, "another run")
         with self.paused(second):
-            self.cut_over(self.following(server.url, "--skip-comparison"), server)
+            self.cut_over(self.following(server.url, "--last-comparison", 0), server)
             server.run(("SET", "k", "of the application"))
         self.assert_stops(second, "is not empty")
 
     def test_a_gap_in_the_feed_deletes_what_the_source_lacks(self):
         self.write(*fill(100))
         server = self.redis()
-        follower = self.following(server.url, "--skip-comparison")
+        follower = self.following(server.url, "--last-comparison", 0)
         with self.paused(follower):
             self.set_feed_hours(0)
             self.assert_stops(self.follow(self.redis().url), "feed_hours", "Nothing was written.")
@@ -262,8 +287,7 @@ class Faults(ExportTest):
             program = newest_server(package)
             server = self.redis(program=program)
             self.cut_over(self.following(server.url), server)
-            self.write(("DEL", "sizes"))
-            self.assert_copied(self.redis(program=program, data=self.rdb("--rdb-for", name)))
+            self.assert_copied(self.redis(program=program, data=self.rdb("--rdb-for", name, "--rdb-sizes", "shortest")))
 
 
 @long_only
@@ -313,6 +337,7 @@ class Regions(ExportTest):
         self.assert_stops(self.follow(server.url), '"equal ids"')
         follower = self.following(server.url, "--skip-unsupported")
         self.cut_over(follower)
+        self.assertIn('"conflict" has conflicting values', follower.said)
         self.assertEqual([follower.states[-1][name] for name in ("keys", "skipped", "siblings_left_out")], [2, 1, 1])
         self.assert_same(content(self.redis(data=self.rdb("--skip-unsupported")).port), content(server.port))
         reads = [("GET", "conflict"), ("XRANGE", "lanes", "-", "+")]

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -38,9 +39,11 @@ class Meter {
     if (shown_) progress_.show(1, 1, text());
   }
 
+  // The rate does not apply while the condition holds.
+  void lift_rate_while(std::function<bool()> condition) { is_lifted_ = std::move(condition); }
   // Sleeps until the rate allows further items. A pause earns little credit, so no burst follows it.
   void admit(uint64_t items) {
-    if (rate_ == 0) return;
+    if (rate_ == 0 || (is_lifted_ && is_lifted_())) return;
     const Instant now = monotonic_now();
     if (free_at_ > now) sleep_for(free_at_ - now);
     free_at_ = std::max(free_at_, now - kCreditMax) +
@@ -55,6 +58,7 @@ class Meter {
 
   const std::string activity_;
   const uint64_t rate_;
+  std::function<bool()> is_lifted_;
   Progress progress_{stderr};
   Instant free_at_ = monotonic_now(), next_update_;
   uint64_t keys_ = 0;

@@ -14,6 +14,8 @@ namespace {
 
 using OptionList = std::vector<CLI::Option*>;
 
+constexpr uint32_t kLastComparisonSecondsMax = 86'400;
+
 void require_for_export(const OptionList& options, bool holds, const std::string& needed) {
   for (const CLI::Option* option : options)
     if (option->count() > 0 && !holds) throw CLI::RequiresError(option->get_name(), needed);
@@ -37,6 +39,17 @@ CLI::Option* add_rdb_options(CLI::App& app, exporting::ExportOptions& options) {
                                        "for TTLs of hash fields redis-7.4 or valkey-9")
       ->type_name("SERVER")
       ->needs(file);
+  const auto choose_sizes = [&options](const std::string& name) {
+    if (name != "padded" && name != "shortest")
+      throw CLI::ValidationError("--rdb-sizes", "found \"" + name + "\", expected padded or shortest");
+    options.size_form = name == "padded" ? rdb::SizeForm::padded : rdb::SizeForm::shortest;
+  };
+  app.add_option_function<std::string>(
+         "--rdb-sizes", choose_sizes,
+         "How to encode stream fields of exactly 16378 or 2097146 bytes: padded for Redis 7.0, shortest for "
+         "Redis 8.8 or Valkey 9.1 (default: refuse them)")
+      ->type_name("FORM")
+      ->needs(file);
   return file;
 }
 
@@ -47,8 +60,11 @@ CLI::Option* add_cut_over_options(BackupCommand& command, exporting::ExportOptio
                      "Keep a target equal to the cluster until the cut-over: redis://[USER@]HOST[:PORT], "
                      "rediss:// for TLS, or another cluster's topology file")
           ->type_name("TARGET");
-  app.add_flag("--skip-comparison", options.skips_comparison,
-               "Cut over within seconds, without comparing all keys")
+  app.add_option("--last-comparison", options.last_comparison_seconds,
+                 "At the cut-over, compare keys again for at most this many seconds")
+      ->type_name("SECONDS")
+      ->check(CLI::Range(uint32_t{0}, kLastComparisonSecondsMax))
+      ->capture_default_str()
       ->needs(follow);
   app.add_option("--lost-region", command.arguments().lost_regions,
                  "Cut over without the last writes of this region; may be repeated")

@@ -1,7 +1,7 @@
 #pragma once
 // The three exports, apart from their command line (docs/operations/leaving.md).
 
-#include <functional>
+#include <optional>
 #include <string>
 
 #include "tools/atoll/backup/arguments.h"
@@ -13,12 +13,13 @@ namespace atolldb::tools::exporting {
 struct ExportOptions {
   std::string rdb_path;
   rdb::Format format = rdb::Format::redis_7_0;
+  std::optional<rdb::SizeForm> size_form;
   bool drops_field_ttls = false, skips_unsupported = false;
 
   std::string target;  // This is the URL of a Redis, or the topology file of a cluster.
   migration::ServerOptions server;
   std::string target_region, target_key;
-  bool skips_comparison = false;
+  uint32_t last_comparison_seconds = 1;
 };
 
 Status run_json_export(const backup::Arguments& arguments);

@@ -65,9 +65,9 @@ Status KeyContent::fit_to_redis(bool skips, std::optional<rdb::SizeForm> form) {
   if (has_unfit_score_) return reject("a score is beyond the range of a double", skips);
   if (outline_.kind != crdt::Piece::Kind::stream) return ok();
   if (needs_size_form() && !form)
-    return reject(disputed_entry_ +
-                      ", on whose encoding in a file the versions of Redis disagree; --follow can copy it",
-                  skips);
+    return reject(
+        disputed_entry_ + ", on whose encoding the versions of Redis disagree", skips,
+        "Pass --rdb-sizes padded for Redis 7.0, or --rdb-sizes shortest for Redis 8.8 or Valkey 9.1");
   auto payload = drain_to_payload(form.value_or(rdb::SizeForm::padded));
   if (!payload)
     return payload.error().code == Errc::invalid ? reject(payload.error().message, skips) : payload.error();
@@ -78,10 +78,10 @@ Status KeyContent::fit_to_redis(bool skips, std::optional<rdb::SizeForm> form) {
   return ok();
 }
 
-Status KeyContent::reject(const std::string& reason, bool skips) {
+Status KeyContent::reject(const std::string& reason, bool skips, const char* remedy) {
   if (!skips)
-    return {Errc::refused, "Redis cannot hold the key " + backup::key_text(key_) + ": " + reason +
-                               ". Correct the key, or pass --skip-unsupported to leave it out."};
+    return {Errc::refused, "Redis cannot hold the key " + backup::key_text(key_) + ": " + reason + ". " +
+                               remedy + ", or pass --skip-unsupported to leave it out."};
   *this = KeyContent(key_, drops_field_ttls_);
   omissions_.is_skipped = true;
   return ok();

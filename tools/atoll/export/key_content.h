@@ -31,7 +31,7 @@ class KeyContent {
   Status add(crdt::Piece&& piece);
   // Merges the lanes of a stream, and counts the siblings as left out. If Redis cannot hold the key, this
   // fails, or with `skips` makes the key absent.
-  Status fit_to_redis(bool skips, std::optional<rdb::SizeForm> form = {});
+  Status fit_to_redis(bool skips, std::optional<rdb::SizeForm> form);
   // Returns whether the key is a stream that fits only a server whose form is known.
   bool needs_size_form() const { return !disputed_entry_.empty(); }
 
@@ -51,7 +51,7 @@ class KeyContent {
 
  private:
   void note(const crdt::Piece& piece);
-  Status reject(const std::string& reason, bool skips);
+  Status reject(const std::string& reason, bool skips, const char* remedy = "Correct the key");
 
   Key key_;
   bool drops_field_ttls_, has_unfit_score_ = false;

@@ -12,19 +12,18 @@ constexpr uint64_t kBatchBytes = 4U << 20;
 }  // namespace
 
 Mirror::Mirror(const backup::Cluster& source, Target& target, Claim& claim, bool drops_field_ttls,
-               uint64_t rate)
+               backup::Meter& meter)
     : source_(source),
       target_(target),
       claim_(claim),
       drops_field_ttls_(drops_field_ttls),
       reader_(source, target.selection(), drops_field_ttls),
-      limited_("copying", rate, backup::Meter::Shown::no),
-      unlimited_("comparing", 0, backup::Meter::Shown::no) {}
+      meter_(meter) {}
 
 Status Mirror::pass_keys(std::span<const Key> keys, const Pass& pass) {
   Batch batch{pass};
   const Status read = reader_.read(keys, [&](size_t, KeyContent&& key) {
-    if (pass.action != Action::compare) limited_.admit(key.outline().items);
+    meter_.admit(key.outline().items);
     return add(batch, std::move(key));
   });
   return read ? finish(batch) : read;
@@ -33,7 +32,7 @@ Status Mirror::pass_keys(std::span<const Key> keys, const Pass& pass) {
 Status Mirror::pass_partitions(uint32_t first, uint32_t end, const Pass& pass) {
   Batch batch{pass};
   const auto dumped = backup::dump(
-      source_, target_.selection(), pass.action == Action::compare ? unlimited_ : limited_,
+      source_, target_.selection(), meter_,
       join_lines(drops_field_ttls_, [&](KeyContent&& key) { return add(batch, std::move(key)); }),
       {.first_partition = first, .end_partition = end});
   return dumped ? finish(batch) : dumped.error();
@@ -69,7 +68,8 @@ Status Mirror::finish(Batch& batch) {
   std::vector<KeyContent> keys = std::exchange(batch.keys, {});
   batch.bytes = 0;
   Status status = batch.pass.action == Action::write ? ok() : drop_equal(keys, batch.pass);
-  if (!status || keys.empty() || batch.pass.action == Action::compare) return status;
+  if (status && batch.pass.action == Action::compare) return batch.pass.pause();
+  if (!status || keys.empty()) return status;
   status = claim_.check();
   for (size_t i = 0; status && i < keys.size(); ++i) status = target_.write(keys[i]);
   return status ? target_.flush() : status;

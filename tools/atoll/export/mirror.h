@@ -24,9 +24,12 @@ class Mirror {
     Action action = Action::write;
     std::function<void(const KeyContent&)> seen = [](const KeyContent&) {};
     std::function<void(const Key&)> different = [](const Key&) {};
+    // A comparison calls this after each batch. It may use the mirror, and its error ends the pass.
+    std::function<Status()> pause = [] { return ok(); };
   };
 
-  Mirror(const backup::Cluster& source, Target& target, Claim& claim, bool drops_field_ttls, uint64_t rate);
+  Mirror(const backup::Cluster& source, Target& target, Claim& claim, bool drops_field_ttls,
+         backup::Meter& meter);
 
   // The keys must be distinct.
   Status pass_keys(std::span<const Key> keys, const Pass& pass);
@@ -53,7 +56,7 @@ class Mirror {
   Claim& claim_;
   const bool drops_field_ttls_;
   const NamedKeys reader_;
-  backup::Meter limited_, unlimited_;  // Comparisons ignore --rate, because the application waits for them.
+  backup::Meter& meter_;
 };
 
 }  // namespace atolldb::tools::exporting

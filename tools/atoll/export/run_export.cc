@@ -78,7 +78,8 @@ class RdbExport {
       return {Errc::refused, "the hash " + backup::key_text(key.key()) +
                                  " has fields with TTLs, which Redis 7.0 lacks: pass --rdb-for redis-7.4, "
                                  "--rdb-for valkey-9 or --drop-field-ttls"};
-    if (Status fitted = key.fit_to_redis(options_.skips_unsupported); !fitted) return fitted;
+    if (Status fitted = key.fit_to_redis(options_.skips_unsupported, options_.size_form); !fitted)
+      return fitted;
     tally_.add(key);
     if (!key.exists()) return ok();
     if (!key.stream_payload().empty()) {

@@ -31,14 +31,14 @@ Status check_source_has_keys(const backup::Cluster& source, const Target& target
 }
 
 // --replace applies only to the first session. Keys that appear later may belong to a running application.
-Result<Tally> run_sessions(Following& following) {
+Result<Comparison> run_sessions(Following& following) {
   std::string trouble;
   for (bool is_first = true;; is_first = false) {
     auto session = Session::begin(following, is_first && following.arguments.replace);
     if (!session && is_first) return backup::unwritten(session.error());
-    Result<Tally> tally = session ? session->run() : session.error();
-    const Status released = tally ? following.claim.release() : tally.error();
-    if (released) return tally;
+    Result<Comparison> compared = session ? session->run() : session.error();
+    const Status released = compared ? following.claim.release() : compared.error();
+    if (released) return compared;
     const Error& error = released.error();
     if (!backup::may_pass(error.code))
       return {error.code, error.message +
@@ -51,15 +51,18 @@ Result<Tally> run_sessions(Following& following) {
   }
 }
 
-void report_cut_over(const backup::Arguments& arguments, const Target& target, const Tally& tally,
-                     bool is_compared) {
-  tally.warn(arguments);
+void report_cut_over(const backup::Arguments& arguments, const Target& target, const Comparison& comparison) {
+  comparison.tally.warn(arguments);
+  const auto age_ms = static_cast<uint64_t>((monotonic_now() - comparison.began).as_millis());
   std::string json;
   backup::JsonObject object(json);
-  object.text("state", "done").flag("compared", is_compared);
-  (is_compared ? tally.describe(object) : object).close();
-  const std::string result = is_compared ? " equals the source in " + counted(tally.keys, "key")
-                                         : " has received all changes, and was not compared";
+  object.text("state", "done").flag("compared_at_cut_over", comparison.is_of_cut_over);
+  comparison.tally.describe(object.number("comparison_age_ms", age_ms)).close();
+  const std::string keys = counted(comparison.tally.keys, "key");
+  const std::string result = comparison.is_of_cut_over
+                                 ? " equals the source in " + keys
+                                 : " equalled the source in " + keys + " " + std::to_string(age_ms / 1000) +
+                                       " s ago, and has received all later changes";
   std::cout << (arguments.json ? json : target.name() + result + "; switch your application to it now")
             << "\n";
 }
@@ -79,13 +82,14 @@ Status run_follow(const backup::Arguments& arguments, const ExportOptions& optio
     return backup::unwritten(checked.error());
   for (const std::string& sentence : source->cut_off_regions()) arguments.warn(sentence);
   // The console must have stopped before the result is printed.
-  const Result<Tally> tally = [&] {
+  const Result<Comparison> compared = [&] {
     Following following{arguments, options, *source, **target};
+    following.meter.lift_rate_while([&following] { return following.is_awaited(); });
     return run_sessions(following);
   }();
-  if (!tally) return tally.error();
+  if (!compared) return compared.error();
   (*target)->await_replication();
-  report_cut_over(arguments, **target, *tally, !options.skips_comparison);
+  report_cut_over(arguments, **target, *compared);
   return ok();
 }
 

@@ -21,7 +21,9 @@ constexpr Duration kQuietMin = Duration::seconds(1);
 // A pass over all keys returns to the changes about this many times.
 constexpr uint32_t kRanges = 64;
 constexpr uint64_t kLargeBytes = 256U << 10;
-constexpr int64_t kCopyNanosPerByte = 50;
+// Repeated comparisons take at most a tenth of the time.
+constexpr int64_t kRestPerComparison = 9;
+constexpr Duration kComparisonRestMin = Duration::seconds(10);
 constexpr size_t kSuspectsMax = 1000;
 
 }  // namespace
@@ -50,20 +52,24 @@ Session::Session(Following& following, feed::FeedReader feed, bool is_target_emp
       stale_(following.source.topology().placement.partitions, true),
       unswept_(stale_.size(), !is_target_empty) {}
 
-Result<Tally> Session::run() {
+Result<Comparison> Session::run() {
   for (;;) {
     while (std::exchange(needs_copy_, false)) {
       if (Status copied = copy_stale_partitions(); !copied) return copied.error();
       if (Status swept = needs_copy_ ? ok() : sweep(); !swept) return swept.error();
     }
+    if (Status compared = compare_while_following(); !compared) return compared.error();
+    if (needs_copy_) continue;
     parts_.console.invite();
+    parts_.has_invited = true;
     parts_.console.show(Phase::following);
     is_cutting_over_ = parts_.console.wants_cut_over();
     const Status status = is_cutting_over_ ? try_cut_over() : copy_changes();
     const CutOver attempt = std::exchange(cut_over_, {});
     if (!status && !status.error().message.empty()) return status.error();
     if (!std::exchange(is_cutting_over_, false)) continue;
-    if (status) return attempt.tally;
+    if (status && comparison_) return *comparison_;
+    if (comparison_) comparison_->is_of_cut_over = false;
     parts_.console.dismiss_cut_over();
     parts_.console.say("no cut-over, because " + attempt.obstacle +
                        ". The export goes on following, and you can ask for the cut-over again.");
@@ -101,6 +107,8 @@ Status Session::listen() {
   const std::optional<Error> trouble = feed_.trouble(kTroubleShownAfter);
   if (!std::exchange(is_feed_troubled_, trouble.has_value()) && trouble)
     parts_.console.say(trouble->message + "; the export keeps trying");
+  if (const Status alive = is_cutting_over_ ? feed_.check_progress() : ok(); !alive)
+    cut_over_.obstacle = "the export " + alive.error().message;
   return ok();
 }
 
@@ -117,7 +125,7 @@ Status Session::copy_changes() {
   auto taken = parts_.backlog.take();
   if (!taken) return taken.error();
   const Instant since = std::exchange(heard_until_, feed_.complete_until().value_or(heard_until_));
-  large_keys_.sort_out(taken->names, since, now, is_cutting_over_);
+  large_keys_.sort_out(taken->names, since, now, parts_.is_awaited());
   std::vector<Key> keys(taken->names.size());
   std::ranges::transform(taken->names, keys.begin(), key_named);
 
@@ -128,7 +136,7 @@ Status Session::copy_changes() {
                                  backup::key_text(key);
                            }};
   Status status = cut_over_.is_watching ? parts_.mirror.pass_keys(keys, watch) : ok();
-  if (status) status = parts_.mirror.pass_keys(keys, {.seen = std::bind_front(&Session::note_copied, this)});
+  if (status) status = copy_keys(keys);
   if (!status) return status;
   copied_until_ = std::min(heard_until_, large_keys_.complete_until());
   parts_.console.count_changes(keys.size());
@@ -145,11 +153,31 @@ Status Session::copy_changes_in_between() {
   return copied;
 }
 
+// The large keys rest according to their common share of the measured time, because targets differ in speed.
+Status Session::copy_keys(std::span<const Key> keys) {
+  std::vector<Bytes> large;
+  double large_bytes = 0, all_bytes = 1;
+  const Mirror::Pass pass{.seen = [&](const KeyContent& key) {
+    note_copied(key);
+    all_bytes += static_cast<double>(key.bytes());
+    if (key.bytes() <= kLargeBytes) return;
+    large_bytes += static_cast<double>(key.bytes());
+    large.push_back(full_name_of(key.key()));
+  }};
+  const Instant began = monotonic_now();
+  if (Status copied = parts_.mirror.pass_keys(keys, pass); !copied) return copied;
+  const Instant ended = monotonic_now();
+  const double cost_ms = static_cast<double>((ended - began).as_millis()) * large_bytes / all_bytes;
+  for (const Bytes& name : large)
+    large_keys_.note_copy(name, Duration::millis(static_cast<int64_t>(cost_ms)), ended);
+  return ok();
+}
+
 void Session::note_copied(const KeyContent& key) {
-  if (key.bytes() > kLargeBytes)
-    large_keys_.note_copy(full_name_of(key.key()),
-                          Duration::nanos(kCopyNanosPerByte * static_cast<int64_t>(key.bytes())),
-                          monotonic_now());
+  suspects_.erase(key.key());
+  if (key.omissions().siblings > 0 && !std::exchange(parts_.has_mentioned_siblings, true))
+    parts_.console.say("warning: the key " + backup::key_text(key.key()) +
+                       " has conflicting values; such keys are copied without their losing values");
   if (key.omissions().is_skipped && !std::exchange(parts_.has_mentioned_skipping, true))
     parts_.console.say("warning: Redis cannot hold the key " + backup::key_text(key.key()) +
                        "; all such keys are left out of the copy");
@@ -195,14 +223,17 @@ Status Session::try_cut_over() {
   if (Status caught = catch_up_with_all_regions(); !caught) return caught;
   cut_over_.is_watching = true;
   const Instant quiet_until = monotonic_now() + kQuietMin;
-  Status status = parts_.options.skips_comparison ? ok() : compare_all();
+  cut_over_.compares_until = monotonic_now() + Duration::seconds(parts_.options.last_comparison_seconds);
+  const auto differences = compare_all();
+  Status status = differences ? ok() : differences.error();
   while (status && monotonic_now() < quiet_until) status = copy_changes();
   if (status) status = catch_up_with_all_regions();
   if (!status) return status;
   const auto warnings = parts_.target.confirm();
   if (!warnings) return warnings.error();
   for (const std::string& warning : *warnings) parts_.console.say("warning: " + warning);
-  return judge_suspects();
+  if (differences->count == 0) return ok();
+  return {Errc::corrupt, "no cut-over: " + describe(*differences)};
 }
 
 Status Session::catch_up_with_all_regions() {
@@ -222,11 +253,8 @@ Status Session::catch_up_with_all_regions() {
   }
   const Instant asked_at = monotonic_now();
   feed_.hurry();
-  while (copied_until_ < asked_at) {
-    if (const Status alive = feed_.check_progress(); !alive)
-      cut_over_.obstacle = "the export " + alive.error().message;
+  while (copied_until_ < asked_at)
     if (Status copied = copy_changes(); !copied) return copied;
-  }
   return ok();
 }
 
@@ -240,47 +268,81 @@ Status Session::check_regions() const {
   return {Errc::refused, "no cut-over: the regions of the source have changed since the export began"};
 }
 
-Status Session::compare_all() {
-  uint32_t end = 0;
-  const Mirror::Pass pass{Action::compare,
-                          [&](const KeyContent& key) {
-                            cut_over_.tally.add(key);
-                            show_progress(Phase::verifying, cut_over_.tally.keys, end);
-                          },
-                          [this](const Key& key) {
-                            if (cut_over_.suspects.size() < kSuspectsMax) cut_over_.suspects.insert(key);
-                          }};
-  while (end < partitions()) {
-    const uint32_t first = std::exchange(end, end_of_range(end));
-    if (Status compared = parts_.mirror.pass_partitions(first, end, pass); !compared) return compared;
-    if (Status copied = copy_changes_in_between(); !copied) return copied;
-  }
-  return parts_.mirror.find_surplus(std::vector<bool>(partitions(), true), [&](std::span<const Key> keys) {
-    const Status compared = parts_.mirror.pass_keys(keys, pass);
-    return compared ? copy_changes_in_between() : compared;
-  });
+Status Session::compare_while_following() {
+  const Instant began = monotonic_now();
+  if (began < next_comparison_at_) return ok();
+  const auto differences = compare_all();
+  if (!differences) return differences.error();
+  if (differences->count > 0) parts_.console.say("warning: " + describe(*differences));
+  const Instant ended = monotonic_now();
+  if (!needs_copy_)
+    next_comparison_at_ = ended + std::max((ended - began) * kRestPerComparison, kComparisonRestMin);
+  return ok();
 }
 
-// The last comparison repairs nothing. If the application has been switched too early, its writes are the
-// differences, and must not be overwritten.
-Status Session::judge_suspects() {
-  if (cut_over_.suspects.empty()) return ok();
-  const std::vector<Key> suspects(cut_over_.suspects.begin(), cut_over_.suspects.end());
-  KeyList found;
-  const Mirror::Pass pass{.action = Action::compare,
-                          .different = [&found](const Key& key) { found.add(key); }};
-  if (Status compared = parts_.mirror.pass_keys(suspects, pass); !compared) return compared;
-  if (found.count == 0) {
-    cut_over_.obstacle =
-        "the key " + backup::key_text(suspects.front()) + " has changed during the comparison";
-    return Error();
+// The cut-over cannot do without one complete comparison.
+bool Session::must_end_comparison() const {
+  if (needs_copy_ || !comparison_) return needs_copy_;
+  return is_cutting_over_ ? monotonic_now() >= cut_over_.compares_until : parts_.console.wants_cut_over();
+}
+
+Result<KeyList> Session::compare_all() {
+  Comparison current{.is_of_cut_over = is_cutting_over_};
+  KeyList differences;
+  uint32_t end = 0;
+  bool is_cut_short = must_end_comparison();
+  const auto count = [&](const KeyContent& key) {
+    current.tally.add(key);
+    if (is_cutting_over_ || !comparison_) show_progress(Phase::verifying, current.tally.keys, end);
+  };
+  const auto pause = [&] {
+    Status status = suspects_.size() < kSuspectsMax ? copy_changes_in_between() : judge_suspects(differences);
+    is_cut_short = status && (differences.count > 0 || must_end_comparison());
+    return is_cut_short ? Status(Error()) : status;
+  };
+  const Mirror::Pass pass{Action::compare, count, [this](const Key& key) { suspects_.insert(key); }, pause};
+  Status status = is_cut_short ? Error() : ok();
+  while (status && end < partitions()) {
+    const uint32_t first = std::exchange(end, end_of_range(end));
+    status = parts_.mirror.pass_partitions(first, end, pass);
   }
-  return {Errc::corrupt, "no cut-over: the last comparison has found " +
-                             std::string(suspects.size() == kSuspectsMax ? "at least " : "") +
-                             counted(found.count, "key") + " in which " + parts_.target.name() +
-                             " differs from the source:" + found.lines +
-                             "\nCheck whether clients already write to the target. The differences were left "
-                             "as they are; running the export again overwrites them."};
+  if (status)
+    status =
+        parts_.mirror.find_surplus(std::vector<bool>(partitions(), true), [&](std::span<const Key> keys) {
+          suspects_.insert(keys.begin(), keys.end());
+          return pause();
+        });
+  if (status || is_cut_short) status = judge_suspects(differences);
+  if (!status) return status.error();
+  if (differences.count > 0)
+    comparison_.reset();
+  else if (!is_cut_short && !needs_copy_)
+    comparison_ = std::move(current);
+  return differences;
+}
+
+// A pass may have held an outdated page while the key was copied, so each suspect is compared once more.
+// After a gap in the feed, the suspects are left for the next comparison.
+Status Session::judge_suspects(KeyList& differences) {
+  const std::vector<Key> keys(suspects_.begin(), suspects_.end());
+  suspects_.clear();
+  const Mirror::Pass pass{.action = Action::compare,
+                          .different = [this](const Key& key) { suspects_.insert(key); }};
+  if (Status compared = parts_.mirror.pass_keys(keys, pass); !compared) return compared;
+  const Instant compared_at = next_check_at_ = monotonic_now();
+  if (!suspects_.empty()) feed_.hurry();
+  while (!suspects_.empty() && !needs_copy_ && copied_until_ < compared_at)
+    if (Status copied = copy_changes(); !copied) return copied;
+  if (!needs_copy_)
+    for (const Key& key : std::exchange(suspects_, {})) differences.add(key);
+  return ok();
+}
+
+std::string Session::describe(const KeyList& differences) const {
+  return "the comparison has found at least " + counted(differences.count, "key") + " in which " +
+         parts_.target.name() + " differs from the source:" + differences.lines +
+         "\nCheck whether clients already write to the target. The differences were left as they are; "
+         "running the export again overwrites them.";
 }
 
 }  // namespace atolldb::tools::exporting
