@@ -39,7 +39,7 @@ Status Mirror::pass_partitions(uint32_t first, uint32_t end, const Pass& pass) {
 }
 
 Status Mirror::find_surplus(const std::vector<bool>& partitions,
-                            const std::function<Status(std::span<const Key>)>& visit) {
+                            const std::function<Status(std::span<const Key>, size_t listed)>& visit) {
   return target_.list([&](uint64_t number, migration::Names listed) -> Status {
     const auto database = static_cast<uint8_t>(number);
     std::vector<Bytes> names;
@@ -51,7 +51,7 @@ Status Mirror::find_surplus(const std::vector<bool>& partitions,
     std::vector<Key> surplus;
     for (size_t i = 0; i < names.size(); ++i)
       if ((*ends)[i] == migration::kAbsent) surplus.emplace_back(std::move(names[i]), database);
-    return visit(surplus);
+    return visit(surplus, listed.size());
   });
 }
 

@@ -36,9 +36,9 @@ class Mirror {
   // Handles the keys that the source has in this half-open range of partitions.
   Status pass_partitions(uint32_t first, uint32_t end, const Pass& pass);
   // Visits the keys that only the target has, and that would lie in the marked partitions of the source. The
-  // visitor is called often, also without keys, and may use the mirror.
+  // visitor is called for each page of `listed` keys, also if none is surplus, and may use the mirror.
   Status find_surplus(const std::vector<bool>& partitions,
-                      const std::function<Status(std::span<const Key>)>& visit);
+                      const std::function<Status(std::span<const Key>, size_t listed)>& visit);
 
  private:
   struct Batch {

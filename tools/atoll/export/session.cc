@@ -211,11 +211,13 @@ Status Session::copy_stale_partitions() {
 
 Status Session::sweep() {
   if (std::count(unswept_.begin(), unswept_.end(), true) == 0) return ok();
-  return parts_.mirror.find_surplus(std::exchange(unswept_, std::vector<bool>(partitions())),
-                                    [this](std::span<const Key> keys) {
-                                      const Status deleted = parts_.mirror.pass_keys(keys, {});
-                                      return deleted ? copy_changes_in_between() : deleted;
-                                    });
+  uint64_t done = 0;
+  const auto remove = [&](std::span<const Key> keys, size_t listed) {
+    parts_.console.show(Phase::copying, done += listed);
+    const Status deleted = parts_.mirror.pass_keys(keys, {});
+    return deleted ? copy_changes_in_between() : deleted;
+  };
+  return parts_.mirror.find_surplus(std::exchange(unswept_, std::vector<bool>(partitions())), remove);
 }
 
 Status Session::try_cut_over() {
@@ -290,10 +292,11 @@ Result<KeyList> Session::compare_all() {
   Comparison current{.is_of_cut_over = is_cutting_over_};
   KeyList differences;
   uint32_t end = 0;
+  const bool is_shown = is_cutting_over_ || !comparison_;
   bool is_cut_short = must_end_comparison();
   const auto count = [&](const KeyContent& key) {
     current.tally.add(key);
-    if (is_cutting_over_ || !comparison_) show_progress(Phase::verifying, current.tally.keys, end);
+    if (is_shown) show_progress(Phase::verifying, current.tally.keys, end);
   };
   const auto pause = [&] {
     Status status = suspects_.size() < kSuspectsMax ? copy_changes_in_between() : judge_suspects(differences);
@@ -306,12 +309,13 @@ Result<KeyList> Session::compare_all() {
     const uint32_t first = std::exchange(end, end_of_range(end));
     status = parts_.mirror.pass_partitions(first, end, pass);
   }
-  if (status)
-    status =
-        parts_.mirror.find_surplus(std::vector<bool>(partitions(), true), [&](std::span<const Key> keys) {
-          suspects_.insert(keys.begin(), keys.end());
-          return pause();
-        });
+  uint64_t done = 0;
+  const auto suspect = [&](std::span<const Key> keys, size_t listed) {
+    if (is_shown) parts_.console.show(Phase::verifying, done += listed, current.tally.keys);
+    suspects_.insert(keys.begin(), keys.end());
+    return pause();
+  };
+  if (status) status = parts_.mirror.find_surplus(std::vector<bool>(partitions(), true), suspect);
   if (status || is_cut_short) status = judge_suspects(differences);
   if (!status) return status.error();
   if (differences.count > 0)
