@@ -201,6 +201,9 @@ class Faults(ExportTest):
         self.assertEqual(server.call("GET", "k"), b"2")
 
     def test_a_repeated_comparison_finds_writes_to_the_target_among_those_to_the_source(self):
+        small = backups.OtherShape(2, regions="eu", nodes=1, placement="hash")  # A quick comparison is repeated soon.
+        small.placement += ["--feed-hours", "1"]
+        self.cluster = self.enterContext(small)
         self.write(*fill(3, "cold:"))
         server, writer = self.redis(), self.writer(self.cluster.port("eu-1"), rate=300)
         follower = self.following(server.url, "--last-comparison", 0)
