@@ -48,8 +48,11 @@ class ChangeWalk {
       const std::optional<ChangeIndex::Block> block = index_.block(number);
       if (!block) return ResetCause::trimmed;
       ChangeEntries entries(block->entries);
-      while (const ChangeEntry* entry = entries.next())
+      while (const ChangeEntry* entry = entries.next()) {
+        // A floor also covers updates that the reader has seen, and that were then lost with all their disks.
+        if (entry->fold && !crdt::strays_of(cursor_.done, *entry->fold).empty()) return ResetCause::synced;
         if (!cursor_.done.contains(entry->dot) && !report(*entry)) return ResetCause::none;
+      }
       if (!minds_gaps) cursor_.done.join(block->clock);
       if (!cursor_.done.covers(block->clock)) return ResetCause::synced;
       page_.complete = block->is_last;
