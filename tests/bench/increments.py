@@ -25,7 +25,7 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from backup import Pipeline  # noqa: E402
 
-CHANGES, RATIO_MAX = 100, 1.5
+CHANGES, INCREMENTS, RATIO_MAX = 100, 20, 1.5
 
 
 def fill_beside_follower(program: str, directory: str, pipeline: Pipeline, keys: int) -> None:
@@ -55,35 +55,32 @@ def fill_beside_follower(program: str, directory: str, pipeline: Pipeline, keys:
           % (keys, len(ends) - 1, keys / seconds, time.perf_counter() - began, peak), flush=True)
 
 
-def measure(options: argparse.Namespace, directory: str, keys: int) -> float:
-    """Prints one line of figures, and returns the median seconds of an increment."""
-    program = os.path.abspath(os.path.join(options.build, "atoll"))
+class Subject:
+    """A filled cluster with a full backup, and the seconds that each of its increments has taken."""
 
-    def atoll(*words: str) -> bytes:
-        return subprocess.check_output([program, *words], cwd=directory)
+    def __init__(self, options: argparse.Namespace, stack: contextlib.ExitStack, keys: int, port: int) -> None:
+        self.program, self.keys = os.path.abspath(os.path.join(options.build, "atoll")), keys
+        self.directory = stack.enter_context(tempfile.TemporaryDirectory(dir=options.dir))
+        self.seconds: list[float] = []
+        stack.callback(self.atoll, "dev", "down", "--wipe")
+        self.atoll("dev", "up", "--regions", "eu", "--nodes", "3", "--base-port", str(port), "--feed-hours", "1")
+        self.pipeline = Pipeline(port + 1)
+        self.pipeline.scan_and_get()  # Every partition has a coordinator afterwards.
+        fill_beside_follower(self.program, self.directory, self.pipeline, keys)
+        self.full_seconds = self.back_up(keys)
 
-    def back_up(changed: int) -> float:
+    def atoll(self, *words: str) -> bytes:
+        return subprocess.check_output([self.program, *words], cwd=self.directory)
+
+    def back_up(self, changed: int) -> float:
         began = time.perf_counter()
-        result = json.loads(atoll("backup", "-t", ".atoll-dev/topology.toml", "--to", "backups", "--json"))
-        assert result["changed"] == changed, result
+        result = self.atoll("backup", "-t", ".atoll-dev/topology.toml", "--to", "backups", "--json", "--nice", "0")
+        assert json.loads(result)["changed"] == changed, result
         return time.perf_counter() - began
 
-    try:
-        atoll("dev", "up", "--regions", "eu", "--nodes", "3", "--base-port", str(options.base_port),
-              "--feed-hours", "1")
-        pipeline = Pipeline(options.base_port + 1)
-        pipeline.scan_and_get()  # Every partition has a coordinator afterwards.
-        fill_beside_follower(program, directory, pipeline, keys)
-        full, seconds = back_up(keys), []
-        for _ in range(10):
-            pipeline.set(random.sample(range(keys), CHANGES))
-            seconds.append(back_up(CHANGES))
-    finally:
-        atoll("dev", "down", "--wipe")
-    median = statistics.median(seconds)
-    print("%9d keys: full backup %.3f s, median increment %.3f s, tenth increment %.3f s"
-          % (keys, full, median, seconds[-1]), flush=True)
-    return median
+    def measure_increment(self) -> None:
+        self.pipeline.set(random.sample(range(self.keys), CHANGES))
+        self.seconds.append(self.back_up(CHANGES))
 
 
 def main() -> int:
@@ -93,10 +90,14 @@ def main() -> int:
     parser.add_argument("--base-port", type=int, default=21000)
     parser.add_argument("--dir")
     options = parser.parse_args()
-    medians = []
-    for keys in options.keys:
-        with tempfile.TemporaryDirectory(dir=options.dir) as directory:
-            medians.append(measure(options, directory, keys))
+    with contextlib.ExitStack() as stack:
+        subjects = [Subject(options, stack, keys, options.base_port + 400 * n) for n, keys in enumerate(options.keys)]
+        for subject in subjects * INCREMENTS:  # The clusters take turns, so other load slows both alike.
+            subject.measure_increment()
+    medians = [statistics.median(subject.seconds) for subject in subjects]
+    for subject, median in zip(subjects, medians):
+        print("%9d keys: full backup %.3f s, median increment %.3f s, tenth increments %.3f s"
+              % (subject.keys, subject.full_seconds, median, statistics.mean(subject.seconds[9::10])))
     ratio = medians[1] / medians[0]
     print("ratio %.2f, at most %.1f: %s" % (ratio, RATIO_MAX, "met" if ratio <= RATIO_MAX else "MISSED"))
     return int(ratio > RATIO_MAX)
