@@ -82,6 +82,13 @@ class FollowerTest(BackupTest):
         """The follower reaches the present content of the cluster."""
         self.assert_same(self.export_at(self.restorable_after(now_ms() + 2000)), self.export(*words))
 
+    def damage(self, file):
+        path, marked = Path(file), next(self.folder.glob(".newest-*")).stat().st_mtime_ns
+        damaged = bytearray(path.read_bytes())
+        damaged[-500] ^= 1
+        wait_until("the file system's clock ticks",
+                   lambda: path.write_bytes(damaged) and path.stat().st_ctime_ns > marked)
+
     def restorable_gauge(self):
         return float(re.findall(r"^atoll_backup_restorable\S+ (.*)", self.metrics.read_text(), re.M)[0]) * 1000
 
@@ -104,12 +111,18 @@ class PointInTime(FollowerTest):
         self.assert_same(self.export("--from", self.folder), expected)
         self.cluster.run("backup", "verify", str(self.folder))
         write(self.cluster, [("FLUSHALL",)])
-        self.assertEqual(self.result(self.cluster, "restore", self.folder, "-y")["read_back"]["equal"], len(expected))
+        self.back_up()
+        self.assertIn("restore %s instead" % increment["file"],
+                      self.atoll(self.cluster, "restore", self.folder, "--dry-run")[1])
+        self.assertIn("conflict records", self.atoll(self.cluster, "export", "--from", self.folder)[1])
+        restored = self.result(self.cluster, "restore", increment["file"], "-y")
+        self.assertEqual(restored["read_back"]["equal"], len(expected))
 
-        newest = Path(self.back_up("--full")["file"])
-        damaged = bytearray(newest.read_bytes())
-        damaged[-500] ^= 1
-        newest.write_bytes(damaged)
+        self.damage(self.back_up("--full")["file"])
+        replacement = self.back_up()
+        self.assertTrue(replacement["full"])
+        self.damage(replacement["file"])
+        next(self.folder.glob(".newest-*")).touch()  # A faulty disk does not make the damaged file look newer.
         self.assertTrue(any(self.back_up()["full"] for _ in range(10)))
 
     def test_a_flush_under_load_is_undone_without_later_writes_or_doubled_counters(self):
@@ -248,6 +261,22 @@ class Faults(FollowerTest):
         follower.wait()
         printed, said = self.atoll(self.cluster, "backup", "--to", self.folder, "--region", "eu")
         self.assertRegex(said + printed.decode(), "has a gap .*reading all keys\n(.*\n)*incremental backup of")
+        self.assert_same(self.export("--from", self.folder), self.export())
+
+    def test_the_floors_of_a_rebuilt_cluster_cover_the_old_cursors(self):
+        self.begin()
+        write(self.cluster, [("SET", "{a}lost", 1)])
+        self.back_up()
+        self.cluster.kill("eu")
+        self.cluster.wipe("eu-1")
+        for _ in range(6):
+            self.cluster.start("eu")
+            write(self.cluster, [("INCR", "a")])
+            self.cluster.kill("eu")
+        self.cluster.start("eu")
+        wait_until("the starts are folded", lambda: write(self.cluster, [("INCR", "a")])
+                   and '"all"' in self.cluster.atoll("inspect", "a", "--json"))
+        self.back_up()
         self.assert_same(self.export("--from", self.folder), self.export())
 
     def test_a_key_expires_while_its_removal_waits_for_another_region(self):

@@ -82,6 +82,18 @@ class Files(unittest.TestCase):
         self.assertIn("earlier time is --at " + last, self.atoll("restore", "c", "--at", "2200-01-01T00:00Z", status=1))
         self.assertIn("--before restores", self.atoll("restore", "b", "--at", "2200-01-01T00:00Z", status=1))
 
+    def test_an_age_is_refused_because_a_repeated_restore_would_use_a_later_time(self):
+        self.assertRegex(self.atoll("restore", "b", "--at", "30m", status=2), r"pass --at \S+Z")
+
+    def test_an_earlier_backup_serves_in_place_of_a_damaged_one(self):
+        self.continuous()
+        last = re.findall(r" to (\S+Z)", self.atoll("backup", "list", "c"))[0]
+        newest = max(self.dir.glob("c/*.zst"))
+        newest.write_bytes(newest.read_bytes().replace(b'"ended_ms":1', b'"ended_ms":2'))
+        self.assertIn("move that file out", self.atoll("restore", "c", "--at", last, status=1))
+        newest.unlink()
+        self.assertEqual(self.atoll("export", "--from", "c", "--at", last), "")
+
     def test_damaged_and_torn_pages_are_named(self):
         older, newer = self.continuous()
         last = re.findall(r" to (\S+Z)", self.atoll("backup", "list", "c"))[0]

@@ -15,7 +15,7 @@ namespace atolldb::tools::backup::point_in_time {
 namespace {
 
 using Kind = crdt::Piece::Kind;
-constexpr uint64_t kZeroMs = 1'798'000'000'000;
+constexpr uint64_t kZeroMs = 1'798'000'000'000, kNowMs = kZeroMs + 60'000;
 
 // A reader of the feed that holds everything in memory.
 struct PlainCopy {
@@ -115,8 +115,8 @@ class Recorded {
     REQUIRE(pages.add_mark({kZeroMs + time_ms, kZeroMs + time_ms - 100, 1}));
   }
   // Returns the names of the keys, or "refused".
-  std::string at(uint64_t time_ms) const {
-    const auto chosen = choose_time(path_, kZeroMs + time_ms, [](uint64_t, uint64_t) {});
+  std::string at(uint64_t time_ms, uint32_t occurrence = 0) const {
+    const auto chosen = choose_time(path_, kZeroMs + time_ms, occurrence, [](uint64_t, uint64_t) {});
     if (!chosen) return "refused";
     std::string keys;
     for (const auto& [key, content] : copy_of(chosen->chain).keys) keys += key;
@@ -186,9 +186,13 @@ TEST_CASE(
   Recorded::mark(pages, "c0", 10'000);
   Recorded::mark(pages, "d0", 9'500);
   Recorded::mark(pages, "e0", 10'500);
+  Recorded::mark(pages, "", 10'500);
   CHECK(folder.at(2'900) == "a");
   CHECK(folder.at(2'901) == "refused");
-  CHECK(folder.at(9'700) == "ab");
+  CHECK(folder.at(9'700) == "refused");
+  CHECK(folder.at(9'700, 1) == "ab");
+  CHECK(folder.at(9'700, 2) == "abcd");
+  CHECK(folder.at(9'700, 3) == "refused");
   CHECK(folder.at(10'500) == "abcde");
 }
 
@@ -201,14 +205,39 @@ TEST_CASE("point in time: a backup is running, the earlier backup serves and is 
   Recorded::mark(pages, "c0", 2'000);
   REQUIRE(pages.add_base(folder.back_up("abcd", 2'500)));
   Recorded::mark(pages, "de0", 3'000);
-  CHECK(*remove_pages_before(*Folder::read(folder.path()), kZeroMs + 2'999, true) == kZeroMs);
+  CHECK(*remove_pages_before(*Folder::read(folder.path()), kZeroMs + 2'999, kNowMs, true) == kZeroMs);
   CHECK(folder.at(1'999) == "ab");
   CHECK(folder.at(2'999) == "abc");
-  CHECK(*remove_pages_before(*Folder::read(folder.path()), kZeroMs + 3'000, true) == kZeroMs + 2'500);
+  CHECK(*remove_pages_before(*Folder::read(folder.path()), kZeroMs + 3'000, kNowMs, true) == kZeroMs + 2'500);
   CHECK(folder.at(2'999) == "refused");
   CHECK(folder.at(3'000) == "abcde");
-  REQUIRE(remove_pages_before(*Folder::read(folder.path()), kZeroMs + 3'001, false));
+  REQUIRE(remove_pages_before(*Folder::read(folder.path()), kZeroMs + 3'001, kNowMs, false));
   CHECK(page_files_in(folder.path())->empty());
+}
+
+TEST_CASE("point in time: the clock was ahead for one file, old files are still removed") {
+  const Recorded folder;
+  for (const uint64_t time_ms : {0, 9'000'000, 10'000, 20'000}) {
+    PageWriter pages = folder.begin_file(time_ms);
+    REQUIRE(pages.add_base(folder.back_up("a", time_ms)));
+    Recorded::mark(pages, "0", time_ms + 1'000);
+  }
+  REQUIRE(remove_pages_before(*Folder::read(folder.path()), kZeroMs + 5'000, kNowMs, true));
+  CHECK(folder.at(9'001'000) == "a");
+  REQUIRE(remove_pages_before(*Folder::read(folder.path()), kZeroMs + 15'000, kNowMs, true));
+  CHECK(page_files_in(folder.path())->size() == 1);
+}
+
+TEST_CASE("point in time: the clock goes back by many files, both occurrences of a time are found") {
+  const Recorded folder;
+  char key = 'a';
+  for (const uint64_t time_ms : {0, 10'000, 20'000, 30'000, 40'000, 0}) {
+    PageWriter pages = folder.begin_file(time_ms);
+    REQUIRE(pages.add_base(folder.back_up(std::string(1, key++), time_ms)));
+    Recorded::mark(pages, "0", time_ms + 1'000);
+  }
+  CHECK(folder.at(1'000) == "refused");
+  CHECK(folder.at(1'000, 2) == "f");
 }
 
 TEST_CASE("point in time: a file is cut at any byte, no time rests on the lost part") {
@@ -227,7 +256,7 @@ TEST_CASE("point in time: a file is cut at any byte, no time rests on the lost p
     const Timeline timeline(*backups, *page_files_in(folder.path()));
     REQUIRE(timeline.problems().size() == 1);
     REQUIRE(timeline.spans().size() == (size >= with_first_mark ? 1 : 0));
-    REQUIRE(timeline.find(kZeroMs + 1'001) == nullptr);
+    REQUIRE(timeline.find(kZeroMs + 1'001).empty());
   }
 }
 

@@ -34,6 +34,7 @@ struct Arguments {
 
   // Options of `atoll restore`, `export` and `import`.
   std::optional<uint64_t> before_ms, at_ms;
+  uint32_t occurrence = 0;
   bool dry_run = false, replace = false, deletes = false, yes = false, rebuilt = false;
   std::vector<std::string> lost_regions, lost_nodes;
   uint32_t wait_seconds = 30;

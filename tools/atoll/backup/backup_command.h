@@ -95,7 +95,8 @@ class BackupCommand {
       if (!ms)
         throw CLI::ValidationError(name, "found \"" + text +
                                              "\", expected a time with its zone, such as 2026-12-25T21:40Z "
-                                             "or 2026-12-25T22:40:15+01:00, or an age such as 30m");
+                                             "or 2026-12-25T22:40:15+01:00" +
+                                             (name == "--at" ? "" : ", or an age such as 30m"));
     };
     return app.add_option_function<std::string>(name, take, about)->type_name("TIME");
   }
@@ -105,9 +106,22 @@ class BackupCommand {
   }
   // Requires: add_before() has been called.
   CLI::Option* add_at() {
-    return add_time("--at", arguments().at_ms,
-                    "Use the keys as they were at this time, by the clock of `atoll backup --follow`")
-        ->excludes("--before");
+    // A restore is run again after --dry-run or an interruption, and an age could have passed the mistake by
+    // then.
+    const auto refuse_age = [](const std::string& text) {
+      const uint64_t ago_ms = span_ms(text), now_ms = wall_now_ms();
+      if (ago_ms == 0 || ago_ms >= now_ms) return std::string();
+      return "found the age " + text + ", which means another time in each run: pass --at " +
+             time_of(now_ms - ago_ms);
+    };
+    CLI::Option* const at =
+        add_time("--at", arguments().at_ms,
+                 "Use the keys as they were at this time, by the clock of `atoll backup --follow`");
+    app.add_option("--occurrence", arguments().occurrence,
+                   "If that clock was set back and has shown the time repeatedly, use the Nth occurrence")
+        ->type_name("N")
+        ->needs(at);
+    return at->check(refuse_age)->excludes("--before");
   }
 
   // `check` throws a CLI::Error if the options do not fit together.

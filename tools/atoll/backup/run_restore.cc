@@ -17,15 +17,28 @@
 namespace atolldb::tools::backup {
 namespace {
 
-// A timer may have taken further backups after the mistake that the user wants to undo.
+// A timer may have taken further backups after the mistake that the user wants to undo. Increments from the
+// feed do not count their keys, so the last good backup is taken to be the one before the most deletions.
 void warn_if_shrunk(const Arguments& arguments, const ChosenBackup& chosen, uint64_t keys) {
+  const Envelope* later = &chosen.chain.newest().envelope();
+  const Folder::Entry* best = nullptr;
+  uint64_t most_deleted = 0;
   for (auto entry = chosen.earlier.rbegin(); entry != chosen.earlier.rend(); ++entry) {
-    const uint64_t earlier_keys = entry->envelope ? entry->envelope->summary.keys.value_or(0) : 0;
-    if (earlier_keys <= 2 * keys) continue;
-    return arguments.warn("this backup has " + counted(keys, "key") + ", but the earlier backup " +
-                          entry->path + " has " + std::to_string(earlier_keys) +
-                          "; if keys were deleted by mistake in between, " +
-                          (arguments.at_ms ? "choose an earlier time" : "restore that file instead"));
+    if (!entry->envelope) continue;
+    const uint64_t deleted = std::exchange(later, &*entry->envelope)->summary.deleted;
+    if (best == nullptr || deleted > std::max(most_deleted, keys)) {
+      best = &*entry;
+      most_deleted = deleted;
+    }
+    const std::optional<uint64_t> earlier_keys = entry->envelope->summary.keys;
+    if (!earlier_keys) continue;
+    if (*earlier_keys > 2 * keys)
+      return arguments.warn(
+          "this backup has " + counted(keys, "key") + ", but the earlier backup " + entry->path + " has " +
+          std::to_string(*earlier_keys) + "; if keys were deleted by mistake in between, " +
+          (arguments.at_ms ? "choose an earlier time"
+                           : "restore " + (best == &*entry ? "that file" : best->path) + " instead"));
+    best = nullptr;
   }
 }
 

@@ -34,6 +34,9 @@ Status export_cluster(const Arguments& arguments, Meter& meter, const LineVisito
 Status export_backup(const Arguments& arguments, Meter& meter, const LineVisitor& print) {
   const auto chosen = backup::choose_source(arguments);
   if (!chosen) return chosen.error();
+  if (chosen->chain.newest().envelope().header.from_feed)
+    arguments.warn(
+        "this backup is from the change feed, so changed keys lack their hidden values and conflict records");
   Status walked = chosen->chain.walk([&](Line&& line) {
     meter.advance_to(line.piece.hash);
     if (!arguments.selection.has(line.piece.key)) return ok();

@@ -29,9 +29,6 @@ std::string name_time(uint64_t time_ms) {
   return text;
 }
 
-// Returns the time in a file's name, which is known even if the file is unreadable.
-std::string name_time(const std::string& name) { return name.substr(name.find('-') + 1, kNameTimeBytes); }
-
 std::string digits_of(uint64_t number) {
   std::string digits = std::to_string(number);
   return digits.insert(0, kNumberDigitsMin - std::min(kNumberDigitsMin, digits.size()), '0');
@@ -57,7 +54,7 @@ bool begins_chain(const Folder::Entry& entry) {
 
 bool ended_before(const Folder::Entry& entry, uint64_t time_ms) {
   return entry.envelope ? entry.envelope->summary.ended_ms < time_ms
-                        : name_time(entry.name) < name_time(time_ms);
+                        : time_in_name(entry.name) < name_time(time_ms);
 }
 
 Result<ChosenBackup> choose_entry(const Folder& folder, size_t index) {
@@ -109,8 +106,13 @@ std::optional<uint64_t> number_in(const std::string& name, std::string_view suff
   return fits ? std::optional(std::stoull(name.substr(0, digits))) : std::nullopt;
 }
 
-bool is_named_after(const std::string& name, uint64_t time_ms) {
-  return name_time(name) > name_time(time_ms);
+std::string time_in_name(const std::string& path) {
+  const std::string name = fs::path(path).filename();
+  return name.substr(name.find('-') + 1, kNameTimeBytes);
+}
+
+bool is_named_after(const std::string& path, uint64_t time_ms) {
+  return time_in_name(path) > name_time(time_ms);
 }
 
 void Folder::read_markers() {
@@ -212,6 +214,20 @@ bool Folder::is_worn_out(size_t first) const {
   for (size_t i = first + 1; i < entries_.size(); ++i) increment_bytes += entries_[i].envelope->summary.bytes;
   return entries_.size() - first >= kChainFilesMax ||
          increment_bytes > entries_[first].envelope->summary.bytes;
+}
+
+// Both times come from the file system's clock. Unlike a modification time, a change time cannot be set.
+bool Folder::was_touched(size_t first) const {
+  struct stat marker {};
+  if (::stat(marker_path(path_, last_number()).c_str(), &marker) != 0) return true;
+  for (size_t i = first; i < entries_.size(); ++i) {
+    struct stat file {};
+    if (::stat(entries_[i].path.c_str(), &file) != 0 ||
+        std::tie(file.st_ctim.tv_sec, file.st_ctim.tv_nsec) >
+            std::tie(marker.st_mtim.tv_sec, marker.st_mtim.tv_nsec))
+      return true;
+  }
+  return false;
 }
 
 Result<size_t> Folder::last_before(uint64_t time_ms) const {

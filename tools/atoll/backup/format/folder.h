@@ -41,6 +41,8 @@ class Folder {
   // Returns whether the newest chain, which begins at `first`, is long or has increments that outweigh its
   // full backup. The next backup should then be a full one.
   bool is_worn_out(size_t first) const;
+  // Returns whether a file of that chain has been written to or replaced since the newest backup ended.
+  bool was_touched(size_t first) const;
   uint64_t next_number() const;
   // The paths of the files that record the newest backup. An interruption or a copy can leave several.
   const std::vector<std::string>& markers() const { return markers_; }
@@ -99,7 +101,8 @@ Status create_folder(const std::string& path);
 std::string numbered_name(uint64_t number, uint64_t time_ms, std::string_view suffix);
 // Returns the number in such a name, or nothing for any other name.
 std::optional<uint64_t> number_in(const std::string& name, std::string_view suffix);
-// Returns whether the time in such a name is later than `time_ms`.
-bool is_named_after(const std::string& name, uint64_t time_ms);
+// Returns the time in such a name, as text that sorts by time. It is known even if the file is unreadable.
+std::string time_in_name(const std::string& path);
+bool is_named_after(const std::string& path, uint64_t time_ms);
 
 }  // namespace atolldb::tools::backup

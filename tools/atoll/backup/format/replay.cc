@@ -149,18 +149,32 @@ Error time_refused(const Folder& folder, const Timeline& timeline, uint64_t time
   return {Errc::not_found, text};
 }
 
-// A folder can have thousands of page files, and a time nearly always needs only its neighbours.
+Error occurrence_refused(uint64_t time_ms, size_t count) {
+  const std::string text = "cannot restore " + precise_time_of(time_ms) + ": ";
+  if (count == 1)
+    return {Errc::invalid, text + "the follower has recorded that time only once, so leave out --occurrence"};
+  return {Errc::invalid, text + "the follower's clock was set back, and has shown that time " +
+                             std::to_string(count) +
+                             " times. Choose from --occurrence 1 for the oldest data to --occurrence " +
+                             std::to_string(count) + " for the newest data"};
+}
+
+// A folder can have thousands of page files, and a time nearly always needs only its neighbours. If the clock
+// has gone back, any file may have the time.
 Timeline timeline_around(const Folder& folder, const std::vector<std::string>& paths, uint64_t time_ms) {
-  const auto begun = static_cast<std::ptrdiff_t>(count_begun_by(paths, time_ms));
+  if (!std::ranges::is_sorted(paths, {}, time_in_name)) return {folder, paths};
+  const auto begun =
+      std::ranges::count_if(paths, [&](const std::string& path) { return !is_named_after(path, time_ms); });
   Timeline near(folder, {paths.begin() + std::max<std::ptrdiff_t>(begun - 3, 0),
                          paths.begin() + std::min(begun + 1, std::ssize(paths))});
-  if (near.find(time_ms) != nullptr) return near;
+  if (!near.find(time_ms).empty()) return near;
   return {folder, paths};
 }
 
 }  // namespace
 
-Result<ChosenBackup> choose_time(const std::string& path, uint64_t time_ms, const ReplayProgress& progress) {
+Result<ChosenBackup> choose_time(const std::string& path, uint64_t time_ms, uint32_t occurrence,
+                                 const ReplayProgress& progress) {
   if (!is_folder(path))
     return {Errc::invalid,
             "--at: found " + path + ", expected a folder that `atoll backup --follow` has written"};
@@ -170,14 +184,21 @@ Result<ChosenBackup> choose_time(const std::string& path, uint64_t time_ms, cons
   const auto paths = page_files_in(path);
   if (!paths) return paths.error();
   const Timeline timeline = timeline_around(*folder, *paths, time_ms);
-  const Timeline::Span* const span = timeline.find(time_ms);
-  if (span == nullptr) return time_refused(*folder, timeline, time_ms);
-  auto chain = folder->open_chain(span->base);
+  const std::vector<Timeline::Span> spans = timeline.find(time_ms);
+  if (spans.empty()) return time_refused(*folder, timeline, time_ms);
+  if (occurrence == 0 && spans.size() == 1) occurrence = 1;
+  if (occurrence == 0 || occurrence > spans.size()) return occurrence_refused(time_ms, spans.size());
+  const Timeline::Span& span = spans[occurrence - 1];
+  auto chain = folder->open_chain(span.base);
+  if (!chain && chain.error().code == Errc::corrupt)
+    return {Errc::corrupt, chain.error().message +
+                               ". If you have no intact copy, move that file out of the folder: --at then "
+                               "uses an earlier backup, if the follower has run since that backup"};
   if (!chain) return chain.error();
-  if (Status extended = Replay(timeline, *span, progress).extend(*chain, time_ms); !extended)
+  if (Status extended = Replay(timeline, span, progress).extend(*chain, time_ms); !extended)
     return extended.error();
   const auto begin = folder->entries().begin();
-  return ChosenBackup{std::move(*chain), {begin, begin + static_cast<std::ptrdiff_t>(span->base + 1)}};
+  return ChosenBackup{std::move(*chain), {begin, begin + static_cast<std::ptrdiff_t>(span.base + 1)}};
 }
 
 Status verify_page_file(const std::string& path) {

@@ -14,7 +14,9 @@ namespace atolldb::tools::backup {
 using ReplayProgress = std::function<void(uint64_t done, uint64_t all)>;
 
 // `path` is a folder of backups. Errc::not_found: the message names the nearest times that can be restored.
-Result<ChosenBackup> choose_time(const std::string& path, uint64_t time_ms, const ReplayProgress& progress);
+// `occurrence` counts from 1, and may be 0 if the follower's clock has shown the time only once.
+Result<ChosenBackup> choose_time(const std::string& path, uint64_t time_ms, uint32_t occurrence,
+                                 const ReplayProgress& progress);
 
 // Checks every block and line of a page file.
 Status verify_page_file(const std::string& path);

@@ -3,10 +3,24 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <filesystem>
 #include <utility>
 
 namespace atolldb::tools::backup {
+namespace {
+
+// Returns how many of the page files began by the time. A file that a wrong clock has dated in the future
+// counts as soon as a later file does.
+size_t count_begun_by(const std::vector<std::string>& paths, uint64_t time_ms, uint64_t now_ms) {
+  size_t count = 0;
+  for (size_t file = 0; file < paths.size(); ++file) {
+    if (is_named_after(paths[file], now_ms)) continue;
+    if (is_named_after(paths[file], time_ms)) break;
+    count = file + 1;
+  }
+  return count;
+}
+
+}  // namespace
 
 Timeline::Timeline(const Folder& folder, std::vector<std::string> paths) : paths_(std::move(paths)) {
   for (size_t file = 0; file < paths_.size(); ++file)
@@ -62,10 +76,16 @@ void Timeline::take_mark(const PageBlock& mark, size_t file) {
   spans_.back().last_offset = mark.offset;
 }
 
-const Timeline::Span* Timeline::find(uint64_t time_ms) const {
-  for (const Span& span : spans_)
-    if (span.from_ms <= time_ms && time_ms <= span.until_ms) return &span;
-  return nullptr;
+std::vector<Timeline::Span> Timeline::find(uint64_t time_ms) const {
+  std::vector<Span> found;
+  uint64_t earlier_until_ms = 0;
+  for (const Span& span : spans_) {
+    // Two marks within one millisecond are no jump of the clock.
+    const uint64_t from_ms = span.from_ms + (span.from_ms == earlier_until_ms ? 1 : 0);
+    if (from_ms <= time_ms && time_ms <= span.until_ms) found.push_back(span);
+    earlier_until_ms = span.until_ms;
+  }
+  return found;
 }
 
 std::vector<Timeline::Interval> Timeline::intervals() const {
@@ -79,18 +99,12 @@ std::vector<Timeline::Interval> Timeline::intervals() const {
   return joined;
 }
 
-size_t count_begun_by(const std::vector<std::string>& paths, uint64_t time_ms) {
-  size_t count = 0;
-  while (count < paths.size() && !is_named_after(std::filesystem::path(paths[count]).filename(), time_ms))
-    ++count;
-  return count;
-}
-
-Result<uint64_t> remove_pages_before(const Folder& folder, uint64_t time_ms, bool keeps_newest) {
+Result<uint64_t> remove_pages_before(const Folder& folder, uint64_t time_ms, uint64_t now_ms,
+                                     bool keeps_newest) {
   auto paths = page_files_in(folder.path());
   if (!paths) return paths.error();
   if (paths->empty()) return time_ms;
-  const size_t begun = count_begun_by(*paths, time_ms);
+  const size_t begun = count_begun_by(*paths, time_ms, now_ms);
   size_t old_files = std::min(begun, paths->size() - (keeps_newest ? 1 : 0));
   // The first marks of the next file still rest on an earlier file.
   paths->resize(std::min(begun + 1, paths->size()));
@@ -100,7 +114,7 @@ Result<uint64_t> remove_pages_before(const Folder& folder, uint64_t time_ms, boo
     if (problem.code != Errc::corrupt) return problem;
   uint64_t keep_from_ms = time_ms;
   for (const Timeline::Span& span : timeline.spans()) {
-    if (span.until_ms < time_ms) continue;
+    if (span.until_ms < time_ms || (span.until_ms > now_ms && span.file + 1 < begun)) continue;
     old_files = std::min(old_files, span.first_file);
     keep_from_ms = std::min(keep_from_ms, folder.entries()[span.base].envelope->summary.ended_ms);
   }

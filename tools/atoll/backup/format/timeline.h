@@ -33,8 +33,8 @@ class Timeline {
 
   const std::vector<std::string>& paths() const { return paths_; }
   const std::vector<Span>& spans() const { return spans_; }
-  // Returns nullptr if the time cannot be restored. If the clock has shown it twice, the first time counts.
-  const Span* find(uint64_t time_ms) const;
+  // Returns the spans that have the time, the oldest first. There are several only if the clock was set back.
+  std::vector<Span> find(uint64_t time_ms) const;
   // Returns the union of the spans in ascending order.
   std::vector<Interval> intervals() const;
   // Returns the errors of damaged and missing files.
@@ -57,12 +57,10 @@ class Timeline {
   uint64_t fresh_until_ms_ = 0;  // The latest mark serves until this time, unless another mark comes first.
 };
 
-// Returns how many of the page files began by the time.
-size_t count_begun_by(const std::vector<std::string>& paths, uint64_t time_ms);
-
 // Removes the page files that no time from `time_ms` on needs. Returns the time from which backups must be
 // kept, which is earlier if those times rest on an earlier backup. With `keeps_newest`, the newest file
 // stays.
-Result<uint64_t> remove_pages_before(const Folder& folder, uint64_t time_ms, bool keeps_newest);
+Result<uint64_t> remove_pages_before(const Folder& folder, uint64_t time_ms, uint64_t now_ms,
+                                     bool keeps_newest);
 
 }  // namespace atolldb::tools::backup

@@ -1,6 +1,7 @@
 #include "tools/atoll/backup/saving/continuous_backup.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <future>
 #include <utility>
 
@@ -19,6 +20,7 @@ namespace {
 constexpr Duration kMarkStep = Duration::millis(250), kFeedWait = Duration::millis(100);
 constexpr Duration kMetricsEvery = Duration::seconds(5), kLagWarningAfter = Duration::seconds(5);
 constexpr uint64_t kFirstPauseMs = 1'000, kPauseMsMax = 60'000;
+constexpr int64_t kClockJumpMsMin = 1'000;
 
 Duration duration_of_ms(uint64_t ms) { return Duration::millis(static_cast<int64_t>(ms)); }
 
@@ -118,9 +120,26 @@ class Recording {
     return ok();
   }
 
+  // A suspended machine looks like a jump ahead, so the pages from before a jump have an unknown age.
+  void watch_clock() {
+    const Instant before = monotonic_now();
+    const int64_t offset_ms = static_cast<int64_t>(wall_now_ms()) - (before - Instant()).as_millis();
+    if (monotonic_now() - before > kFeedWait) return;  // The process has stalled between the two clocks.
+    const int64_t jump_ms = offset_ms - std::exchange(clock_offset_ms_, offset_ms).value_or(offset_ms);
+    if (std::abs(jump_ms) < kClockJumpMsMin) return;
+    jumped_at_ = before;
+    // A backup begins a new file, whose name tells readers that times repeat.
+    if (jump_ms < 0) backup_due_ = before;
+    arguments_.warn("this machine's clock has jumped " + std::string(jump_ms < 0 ? "back" : "ahead") +
+                    " to " + time_of(wall_now_ms()) + " from " +
+                    time_of(wall_now_ms() - static_cast<uint64_t>(jump_ms)) +
+                    "; `atoll restore --at` uses the times that the clock has shown");
+  }
+
   Status mark_if_due() {
+    watch_clock();
     const std::optional<Instant> asked_at = reader_.complete_until();
-    if (!asked_at) return ok();
+    if (!asked_at || *asked_at < jumped_at_) return ok();
     if (!next_base_.empty() && *asked_at >= base_ended_) {
       if (Status added = pages_.add_base(std::exchange(next_base_, {})); !added) return added;
       has_base_ = file_has_base_ = true;
@@ -182,7 +201,8 @@ class Recording {
   std::vector<uint64_t> read_ms_;  // This is the coordinator's time of each partition's last complete page.
   Bytes token_;
   std::string next_base_;  // This backup has ended at `base_ended_`, and is not yet named in the file.
-  Instant base_ended_, backup_due_, marked_, restorable_at_, metrics_due_;
+  Instant base_ended_, backup_due_, marked_, restorable_at_, metrics_due_, jumped_at_;
+  std::optional<int64_t> clock_offset_ms_;  // This is the wall clock minus the monotonic clock.
   bool has_base_ = false, file_has_base_ = false, keeps_up_ = false;
   uint64_t resets_ = 0;
   std::future<Result<Envelope>> backup_;  // It comes last, because its destructor waits for the thread.
@@ -194,7 +214,9 @@ Error record_feed(const Arguments& arguments, FolderWriter& folder, BackupMetric
   Status checked = folder.refresh();
   if (checked) checked = check_same_source(folder.folder(), *cluster, arguments.selection);
   if (!checked) return checked.error();
-  const region::ReaderOptions options = feed_options_of(arguments);
+  region::ReaderOptions options = feed_options_of(arguments);
+  // A recording stays in one region, which falls behind its own pages only if it has lost disks.
+  options.behind_limit = kLagWarningAfter;
   const auto cursors = feed::FeedReader::present_cursors(*cluster, options);
   if (!cursors) return cursors.error();
   auto reader = feed::FeedReader::open(*cluster, options, *cursors);

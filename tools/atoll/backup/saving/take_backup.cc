@@ -16,8 +16,6 @@
 namespace atolldb::tools::backup {
 namespace {
 
-// An increment from the feed does not read its chain. Every tenth increment and the first one of each day
-// therefore verify the chain's checksums, so that backups do not pile up on a damaged file.
 constexpr size_t kIncrementsBetweenChecks = 10;
 constexpr uint64_t kMsOfDay = 86'400'000;
 // However small the full backup is, this many bytes of changes are read from the feed.
@@ -50,6 +48,13 @@ Result<Envelope> write_from_feed(const Arguments& arguments, const Cluster& clus
   return writer.finish(ended_ms, std::move(read->token), read->read_ms);
 }
 
+// An increment from the feed does not read its chain, but backups must not pile up on a damaged file. Damage
+// by a program shows in the file's times. Damage by the disk shows only in the periodic checks.
+bool is_due_for_check(const Folder& folder, size_t first, uint64_t now_ms) {
+  return folder.was_touched(first) || (folder.entries().size() - first) % kIncrementsBetweenChecks == 0 ||
+         folder.entries().back().envelope->header.began_ms / kMsOfDay != now_ms / kMsOfDay;
+}
+
 // A damaged chain is not continued, and does not prevent further backups either.
 Result<Envelope> write_next(const Arguments& arguments, const Cluster& cluster, File& out,
                             const Folder& folder, const Header& header) {
@@ -68,8 +73,7 @@ Result<Envelope> write_next(const Arguments& arguments, const Cluster& cluster, 
   if (!parent) return full_because(parent.error());
   // The parent may hold writes that are newer than its cursors, and only its own region is sure to have them.
   if (!header.cursors.empty() && !parent->header.cursors.empty() && parent->header.region == header.region) {
-    if ((last + 1 - *first) % kIncrementsBetweenChecks == 0 ||
-        parent->header.began_ms / kMsOfDay != header.began_ms / kMsOfDay)
+    if (is_due_for_check(folder, *first, header.began_ms))
       if (const auto chain = folder.open_chain(last); !chain) return full_because(chain.error());
     auto written = write_from_feed(arguments, cluster, out, header, *parent,
                                    folder.entries()[*first].envelope->summary.bytes);
@@ -107,8 +111,8 @@ void print_backup(std::ostream& out, const Arguments& arguments, const std::stri
 
 void remove_old_files(const Arguments& arguments, FolderWriter& writer) {
   const uint64_t now_ms = wall_now_ms();
-  const auto keep_from_ms =
-      remove_pages_before(writer.folder(), now_ms - std::min(now_ms, arguments.keep_ms), arguments.follow);
+  const auto keep_from_ms = remove_pages_before(writer.folder(), now_ms - std::min(now_ms, arguments.keep_ms),
+                                                now_ms, arguments.follow);
   const auto removed = keep_from_ms ? writer.remove_chains_before(*keep_from_ms) : keep_from_ms.error();
   if (!removed)
     arguments.warn(removed.error().message);
