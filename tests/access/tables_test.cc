@@ -271,15 +271,17 @@ Does what(const http::Path& path, const http::Path::Method& method) {
       {"/v1/cluster", Does::ask_node}, {"/readyz", Does::greet},    {"/v1/openapi.json", Does::greet},
       {"/v1/status", Does::ask_node},  {"/metrics", Does::ask_node}};
   if (const auto found = kOfNode.find(path.pattern); found != kOfNode.end()) return found->second;
-  if (path.pattern == std::string("/v1/inspect")) return Does::read;
+  if (path.pattern == std::string("/v1/inspect") || path.pattern == std::string("/v1/changes/{partition}"))
+    return Does::read;
   if (std::string(path.pattern).find("{key}") == std::string::npos) return Does::ask;
   return method.name == std::string("GET") ? Does::read : Does::write;
 }
 
 TEST_CASE("access: every HTTP path and method", "[access]") {
-  for (const auto& paths : {http::value_paths(), http::expiry_paths(), http::collection_paths(),
-                            http::sorted_set_paths(), http::list_paths(), http::redis_paths(),
-                            http::conflict_paths(), http::browsing_paths(), http::node_paths()})
+  for (const auto& paths :
+       {http::value_paths(), http::expiry_paths(), http::collection_paths(), http::sorted_set_paths(),
+        http::list_paths(), http::redis_paths(), http::conflict_paths(), http::browsing_paths(),
+        http::node_paths(), http::feed_paths()})
     for (const http::Path& path : paths)
       for (const http::Path::Method& method : path.methods)
         for (const std::string& name : kUsers)
@@ -291,6 +293,7 @@ TEST_CASE("access: every HTTP path and method", "[access]") {
               target.replace(at, end - at, target.substr(at, end - at) == "{key}" ? key : "1");
             }
             if (target == "/v1/inspect") target += std::string("?key=") + key;
+            if (target == "/v1/changes/1") target = std::string("/v1/changes/0?prefix=") + key;
             const Bytes before = site.held();
             const http::Answer answer = site.call(name, method.name, target);
             INFO(method.name << " " << target << " by " << name << ": " << answer.status << " "

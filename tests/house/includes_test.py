@@ -26,7 +26,7 @@ LAYERS = {
     "region/feed": ["crdt/base", "crdt", "region/request"],
     "region/rdb": ["crdt/base", "crdt", "region/request"],
     "region/diagnosis": ["crdt/base", "topology"],
-    "region/core": [*FORMS, *STORE, "region/checks", "region/feed/changes.h", "region/feed/changes.h"],
+    "region/core": [*FORMS, *STORE, "region/checks", "region/feed/changes.h"],
     "wan/core": ["crdt/base", "crdt", "topology", *STORE],
     "region/pubsub": ["crdt/base", "crdt", "region/request"],
     "region/node": [*CORES, *STORE, "region/pubsub"],
