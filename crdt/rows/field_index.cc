@@ -1,6 +1,7 @@
 #include "crdt/rows/field_index.h"
 
 #include "crdt/base/big_endian.h"
+#include "crdt/rows/field_parts.h"
 #include "crdt/rows/sort_indexes.h"
 
 namespace atolldb::crdt {
@@ -74,6 +75,20 @@ std::optional<FieldIndex::Absent> FieldIndex::absent(uint64_t now_ms) const {
     return false;
   };
   return *fields == 0 || tree_.walk(*fields - 1, false, take) ? std::optional(out) : std::nullopt;
+}
+
+std::vector<RowId> fields_expiring_in_parts(Rows& rows, BytesView prefix, uint64_t now_ms, size_t rows_max) {
+  const SortTree tree = SortIndexes::tree_of(rows, prefix, RowTag::field);
+  const auto first = tree.rank(field_entry_at(kPartEnds, 0)),
+             next = tree.rank(field_entry_at(kPartEnds, now_ms + 1));
+  std::vector<RowId> ids;
+  const auto take = [&](BytesView entry) {
+    entry.copy(ids.emplace_back().data(), sizeof(RowId), 1 + sizeof(uint64_t));
+    return time_of_field_entry(entry) <= now_ms;
+  };
+  if (!first || !next || !tree.walk(*next - std::min<uint64_t>(rows_max, *next - *first), false, take))
+    return {};
+  return ids;
 }
 
 }  // namespace atolldb::crdt

@@ -5,6 +5,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
 #include "crdt/replica/expiry.h"
+#include "region/core/feed/partial_expiry.h"
 #include "region/core/state/key_observer.h"
 
 namespace atolldb::region {
@@ -22,11 +23,10 @@ constexpr uint64_t kTurnMs = 2'000;
 
 // Checks a key at a non-coordinator, which removes nothing. Returns when to check the key again, or kNever.
 uint64_t look_at_expired(Partition& partition, KeyView key, uint64_t now_ms) {
-  constexpr uint64_t kLookAgainMs = 60'000;
   partition.tell_time();
   const crdt::Expired found = crdt::remove_expired(partition.data(), key, {{}, 1});
   // The time is rounded, so that several entries of one key in the expiry index collapse into one.
-  return found.delta ? (now_ms / kLookAgainMs + 2) * kLookAgainMs : found.next_ms;
+  return found.delta ? (now_ms / kPostponedExpiryMs + 2) * kPostponedExpiryMs : found.next_ms;
 }
 }  // namespace
 

@@ -13,7 +13,9 @@ namespace atolldb::region {
 template <typename Io>
 void fields(Io& io, FeedCursor& c) {
   io(c.scope, c.done, c.shown, c.time_ms, c.repairs_ms, c.node, c.reordered, c.within.dot, c.within.keys_done,
-     c.within.row, c.within.began, c.interrupted, c.large_keys);
+     c.within.row, c.within.began, c.interrupted, c.large_keys, c.expiries.until_ms, c.expiries.after,
+     c.expiries.large_keys);
+  io.behind(c.within.is_of_expiry(), c.expiries.open);
 }
 
 namespace {
@@ -95,6 +97,14 @@ const char* to_string(ResetCause cause) {
       return "repaired";
   }
   return "other";
+}
+
+uint64_t feed_scope(BytesView cluster_digest, PartitionId partition, BytesView prefix,
+                    std::optional<uint8_t> database) {
+  Bytes scope(cluster_digest);
+  append_big_endian(scope, raw(partition), 2);
+  append_big_endian(scope, database.value_or(kDatabases), 1);
+  return crdt::hash_of(scope.append(prefix), {}).low;
 }
 
 Bytes encode(const FeedCursor& cursor) {

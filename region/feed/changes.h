@@ -29,7 +29,8 @@ struct ChangeQuery {
   Bytes prefix = {};  // The user must have the right to read every key that begins with the prefix.
   std::optional<uint8_t> database = {};  // Without a value, all databases are selected.
   bool names_only = false;               // Every change has the kind `named`.
-  uint32_t page_size = kChangesMax;      // A page reads about this many keys and items, and at least one.
+  // A page reads about this many keys and items. The default size grows while writers outpace the reader.
+  uint32_t page_size = kChangesMax;
 };
 
 struct Change {
@@ -80,7 +81,7 @@ struct ChangePage {
   Bytes token = {};       // With Request::session, this token covers everything on the page.
 };
 
-// The content of ChangePage::cursor, which readers need not decode. It holds no key's name.
+// The content of ChangePage::cursor, which readers need not decode. It names only selected keys.
 struct FeedCursor {
   // The position within an update that did not fit into its page.
   struct Within {
@@ -88,6 +89,18 @@ struct FeedCursor {
     uint64_t keys_done = 0;   // This many keys of the update have been reported.
     Bytes row = {};           // If not empty, the next key continues at this row's tag and id.
     crdt::DotSet began = {};  // If not empty, that key has been reported whole since this version vector.
+
+    // Returns whether the position is in Expiries::open instead of in an update.
+    bool is_of_expiry() const { return dot.counter == 0 && !row.empty(); }
+  };
+
+  // The position in the expiry index, which yields the keys of which only a part has expired.
+  struct Expiries {
+    uint64_t until_ms = 0;  // The parts that had expired by this time have been reported.
+    Bytes after = {};       // The entries of the process `node` have been visited up to this name.
+    Key open = {};          // This key did not fit into its page.
+    // The hashes of large keys that were reported whole after `until_ms`, each with the time of its report.
+    std::vector<std::pair<uint64_t, uint64_t>> large_keys = {};
   };
 
   uint64_t scope = 0;       // This is a hash of the cluster, the partition and the selection.
@@ -96,14 +109,18 @@ struct FeedCursor {
   uint64_t time_ms = 0;     // This is the latest time of any page.
   uint64_t repairs_ms = 0;  // The reader's last reset has made up for the repairs until this time.
   Actor node = {};          // This process has read the last page.
-  crdt::DotSet reordered =
-      {};  // That process may have merged these updates in another order than its predecessor.
+  // That process may have merged these updates in another order than its predecessor.
+  crdt::DotSet reordered = {};
   Within within = {};
   // A replica with another order has broken off the whole report of a key of these updates.
   crdt::DotSet interrupted = {};
   // The hashes of large keys that were reported whole, each with the updates that the report has included.
   std::vector<std::pair<uint64_t, crdt::DotSet>> large_keys = {};
+  Expiries expiries = {};
 };
+// Returns FeedCursor::scope.
+uint64_t feed_scope(BytesView cluster_digest, PartitionId partition, BytesView prefix,
+                    std::optional<uint8_t> database);
 // The encoding ends with a checksum.
 Bytes encode(const FeedCursor& cursor);
 // Fails with Errc::invalid.

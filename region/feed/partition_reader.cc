@@ -74,26 +74,22 @@ struct PartitionReader::SavedPosition {
   }
 };
 
-PartitionReader::PartitionReader(PartitionId partition, Key routing_key, ReaderOptions options)
-    : partition_(partition), routing_key_(std::move(routing_key)), options_(std::move(options)) {}
-
-// The coordinator checks the scope of a feed's cursor, but not that of a dump's cursor.
-uint64_t PartitionReader::scope() const {
-  Bytes numbers;
-  crdt::FieldsOut out(numbers);
-  out(partition_, options_.database.value_or(kDatabases));
-  return crdt::hash_of(numbers, options_.prefix).low;
-}
+PartitionReader::PartitionReader(BytesView cluster_digest, PartitionId partition, Key routing_key,
+                                 ReaderOptions options)
+    : scope_(feed_scope(cluster_digest, partition, options.prefix, options.database)),
+      partition_(partition),
+      routing_key_(std::move(routing_key)),
+      options_(std::move(options)) {}
 
 Bytes PartitionReader::encode_position(const Position& position) const {
   if (position.stage == Stage::fresh) return {};
   Bytes bytes;
-  crdt::encode_typed(kPositionVersion, SavedPosition{scope(), position}, bytes);
+  crdt::encode_typed(kPositionVersion, SavedPosition{scope_, position}, bytes);
   return with_checksum(std::move(bytes));
 }
 
 Status PartitionReader::resume(BytesView position) {
-  SavedPosition saved{scope(), {}};
+  SavedPosition saved{scope_, {}};
   if (!position.empty()) {
     crdt::Reader in(without_checksum(position).value_or(BytesView()));
     const size_t elements = in.array();
@@ -102,10 +98,11 @@ Status PartitionReader::resume(BytesView position) {
         saved.at.open_kind > crdt::Piece::Kind::stream)
       return {Errc::invalid, "found a damaged cursor, expected the cursor of the previous page"};
   }
-  if (saved.scope != scope())
+  // The coordinator checks the scope of a feed's cursor, but not that of a dump's cursor.
+  if (saved.scope != scope_)
     return {Errc::invalid,
-            "found the cursor of another partition, prefix or database, expected the cursor of the previous "
-            "page"};
+            "found the cursor of another partition, prefix, database or cluster, expected the cursor of the "
+            "previous page"};
   at_ = std::move(saved.at);
   if (at_.is_in_reset() && !(options_.resumes_resets && options_.dumps)) at_ = {Stage::interrupted};
   mark_saved();

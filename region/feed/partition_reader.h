@@ -62,9 +62,9 @@ std::optional<BytesView> without_checksum(BytesView bytes);
 class PartitionReader {
  public:
   // `routing_key` is the partition's entry of routing_keys(). Each request may go to any region.
-  PartitionReader(PartitionId partition, Key routing_key, ReaderOptions options);
+  PartitionReader(BytesView cluster_digest, PartitionId partition, Key routing_key, ReaderOptions options);
 
-  // Continues from the position() of a reader with the same selection. Fails with Errc::invalid.
+  // Continues from the position() of a reader with the same cluster and selection. Fails with Errc::invalid.
   Status resume(BytesView position);
   // Returns checksummed bytes, which are empty before the first page.
   Bytes position() const;
@@ -110,7 +110,6 @@ class PartitionReader {
   };
   struct SavedPosition;
 
-  uint64_t scope() const;
   Bytes encode_position(const Position& position) const;
   Result<std::optional<FeedStep>> take_changes(const Response& response, Instant now);
   Result<std::optional<FeedStep>> take_dump(const Response& response);
@@ -119,6 +118,7 @@ class PartitionReader {
   void wait_for_region(Instant now);
   void retry(Error trouble, Instant now);
 
+  uint64_t scope_;
   PartitionId partition_;
   Key routing_key_;
   ReaderOptions options_;

@@ -171,6 +171,23 @@ class Readers(FeedTest):
         self.by_http()
         self.assert_equal_to("eu-1")
 
+    @unittest.skipUnless(LONG_RUN, "waits for TTLs")
+    def test_a_part_of_a_key_expires_while_a_region_is_away(self):
+        self.settle()
+        self.cluster.cut("eu", "us")
+        end_ms = int(time.time() * 1000) + 8000
+        write(self.cluster, [("SADD", "behind", *range(1500)), ("INCRBY", "sum", 5), ("HSET", "hash", "f", 1)], "us-1")
+        write(self.cluster, [("SET", "behind", "front", "PXAT", end_ms), ("SET", "sum", 100, "PXAT", end_ms),
+                             ("HSET", "hash", "f", 2), ("HPEXPIREAT", "hash", end_ms, "FIELDS", 1, "f")])
+        self.cluster.heal()
+        self.settle()
+        self.cluster.cut("eu", "us")
+        self.by_command()
+        wait_until("the parts have expired", lambda: write(self.cluster, [("GET", "sum")]) == [b"5"])
+        self.assertEqual(causes(self.by_command()), set())
+        self.assert_equal_to("eu-1")
+        self.assertEqual(self.by_command(), [])
+
     def test_a_selection_from_now_reports_only_its_later_changes(self):
         readers = [lambda: self.by_command("--from-now", "--names-only", "--prefix", "a", "--database", 3),
                    lambda: self.by_http("&from_now=true&names_only=true&prefix=a&database=3")]
@@ -264,6 +281,10 @@ class Readers(FeedTest):
     @unittest.skipUnless(LONG_RUN, "needs a second cluster")
     def test_another_cluster_refuses_the_cursor_and_checks_its_users_rights(self):
         self.by_command()
+        write(self.cluster, [("SELECT", 3), *(("SET", n, n) for n in range(10))])
+        self.assertFalse(self.page(3, "&limit=1")[1])
+        with with_feed(regions="eu", nodes=1) as other:
+            self.assertIn(b"or cluster", http(other).get("/v1/changes/3?cursor=" + self.cursors[3]).body)
         with with_feed(regions="eu", nodes=1, secure=True) as self.cluster:
             self.assertIn("belongs to another cluster", self.refusal(*self.words()))
             self.cursor.unlink()

@@ -1,9 +1,7 @@
 // The change index and the pages of the change feed, on single replicas whose merges the tests control.
 
 #include <catch2/catch.hpp>
-#include <map>
 
-#include "crdt/replica/pieces.h"
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
@@ -11,6 +9,7 @@
 #include "region/core/upkeep.h"
 #include "region/feed/changes.h"
 #include "tests/region/coordinator_rig.h"
+#include "tests/sim/feed_copy.h"
 
 namespace atolldb::feed_tests {
 
@@ -80,7 +79,7 @@ struct Site : testing::CoordinatorRig {
 };
 
 // Follows the feed, and keeps a copy of the key "s".
-struct Follower {
+struct Follower : sim::CopiedKey {
   explicit Follower(Site& site, ChangeQuery first = {}) : query(std::move(first)) {
     REQUIRE(read(site).reset == ResetCause::start);
     REQUIRE(read(site).complete);
@@ -90,17 +89,10 @@ struct Follower {
     REQUIRE(response.message.empty());
     ChangePage page = *region::change_page_of(response);
     query.cursor = page.cursor;
-    if (until_ms != 0 && until_ms <= page.time_ms) items.clear();
+    expire(page.time_ms);
     for (const Change& change : page.changes)
       if (change.piece.key == Key("s")) apply(change);
     return page;
-  }
-  void apply(const Change& change) {
-    if (change.kind != Change::Kind::items || kind != change.piece.kind) items.clear();
-    kind = change.piece.kind;
-    until_ms = change.piece.until_ms;
-    for (const crdt::RowId& id : change.removed) items.erase(id);
-    for (const crdt::PieceItem& item : change.piece.items) items[region::row_id_of(kind, item.name)] = item;
   }
   // Returns the number of items that the pages have carried.
   size_t catch_up(Site& site) {
@@ -114,10 +106,23 @@ struct Follower {
   }
 
   ChangeQuery query;
-  crdt::Piece::Kind kind = crdt::Piece::Kind::string;
-  uint64_t until_ms = 0;
-  std::map<crdt::RowId, crdt::PieceItem> items;
 };
+
+// The types 0, 1 and 2 are string, set and hash.
+region::Request draw_write(Prng& dice, uint64_t type, uint64_t now_ms) {
+  constexpr std::array<std::array<Op, 4>, 3> kOps{{{Op::set, Op::set, Op::add, Op::add},
+                                                   {Op::sadd, Op::sadd, Op::sadd, Op::srem},
+                                                   {Op::hset, Op::hadd, Op::hexpire, Op::hexpire}}};
+  const Op op = dice.chance(1, 20) ? Op::del : dice.chance(1, 3) ? Op::expire : kOps[type][dice.below(4)];
+  const Bytes digit(std::to_string(dice.below(3)));
+  region::Request request{.op = op, .key = Key("s")};
+  if (op == Op::set) request.value = digit;
+  if (op == Op::add || op == Op::hadd) request.amount = 10;
+  if (type != 0 && op != Op::del && op != Op::expire) request.args.assign(op == Op::hset ? 2 : 1, digit);
+  if ((op == Op::set || op == Op::expire || op == Op::hexpire) && dice.chance(5, 6))
+    request.expiry = {region::Expiry::Kind::at, now_ms + 1 + dice.below(100)};
+  return request;
+}
 
 void set_many(Site& site, int count) {
   for (int i = 0; i < count; ++i) site.set(Key("key:" + std::to_string(i)));
@@ -173,6 +178,60 @@ TEST_CASE("feed: a late extension revives a set that the reader has dropped, the
   CHECK(reader.items.size() == 5);
 }
 
+TEST_CASE("feed: strings in front of a set expire in turn, the set is reported once without any update") {
+  Site one(1), two(2), three(3);
+  Follower reader(one, {.page_size = 2}), stranger(one, {.prefix = "a", .page_size = 1});
+  const auto set_until = [](Site& site, const char* key, uint64_t at_ms) {
+    return site.write(
+        {.op = Op::set, .key = Key(key), .value = key, .expiry = {region::Expiry::Kind::at, at_ms}});
+  };
+  for (const Bytes& update :
+       {set_until(one, "s", kBeginMs + 100), set_until(two, "s", kBeginMs + 200), three.add(0, 5)})
+    for (Site* site : {&one, &three}) site->merge(update);
+  three.merge(set_until(one, "secret", kBeginMs + 120));
+  one.set_time(kBeginMs + 150);
+  reader.catch_up(one);
+  REQUIRE(reader.kind == crdt::Piece::Kind::string);
+  stranger.catch_up(one);
+  CHECK(stranger.query.cursor.find("secret") == Bytes::npos);
+  Site& next = GENERATE(true, false) ? one : three;
+  next.set_time(kBeginMs + 200);
+  CHECK(reader.catch_up(next) == 5);
+  CHECK(reader.items.size() == 5);
+  CHECK(reader.catch_up(next) == 0);
+}
+
+TEST_CASE("feed: a set's TTL is refreshed past its earlier times, only the new members travel") {
+  Site site;
+  site.add(0, 100);
+  site.expire(kBeginMs + 100);
+  Follower reader(site);
+  for (uint64_t round = 1; round < 10; ++round) {
+    site.set_time(kBeginMs + 30 * round);
+    site.add(static_cast<int>(100 + round));
+    site.expire(kBeginMs + 30 * round + 100);
+    CHECK(reader.catch_up(site) == 1);
+  }
+}
+
+TEST_CASE("feed: the reader knows a set's TTL and moves to another replica, only the new member travels") {
+  Site one(1), two(2);
+  two.merge(one.add(0, 10));
+  two.merge(one.expire(kBeginMs + 100));
+  Follower reader(one);
+  two.add(10);
+  CHECK(reader.catch_up(two) == 1);
+}
+
+TEST_CASE("feed: more than a page of writes comes between any two pages, the reader catches up") {
+  Site site;
+  Follower reader(site);
+  set_many(site, 1'100);
+  REQUIRE(!reader.read(site).complete);
+  set_many(site, 1'100);
+  CHECK(reader.read(site).complete);
+}
+
 TEST_CASE("feed: the reader moves within a large key to a replica of another order, the key begins again") {
   Site one(1), two(2);
   Follower reader(one, {.page_size = 2});
@@ -190,33 +249,27 @@ TEST_CASE("feed: the reader moves within a large key to a replica of another ord
   CHECK(reader.items.size() == 11);
 }
 
-TEST_CASE("feed: concurrent writes and TTLs in any order, a complete page leaves no member out") {
-  for (uint64_t seed = 0; seed < 100; ++seed) {
+TEST_CASE("feed: concurrent writes and TTLs in any order, each complete page leaves the copy equal") {
+  for (uint64_t seed = 0; seed < 150; ++seed) {
     Prng dice(seed);
     std::array<Site, 2> sites{Site(1, 400), Site(2, 400)};
     Follower reader(sites[0], {.page_size = 2});
+    const std::array types{dice.below(3), dice.below(3)};
     std::vector<Bytes> updates;
     uint64_t now_ms = kBeginMs;
     for (int step = 0; step < 120; ++step) {
-      INFO("seed " << seed << ", step " << step);
-      Site& site = sites[dice.below(2)];
+      const uint64_t kind = dice.below(24), number = kind >= 13 && seed % 2 == 0 ? 0 : dice.below(2);
+      Site& site = sites[number];
       site.set_time(now_ms += dice.below(10));
-      const uint64_t kind = dice.below(24), member = dice.below(6);
-      if (kind < 4) updates.push_back(site.add(static_cast<int>(member)));
-      if (kind == 4)
-        updates.push_back(
-            site.write({.op = Op::srem, .key = Key("s"), .args = {Bytes(std::to_string(member))}}));
-      if (kind == 5)
-        updates.push_back(site.write({.op = member < 2 ? Op::del : Op::expire, .key = Key("s")}));
-      if (kind >= 6 && kind < 9) updates.push_back(site.expire(now_ms + 1 + dice.below(100)));
+      if (kind < 9 && step % 40 < 25) updates.push_back(site.write(draw_write(dice, types[number], now_ms)));
       std::erase(updates, Bytes());
       for (const Bytes& update : updates)
         if (kind >= 9 && kind < 13 && dice.below(4) > 0) site.merge(update);
       if (kind < 13 || !reader.read(site).complete) continue;
-      const crdt::DumpedKey dumped = *crdt::dump_key(site.own().data(), "s", {});
-      if (dumped.pieces.empty() || dumped.pieces.front().state != crdt::Piece::State::shown) continue;
-      for (const crdt::PieceItem& item : dumped.pieces.front().items)
-        REQUIRE(reader.items.contains(region::row_id_of(crdt::Piece::Kind::set, item.name)));
+      const sim::CopiedKey truth = sim::read_true_keys(site.own().data(), now_ms)[Key("s")].present;
+      if (reader != truth)
+        FAIL("seed " << seed << ", at " << now_ms << ": " << describe(reader) << ", expected "
+                     << describe(truth));
     }
   }
 }

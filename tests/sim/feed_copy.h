@@ -26,8 +26,8 @@ std::string describe(const CopiedKey& key);
 struct TrueKey {
   CopiedKey present;
   // A piece has one expiry time, but concurrent writes can give the parts of a key different ones. Such a key
-  // changes without an update, and is reported when its expired parts are removed. Until then, each item may
-  // be as in one of these copies, which were read before those parts expired and have aged since.
+  // changes without an update, and is reported when the coordinator's clock gets there. Until then, each item
+  // may be as in one of these copies, which were read before those parts expired and have aged since.
   std::vector<CopiedKey> aged;
 
   bool is_explained_by_expiry(const CopiedKey& copy) const;

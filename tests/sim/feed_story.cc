@@ -98,7 +98,8 @@ class FeedStory {
   }
 
   void resume(Reader& reader, const Bytes& position) {
-    reader.feed.emplace(reader.partition, routing_keys_[raw(reader.partition)], reader.options);
+    reader.feed.emplace(world_.topology().digest, reader.partition, routing_keys_[raw(reader.partition)],
+                        reader.options);
     if (const Status resumed = reader.feed->resume(position); !resumed) fail(reader, resumed.error().message);
   }
 
@@ -264,9 +265,10 @@ class FeedStory {
                         " at " + std::to_string(time_ms) + "\n    copy:      " + describe(held) +
                         "\n    partition: " + describe(truth.present);
       trace(reader, reader.obstacle);
-      if (!truth.is_explained_by_expiry(held)) fail(reader, reader.obstacle);
+      // A coordinator reports a partial expiry only when its own clock has reached that time.
+      if (page.time_ms == time_ms || !truth.is_explained_by_expiry(held)) fail(reader, reader.obstacle);
     }
-    ++(is_equal ? verdict_.judged : counts_["pages before a removal"]);
+    ++(is_equal ? verdict_.judged : counts_["pages of a slow clock"]);
     return is_equal;
   }
 

@@ -5,10 +5,11 @@
 #include <unordered_map>
 #include <utility>
 
-#include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
+#include "crdt/replica/mutation.h"
 #include "crdt/replica/piece_type.h"
 #include "region/core/feed/change_entries.h"
+#include "region/core/feed/partial_expiry.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
@@ -26,23 +27,47 @@ constexpr size_t kWorkOfChange = 16;
 constexpr size_t kChangePageBytes = 1U << 20;
 constexpr size_t kIndexBytesOfPage = 1U << 20;
 constexpr size_t kLargeKeysOfCursor = 16;
+constexpr size_t kExpiriesAtOnce = 32;
+constexpr uint64_t kGrownPageMax = 16 * uint64_t{kChangesMax};
 
-uint64_t scope_of(const NodeState& node, PartitionId partition, const ChangeQuery& query) {
-  Bytes scope(node.topology.digest);
-  append_big_endian(scope, raw(partition), 2);
-  append_big_endian(scope, query.database.value_or(kDatabases), 1);
-  return crdt::hash_of(scope + query.prefix, {}).low;
+// A page waits in the same queues as the writes, so pages of a fixed size would never catch up with deep
+// pipelines. After an incomplete page, the default size grows to twice the number of updates since then.
+uint32_t grown_page_size(uint32_t asked, const FeedCursor& cursor, const crdt::DotSet& clock) {
+  if (asked < kChangesMax || cursor.done.covers(cursor.shown)) return asked;
+  const uint64_t updates = std::min<uint64_t>(crdt::minus(clock, cursor.shown).size(), kGrownPageMax / 2);
+  return std::max(asked, static_cast<uint32_t>(2 * updates));
+}
+
+template <typename Included>
+void note_large_key(std::vector<std::pair<uint64_t, Included>>& known, uint64_t hash,
+                    const Included& included) {
+  std::erase_if(known, [hash](const auto& large) { return large.first == hash; });
+  if (known.size() == kLargeKeysOfCursor) known.erase(known.begin());
+  known.emplace_back(hash, included);
+}
+
+// Returns a name before the entry that does not reveal the entry's key.
+Bytes position_before(const DeadlineIndex::Due& entry) {
+  constexpr size_t kPartitionAndHashBytes = sizeof(uint16_t) + sizeof(uint64_t);
+  return DeadlineIndex::name_of(BytesView(entry.prefix).substr(0, kPartitionAndHashBytes), entry.at_ms);
 }
 
 // Turns the entries that a cursor lacks into changes, and advances the cursor.
 class ChangeWalk {
  public:
-  ChangeWalk(Partition& partition, const ChangeQuery& query, FeedCursor& cursor, ChangePage& page)
-      : index_(partition.changes), data_(partition.data()), query_(query), cursor_(cursor), page_(page) {}
+  ChangeWalk(const NodeState& node, Partition& partition, const ChangeQuery& query, FeedCursor& cursor,
+             ChangePage& page)
+      : deadlines_(node.held.deadlines),
+        index_(partition.changes),
+        data_(partition.data()),
+        query_(query),
+        cursor_(cursor),
+        page_(page) {}
 
   ResetCause read() {
     const bool minds_gaps = !canary(Canary::feed_skips_gaps);
     if (minds_gaps && !cursor_.done.covers(index_.base())) return ResetCause::trimmed;
+    if (cursor_.within.is_of_expiry() && !continue_expiry()) return ResetCause::none;
     size_t index_bytes = 0;
     for (uint64_t number = index_.first_unread(cursor_.done); index_bytes < kIndexBytesOfPage; ++number) {
       const std::optional<ChangeIndex::Block> block = index_.block(number);
@@ -55,17 +80,20 @@ class ChangeWalk {
       }
       if (!minds_gaps) cursor_.done.join(block->clock);
       if (!cursor_.done.covers(block->clock)) return ResetCause::synced;
-      page_.complete = block->is_last;
-      if (page_.complete) break;
+      page_.complete = block->is_last && report_expiries();
+      if (block->is_last) break;
       index_bytes += block->entries.size();
     }
     return ResetCause::none;
   }
 
+  // The expiry index needs entries with these key prefixes and times before the page is sent.
+  const std::vector<std::pair<Bytes, uint64_t>>& awaited() const { return awaited_; }
+
  private:
   // What this page has reported of one key. A page shows one state, so it reports nothing twice.
   struct Reported {
-    bool is_whole = false;
+    bool is_whole = false, has_expiry = false;
     std::optional<size_t> items;  // This is the position of the key's `items` change in the page.
     std::set<crdt::RowName> rows;
   };
@@ -103,27 +131,24 @@ class ChangeWalk {
     const auto includes = [&](const auto& large) {
       return large.first == hash && large.second.contains(dot);
     };
-    Reported& reported = reported_[prefix];
+    const auto [known, is_first] = reported_.try_emplace(prefix);
+    Reported& reported = known->second;
+    if (is_first && data_.dated()) {
+      const crdt::KeyState& key = open(changed.key, prefix);
+      await(key, find_unlisted_expiry(key));
+    }
     if (reported.is_whole || std::ranges::any_of(cursor_.large_keys, includes)) return true;
-    if (query_.names_only) {
-      begin_change(Change::Kind::named, changed.key);
-      work_ += kWorkOfChange / 4;
-      return reported.is_whole = true;
-    }
-    if (!open_ || open_->prefix() != prefix) {
-      open_name_ = Key(changed.key);
-      open_.emplace(data_, open_name_, crdt::KeyState::to_read);
-      work_ += kWorkOfChange / 2;
-    }
+    if (query_.names_only) return report_name(changed.key, reported);
+    const crdt::KeyState& key = open(changed.key, prefix);
     std::vector<crdt::RowName> rows = changed.rows();
-    if (cursor_.within.began.empty() && !needs_whole(*open_, changed, rows, dot))
-      return report_items(*open_, std::move(rows), reported);
+    if (cursor_.within.began.empty() && !needs_whole(key, changed, rows, dot))
+      return report_items(key, std::move(rows), reported);
     const size_t bytes_before = bytes_;
-    if (!report_whole(*open_)) return false;
+    if (!report_whole(key)) return false;
     const bool took_pages = !cursor_.within.row.empty();
     reported.is_whole = !took_pages;
     if (took_pages || bytes_ - bytes_before > kChangePageBytes / 2)
-      note_large_key(hash, took_pages ? cursor_.within.began : data_.clock());
+      note_large_key(cursor_.large_keys, hash, took_pages ? cursor_.within.began : data_.clock());
     return true;
   }
 
@@ -134,15 +159,96 @@ class ChangeWalk {
         std::ranges::any_of(rows, is_of_other_type) || cursor_.interrupted.contains(dot))
       return true;
     // The entry's time says nothing about states of the key that only another replica has passed through.
-    return cursor_.reordered.contains(dot) &&
+    return cursor_.reordered.contains(dot) && !has_only_known_timer(key) &&
            (changed.whole_from_ms != crdt::kNever || key.altered() || key.deadline() != crdt::kNever);
   }
 
-  void note_large_key(uint64_t hash, const crdt::DotSet& included) {
-    auto& known = cursor_.large_keys;
-    std::erase_if(known, [hash](const auto& large) { return large.first == hash; });
-    if (known.size() == kLargeKeysOfCursor) known.erase(known.begin());
-    known.emplace_back(hash, included);
+  // Returns whether the reader already has the key's only TTL, so that it has dropped nothing of the key.
+  bool has_only_known_timer(const crdt::KeyState& key) const {
+    if (!key.altered() || key.expired() || key.lifetimes().timers().size() != 1) return false;
+    const crdt::Timer& timer = key.lifetimes().timers().front();
+    return timer.of_items && timer.until_ms > cursor_.time_ms && cursor_.done.contains(timer.dot);
+  }
+
+  bool report_expiries() {
+    FeedCursor::Expiries& at = cursor_.expiries;
+    const uint64_t now_ms = data_.time();
+    const Bytes first_after = at.after;
+    for (Bytes after = at.after; deadlines_.first_of(data_.partition()) <= now_ms;) {
+      auto due = deadlines_.behind(data_.partition(), after, kExpiriesAtOnce);
+      std::erase_if(due, [now_ms](const DeadlineIndex::Due& entry) { return entry.at_ms > now_ms; });
+      for (const DeadlineIndex::Due& entry : due) {
+        at.after = std::max(at.after, position_before(entry));
+        at.until_ms = std::max(at.until_ms + 1, entry.at_ms) - 1;
+        if (is_full() && at.after != first_after) return false;
+        work_ += kWorkOfChange / 4;
+        const std::optional<Key> key = crdt::find_key(data_.rows(), entry.prefix);
+        if (!key || !selects(*key)) continue;
+        at.after = entry.name;
+        if (!report_expiry(*key, entry.at_ms)) return false;
+      }
+      if (due.size() < kExpiriesAtOnce) break;
+      after = due.back().name;
+    }
+    at.until_ms = now_ms;
+    return true;
+  }
+
+  bool report_expiry(const Key& name, uint64_t listed_ms) {
+    FeedCursor::Expiries& at = cursor_.expiries;
+    const Bytes prefix = crdt::key_prefix(data_.place_of(name), name);
+    const uint64_t hash = crdt::hash_of(prefix, {}).low;
+    Reported& reported = reported_[prefix];
+    if (std::exchange(reported.has_expiry, true)) return true;
+    uint64_t after_ms = listed_ms % kPostponedExpiryMs == 0 ? 0 : at.until_ms;
+    for (const auto& [large, reported_ms] : at.large_keys)
+      if (large == hash) after_ms = std::max(after_ms, reported_ms);
+    const crdt::KeyState& key = open(name, prefix);
+    PartialExpiry found = find_partial_expiry(key, after_ms, listed_ms);
+    await(key, found);
+    if (reported.is_whole || (!found.changes_key && found.fields.empty())) return true;
+    if (query_.names_only) return report_name(name, reported);
+    at.open = name;
+    if (!found.changes_key && report_at_once(key, std::move(found.fields), reported)) return true;
+    const bool has_ended = report_whole(key);
+    if (is_full()) note_large_key(at.large_keys, hash, data_.time());
+    return has_ended;
+  }
+
+  // The next page could not tell which fields are missing, so the fields get the room of an empty page.
+  bool report_at_once(const crdt::KeyState& key, std::vector<crdt::RowName>&& fields, Reported& reported) {
+    const size_t work = std::exchange(work_, 0), bytes = std::exchange(bytes_, 0);
+    const bool has_all = report_items(key, std::move(fields), reported);
+    work_ += work;
+    bytes_ += bytes;
+    return has_all;
+  }
+
+  bool continue_expiry() {
+    const Key& name = cursor_.expiries.open;
+    if (selects(name) && query_.names_only) begin_change(Change::Kind::named, name);
+    if (selects(name) && !query_.names_only && !report_whole({data_, name, crdt::KeyState::to_read}))
+      return false;
+    cursor_.within = {};
+    return true;
+  }
+
+  void await(const crdt::KeyRows& key, const PartialExpiry& found) {
+    work_ += found.rows_read;
+    if (found.next_ms != crdt::kNever) awaited_.emplace_back(key.prefix(), found.next_ms);
+  }
+
+  const crdt::KeyState& open(KeyView name, const Bytes& prefix) {
+    if (open_ && open_->prefix() == prefix) return *open_;
+    work_ += kWorkOfChange / 2;
+    open_name_ = Key(name);
+    return open_.emplace(data_, open_name_, crdt::KeyState::to_read);
+  }
+
+  bool report_name(KeyView name, Reported& reported) {
+    begin_change(Change::Kind::named, name);
+    work_ += kWorkOfChange / 4;
+    return reported.is_whole = true;
   }
 
   // The pages of a large key show different states. Each update in between has its own entry, which follows.
@@ -241,6 +347,7 @@ class ChangeWalk {
     for (const crdt::PieceValue& value : item.values) bytes_ += value.value.size();
   }
 
+  const DeadlineIndex& deadlines_;
   const ChangeIndex& index_;
   crdt::Replica& data_;
   const ChangeQuery& query_;
@@ -248,11 +355,12 @@ class ChangeWalk {
   ChangePage& page_;
   size_t work_ = 0, bytes_ = 0;
   std::unordered_map<Bytes, Reported> reported_;  // The keys of this map are the prefixes of row keys.
+  std::vector<std::pair<Bytes, uint64_t>> awaited_;
   Key open_name_;
   std::optional<crdt::KeyState> open_;  // Consecutive updates of one key share this look-up.
 };
 
-Result<FeedCursor> cursor_of(const ChangeQuery& query, uint64_t scope) {
+Result<FeedCursor> cursor_of(const crdt::Replica& data, const ChangeQuery& query, uint64_t scope) {
   if (query.cursor.empty()) return FeedCursor{.scope = scope};
   auto cursor = decode_feed_cursor(query.cursor);
   if (!cursor) return cursor;
@@ -261,34 +369,59 @@ Result<FeedCursor> cursor_of(const ChangeQuery& query, uint64_t scope) {
   const BytesView row = cursor->within.row;
   const bool has_valid_row =
       row.empty() || (row.size() == kPackedRowBytes && crdt::is_row_tag(static_cast<uint8_t>(row.front())));
-  const bool has_valid_dot = cursor->within.began.empty() || cursor->within.dot.counter != 0;
-  if (!has_valid_row || !has_valid_dot || cursor->large_keys.size() > kLargeKeysOfCursor)
+  const bool has_valid_dot = cursor->within.began.empty() || cursor->within.dot.counter != 0 || !row.empty();
+  const Key& open = cursor->expiries.open;
+  const bool has_valid_key =
+      !cursor->within.is_of_expiry() ||
+      (crdt::check_key(open) && data.placement().partition_of_key(open) == data.partition());
+  if (!has_valid_row || !has_valid_dot || !has_valid_key ||
+      std::max(cursor->large_keys.size(), cursor->expiries.large_keys.size()) > kLargeKeysOfCursor)
     return {Errc::invalid, "the cursor has a position that no node has issued"};
   return cursor;
 }
 
-ChangePage read_changes(const NodeState& node, Partition& partition, const ChangeQuery& query,
-                        FeedCursor&& cursor) {
+// Another process has other entries in its expiry index, and an earlier clock can add entries behind the
+// cursor.
+void rewind_expiries(FeedCursor::Expiries& at, const crdt::Replica& data, bool has_moved) {
+  if (has_moved ||
+      at.after > DeadlineIndex::name_of(crdt::partition_begin(data.partition()), data.time() + 1))
+    at.after.clear();
+  at.until_ms = std::min(at.until_ms, data.time());
+  std::erase_if(at.large_keys,
+                [&](const auto& large) { return large.second <= at.until_ms || large.second > data.time(); });
+}
+
+Result<ChangePage> read_changes(const NodeState& node, Partition& partition, const ChangeQuery& query,
+                                FeedCursor&& cursor) {
   const crdt::DotSet& clock = partition.data().clock();
   const uint64_t now_ms = partition.data().time(), repaired_ms = partition.changes.repaired_ms();
   if (!clock.covers(cursor.shown) && !canary(Canary::feed_never_behind))
-    return {.cursor = query.cursor, .behind = true, .time_ms = now_ms};
+    return ChangePage{.cursor = query.cursor, .behind = true, .time_ms = now_ms};
   ChangePage page{.time_ms = now_ms};
   cursor.shown = clock;
   cursor.time_ms = std::max(cursor.time_ms, now_ms);
   // Within one epoch, no other node of the region can have served a page or a dump.
   const Actor server{node.self, node.own.start,
                      node.own.random + static_cast<uint32_t>(partition.promised().number)};
-  if (std::exchange(cursor.node, server) != server) cursor.reordered = clock;
+  const bool has_moved = std::exchange(cursor.node, server) != server;
+  if (has_moved) cursor.reordered = clock;
+  rewind_expiries(cursor.expiries, partition.data(), has_moved);
+  ChangeWalk walk(node, partition, query, cursor, page);
   if (query.cursor.empty())
     page.reset = ResetCause::start;
   else if (repaired_ms > cursor.repairs_ms && !canary(Canary::feed_ignores_repairs))
     page.reset = ResetCause::repaired;
   else
-    page.reset = ChangeWalk(partition, query, cursor, page).read();
+    page.reset = walk.read();
+  if (!walk.awaited().empty()) {
+    if (!node.store.has_reserve()) return {Errc::unavailable, "this node's disk is full"};
+    for (const auto& [prefix, at_ms] : walk.awaited()) partition.rows().note_deadline(prefix, at_ms);
+    if (!partition.store_rows()) return {Errc::unavailable, "this node has found damaged rows"};
+  }
   if (page.reset != ResetCause::none) {
     page.changes.clear();
     cursor = {cursor.scope, clock, clock, cursor.time_ms, std::max(repaired_ms + 1, now_ms) - 1, server};
+    cursor.expiries.until_ms = now_ms;
   }
   if (cursor.done.covers(cursor.reordered)) cursor.reordered.clear();
   cursor.interrupted.subtract(cursor.done);
@@ -300,21 +433,24 @@ ChangePage read_changes(const NodeState& node, Partition& partition, const Chang
 }  // namespace
 
 Result<Response> page_of_changes(const NodeState& node, Partition& partition, const Request& request) {
-  const auto query = change_query_of(request);
+  auto query = change_query_of(request);
   if (!query) return query.error();
   if (!partition.changes.is_on()) return {Errc::invalid, kFeedIsOff};
   if (request.local || (request.r != 0 && request.r < partition.members().r()))
     return {Errc::invalid, "the change feed shows only committed data, so it needs the region's read quorum"};
-  auto cursor = cursor_of(*query, scope_of(node, partition.id, *query));
+  auto cursor = cursor_of(partition.data(), *query,
+                          feed_scope(node.topology.digest, partition.id, query->prefix, query->database));
   if (!cursor) return cursor.error();
   if (const Status whole = check_has_all_keys(node, partition); !whole) return whole.error();
   if (const Status still = check_is_not_merging(partition); !still) return still.error();
+  query->page_size = grown_page_size(query->page_size, *cursor, partition.data().clock());
   partition.tell_time();  // Readers need the present time even if no key of the partition expires.
-  const ChangePage page = read_changes(node, partition, *query, std::move(*cursor));
+  const Result<ChangePage> page = read_changes(node, partition, *query, std::move(*cursor));
+  if (!page) return page.error();
   ++partition.changes.served.pages;
-  if (page.reset > ResetCause::start) ++partition.changes.served.resets;
-  if (page.reset == ResetCause::trimmed) partition.changes.served.too_late_ms = node.now.wall_ms;
-  Response response = response_of(page);
+  if (page->reset > ResetCause::start) ++partition.changes.served.resets;
+  if (page->reset == ResetCause::trimmed) partition.changes.served.too_late_ms = node.now.wall_ms;
+  Response response = response_of(*page);
   if (node.host.on_changes) node.host.on_changes(partition.data(), response);
   return response;
 }

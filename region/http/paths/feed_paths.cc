@@ -47,7 +47,7 @@ Result<region::PartitionReader> resume_feed(const Exchange& exchange) {
   if (!limit) return limit.error();
   const auto names_only = flag(target, "names_only"), from_now = flag(target, "from_now");
   if (!names_only || !from_now) return names_only ? from_now.error() : names_only.error();
-  region::PartitionReader reader(placement.partition_of_key(*key), *key,
+  region::PartitionReader reader(exchange.door.cluster_digest(), placement.partition_of_key(*key), *key,
                                  {.prefix = Bytes(text_parameter(target, "prefix")),
                                   .database = feed_database(exchange),
                                   .names_only = *names_only,

@@ -60,6 +60,7 @@ struct Door {
   bool has_users = false;
   bool has_console = true;
   std::function<Placement()> placement = [] { return Placement(); };
+  std::function<std::string()> cluster_digest = [] { return std::string(); };
 };
 
 // Never throws for what came from outside.

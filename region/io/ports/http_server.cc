@@ -346,7 +346,8 @@ http::Answer HttpServer::answer(Connection& connection) {
       access->user_of(caller.who),
       !access->is_open(),
       sites_.has_console,
-      [this] { return latest_revision()->file.placement; }};
+      [this] { return latest_revision()->file.placement; },
+      [this] { return latest_revision()->file.digest; }};
   http::Answer answer = http::answer(connection.call, door);
   const size_t size = answer.body.size();
   const size_t small = is_free ? kSmallNodeAnswer : kSmallAnswer;

@@ -47,7 +47,8 @@ class FeedReader::Impl {
       const PartitionId id{static_cast<uint16_t>(partitions_++)};
       if (!region::has_feed(cluster.topology().placement, id, options.database)) continue;
       waiting_.emplace(Instant(), followed_.size());
-      followed_.push_back({id, region::PartitionReader(id, std::move(key), options)});
+      followed_.push_back(
+          {id, region::PartitionReader(cluster.topology().digest, id, std::move(key), options)});
     }
   }
 

@@ -1,0 +1,143 @@
+#include "region/core/feed/partial_expiry.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/replica/replica.h"
+#include "crdt/rows/field_index.h"
+#include "crdt/rows/field_parts.h"
+
+namespace atolldb::region {
+
+namespace {
+
+constexpr size_t kExpiringRowsMax = 2'000, kExpiringBytesMax = 1U << 20;
+
+// Collects the times at which the parts of one key expire.
+class PartTimes {
+ public:
+  PartTimes(const crdt::KeyState& key, uint64_t after_ms, uint64_t listed_ms)
+      : key_(key), data_(key.replica()), after_ms_(after_ms), listed_ms_(listed_ms) {}
+
+  PartialExpiry read() {
+    // The fields that gave a hash its expiry time may have ended before the other fields.
+    if (key_.type() == crdt::Type::none) return {.changes_key = key_.has_item_rows() && !fields().empty()};
+    read_value();
+    if (key_.has_value()) return std::move(found_);
+    for (const crdt::Timer& timer : key_.lifetimes().timers()) note_of_key(timer.until_ms);
+    // An expired collection of an earlier type may have hidden the present one.
+    for (const crdt::Collection& one : crdt::kCollections)
+      if (one.type <= key_.type()) read_items(one.tag);
+    if (key_.type() >= crdt::Type::map && !fields().empty()) read_fields();
+    return std::move(found_);
+  }
+  bool has_expired_part() const { return has_expired_part_; }
+
+ private:
+  using Expiry = crdt::Lifetimes::Expiry;
+
+  crdt::FieldIndex fields() const { return {data_.rows(), key_.prefix()}; }
+
+  // Returns whether the time has passed without the reader's knowledge.
+  bool note(uint64_t at_ms) {
+    if (at_ms > data_.time()) {
+      found_.next_ms = std::min(found_.next_ms, at_ms);
+      return false;
+    }
+    has_expired_part_ = true;
+    return at_ms > after_ms_;
+  }
+  void note_of_key(uint64_t at_ms) { found_.changes_key |= note(at_ms); }
+
+  void add_times(crdt::RowTag tag, const crdt::Row& row, uint64_t Expiry::*which,
+                 std::vector<uint64_t>& times) const {
+    for (const crdt::Live& l : row.live) {
+      const Expiry expiry = key_.lifetimes().expiry_of(tag, row, l);
+      times.push_back(expiry.*which);
+      if (expiry.expired_sum) times.push_back(expiry.expired_sum_ms);
+      for (const crdt::EarlierSum& sum : l.earlier)
+        times.push_back(sum.by_field_ttl ? crdt::field_deadline(row, l, sum) : sum.until_ms);
+      // A timer may have extended an earlier sum.
+      if (!l.earlier.empty())
+        for (const crdt::Timer& timer : key_.lifetimes().timers()) times.push_back(timer.until_ms);
+    }
+  }
+
+  void read_value() {
+    const size_t parts = key_.string().live.size() + key_.totals().size();
+    if (!key_.altered() && parts <= (key_.has_item_rows() ? 0 : 1)) return;
+    std::vector<uint64_t> times;
+    add_times(crdt::RowTag::string, key_.stored_string(), &Expiry::until_ms, times);
+    for (const crdt::HeldRow& total : key_.totals())
+      add_times(crdt::RowTag::total, key_.stored(total.name), &Expiry::until_ms, times);
+    found_.rows_read += parts;
+    // The reader knows when the last part expires.
+    if (!key_.has_item_rows()) std::erase(times, std::ranges::max(times));
+    for (const uint64_t at_ms : times) note_of_key(at_ms);
+  }
+
+  // A collection has a count unless items may have expired apart from its timers.
+  void read_items(crdt::RowTag tag) {
+    if (data_.counts().count(data_, key_.prefix(), tag)) return;
+    std::vector<std::pair<crdt::RowName, Bytes>> rows;
+    size_t bytes_read = 0;
+    bool has_all = true;
+    key_.walk_stored(tag, [&](BytesView row_key, BytesView bytes) {
+      rows.emplace_back(crdt::name_in(row_key), bytes);
+      bytes_read += bytes.size();
+      return has_all = rows.size() < kExpiringRowsMax && bytes_read < kExpiringBytesMax;
+    });
+    std::vector<uint64_t> times;
+    for (const auto& [name, bytes] : rows)
+      add_times(tag, crdt::decode_stored(name, bytes), &Expiry::of_key_ms, times);
+    // The expiry index lists the own time of each item, so this value stands for the unread items.
+    if (!has_all)
+      times.push_back(key_.lifetimes().expiry_of(tag, {}, {.dot = {{}, 1}, .until_ms = listed_ms_}).until_ms);
+    found_.rows_read += rows.size();
+    for (const uint64_t at_ms : times) note_of_key(at_ms);
+  }
+
+  void read_fields() {
+    if (key_.type() != crdt::Type::map)
+      return note_of_key(fields().absent(data_.time()).value_or(crdt::FieldIndex::Absent()).latest_ms);
+    if (!key_.hidden_types().empty()) note(fields().next_after(data_.time()).value_or(crdt::kNever));
+    for (const crdt::RowId& id :
+         crdt::fields_expiring_in_parts(data_.rows(), key_.prefix(), data_.time(), kExpiringRowsMax)) {
+      const crdt::RowName name{crdt::RowTag::field, id};
+      std::vector<uint64_t> times;
+      add_times(name.tag, key_.stored(name), &Expiry::of_field_ms, times);
+      bool has_changed = false;
+      for (const uint64_t at_ms : times) has_changed |= note(at_ms);
+      if (has_changed) found_.fields.push_back(name);
+      ++found_.rows_read;
+    }
+  }
+
+  const crdt::KeyState& key_;
+  const crdt::Replica& data_;
+  const uint64_t after_ms_, listed_ms_;
+  PartialExpiry found_;
+  bool has_expired_part_ = false;
+};
+
+}  // namespace
+
+PartialExpiry find_partial_expiry(const crdt::KeyState& key, uint64_t after_ms, uint64_t listed_ms) {
+  return PartTimes(key, after_ms, listed_ms).read();
+}
+
+// The expiry index lists the first time of each row. It lacks later times, which matter once that has passed.
+PartialExpiry find_unlisted_expiry(const crdt::KeyState& key) {
+  const bool is_collection = key.type() > crdt::Type::string;
+  if (!key.replica().dated() || (is_collection && !key.altered() && key.deadline() == crdt::kNever &&
+                                 crdt::FieldIndex(key.replica().rows(), key.prefix()).empty()))
+    return {};
+  PartTimes times(key, key.replica().time(), crdt::kNever);
+  PartialExpiry found = times.read();
+  // Otherwise each refresh of a collection's TTL would add an entry.
+  if (is_collection && !times.has_expired_part() && found.next_ms == key.deadline())
+    found.next_ms = crdt::kNever;
+  return found;
+}
+
+}  // namespace atolldb::region
