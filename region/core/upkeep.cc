@@ -11,7 +11,7 @@ namespace {
 constexpr size_t kForgetASecond = 20'000;
 constexpr size_t kForgetATick = 2'000;
 constexpr size_t kIndexLooksATick = 64, kIndexRowsATick = 512;
-constexpr size_t kTrimmedATick = 256;  // blocks of the change indexes
+constexpr size_t kTrimmedATick = 256;  // The unit is a block of a change index.
 constexpr uint64_t kFeedHourMs = 3'600'000;
 constexpr size_t kCountedAStep = 1024;  // rows
 constexpr Duration kCountEvery = Duration::millis(4);

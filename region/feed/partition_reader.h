@@ -19,7 +19,7 @@
 
 namespace atolldb::region {
 
-// What one response means for the reader's copy. The members apply in their order.
+// A step is the effect of one response on the reader's copy. The members apply in their order.
 struct FeedStep {
   PartitionId partition{};
   // If this is not empty, a reset begins: the changes up to `ends_reset` replace all keys of the partition.

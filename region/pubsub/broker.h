@@ -118,7 +118,7 @@ class Broker {
   uint64_t flushed_version_ = ChangeLog::kUnchanged;
   bool has_event_subscribers_ = false;
   uint64_t tracked_version_ =
-      0;  // of the own subscriptions when that was computed; 0: a copy may have changed
+      0;  // The flag above is for this version of the node's subscriptions. 0 means a copy may have changed.
   std::deque<Waiting> waiting_;  // while the node starts or wakes
   size_t waiting_bytes_ = 0;
   std::deque<Announcement> announcements_;  // by version

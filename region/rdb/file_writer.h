@@ -13,7 +13,7 @@ namespace atolldb::rdb {
 // TTLs differently.
 enum class Format : uint8_t { redis_7_0, redis_7_4, valkey_9 };
 
-// What a file says about a key before the key's items.
+// An outline has the facts about a key that a file states before the key's items.
 struct Outline {
   crdt::Piece::Kind kind = crdt::Piece::Kind::string;
   uint64_t until_ms = 0, items = 0;

@@ -20,7 +20,7 @@ inline void append_field_time(Bytes& out, uint64_t until_ms, uint64_t earliest_m
 // Each element of a listpack ends with its size. If a size of several bytes consists only of ones, Redis 7.0
 // pads it with a zero, and some later servers do not. A server can crash when it reads the other form.
 enum class SizeForm : uint8_t { padded, shortest };
-// Of the texts that Atoll can hold, only those of these lengths have two forms.
+// Within Atoll's size limits, only texts of these lengths have two encodings.
 inline constexpr std::array<size_t, 2> kDisputedLengths{16'378, 2'097'146};
 
 class Listpack {

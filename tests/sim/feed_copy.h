@@ -1,5 +1,5 @@
 #pragma once
-// What a reader of the change feed holds of a partition, and what it should hold (feed_story.h).
+// Represents a feed reader's copy of a partition, and the content that the copy should have (feed_story.h).
 
 #include <map>
 #include <optional>

@@ -243,7 +243,7 @@ class World {
   const Turn& longest_turn() const { return longest_turn_; }
   // What a person would follow: log lines of the nodes. Called with true time.
   std::function<void(Instant, uint32_t machine, LogLevel, std::string_view)> on_line;
-  // This observer is Host::on_changes of all nodes. What it reads does not count for longest_turn().
+  // This observer is Host::on_changes of all nodes. Its reads do not count for longest_turn().
   std::function<void(const crdt::Replica&, const region::Response&)> on_changes;
 
  private:

@@ -409,7 +409,7 @@ const std::set<Lane>& StreamUpdate::known_lanes() {
   return known_lanes_;
 }
 
-// Like has_entry(), but expired entries count, too.
+// Works like has_entry(), but counts expired entries too.
 bool StreamUpdate::is_stored(Lane lane, const Id& behind, const Id& up_to) const {
   const ReadTime::Rewound any_time(replica_.read_time());
   return has_entry(lane, behind, up_to);
@@ -434,9 +434,9 @@ void StreamUpdate::remove_pending(const Pending& pending) {
     if (!is_in(lane)) remove(Entry{lane, pending.id, {}});
 }
 
-// Whether an entry can still appear between `gap_from` and `entry`. One actor's entries arrive in order, but
-// its successor may have lacked the last of them. If the entry at `gap_from` is gone, the lane's first entry
-// stands in, because a search could pass any number of deleted rows. `previous` only saves a look-up.
+// Returns whether an entry can still appear between `gap_from` and `entry`. An actor's entries arrive in
+// order, but its successor may have lacked the last ones. If the entry at `gap_from` is gone, the lane's
+// first entry stands in, because a search could pass many deleted rows. `previous` only saves a look-up.
 bool StreamUpdate::may_fill(const Id& gap_from, const FoundEntry& entry, const FoundEntry* previous) {
   const Id below = predecessor(entry.id).value_or(Id{});
   if (replica_.origin().regions == 1 || gap_from >= below) return false;

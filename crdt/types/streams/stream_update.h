@@ -57,7 +57,7 @@ class StreamUpdate : public Stream {
   void put_pending(Pending pending, const Dot& entry);
   // Returns false if the id is not pending.
   bool acknowledge(GroupNumber group, const Id& id);
-  // Whether an entry with this id has expired, and another region can still extend its TTL.
+  // Returns whether an entry with this id has expired, and another region can still extend its TTL.
   bool may_return(const Id& id);
   void remove_pending(const Pending& pending);
   void put(const Item& item);

@@ -12,7 +12,7 @@ namespace atolldb::region {
 // The keys of an update with more rows are reported whole, so that its entry stays small.
 inline constexpr size_t kNamedRowsMax = 5'000;
 
-// What an update has changed of one key. The views borrow from the block.
+// Describes the changes that an update has made to one key. The views borrow from the block.
 struct ChangedKey {
   KeyView key;
   // From this time on, the key has to be reported whole, because expiry may have made a reader's copy differ

@@ -91,7 +91,7 @@ class ChangeWalk {
   const std::vector<std::pair<Bytes, uint64_t>>& awaited() const { return awaited_; }
 
  private:
-  // What this page has reported of one key. A page shows one state, so it reports nothing twice.
+  // Tracks the reported parts of one key. A page shows one state, so it reports nothing twice.
   struct Reported {
     bool is_whole = false, has_expiry = false;
     std::optional<size_t> items;  // This is the position of the key's `items` change in the page.

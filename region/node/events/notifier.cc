@@ -76,7 +76,7 @@ void Notifier::stop() {
   queued_bytes_ = 0;
 }
 
-// Such a subscription is not refused, because programs often name it together with events that they do get.
+// A subscription to an event that Atoll lacks is accepted, because programs often name several events.
 void Notifier::warn_of_silent_subscriptions() {
   const pubsub::Subscriptions& own = broker_.subscriptions();
   if (std::exchange(checked_version_, own.log().version()) == own.log().version()) return;

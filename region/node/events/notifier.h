@@ -81,7 +81,7 @@ class Notifier final : public region::KeyObserver {
     std::array<std::vector<Merging>, 2> merging = {};  // The second merge runs in steps.
     std::deque<QueuedEvents> queue = {};
     std::map<Dot, std::map<Key, pubsub::KeyEvents, KeyLess>> list_removals =
-        {};  // of pending conditional writes
+        {};  // These removals belong to pending conditional writes.
 
     bool may_repeat(const QueuedEvents& one) const {
       return one.has_update() && (one.stamp <= inherited || published.contains(one.dot));
@@ -122,7 +122,7 @@ class Notifier final : public region::KeyObserver {
   std::set<PartitionId> with_queue_;
   PartitionId last_stepped_{};
   size_t queued_bytes_ = 0;
-  uint64_t checked_version_ = 0;  // of this node's subscriptions
+  uint64_t checked_version_ = 0;  // This is a version of this node's subscriptions.
   std::set<std::string> warnings_;
 };
 

@@ -19,7 +19,7 @@ bool may_use_channels(const region::Access& access, region::Who who, const Comma
 bool may_stay_subscribed(const region::Access& access, const Session& session);
 // Ends the subscriptions that the connection's new user may not have, and tells the client of each.
 void end_forbidden_subscriptions(Call& call);
-// Whether a subscriber of the channel gets this keyspace notification.
+// Returns whether a subscriber of the channel gets this keyspace notification.
 bool gets_notification(const Node& node, const Session& session, const pubsub::Message& message);
 // Where the scripts of this user may publish.
 pubsub::Grant grant_of(const Node& node, region::Who who);

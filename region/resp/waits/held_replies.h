@@ -80,7 +80,7 @@ class HeldReplies {
 
   bool is_active_ = false, is_broken_ = false;
   uint8_t regions_ = 0;
-  WriteEffects effects_;            // of the latest write or transaction
+  WriteEffects effects_;            // The latest write or transaction has these effects.
   std::map<uint32_t, Need> needs_;  // by slot
   Held open_;
   std::map<uint64_t, Held> held_;  // by ticket

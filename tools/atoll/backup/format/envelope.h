@@ -24,7 +24,7 @@ struct Header {
   std::string parent;  // The checksum of the backup that this increment follows; empty in a full backup.
   Selection selection;
   bool from_feed = false;   // The file may have patches, and its end line does not count the chain's keys.
-  Bytes cursors = {};       // The change feed stood here before the backup began. Empty if the feed was off.
+  Bytes cursors = {};       // If the change feed was on, it stood here before the backup began.
   uint32_t partitions = 0;  // Only page files state this number.
 
   bool is_full() const { return parent.empty(); }
@@ -38,7 +38,7 @@ struct Summary {
   uint64_t ended_ms = 0;
   Bytes token;         // The session token that covers everything that the backup has seen.
   std::string sha256;  // The checksum of all bytes of the file that precede the checksum's digits.
-  // In a file from the feed, every coordinator had reached this time. What expires until then is gone.
+  // In a file from the feed, every coordinator had reached this time. Data that was due by then is gone.
   uint64_t read_ms = 0;
 };
 

@@ -26,7 +26,7 @@ inline size_t item_bytes(const crdt::PieceItem& item) {
 // The items of lines by their row ids. A removed item has no content.
 using ItemChanges = std::map<crdt::RowId, std::optional<crdt::PieceItem>, RowOrder>;
 
-// Moves the line's items and removals into `items`. What remains of the line is its *head*.
+// Moves the line's items and removals into `items`. The rest of the line is its *head*.
 void move_items(Line& line, ItemChanges& items);
 
 // Makes `head` the head of the key after a later change, of which `later` is the head. Returns whether the

@@ -1,5 +1,5 @@
 #pragma once
-// What the operator sees of an import or export with --follow, and the operator's request for the cut-over.
+// Shows the progress of an import or export with --follow, and takes the operator's cut-over request.
 // The console has a thread of its own, so the lag is shown even while the follower waits for a server.
 //
 // SIGINT and SIGTERM end the process at once, with a message that no cut-over has happened.

@@ -16,11 +16,11 @@ namespace atolldb::tools::migration {
 
 enum class Slack : uint8_t {
   none,
-  of_clocks,  // One copy may lack what is about to expire, because each side goes by its own clock.
+  of_clocks,  // One copy may lack what is about to expire, because each side uses its own clock.
   of_ttls,    // The expiry times may also differ a little, because one of them comes from a remaining TTL.
 };
 
-// What clients read from a key. The hash does not depend on how the key is cut into pieces.
+// Summarizes a key's visible content. The hash does not depend on how the key is cut into pieces.
 struct Fingerprint {
   uint64_t hash = 0, items = 0, until_ms = 0;
   // Fields with TTLs are left out of the numbers above. These are their expiry times and hashes.

@@ -1,5 +1,5 @@
 #pragma once
-// What the command line of an import or export says about a Redis server, beside the server's URL.
+// Declares the options, other than the URL, with which an import or export connects to a Redis server.
 
 #include <string>
 
