@@ -112,7 +112,7 @@ struct FeedCursor {
   // That process may have merged these updates in another order than its predecessor.
   crdt::DotSet reordered = {};
   Within within = {};
-  // A replica with another order has broken off the whole report of a key of these updates.
+  // These updates may have been shown in part, by a report that broke off, or before a floor covered them.
   crdt::DotSet interrupted = {};
   // The hashes of large keys that were reported whole, each with the updates that the report has included.
   std::vector<std::pair<uint64_t, crdt::DotSet>> large_keys = {};

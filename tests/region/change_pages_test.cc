@@ -372,3 +372,24 @@ TEST_CASE("feed: a partition is restored from a checkpoint, its reader continues
 }
 
 }  // namespace atolldb::feed_tests
+
+TEST_CASE("feed: a fold leaves out an update that an incomplete page has shown, the reader resets") {
+  const bool is_lost = GENERATE(false, true);
+  Site site, rebuilt(2);
+  rebuilt.node.own.start = site.node.own.start + 1;
+  Follower follower(site, {.page_size = 1});
+  rebuilt.merge(site.set(Key("s")));
+  const Bytes second = site.set(Key("s"));
+  REQUIRE_FALSE(follower.read(site).complete);
+  if (!is_lost) rebuilt.merge(second);
+
+  crdt::Fold fold{.issued = rebuilt.own().data().clock()};
+  crdt::append_floor(fold.floors, site.node.self, site.node.own.start);
+  crdt::Delta delta;
+  delta.key = Key("s");
+  delta.dots.insert({rebuilt.node.actor(), 1});
+  delta.fold = std::make_shared<const crdt::Fold>(std::move(fold));
+  rebuilt.merge(crdt::encode(delta));
+  follower.query.page_size = region::kChangesMax;
+  CHECK(follower.read(rebuilt).reset == (is_lost ? ResetCause::synced : ResetCause::none));
+}

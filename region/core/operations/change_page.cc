@@ -74,8 +74,7 @@ class ChangeWalk {
       if (!block) return ResetCause::trimmed;
       ChangeEntries entries(block->entries);
       while (const ChangeEntry* entry = entries.next()) {
-        // A floor also covers updates that the reader has seen, and that were then lost with all their disks.
-        if (entry->fold && !crdt::strays_of(cursor_.done, *entry->fold).empty()) return ResetCause::synced;
+        if (entry->fold && has_seen_strays(*entry->fold)) return ResetCause::synced;
         if (!cursor_.done.contains(entry->dot) && !report(*entry)) return ResetCause::none;
       }
       if (!minds_gaps) cursor_.done.join(block->clock);
@@ -97,6 +96,12 @@ class ChangeWalk {
     std::optional<size_t> items;  // This is the position of the key's `items` change in the page.
     std::set<crdt::RowName> rows;
   };
+
+  // A floor also covers updates that the reader has seen, and that were then lost with all their disks.
+  bool has_seen_strays(const crdt::Fold& fold) const {
+    return !crdt::strays_of(cursor_.done, fold).empty() ||
+           !crdt::strays_of(cursor_.interrupted, fold).empty();
+  }
 
   bool is_full() const { return work_ >= kWorkOfChange * query_.page_size || bytes_ >= kChangePageBytes; }
   bool selects(KeyView key) const {
@@ -398,6 +403,10 @@ Result<ChangePage> read_changes(const NodeState& node, Partition& partition, con
   if (!clock.covers(cursor.shown) && !canary(Canary::feed_never_behind))
     return ChangePage{.cursor = query.cursor, .behind = true, .time_ms = now_ms};
   ChangePage page{.time_ms = now_ms};
+  // An incomplete page may have shown updates that are not done. A new floor in `shown` would hide them.
+  const crdt::DotSet unreported =
+      crdt::beneath(crdt::minus(cursor.shown, cursor.done), crdt::floors_of(clock));
+  cursor.interrupted.join(crdt::minus(unreported, crdt::floors_of(cursor.shown)));
   cursor.shown = clock;
   cursor.time_ms = std::max(cursor.time_ms, now_ms);
   // Within one epoch, no other node of the region can have served a page or a dump.
