@@ -219,7 +219,10 @@ class FeedStory {
   bool has_damage() const { return world_.probes().count(Probe::partition_reset) > 0; }
 
   bool has_cause(const Reader& reader, region::ResetCause cause, const crdt::DotSet& done) const {
-    if (cause == region::ResetCause::repaired) return has_damage();
+    // A sync changes rows without their updates if it is abandoned, or if writes overtake its scan.
+    if (cause == region::ResetCause::repaired)
+      return has_damage() || world_.probes().count(Probe::exchange_abandoned) > 0 ||
+             world_.probes().count(Probe::exchange_overtaken) > 0;
     if (cause == region::ResetCause::trimmed)
       return plan_.world.feed_bytes_max < kAmpleFeedBytes || has_fault(plan_, FaultKind::full_disk);
     return cause == region::ResetCause::synced &&
