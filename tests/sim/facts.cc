@@ -342,7 +342,12 @@ void Facts::applied(Instant now, uint32_t machine, storage::LogPosition at, Part
   ++pull.applied;
   if (pull.applied == pull.rows) {
     const crdt::DotSet updates = without_fillers(partition, pull.clock);
-    brought_[{region, partition}].join(crdt::minus(updates, m.had[raw(partition)]));
+    crdt::DotSet& brought = brought_[{region, partition}];
+    brought.join(crdt::minus(updates, m.had[raw(partition)]));
+    // The machine may have logged a conditional write, and get its rows before its verdict.
+    for (const uint32_t index : of_partition_[raw(partition)])
+      if (const Update& update = updates_[index]; update.conditional && updates.contains(update.dot))
+        brought.insert(update.dot);
     m.had[raw(partition)].join(updates);
     m.pending.push_back({at, partition, {}, updates, false});
     if (const auto own = m.takeovers.find(partition); own != m.takeovers.end())
