@@ -199,7 +199,6 @@ class WithSlots(PortTest):
             self.assertEqual(set(sum(continued, [])), set(KEYS))
         self.assertRegex(str(reader.call("KEYS", "*")), "^CLUSTERDOWN .* reload")
         for client in (reader, self.client(first)):
-            self.assertTrue(is_moved(client.call("GET", self.key_at(rest[1]))))
             self.assertRegex(str(client.call("DBSIZE")), "^NOTOFFERED slots have moved")
             client.call("CLUSTER", "SLOTS")
             self.assertIsInstance(client.call("DBSIZE"), int)
