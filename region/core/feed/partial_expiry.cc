@@ -37,6 +37,9 @@ class PartTimes {
   using Expiry = crdt::Lifetimes::Expiry;
 
   crdt::FieldIndex fields() const { return {data_.rows(), key_.prefix()}; }
+  uint64_t latest_field_end_ms() const {
+    return fields().absent(data_.time()).value_or(crdt::FieldIndex::Absent()).latest_ms;
+  }
 
   // Returns whether the time has passed without the reader's knowledge.
   bool note(uint64_t at_ms) {
@@ -98,9 +101,14 @@ class PartTimes {
   }
 
   void read_fields() {
-    if (key_.type() != crdt::Type::map)
-      return note_of_key(fields().absent(data_.time()).value_or(crdt::FieldIndex::Absent()).latest_ms);
-    if (!key_.hidden_types().empty()) note(fields().next_after(data_.time()).value_or(crdt::kNever));
+    if (key_.type() != crdt::Type::map) return note_of_key(latest_field_end_ms());
+    const bool has_ttl = !key_.lifetimes().timers().empty() || key_.deadline() != crdt::kNever;
+    if (has_ttl || !key_.hidden_types().empty())
+      note(fields().next_after(data_.time()).value_or(crdt::kNever));
+    // An expired field may have decided the hash's expiry time. The report of any field carries the new time.
+    if (has_ttl && latest_field_end_ms() > after_ms_)
+      for (const crdt::RowId& id : fields().due(data_.time(), 1).value_or(std::vector<crdt::RowId>()))
+        found_.fields.push_back({crdt::RowTag::field, id});
     for (const crdt::RowId& id :
          crdt::fields_expiring_in_parts(data_.rows(), key_.prefix(), data_.time(), kExpiringRowsMax)) {
       const crdt::RowName name{crdt::RowTag::field, id};
