@@ -371,8 +371,6 @@ TEST_CASE("feed: a partition is restored from a checkpoint, its reader continues
   CHECK(reader.catch_up(site) == 50);
 }
 
-}  // namespace atolldb::feed_tests
-
 TEST_CASE("feed: a fold leaves out an update that an incomplete page has shown, the reader resets") {
   const bool is_lost = GENERATE(false, true);
   Site site, rebuilt(2);
@@ -393,3 +391,5 @@ TEST_CASE("feed: a fold leaves out an update that an incomplete page has shown, 
   follower.query.page_size = region::kChangesMax;
   CHECK(follower.read(rebuilt).reset == (is_lost ? ResetCause::synced : ResetCause::none));
 }
+
+}  // namespace atolldb::feed_tests
