@@ -150,7 +150,7 @@ void feed_has_shown_wrong_rows(uint64_t seed) {
   const auto read_page = [&] {
     const region::Response response = at.call(coordinator, region::changes_request(Key("k"), query));
     coordinator = at.world.machine(response.node);
-    const region::ChangePage page = *region::change_page_of(response);
+    region::ChangePage page = *region::change_page_of(response);
     query.cursor = page.cursor;
     return page;
   };

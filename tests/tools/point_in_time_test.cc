@@ -139,7 +139,7 @@ TEST_CASE("patches: random changes pass through runs and increments, the chain e
       for (uint64_t count = dice.below(40); count > 0; --count) {
         Line line = random_change(dice, ++time_ms);
         copy.apply(line, time_ms);
-        REQUIRE(sorter.add(std::move(line)));
+        REQUIRE(sorter.add(Line(line)));
       }
       append_sorted(chain, sorter, time_ms);
       copy.drop_expired(time_ms);
@@ -156,7 +156,7 @@ TEST_CASE("patches: one key outweighs the sorter's memory, all of its items come
   for (int member = 0; member < 3'000; ++member) {
     Line line{{Key("set"), 0, Kind::set, {}, 0, {{std::to_string(member)}}}};
     line.patch = Patch{1, {region::row_id_of(Kind::set, std::to_string(member - 2'500))}};
-    REQUIRE(sorter.add(std::move(line)));
+    REQUIRE(sorter.add(Line(line)));
   }
   append_sorted(chain, sorter, 1);
   CHECK(copy_of(chain).keys["set"].items.size() == 2'500);
