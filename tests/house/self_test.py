@@ -161,9 +161,8 @@ class Includes(HouseTest):
         def include(path, header):
             return self.including(path, '#include "{}"'.format(header), header)
         for parent, folders in includes_test.SUB_FOLDERS.items():
-            low, high = ("{}/{}/a.h".format(parent, folder) for folder in folders[:3][-2:])
-            top = parent + "/a.h"
-            for above, below in ((high, low), (top, high)):
+            headers = ["{}/{}/a.h".format(parent, folder) for folder in folders[:3][-2:]] + [parent + "/a.h"]
+            for below, above in zip(headers, headers[1:]):
                 self.accepted(includes_test.check, include(above, below))
                 self.refused(includes_test.check, include(below, above), '{}:1: found "{}"'.format(below, above))
             self.refused(includes_test.check, {parent + "/misc/a.h": HEADER}, "without a place in the include order")

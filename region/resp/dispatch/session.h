@@ -59,7 +59,7 @@ struct Session {
   Bytes write_checks;
   uint8_t check_result = 0;
   WatchedKeys watched;
-  uint64_t map_version = 0;  // A cluster client may still use this version of the slot map.
+  uint64_t map_version = 0;       // A cluster client may still use this version of the slot map.
   uint64_t map_version_read = 0;  // The client has read this version on this connection.
   WrittenPartitions written;
   uint8_t regions = 0;  // ATOLL.REGIONS sets this number and its timeout.
