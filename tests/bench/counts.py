@@ -51,7 +51,7 @@ def main() -> int:
     parser.add_argument("--base-port", type=int, default=22000)
     arguments, ratios = parser.parse_args(), []
     sizes = (SMALL, arguments.members)
-    with atoll(arguments.build, ["eu"], 1, arguments.base_port) as (port, _, _), Client(port, timeout=120) as client:
+    with atoll(arguments.build, ["eu"], 1, arguments.base_port) as (port, *_), Client(port, timeout=120) as client:
         client.call("SADD", "three", 1, 2, "none")
         for size in sizes:
             fill(client, size)

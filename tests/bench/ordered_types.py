@@ -95,7 +95,7 @@ def main() -> int:
     parser.add_argument("--base-port", type=int, default=22000)
     arguments, ratios = parser.parse_args(), []
     random.seed(1)
-    with atoll(arguments.build, ["eu"], 1, arguments.base_port) as (port, _, _), Client(port, timeout=120) as client:
+    with atoll(arguments.build, ["eu"], 1, arguments.base_port) as (port, *_), Client(port, timeout=120) as client:
         print(f"| command | {SMALL:,} members, µs | {arguments.members:,} members, µs | ratio | first call, µs |")
         print("| --- | --- | --- | --- | --- |")
         for kind in [arguments.only] if arguments.only else QUESTIONS:

@@ -42,7 +42,7 @@ def main() -> int:
     arguments = parser.parse_args()
     streams = {"new": BATCH, "trimmed": BATCH, "large": arguments.entries}
     times: dict[tuple[str, str], list[float]] = {}
-    with atoll(arguments.build, ["eu"], 1, arguments.base_port) as (port, _, _), Client(port, timeout=120) as client:
+    with atoll(arguments.build, ["eu"], 1, arguments.base_port) as (port, *_), Client(port, timeout=120) as client:
         for key, kept in reversed(streams.items()):
             fill(client, key, BATCH if key == "new" else arguments.entries, kept)
         for _ in range(arguments.calls):
