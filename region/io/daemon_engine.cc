@@ -1,0 +1,61 @@
+// Connects the engine with the daemon's files and ports, and starts it.
+
+#include <sys/random.h>
+
+#include "region/core/formats/forms.h"
+#include "region/io/daemon_state.h"
+#include "region/io/os/clock.h"
+
+namespace atolldb::region {
+
+uint64_t entropy() {
+  uint64_t value = 0;
+  ensure(getrandom(&value, sizeof value, 0) == sizeof value, "the system gives random bytes");
+  return value;
+}
+
+Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
+  node::EngineConfig config{daemon.self->number, entropy(), {}, options.version};
+  config.host.awaits_file = options.joins;
+  config.host.gives_notice = true;
+  config.host.guards_plain_sets = daemon.settings.guard_plain_sets;
+  config.out_after = Duration::seconds(static_cast<int64_t>(daemon.settings.out_after_s));
+  config.host.token_key = daemon.tokens->fingerprint();
+  config.host.interpreter = daemon.interpreter;
+  config.host.scripts = daemon.scripts;
+  config.host.slot_map = daemon.slot_map;
+  config.subscriptions = daemon.subscriptions;
+  daemon.interpreter->set_audience(
+      [&daemon](auto... channel) { return daemon.engine->audience(channel...); });
+  config.host.keep_file = [&](const topology::Revision& revision) {
+    return keep_file(options, log, daemon, revision);
+  };
+  auto vote = kept_vote(options.data_directory);
+  if (!vote) return {{ExitCode::data_directory, vote.error().message}};
+  config.vote = std::move(*vote);
+  config.host.keep_vote = [&](const FileVote& next) { return keep_vote(options.data_directory, next); };
+  const auto memory = kept_protection(options.data_directory);
+  if (!memory) return {{ExitCode::data_directory, memory.error().message}};
+  const Protections has = node::protections_of(*daemon.access->latest()) | (daemon.tls ? kHasCertificate : 0);
+  config.protection = {has, !daemon.settings.access_file.empty(), options.allows_unprotected, *memory};
+  config.host.keep_protection = [&](const auto& next) {
+    return keep_protection(options.data_directory, next);
+  };
+  static_assert(kForms == storage::kDirectoryFormatMax);
+  config.host.refuse_older = [&](uint32_t form) {
+    return storage::raise_directory_format(options.data_directory, form);
+  };
+  if (daemon.tls) config.host.certificate_fault = [&tls = *daemon.tls] { return tls.fault(); };
+  config.host.regions_apart = [&inquiry = *daemon.inquiry] { return inquiry.regions_apart(); };
+  config.traffic = [&meter = daemon.meter] { return http::traffic_json(meter.counts()); };
+  config.disk_space = [&room = *daemon.disk_room] { return room.space(); };
+  daemon.engine = std::make_unique<node::Engine>(config, daemon.kept.revision, *daemon.store, log);
+  const Status started = daemon.engine->start(system_now());
+  if (!started && started.error().code == Errc::corrupt)
+    return {{ExitCode::data_directory,
+             started.error().message + "; " + storage::damage_remedy(options.data_directory)}};
+  if (!started) return {{ExitCode::data_directory, started.error().message}};
+  return std::nullopt;
+}
+
+}  // namespace atolldb::region

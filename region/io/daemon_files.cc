@@ -1,0 +1,109 @@
+// Reads the daemon's settings, keys, users and certificates, and opens its store.
+
+#include <filesystem>
+
+#include "region/io/config/mixed_up_nodes.h"
+#include "region/io/config/node_key.h"
+#include "region/io/daemon_state.h"
+#include "region/io/log/log_line.h"
+#include "wan/io/curve_keys.h"
+
+namespace atolldb::region {
+namespace {
+
+std::string key_path(const DaemonOptions& options) {
+  return options.secret_key_file.empty() ? options.data_directory + "/node.key" : options.secret_key_file;
+}
+
+}  // namespace
+
+Refusal find_settings(const DaemonOptions& options, Daemon& daemon) {
+  if (options.settings_file.empty()) return std::nullopt;
+  auto settings = read_settings(options.settings_file);
+  if (!settings) return {{ExitCode::usage, settings.error().message}};
+  daemon.settings = std::move(*settings);
+  return std::nullopt;
+}
+
+std::string secret_key_of(const DaemonOptions& options) {
+  auto key = read_node_key(key_path(options));
+  return key ? std::move(key->secret_key) : std::string();
+}
+
+Refusal read_key(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
+  const std::string path = key_path(options);
+  auto key = read_node_key(path);
+  if (!key) return {{ExitCode::usage, key.error().message}};
+  const auto public_key = wan::public_key_of(key->secret_key);
+  if (!public_key) return {{ExitCode::usage, path + ": " + public_key.error().message}};
+  if (*public_key != daemon.self->public_key)
+    return {{ExitCode::usage, path + ": the secret key belongs to public key " + *public_key +
+                                  ", but the topology gives " + daemon.self->name + " " +
+                                  daemon.self->public_key + owner_hint(daemon.topology, *public_key)}};
+  if (key->readable_by_others)
+    log.write(LogLevel::warn, "secret key is readable by others node=" + daemon.self->name +
+                                  log_field("file", path) + " remedy=\"chmod 600\"");
+  daemon.secret_key = std::move(key->secret_key);
+  return std::nullopt;
+}
+
+Refusal read_token_key(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
+  const std::string beside = std::filesystem::path(options.topology_file).replace_filename("token.key");
+  const std::string& path = options.token_key_file.empty() ? beside : options.token_key_file;
+  const auto secret = read_token_secret(path);
+  if (!secret) return {{ExitCode::usage, secret.error().message}};
+  if (secret->secret.empty() && !options.token_key_file.empty())
+    return {
+        {ExitCode::usage, "found no file " + path + ", expected the token secret that --token-key names"}};
+  if (secret->readable_by_others)
+    log.write(LogLevel::warn, "token secret is readable by others node=" + daemon.self->name +
+                                  log_field("file", path) + " remedy=\"chmod 600\"");
+  daemon.tokens = std::make_unique<TokenKey>(daemon.topology, secret->secret);
+  if (!daemon.tokens->has_secret())
+    log.write(
+        LogLevel::warn,
+        "no token secret: session tokens are safe from damage, and not from clients that forge them node=" +
+            daemon.self->name + log_field("file", path) + " remedy=\"give all nodes the same token.key\"");
+  return std::nullopt;
+}
+
+Refusal read_certificate_files(EventLog& log, Daemon& daemon) {
+  const Settings::Tls& tls = daemon.settings.tls;
+  if (tls.certificate.empty()) return std::nullopt;
+  auto files = TlsFiles::open(tls.certificate, tls.key, tls.oldest, daemon.self->name, log);
+  if (!files) return {{ExitCode::usage, files.error().message}};
+  daemon.tls = std::move(*files);
+  return std::nullopt;
+}
+
+Refusal read_users(EventLog& log, Daemon& daemon) {
+  auto access = AccessFile::open(daemon.settings.access_file, daemon.self->name, log);
+  if (!access) return {{ExitCode::usage, access.error().message}};
+  daemon.access = std::move(*access);
+  if (daemon.settings.access_file.empty())
+    log.write(LogLevel::warn, "everybody who reaches this node may read and change everything node=" +
+                                  daemon.self->name + " remedy=\"`atoll access init` creates a users file\"");
+  return std::nullopt;
+}
+
+Refusal open_store(const DaemonOptions& options, Daemon& daemon) {
+  storage::DiskStoreOptions store;
+  store.directory = options.data_directory;
+  store.cluster = daemon.topology.digest;
+  store.node = daemon.self->number;
+  store.durability = daemon.topology.durability == topology::Durability::periodic
+                         ? storage::Durability::periodic
+                         : storage::Durability::strict;
+  store.memtable_bytes = daemon.topology.memtable_bytes;
+  store.staggers_checkpoints = true;
+  // Unreachable nodes and regions catch up from the log, so it is as large as the replication backlog.
+  store.log_bytes_max = daemon.topology.outbox_bytes_max;
+  auto opened = storage::DiskStore::open(store);
+  if (!opened) return {{ExitCode::data_directory, opened.error().message}};
+  daemon.store = std::move(*opened);
+  hold_room_for_topology(options.data_directory);
+  daemon.disk_room = std::make_unique<DiskRoom>(options.data_directory);
+  return std::nullopt;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,120 @@
+// Opens the daemon's ports for peers and clients.
+
+#include <unistd.h>
+
+#include "region/io/daemon_state.h"
+#include "region/io/net/own_address.h"
+#include "region/io/ports/descriptors.h"
+#include "wan/io/zap_handler.h"
+
+namespace atolldb::region {
+namespace {
+
+resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
+  const topology::Region& region = daemon.topology.region(daemon.self->region);
+  resp::Node out;
+  out.name = daemon.self->name;
+  out.region = region.name;
+  out.cluster = daemon.topology.cluster;
+  out.version = options.version;
+  out.topology_file = options.topology_file;
+  out.port = daemon.self->resp.port;
+  out.pid = static_cast<uint64_t>(getpid());
+  out.n = region.n;
+  out.r = region.r;
+  out.w = region.w;
+  out.placement = daemon.topology.placement;
+  out.region_id = daemon.self->region;
+  out.make_token = [&tokens = *daemon.tokens](const Seen& seen) { return tokens.make(seen); };
+  out.open_token = [&tokens = *daemon.tokens](BytesView token) { return tokens.open(token); };
+  out.predates_disks = [&daemon](const SeenIn& seen) { return daemon.engine->predates_disks(seen); };
+  out.region_name = [&topology = daemon.topology](RegionId id) { return topology.region(id).name; };
+  out.region_of = [&revision = daemon.revision](NodeNumber node) { return revision.region_name_of(node); };
+  out.scripts = daemon.scripts;
+  out.takes_transactions = [&daemon] { return daemon.engine->takes_transactions(); };
+  out.keeps_drafts_open = [&daemon] { return daemon.engine->keeps_drafts_open(); };
+  out.copies_keys = [&daemon] { return daemon.engine->copies_keys(); };
+  out.refusal_of_regions = [&daemon](auto... write) { return daemon.engine->refusal_of_regions(write...); };
+  out.refusal_of_long_key = [&daemon](size_t bytes) { return daemon.engine->refusal_of_long_key(bytes); };
+  out.subscriptions = daemon.subscriptions;
+  out.audience = [&daemon](auto... channel) { return daemon.engine->audience(channel...); };
+  out.lua_bytes = daemon.interpreter->state_bytes();
+  out.strict = daemon.topology.durability == topology::Durability::strict;
+  return out;
+}
+
+DoorLimits limit_doors(EventLog& log, const Daemon& daemon) {
+  const DoorLimits limits = door_limits(daemon.descriptors, daemon.topology.nodes.size());
+  if (limits.lowered)
+    log.write(LogLevel::warn, "few file descriptors: fewer clients can connect node=" + daemon.self->name +
+                                  " descriptors=" + std::to_string(daemon.descriptors) +
+                                  " resp_connections=" + std::to_string(limits.resp.connections_max) +
+                                  " http_connections=" + std::to_string(limits.http.connections_max) +
+                                  " remedy=\"raise the hard limit: LimitNOFILE of systemd, ulimit -Hn\"");
+  return limits;
+}
+
+}  // namespace
+
+Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log, Daemon& daemon) {
+  const auto own = await_own_address(daemon.settings.listen, *daemon.self,
+                                     Duration::seconds(options.address_wait_s), signals, log);
+  if (!own) return {{ExitCode::address, own.error().message}};
+  if (!*own) return {{ExitCode::stopped, "the node was told to stop while it waited for its address"}};
+  const Settings::Listen& listen = **own;
+  DoorLimits limits = limit_doors(log, daemon);
+  if (const auto idle_s = daemon.settings.http.idle_s)
+    limits.http.idle_max = Duration::seconds(static_cast<int64_t>(*idle_s));
+  auto transport =
+      wan::Transport::open({daemon.self->number, daemon.secret_key,
+                            listen_addresses(listen.peer, daemon.self->peer), daemon.settings.compresses},
+                           daemon.topology, daemon.context.get(), log);
+  if (!transport) {
+    const bool address = transport.error().code == Errc::io;
+    return {{address ? ExitCode::address : ExitCode::usage, transport.error().message}};
+  }
+  daemon.transport = std::move(*transport);
+  ClientLimits client_limits;
+  client_limits.by_slots = daemon.topology.placement.by_slots;
+  client_limits.sockets.descriptors_max = limits.descriptors_max;
+  auto clients = ClientServer::open(*daemon.self, client_limits, log,
+                                    listen_addresses(listen.client, daemon.self->client));
+  if (!clients) return {{ExitCode::address, clients.error().message}};
+  daemon.clients = std::move(*clients);
+  if (!daemon.settings.access_file.empty()) {
+    daemon.transport->zap().set_departed(daemon.kept.revision.left_identities);
+    daemon.transport->zap().set_access(daemon.access->latest());
+    const auto at = listen_addresses(listen.client, topology::keyed_client(daemon.self->client));
+    auto keyed = ClientServer::open_keyed(daemon.transport->zap(), *daemon.self, client_limits, log, at,
+                                          daemon.secret_key);
+    if (!keyed) return {{ExitCode::address, keyed.error().message}};
+    daemon.keyed_clients = std::move(*keyed);
+  }
+  auto ring = RingLinks::open(daemon.topology, *daemon.self, daemon.secret_key, log,
+                              listen_addresses(listen.ring, daemon.self->ring));
+  if (!ring)
+    return {{ring.error().code == Errc::io ? ExitCode::address : ExitCode::usage, ring.error().message}};
+  daemon.ring = std::move(*ring);
+  ListenAddresses resp_addresses = listen_addresses(listen.resp, daemon.self->resp);
+  resp::Node facts = facts_of(options, daemon);
+  if (daemon.settings.cluster_port) {
+    const auto at = addresses_of(*daemon.settings.cluster_port, listen, *daemon.self);
+    if (!at) return {{ExitCode::usage, options.settings_file + ": " + at.error().message}};
+    resp_addresses.insert(resp_addresses.end(), at->listen.begin(), at->listen.end());
+    facts.cluster_port = at->listen.front().port;
+    facts.slot_map = daemon.slot_map = std::make_shared<topology::SlotMap>(
+        topology::SlotMap::Member{daemon.self->number, at->announced}, facts.placement.partitions);
+  }
+  auto resp = RespServer::open(resp_addresses, std::move(facts), entropy(), limits.resp, log);
+  if (!resp) return {{ExitCode::address, resp.error().message}};
+  daemon.resp = std::move(*resp);
+  if (daemon.tls) daemon.resp->encrypt(*daemon.tls);
+  auto http = HttpServer::open(
+      listen_addresses(listen.http, daemon.self->http), daemon.self->name, limits.http, log, daemon.revision,
+      sites_of(daemon.settings, daemon.topology, *daemon.self), daemon.access->latest(), daemon.tls.get());
+  if (!http) return {{ExitCode::address, http.error().message}};
+  daemon.http = std::move(*http);
+  return std::nullopt;
+}
+
+}  // namespace atolldb::region
