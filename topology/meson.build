@@ -1,6 +1,6 @@
 topology_lib = static_library('topology',
   'agreement.cc', 'ring_needs.cc',
-  'change.cc', 'places.cc', 'region_steps.cc', 'reverts.cc', 'revision.cc',
+  'change.cc', 'joining/invitations.cc', 'places.cc', 'region_steps.cc', 'reverts.cc', 'revision.cc',
   'document.cc', 'format.cc', 'known_nodes.cc', 'mistakes.cc', 'names.cc', 'parse.cc', 'region_placement.cc', 'resolver.cc', 'ring.cc',
   'section.cc', 'tcp_progress.cc', 'topology.cc',
   include_directories: root_inc,

@@ -119,6 +119,7 @@ Topology Revision::target() const {
 NodeNumber Revision::highest_number() const {
   NodeNumber highest = with_leaving().nodes.back().number;
   for (const auto& [node, region] : left) highest = std::max(highest, node);
+  for (const Invitation& invitation : invitations) highest = std::max(highest, invitation.number);
   return highest;
 }
 

@@ -59,6 +59,17 @@ struct Hold {
   uint64_t until_ms = 0;
 };
 
+// Lets one machine join the cluster as this node (rule 62). An invitation holds no secret.
+struct Invitation {
+  std::string name, region, zone;
+  NodeNumber number{};
+  NodeNumber replaces{};  // This node leaves with the same change, unless the number is 0.
+  uint32_t replicas = 0;  // The operator has chosen this n for the region, unless it is 0.
+  uint64_t expires_ms = 0;
+  std::string token_key;  // the public half of the token
+  std::string node_key;   // the public key of the machine that has claimed the invitation, or empty
+};
+
 struct Revision {
   Revision() = default;
   // The file that a node was started with: none has been applied.
@@ -88,6 +99,8 @@ struct Revision {
   std::vector<Hold> holds;
   uint64_t steward_number = 0;  // of the latest revision that a steward has proposed
   uint32_t steward_change = 0;  // the latest change that a steward has begun
+  // Programs before format 13 drop the invitations, and so revoke them.
+  std::vector<Invitation> invitations;
 
   Topology ring_file() const { return without_out(file, out); }
   Topology ring_other() const { return without_out(other, other_out); }
@@ -125,7 +138,7 @@ struct Revision {
   bool has_left(NodeNumber node) const {
     return std::ranges::any_of(left, [node](const auto& one) { return one.first == node; });
   }
-  // The highest number that a node of the cluster has, or has had.
+  // The highest number that a node of the cluster has, has had, or is invited with.
   NodeNumber highest_number() const;
   // The nodes that the regions have ever had which were given up in revision `up_to` or earlier.
   std::vector<NodeNumber> given_up_nodes(uint64_t up_to) const;
@@ -190,15 +203,20 @@ void fields(Io& io, Hold& h) {
   io(h.node, h.until_ms);
 }
 template <typename Io>
+void fields(Io& io, Invitation& i) {
+  io(i.name, i.region, i.zone, i.number, i.replaces, i.replicas, i.expires_ms, i.token_key, i.node_key);
+}
+template <typename Io>
 void fields(Io& io, Revision& r) {
   io(r.number, r.file, r.change, r.base, r.other, r.began, r.left, r.bytes_per_second);
-  const bool heals = r.excludes_nodes() || !r.holds.empty() || r.steward_number > 0;
+  const bool heals = r.excludes_nodes() || !r.holds.empty() || r.steward_number > 0 || !r.invitations.empty();
   const bool replaced = !r.replaced.empty() || !r.regions.empty() || heals;
   io.behind(!r.left_identities.empty() || !r.dead.empty() || replaced, r.left_identities);
   io.behind(!r.dead.empty() || replaced, r.dead);
   io.behind(replaced, r.replaced);
   io.behind(!r.regions.empty() || heals, r.regions);
   io.behind(heals, r.out, r.other_out, r.holds, r.steward_number, r.steward_change);
+  io.behind(!r.invitations.empty(), r.invitations);
 }
 
 }  // namespace atolldb::topology

@@ -74,6 +74,7 @@ class Engine::Impl {
         broker_port(node),
         broker(broker_port, *subscriptions) {
     node.host() = config.host;
+    join_desk = config.answer_join;
     node.steward().voter().restore(config.vote);
     node.steward().configure(config.out_after, [disk_space = config.disk_space] {
       const DiskSpace disk = disk_space();
@@ -277,6 +278,14 @@ class Engine::Impl {
     if (const Status forgotten = node.forget_earlier_disk(); !forgotten)
       response = region::rejected(forgotten.error());
   }
+  void answer_join(const region::Request& request, region::Response& response) {
+    const region::NodeState& state = node.state();
+    if (const auto chosen = node.steward().announce_chosen()) (void)node.handle_revision(state.now, *chosen);
+    const auto propose = std::bind_front(&region::Steward::propose_claim, &node.steward());
+    auto reply = join_desk ? join_desk(request.value, state.revision, state.now.wall_ms, propose)
+                           : Result<Bytes>(Errc::invalid, "this node admits no machines");
+    response = reply ? region::Response{.value = *std::move(reply)} : region::rejected(reply.error());
+  }
   void cut_links(const region::Request& request, region::Response& response) {
     set_cut(request, true, response);
   }
@@ -388,6 +397,7 @@ class Engine::Impl {
   wan::Reach reach;
   std::set<NodeNumber> renewed;  // peers whose connection is being replaced by a new one
   decltype(declared_state(node.state())) declared;
+  AnswerJoin join_desk;
   Cuts cuts;
   DetourPort detour_port;
   wan::Detours detours;

@@ -64,6 +64,12 @@ struct DiskSpace {
   uint64_t bytes = 0, free_bytes = 0;
 };
 
+// See region::Steward::propose_claim().
+using ProposeClaim = std::function<std::string(topology::Revision)>;
+// Answers the value of Op::join, given the node's revision and its wall clock.
+using AnswerJoin =
+    std::function<Result<Bytes>(BytesView, const topology::Revision&, uint64_t wall_ms, const ProposeClaim&)>;
+
 struct EngineConfig {
   NodeNumber self{};
   uint64_t seed = 0;  // It seeds all random choices. The daemon takes it from the system's entropy.
@@ -71,8 +77,9 @@ struct EngineConfig {
   std::string version;                                                 // Peers are told this version.
   std::function<DiskSpace()> disk_space = [] { return DiskSpace{}; };  // It never blocks.
   region::Host host = {};
-  region::FileVote vote;    // The node's disk has this vote on the next topology file.
-  Duration out_after = {};  // the setting `out_after_s`; zero: this node never acts as a steward
+  region::FileVote vote;        // The node's disk has this vote on the next topology file.
+  Duration out_after = {};      // the setting `out_after_s`; zero: this node never acts as a steward
+  AnswerJoin answer_join = {};  // Without this function, the node admits no machines.
   // What protects the node's client ports. Without a value, the node serves whatever its peers require.
   std::optional<region::Protection::Start> protection = {};
   // What the node's Redis clients have subscribed to.

@@ -263,13 +263,31 @@ void Steward::tell(Remedy remedy) {
     node_.note(LogLevel::info, "re-replication has nothing more to do");
 }
 
+std::string Steward::propose_claim(topology::Revision next) {
+  if (!votes()) return node_.name_of(node_.self) + " is not a voting member: use the address of another node";
+  // The pause between attempts lets a rival proposer finish, so the pause ends with the rival's revision.
+  if (std::exchange(claimed_number_, next.number) != next.number) {
+    proposer_.tick();
+    propose_after_ = node_.now.monotonic;
+  }
+  Remedy claim;
+  claim.next = std::move(next);
+  return propose(std::move(claim)).text;
+}
+
+std::optional<topology::Revision> Steward::announce_chosen() {
+  auto chosen = proposer_.take_chosen();
+  if (!chosen) return chosen;
+  // The peers are notified at once, because this node's disk may fail to store the revision.
+  for (const NodeNumber node : node_.home().nodes)
+    if (node_.peers.up(node)) work_.out.send(node, Revised{*chosen});
+  return chosen;
+}
+
 void Steward::tick() {
   if (node_.revision.has_left(node_.self)) return;
   proposer_.tick();
-  if (const auto chosen = proposer_.take_chosen()) {
-    // The peers are notified at once, because this node's disk may fail to store the revision.
-    for (const NodeNumber node : node_.home().nodes)
-      if (node_.peers.up(node)) work_.out.send(node, Revised{*chosen});
+  if (const auto chosen = announce_chosen()) {
     if (adopt_(*chosen)) propose_after_ = node_.now.monotonic;
     if (node_.revision.has_left(node_.self)) return;
   }

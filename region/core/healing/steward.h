@@ -11,6 +11,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <string>
 
 #include "region/core/election/coordinators.h"
 #include "region/core/healing/absences.h"
@@ -39,6 +40,12 @@ class Steward {
   void on(NodeNumber from, const Survey& m);
   void on(NodeNumber from, const AskFileVote& m);
   void on(NodeNumber from, const FileVoted& m);
+
+  // Begins to agree on a revision in which a machine claims an invitation (rule 62). Any voting node does
+  // this, and the machine repeats its request. Returns what prevents an agreement, or an empty string.
+  std::string propose_claim(topology::Revision next);
+  // Returns the revision that this node's proposal has led to, after sending it to the region.
+  std::optional<topology::Revision> announce_chosen();
 
   FileVoter& voter() { return voter_; }
   Duration out_after() const { return out_after_; }
@@ -71,7 +78,8 @@ class Steward {
 
   Instant lower_asked_{INT64_MIN / 2};  // when a node with a lower number last acted as the steward
   Instant propose_after_{INT64_MIN / 2};
-  uint32_t rounds_ = 0;  // the surveys that this node has begun since it became the steward
+  uint64_t claimed_number_ = 0;  // the revision number of the latest propose_claim()
+  uint32_t rounds_ = 0;          // the surveys that this node has begun since it became the steward
   std::map<NodeNumber, Survey> surveys_;
   // What follows is known of this revision.
   uint64_t number_ = 0;
