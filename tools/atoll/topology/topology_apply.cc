@@ -12,6 +12,7 @@
 #include "tools/atoll/topology/topology_arrivals.h"
 #include "tools/atoll/topology/topology_needs.h"
 #include "tools/atoll/topology/topology_regions.h"
+#include "topology/format.h"
 #include "topology/known_nodes.h"
 #include "topology/reverts.h"
 
@@ -27,6 +28,8 @@ constexpr Duration kLookEvery = Duration::millis(300);
 constexpr Duration kLookForSilentEvery = Duration::seconds(3);  // This gives a stopped node time to start.
 constexpr Duration kTellAfter = Duration::seconds(20);  // A longer stall is explained in the progress line.
 constexpr int kAttemptsBesideStewards = 4;
+constexpr int kEditAttempts =
+    200;  // Each attempt is lost to another revision, and many nodes may join at once.
 
 bool is_given_up(const Revision& now, NodeNumber node) {
   return std::ranges::any_of(now.regions, [node](const topology::RegionState& state) {
@@ -48,13 +51,84 @@ class Applying {
       return allowed ? begun.error() : allowed.error();
     }
     if (options_.no_wait) return now_;
-    if (Status followed = follow_regions(); !followed) return followed.error();
-    if (!now_.moves()) return now_;
-    if (Status ended = follow_to_the_end(); !ended) return ended.error();
+    if (Status followed = follow_all(); !followed) return followed.error();
     return now_;
   }
 
+  Result<Revision> run(const TopologyEdit& edit) {
+    auto now = ask_revision(known_);
+    if (!now) return now;
+    now_ = std::move(*now);
+    for (int attempt = 1;; ++attempt) {
+      const uint64_t number = now_.number;
+      const auto file = edited_file(now_, edit);
+      if (!file) return file.error();
+      if (has_edited_ && !is_target(*file))
+        return {Errc::refused,
+                "somebody has taken this change back: `atoll topology show` prints the topology"};
+      const Status done = attempt_edit(*file);
+      if (done) return now_;
+      if (done.error().code == Errc::refused && attempt < kEditAttempts && catch_up_beyond(number)) continue;
+      const Status allowed = check_may_see_statuses(now_.file);
+      return allowed ? done.error() : allowed.error();
+    }
+  }
+
  private:
+  bool is_target(const Topology& file) const {
+    return file.file_hash() == without_empty_places(now_.target()).file_hash();
+  }
+
+  Status attempt_edit(const Topology& file) {
+    std::vector<std::string> names = options_.dead;
+    if (has_edited_) names.clear();  // The revision has recorded them, or they have left.
+    if (Status known = note_dead(file, names); !known) return known;
+    if (!is_target(file))
+      if (Status free = make_way_for(file); !free) return free;
+    if (Status begun = change_to(file); !begun) return begun;
+    has_edited_ = true;
+    return options_.no_wait ? ok() : follow_all();
+  }
+
+  // Fails if `file` cannot be applied to `now_`, and then completes the change that is in the way. The
+  // removal of a region is left alone, because its operator may have interrupted it in order to undo it.
+  Status make_way_for(const Topology& file) {
+    const auto next = topology::next_revision(now_, file, !now_.moves(), dead_.regions);
+    if (next) return ok();
+    const auto is_leaving = [&](RegionId id) { return now_.is_leaving(id); };
+    if ((!now_.moves() && !now_.changes_regions()) ||
+        std::ranges::any_of(present_regions(now_.file), is_leaving))
+      return next.error();
+    say("another change is in progress; waiting for its end");
+    const Status continued = dead_.nodes.empty() ? ok() : go_on();
+    const Status ended = continued ? follow_all() : continued;
+    return ended ? next.error() : ended.error();
+  }
+
+  // Returns whether the nodes have a revision above `number`, after completing any unfinished proposal.
+  bool catch_up_beyond(uint64_t number) {
+    const auto is_beyond = [&] {
+      if (auto latest = ask_revision(now_.with_leaving()); latest && latest->number > now_.number)
+        now_ = std::move(*latest);
+      return now_.number > number;
+    };
+    if (is_beyond()) return true;
+    const auto begun = find_begun(now_, numbers_outside(now_.file, dead_.regions));
+    return (begun && agree(*begun)) || is_beyond();
+  }
+
+  Status note_dead(const Topology& file, const std::vector<std::string>& names) {
+    auto dead = find_dead(now_, file, names);
+    if (!dead) return dead.error();
+    dead_ = std::move(*dead);
+    return ok();
+  }
+
+  Status follow_all() {
+    if (Status followed = follow_regions(); !followed) return followed;
+    return now_.moves() ? follow_to_the_end() : ok();
+  }
+
   // Drops the regions of --dead, so that a region's removal can be undone even after other regions have died.
   Topology without_dead_regions(Topology file) const {
     for (const std::string& name : options_.dead)
@@ -133,9 +207,7 @@ class Applying {
     if (options_.order && options_.order->kind == NodeOrder::Kind::hold) return hold(*options_.order);
     const auto file = wanted_file();
     if (!file) return file.error();
-    auto dead = find_dead(now_, *file, options_.dead);
-    if (!dead) return dead.error();
-    dead_ = std::move(*dead);
+    if (Status known = note_dead(*file, options_.dead); !known) return known;
     if (dead_.regions.empty()) return options_.resume ? resume() : change_to(*file);
     // Completes an unfinished proposal first. Only this command can do so without the dead regions' votes.
     if (const auto begun = find_begun(now_, numbers_outside(now_.file, dead_.regions)))
@@ -149,8 +221,7 @@ class Applying {
     Result<topology::OutNodes> out = options_.undo && now_.moves() ? now_.other_out : now_.out;
     if (options_.order) out = out_after(now_, *options_.order);
     if (!out) return out.error();
-    if (std::ranges::none_of(dead_.regions, is_present) && *out == now_.out &&
-        file.file_hash() == without_empty_places(target).file_hash())
+    if (std::ranges::none_of(dead_.regions, is_present) && *out == now_.out && is_target(file))
       return go_on();
     auto next =
         topology::next_revision_with(now_, file, *out, !now_.moves() || have_all_arrived(), dead_.regions);
@@ -378,9 +449,22 @@ class Applying {
   Dead dead_;
   Revision now_;
   Arrivals arrivals_;
+  bool has_edited_ = false;  // The nodes have agreed on a revision with the edit.
 };
 
 }  // namespace
+
+Result<Topology> edited_file(const Revision& now, const TopologyEdit& edit) {
+  Topology file = without_empty_places(now.target());
+  if (Status edited = edit(now, file); !edited) return edited.error();
+  std::ranges::sort(file.nodes, {}, &topology::Node::number);
+  return topology::parse(topology::format(file), "the changed topology");
+}
+
+Result<Revision> edit_topology(const Topology& known, const TopologyEdit& edit, const ApplyOptions& options,
+                               Progress& progress) {
+  return Applying(known, options, progress).run(edit);
+}
 
 Result<Revision> apply_topology(const Topology& known, const ApplyOptions& options, Progress& progress) {
   return Applying(known, options, progress).run();

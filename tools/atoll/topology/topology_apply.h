@@ -9,6 +9,7 @@
 //
 // A region comes or goes in several steps, each with a number of its own (topology/region_steps.h).
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -22,6 +23,7 @@ namespace atolldb::tools {
 
 struct ApplyOptions {
   std::string file;
+  std::string copy;     // the operator's own topology file, which `file` is compared with; empty: `known`
   bool undo = false;    // back to the file before the last change, as long as that is in progress
   bool resume = false;  // goes on with what somebody has begun and not handed over
   bool no_wait = false;
@@ -33,5 +35,17 @@ struct ApplyOptions {
 // `known`: some topology that the nodes have gone by. What they go by now.
 Result<topology::Revision> apply_topology(const topology::Topology& known, const ApplyOptions& options,
                                           Progress& progress);
+
+// Changes `file`, which is the topology of `now` as an operator's file describes it. An edit must leave a
+// file alone that already has the change.
+using TopologyEdit = std::function<Status(const topology::Revision& now, topology::Topology& file)>;
+
+// Returns the edited topology, checked like a file.
+Result<topology::Topology> edited_file(const topology::Revision& now, const TopologyEdit& edit);
+
+// Applies the edit to the cluster's current topology. If another change is in the way or comes first, this
+// completes the other change, and edits the result.
+Result<topology::Revision> edit_topology(const topology::Topology& known, const TopologyEdit& edit,
+                                         const ApplyOptions& options, Progress& progress);
 
 }  // namespace atolldb::tools
