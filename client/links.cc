@@ -119,6 +119,7 @@ void Links::open(LinkId id, const topology::Address& address, const std::string&
   Link& link = links_[id.index];
   ensure(link.opening == 0, "a link was opened twice");
   link.opening = ++openings_;
+  link.connected = false;
   link.node_key = node_key;
   open_.push_back(id.index);
   const topology::Address named = key_.public_key.empty() ? address : topology::keyed_client(address);
@@ -181,7 +182,9 @@ void Links::close(LinkId id) {
     zmq_close(link.dealer);
   }
   if (link.monitor != nullptr) zmq_close(link.monitor);
+  const bool connected = link.connected || link.tcp_fd >= 0;
   link = Link();
+  link.connected = connected;
   std::erase(open_, id.index);
 }
 

@@ -49,6 +49,8 @@ class Links {
   // Keeps the frame when ZeroMQ has no room now; on_writable follows. Requires: open and not stuck.
   void send(LinkId link, Bytes&& frame);
   bool stuck(LinkId link) const;
+  // Whether a link that is down had made a TCP connection.
+  bool had_connected(LinkId link) const { return links_[link.index].connected; }
   // The links over which a part of a large frame has crossed since the last call. ZeroMQ shows only whole
   // frames.
   std::vector<LinkId> take_progress();
@@ -68,6 +70,7 @@ class Links {
     int tcp_fd = -1;                 // owned by ZeroMQ, and only asked for its counters
     topology::TcpProgress progress;  // at the last take_progress()
     bool framed = true;              // a whole frame has arrived since then
+    bool connected = false;          // close() sets this value
     Bytes stuck;
     std::string node_key;
     std::string failed;  // open() did not succeed; reported by the next poll()

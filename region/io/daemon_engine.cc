@@ -21,6 +21,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.host.guards_plain_sets = daemon.settings.guard_plain_sets;
   config.out_after = Duration::seconds(static_cast<int64_t>(daemon.settings.out_after_s));
   config.host.token_key = daemon.tokens->fingerprint();
+  config.host.cluster_key = daemon.tokens->cluster_public_key();
   config.host.interpreter = daemon.interpreter;
   config.host.scripts = daemon.scripts;
   config.host.slot_map = daemon.slot_map;

@@ -86,7 +86,7 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
     daemon.transport->zap().set_access(daemon.access->latest());
     const auto at = listen_addresses(listen.client, topology::keyed_client(daemon.self->client));
     auto keyed = ClientServer::open_keyed(daemon.transport->zap(), *daemon.self, client_limits, log, at,
-                                          daemon.secret_key);
+                                          daemon.secret_key, daemon.tokens->cluster_secret_key());
     if (!keyed) return {{ExitCode::address, keyed.error().message}};
     daemon.keyed_clients = std::move(*keyed);
   }

@@ -248,6 +248,10 @@ class Engine::Impl {
   void check_wait(const region::Request& request, region::Response& response) const {
     if (const Status valid = copy_waits.check(request); !valid) response = region::rejected(valid.error());
   }
+  void answer_cluster_key(const region::Request& /*request*/, region::Response& response) {
+    response.value = node.state().host.cluster_key;
+    response.found = node.state().compatibility.agreed >= region::format_of(region::Feature::invitations);
+  }
   void answer_event_flags(const region::Request& /*request*/, region::Response& response) {
     response.number = node.disk().event_flags().flags;
   }

@@ -59,6 +59,7 @@ struct Host {
   std::shared_ptr<topology::SlotMap> slot_map;
   bool withdraws = false;        // The node is about to stop, and gives up its partitions and slots.
   std::string token_key;         // the fingerprint of the token secret, or empty without a secret
+  std::string cluster_key;       // the cluster's public key, or empty without a token secret
   bool stopping = false;         // The process was told to stop, but still serves for a moment.
   std::string access;            // the digest of the users file, or empty without a file
   std::string access_fault;      // the reason why the present users file is not used

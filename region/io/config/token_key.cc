@@ -5,6 +5,7 @@
 #include <openssl/evp.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <zmq.h>
 
 #include <cerrno>
 #include <cstring>
@@ -17,6 +18,7 @@
 #include "region/io/config/secret_file.h"
 #include "region/io/os/descriptor.h"
 #include "storage/files/error_reason.h"
+#include "topology/names.h"
 
 namespace atolldb::region {
 namespace {
@@ -71,6 +73,20 @@ std::string TokenKey::fingerprint() const {
   if (!has_secret_) return {};
   const auto mac = hmac(bytes_of(key_), "fingerprint");
   return crdt::to_hex({read_big_endian(bytes_of(mac).substr(0, 8)), 0}).substr(0, 8);
+}
+
+std::string TokenKey::cluster_secret_key() const {
+  if (!has_secret_) return {};
+  const auto key = hmac(bytes_of(key_), "atoll cluster key 1");
+  std::array<char, topology::kPublicKeyBytes + 1> text{};
+  return zmq_z85_encode(text.data(), key.data(), key.size());
+}
+
+std::string TokenKey::cluster_public_key() const {
+  if (!has_secret_) return {};
+  std::array<char, topology::kPublicKeyBytes + 1> text{};
+  ensure(zmq_curve_public(text.data(), cluster_secret_key().c_str()) == 0, "libzmq has CURVE");
+  return text.data();
 }
 
 Bytes TokenKey::make(const Seen& seen) const {

@@ -29,6 +29,10 @@ class TokenKey {
   // Eight hex digits that are equal on nodes with the same secret, and empty without a secret. They tell no
   // more about the secret than a token does.
   std::string fingerprint() const;
+  // The CURVE key pair with which every node proves that it belongs to the cluster
+  // (docs/internals/formats/credential.md). The keys are in Z85, and empty without a secret.
+  std::string cluster_secret_key() const;
+  std::string cluster_public_key() const;
 
  private:
   std::array<char, TokenPiece::kMacBytes> mac_of(const SeenIn& seen) const;

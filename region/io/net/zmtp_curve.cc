@@ -74,13 +74,14 @@ bool CurveServer::is_fresh(BytesView short_nonce) {
   return true;
 }
 
-std::optional<Bytes> CurveServer::welcome(BytesView hello) {
+std::optional<Bytes> CurveServer::welcome(BytesView hello, const CurveKeys& permanent) {
   constexpr BytesView kNameAndVersion{"\5HELLO\1\0", 8};
   constexpr size_t kHelloBytes = 200, kPaddingBytes = 72;
   if (hello.size() != kHelloBytes || !hello.starts_with(kNameAndVersion)) return std::nullopt;
   hello.remove_prefix(kNameAndVersion.size() + kPaddingBytes);
   const BytesView client = take_field(hello, kBoxKeyBytes), short_nonce = take_field(hello, kShortNonceBytes);
-  if (!open_box(hello, box_nonce("CurveZMQHELLO---", short_nonce), client, permanent_)) return std::nullopt;
+  if (!open_box(hello, box_nonce("CurveZMQHELLO---", short_nonce), client, permanent)) return std::nullopt;
+  permanent_public_ = permanent.public_key;
   client_nonce_ = read_big_endian(short_nonce);
   std::ranges::copy(client, client_transient_.begin());
   crypto_box_keypair(transient_.public_key.data(), transient_.secret_key.data());
@@ -95,7 +96,7 @@ std::optional<Bytes> CurveServer::welcome(BytesView hello) {
   out.resize(at + kBoxMacBytes + plain.size());
   if (crypto_box_easy(octets_at(out, at), octets(plain), plain.size(),
                       box_nonce("WELCOME-", long_nonce).data(), client_transient_.data(),
-                      permanent_.secret_key.data()) != 0)
+                      permanent.secret_key.data()) != 0)
     return std::nullopt;
   return out;
 }
@@ -117,7 +118,7 @@ std::optional<CurveServer::Client> CurveServer::accept(BytesView initiate) {
   const BytesView client = take_field(rest, kBoxKeyBytes), long_nonce = take_field(rest, kLongNonceBytes);
   const auto vouch =
       open_box(take_field(rest, kVouchBytes), box_nonce("VOUCH---", long_nonce), client, transient_);
-  if (vouch != Bytes(view_of(client_transient_)).append(view_of(permanent_.public_key))) return std::nullopt;
+  if (vouch != Bytes(view_of(client_transient_)).append(view_of(permanent_public_))) return std::nullopt;
   transient_ = {};
   return Client{wan::key_text(client), Bytes(rest)};
 }

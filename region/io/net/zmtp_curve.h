@@ -43,14 +43,14 @@ class CurveServer {
     Bytes metadata;
   };
 
-  // `permanent` outlives the object.
-  explicit CurveServer(const CurveKeys& permanent) : permanent_(permanent) {}
+  CurveServer() = default;
   CurveServer(const CurveServer&) = delete;
   CurveServer& operator=(const CurveServer&) = delete;
   ~CurveServer();
 
-  // Each of these three returns nothing if the command is malformed or does not verify.
-  std::optional<Bytes> welcome(BytesView hello);
+  // Each of these three returns nothing if the command is malformed or does not verify. A failed welcome()
+  // may be repeated with other permanent keys.
+  std::optional<Bytes> welcome(BytesView hello, const CurveKeys& permanent);
   std::optional<Client> accept(BytesView initiate);
   // Replaces a MESSAGE command by its content, and returns its flags.
   std::optional<uint8_t> open(Bytes& message);
@@ -63,9 +63,8 @@ class CurveServer {
   bool is_fresh(BytesView short_nonce);
   void append_box(BytesView nonce_prefix, BytesView head, BytesView content, Bytes& out);
 
-  const CurveKeys& permanent_;
   CurveKeys transient_;
-  CurveKeys::Key client_transient_{}, shared_{};
+  CurveKeys::Key permanent_public_{}, client_transient_{}, shared_{};
   Bytes cookie_;
   uint64_t next_nonce_ = 1, client_nonce_ = 0;
 };

@@ -54,7 +54,7 @@ std::optional<ZmtpProperty> take_property(BytesView& metadata) {
 ZmtpSession::ZmtpSession(const ZmtpSecurity* security, std::string address, size_t frame_bytes_max)
     : security_(security), frame_bytes_max_(frame_bytes_max) {
   client_.address = std::move(address);
-  if (security != nullptr) curve_.emplace(security->keys);
+  if (security != nullptr) curve_.emplace();
   output_ = BytesView("\xff\0\0\0\0\0\0\0\1\x7f\3\1", kMechanismAt);  // the signature, and version 3.1
   output_ += mechanism_field(security != nullptr);
   output_ += static_cast<char>(security != nullptr ? 1 : 0);  // "as-server", which NULL does not use
@@ -154,7 +154,8 @@ ZmtpSession::Step ZmtpSession::shake(BytesView command) {
     return command.starts_with(kReady) ? accept(command.substr(kReady.size()))
                                        : fail("found another command, expected READY");
   if (state_ == State::hello) {
-    const auto welcome = curve_->welcome(command);
+    auto welcome = curve_->welcome(command, security_->keys);
+    if (!welcome && security_->cluster_keys) welcome = curve_->welcome(command, *security_->cluster_keys);
     if (!welcome) return fail("found a HELLO that does not decrypt, expected one for this node's public key");
     write_command(*welcome);
     state_ = State::initiate;

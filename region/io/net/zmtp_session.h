@@ -22,6 +22,8 @@ struct ZmtpSecurity {
   // Returns the user id for a client's public key (Z85), or nothing if the client is refused.
   std::function<std::optional<std::string>(const std::string& address, const std::string& public_key)>
       authorize;
+  // A client that does not know the node yet addresses its handshake to the cluster's key.
+  std::optional<CurveKeys> cluster_keys = {};
 };
 
 class ZmtpSession {

@@ -72,7 +72,8 @@ Result<std::unique_ptr<ClientServer>> ClientServer::open(const topology::Node& n
 
 Result<std::unique_ptr<ClientServer>> ClientServer::open_keyed(
     wan::ZapHandler& zap, const topology::Node& node, const ClientLimits& limits, EventLog& log,
-    const std::vector<topology::Address>& addresses, const std::string& secret_key) {
+    const std::vector<topology::Address>& addresses, const std::string& secret_key,
+    const std::string& cluster_secret_key) {
   const topology::Address usual = topology::keyed_client(node.client);
   if (usual.port == 0)
     return {Errc::io, "found client port " + std::to_string(node.client.port) + " of node " + node.name +
@@ -81,10 +82,11 @@ Result<std::unique_ptr<ClientServer>> ClientServer::open_keyed(
                           " above it"};
   auto listener = Listener::open(addresses.empty() ? ListenAddresses{usual} : addresses, "client key");
   if (!listener) return listener.error();
-  const ZmtpSecurity security{CurveKeys(secret_key),
-                              [&zap](const std::string& address, const std::string& public_key) {
-                                return zap.authorize_client(address, public_key);
-                              }};
+  ZmtpSecurity security{CurveKeys(secret_key),
+                        [&zap](const std::string& address, const std::string& public_key) {
+                          return zap.authorize_client(address, public_key);
+                        }};
+  if (!cluster_secret_key.empty()) security.cluster_keys.emplace(cluster_secret_key);
   return std::unique_ptr<ClientServer>(new ClientServer(std::move(*listener), security, node, limits, log));
 }
 

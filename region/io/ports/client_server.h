@@ -71,7 +71,8 @@ class ClientServer {
   static Result<std::unique_ptr<ClientServer>> open_keyed(wan::ZapHandler& zap, const topology::Node& node,
                                                           const ClientLimits& limits, EventLog& log,
                                                           const std::vector<topology::Address>& addresses,
-                                                          const std::string& secret_key);
+                                                          const std::string& secret_key,
+                                                          const std::string& cluster_secret_key = {});
 
   void set_access(std::shared_ptr<const Access> access) { access_ = std::move(access); }
   // Appends the requests of at most `frames_max` frames. True: there may be more.

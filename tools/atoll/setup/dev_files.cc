@@ -117,24 +117,6 @@ Result<DevSpec> spec_of(const json& manifest, const std::string& path) {
 
 }  // namespace
 
-Status replace_file(const std::string& path, const std::string& content, mode_t mode) {
-  const std::string fresh = path + ".new";
-  ::unlink(fresh.c_str());
-  const int fd = ::open(fresh.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-  if (fd < 0) return cannot("create", fresh);
-  const bool written = ::write(fd, content.data(), content.size()) == static_cast<ssize_t>(content.size());
-  const bool kept = ::fchmod(fd, mode) == 0 && ::fsync(fd) == 0;
-  ::close(fd);
-  if (!written || !kept) return cannot("write", fresh);
-  if (::rename(fresh.c_str(), path.c_str()) != 0) return cannot("replace", path);
-  return ok();
-}
-
-std::string read_whole(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  return {std::istreambuf_iterator<char>(file), {}};
-}
-
 Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes, NodesRun where,
                         uint16_t cluster_port_offset) {
   const std::string text = read_whole(settings);

@@ -12,6 +12,7 @@
 
 #include "crdt/base/result.h"
 #include "region/io/os/descriptor.h"
+#include "tools/atoll/base/whole_file.h"
 #include "tools/atoll/connect/dev_layout.h"
 #include "topology/slot_map.h"
 #include "topology/topology.h"
@@ -29,10 +30,6 @@ Status write_cluster_files(const DevPaths& paths, const DevSpec& spec);
 
 // Creates the node's directory and secret key, and returns the public key.
 Result<std::string> make_node_key(const DevPaths& paths, const std::string& node);
-// Replaces the file atomically, by renaming a temporary file. The file has `mode` from its creation on.
-Status replace_file(const std::string& path, const std::string& content, mode_t mode);
-// Returns an empty text if the file cannot be read.
-std::string read_whole(const std::string& path);
 
 enum class NodesRun : uint8_t { here, elsewhere };
 // Enables the cluster port and automatic re-replication in the settings file of these new nodes, unless the
