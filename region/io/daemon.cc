@@ -92,6 +92,7 @@ Stop run(const DaemonOptions& options, Signals& signals, StderrLog& log, std::at
                   *daemon.inquiry,
                   *daemon.access,
                   *daemon.tokens,
+                  *daemon.trail,
                   signals,
                   service,
                   log,

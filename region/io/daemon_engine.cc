@@ -50,12 +50,18 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.host.regions_apart = [&inquiry = *daemon.inquiry] { return inquiry.regions_apart(); };
   config.traffic = [&meter = daemon.meter] { return http::traffic_json(meter.counts()); };
   config.disk_space = [&room = *daemon.disk_room] { return room.space(); };
+  daemon.stored_trail =
+      std::make_unique<StoredTrail>(options.data_directory, daemon.self->name,
+                                    daemon.topology.region(daemon.self->region).name, entropy(), log);
+  config.trail = daemon.trail = &daemon.stored_trail->trail();
   daemon.engine = std::make_unique<node::Engine>(config, daemon.kept.revision, *daemon.store, log);
   const Status started = daemon.engine->start(system_now());
   if (!started && started.error().code == Errc::corrupt)
     return {{ExitCode::data_directory,
              started.error().message + "; " + storage::damage_remedy(options.data_directory)}};
   if (!started) return {{ExitCode::data_directory, started.error().message}};
+  daemon.trail->record(audit::Kind::start, {},
+                       daemon.self->name + " started with version " + options.version);
   return std::nullopt;
 }
 

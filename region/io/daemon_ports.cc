@@ -4,6 +4,7 @@
 
 #include "region/io/daemon_state.h"
 #include "region/io/net/own_address.h"
+#include "region/io/ports/auditor.h"
 #include "region/io/ports/descriptors.h"
 #include "wan/io/zap_handler.h"
 
@@ -38,6 +39,9 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.refusal_of_long_key = [&daemon](size_t bytes) { return daemon.engine->refusal_of_long_key(bytes); };
   out.subscriptions = daemon.subscriptions;
   out.audience = [&daemon](auto... channel) { return daemon.engine->audience(channel...); };
+  out.note_flush = [&daemon](const Access& access, const resp::Session& session, const std::string& text) {
+    daemon.trail->record(audit::Kind::flush, actor_for(access, session.who, session.endpoint.peer), text);
+  };
   out.lua_bytes = daemon.interpreter->state_bytes();
   out.strict = daemon.topology.durability == topology::Durability::strict;
   return out;

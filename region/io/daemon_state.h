@@ -12,6 +12,7 @@
 
 #include "region/io/config/kept_topology.h"
 #include "region/io/config/settings.h"
+#include "region/io/config/stored_trail.h"
 #include "region/io/config/token_key.h"
 #include "region/io/daemon.h"
 #include "region/io/departure.h"
@@ -53,6 +54,8 @@ struct Daemon {
   std::unique_ptr<TlsFiles> tls;  // null if the Redis and HTTP ports have no TLS
   std::unique_ptr<storage::DiskStore> store;
   std::unique_ptr<DiskRoom> disk_room;
+  std::unique_ptr<StoredTrail> stored_trail;
+  audit::Trail* trail = nullptr;  // of `stored_trail`
   Context context;
   std::unique_ptr<FileInquiry> inquiry;
   std::unique_ptr<wan::Transport> transport;

@@ -62,6 +62,7 @@ class PortShare {
 }  // namespace
 
 EventLoop::EventLoop(const Parts& parts) : parts_(parts), gate_(parts.node, parts.log) {
+  gate_.record_in(parts_.trail, [this](const auto& accepted) { return sender_of(accepted); });
   parts_.http.set_figures([this] { return figures(); });
   watch(parts_.ring.fd(), &Ready::ring);
   watch(parts_.clients.fd(), &Ready::clients);
@@ -249,6 +250,16 @@ ClientServer& EventLoop::server_of(const node::ClientId& client) const {
   return keyed ? *parts_.keyed_clients : parts_.clients;
 }
 
+// The Redis port sends some requests in the node's name, so its session says who the user is.
+std::pair<Who, std::string> EventLoop::sender_of(const ClientServer::Accepted& accepted) const {
+  const node::ClientId& client = accepted.client;
+  if (HttpServer::is_own(client)) return {accepted.who, parts_.http.address_of(client)};
+  if (!RespServer::is_own(client)) return {accepted.who, server_of(client).address_of(client)};
+  const resp::Session* session = parts_.resp.session_of(client);
+  if (session == nullptr) return {accepted.who, {}};
+  return {accepted.who == kNodeItself ? session->who : accepted.who, session->endpoint.peer};
+}
+
 void EventLoop::take_resp(Now now) {
   parts_.resp.tick(now.monotonic);
   ClientServer::Accepted accepted;
@@ -294,6 +305,7 @@ void EventLoop::hand_over(Now now, ClientServer::Accepted& accepted) {
   if (!admitted) return refuse(accepted.client, correlation, admitted.error(), now.monotonic);
   if (accepted.request.op != Op::command)
     return parts_.engine.handle_request(now, accepted.client, *std::move(admitted));
+  accepted.from = sender_of(accepted).second;
   if (const Status begun = parts_.resp.relay(accepted, now.monotonic); !begun)
     refuse(accepted.client, correlation, begun.error(), now.monotonic);
 }

@@ -56,6 +56,7 @@ class EventLoop {
     FileInquiry& inquiry;
     AccessFile& access;
     const TokenKey& tokens;
+    audit::Trail& trail;
     Signals& signals;
     ServiceNews& service;
     EventLog& log;
@@ -112,6 +113,7 @@ class EventLoop {
   bool take(Now& now, Links& links, Inbox& inbox, Duration time);
   bool take_clients(Now& now);
   ClientServer& server_of(const node::ClientId& client) const;
+  std::pair<Who, std::string> sender_of(const ClientServer::Accepted& accepted) const;
   void take_resp(Now now);
   bool take_http(Now& now);
   void hand_over(Now now, Queue& queue);

@@ -10,6 +10,7 @@
 #include "region/core/operations/replies.h"
 #include "region/core/routing/ways.h"
 #include "region/core/state/value_share.h"
+#include "region/node/audit_port.h"
 #include "region/node/broker_port.h"
 #include "region/node/console_report.h"
 #include "region/node/copy_waits.h"
@@ -74,6 +75,7 @@ class Engine::Impl {
         broker_port(node),
         broker(broker_port, *subscriptions) {
     node.host() = config.host;
+    if (config.trail != nullptr) audit_port = std::make_unique<AuditPort>(node, *config.trail);
     join_desk = config.answer_join;
     node.steward().voter().restore(config.vote);
     node.steward().configure(config.out_after, [disk_space = config.disk_space] {
@@ -127,7 +129,9 @@ class Engine::Impl {
     if (pubsub::is_peer_message(message.bytes) || EventHandover::is_one(message.bytes))
       return handle_broker_message(now, message);
     port.set_relayed(message.relayed);
-    const Status handled = EventSetting::is_own(message.bytes)
+    const Status handled = audit_port && audit::Gossip::is_own(message.bytes)
+                               ? audit_port->handle_message(message.from, message.bytes)
+                           : EventSetting::is_own(message.bytes)
                                ? event_setting.handle_message(message.from, message.bytes)
                            : wan::is_of_confirmations(message.bytes)
                                ? confirmations.handle_message(now.monotonic, message.from, message.bytes)
@@ -205,7 +209,7 @@ class Engine::Impl {
 
   std::string status() {
     return status_json(node, streams, reach, detours, health, departures, cuts, broker,
-                       copy_waits.recent_fault());
+                       copy_waits.recent_fault(), audit_port ? audit_port->last_backup_ms() : 0);
   }
 
   // Some clients ask for the key counts whenever they connect, so the counts are cached for a second.
@@ -258,6 +262,14 @@ class Engine::Impl {
   void check_event_flags(const region::Request& request, region::Response& response) const {
     if (const Status valid = event_setting.check(request); !valid) response = region::rejected(valid.error());
   }
+  void answer_events(const region::Request& request, region::Response& response) const {
+    if (const auto query = audit::decode_query(request.value))
+      response.value = encode_page(audit_port ? audit_port->find(*query) : audit::Page());
+    else
+      response = region::rejected(query.error());
+  }
+  // The client port records the event, because it knows the sender.
+  static void accept_report(const region::Request& /*request*/, region::Response& /*response*/) {}
   void answer_status(const region::Request& request, region::Response& response) {
     response.value = status();
     if (!request.args.empty())
@@ -359,9 +371,11 @@ class Engine::Impl {
         response.values.push_back(region::encode_vote(voter.vote()));
     }
     if (!request.value.empty()) {
+      if (audit_port) audit_port->handle_revision();  // An earlier change is not this client's.
       const auto revision = region::decode_revision(request.value);
       const Status taken = revision ? node.handle_revision(node.state().now, *revision) : revision.error();
       if (!taken) response = region::rejected(taken.error());
+      if (audit_port) audit_port->handle_sent_file();
     }
     if (region::arg::WithRegionReport::of(request))
       response.values.push_back(region::encode_report(region_report(node, streams)));
@@ -413,6 +427,7 @@ class Engine::Impl {
   pubsub::Broker broker;
   EventSetting event_setting{node, broker_port};
   Notifier notifier{node, broker};
+  std::unique_ptr<AuditPort> audit_port;
   region::KeyCounts keys_known{};
   Instant keys_again{INT64_MIN};
 };
@@ -520,6 +535,7 @@ void Engine::handle_tick(Now now) {
   impl_->notifier.handle_tick();
   impl_->check_links(now);
   impl_->health.tick();
+  if (impl_->audit_port) impl_->audit_port->handle_tick();
 }
 
 bool Engine::has_much_output() const {
@@ -534,6 +550,7 @@ Output Engine::take_output() {
   while (impl_->tell_streams()) continue;
   impl_->event_setting.flush();
   impl_->notifier.flush();
+  if (impl_->audit_port) impl_->audit_port->flush();
   impl_->broker.flush(impl_->node.state().now.monotonic);
   Output out;
   if (impl_->broker.message_bytes() > 0) out.messages = impl_->broker.take_messages();
@@ -544,6 +561,7 @@ Output Engine::take_output() {
   out.replies = has_waits ? impl_->copy_waits.take_replies() : impl_->node.work().out.take_replies();
   if (impl_->node.take_revised())
     out.revision = std::make_shared<topology::Revision>(impl_->node.state().revision);
+  if (out.revision && impl_->audit_port) impl_->audit_port->handle_revision();
   const region::NodeState& state = impl_->node.state();
   out.unneeded = state.unneeded || state.revision.is_leaving(state.region);
   out.starts_again = state.work.starts_again;

@@ -28,6 +28,10 @@
 #include "topology/revision.h"
 #include "wan/core/port.h"
 
+namespace atolldb::audit {
+class Trail;
+}
+
 namespace atolldb::node {
 
 using region::ClientId;
@@ -88,6 +92,7 @@ struct EngineConfig {
   std::function<std::string()> traffic = [] { return std::string(); };
   // A larger replication backlog may travel as a sync. The value must be at least 1.
   uint64_t backlog_sync_bytes = wan::kBacklogSyncBytes;
+  audit::Trail* trail = nullptr;  // If there is an audit trail, it outlives the engine.
 };
 
 // The protections that these rights give.

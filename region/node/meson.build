@@ -8,6 +8,7 @@ events_lib = static_library('events', events_with_canaries,
   override_options: batch_options,
   dependencies: [region_core_dep, broker_dep])
 node_lib = static_library('node',
+  'audit_port.cc',
   'broker_port.cc',
   'console_report.cc',
   'copy_waits.cc',
@@ -23,6 +24,6 @@ node_lib = static_library('node',
   'wan_port.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [region_core_dep, region_progress_dep, wan_core_dep, broker_dep, json_dep])
+  dependencies: [audit_dep, region_core_dep, region_progress_dep, wan_core_dep, broker_dep, json_dep])
 node_dep = declare_dependency(link_with: [node_lib, events_lib], include_directories: root_inc,
-  dependencies: [region_core_dep, region_progress_dep, wan_core_dep, broker_dep])
+  dependencies: [audit_dep, region_core_dep, region_progress_dep, wan_core_dep, broker_dep])

@@ -206,7 +206,8 @@ json conflicts_of(const region::NodeState& state) {
 
 std::string status_json(region::Node& node, const wan::Streams& streams, const wan::Reach& reach,
                         const wan::Detours& detours, const Health& health, Departures& departures,
-                        const Cuts& cuts, const pubsub::Broker& broker, const std::string& wait_fault) {
+                        const Cuts& cuts, const pubsub::Broker& broker, const std::string& wait_fault,
+                        uint64_t last_backup_ms) {
   const region::NodeState& state = node.state();
   const uint64_t now_ms = state.peers.clamped_wall(state.now);
   uint64_t held = 0, coordinated = 0, expired_waiting = 0, conflicts_open = 0, uncommitted = 0,
@@ -348,6 +349,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"copy_waits", state.work.counted.copy_waits},
       {"copy_waits_failed", state.work.counted.copy_waits_failed},
       {"copy_waits_fault", wait_fault},
+      {"backup_age_ms", last_backup_ms == 0 ? json() : json(now_ms - std::min(now_ms, last_backup_ms))},
       {"stream_entries_late", state.held.rows.late_items()},
       {"conflicts_dropped", state.work.counted.conflicts_dropped},
       {"conflicts_open", conflicts_open},

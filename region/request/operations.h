@@ -126,6 +126,8 @@ inline constexpr uint32_t kFreeOfLimits = 1U << 28;
 inline constexpr uint32_t kMayBeWeak = 1U << 30;
 // The reply shows any keys of the partition, so it waits until all earlier updates of the partition commit.
 inline constexpr uint32_t kReadsPartition = 1U << 17;
+// The client ports show the request to their Auditor, which records it or checks its reply.
+inline constexpr uint32_t kAudited = 1U << 25;
 
 inline constexpr const char* kSortedSets = "sorted sets can be used";
 inline constexpr const char* kBitmaps = "bitmaps and HyperLogLogs can be used";

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "region/request/refusals.h"
+#include "region/resp/dispatch/flushes.h"
 #include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/rights.h"
@@ -281,6 +282,7 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
   if (session_.queued && (command->flags & Command::kAtOnce) == 0) return queue(*command, words);
   hang_up_.note_command(*command, words, session_);
   if (failed_.any() && refuse_after_failure(*command)) return;
+  if (is_flush_command(*command)) note_flush(node_, session_, words);
   run_command(*command, words, session_.who, asked);
 }
 

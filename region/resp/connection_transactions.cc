@@ -4,6 +4,7 @@
 
 #include "region/request/refusals.h"
 #include "region/resp/connection.h"
+#include "region/resp/dispatch/flushes.h"
 #include "region/resp/execution.h"
 #include "region/resp/lone_command.h"
 #include "region/resp/pipelined_exec.h"
@@ -11,6 +12,7 @@
 namespace atolldb::resp {
 
 void Connection::begin_execution(const Command& exec, std::vector<Asked>& asked) {
+  note_queued_flushes(node_, session_);
   const auto group = exec_group_ || !is_last_input_ ? group_of_pipelined_exec(session_, node_) : std::nullopt;
   if (!group) {
     ensure(slots_.empty(), "a transaction begins when all before it is answered");

@@ -7,6 +7,7 @@
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/resp/dispatch/channels.h"
+#include "region/resp/dispatch/flushes.h"
 #include "region/resp/dispatch/key_scope.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/render.h"
@@ -132,6 +133,9 @@ Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
     run_handler(run, command, words, out);
   else
     run_routine(run, command, words, out);
+  if (resp::is_flush_command(command) && out.front().starts_with('+') &&
+      !std::exchange(run.has_flushed, true))
+    run.messages.push_back(resp::flush_notice(session_.database));
   return run.budget.spend_bytes(out.size()) ? std::move(out).joined() : Bytes();
 }
 

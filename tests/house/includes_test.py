@@ -13,7 +13,7 @@ STORE = ["storage/interface/store.h", "storage/interface/outbox.h", "storage/int
 FORMS = ["crdt/base", "crdt", "topology", "region/request"]
 CORES = [*FORMS, "region/core", "wan/core"]
 DAEMON = [*CORES, "storage", "region/node", "wan/io", "region/resp", "region/script", "region/http",
-          "region/diagnosis", "region/pubsub", "region/rdb", "region/checks", "region/feed"]
+          "region/diagnosis", "region/pubsub", "region/rdb", "region/checks", "region/audit", "region/feed"]
 
 # Layer -> what it may include besides itself. A name ending in ".h" is one header.
 LAYERS = {
@@ -24,16 +24,18 @@ LAYERS = {
     "region/request": ["crdt/base", "crdt", "topology"],
     "region/checks": ["crdt/base", "crdt", "region/request"],
     "region/feed": ["crdt/base", "crdt", "region/request"],
+    "region/audit": FORMS,
     "region/rdb": ["crdt/base", "crdt", "region/request"],
     "region/diagnosis": ["crdt/base", "topology"],
     "region/core": [*FORMS, *STORE, "region/checks", "region/feed/changes.h"],
     "wan/core": ["crdt/base", "crdt", "topology", *STORE],
     "region/pubsub": ["crdt/base", "crdt", "region/request"],
-    "region/node": [*CORES, *STORE, "region/pubsub"],
+    "region/node": [*CORES, *STORE, "region/audit", "region/pubsub"],
     "region/resp": ["crdt/base", "crdt/bits/bitmap.h", "crdt/bits/sketch.h", "region/request", "region/pubsub",
-                    "region/rdb", "region/checks", "topology/slot_map.h"],
+                    "region/rdb", "region/checks", "region/audit/event.h", "topology/slot_map.h"],
     "region/script": ["crdt/base", "region/request", "region/pubsub", "region/resp"],
-    "region/http": ["crdt/base", "topology", "region/request", "region/checks", "region/diagnosis", "region/feed"],
+    "region/http": ["crdt/base", "topology", "region/request", "region/checks", "region/diagnosis", "region/feed",
+                    "region/audit/event.h"],
     "client": FORMS,
     "wan/io": [*CORES, "storage", "region/node"],
     "region/io": DAEMON,

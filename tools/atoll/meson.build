@@ -62,7 +62,7 @@ commands_lib = static_library('commands',
   cpp_args: '-DATOLL_VERSION="@0@"'.format(meson.project_version()),
   dependencies: [cli11_dep, client_dep, diagnosis_dep, json_dep, libedit_dep, node_config_dep, zmq_dep])
 # What `atoll access`, `bench`, `dev`, `drill` and `topology` are made of, apart from their command lines: tests link it too.
-dev_tools_deps = [client_dep, diagnosis_dep, json_dep, node_config_dep, region_progress_dep, sodium_dep, topology_dep, zmq_dep]
+dev_tools_deps = [audit_dep, client_dep, diagnosis_dep, json_dep, node_config_dep, region_progress_dep, sodium_dep, topology_dep, zmq_dep]
 dev_tools_lib = static_library('dev_tools',
   'access/access_edit.cc',
   'access/access_limits.cc',
@@ -85,6 +85,7 @@ dev_tools_lib = static_library('dev_tools',
   'connect/dev_layout.cc',
   'connect/first_contact.cc',
   'connect/node_calls.cc',
+  'connect/report_event.cc',
   'drill/convergence.cc',
   'drill/drill.cc',
   'drill/drill_plan.cc',

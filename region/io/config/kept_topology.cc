@@ -48,8 +48,6 @@ void note_followed(KeptTopology& kept, uint64_t file_hash) {
   if (kept.followed.size() > kFollowedMax) kept.followed.erase(kept.followed.begin());
 }
 
-namespace {
-// Replaces the file atomically: after a power cut it has either its old or its new content.
 Status write_whole(const std::string& data_directory, const std::string& path, BytesView body) {
   Bytes bytes;
   append_big_endian(bytes, checksum(body), kHashBytes);
@@ -63,7 +61,6 @@ Status write_whole(const std::string& data_directory, const std::string& path, B
   return storage::PosixFiles().sync_directory(data_directory);
 }
 
-// Returns nothing if the file does not exist.
 Result<std::optional<Bytes>> read_whole(const std::string& path, const char* remedy) {
   if (::access(path.c_str(), F_OK) != 0) return std::optional<Bytes>();
   auto file = storage::PosixFile::open(path, O_RDONLY);
@@ -78,6 +75,7 @@ Result<std::optional<Bytes>> read_whole(const std::string& path, const char* rem
   return std::optional(Bytes(body));
 }
 
+namespace {
 Status write_topology(const std::string& data_directory, const KeptTopology& kept) {
   // Raising the directory's format locks out older versions. Version 0.1 would not understand the epochs that
   // follow this file, and version 0.3 would not understand region states or nodes that are out of the ring.

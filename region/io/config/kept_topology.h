@@ -22,6 +22,11 @@ struct KeptTopology {
   std::vector<uint64_t> followed;
 };
 
+// Replaces a file with a checksum atomically: after a power cut it has either its old or its new content.
+Status write_whole(const std::string& data_directory, const std::string& path, BytesView body);
+// Returns nothing if the file does not exist. The error for a damaged file ends with `remedy`.
+Result<std::optional<Bytes>> read_whole(const std::string& path, const char* remedy);
+
 // Notes that the node has seen that file.
 void note_followed(KeptTopology& kept, uint64_t file_hash);
 

@@ -228,6 +228,11 @@ bool ClientServer::may_begin(const node::ClientId& to) {
   return false;
 }
 
+std::string ClientServer::address_of(const node::ClientId& client) const {
+  const InFlight::Place* place = in_flight_.find(client.route);
+  return place == nullptr ? std::string() : clients_[place->client].peer->client.address;
+}
+
 void ClientServer::reply(const node::ClientId& to, Response&& response) {
   const auto place = in_flight_.give_back(to.route);
   if (!place) {

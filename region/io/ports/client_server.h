@@ -83,6 +83,8 @@ class ClientServer {
   // Queues the response for the next flush, under the correlation that the client gave the request. Each
   // accepted request is answered once; what else comes is dropped.
   void reply(const node::ClientId& client, Response&& response);
+  // Returns the IP address from which a request in flight has come.
+  std::string address_of(const node::ClientId& client) const;
   // Sends what is queued, one frame a client where it fits.
   void flush(Instant now);
   int fd() const { return sockets_.fd(); }

@@ -50,6 +50,9 @@ Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted& accepted) {
   const bool operates = !access_->is_open() && need_of(accepted.request) == Need::operate;
   const Status comes = may_come(now, accepted);
   auto admitted = comes ? access_->admit(accepted.who, accepted.request) : Result<Admitted>(comes.error());
+  if (has_trait(op, op_table::kAudited) && admitted && auditor_)
+    if (const Status begun = auditor_->begin(now, *access_, accepted, actor_of(accepted)); !begun)
+      return begun.error();
   if (!admitted) {
     admitted = with_remedy(accepted, admitted.error());
     if (const auto held_back = refused_log_.allow(now))
@@ -66,7 +69,23 @@ Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted& accepted) {
   return admitted;
 }
 
+void Gate::record_in(audit::Trail& trail, SenderOf sender_of) {
+  auditor_ = std::make_unique<Auditor>(trail);
+  sender_of_ = std::move(sender_of);
+}
+
+audit::Actor Gate::actor_of(const ClientServer::Accepted& accepted) const {
+  auto [who, address] = sender_of_(accepted);
+  return actor_for(*access_, who, std::move(address));
+}
+
+void Gate::record_if_done(const ClientServer::Accepted& accepted, audit::Kind kind, std::string text) {
+  auditor_->record_if_done(accepted.client,
+                           {.kind = kind, .actor = actor_of(accepted), .text = std::move(text)});
+}
+
 void Gate::answered(const node::ClientId& to, Response& response) {
+  if (auditor_ && auditor_->awaits_answers()) auditor_->answered(*access_, to, response);
   if (lists_.empty()) return;
   const auto asked = lists_.find(to.route);
   if (asked == lists_.end()) return;

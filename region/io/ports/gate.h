@@ -2,11 +2,13 @@
 // The last step of every request before the engine, whatever door it came through: may its sender ask that?
 // And what comes back of a list is only what they may read. Refusals are logged, and so is what operators do.
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <unordered_map>
 
 #include "crdt/base/log.h"
+#include "region/io/ports/auditor.h"
 #include "region/io/ports/client_server.h"
 #include "region/request/request_access.h"
 #include "topology/topology.h"
@@ -25,6 +27,14 @@ class Gate {
   // Of every answer, before a door has it.
   void answered(const node::ClientId& to, Response& response);
 
+  // Returns the user and the address of a request that is in flight.
+  using SenderOf = std::function<std::pair<Who, std::string>(const ClientServer::Accepted&)>;
+  // `trail` outlives the gate. The two functions below require this call.
+  void record_in(audit::Trail& trail, SenderOf sender_of);
+  audit::Actor actor_of(const ClientServer::Accepted& accepted) const;
+  // Records the event when the request is answered, unless it is rejected.
+  void record_if_done(const ClientServer::Accepted& accepted, audit::Kind kind, std::string text);
+
  private:
   struct Asked {
     Who who;
@@ -38,6 +48,8 @@ class Gate {
   EventLog& log_;
   std::shared_ptr<const Access> access_ = std::make_shared<Access>();
   std::unordered_map<Bytes, Asked> lists_;  // that are on their way, by who asked
+  std::unique_ptr<Auditor> auditor_;
+  SenderOf sender_of_;
   wan::LogLimit refused_log_;
   std::string near_;  // the address of this machine's that a client came from last
   Instant near_until_{INT64_MIN};

@@ -55,6 +55,7 @@ std::optional<Who> who_calls(const Access& access, const http::Call& call,
 struct HttpServer::Ticket {
   Response response;
   http::Figures* figures = nullptr;
+  std::string_view from;
   bool done = false;
   std::condition_variable answered;
 };
@@ -159,6 +160,14 @@ void HttpServer::take_requests(std::vector<ClientServer::Accepted>& requests) {
   asked_.clear();
 }
 
+std::string HttpServer::address_of(const node::ClientId& client) const {
+  uint64_t number = 0;
+  memcpy(&number, client.route.data() + 1, sizeof number);
+  const std::lock_guard lock(mutex_);
+  const auto at = tickets_.find(number);
+  return at == tickets_.end() ? std::string() : std::string(at->second->from);
+}
+
 void HttpServer::reply(const node::ClientId& to, Response&& response) {
   uint64_t number = 0;
   if (!is_own(to)) return;
@@ -177,7 +186,7 @@ void HttpServer::reply(const node::ClientId& to, Response&& response) {
 // -- Run by the worker threads
 
 // Passes a request to the event loop, and blocks until the reply. At most one request per worker waits here.
-Response HttpServer::ask(Request&& request, Who who, http::Figures* figures) {
+Response HttpServer::ask(Request&& request, Who who, http::Figures* figures, std::string_view from) {
   const bool read = is_read(request.op);
   if (request.deadline_ms == 0) request.deadline_ms = default_deadline_ms(request);
   const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(request.deadline_ms) +
@@ -185,6 +194,7 @@ Response HttpServer::ask(Request&& request, Who who, http::Figures* figures) {
   const bool waits_far = !read && std::max(request.regions, access()->regions_of(who)) > 1;
   Ticket ticket;
   ticket.figures = figures;
+  ticket.from = from;
   std::unique_lock lock(mutex_);
   if (stopping_) return rejected(Errc::unavailable, "this node is stopping; use another one");
   if (waits_far && far_waits_ == limits_.far_workers)
@@ -328,7 +338,7 @@ http::Answer HttpServer::answer(Connection& connection) {
   const http::Door door{
       [&](Request&& request) {
         note_default();
-        return ask(std::move(request), caller.who, nullptr);
+        return ask(std::move(request), caller.who, nullptr, connection.from);
       },
       [&] {
         note_default();

@@ -77,6 +77,8 @@ class HttpServer {
     return to.route.size() == kNameBytes && to.route.front() == kDoor;
   }
   void reply(const node::ClientId& to, Response&& response);
+  // Returns the address from which a request in flight has come.
+  std::string address_of(const node::ClientId& client) const;
   // Sets the function that provides the event loop's metrics. reply() calls it.
   void set_figures(std::function<http::Figures()> figures) { figures_ = std::move(figures); }
   // Stops accepting connections, and closes each connection after its pending answer.
@@ -143,7 +145,7 @@ class HttpServer {
   void note_unknown(const Connection& connection);
   bool may_send_much(const Connection& connection) const;
   void refuse_unknown(Connection& connection);
-  Response ask(Request&& request, Who who, http::Figures* figures);
+  Response ask(Request&& request, Who who, http::Figures* figures, std::string_view from = {});
   std::string metrics();
 
   const std::string node_;

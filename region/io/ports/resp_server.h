@@ -70,6 +70,11 @@ class RespServer {
   // The duration of a command is measured up to the latest set_now().
   void reply(const node::ClientId& to, Response&& response);
   void set_now(Instant now);
+  // Returns the session that has sent a request, or nullptr if it has ended.
+  const resp::Session* session_of(const node::ClientId& client) const {
+    const RespPeer* peer = peers_.find(RespTurns::decode(client.route).name);
+    return peer == nullptr ? nullptr : &peer->connection.session();
+  }
   // Begins an Op::command of another port. Unless this fails, a later flush() produces exactly one reply.
   Status relay(const ClientServer::Accepted& accepted, Instant now);
   std::vector<node::ClientReply> take_relayed_replies() { return std::exchange(relayed_replies_, {}); }

@@ -5,6 +5,7 @@
 
 #include "region/pubsub/key_events.h"
 #include "region/request/refusals.h"
+#include "region/resp/dispatch/flushes.h"
 
 namespace atolldb::resp {
 
@@ -75,6 +76,7 @@ std::optional<std::string> why_no_messages(const Node& node) {
 std::string text_of(const Error& error) { return failure_text(region::rejected(error)); }
 
 region::Request publish_request(pubsub::Message&& message) {
+  if (is_flush_notice(message)) return report_of_flush(message);
   region::Request request = request_of(region::Op::publish, message.channel);
   request.value = std::move(message.payload);
   pubsub::KindArg::set(request, message.kind);

@@ -131,6 +131,8 @@ struct Node {
   std::function<void(const Session&, const char* command)> note_refused = [](const Session&, const char*) {};
   // Reports that `command` has split a transaction's commands on one key into several updates.
   std::function<void(const char* command)> note_split = [](const char*) {};
+  // Records a flush in the audit trail.
+  std::function<void(const region::Access&, const Session&, const std::string& text)> note_flush;
   // These members encode and decode session tokens (docs/internals/formats/token.md).
   RegionId region_id{};
   std::function<Bytes(const region::Seen&)> make_token;

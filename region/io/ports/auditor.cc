@@ -1,0 +1,158 @@
+#include "region/io/ports/auditor.h"
+
+#include <utility>
+
+#include "region/request/arguments.h"
+
+namespace atolldb::region {
+
+namespace {
+// A run of bulk requests ends after a pause. A run that goes on is recorded again from time to time.
+constexpr Duration kRunPause = Duration::seconds(60), kRunRecordedEvery = Duration::seconds(3600);
+constexpr size_t kRunsMax = 1024;
+
+// Returns the right that it takes to do what the report says.
+std::optional<Need> need_of_report(const audit::Report& report) {
+  using audit::Kind;
+  if (report.is_whole_backup)
+    return report.kind == Kind::backup ? std::optional(Need::all_read) : std::nullopt;
+  if (report.kind == Kind::backup || report.kind == Kind::exported) return Need::prefix_read;
+  if (report.kind == Kind::restore || report.kind == Kind::imported) return Need::any_write;
+  return report.kind == Kind::flush ? std::optional(Need::all_write) : std::nullopt;
+}
+
+std::string links_named_by(const Request& request) {
+  std::string names;
+  for (const Bytes& name : request.args) names += (names.empty() ? "" : ", ") + name;
+  return " the node's links to " + (names.empty() ? "all other regions" : names);
+}
+
+// Ports that know their client's TCP port write HOST:PORT or [HOST]:PORT.
+std::string without_port(const std::string& address) {
+  const size_t colon = address.rfind(':');
+  return address.starts_with('[') || colon == address.find(':') ? address.substr(0, colon) : address;
+}
+
+void hide_keys_of_events(const Access& access, Who who, Response& response) {
+  if (response.outcome != Outcome::done) return;
+  auto page = audit::decode_page(std::exchange(response.value, {}));
+  if (!page) return;
+  for (audit::Event& event : page->events) {
+    if (access.may(who, event.is_key_cut ? Need::prefix_read : Need::read, event.key)) continue;
+    event.key.clear();
+    event.is_key_cut = false;
+  }
+  response.value = encode_page(*page);
+}
+}  // namespace
+
+audit::Actor actor_for(const Access& access, Who who, std::string address) {
+  const User* user = access.user_of(who);
+  if (user != nullptr) return {user->name, std::move(address)};
+  return {who == Who{} || access.is_open() ? kDefaultUser : "(unknown)", std::move(address)};
+}
+
+Status Auditor::begin(Instant now, const Access& access, const ClientServer::Accepted& accepted,
+                      audit::Actor actor) {
+  const Request& request = accepted.request;
+  const auto control = [&](std::string text) {
+    record_if_done(accepted.client, {.kind = audit::Kind::control, .actor = actor, .text = std::move(text)});
+  };
+  const auto conflict = [&](const std::string& text, bool needs_count) {
+    record_if_done(accepted.client,
+                   {.kind = audit::Kind::conflict,
+                    .actor = actor,
+                    .text = text + " in database " + std::to_string(request.key.database()),
+                    .key = Bytes(request.key.bytes())},
+                   needs_count);
+  };
+  switch (request.op) {
+    case Op::report_event:
+      return take_report(access, accepted, std::move(actor));
+    case Op::events:
+      if (!access.may(accepted.who, Need::all_read)) readers_[accepted.client.route] = accepted.who;
+      break;
+    case Op::file:
+      trail_.set_file_sender(std::move(actor));
+      break;
+    case Op::dump:  // A negative database only asks whether the node knows the operation.
+      if (arg::DatabasePlusOne::of(request) >= 0)
+        note_bulk(now, std::move(actor), "dumps keys", request.value);
+      break;
+    case Op::changes:
+      note_bulk(now, std::move(actor), "reads the change feed", request.value);
+      break;
+    case Op::put_back:
+    case Op::put_back_conditionally:
+      note_bulk(now, std::move(actor), "loads keys", {});
+      break;
+    case Op::set_context:  // Resolutions keep the TTL. Other writes with a context are an application's
+                           // routine.
+      if (request.expiry.kind == Expiry::Kind::keep) conflict("resolved a conflict", false);
+      break;
+    case Op::restore:
+      conflict("restored the losing value of a conflict", true);
+      break;
+    case Op::drop_lost:
+      conflict("dropped losing values", true);
+      break;
+    case Op::cut:
+    case Op::heal:
+      control((request.op == Op::cut ? "cut" : "healed") + links_named_by(request));
+      break;
+    case Op::set_event_flags:
+      control("set notify-keyspace-events to '" + request.value + "'");
+      break;
+    default:
+      control(std::string("ran the operation ") + info_of(request.op).name);
+  }
+  return ok();
+}
+
+Status Auditor::take_report(const Access& access, const ClientServer::Accepted& accepted,
+                            audit::Actor&& actor) {
+  auto report = audit::decode_report(accepted.request.value);
+  if (!report) return report.error();
+  const std::optional<Need> need = need_of_report(*report);
+  if (!need)
+    return {Errc::invalid, "found an event that only nodes record, expected the report of a command"};
+  if (!access.may(accepted.who, *need, report->prefix))
+    return {Errc::forbidden, "this user has no permissions to do what it reports"};
+  record_if_done(accepted.client, {.kind = report->kind,
+                                   .actor = std::move(actor),
+                                   .text = std::move(report->text),
+                                   .key = std::move(report->prefix),
+                                   .is_whole_backup = report->is_whole_backup});
+  return ok();
+}
+
+void Auditor::note_bulk(Instant now, audit::Actor&& actor, std::string_view text, BytesView prefix) {
+  if (runs_.size() == kRunsMax) runs_.clear();
+  const auto [at, is_new] = runs_.try_emplace({actor.user, without_port(actor.address), text}, Run{now, now});
+  Run& run = at->second;
+  const bool has_paused = now - std::exchange(run.latest, now) > kRunPause;
+  if (!is_new && !has_paused && now - run.recorded < kRunRecordedEvery) return;
+  run.recorded = now;
+  trail_.record({.kind = audit::Kind::bulk,
+                 .actor = std::move(actor),
+                 .text = std::string(text),
+                 .key = Bytes(prefix)});
+}
+
+void Auditor::record_if_done(const node::ClientId& client, audit::Event event, bool needs_count) {
+  pending_[client.route] = {std::move(event), needs_count};
+}
+
+void Auditor::answered(const Access& access, const node::ClientId& to, Response& response) {
+  if (const auto reader = readers_.extract(to.route)) hide_keys_of_events(access, reader.mapped(), response);
+  const auto found = pending_.extract(to.route);
+  if (!found || response.outcome == Outcome::rejected) return;
+  Pending& pending = found.mapped();
+  if (response.outcome == Outcome::unknown)
+    pending.event.text += " (the outcome is unknown)";
+  else if (pending.needs_count && response.number == 0)
+    return;
+  trail_.record(std::move(pending.event));
+}
+
+}  // namespace atolldb::region

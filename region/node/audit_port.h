@@ -1,0 +1,56 @@
+#pragma once
+// Connects the audit trail with the node. It carries the trail's gossip, and records what the node observes:
+// failovers, lost regions and changes of the topology. The engine owns and drives this object.
+//
+// All nodes of a region observe the same failure. They wait in the order of their numbers, and a node records
+// its observation only if the trail does not have it by then. One failure is therefore one event, also if the
+// first observer fails too.
+
+#include <map>
+#include <vector>
+
+#include "region/audit/gossip.h"
+#include "region/core/node.h"
+
+namespace atolldb::node {
+
+class AuditPort {
+ public:
+  AuditPort(region::Node& node, audit::Trail& trail);
+
+  void handle_tick();
+  Status handle_message(NodeNumber from, BytesView message);
+  // The node may have adopted a topology from a peer or a steward.
+  void handle_revision() { note_revision({}); }
+  // The node may have adopted a topology from a client.
+  void handle_sent_file() { note_revision(trail_.take_file_sender()); }
+  void flush() {
+    if (trail_.has_unsent()) gossip_.push(listeners());
+  }
+
+  audit::Page find(const audit::Query& query) const;
+  uint64_t last_backup_ms() const { return trail_.last_backup_ms(); }
+
+ private:
+  std::vector<audit::Gossip::Peer> listeners() const;
+  void note_revision(const audit::Actor& actor);
+  void look_at_nodes();
+  void look_at_regions();
+  void look_at_itself();
+  std::string failure_of(const region::Peer& peer) const;
+  void observe(audit::Event&& event, Duration delay = {});
+  bool is_recorded(const audit::Event& event) const;
+
+  const region::NodeState& state_;
+  audit::Trail& trail_;
+  audit::Gossip gossip_;
+  topology::Revision revision_;
+  // These say whether a node or region answered at the last look. One that has never answered is missing.
+  std::map<NodeNumber, bool> nodes_;
+  std::map<RegionId, bool> regions_;
+  bool is_full_ = false, is_resyncing_ = false;
+  std::multimap<Instant, audit::Event> observed_;  // by the time at which they are due
+  Instant next_look_{INT64_MIN}, next_ask_{INT64_MIN};
+};
+
+}  // namespace atolldb::node

@@ -1,0 +1,26 @@
+#pragma once
+// Brings flushes into the audit trail. A command is recorded before it deletes anything, because a flush that
+// fails may have deleted most keys. A script flushes at its coordinator, which does not know the user, so a
+// notice travels back among the script's messages (script_messages.h).
+
+#include <vector>
+
+#include "region/pubsub/topics.h"
+#include "region/resp/dispatch/command.h"
+
+namespace atolldb::resp {
+
+inline bool is_flush_command(const Command& command) {
+  return (command.flags & Command::kAllKeys) != 0 && is_named(command, {"flushdb", "flushall"});
+}
+// Requires: `words` are those of a flush command.
+void note_flush(const Node& node, const Session& session, const std::vector<BytesView>& words);
+// Requires: the session is about to execute its transaction.
+void note_queued_flushes(const Node& node, const Session& session);
+
+// No client can publish a message of this kind.
+inline bool is_flush_notice(const pubsub::Message& message) { return message.kind == pubsub::Kind::pattern; }
+pubsub::Message flush_notice(uint8_t database);
+region::Request report_of_flush(const pubsub::Message& notice);
+
+}  // namespace atolldb::resp
