@@ -302,6 +302,19 @@ class Engine::Impl {
                            : Result<Bytes>(Errc::invalid, "this node admits no machines");
     response = reply ? region::Response{.value = *std::move(reply)} : region::rejected(reply.error());
   }
+  void begin_compaction(const region::Request& /*request*/, region::Response& response) {
+    storage::Store& store = node.state().journal.store;
+    response.found = store.compaction().state == storage::Compaction::State::running;
+    if (node.state().own.joining)  // A joining node writes no checkpoint, and a compaction needs one.
+      response =
+          region::rejected({Errc::unavailable, "this node is still joining; try again when it serves"});
+    else if (const Status begun = store.begin_compaction(); !begun)
+      response = region::rejected(begun.error());
+  }
+  void cancel_compaction(const region::Request& /*request*/, region::Response& response) {
+    response.found = node.state().store.compaction().state == storage::Compaction::State::running;
+    node.state().journal.store.cancel_compaction();
+  }
   void cut_links(const region::Request& request, region::Response& response) {
     set_cut(request, true, response);
   }

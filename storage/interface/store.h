@@ -20,6 +20,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -108,9 +109,19 @@ struct Usage {
   uint64_t memtable_bytes = 0;  // of all rows that are not in LMDB's tree yet
   uint64_t map_bytes = 0;       // used in LMDB
   uint64_t records = 0, syncs = 0,
-           checkpoints = 0;  // since start; records / syncs is the group commit's size
-  uint64_t passed = 0;       // entries that walks came by since start
-  uint64_t prefetches = 0;   // keys whose rows a thread has fetched ahead since start
+           checkpoints = 0;        // since start; records / syncs is the group commit's size
+  uint64_t passed = 0;             // entries that walks came by since start
+  uint64_t prefetches = 0;         // keys whose rows a thread has fetched ahead since start
+  uint64_t reclaimable_bytes = 0;  // an estimate of what a compaction would free
+};
+
+// The running compaction, or else the last one of this process.
+struct Compaction {
+  enum class State : unsigned char { none, running, done, cancelled, failed };
+  State state = State::none;
+  uint32_t percent = 0;
+  uint64_t bytes_before = 0, bytes_after = 0;  // the sizes of the old and the new data file
+  std::string error = {};                      // why the compaction has failed, and what to do
 };
 
 class Store {
@@ -202,6 +213,12 @@ class Store {
   // Readable when poll() has news of what was flushed; -1 where there are no threads (VirtualStore).
   virtual int event_fd() const = 0;
   virtual Usage usage() const = 0;
+
+  // Begins to rewrite the data file without its unused space, in the background. The store works as usual
+  // meanwhile. If a compaction is running already, that compaction continues.
+  virtual Status begin_compaction() { return {Errc::invalid, "this store has no data file to compact"}; }
+  virtual void cancel_compaction() {}
+  virtual Compaction compaction() const { return {}; }
 };
 
 }  // namespace atolldb::storage

@@ -232,6 +232,7 @@ Does what(Op op) {
       {Op::await_items, Does::ask},  {Op::end_wait, Does::ask},
       {Op::announce, Does::ask},     {Op::channels, Does::all},
       {Op::subscribers, Does::all},  {Op::forget_disk, Does::operate},
+      {Op::compact, Does::operate},  {Op::cancel_compaction, Does::operate},
       {Op::events, Does::ask_node},  {Op::report_event, Does::ask},
       {Op::command, Does::ask},      {Op::changes, Does::all},
       {Op::event_flags, Does::ask},  {Op::set_event_flags, Does::operate}};
