@@ -14,7 +14,11 @@
 
 namespace atolldb::topology {
 
-inline constexpr uint64_t kMoveBytesPerSecond = 5u << 20;  // clients come first
+// A node moves partitions at this rate even if its clients leave no capacity.
+inline constexpr uint64_t kMoveBytesPerSecond = 5u << 20;
+// This value of Revision::bytes_per_second means that no operator has set a limit. No `--rate` yields the
+// value, and older versions, which cannot adapt their rate, take it for their default limit.
+inline constexpr uint64_t kNoMoveLimit = kMoveBytesPerSecond + 1;
 
 // Where a region stands on its way into or out of the cluster (region_steps.h). The numbers are persistent.
 enum class RegionStep : uint8_t {

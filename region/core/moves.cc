@@ -66,7 +66,6 @@ Status Moves::adopt(const topology::Revision& revision) {
 
 // Replicas of the old ring alone are not told when the new one goes on without them: they ask.
 void Moves::look(uint64_t seconds) {
-  coordinators_.forget_moves();
   if (node_.own.joining) return;
   hints_.watch_weak_writes(partitions_.all());
   std::map<NodeNumber, Confirm> asks;

@@ -89,6 +89,7 @@ Stop run(const DaemonOptions& options, Signals& signals, StderrLog& log, std::at
                   *daemon.resp,
                   *daemon.http,
                   daemon.meter,
+                  daemon.idle_time,
                   *daemon.inquiry,
                   *daemon.access,
                   *daemon.tokens,

@@ -49,6 +49,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   if (daemon.tls) config.host.certificate_fault = [&tls = *daemon.tls] { return tls.fault(); };
   config.host.regions_apart = [&inquiry = *daemon.inquiry] { return inquiry.regions_apart(); };
   config.traffic = [&meter = daemon.meter] { return http::traffic_json(meter.counts()); };
+  config.host.idle_time = [&idle = daemon.idle_time] { return idle; };
   config.disk_space = [&room = *daemon.disk_room] { return room.space(); };
   daemon.stored_trail =
       std::make_unique<StoredTrail>(options.data_directory, daemon.self->name,

@@ -68,6 +68,7 @@ struct Daemon {
   std::unique_ptr<RespServer> resp;
   std::unique_ptr<HttpServer> http;
   http::Meter meter;
+  Duration idle_time;  // of the event loop
   std::unique_ptr<node::Engine> engine;
 };
 

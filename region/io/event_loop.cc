@@ -82,6 +82,8 @@ void EventLoop::watch(int fd, bool Ready::*ready) {
 EventLoop::End EventLoop::run() {
   while (true) {
     const Now now = system_now();
+    if (const auto since = std::exchange(idle_since_, std::nullopt))
+      parts_.idle_time = parts_.idle_time + (now.monotonic - *since);
     turn(now);
     if (fatal_ || starts_again_ || ended(now))
       return {std::move(fatal_), parts_.engine.drained(), worked_.has_value(), starts_again_ && !stopping_};
@@ -98,6 +100,7 @@ EventLoop::Ready EventLoop::wait(Instant next) {
     // `next` may be the earliest or the latest instant, so a subtraction before the clamp could overflow.
     const Instant now = system_now().monotonic;
     left = std::clamp(next, now, now + kWaitMax) - now;
+    idle_since_ = now;
   }
   std::array<epoll_event, 16> events;
   const int count = wait_for_events(epoll_.get(), events, left);

@@ -53,6 +53,7 @@ class EventLoop {
     RespServer& resp;
     HttpServer& http;
     http::Meter& meter;
+    Duration& idle_time;  // The loop adds the time for which it has waited for events.
     FileInquiry& inquiry;
     AccessFile& access;
     const TokenKey& tokens;
@@ -140,6 +141,7 @@ class EventLoop {
   std::vector<bool Ready::*> watched_;                     // the flag of each descriptor in the epoll set
   Ready ready_{true, true, true, true, true, true, true};  // All start set: descriptors signal only changes.
   Instant deadline_{INT64_MIN}, next_look_{INT64_MIN};
+  std::optional<Instant> idle_since_;
   bool is_tick_postponed_ = false;
   std::optional<std::string> fatal_;
   bool finishing_ = false;  // The ports start no new commands, but the engine finishes those in flight.

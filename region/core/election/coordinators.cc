@@ -123,7 +123,8 @@ bool Coordinators::tick(Partition& partition) {
       return true;
     else
       coordinator.keep();
-    return busy || coordinator.handing_over();
+    return busy || coordinator.handing_over() ||
+           (work_.load.has_spare_capacity && moving_.contains(partition.id));
   }
   if (!partition.is_member() || !preferred(partition)) return false;
   if (node_.now.monotonic >= takeover_after_[partition.id] && node_.store.has_reserve()) take_over(partition);
@@ -167,11 +168,17 @@ std::optional<NodeNumber> Coordinators::heir(const Partition& partition) const {
 bool Coordinators::move_on(Partition& partition, Coordinator& coordinator) {
   const PartitionId id = partition.id;
   if (!coordinator.active() || coordinator.ring_change().has_arrived()) {
-    moving_.erase(id);
+    // A busy node lets the next partition wait for the next second, in which all partitions wake.
+    if (moving_.erase(id) > 0 && work_.load.has_spare_capacity) partitions_.wake_all();
     return false;
   }
   const bool moves_data = node_.rings.moves_data(id);
-  if (moves_data && !moving_.contains(id) && moving_.size() >= kMovesMax) return false;
+  if (moves_data && !moving_.contains(id) && moving_.size() >= kMovesMax) {
+    std::erase_if(moving_, [this](PartitionId other) { return peek(other) == nullptr; });
+    // A partition that needs the quorums of both rings has its data there, and must not wait for other
+    // copies.
+    if (moving_.size() >= kMovesMax && partition.members().rings().size() < 2) return false;
+  }
   if (moves_data) moving_.insert(id);
   coordinator.ring_change().teach();
   const auto stage = coordinator.ring_change().next_stage();

@@ -66,9 +66,6 @@ class Coordinators {
   // -- once a second
   // Tells who should take the partition over that nobody serves it.
   void report_vacant(const Partition& partition);
-  void forget_moves() {
-    std::erase_if(moving_, [this](PartitionId id) { return peek(id) == nullptr; });
-  }
   void tell_if_unserved();
 
   // The reason why a partition that is held here is not served, in words; empty: none is known here.

@@ -236,6 +236,7 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
     return want(chunk.partition, from, again.lost, again.lacks);
   }
   running.scan = chunk.scan;
+  if (receives_move(chunk.partition)) pace_.spend(MovePace::Step::fetch, bytes.size(), node_.now.monotonic);
   ++chunks_;
   batch.records.push_back(bytes);
   keep_aside(partition, record, bytes, batch);
@@ -315,6 +316,7 @@ size_t Exchanges::begun() const {
 
 // Returns whether the pull may ask for its next chunk. Only a few large remote pulls continue at a time.
 bool Exchanges::may_go_on(PartitionId id) const {
+  if (receives_move(id)) return pace_.allows(MovePace::Step::fetch, node_.now.monotonic);
   if (is_near(pulls_.at(id).from) || expects_little(id)) return true;
   size_t before = 0;
   for (const auto& [partition, running] : pulls_) {
@@ -377,12 +379,15 @@ void Exchanges::apply_some(PartitionId id) {
   Partition& partition = *wake_(id);
   if (partition.data().is_half_merged() || held_.damaged.contains(id) || !admit_merge(partition)) return;
   if (partition.rows_ahead() && !end_scans(id)) return;
+  const bool is_move = receives_move(id);
   for (size_t bytes = 0; bytes < kApplyBytes && node_.store.has_reserve();) {
+    if (is_move && !pace_.allows(MovePace::Step::merge, node_.now.monotonic)) return;
     Bytes chunk;
     storage::Batch batch;
     batch.records.push_back(to_bytes(PullAppliedRecord{id}));
     const auto applied = apply_next(partition, chunk, batch, false);
     bytes += std::max(chunk.size(), kChunkBytes);  // A short chunk may stand for large rows.
+    if (is_move) pace_.spend(MovePace::Step::merge, chunk.size(), node_.now.monotonic);
     if (!applied) {
       node_.note(LogLevel::error, "an exchange brought bytes that cannot be read partition=" +
                                       std::to_string(raw(id)) + " why=\"" + applied.error().message + "\"");
@@ -497,6 +502,7 @@ void Exchanges::drop_departed() {
 
 void Exchanges::tick() {
   const Instant now = node_.now.monotonic;
+  adjust_pace();
   if (!pulls_.empty() || !queue_.empty()) drop_departed();
   if (!node_.own.joining)  // The log must not change while the disk is being checked (rule 15).
     for (const PartitionId partition : std::set<PartitionId>(applying_)) apply_some(partition);

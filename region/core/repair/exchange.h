@@ -36,6 +36,7 @@
 #include <set>
 #include <vector>
 
+#include "region/core/repair/move_pace.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 
@@ -217,8 +218,10 @@ class Exchanges {
   bool may_end(const Partition& partition, const Serving& serving) const;
   bool needs_other_regions(const Partition& partition) const;
   bool give_up_if_late(const Partition& partition, const Serving& serving);
-  // Returns false if `to` is a future replica and the rate limit (Revision::bytes_per_second) is used up.
-  bool refill_teaching_budget(const Partition& partition, NodeNumber to);
+  // These return whether a sync brings the partition to a future replica, so that `pace_` applies.
+  bool sends_move(const Partition& partition, NodeNumber to) const;
+  bool receives_move(PartitionId partition) const;
+  void adjust_pace();
   bool is_outside(const Partition& partition, NodeNumber to) const;
   bool admit_scan(const Partition& partition, NodeNumber to, const Pull& pull);
   void note_told(const Partition& partition, Serving& serving);
@@ -281,8 +284,7 @@ class Exchanges {
   };
   std::map<std::pair<NodeNumber, PartitionId>, Later> later_;  // deferred pulls
   Instant looked_{INT64_MIN / 2};
-  int64_t teach_bytes_ = 0;  // bytes that the rate limit allows to send to future replicas now
-  Instant taught_{INT64_MIN / 2};
+  MovePace pace_;
   uint64_t next_pull_ = 0;
   uint64_t chunks_ = 0;  // Counts the chunks that this process has staged, and those that it has merged.
 };

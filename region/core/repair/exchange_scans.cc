@@ -16,10 +16,6 @@ namespace atolldb::region {
 namespace {
 constexpr uint64_t kScanNumbers = uint64_t{1} << 40;  // the range of scan numbers of one partition
 constexpr char kReceiptsCursor = '\xff';              // No request id begins with this byte.
-constexpr Duration kBehindMax = Duration::seconds(10);
-// A future replica gets its data in small bursts, because the sender also serves clients. A burst has as many
-// bytes as the rate limit allows in this time.
-constexpr Duration kAtOnce = Duration::millis(20);
 // For up to this many keys (5 MB at most), a sync names the updates that the key's next update must follow.
 constexpr size_t kJournalledMax = 10'000;
 
@@ -70,7 +66,7 @@ void Exchanges::answer_later(NodeNumber from, const Pull& pull, Instant heard) {
 // Retries the deferred pulls. Old pulls are dropped, because a receiver that still waits has asked again.
 void Exchanges::answer_those_that_wait() {
   const Instant now = node_.now.monotonic;
-  if (later_.empty() || now - looked_ < (node_.revision.moves() ? kAtOnce : kLookAgain)) return;
+  if (later_.empty() || now - looked_ < (node_.revision.moves() ? MovePace::kBurst : kLookAgain)) return;
   looked_ = now;
   const auto waiting = std::exchange(later_, {});
   for (const auto& [key, later] : waiting)
@@ -100,8 +96,12 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
   // it is recovering from a lost disk.
   if (partition->rows_ahead() || (partition->staging.complete() && !is_near(from) && pull.lost_start == 0))
     return answer_later(from, pull, heard);
-  if (!refill_teaching_budget(*partition, from)) return answer_later(from, pull, heard);
   auto serving = scans_.find(pull.scan);
+  if (sends_move(*partition, from) && !pace_.allows(MovePace::Step::send, node_.now.monotonic)) {
+    // The scan must not expire while other partitions use up the rate.
+    if (serving != scans_.end() && serving->second.pull == pull.id) serving->second.used = heard;
+    return answer_later(from, pull, heard);
+  }
   if (pull.scan == 0) {
     const auto same = [&](const auto& s) { return s.second.to == from && s.second.pull == pull.id; };
     serving = std::find_if(scans_.begin(), scans_.end(), same);  // If found, the first chunk was lost.
@@ -133,10 +133,8 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
   serving->second.done = out.last;
   serving->second.sent_cursor = Bytes(pull.cursor);
   serving->second.sent = node_.now.monotonic;
-  if (!partition->members().has(from)) {
-    teach_bytes_ -= static_cast<int64_t>(out.units.size());
-    work_.counted.bytes_taught += out.units.size();
-  }
+  if (sends_move(*partition, from)) pace_.spend(MovePace::Step::send, out.units.size(), node_.now.monotonic);
+  if (!partition->members().has(from)) work_.counted.bytes_taught += out.units.size();
   // The chunk is sent only when this node's log is synced, because the receiver will acknowledge its updates.
   work_.out.send_when(std::max(after, node_.store.log_end()), from, out);
 }
@@ -149,14 +147,20 @@ bool Exchanges::is_under_way(const Serving& serving, BytesView cursor) const {
          node_.now.monotonic - serving.sent < delay + kPatience;
 }
 
-bool Exchanges::refill_teaching_budget(const Partition& partition, NodeNumber to) {
-  if (!is_near(to) || partition.members().has(to)) return true;
-  const int64_t rate = static_cast<int64_t>(node_.revision.bytes_per_second);
-  const Duration since =
-      std::min(node_.now.monotonic - std::exchange(taught_, node_.now.monotonic), kBehindMax);
-  const auto bytes_in = [rate](Duration time) { return rate / 1000 * (time.ns / 1000) / 1000; };
-  teach_bytes_ = std::min(teach_bytes_ + bytes_in(since), bytes_in(kAtOnce));
-  return teach_bytes_ > 0;
+bool Exchanges::sends_move(const Partition& partition, NodeNumber to) const {
+  return is_near(to) && !partition.members().has(to);
+}
+
+bool Exchanges::receives_move(PartitionId id) const {
+  const auto pull = pulls_.find(id);
+  return pull != pulls_.end() && !pull->second.lost && is_near(pull->second.from) && !wake_(id)->is_member();
+}
+
+void Exchanges::adjust_pace() {
+  if (!node_.revision.moves()) return;
+  pace_.observe({node_.now.monotonic, node_.host.idle_time(), node_.store.has_room()},
+                node_.revision.bytes_per_second);
+  work_.load.has_spare_capacity = pace_.has_spare_capacity();
 }
 
 bool Exchanges::is_outside(const Partition& partition, NodeNumber to) const {

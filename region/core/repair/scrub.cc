@@ -38,6 +38,7 @@ void Scrub::tick() {
   if (!held_.missing.empty() && node_.now.monotonic >= answer_by_ + node_.peers.delay(node_.now, asked_of_))
     ask();
   if (!at_) {
+    stored_at_round_ = std::min(stored_at_round_, node_.store.usage().map_bytes);  // after a compaction
     is_round_ = node_.now.monotonic >= next_ || has_grown();
     if (is_round_) {
       next_ = node_.now.monotonic + kEvery;

@@ -43,6 +43,8 @@ struct Host {
   std::function<Status(const ProtectionMemory&)> keep_protection = [](const ProtectionMemory&) {
     return ok();
   };
+  // Returns how long the event loop has waited for events in total. Moves of partitions use that capacity.
+  std::function<Duration()> idle_time = [] { return Duration{}; };
   // Returns what is wrong with the node's TLS certificate, or an empty string.
   std::function<std::string()> certificate_fault = [] { return std::string(); };
   // Names the regions that run as a separate cluster, because one side has declared the other dead.

@@ -30,16 +30,17 @@ struct Work {
 
   // These counts cover all partitions of the node. The code that raises a count also enforces its limit.
   struct Load {
-    uint64_t waiting = 0;         // requests that wait at coordinators of this node
-    uint64_t uncommitted = 0;     // uncommitted updates, except those that an anti-entropy sync brought
-    size_t arriving_bytes = 0;    // other regions' updates that are not yet committed here (arrivals.h)
-    size_t behind_bytes = 0;      // requests that wait for other regions
-    size_t blocked_bytes = 0;     // requests that wait behind other requests for their key
-    size_t open_draft_bytes = 0;  // requests whose writes are buffered in uncommitted transactions
-    size_t parked_bytes = 0;      // requests that wait for a coordinator or for an increment's outcome
-    uint64_t ids = 0;             // request ids that are kept to recognize retries
-    uint64_t copy_waits = 0;      // requests that wait for copies of their writes (rule 57)
-    size_t busy_partitions = 0;   // partitions that had work under way in the last tick
+    uint64_t waiting = 0;             // requests that wait at coordinators of this node
+    uint64_t uncommitted = 0;         // uncommitted updates, except those that an anti-entropy sync brought
+    size_t arriving_bytes = 0;        // other regions' updates that are not yet committed here (arrivals.h)
+    size_t behind_bytes = 0;          // requests that wait for other regions
+    size_t blocked_bytes = 0;         // requests that wait behind other requests for their key
+    size_t open_draft_bytes = 0;      // requests whose writes are buffered in uncommitted transactions
+    size_t parked_bytes = 0;          // requests that wait for a coordinator or for an increment's outcome
+    uint64_t ids = 0;                 // request ids that are kept to recognize retries
+    uint64_t copy_waits = 0;          // requests that wait for copies of their writes (rule 57)
+    size_t busy_partitions = 0;       // partitions that had work under way in the last tick
+    bool has_spare_capacity = false;  // MovePace::has_spare_capacity(), while partitions move
   };
   // These counters start at 0 with the process, and are reported in the status and the metrics.
   struct Counted {

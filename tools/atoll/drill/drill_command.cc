@@ -89,7 +89,9 @@ void register_members(CLI::App& drill, std::string& dir, Globals& globals) {
       .add_option("--megabytes", options->megabytes, "Megabytes to load first, so that there is data to move")
       ->check(CLI::Range(0, 100'000))
       ->capture_default_str();
-  members.add_option("--rate", options->rate, "Megabytes per second that each node may send (default: 5)")
+  members
+      .add_option("--rate", options->rate,
+                  "Megabytes per second that each node may send (default: the capacity that clients leave)")
       ->check(CLI::Range(1, 10'000));
   members
       .add_option("--rest", options->rest_s, "Seconds to measure the clients before and after the changes")

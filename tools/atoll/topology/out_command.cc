@@ -79,7 +79,7 @@ void register_move(CLI::App& node, Globals& globals, NodeOrder::Kind kind, const
       ->allow_extra_args(false);
   command
       .add_option("--rate", how->megabytes_per_second,
-                  "Megabytes per second that each node may send (default: 5)")
+                  "Megabytes per second that each node may send (default: the capacity that clients leave)")
       ->check(CLI::Range(1, 10'000));
   command.callback([&globals, order, how, name] {
     globals.exit_status = run_order(globals, std::string("node ") + name, *how, *order);

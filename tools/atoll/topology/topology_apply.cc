@@ -229,7 +229,7 @@ class Applying {
     for (topology::RegionState& state : next->regions)
       if (state.given_up && state.left_in == next->number) state.given_up_ms = wall_now_ms();
     topology::note_replaced(target, *next);
-    if (!now_.moves()) next->bytes_per_second = topology::kMoveBytesPerSecond;  // Resets an earlier --rate.
+    if (!now_.moves()) next->bytes_per_second = topology::kNoMoveLimit;  // Resets an earlier --rate.
     if (options_.megabytes_per_second > 0) next->bytes_per_second = options_.megabytes_per_second << 20;
     if (Status given_up = give_up_dead(*next); !given_up) return given_up;
     for (const std::string& what : change_in_rings(now_, file, next->out).done) say(what);
@@ -259,8 +259,10 @@ class Applying {
     }
     ++next.number;
     if (rate > 0) next.bytes_per_second = rate;
-    say("the nodes use this file already; from now on, each sends up to " +
-        std::to_string(next.bytes_per_second >> 20) + " MB/s" +
+    say("the nodes use this file already; from now on, each sends " +
+        (next.bytes_per_second == topology::kNoMoveLimit
+             ? "as much as its clients leave room for"
+             : "up to " + std::to_string(next.bytes_per_second >> 20) + " MB/s") +
         (waits_for_fewer ? ", and nobody waits for the nodes that do not run" : ""));
     return agree(next);
   }

@@ -29,7 +29,7 @@ struct ApplyOptions {
   bool no_wait = false;
   std::optional<NodeOrder> order;     // `atoll node out`, `in` or `hold`; the file then stays as it is
   std::vector<std::string> dead;      // names of nodes or regions that do not run, and are not waited for
-  uint64_t megabytes_per_second = 0;  // 0: as the change under way has it, or 5 for a new one
+  uint64_t megabytes_per_second = 0;  // 0: as the change under way has it, or no limit for a new one
 };
 
 // `known`: some topology that the nodes have gone by. What they go by now.

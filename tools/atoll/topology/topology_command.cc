@@ -313,8 +313,8 @@ void register_topology(CLI::App& app, Globals& globals) {
       ->allow_extra_args(false);
   apply_command
       .add_option("--rate", how->megabytes_per_second,
-                  "Megabytes per second that each node may send (default: 5); apply the same file again to "
-                  "change the rate")
+                  "Megabytes per second that each node may send (default: the capacity that clients leave); "
+                  "apply the same file again to change the rate")
       ->check(CLI::Range(1, 10'000));
   apply_command.callback([&globals, how] {
     if (how->file.empty() == (how->undo || how->resume))

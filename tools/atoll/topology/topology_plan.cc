@@ -175,7 +175,7 @@ void print_moves(const Plan& plan) {
   else
     std::cout << "How much data moves, only nodes that answer can tell";
   std::cout << ": this takes " << plan.seconds
-            << " s or more, since each node moves a few partitions at a time\n";
+            << " s or more on busy nodes, and less if their clients leave capacity\n";
 }
 
 void print_verdict(const Plan& plan, const std::string& file) {
