@@ -358,6 +358,11 @@ namespace atolldb {
   X(question_not_repeated, "a wait never asks the other regions again")                                     \
   X(estimated_time_is_safe, "the safe moment rests on the estimated age of a dropped update")               \
   X(unsent_writes_are_safe, "a region reports writes as replicated that it has not sent")                   \
+  X(later_grant_wins, "a grant with a higher counter wins against a concurrent revocation")                 \
+  X(new_user_inherits_grants, "a new user gets what was granted to a removed user of that name")            \
+  X(unseen_revocation_pruned, "a revocation is dropped before all nodes have it")                           \
+  X(restarted_node_has_users, "a new process is taken to have the users of its predecessor")                \
+  X(users_on_one_disk, "a change of users is acknowledged by one node of several")                          \
   X(feed_never_behind, "the feed serves a reader that has seen more than the coordinator")                  \
   X(feed_skips_gaps, "the feed passes over updates that have no entry")                                     \
   X(feed_replies_before_commit, "a page of the feed shows uncommitted updates")                             \

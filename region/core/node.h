@@ -100,6 +100,7 @@ class Node {
   Host& host() { return state_.host; }
   // Call judge_protection() after a change.
   Protection& protection() { return state_.configurations.protection(); }
+  void reject_waiting_requests() { router_.reject_waiting(); }
   void judge_protection() { versions_.judge_protection(); }
   Work& work() { return state_.work; }
   StoreRows& rows() { return state_.held.rows; }

@@ -37,7 +37,7 @@ Refusal start(const DaemonOptions& options, Signals& signals, EventLog& log, Dae
                 log_field("data", options.data_directory) + " pid=" + std::to_string(getpid()));
   if (auto refusal = read_key(options, log, daemon)) return refusal;
   if (auto refusal = read_token_key(options, log, daemon)) return refusal;
-  if (auto refusal = read_users(log, daemon)) return refusal;
+  if (auto refusal = read_users(options, log, daemon)) return refusal;
   if (auto refusal = read_certificate_files(log, daemon)) return refusal;
   begin_inquiry(options, daemon);  // The peers reply while the store opens, which is slow.
   if (auto refusal = open_store(options, daemon)) return refusal;
@@ -85,7 +85,8 @@ Stop run(const DaemonOptions& options, Signals& signals, StderrLog& log, std::at
                   *daemon.transport,
                   *daemon.ring,
                   *daemon.clients,
-                  daemon.keyed_clients.get(),
+                  daemon.keyed_clients,
+                  daemon.open_keyed_port,
                   *daemon.resp,
                   *daemon.http,
                   daemon.meter,

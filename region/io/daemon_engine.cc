@@ -3,6 +3,7 @@
 #include <sys/random.h>
 
 #include "region/core/formats/forms.h"
+#include "region/io/config/kept_users.h"
 #include "region/io/daemon_state.h"
 #include "region/io/os/clock.h"
 
@@ -38,10 +39,14 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   const auto memory = kept_protection(options.data_directory);
   if (!memory) return {{ExitCode::data_directory, memory.error().message}};
   const Protections has = node::protections_of(*daemon.access->latest()) | (daemon.tls ? kHasCertificate : 0);
-  config.protection = {has, !daemon.settings.access_file.empty(), options.allows_unprotected, *memory};
+  config.protection = {has, !daemon.access->latest()->is_open(), options.allows_unprotected, *memory};
   config.host.keep_protection = [&](const auto& next) {
     return keep_protection(options.data_directory, next);
   };
+  config.users = {std::move(daemon.kept_users), daemon.access->source(),
+                  [&access = *daemon.access] { return access.rules(); },
+                  [&options](BytesView users) { return keep_users(options.data_directory, users); },
+                  [&access = *daemon.access](const UserSet& users) { access.adopt(users); }};
   static_assert(kForms == storage::kDirectoryFormatMax);
   config.host.refuse_older = [&](uint32_t form) {
     return storage::raise_directory_format(options.data_directory, form);

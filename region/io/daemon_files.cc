@@ -2,6 +2,7 @@
 
 #include <filesystem>
 
+#include "region/io/config/kept_users.h"
 #include "region/io/config/mixed_up_nodes.h"
 #include "region/io/config/node_key.h"
 #include "region/io/daemon_state.h"
@@ -76,13 +77,30 @@ Refusal read_certificate_files(EventLog& log, Daemon& daemon) {
   return std::nullopt;
 }
 
-Refusal read_users(EventLog& log, Daemon& daemon) {
-  auto access = AccessFile::open(daemon.settings.access_file, daemon.self->name, log);
+void admit_roots(Daemon& daemon) {
+  std::vector<User> roots;
+  roots.reserve(daemon.topology.nodes.size());
+  for (const topology::Node& node : daemon.topology.nodes)
+    roots.push_back(root_of_node(node.name, node.public_key));
+  daemon.access->set_roots(std::move(roots));
+}
+
+Refusal read_users(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
+  auto kept = kept_users(options.data_directory);
+  if (!kept) return {{ExitCode::data_directory, kept.error().message}};
+  daemon.kept_users = std::move(*kept);
+  const auto pin_file = [&options](const std::string& digest) {
+    return pin_users_file(options.data_directory, digest);
+  };
+  auto access = AccessSource::open(
+      {daemon.settings.access_file, daemon.settings.cluster_users, &daemon.kept_users, pin_file},
+      daemon.self->name, log);
   if (!access) return {{ExitCode::usage, access.error().message}};
   daemon.access = std::move(*access);
-  if (daemon.settings.access_file.empty())
+  admit_roots(daemon);
+  if (daemon.access->source() == UsersSource::none)
     log.write(LogLevel::warn, "everybody who reaches this node may read and change everything node=" +
-                                  daemon.self->name + " remedy=\"`atoll access init` creates a users file\"");
+                                  daemon.self->name + " remedy=\"`atoll access init` creates users\"");
   return std::nullopt;
 }
 

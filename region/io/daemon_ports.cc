@@ -31,6 +31,8 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.predates_disks = [&daemon](const SeenIn& seen) { return daemon.engine->predates_disks(seen); };
   out.region_name = [&topology = daemon.topology](RegionId id) { return topology.region(id).name; };
   out.region_of = [&revision = daemon.revision](NodeNumber node) { return revision.region_name_of(node); };
+  out.hash_password = password_secret;
+  out.entropy = entropy;
   out.scripts = daemon.scripts;
   out.takes_transactions = [&daemon] { return daemon.engine->takes_transactions(); };
   out.keeps_drafts_open = [&daemon] { return daemon.engine->keeps_drafts_open(); };
@@ -85,15 +87,19 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
                                     listen_addresses(listen.client, daemon.self->client));
   if (!clients) return {{ExitCode::address, clients.error().message}};
   daemon.clients = std::move(*clients);
-  if (!daemon.settings.access_file.empty()) {
+  daemon.open_keyed_port =
+      [&daemon, &log, client_limits,
+       at = listen_addresses(listen.client, topology::keyed_client(daemon.self->client))]() -> Status {
     daemon.transport->zap().set_departed(daemon.kept.revision.left_identities);
     daemon.transport->zap().set_access(daemon.access->latest());
-    const auto at = listen_addresses(listen.client, topology::keyed_client(daemon.self->client));
     auto keyed = ClientServer::open_keyed(daemon.transport->zap(), *daemon.self, client_limits, log, at,
                                           daemon.secret_key, daemon.tokens->cluster_secret_key());
-    if (!keyed) return {{ExitCode::address, keyed.error().message}};
+    if (!keyed) return keyed.error();
     daemon.keyed_clients = std::move(*keyed);
-  }
+    return ok();
+  };
+  if (const Status opened = daemon.access->latest()->is_open() ? ok() : daemon.open_keyed_port(); !opened)
+    return {{ExitCode::address, opened.error().message}};
   auto ring = RingLinks::open(daemon.topology, *daemon.self, daemon.secret_key, log,
                               listen_addresses(listen.ring, daemon.self->ring));
   if (!ring)

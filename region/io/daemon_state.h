@@ -23,7 +23,7 @@
 #include "region/io/ports/http_server.h"
 #include "region/io/ports/resp_server.h"
 #include "region/io/ring/ring_links.h"
-#include "region/io/security/access_file.h"
+#include "region/io/security/access_source.h"
 #include "region/node/engine.h"
 #include "region/script/interpreter.h"
 #include "storage/disk_store.h"
@@ -50,7 +50,8 @@ struct Daemon {
   std::optional<topology::Node> self;
   std::string secret_key;
   std::unique_ptr<TokenKey> tokens;
-  std::unique_ptr<AccessFile> access;
+  UserSet kept_users;  // The engine takes these over.
+  std::unique_ptr<AccessSource> access;
   std::unique_ptr<TlsFiles> tls;  // null if the Redis and HTTP ports have no TLS
   std::unique_ptr<storage::DiskStore> store;
   std::unique_ptr<DiskRoom> disk_room;
@@ -60,6 +61,7 @@ struct Daemon {
   std::unique_ptr<FileInquiry> inquiry;
   std::unique_ptr<wan::Transport> transport;
   std::unique_ptr<ClientServer> clients, keyed_clients;
+  std::function<Status()> open_keyed_port;  // An open node has no such port until it gets users.
   std::unique_ptr<RingLinks> ring;
   std::shared_ptr<script::LuaInterpreter> interpreter;
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
@@ -84,7 +86,9 @@ std::string secret_key_of(const DaemonOptions& options);
 Refusal read_key(const DaemonOptions& options, EventLog& log, Daemon& daemon);
 Refusal read_token_key(const DaemonOptions& options, EventLog& log, Daemon& daemon);
 Refusal read_certificate_files(EventLog& log, Daemon& daemon);
-Refusal read_users(EventLog& log, Daemon& daemon);
+Refusal read_users(const DaemonOptions& options, EventLog& log, Daemon& daemon);
+// Lets root on each node of the present topology act as a user.
+void admit_roots(Daemon& daemon);
 Refusal open_store(const DaemonOptions& options, Daemon& daemon);
 
 // -- daemon_topology.cc

@@ -68,6 +68,8 @@ void adopt(EventLog& log, Daemon& daemon, const topology::Revision& revision) {
   daemon.revision = revision;
   daemon.topology = revision.with_leaving();
   daemon.inquiry->adopt(revision);
+  admit_roots(daemon);
+  daemon.transport->zap().set_access(daemon.access->latest());
   daemon.tokens->adopt(daemon.topology);
   daemon.transport->adopt(system_now().monotonic, daemon.topology);
   daemon.transport->zap().set_departed(revision.left_identities);

@@ -65,18 +65,37 @@ EventLoop::EventLoop(const Parts& parts) : parts_(parts), gate_(parts.node, part
   gate_.record_in(parts_.trail, [this](const auto& accepted) { return sender_of(accepted); });
   parts_.http.set_figures([this] { return figures(); });
   watch(parts_.ring.fd(), &Ready::ring);
+  if (parts_.store.event_fd() >= 0) watch(parts_.store.event_fd(), &Ready::store);
+  ready_.store = ready_.transport = true;  // These may have no descriptors.
+  watch(parts_.signals.fd(), &Ready::signals);
+  for (const int fd : parts_.transport.poll_fds()) watch(fd, &Ready::transport);
+}
+
+// The requests of clients wait until a starting node has asked its peers for the current users. An outdated
+// disk or users file would otherwise let revoked secrets in.
+void EventLoop::watch_clients() {
+  watches_clients_ = true;
   watch(parts_.clients.fd(), &Ready::clients);
   if (parts_.keyed_clients != nullptr) watch(parts_.keyed_clients->fd(), &Ready::clients);
   watch(parts_.resp.fd(), &Ready::resp);
-  if (parts_.store.event_fd() >= 0) watch(parts_.store.event_fd(), &Ready::store);
-  watch(parts_.signals.fd(), &Ready::signals);
   watch(parts_.http.fd(), &Ready::http);
-  for (const int fd : parts_.transport.poll_fds()) watch(fd, &Ready::transport);
+}
+
+void EventLoop::open_keyed_port() {
+  const Status opened = parts_.open_keyed_port();
+  const auto access = parts_.access.latest();
+  keyed_port_fault_ =
+      opened ? "" : "clients with keys cannot connect until their port is free: " + opened.error().message;
+  parts_.engine.set_access(*access, opened ? parts_.access.fault() : keyed_port_fault_);
+  if (!opened) return;
+  parts_.keyed_clients->set_access(access);
+  if (watches_clients_) watch(parts_.keyed_clients->fd(), &Ready::clients);
 }
 
 void EventLoop::watch(int fd, bool Ready::*ready) {
   ensure_epoll_ctl(epoll_, EPOLL_CTL_ADD, fd, {EPOLLIN, {.u64 = watched_.size()}});
   watched_.push_back(ready);
+  ready_.*ready = true;
 }
 
 EventLoop::End EventLoop::run() {
@@ -108,7 +127,7 @@ EventLoop::Ready EventLoop::wait(Instant next) {
   return ready;
 }
 
-// Applies a changed users file to all later requests, including those on open connections.
+// Applies changed users to all later requests, including those on open connections.
 void EventLoop::adopt_access() {
   const auto access = parts_.access.take_news();
   if (!access) return;
@@ -119,6 +138,7 @@ void EventLoop::adopt_access() {
   parts_.resp.set_access(access);
   parts_.http.set_access(access);
   parts_.engine.set_access(*access, parts_.access.fault());
+  if (!access->is_open() && parts_.keyed_clients == nullptr) open_keyed_port();
 }
 
 // Each step that receives requests advances `now`. A request that arrived during a long event would otherwise
@@ -142,7 +162,7 @@ void EventLoop::turn(Now now) {
   carry_out_much(now);
   // Redis requests that arrived during a long event are read now, instead of in the next iteration.
   const Instant reading = system_now().monotonic;
-  const bool is_late = reading - began >= kLongEvent;
+  const bool is_late = watches_clients_ && reading - began >= kLongEvent;
   if (ready.resp || is_late) {
     parts_.resp.receive(reading);
     now = system_now();
@@ -185,6 +205,7 @@ bool EventLoop::take_ring(Now& now) {
 
 void EventLoop::look_at_links(Now now) {
   next_look_ = now.monotonic + kLookAtLinksEvery;
+  if (!keyed_port_fault_.empty()) open_keyed_port();
   std::vector<NodeNumber> arriving;
   std::vector<wan::SlowSend> sending;
   parts_.transport.look(now.monotonic, arriving, sending);
@@ -325,6 +346,8 @@ void EventLoop::carry_out(Now now) {
   node::Output output = parts_.engine.take_output();
   if (output.heartbeat_changed) keepalive_.set_heartbeat(parts_.engine.heartbeat());
   if (output.revision) parts_.adopt(*output.revision);
+  adopt_access();  // A change of users is in effect before it is acknowledged.
+  if (!watches_clients_ && !output.awaits_users) watch_clients();
   if (output.revision && output.revision->has_left(parts_.node.number)) leave(now);
   if (parts_.engine.cut_regions() != cut_) {
     cut_ = parts_.engine.cut_regions();

@@ -32,7 +32,7 @@
 #include "region/io/ports/resp_server.h"
 #include "region/io/ring/keepalive.h"
 #include "region/io/ring/ring_links.h"
-#include "region/io/security/access_file.h"
+#include "region/io/security/access_source.h"
 #include "region/node/engine.h"
 #include "storage/interface/store.h"
 #include "wan/io/transport.h"
@@ -49,13 +49,14 @@ class EventLoop {
     wan::Transport& transport;  // to other regions
     RingLinks& ring;            // to the other nodes of this region
     ClientServer& clients;
-    ClientServer* keyed_clients;  // nullptr: the node has no users
+    const std::unique_ptr<ClientServer>& keyed_clients;  // This is null while the node has no users.
+    std::function<Status()> open_keyed_port;
     RespServer& resp;
     HttpServer& http;
     http::Meter& meter;
     Duration& idle_time;  // The loop adds the time for which it has waited for events.
     FileInquiry& inquiry;
-    AccessFile& access;
+    AccessSource& access;
     const TokenKey& tokens;
     audit::Trail& trail;
     Signals& signals;
@@ -104,6 +105,8 @@ class EventLoop {
 
   void watch(int fd, bool Ready::*ready);
   void adopt_access();
+  void watch_clients();
+  void open_keyed_port();
   Ready wait(Instant until);
   void turn(Now now);
   void tick(Now now, Instant turn_began);
@@ -138,8 +141,9 @@ class EventLoop {
 
   Parts parts_;
   const Descriptor epoll_ = make_epoll();
-  std::vector<bool Ready::*> watched_;                     // the flag of each descriptor in the epoll set
-  Ready ready_{true, true, true, true, true, true, true};  // All start set: descriptors signal only changes.
+  std::vector<bool Ready::*> watched_;  // the flag of each descriptor in the epoll set
+  // Descriptors signal only changes, so each source counts as readable when the loop begins to watch it.
+  Ready ready_;
   Instant deadline_{INT64_MIN}, next_look_{INT64_MIN};
   std::optional<Instant> idle_since_;
   bool is_tick_postponed_ = false;
@@ -153,6 +157,8 @@ class EventLoop {
   std::vector<RegionId> cut_;
   Queue clients_, http_;
   Gate gate_;
+  bool watches_clients_ = false;
+  std::string keyed_port_fault_;  // why the port for clients with keys is not open although it should be
   bool unneeded_ = false, starts_again_ = false, refuses_clients_ = false;  // see node::Output
   Farewell farewell_{parts_.notice};
   Inbox near_, far_;

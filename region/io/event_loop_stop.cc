@@ -117,7 +117,7 @@ void EventLoop::turn_clients_away(Now now) {
   turned_away_ = now.monotonic;
   parts_.resp.begin_drain();
   parts_.http.begin_drain();
-  for (ClientServer* const server : {&parts_.clients, parts_.keyed_clients}) {
+  for (ClientServer* const server : {&parts_.clients, parts_.keyed_clients.get()}) {
     if (server == nullptr) continue;
     server->turn_away("this node has left the cluster");
     server->flush(now.monotonic);

@@ -3,9 +3,6 @@
 #include <algorithm>
 #include <set>
 
-#include "crdt/rows/row_key.h"
-#include "crdt/types/strings/strings.h"
-#include "region/core/operations/checked_write.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/core/routing/ways.h"
@@ -19,8 +16,10 @@
 #include "region/node/events/event_setting.h"
 #include "region/node/events/notifier.h"
 #include "region/node/health.h"
+#include "region/node/key_scan.h"
 #include "region/node/region_report.h"
 #include "region/node/report.h"
+#include "region/node/users_port.h"
 #include "region/node/wan_port.h"
 #include "region/request/arguments.h"
 #include "region/request/dispatch.h"
@@ -32,9 +31,6 @@
 namespace atolldb::node {
 
 namespace {
-constexpr size_t kScanKeys = 1000;
-constexpr size_t kEntriesOfRead = 16;  // Reading a key takes as long as walking past this many entries.
-constexpr size_t kWalksOfScan = 8;     // Scans come from tools, so they get this many times the usual steps.
 constexpr size_t kMuchOutput = 4u << 20;
 constexpr Duration kKeysEvery = Duration::seconds(1);
 constexpr const char* kHasLeft =
@@ -71,6 +67,7 @@ class Engine::Impl {
         detours(detour_port),
         health(node.state(), config.disk_space, [this](NodeNumber peer) { return reach.reaches(peer); }),
         departures(node.state()),
+        users(node, config.users, config.seed),
         subscriptions(config.subscriptions),
         broker_port(node),
         broker(broker_port, *subscriptions) {
@@ -124,6 +121,10 @@ class Engine::Impl {
       // Ignore a node's duplicate process: it hears nobody, because peers are connected to the first one.
       if (!node.runs_beside_another(message.from)) reach.handle_unheard(now, message.from);
       return;
+    }
+    if (region::UserReplica::is_own(message.bytes)) {
+      const Status handled = message.relayed ? ok() : users.handle_message(message.from, message.bytes);
+      return handled ? void() : note_broken(message.from, handled.error());
     }
     if (node.state().own.joining) return;
     if (pubsub::is_peer_message(message.bytes) || EventHandover::is_one(message.bytes))
@@ -208,7 +209,7 @@ class Engine::Impl {
   }
 
   std::string status() {
-    return status_json(node, streams, reach, detours, health, departures, cuts, broker,
+    return status_json(node, streams, reach, detours, health, departures, cuts, broker, users,
                        copy_waits.recent_fault(), audit_port ? audit_port->last_backup_ms() : 0);
   }
 
@@ -270,6 +271,13 @@ class Engine::Impl {
   }
   // The client port records the event, because it knows the sender.
   static void accept_report(const region::Request& /*request*/, region::Response& /*response*/) {}
+  void answer_users(const region::Request& request, region::Response& response) const {
+    users.read(request, response);
+  }
+  void check_users_change(const region::Request& /*request*/, region::Response& response) {
+    if (node.state().revision.has_left(node.state().self))
+      response = region::rejected(Errc::unavailable, kHasLeft);
+  }
   void answer_status(const region::Request& request, region::Response& response) {
     response.value = status();
     if (!request.args.empty())
@@ -286,7 +294,7 @@ class Engine::Impl {
   }
   void answer_scan(const region::Request& request, region::Response& response) {
     node.finish_merges();
-    scan(request, response);
+    scan_keys(node, request, response);
     refuse_if_damaged(response);
   }
   void forget_disk(const region::Request& /*request*/, region::Response& response) {
@@ -332,47 +340,6 @@ class Engine::Impl {
   void refuse_if_damaged(region::Response& response) {
     if (node.state().held.damaged.empty()) return;
     response = region::rejected(Errc::unavailable, region::kBeingRepaired);
-  }
-
-  // Lists the keys that have a value on this node, in row order, starting at the cursor (a row key).
-  void scan(const region::Request& request, region::Response& response) {
-    Bytes from = request.args.empty() ? Bytes() : request.args[0];
-    storage::Steps steps{kWalksOfScan * node.state().host.walked_max, {}};
-    for (auto& [id, partition] : node.partitions()) {
-      if (!partition->is_member()) continue;  // The partition has moved away, or is still arriving.
-      const Bytes end = crdt::partition_end(id);
-      if (!from.empty() && !end.empty() && from >= end) continue;
-      from = std::max(from, crdt::partition_begin(id));
-      while (response.values.size() < kScanKeys && steps.left > 0) {
-        std::optional<Key> key;
-        Bytes behind;
-        const auto visit = [&](BytesView row_key, BytesView) {
-          if (const auto parts = crdt::parse_row_key(row_key)) {
-            key = crdt::find_key(node.rows(), parts->prefix);
-            behind = crdt::key_end(parts->prefix);
-          }
-          return false;
-        };
-        node.rows().walk(from, end, visit, steps);
-        if (behind.empty()) {
-          from = steps.stopped_at.empty() ? end : std::exchange(steps.stopped_at, {});
-          break;
-        }
-        from = std::move(behind);
-        if (!key) continue;
-        steps.left -= std::min(steps.left, kEntriesOfRead * key_weight(*key));
-        const auto shown = crdt::strings::read(partition->data(), *key);
-        const bool wanted = key->database() == request.key.database() && !is_reply_record(*key) &&
-                            !region::is_unmarked_record(partition->data(), *key);
-        if (wanted && (!shown || shown->type != crdt::Type::none))
-          response.values.push_back(std::move(*key).bytes());
-      }
-      if (response.values.size() >= kScanKeys || steps.left == 0) {
-        response.value = from;
-        return;
-      }
-      from = end;
-    }
   }
 
   void take_file(const region::Request& request, region::Response& response) {
@@ -435,6 +402,7 @@ class Engine::Impl {
   std::vector<RegionId> regions = node.state().present;  // the regions that the streams know of
   Health health;
   Departures departures;
+  UsersPort users;
   const std::shared_ptr<const pubsub::Subscriptions> subscriptions;
   BrokerPort broker_port;
   pubsub::Broker broker;
@@ -485,12 +453,18 @@ Status Engine::handle_revision(Now now, const topology::Revision& revision) {
 }
 void Engine::handle_storage(Now now) { impl_->node.handle_storage(now); }
 void Engine::set_access(const region::Access& access, const std::string& fault) {
+  // A node that has not served yet may have queued requests under outdated users, or without any users.
+  const region::Protection& protection = impl_->node.protection();
+  const bool has_held_back = impl_->node.state().own.joining || protection.refuses_clients() ||
+                             (protection.is_unproven() && impl_->node.host().access.empty());
+  if (has_held_back && impl_->node.host().access != access.digest()) impl_->node.reject_waiting_requests();
   impl_->node.host().access_fault = fault;
   impl_->node.host().access = access.digest();
   impl_->node.host().admits_everybody = access.admits_everybody();
   impl_->node.protection().set_users_file(protections_of(access));
   impl_->node.judge_protection();
 }
+const region::UserSet& Engine::users() const { return impl_->users.replica().set(); }
 void Engine::handle_stranger_refused(NodeNumber by) {
   impl_->node.protection().note_refuses_strangers(by);
   impl_->node.judge_protection();
@@ -527,6 +501,9 @@ void Engine::handle_request(Now now, const ClientId& client, region::Admitted&& 
   if (std::optional<region::Response> response = impl_->answer(request)) {
     if (request.op == region::Op::await_copies && response->outcome == region::Outcome::done)
       return impl_->copy_waits.begin(to, request);
+    if ((request.op == region::Op::change_users || request.op == region::Op::merge_users) &&
+        response->outcome == region::Outcome::done)
+      return impl_->users.change(to, request);
     if (request.op == region::Op::set_event_flags && response->outcome == region::Outcome::done)
       return impl_->event_setting.set({client.route, to.correlation}, request);
     return impl_->node.work().out.reply(to, std::move(*response));
@@ -561,6 +538,7 @@ Output Engine::take_output() {
   const bool has_waits = !impl_->copy_waits.is_idle();
   if (has_waits) impl_->copy_waits.advance();
   while (impl_->tell_streams()) continue;
+  impl_->users.flush();
   impl_->event_setting.flush();
   impl_->notifier.flush();
   if (impl_->audit_port) impl_->audit_port->flush();
@@ -577,6 +555,7 @@ Output Engine::take_output() {
   if (out.revision && impl_->audit_port) impl_->audit_port->handle_revision();
   const region::NodeState& state = impl_->node.state();
   out.unneeded = state.unneeded || state.revision.is_leaving(state.region);
+  out.awaits_users = impl_->users.replica().is_starting();
   out.starts_again = state.work.starts_again;
   out.refuses_clients = state.configurations.protection().refuses_clients();
   const auto declared = declared_state(state);

@@ -24,6 +24,7 @@
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 #include "region/request/request_script.h"
+#include "region/users/users_host.h"
 #include "storage/interface/store.h"
 #include "topology/revision.h"
 #include "wan/core/port.h"
@@ -57,6 +58,7 @@ struct Output {
   // has to be made again, from the revision that Host::keep_file has taken.
   bool starts_again = false;
   bool refuses_clients = false;      // The node is less protected than its cluster.
+  bool awaits_users = false;         // The node has just started, and its users may be outdated.
   bool heartbeat_changed = false;    // A function that heartbeat() has returned would contradict `frames`.
   std::vector<NodeNumber> renewals;  // the peers whose connections deliver nothing, and must be replaced
   Instant next_deadline = Instant::never();
@@ -86,6 +88,7 @@ struct EngineConfig {
   AnswerJoin answer_join = {};  // Without this function, the node admits no machines.
   // What protects the node's client ports. Without a value, the node serves whatever its peers require.
   std::optional<region::Protection::Start> protection = {};
+  region::UsersHost users = {};
   // What the node's Redis clients have subscribed to.
   std::shared_ptr<const pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
   // Returns the counters of the requests that the node has served, as a JSON object or an empty string.
@@ -135,6 +138,7 @@ class Engine {
   void handle_tick(Now now);     // next_deadline has passed
   // Sets the current permissions. `fault` says why a changed users file was rejected, or is empty.
   void set_access(const region::Access& access, const std::string& fault);
+  const region::UserSet& users() const;
   // This peer's client port has refused a request without credentials.
   void handle_stranger_refused(NodeNumber by);
   std::string status() const;  // what Op::status answers

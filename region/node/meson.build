@@ -18,12 +18,14 @@ node_lib = static_library('node',
   'events/event_setting.cc',
   'events/key_change.cc',
   'health.cc',
+  'key_scan.cc',
   'region_report.cc',
   'report.cc',
   'status_sections.cc',
+  'users_port.cc',
   'wan_port.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [audit_dep, region_core_dep, region_progress_dep, wan_core_dep, broker_dep, json_dep])
+  dependencies: [audit_dep, region_core_dep, region_progress_dep, users_dep, wan_core_dep, broker_dep, json_dep])
 node_dep = declare_dependency(link_with: [node_lib, events_lib], include_directories: root_inc,
-  dependencies: [audit_dep, region_core_dep, region_progress_dep, wan_core_dep, broker_dep])
+  dependencies: [audit_dep, region_core_dep, region_progress_dep, users_dep, wan_core_dep, broker_dep])

@@ -206,8 +206,8 @@ json conflicts_of(const region::NodeState& state) {
 
 std::string status_json(region::Node& node, const wan::Streams& streams, const wan::Reach& reach,
                         const wan::Detours& detours, const Health& health, Departures& departures,
-                        const Cuts& cuts, const pubsub::Broker& broker, const std::string& wait_fault,
-                        uint64_t last_backup_ms) {
+                        const Cuts& cuts, const pubsub::Broker& broker, const UsersPort& users,
+                        const std::string& wait_fault, uint64_t last_backup_ms) {
   const region::NodeState& state = node.state();
   const uint64_t now_ms = state.peers.clamped_wall(state.now);
   uint64_t held = 0, coordinated = 0, expired_waiting = 0, conflicts_open = 0, uncommitted = 0,
@@ -394,6 +394,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"only_here_ms", state.now.wall_ms - std::min(state.now.wall_ms, alone_since_ms)},
       {"regions", regions}};
   add_suspicions(state, status);
+  users.add_to_status(status);
   return status.dump();
 }
 

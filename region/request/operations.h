@@ -37,6 +37,8 @@ enum class Need : uint8_t {
   prefix_read,   // every key that begins with Request::value
   publish,       // on the channel in Request::key
   all_channels,  // to subscribe to every channel
+  users,         // to read and change the users
+  backup_users,  // to copy the users with the hashes of their secrets
 };
 
 // Where the handler runs, and what it is given.

@@ -21,6 +21,8 @@ namespace {
 // row, and the row's id. The key's name follows these bytes (region/core/replica/conflict_index.h).
 constexpr size_t kConflictPlaceBytes = sizeof(uint64_t) + 1 + sizeof(crdt::RowId);
 
+constexpr std::string_view kNodeSecret = "node:";
+
 bool any_matches(const std::vector<KeyPattern>& patterns, BytesView key) {
   return std::any_of(patterns.begin(), patterns.end(),
                      [&](const KeyPattern& pattern) { return pattern.matches(key); });
@@ -69,6 +71,10 @@ std::string why_not(Need need) {
       return "this user may not ask for the node's state; \"status\" under `may` allows it";
     case Need::operate:
       return "this user may not change the cluster; \"operate\" under `may` allows it";
+    case Need::users:
+      return "this user may not manage users; \"users\" under `may` allows it, and root on a node always may";
+    case Need::backup_users:
+      return "this user may not back up the users; \"backup-users\" under `may` allows it";
     case Need::nothing:
     case Need::user:
       break;
@@ -95,10 +101,19 @@ ChannelRights User::channel_rights() const {
   return rights;
 }
 
+User root_of_node(const std::string& node, const std::string& public_key) {
+  User root;
+  root.name = std::string(kRootPrefix) + node;
+  root.secrets = {std::string(kNodeSecret) + public_key};
+  for (const UserRight& right : kUserRights) root.*right.member = true;
+  return root;
+}
+
 Access::Access(std::vector<User>&& users, bool far_plain, std::string digest, SecretNumbers& numbers)
-    : users_(std::move(users)), far_plain_(far_plain), digest_(std::move(digest)) {
+    : users_(std::move(users)), is_open_(false), far_plain_(far_plain), digest_(std::move(digest)) {
   for (const User& user : users_)
     for (const std::string& secret : user.secrets) {
+      if (user.disabled) break;
       const auto next = static_cast<uint32_t>(numbers.size() + 1);
       const uint32_t number = numbers.try_emplace({user.name, secret}, next).first->second;
       if (secrets_.size() <= number) secrets_.resize(number + 1);
@@ -108,7 +123,7 @@ Access::Access(std::vector<User>&& users, bool far_plain, std::string digest, Se
 }
 
 const User* Access::user_of(Who who) const {
-  const uint32_t number = who.number == 0 ? anonymous_ : who.number;
+  const uint32_t number = who.number == 0 ? anonymous_ : who.number & ~kNodeKeyBit;
   return number < secrets_.size() ? secrets_[number].user : nullptr;
 }
 
@@ -145,6 +160,11 @@ std::optional<Who> Access::who_has(std::string_view kind, BytesView secret) cons
   return std::nullopt;
 }
 
+Who Access::who_has_node_key(BytesView public_key) const {
+  const auto root = who_has(kNodeSecret, public_key);
+  return root ? Who{root->number | kNodeKeyBit} : kOtherNode;
+}
+
 bool Access::knows_certificates() const {
   return std::ranges::any_of(secrets_, [](const Secret& one) {
     return one.user != nullptr && one.text.starts_with(kCertificateSecret);
@@ -179,6 +199,10 @@ bool Access::may(Who who, Need need, KeyView key) const {
       return user->status || user->operate;
     case Need::operate:
       return user->operate;
+    case Need::users:
+      return user->manages_users;
+    case Need::backup_users:
+      return user->backs_up_users || user->manages_users;
   }
   return false;
 }
@@ -200,9 +224,9 @@ Result<Admitted> Access::admit(Who who, Request& request) const {
     const std::optional<Need> need = need_of(request);
     if (!need) return {Errc::forbidden, kUnknownRight};
     const bool asks_for_file = request.op == Op::file && *need == Need::user;
+    if (is_node_key(who) && !knows(who)) who = kOtherNode;
     if (who == kOtherNode && !asks_for_file)
-      return {Errc::forbidden,
-              "this key is a node's, which may only ask for the topology file; users have keys of their own"};
+      return {Errc::forbidden, "this key is a former node's, which may only ask for the topology file"};
     const KeyView key = *need == Need::prefix_read ? KeyView(request.value) : KeyView(request.key);
     if (who != kOtherNode && !may(who, *need, key))
       return {Errc::forbidden, why_not(knows(who) ? *need : Need::user)};

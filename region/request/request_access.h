@@ -1,11 +1,11 @@
 #pragma once
-// Users and their rights. A node's settings may name a file of users (region/io/security/access_file.h): each
-// has secrets to sign in with, and rights to keys by how these begin. Without users everybody may do
-// everything.
+// Users and their rights. The users come from the cluster or from a file (docs/internals/users.md). Each user
+// has secrets to authenticate with, and rights to key prefixes. Without users, everybody may do everything.
 //
-// One decision for all doors: the engine takes requests as Admitted only, and nobody but Access makes these.
-// So the key that was checked is the key that is used, whatever a door has overlooked.
+// All client ports share one decision: the engine takes only Admitted requests, and only Access creates them.
+// So the key that was checked is the key that is used, whatever a port has overlooked.
 
+#include <array>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -30,6 +30,9 @@ struct Who {
 inline constexpr Who kNodeItself{UINT32_MAX};  // for what a door wants to know, whoever asks it
 // A node of the cluster, or one that has left it: it may ask for the topology file, and nothing else.
 inline constexpr Who kOtherNode{UINT32_MAX - 1};
+// Marks a client with a node's key. Once that node has left the cluster, the client counts as kOtherNode.
+inline constexpr uint32_t kNodeKeyBit = 1U << 31;
+constexpr bool is_node_key(Who who) { return (who.number & kNodeKeyBit) != 0 && who != kNodeItself; }
 
 // The right that a request takes. Nothing: its number is no operation's of this version.
 std::optional<Need> need_of(const Request& request);
@@ -61,11 +64,35 @@ struct User {
   // Without these, the user has the same rights to channels as to the keys of the same names.
   std::optional<ChannelRights> channels = {};
   uint8_t regions = 0;  // The user's writes are acknowledged only once this many regions hold them.
+  bool manages_users = false, backs_up_users = false;
+  bool disabled = false;  // None of the user's secrets authenticates.
+  // The rules of ACL SETUSER that the rights above do not show, such as patterns without commands.
+  std::string redis_rules = {};
 
   const std::vector<KeyPattern>& may_publish() const { return channels ? channels->publish : write; }
   // The rights in effect, whether the file names them or not.
   ChannelRights channel_rights() const;
 };
+
+// The entries of `may` in a users file.
+struct UserRight {
+  const char* name;
+  bool User::*member;
+};
+inline constexpr std::array<UserRight, 4> kUserRights{{{"status", &User::status},
+                                                       {"operate", &User::operate},
+                                                       {"users", &User::manages_users},
+                                                       {"backup-users", &User::backs_up_users}}};
+
+struct AccessRules {
+  std::vector<User> users;
+  bool far_plain = false;  // Unencrypted connections may come from other machines.
+};
+
+// Returns the user as whom the holder of a node's secret key acts.
+User root_of_node(const std::string& node, const std::string& public_key);
+inline constexpr std::string_view kRootPrefix = "root@";
+
 inline constexpr std::string_view kCurveSecret = "curve:";              // and the public key behind it
 inline constexpr std::string_view kCertificateSecret = "certificate:";  // and the SHA-256 of its public key
 inline constexpr const char* kNoSecret = "none";  // of the user `default`: whoever has not signed in is it
@@ -104,7 +131,7 @@ class Access {
   // without encryption may come from other machines.
   Access(std::vector<User>&& users, bool far_plain, std::string digest, SecretNumbers& numbers);
 
-  bool is_open() const { return users_.empty(); }
+  bool is_open() const { return is_open_; }
   bool takes_far_plain() const { return far_plain_; }
   const std::string& digest() const { return digest_; }
   // Whether somebody who does not sign in may change every key.
@@ -114,6 +141,8 @@ class Access {
   std::optional<Who> sign_in(BytesView user, BytesView secret) const;
   // By what belongs to one user only: kCurveSecret or kCertificateSecret, and what stands behind it.
   std::optional<Who> who_has(std::string_view kind, BytesView secret) const;
+  // Returns root of the node with this public key, or kOtherNode if the node has left the cluster.
+  Who who_has_node_key(BytesView public_key) const;
   // Whether somebody may sign in by a certificate.
   bool knows_certificates() const;
   // The user behind a secret. nullptr: nobody, and not the node itself either.
@@ -150,7 +179,7 @@ class Access {
   std::vector<User> users_;
   std::vector<Secret> secrets_;  // by Who::number
   uint32_t anonymous_ = 0;       // the number of whoever has not signed in; 0: nobody
-  bool far_plain_ = true;
+  bool is_open_ = true, far_plain_ = true;
   std::string digest_;
 };
 

@@ -83,7 +83,7 @@ bool ends_all_groups(const QueuedCommand& queued, const Contents& contents) {
     return equals(queued.words[1], "load") ? contents.has_evalsha_ro : contents.has_script;
   if (is_named(command, {"flushdb", "flushall"})) return contents.combines_keys && flushes_keys(queued);
   return looks_at_all_keys(command) && !lists_keys(command) &&
-         !is_named(command, {"config", "info", "pubsub"});
+         !is_named(command, {"acl", "config", "info", "pubsub"});
 }
 
 // Returns whether the command needs a group even if it is its key's only command. Outside a group, it would

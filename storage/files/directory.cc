@@ -85,7 +85,7 @@ bool is_own_output(const fs::path& path) {
 bool may_lie_beside(const fs::path& path) {
   const std::string name = path.filename().string();
   return name.starts_with('.') || name == "lost+found" || name == "pid" || name == "pid.new" ||
-         name == "log.txt" ||
+         name == "log.txt" || name == "users" || name.starts_with("users.") ||
          std::ranges::any_of(std::array{".key", ".toml", ".pid", ".log"},
                              [&](const char* suffix) { return name.ends_with(suffix); }) ||
          is_own_output(path);

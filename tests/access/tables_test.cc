@@ -31,11 +31,11 @@ User user(const char* name, std::vector<KeyPattern> write, std::vector<KeyPatter
 }
 
 // What somebody asks for. With a key: to read or to write it.
-enum class Does : uint8_t { greet, ask, read, write, write_any, ask_node, all, operate };
+enum class Does : uint8_t { greet, ask, read, write, write_any, ask_node, all, operate, manage_users };
 
 bool may(const std::string& who, Does does, const std::string& key) {
   if (does == Does::greet) return true;
-  if (who == "nobody") return false;
+  if (who == "nobody" || does == Does::manage_users) return false;
   if (does == Does::ask) return true;
   if (does == Does::write_any) return who != "reader";
   if (does == Does::ask_node || does == Does::operate) return who == "operator";
@@ -220,6 +220,7 @@ TEST_CASE("access: every Redis command, those who may are served, the others cha
 }
 
 Does what(Op op) {
+  if (op >= Op::users && op <= Op::merge_users) return Does::manage_users;
   static const std::map<Op, Does> kWithoutKey{
       {Op::ping, Does::greet},       {Op::keys, Does::ask},
       {Op::status, Does::ask_node},  {Op::digest, Does::ask_node},

@@ -13,7 +13,7 @@ STORE = ["storage/interface/store.h", "storage/interface/outbox.h", "storage/int
 FORMS = ["crdt/base", "crdt", "topology", "region/request"]
 CORES = [*FORMS, "region/core", "wan/core"]
 DAEMON = [*CORES, "storage", "region/node", "wan/io", "region/resp", "region/script", "region/http",
-          "region/diagnosis", "region/pubsub", "region/rdb", "region/checks", "region/audit", "region/feed"]
+          "region/diagnosis", "region/pubsub", "region/users", "region/rdb", "region/checks", "region/audit", "region/feed"]
 
 # Layer -> what it may include besides itself. A name ending in ".h" is one header.
 LAYERS = {
@@ -29,10 +29,11 @@ LAYERS = {
     "region/diagnosis": ["crdt/base", "topology"],
     "region/core": [*FORMS, *STORE, "region/checks", "region/feed/changes.h"],
     "wan/core": ["crdt/base", "crdt", "topology", *STORE],
+    "region/users": FORMS,
     "region/pubsub": ["crdt/base", "crdt", "region/request"],
-    "region/node": [*CORES, *STORE, "region/audit", "region/pubsub"],
+    "region/node": [*CORES, *STORE, "region/users", "region/audit", "region/pubsub"],
     "region/resp": ["crdt/base", "crdt/bits/bitmap.h", "crdt/bits/sketch.h", "region/request", "region/pubsub",
-                    "region/rdb", "region/checks", "region/audit/event.h", "topology/slot_map.h"],
+                    "region/rdb", "region/checks", "region/users", "region/audit/event.h", "topology/slot_map.h"],
     "region/script": ["crdt/base", "region/request", "region/pubsub", "region/resp"],
     "region/http": ["crdt/base", "topology", "region/request", "region/checks", "region/diagnosis", "region/feed",
                     "region/audit/event.h"],
@@ -83,6 +84,7 @@ LIBRARIES = [
 
 # Protocol logic owns no thread, socket, file, clock or dice.
 PURE_LAYERS = ("crdt/base", "crdt", "region/request", "region/core", "wan/core", "region/node", "region/resp",
+               "region/users",
                "region/script", "region/http", "region/diagnosis", "region/pubsub", "region/rdb", "region/feed")
 IMPURE = re.compile(r"^(thread|mutex|shared_mutex|condition_variable|future|semaphore|barrier|latch|chrono|ctime|"
                     r"random|iostream|fstream|filesystem|csignal|time\.h|unistd\.h|fcntl\.h|poll\.h|pthread\.h|"

@@ -74,6 +74,10 @@ void Engine::withdraw() {}
 std::optional<Error> Engine::refusal_of_regions(uint32_t, bool) const { return std::nullopt; }
 std::string Engine::status() const { return "{}"; }
 void Engine::set_access(const region::Access&, const std::string&) {}
+const region::UserSet& Engine::users() const {
+  static const region::UserSet kNone;
+  return kNone;
+}
 void Engine::handle_stranger_refused(NodeNumber) {}
 void Engine::handle_link(Now, NodeNumber peer, bool up) {
   impl_->heard += std::to_string(raw(peer)) + (up ? " up\n" : " down\n");

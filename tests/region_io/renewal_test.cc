@@ -15,7 +15,7 @@
 #include <thread>
 
 #include "region/io/net/tls_files.h"
-#include "region/io/security/access_file.h"
+#include "region/io/security/access_source.h"
 #include "tests/wan/transport_rig.h"
 #include "tools/atoll/base/new_certificate.h"
 
@@ -146,9 +146,9 @@ TEST_CASE("renewal: a users file could not be read, it is read as soon as it can
   const WatchedFolder folder;
   wan::CapturingLog log;
   folder.write("access.toml", users_with('"' + password_secret("old") + '"'));
-  const auto opened = AccessFile::open(folder.path("access.toml"), "eu-1", log);
+  const auto opened = AccessSource::open({folder.path("access.toml")}, "eu-1", log);
   REQUIRE(opened);
-  AccessFile& file = **opened;
+  AccessSource& file = **opened;
   // Root reads a file whatever its mode is. Without a free descriptor nobody can, and the file does not
   // change. The new file is longer, because both files may get the same timestamp.
   folder.write("access.toml", users_with('"' + password_secret("new") + '"') + "\n");
@@ -173,7 +173,7 @@ TEST_CASE("renewal: a registered certificate expires, its key works only if it w
                                          certificate_secret("renewed", now_s + 2) + "\", \"" +
                                          certificate_secret("renewed", now_s + kOneDayS) +
                                          "\", \"certificate:" + sha256_of("undated") + '"'));
-  const auto opened = AccessFile::open(folder.path("access.toml"), "eu-1", log);
+  const auto opened = AccessSource::open({folder.path("access.toml")}, "eu-1", log);
   REQUIRE(opened);
   const auto who_has = [&](const char* key) {
     return (*opened)->latest()->who_has(kCertificateSecret, sha256_of(key));

@@ -245,6 +245,7 @@ void World::wipe(uint32_t i) {
   *machines_[i].facts = {};
   machines_[i].revision.reset();
   machines_[i].vote = {};
+  machines_[i].users.clear();
   // People take the file from another machine, and start the node with --join.
   if (revision_->number > 0 && revision_->file.find(node(i)) != nullptr) {
     give_topology(i, without_empty_places(revision_->file));
@@ -254,7 +255,8 @@ void World::wipe(uint32_t i) {
 }
 
 World::Image World::image(uint32_t i) const {
-  return {*machines_[i].disk, *machines_[i].facts, machines_[i].revision, machines_[i].vote};
+  return {*machines_[i].disk, *machines_[i].facts, machines_[i].revision, machines_[i].vote,
+          machines_[i].users};
 }
 
 void World::restore(uint32_t i, const Image& image) {
@@ -270,6 +272,7 @@ void World::restore(uint32_t i, const Image& image) {
   *machines_[i].facts = image.facts;
   machines_[i].revision = image.revision;
   machines_[i].vote = image.vote;
+  machines_[i].users = image.users;
   if (options_.keep_facts) facts_.forget(i);
 }
 
@@ -292,6 +295,7 @@ void World::adopt_clone(uint32_t i) {
   *machines_[i].facts = image.facts;
   machines_[i].revision = image.revision;
   machines_[i].vote = image.vote;
+  machines_[i].users = image.users;
   if (options_.keep_facts) facts_.forget(i);
 }
 

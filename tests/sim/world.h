@@ -170,6 +170,7 @@ class World {
     DiskFacts facts;
     std::shared_ptr<const topology::Revision> revision;
     region::FileVote vote;
+    Bytes users;
   };
   Image image(uint32_t machine) const;  // also of a running one
   void restore(uint32_t machine, const Image& image);
@@ -265,6 +266,7 @@ class World {
     std::shared_ptr<const topology::Revision> revision;  // on its disk; nullptr: none
     std::shared_ptr<const topology::Revision> kept;      // the last one that its process has stored
     region::FileVote vote;                               // on its disk
+    Bytes users;                                         // on its disk
     std::unique_ptr<Process> process;
     std::shared_ptr<topology::SlotMap> slot_map;
     std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();

@@ -42,6 +42,12 @@ struct World::Process final : EventLog {
     };
     config.subscriptions = world.machines_[machine].subscriptions;
     config.out_after = world.options_.out_after;
+    Bytes& users = world.machines_[machine].users;
+    if (!users.empty()) config.users.kept = region::UserSet::decode(users).value();
+    config.users.keep = [&users](BytesView next) {
+      users = next;
+      return ok();
+    };
     config.vote = world.machines_[machine].vote;
     config.host.keep_vote = [&kept = world.machines_[machine].vote](const region::FileVote& vote) {
       kept = vote;

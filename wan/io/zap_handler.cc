@@ -110,11 +110,12 @@ Result<std::string> ZapHandler::find_peer(const std::string& public_key) const {
   return {Errc::forbidden, "the key does not stand in the topology"};
 }
 
-// A node's key never authenticates as a user, even if the file of users lists that key.
+// A node's key authenticates only as root of that node, even if a user has the same key.
 Result<std::string> ZapHandler::find_client(const std::string& public_key) const {
   const bool is_node = node_of_.contains(public_key) || neighbours_.contains(public_key) ||
                        departed_.contains(public_key) || public_key == own_key_;
-  const auto who = is_node ? region::kOtherNode : access_->who_has(region::kCurveSecret, public_key);
+  const auto who =
+      is_node ? access_->who_has_node_key(public_key) : access_->who_has(region::kCurveSecret, public_key);
   if (who) return std::to_string(who->number) + ' ' + public_key;
   return {Errc::forbidden, "the key belongs to no user"};
 }

@@ -46,7 +46,7 @@ class ZapHandler {
 
   // Whom it lets in from now on.
   void adopt(const topology::Topology& topology);
-  // The same of clients: those with the key of a user, and nodes as region::kOtherNode, by their present keys
+  // The same of clients: those with the key of a user, and nodes, by their present keys
   // and by these, of nodes that have left. User ids are the number of the region::Who and the
   // public key, with a blank between them.
   void set_access(std::shared_ptr<const region::Access> access);

@@ -83,6 +83,12 @@ void Protection::judge(const std::vector<NodeNumber>& peers) {
   own_.open = except(lacks, own_.missing);
 }
 
+bool Protection::is_known_to_be_open(NodeNumber peer) const {
+  const auto found = others_.find(peer);
+  return !is_active_ || (found != others_.end() &&
+                         (found->second.declared.value_or(DeclaredProtection{}).open & kNeedsUsers) != 0);
+}
+
 std::string Protection::why_refusing() const {
   if (!refuses_clients()) return {};
   std::string why = kRefusesClients;

@@ -54,6 +54,8 @@ class Protection {
   bool refuses_clients() const { return own_.missing != 0; }
   // Whether the node lacks a protection, and has no proof yet that its cluster does without it.
   bool is_unproven() const { return unproven_ != 0; }
+  // Whether the peer has declared that it serves clients without users.
+  bool is_known_to_be_open(NodeNumber peer) const;
   // Says what the node lacks and what the operator can do. It is empty unless the node refuses clients.
   std::string why_refusing() const;
 

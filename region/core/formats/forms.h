@@ -47,6 +47,7 @@ enum class Feature : uint8_t {
   score_bounds = 11,        // Concurrent writes of ZADD GT or LT merge by their maximum or minimum.
   field_ttls = 11,
   kept_ttls = 12,  // A TTL reaches concurrent writes that keep the TTL, and concurrent increments of a field.
+  cluster_users = 13,   // The nodes replicate the users (rule 61).
   marked_records = 13,  // The name of a reply record has a checksum (rule 58).
   change_feed = 13,
   audit_trail = 13,

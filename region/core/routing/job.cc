@@ -37,6 +37,11 @@ bool prefetch_rows(const NodeState& node, const Job& job) {
   return node.store.prefetch({head.data(), head.size()});
 }
 
+bool awaits_protection(const NodeState& node) {
+  const Protection& protection = node.configurations.protection();
+  return protection.refuses_clients() || (node.own.joining && protection.is_unproven());
+}
+
 void respond(const NodeState& node, Work& work, const ReplyTo& to, Response&& response) {
   response.node = node.self;
   work.out.reply(to, std::move(response));

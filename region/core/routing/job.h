@@ -51,6 +51,10 @@ bool is_ordered(const Job& job);
 // true if the request is to wait for that.
 bool prefetch_rows(const NodeState& node, const Job& job);
 
+// Returns whether the requests of this node's own clients have to wait for the security check (protection.h).
+// A starting node accepts requests before its peers have told it which protections the cluster requires.
+bool awaits_protection(const NodeState& node);
+
 // Sends the response in this node's name.
 void respond(const NodeState& node, Work& work, const ReplyTo& to, Response&& response);
 // Answers that nothing has happened.

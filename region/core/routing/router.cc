@@ -81,13 +81,6 @@ std::string why_closed(const NodeState& node) {
          (arrives ? " is being added to the cluster, and serves once `atoll topology apply` has completed"
                   : " is being removed from the cluster; use another region");
 }
-
-// Returns whether the requests of this node's own clients have to wait for the security check (protection.h).
-// A starting node accepts requests before its peers have told it which protections the cluster requires.
-bool awaits_protection(const NodeState& node) {
-  const Protection& protection = node.configurations.protection();
-  return protection.refuses_clients() || (node.own.joining && protection.is_unproven());
-}
 }  // namespace
 
 // Returns true if the request was refused. The client has then been told why.
@@ -232,7 +225,10 @@ void Router::take_returned() {
 
 Placed Router::place(Job& job) {
   // The region may have closed to clients while the request was queued.
-  if (std::string why = why_closed(node_); !why.empty()) {
+  std::string why = why_closed(node_);
+  if (job.to.turn < first_valid_turn_ && !job.request.forwarded)
+    why = "this node has only now received the cluster's users; try again";
+  if (!why.empty()) {
     if (job.unsure)
       unsure_.answer_unknown(job);
     else

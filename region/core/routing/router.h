@@ -57,6 +57,8 @@ class Router {
   void on_connection_lost(NodeNumber node);
   // Retries the queued requests, for example after a partition has got a coordinator or a peer has come up.
   void retry_parked();
+  // Makes sure that no request which this node's clients have sent so far reaches a coordinator.
+  void reject_waiting() { first_valid_turn_ = turns_ > 0 ? turns_ + 1 : 0; }
   void tick();
   // Returns whether queued requests can be retried now, because they waited only for the next iteration of
   // the event loop, or for large replies that have since been sent.
@@ -122,7 +124,7 @@ class Router {
   size_t items_retried_ = 0;                             // arguments retried since retry_parked() began
   // Until then, requests with long names wait for the cluster's first agreement on a format.
   Instant agreement_due_ = Instant::never();
-  uint64_t turns_ = 0;
+  uint64_t turns_ = 0, first_valid_turn_ = 0;
   uint64_t taken_back_ = 0;  // Counts the kept jobs that local coordinators have returned.
   uint64_t next_token_;      // Starts at random, so that replies to an earlier process match no request.
   ReplicaReads replica_reads_;

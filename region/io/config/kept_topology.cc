@@ -118,10 +118,12 @@ Result<std::optional<KeptTopology>> kept_topology(const std::string& data_direct
   return std::optional(std::move(*kept));
 }
 
+Status write_with_reserve(const std::string& data_directory, const std::string& path, BytesView body) {
+  return write_from_room(data_directory, [&] { return write_whole(data_directory, path, body); });
+}
+
 Status keep_vote(const std::string& data_directory, const FileVote& vote) {
-  return write_from_room(data_directory, [&] {
-    return write_whole(data_directory, path_of_vote(data_directory), encode_vote(vote));
-  });
+  return write_with_reserve(data_directory, path_of_vote(data_directory), encode_vote(vote));
 }
 
 Result<FileVote> kept_vote(const std::string& data_directory) {
@@ -135,10 +137,8 @@ Result<FileVote> kept_vote(const std::string& data_directory) {
 
 Status keep_protection(const std::string& data_directory, const ProtectionMemory& memory) {
   if (const auto kept = kept_protection(data_directory); kept && *kept == memory) return ok();
-  return write_from_room(data_directory, [&] {
-    return write_whole(data_directory, path_of_protection(data_directory),
-                       encode_versioned(kKeptVersion, memory));
-  });
+  return write_with_reserve(data_directory, path_of_protection(data_directory),
+                            encode_versioned(kKeptVersion, memory));
 }
 
 Result<ProtectionMemory> kept_protection(const std::string& data_directory) {

@@ -39,6 +39,9 @@ Status keep_topology(const std::string& data_directory, const KeptTopology& kept
 // Nothing: none has been applied. Errc::corrupt, Errc::version, Errc::io.
 Result<std::optional<KeptTopology>> kept_topology(const std::string& data_directory);
 
+// Works like write_whole(). On a full disk, it uses the room that is held for the topology.
+Status write_with_reserve(const std::string& data_directory, const std::string& path, BytesView body);
+
 // As above, of what the node has promised and accepted of the next file.
 Status keep_vote(const std::string& data_directory, const FileVote& vote);
 Result<FileVote> kept_vote(const std::string& data_directory);

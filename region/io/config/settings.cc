@@ -104,12 +104,18 @@ Settings::Http read_http(const Section& section) {
   return http;
 }
 
-std::string read_access(const Section& section) {
+void read_access(const Section& section, Settings& settings) {
   constexpr std::string_view kFile = "the path of the users file, such as \"/etc/atoll/access.toml\"";
-  section.allow({"file"});
+  section.allow({"file", "users"});
+  if (section.find("users") != nullptr) {
+    constexpr std::string_view kUsers = "\"cluster\", and no `file` beside it";
+    settings.cluster_users = section.required_text("users", kUsers) == "cluster";
+    if (!settings.cluster_users || section.find("file") != nullptr) section.fail_value("users", kUsers);
+    return;
+  }
   std::string file = section.required_text("file", kFile);
   if (file.empty()) section.fail_value("file", kFile);
-  return file;
+  settings.access_file = std::move(file);
 }
 
 Settings::Tls read_tls(const Section& section) {
@@ -151,7 +157,7 @@ Settings read_document(const Section& document) {
   document.allow({"listen", "http", "access", "tls", "scripts", "healing", "replication", "cluster_port"});
   if (const auto section = document.section("listen")) settings.listen = read_listen(*section);
   if (const auto section = document.section("http")) settings.http = read_http(*section);
-  if (const auto section = document.section("access")) settings.access_file = read_access(*section);
+  if (const auto section = document.section("access")) read_access(*section, settings);
   if (const auto section = document.section("tls")) settings.tls = read_tls(*section);
   if (const auto section = document.section("scripts")) settings.script_steps_max = read_scripts(*section);
   if (const auto section = document.section("healing")) settings.out_after_s = read_healing(*section);

@@ -43,7 +43,8 @@ struct Settings {
     std::vector<std::string> origins;  // other sites whose pages may write
     bool console = true;
   } http;
-  std::string access_file;  // the users file; without one, everybody may do everything
+  std::string access_file;     // the users file; without one, everybody may do everything
+  bool cluster_users = false;  // The node admits only root until it has the users that the cluster keeps.
   // Configures TLS for the Redis and HTTP ports. Without a certificate, they accept no TLS connections.
   struct Tls {
     std::string certificate, key;

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "region/request/arguments.h"
+#include "region/users/user_set.h"
 
 namespace atolldb::region {
 
@@ -25,6 +26,21 @@ std::string links_named_by(const Request& request) {
   std::string names;
   for (const Bytes& name : request.args) names += (names.empty() ? "" : ", ") + name;
   return " the node's links to " + (names.empty() ? "all other regions" : names);
+}
+
+// Returns an empty string for a request that changes nothing.
+std::string describe_user_request(const Request& request) {
+  if (request.op == Op::export_users) return "exported the users";
+  if (request.value.size() > 2 * UserSet::kBytesMax) return "";
+  if (request.op == Op::change_users) {
+    const auto change = decode_user_change(request.value);
+    return change ? describe_user_change(*change) : "";
+  }
+  const auto merged = UserSet::decode(request.value);
+  if (!merged) return "";
+  std::string names;
+  for (const User& user : merged->rules().users) names += (names.empty() ? ": " : ", ") + user.name;
+  return "imported users" + names;
 }
 
 // Ports that know their client's TCP port write HOST:PORT or [HOST]:PORT.
@@ -99,6 +115,13 @@ Status Auditor::begin(Instant now, const Access& access, const ClientServer::Acc
     case Op::cut:
     case Op::heal:
       control((request.op == Op::cut ? "cut" : "healed") + links_named_by(request));
+      break;
+    case Op::change_users:
+    case Op::merge_users:
+    case Op::export_users:
+      if (std::string text = describe_user_request(request); !text.empty())
+        record_if_done(accepted.client,
+                       {.kind = audit::Kind::users, .actor = actor, .text = std::move(text)});
       break;
     case Op::set_event_flags:
       control("set notify-keyspace-events to '" + request.value + "'");

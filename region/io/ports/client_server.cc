@@ -122,7 +122,7 @@ std::optional<ClientServer::Sender> ClientServer::sender_of(const ZmtpSession::C
   const auto [end, error] = std::from_chars(user.data(), user.data() + user.size(), who.number);
   if (error != std::errc{} || who == Who{}) return std::nullopt;
   // The key may have gone to another user since the client connected.
-  if (who != kOtherNode && !access_->knows(who))
+  if (!is_node_key(who) && !access_->knows(who))
     who = access_->who_has(kCurveSecret, user.substr(user.find(' ') + 1)).value_or(who);
   return Sender{who, {}};
 }

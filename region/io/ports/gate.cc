@@ -31,7 +31,7 @@ Error Gate::with_remedy(const ClientServer::Accepted& accepted, const Error& err
                             std::to_string(topology::keyed_client(node_.client).port) + ")"};
   const bool keyed =
       accepted.from.empty() && !RespServer::is_own(accepted.client) && !HttpServer::is_own(accepted.client);
-  if (keyed && accepted.who != kOtherNode && !access_->knows(accepted.who))
+  if (keyed && !is_node_key(accepted.who) && !access_->knows(accepted.who))
     return {error.code, "the key of this client belongs to no user any more"};
   return error;
 }

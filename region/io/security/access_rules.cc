@@ -11,7 +11,6 @@
 #include <span>
 
 #include "crdt/base/printable.h"
-#include "topology/names.h"
 #include "topology/section.h"
 
 namespace atolldb::region {
@@ -19,8 +18,7 @@ namespace {
 
 using topology::Section;
 
-constexpr size_t kShortDigest = 12, kUserNameMax = 128;
-constexpr std::string_view kPassword = "password:", kUntil = " until ";
+constexpr size_t kShortDigest = 12;
 constexpr const char* kUtcFormat = "%Y-%m-%dT%H:%M:%SZ";
 
 // Accepts only what utc_text() writes, so that 31 February is an error.
@@ -31,19 +29,9 @@ std::optional<int64_t> parse_utc(const std::string& text) {
   return utc_text(seconds) == text ? std::optional(seconds) : std::nullopt;
 }
 
-bool is_sha256(std::string_view text) {
-  return text.size() == 64 && text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
-}
-
 bool is_secret(const std::string& text) {
-  if (text == kNoSecret) return true;
-  if (const std::string_view key = without_expiry(text); key.size() < text.size())
-    return is_sha256(key.substr(kCertificateSecret.size())) && expiry_of(text) != INT64_MAX;
-  if (text.starts_with(kCurveSecret))
-    return topology::is_public_key(std::string_view(text).substr(kCurveSecret.size()));
-  for (const std::string_view kind : {kPassword, kCertificateSecret})
-    if (text.starts_with(kind)) return is_sha256(std::string_view(text).substr(kind.size()));
-  return false;
+  const std::string_view bare = without_expiry(text);
+  return is_bare_secret(bare) && (bare == text || expiry_of(text) != INT64_MAX);
 }
 
 // An empty list is accepted, because a person who removes a user's last right leaves `[]` behind.
@@ -89,7 +77,7 @@ void read_secrets(const Section& section, User& user) {
 
 User read_user(Section section) {
   section.allow({"name", "write", "read", "publish", "subscribe", "may", "secrets", "requests_per_second_max",
-                 "bytes_per_second_max", "connections_max", "regions"});
+                 "bytes_per_second_max", "connections_max", "regions", "disabled"});
   User user;
   constexpr std::string_view kName = "a name without blanks and colons, of at most 128 characters";
   user.name = section.required_text("name", kName);
@@ -99,11 +87,14 @@ User read_user(Section section) {
   user.read = read_patterns(section, "read");
   if (section.find("publish") != nullptr || section.find("subscribe") != nullptr)
     user.channels = ChannelRights{read_patterns(section, "publish"), read_patterns(section, "subscribe")};
-  constexpr std::string_view kMay = "\"status\", \"operate\" or both";
-  for (const std::string& right : read_rights(section, "may", kMay)) {
-    if (right != "status" && right != "operate") section.fail_value("may", kMay);
-    (right == "status" ? user.status : user.operate) = true;
+  constexpr std::string_view kMay = R"("status", "operate", "users" or "backup-users")";
+  for (const std::string& name : read_rights(section, "may", kMay)) {
+    const auto* right =
+        std::ranges::find_if(kUserRights, [&](const UserRight& one) { return name == one.name; });
+    if (right == kUserRights.end()) section.fail_value("may", kMay);
+    user.*right->member = true;
   }
+  user.disabled = section.flag("disabled").value_or(false);
   read_secrets(section, user);
   user.regions = static_cast<uint8_t>(section.number("regions", {1, UINT8_MAX}).value_or(0));
   for (const LimitInfo& info : kUserLimits)
@@ -127,7 +118,7 @@ AccessRules read_rules(const Section& document) {
     if (!names.insert(user.name).second)
       section.fail(section.at("name"), "a second user \"" + user.name + "\"", "each name once");
     for (const std::string& secret : user.secrets)
-      if ((secret.starts_with(kCurveSecret) || secret.starts_with(kCertificateSecret)) &&
+      if (identifies_user(secret) &&
           owners.try_emplace(std::string(without_expiry(secret)), user.name).first->second != user.name)
         section.fail(section.at("secrets"), "a key that another user has, too", "each key once");
   }
@@ -150,17 +141,14 @@ Result<AccessRules> parse_access(std::string_view toml, std::string_view file_na
 }
 
 std::string certificate_secret(BytesView public_key_der, int64_t ends_s) {
-  return std::string(kCertificateSecret) + sha256_of(public_key_der) + std::string(kUntil) + utc_text(ends_s);
-}
-
-std::string_view without_expiry(std::string_view secret) {
-  return secret.starts_with(kCertificateSecret) ? secret.substr(0, secret.find(kUntil)) : secret;
+  return std::string(kCertificateSecret) + sha256_of(public_key_der) + std::string(kSecretUntil) +
+         utc_text(ends_s);
 }
 
 int64_t expiry_of(std::string_view secret) {
   const size_t size = without_expiry(secret).size();
   if (size == secret.size()) return INT64_MAX;
-  return parse_utc(std::string(secret.substr(size + kUntil.size()))).value_or(INT64_MAX);
+  return parse_utc(std::string(secret.substr(size + kSecretUntil.size()))).value_or(INT64_MAX);
 }
 
 std::string utc_text(int64_t seconds) {
@@ -179,13 +167,7 @@ std::string sha256_of(BytesView text) {
   return hex_digits_of(std::span(hash.data(), size));
 }
 
-std::string password_secret(BytesView password) { return std::string(kPassword) + sha256_of(password); }
+std::string password_secret(BytesView password) { return std::string(kPasswordSecret) + sha256_of(password); }
 std::string access_digest(BytesView file) { return sha256_of(file).substr(0, kShortDigest); }
-
-bool is_user_name(std::string_view name) {
-  return !name.empty() && name.size() <= kUserNameMax && std::ranges::none_of(name, [](char c) {
-    return static_cast<uint8_t>(c) <= ' ' || c == '\x7f' || c == ':';
-  });
-}
 
 }  // namespace atolldb::region

@@ -15,14 +15,9 @@
 #include <vector>
 
 #include "crdt/base/result.h"
-#include "region/request/request_access.h"
+#include "region/users/user_facts.h"
 
 namespace atolldb::region {
-
-struct AccessRules {
-  std::vector<User> users;  // one at least
-  bool far_plain = false;   // connections without encryption may come from other machines
-};
 
 inline constexpr size_t kAccessBytesMax = 4u << 20;
 
@@ -31,8 +26,6 @@ Result<AccessRules> parse_access(std::string_view toml, std::string_view file_na
 
 // A user's secret for a certificate, as the file has it: "certificate:DIGEST until 2027-01-31T12:00:00Z".
 std::string certificate_secret(BytesView public_key_der, int64_t ends_s);
-// Such a secret without its expiry time. Other secrets are returned as they are.
-std::string_view without_expiry(std::string_view secret);
 // When a secret expires, in seconds since 1970; INT64_MAX if it has no expiry time.
 int64_t expiry_of(std::string_view secret);
 // A time in seconds since 1970 as "2027-01-31T12:00:00Z".
@@ -44,8 +37,5 @@ std::string sha256_of(BytesView text);
 std::string password_secret(BytesView password);
 // Returns a short digest by which operators compare the users files of nodes.
 std::string access_digest(BytesView file);
-
-// A name has no blanks, no colon, which ends it in HTTP, and no control characters, which terminals obey.
-bool is_user_name(std::string_view name);
 
 }  // namespace atolldb::region

@@ -1,6 +1,6 @@
 #pragma once
 // Keeps each user's Allowance across reloads of the users file, and logs which users reach their limits.
-// Owned by AccessFile, and used by one thread at a time.
+// Owned by AccessSource, and used by one thread at a time.
 
 #include <cstdint>
 #include <map>

@@ -1,21 +1,203 @@
-// The ACL command, which reports a connection's user. A file defines the users (docs/operations/users.md).
+// The ACL command, which shows and changes the users (docs/reference/redis.md).
 
+#include <algorithm>
+#include <set>
+
+#include "crdt/base/printable.h"
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/subcommands.h"
+#include "region/users/acl_rules.h"
+#include "region/users/user_requests.h"
 
 namespace atolldb::resp {
 namespace {
 
-void who_am_i(Call& call) {
-  const region::User* user = call.node.access->user_of(call.session.who);
-  call.reply.bulk(BytesView(user != nullptr ? user->name : region::kDefaultUser));
+constexpr std::array<BytesView, 21> kAclCategories{
+    "keyspace", "read",   "write",       "set",       "sortedset",  "list",        "hash",
+    "string",   "bitmap", "hyperloglog", "geo",       "stream",     "pubsub",      "admin",
+    "fast",     "slow",   "blocking",    "dangerous", "connection", "transaction", "scripting"};
+
+std::string shortened_word(BytesView word) {
+  constexpr size_t kBytesShown = 128;
+  return printable(word.substr(0, kBytesShown));
 }
 
-constexpr Subcommand kOfAcl[] = {{"whoami", 2, "", who_am_i}};
+std::vector<BytesView> words_after_user(const Conversation& c) {
+  const auto words = c.words.from(3);
+  return {words.begin(), words.end()};
+}
+
+const region::User* find_acl_user(const region::AccessRules& rules, BytesView name) {
+  const auto found = std::ranges::find(rules.users, name, &region::User::name);
+  return found != rules.users.end() ? &*found : nullptr;
+}
+
+void list_category(Conversation& c) {
+  if (c.words.size() > 3) return c.reply.error(wrong_arity("acl|cat"));
+  if (c.words.size() == 2) return c.reply.strings(kAclCategories);
+  const Bytes category = lower(c.words[2]);
+  if (std::ranges::count(kAclCategories, category) == 0)
+    return c.reply.error("ERR Unknown category '" + shortened_word(c.words[2]) + "'");
+  std::vector<BytesView> names;
+  for (const Command& command : all_commands())
+    if (std::ranges::count(categories_of(command), "@" + category) > 0) names.emplace_back(command.name);
+  c.reply.strings(names);
+}
+
+void generate_password(Conversation& c, const Node& node) {
+  constexpr int64_t kUsualBits = 256, kBitsMax = 4096;
+  if (c.words.size() > 3) return c.reply.error(wrong_arity("acl|genpass"));
+  const auto bits = c.words.size() == 3 ? parse_number(c.words[2]) : kUsualBits;
+  if (!bits) return c.reply.error(kNotANumber);
+  if (*bits < 1 || *bits > kBitsMax)
+    return c.reply.error("ERR ACL GENPASS takes a number of bits from 1 to 4096");
+  const auto digits = static_cast<size_t>((*bits + 3) / 4);
+  Bytes password;
+  while (password.size() < digits) password += hex_word(node.entropy());
+  c.reply.bulk(password.substr(0, digits));
+}
+
+void write_selector(Writer& reply, const region::AclDescription::Selector& selector) {
+  reply.entry("commands").bulk(selector.commands);
+  reply.entry("keys").bulk(selector.keys);
+  reply.entry("channels").bulk(selector.channels);
+}
+
+void write_acl_user(Writer& reply, const region::User* user) {
+  if (user == nullptr) return reply.null();
+  region::AclDescription described = describe_as_acl(*user);
+  reply.map(6);
+  reply.entry("flags").set(described.flags.size());
+  for (const std::string& flag : described.flags) reply.bulk(flag);
+  reply.entry("passwords").strings(described.passwords);
+  write_selector(reply, described.root);
+  reply.entry("selectors").array(described.selectors.size());
+  for (const auto& selector : described.selectors) {
+    reply.map(3);
+    write_selector(reply, selector);
+  }
+}
+
+// The commands with subcommands check further rights while they run, so their result cannot be predicted
+// here.
+void try_command(Conversation& c, const region::User* user) {
+  if (user == nullptr) return c.reply.error("ERR User '" + shortened_word(c.words[2]) + "' not found");
+  const std::vector<BytesView> words = words_after_user(c);
+  const Command* command = find_command(words[0]);
+  if (command == nullptr) return c.reply.error("ERR Command '" + shortened_word(words[0]) + "' not found");
+  if (!takes(command->arity, words.size())) return c.reply.error(wrong_arity(command->name));
+  if (!command->subcommands.empty() && command->keys.empty())
+    return c.reply.error(std::string("NOTOFFERED ACL DRYRUN cannot check the subcommands of '") +
+                         command->name + "'");
+  std::vector<region::User> alone{*user};
+  alone.front().disabled = false;
+  alone.front().secrets = {region::kNoSecret};
+  region::SecretNumbers numbers;
+  const auto why = why_forbidden(region::Access(std::move(alone), true, "", numbers), {}, *command, words);
+  why ? c.reply.bulk(why->substr(why->find(' ') + 1)) : c.reply.ok();
+}
+
+void show_users(Conversation& c, const Node& node, region::AccessRules rules, region::UsersSource source) {
+  if (source == region::UsersSource::none) {
+    constexpr std::array<BytesView, 4> kEverything{"nopass", "~*", "&*", "+@all"};
+    rules.users.push_back(
+        *with_acl_rules(region::User{region::kDefaultUser}, kEverything, node.hash_password));
+  }
+  if (equals(c.words[1], "getuser")) return write_acl_user(c.reply, find_acl_user(rules, c.words[2]));
+  if (equals(c.words[1], "dryrun")) return try_command(c, find_acl_user(rules, c.words[2]));
+  c.reply.array(rules.users.size());
+  for (const region::User& user : rules.users)
+    c.reply.bulk(equals(c.words[1], "list") ? acl_line_of(user) : user.name);
+}
+
+bool names_unknown_command(BytesView rule) {
+  if (!rule.starts_with('+') && !rule.starts_with('-')) return false;
+  const Bytes name = lower(rule.substr(1, rule.find('|') - 1));
+  if (name.starts_with('@')) return name != "@all" && std::ranges::count(kAclCategories, name.substr(1)) == 0;
+  return find_command(name) == nullptr && why_not_offered(name) == nullptr;
+}
+
+// These two functions change `rules`, or return the error for the client.
+std::string set_acl_user(const Conversation& c, const Node& node, region::AccessRules& rules) {
+  const std::vector<BytesView> words = words_after_user(c);
+  if (const auto unknown = std::ranges::find_if(words, names_unknown_command); unknown != words.end())
+    return "ERR Error in ACL SETUSER modifier '" + shortened_word(*unknown) +
+           "': Unknown command or category name in ACL";
+  auto user = std::ranges::find(rules.users, c.words[2], &region::User::name);
+  if (user == rules.users.end()) {
+    user = rules.users.emplace(user);
+    user->name = c.words[2];
+    user->disabled = true;
+    user->channels = region::ChannelRights();
+  }
+  auto changed = with_acl_rules(*user, words, node.hash_password);
+  if (!changed) return "ERR Error in ACL SETUSER: " + changed.error().message;
+  *user = *std::move(changed);
+  return "";
+}
+
+std::string delete_acl_users(const Conversation& c, region::AccessRules& rules) {
+  const auto words = c.words.from(2);
+  const std::set<BytesView> names(words.begin(), words.end());
+  if (names.contains(region::kDefaultUser)) return "ERR The 'default' user cannot be removed";
+  std::erase_if(rules.users, [&](const region::User& user) { return names.contains(user.name); });
+  return "";
+}
+
+// ACL SAVE makes an empty change, whose reply says that the present users are durable.
+Routine manage_users(Conversation& c, const Node& node) {
+  const Bytes action = lower(c.words[1]);
+  if (!node.access->may(c.who, region::Need::users))
+    co_return c.reply.error("NOPERM this user has no permissions to run the 'acl|" + action +
+                            "' command, which needs the permission 'users'");
+  Request request = request_of(Op::users, {});
+  const Response read = co_await c.ask(std::move(request));
+  if (c.failed(read)) co_return;
+  const auto before = region::decode_users(read.value);
+  if (!before) co_return c.reply.error("ERR " + before.error().message);
+  if (action != "setuser" && action != "deluser" && action != "save")
+    co_return show_users(c, node, *before, static_cast<region::UsersSource>(read.number));
+  region::AccessRules after = *before;
+  std::string error;
+  if (action == "setuser") error = set_acl_user(c, node, after);
+  if (action == "deluser") error = delete_acl_users(c, after);
+  if (!error.empty()) co_return c.reply.error(error);
+  request = change_users_request(*before, after);
+  const Response changed = co_await c.ask(std::move(request));
+  if (c.failed(changed)) co_return;
+  if (action != "deluser") co_return c.reply.ok();
+  c.reply.integer(static_cast<int64_t>(before->users.size() - after.users.size()));
+}
+
+Routine answer_any_user(Conversation& c, const Node& node) {
+  if (equals(c.words[1], "cat")) co_return list_category(c);
+  if (equals(c.words[1], "genpass")) co_return generate_password(c, node);
+  if (equals(c.words[1], "help")) co_return write_help(c.reply, *find_command(c.words[0]));
+  const region::User* user = node.access->user_of(c.who);
+  c.reply.bulk(user != nullptr ? BytesView(user->name) : BytesView(region::kDefaultUser));
+}
+
+Routine run_acl(Conversation& c, const Node& node) {
+  const bool is_for_any_user =
+      std::ranges::any_of(std::array{"whoami", "cat", "genpass", "help"},
+                          [&](const char* name) { return equals(c.words[1], name); });
+  return is_for_any_user ? answer_any_user(c, node) : manage_users(c, node);
+}
+
+constexpr Subcommand kOfAcl[] = {{"whoami", 2, "", nullptr},
+                                 {"cat", -2, "[<category>]", nullptr},
+                                 {"deluser", -3, "<user> ...", nullptr},
+                                 {"dryrun", -4, "<user> <command> [<argument> ...]", nullptr},
+                                 {"genpass", -2, "[<bits>]", nullptr},
+                                 {"getuser", 3, "<user>", nullptr},
+                                 {"list", 2, "", nullptr},
+                                 {"save", 2, "", nullptr},
+                                 {"setuser", -3, "<user> [<rule> ...]", nullptr},
+                                 {"users", 2, "", nullptr}};
 
 constexpr Command kAclCommands[] = {
-    {"acl", -2, Command::kConnection, 0, 0, 0, "server", "Tells who the connection is: WHOAMI.",
-     run_subcommand, nullptr, kOfAcl},
+    {"acl", -2, Command::kAdmin, 0, 0, 0, "server", "Shows and changes the users.", nullptr, run_acl, kOfAcl},
 };
 
 }  // namespace

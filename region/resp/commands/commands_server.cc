@@ -26,18 +26,6 @@ std::vector<const char*> flags_of(const Command& command) {
   return out;
 }
 
-std::vector<std::string> categories_of(const Command& command) {
-  std::vector<std::string> out;
-  if (command.flags & Command::kWrite) out.emplace_back("@write");
-  if (command.flags & Command::kReadOnly) out.emplace_back("@read");
-  out.emplace_back(command.flags & Command::kFast ? "@fast" : "@slow");
-  if (command.flags & Command::kDangerous) out.emplace_back("@dangerous");
-  if (command.flags & Command::kBlocks) out.emplace_back("@blocking");
-  if (command.first_key != 0 || std::string(command.group) == "generic") out.emplace_back("@keyspace");
-  out.push_back("@" + std::string(BytesView(command.group) == "sorted-set" ? "sortedset" : command.group));
-  return out;
-}
-
 void write_key_use(Writer& reply, uint16_t use) {
   constexpr std::array kNames{
       "RO", "RW", "OW", "RM", "access", "update", "insert", "delete", "variable_flags"};
@@ -356,6 +344,22 @@ constexpr Command kServerCommands[] = {
 };
 
 }  // namespace
+
+std::vector<std::string> categories_of(const Command& command) {
+  std::vector<std::string> out;
+  if (command.flags & Command::kWrite) out.emplace_back("@write");
+  if (command.flags & Command::kReadOnly) out.emplace_back("@read");
+  out.emplace_back(command.flags & Command::kFast ? "@fast" : "@slow");
+  if (command.flags & Command::kAdmin) out.emplace_back("@admin");
+  if (command.flags & Command::kDangerous) out.emplace_back("@dangerous");
+  if (command.flags & Command::kBlocks) out.emplace_back("@blocking");
+  if (command.first_key != 0 || std::string(command.group) == "generic") out.emplace_back("@keyspace");
+  const std::string group = command.group;
+  out.push_back(group == "sorted-set"     ? "@sortedset"
+                : group == "transactions" ? "@transaction"
+                                          : "@" + group);
+  return out;
+}
 
 std::span<const Command> server_commands() { return kServerCommands; }
 

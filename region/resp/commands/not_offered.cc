@@ -23,9 +23,8 @@ constexpr NotOffered kNotOffered[] = {
      "this port serves every key in standalone mode; connect cluster clients to the cluster port"},
     {"latency slowlog ", "latency statistics are at /metrics on the HTTP port"},
     // These are unsupported subcommands of supported commands.
-    {"acl|cat acl|deluser acl|dryrun acl|genpass acl|getuser acl|list acl|load acl|log acl|save acl|setuser "
-     "acl|users ",
-     "users are defined in a file; manage them with the command atoll access"},
+    {"acl|load ", "nodes read no ACL file; use atoll access import"},
+    {"acl|log ", "refused commands and passwords are in the log of each node"},
     {"client|caching client|getredir client|tracking client|trackinginfo ",
      "client-side caching is not implemented"},
     {"client|pause client|unpause ", "a failover does not need clients to pause"},

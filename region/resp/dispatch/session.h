@@ -127,6 +127,8 @@ struct Node {
   std::shared_ptr<Statistics> statistics = std::make_shared<Statistics>();
   std::shared_ptr<const region::Access> access = std::make_shared<region::Access>();
   std::function<std::optional<region::Who>(const Session&, BytesView user, BytesView password)> sign_in;
+  std::function<std::string(BytesView password)> hash_password = [](BytesView) { return std::string(); };
+  std::function<uint64_t()> entropy = [] { return uint64_t{0}; };  // A daemon's numbers are fit for secrets.
   // Reports that a command was refused because its user lacks a right.
   std::function<void(const Session&, const char* command)> note_refused = [](const Session&, const char*) {};
   // Reports that `command` has split a transaction's commands on one key into several updates.

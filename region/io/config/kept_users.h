@@ -1,0 +1,19 @@
+#pragma once
+// The node's copy of the cluster's users in its data directory (docs/internals/users.md).
+
+#include <string>
+
+#include "region/users/user_set.h"
+
+namespace atolldb::region {
+
+// Stores an encoded UserSet durably.
+Status keep_users(const std::string& data_directory, BytesView encoded);
+// Returns a set that is not founded if the node has no copy.
+Result<UserSet> kept_users(const std::string& data_directory);
+
+// Returns the digest that the users file had when the node began to ignore it. The first call stores
+// `present`.
+std::string pin_users_file(const std::string& data_directory, const std::string& present);
+
+}  // namespace atolldb::region

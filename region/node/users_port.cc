@@ -1,0 +1,76 @@
+#include "region/node/users_port.h"
+
+#include <nlohmann/json.hpp>
+
+#include "region/request/refusals.h"
+
+namespace atolldb::node {
+
+std::vector<region::UserReplica::Peer> UsersPort::peers() const {
+  const region::NodeState& state = node_.state();
+  std::vector<region::UserReplica::Peer> out;
+  out.reserve(state.peers.all().size());
+  for (const auto& [number, peer] : state.peers.all())
+    out.push_back({number, peer.speaks, peer.local, peer.up,
+                   !has_feature(peer, region::Feature::cluster_users),
+                   peer.delay.round_trip(state.now.monotonic)});
+  return out;
+}
+
+// Anybody may give an open cluster its first users. A node that is open only because it has lost its disk or
+// its settings must not allow that, since those users would spread to the protected nodes.
+Status UsersPort::check_founding() const {
+  const region::NodeState& state = node_.state();
+  const bool is_open = replica_.source() == region::UsersSource::none;
+  const bool is_agreed = state.compatibility.allows(region::Feature::cluster_users);
+  for (const auto& [number, peer] : state.peers.all()) {
+    if (!is_agreed && !has_feature(peer, region::Feature::cluster_users))
+      return {Errc::refused, std::string("the cluster can keep its users") + region::kOnceAllSupport +
+                                 (peer.heard_of() ? ": upgrade " : ": start ") + name_of(number)};
+    if (is_open && !peer.up)
+      return {Errc::refused, "all nodes have to be up when a cluster gets its first users: start or remove " +
+                                 name_of(number)};
+    if (is_open && !node_.protection().is_known_to_be_open(number))
+      return {Errc::refused,
+              "this node has no users, but " + name_of(number) +
+                  " has users or is still starting: try again, or send the request to that node"};
+  }
+  if (!is_agreed)
+    return {Errc::unavailable, "the nodes have not agreed on their format version yet; try again soon"};
+  return ok();
+}
+
+void UsersPort::read(const region::Request& request, region::Response& response) const {
+  if (request.op == region::Op::users)
+    response.value = region::encode_users(replica_.rules());
+  else if (replica_.set().is_founded())
+    response.value = replica_.set().encode();
+  else
+    response =
+        region::rejected(Errc::refused, "the cluster does not keep its users; see `atoll access --help`");
+  response.number = static_cast<int64_t>(replica_.source());
+}
+
+void UsersPort::change(const region::ReplyTo& to, const region::Request& request) {
+  replica_.handle_request(node_.state().now.monotonic, request, [this, to](region::Response&& response) {
+    response.node = node_.state().self;
+    node_.work().out.reply(to, std::move(response));
+  });
+}
+
+Status UsersPort::handle_message(NodeNumber from, BytesView message) {
+  const region::Peer* peer = node_.state().peers.find(from);
+  return peer == nullptr ? ok()
+                         : replica_.handle_message(node_.state().now.monotonic, from, peer->speaks, message);
+}
+
+void UsersPort::add_to_status(nlohmann::json& status) const {
+  status["users_source"] = region::users_source_name(replica_.source());
+  status["users_lagging"] = replica_.lagging(node_.state().now.monotonic);
+  if (!replica_.disk_fault().empty())
+    status["access_fault"] =
+        "the node cannot store the users, and a restart would lose their latest changes: " +
+        replica_.disk_fault();
+}
+
+}  // namespace atolldb::node

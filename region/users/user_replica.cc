@@ -1,0 +1,263 @@
+#include "region/users/user_replica.h"
+
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "crdt/encoding/fields.h"
+#include "region/request/refusals.h"
+
+namespace atolldb::region {
+namespace {
+
+constexpr uint8_t kUsersMessageType = 110;
+constexpr Duration kUsersCheckEvery = Duration::millis(100), kUsersRetryAfter = Duration::millis(500);
+constexpr Duration kAwaitsPeersFor = Duration::seconds(2), kAwaitsCopyFor = Duration::seconds(3);
+constexpr Duration kLagsAfter = Duration::seconds(3);
+constexpr int64_t kRepeatedBytesPerMs = 256;  // This limits the repetitions of a set that may be in transit.
+constexpr size_t kWaitingChangesMax = 1024;
+constexpr uint64_t kMergedCounterMax = uint64_t{1} << 48;
+
+struct UsersMessage {
+  std::vector<UserDot> version;
+  bool is_stored = false, asks = false, wants_set = false;
+  Bytes set = {};
+};
+template <typename Io>
+void fields(Io& io, UsersMessage& m) {
+  io(m.version, m.is_stored, m.asks, m.wants_set, m.set);
+}
+
+// A revocation replaces a grant of about its size, so revocations get some more room and always fit.
+Status check_size(const UserSet& before, const UserSet& after, bool only_revokes) {
+  const size_t bytes = after.encode().size();
+  if (bytes <= UserSet::kBytesMax * (only_revokes ? 2 : 1) || bytes <= before.encode().size()) return ok();
+  return {Errc::too_large, "the users would take " + std::to_string(bytes) + " bytes, and at most " +
+                               std::to_string(UserSet::kBytesMax) +
+                               " are allowed: remove users, and start or remove the nodes that are down, so "
+                               "that old revocations can be dropped"};
+}
+
+}  // namespace
+
+UserReplica::UserReplica(Port& port, UsersHost host, uint64_t actor)
+    : port_(port),
+      host_(std::move(host)),
+      actor_(actor),
+      set_(std::move(host_.kept)),
+      stored_(set_.version()),
+      adopted_(stored_),
+      is_starting_(source() != UsersSource::none) {}
+
+Result<UserSet> UserReplica::changed_by(BytesView encoded_change) const {
+  if (source() == UsersSource::file)
+    return {Errc::refused,
+            "this node reads its users from a file: change that file, or let the cluster keep the users with "
+            "`atoll access import`"};
+  if (!set_.is_founded())
+    return {Errc::refused, "this node has no users yet: create the first ones with `atoll access init`"};
+  const auto change = decode_user_change(encoded_change);
+  if (!change) return change.error();
+  if (change->added.empty() && change->removed.empty()) return set_;
+  if (const Status fits = set_.check(*change); !fits) return fits.error();
+  UserSet next = set_;
+  next.apply(*change, actor_);
+  next.prune(stable_, actor_);
+  const bool only_revokes =
+      std::ranges::none_of(change->added, [](const UserFact& fact) { return gives_access(fact.name.kind); });
+  if (const Status fits = check_size(set_, next, only_revokes && !change->removed.empty()); !fits)
+    return fits.error();
+  return next;
+}
+
+Result<UserSet> UserReplica::merged_with(BytesView encoded_set) const {
+  const auto other = UserSet::decode(encoded_set);
+  if (!other) return other.error();
+  if (!other->is_founded() || other->version().highest() > kMergedCounterMax)
+    return {Errc::invalid, "this copy of the users has an impossible version"};
+  if (!set_.is_founded())
+    if (const Status possible = port_.check_founding(); !possible) return possible.error();
+  if (set_.version().covers(other->version())) return set_;
+  UserSet next = set_;
+  next.merge(*other);
+  // Users from elsewhere do not decide whether this cluster requires encryption.
+  if (set_.is_founded())
+    next.apply(change_between({{}, next.rules().far_plain}, {{}, set_.rules().far_plain}), actor_);
+  next.prune(stable_, actor_);
+  if (const Status fits = check_size(set_, next, false); !fits) return fits.error();
+  return next;
+}
+
+void UserReplica::handle_request(Instant now, const Request& request, Reply reply) {
+  if (waiting_.size() == kWaitingChangesMax)
+    return reply(rejected(Errc::busy, "too many changes of users are waiting; try again soon"));
+  if (request.value.size() > 2 * UserSet::kBytesMax)
+    return reply(rejected(Errc::too_large,
+                          "the users may take at most " + std::to_string(UserSet::kBytesMax) + " bytes"));
+  auto next = request.op == Op::change_users ? changed_by(request.value) : merged_with(request.value);
+  if (!next) return reply(rejected(next.error()));
+  const bool has_changed = !set_.is_founded() || encode_users(next->rules()) != encode_users(set_.rules());
+  set_ = *std::move(next);
+  note_change(now);
+  waiting_.push_back({std::move(reply), set_.version(), now, has_changed});
+}
+
+void UserReplica::note_change(Instant now) {
+  ++news_;
+  next_flush_ = fetch_again_ = now;
+}
+
+// A new process may have started from an empty or outdated disk, so nothing is known of it.
+UserReplica::Known& UserReplica::track(NodeNumber node, uint64_t process) {
+  Known& known = known_[node];
+  if (known.process != process && !canary(Canary::restarted_node_has_users)) known = {process};
+  return known;
+}
+
+bool UserReplica::is_own(BytesView message) {
+  crdt::Reader reader(message);
+  reader.array();
+  return reader.uint(UINT8_MAX) == kUsersMessageType && reader.ok();
+}
+
+Status UserReplica::handle_message(Instant now, NodeNumber from, uint64_t process, BytesView message) {
+  crdt::Reader reader(message);
+  const size_t elements = reader.array();
+  reader.uint(UINT8_MAX);
+  UsersMessage decoded;
+  if (!crdt::decode_typed(reader, elements, decoded)) return reader.error("a message about users");
+  Known& known = track(from, process);
+  known.has_spoken = true;
+  known.has.add(decoded.version);
+  if (decoded.is_stored) known.stored.add(decoded.version);
+  known.awaits_answer = known.awaits_answer || decoded.asks;
+  known.wants_set = known.wants_set || decoded.wants_set;
+  next_flush_ = now;
+  if (decoded.set.empty() || set_.version().covers(known.has)) return ok();
+  const auto other = UserSet::decode(decoded.set);
+  if (!other) return other.error();
+  set_.merge(*other);
+  note_change(now);
+  return ok();
+}
+
+void UserReplica::store(Instant now) {
+  if (stored_.covers(set_.version()) || now < store_again_) return;
+  const Status kept = host_.keep(set_.encode());
+  disk_fault_ = kept ? "" : kept.error().message;
+  store_again_ = kept ? now : now + kUsersRetryAfter;
+  if (!kept) return;
+  stored_ = set_.version();
+  ++news_;
+}
+
+// Notes which peers lag, whether all nodes agree, and whether a starting node has heard enough.
+void UserReplica::survey(Instant now, const std::vector<Peer>& peers) {
+  bool all_agree = true, has_heard_one = peers.empty(), has_heard_all = true;
+  for (const Peer& peer : peers) {
+    Known& known = track(peer.node, peer.process);
+    const bool lags = !known.stored.covers(set_.version()), is_ahead = !set_.version().covers(known.has);
+    known.lags_since = lags ? std::optional(known.lags_since.value_or(now)) : std::nullopt;
+    all_agree = all_agree && !lags && !is_ahead;
+    has_heard_one = has_heard_one || peer.up;
+    if (is_ahead || (peer.up && !peer.is_older && !known.has_spoken)) has_heard_all = false;
+  }
+  if (known_.size() > peers.size())
+    std::erase_if(known_,
+                  [&](const auto& one) { return std::ranges::count(peers, one.first, &Peer::node) == 0; });
+  if (all_agree && !stable_.covers(set_.version())) stable_ = set_.version();
+  if (!started_) started_ = now;
+  if ((has_heard_one && has_heard_all) || now - *started_ >= kAwaitsPeersFor) is_starting_ = false;
+}
+
+// Returns the peer to ask for its set now, or nullptr. The peers take turns, since one may not hear this
+// node.
+const UserReplica::Peer* UserReplica::choose_source(Instant now, const std::vector<Peer>& peers) {
+  if (now < fetch_again_) return nullptr;
+  const auto rank = [this](const Peer& peer) { return std::pair(known_.at(peer.node).fetched, !peer.local); };
+  const Peer* best = nullptr;
+  for (const Peer& peer : peers)
+    if (peer.up && !set_.version().covers(known_.at(peer.node).has) &&
+        (best == nullptr || rank(peer) < rank(*best)))
+      best = &peer;
+  if (best == nullptr) return nullptr;
+  known_.at(best->node).fetched = now;
+  fetch_again_ = now + kUsersRetryAfter;
+  return best;
+}
+
+void UserReplica::tell(Instant now, const Peer& peer, bool wants_set) {
+  Known& known = known_.at(peer.node);
+  const bool asks = known.lags_since.has_value() || (is_starting_ && !known.has_spoken);
+  const bool sends_set =
+      std::exchange(known.wants_set, false) && (known.sent != news_ || now >= known.send_again);
+  const bool is_due = (set_.is_founded() && known.told != news_) || (asks && now >= known.ask_again);
+  if (!std::exchange(known.awaits_answer, false) && !is_due && !wants_set && !sends_set) return;
+  UsersMessage message{set_.version().dots(), stored_.covers(set_.version()), asks && is_due, wants_set};
+  known.told = news_;
+  if (is_due) known.ask_again = now + kUsersRetryAfter + peer.delay;
+  if (sends_set) {
+    message.set = set_.encode();
+    known.sent = news_;
+    known.send_again =
+        now + peer.delay + Duration::millis(static_cast<int64_t>(message.set.size()) / kRepeatedBytesPerMs);
+  }
+  Bytes bytes;
+  crdt::encode_typed(kUsersMessageType, message, bytes);
+  port_.send(peer.node, bytes);
+}
+
+// Returns nothing while the change should wait for more copies.
+std::optional<Response> UserReplica::response_to(const Waiting& waiting, Instant now,
+                                                 const std::vector<Peer>& peers) const {
+  std::vector<Bytes> lacking;
+  size_t copies = stored_.covers(waiting.version) ? 1 : 0, needed = 1;
+  for (const Peer& peer : peers) {
+    if (peer.local && !canary(Canary::users_on_one_disk)) needed = 2;
+    if (known_.at(peer.node).stored.covers(waiting.version))
+      ++copies;
+    else if (peer.up && now - waiting.since < kAwaitsPeersFor)
+      return std::nullopt;
+    else
+      lacking.push_back(port_.name_of(peer.node));
+  }
+  if (copies < needed && now - waiting.since < kAwaitsCopyFor) return std::nullopt;
+  Response response;
+  if (copies < needed)
+    response =
+        uncertain(Errc::unavailable,
+                  "the change is in effect on this node and will spread, but too few nodes have stored "
+                  "it to survive the loss of a node; see `atoll status`");
+  response.found = waiting.has_changed;
+  response.values = std::move(lacking);
+  return response;
+}
+
+void UserReplica::flush_now(Instant now) {
+  store(now);
+  if (!adopted_.covers(set_.version())) {
+    adopted_ = set_.version();
+    host_.adopt(set_);
+  }
+  const std::vector<Peer> peers = port_.peers();
+  survey(now, peers);
+  const Peer* const chosen = choose_source(now, peers);
+  for (const Peer& peer : peers)
+    if (peer.up && !peer.is_older) tell(now, peer, &peer == chosen);
+  for (; !waiting_.empty(); waiting_.pop_front()) {
+    auto response = response_to(waiting_.front(), now, peers);
+    if (!response) break;
+    waiting_.front().reply(*std::move(response));
+  }
+  // A node without users needs no timer, because a peer that has users repeats its question.
+  next_flush_ = set_.is_founded() ? now + kUsersCheckEvery : Instant::never();
+  if (is_starting_) next_flush_ = now;
+}
+
+std::vector<std::string> UserReplica::lagging(Instant now) const {
+  std::vector<std::string> names;
+  for (const auto& [node, known] : known_)
+    if (known.lags_since && now - *known.lags_since >= kLagsAfter) names.push_back(port_.name_of(node));
+  return names;
+}
+
+}  // namespace atolldb::region

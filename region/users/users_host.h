@@ -1,0 +1,20 @@
+#pragma once
+// What the surrounding process provides to the node's replica of the users.
+
+#include <functional>
+
+#include "region/users/user_set.h"
+
+namespace atolldb::region {
+
+struct UsersHost {
+  UserSet kept;                              // The node's disk has these users.
+  UsersSource fallback = UsersSource::none;  // This is the node's source until the cluster's users arrive.
+  std::function<AccessRules()> file_rules = [] { return AccessRules(); };
+  // Stores an encoded UserSet durably. The node repeats the call until it succeeds.
+  std::function<Status(BytesView)> keep = [](BytesView) { return ok(); };
+  // Puts changed users into effect.
+  std::function<void(const UserSet&)> adopt = [](const UserSet&) {};
+};
+
+}  // namespace atolldb::region
