@@ -46,6 +46,7 @@ Refusal start(const DaemonOptions& options, Signals& signals, EventLog& log, Dae
       std::make_shared<script::LuaInterpreter>(daemon.settings.script_steps_max, daemon.topology.placement);
   if (auto refusal = open_ports(options, signals, log, daemon)) return refusal;
   if (auto refusal = start_engine(options, log, daemon)) return refusal;
+  publish_topology(options.data_directory, daemon.kept.revision);
   warn_of_loopback(daemon.settings.listen, daemon.topology, *daemon.self, log);
   log.write(LogLevel::info, "ready" + where(daemon) + " peer=" + daemon.self->peer.endpoint() + " client=" +
                                 daemon.self->client.endpoint() + " ring=" + daemon.self->ring.endpoint() +

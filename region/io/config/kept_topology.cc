@@ -15,6 +15,7 @@
 #include "storage/files/posix_files.h"
 #include "topology/region_placement.h"
 #include "topology/region_steps.h"
+#include "topology/stamped_file.h"
 
 namespace atolldb::region {
 
@@ -104,7 +105,22 @@ Status write_from_room(const std::string& data_directory, const Write& write) {
 }  // namespace
 
 Status keep_topology(const std::string& data_directory, const KeptTopology& kept) {
-  return write_from_room(data_directory, [&] { return write_topology(data_directory, kept); });
+  Status written = write_from_room(data_directory, [&] { return write_topology(data_directory, kept); });
+  if (written) publish_topology(data_directory, kept.revision);
+  return written;
+}
+
+// The copy is not synced, because every start writes it again.
+void publish_topology(const std::string& data_directory, const topology::Revision& revision) {
+  const std::string path = data_directory + "/" + topology::kCurrentTopologyFile;
+  const std::string fresh = data_directory + "/.topology.copy";
+  const std::string text = topology::format_stamped(
+      revision, revision.file,
+      "# The node overwrites this file in its data directory, so edit only a copy.\n");
+  const auto file = storage::PosixFile::open(fresh, O_WRONLY | O_CREAT | O_TRUNC);
+  if (file && (*file)->write_at(text, 0) && ::rename(fresh.c_str(), path.c_str()) == 0) return;
+  ::unlink(fresh.c_str());
+  ::unlink(path.c_str());
 }
 
 Result<std::optional<KeptTopology>> kept_topology(const std::string& data_directory) {

@@ -42,7 +42,12 @@ Result<std::optional<KeptTopology>> kept_topology(const std::string& data_direct
 // Works like write_whole(). On a full disk, it uses the room that is held for the topology.
 Status write_with_reserve(const std::string& data_directory, const std::string& path, BytesView body);
 
-// As above, of what the node has promised and accepted of the next file.
+// Writes the revision as a topology file into the data directory, for operators and the `atoll` command. The
+// node never writes the file with which it was started, because that file may be read-only, or be in the
+// middle of an edit. If the copy cannot be written, the outdated copy is removed.
+void publish_topology(const std::string& data_directory, const topology::Revision& revision);
+
+// Like keep_topology() and kept_topology(), for what the node has promised and accepted of the next file.
 Status keep_vote(const std::string& data_directory, const FileVote& vote);
 Result<FileVote> kept_vote(const std::string& data_directory);
 
