@@ -94,8 +94,16 @@ uint64_t hash_of_setting(const Topology& topology, const std::string& key, const
 
 }  // namespace
 
+bool was_removed(const Revision& now, const std::string& node) {
+  return std::ranges::count(now.replaced, hash_of_setting(now.file, "member", node)) > 0;
+}
+
 void note_replaced(const Topology& before, Revision& next) {
-  for (const auto& [key, setting] : differing_settings(before, FlatSettings(next.target()))) {
+  const Topology target = next.target();
+  for (const Node& node : before.nodes)
+    if (target.find(node.number) == nullptr)
+      next.replaced.push_back(hash_of_setting(before, "member", node.name));
+  for (const auto& [key, setting] : differing_settings(before, FlatSettings(target))) {
     const uint64_t hash = hash_of_setting(before, key, setting.value);
     std::erase(next.replaced, hash);
     next.replaced.push_back(hash);

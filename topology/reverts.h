@@ -14,6 +14,8 @@ inline constexpr size_t kReplacedMax = 512;  // the latest entries of Revision::
 
 // Records in `next.replaced` the values of `before` that `next.file` changes.
 void note_replaced(const Topology& before, Revision& next);
+// Returns whether a recent change has removed a node of this name.
+bool was_removed(const Revision& now, const std::string& node);
 
 // Names the settings that `file` would take back although `known`, the operator's copy, does not show their
 // present values: "public_key of node us-1". `known` may be `file` itself, if that was edited in place; then

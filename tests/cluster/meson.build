@@ -75,6 +75,11 @@ foreach release, name : {'0.3.0': 'From03', '0.4.0': 'From04'}
     timeout: 1800)
 endforeach
 
+test('cluster contexts', python, args: [files('contexts_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster contexts and removals, full size', python, args: [files('contexts_test.py')], env: full_size_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 900)
+
 test('cluster order of entries', python, args: [files('entry_order_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster any command', python, args: [files('any_command_test.py')], env: cluster_environment,

@@ -34,9 +34,14 @@ void add_key_option(CLI::App& command) {
 
 void add_common_options(CLI::App& command, Globals& globals) {
   command
-      .add_option("-t,--topology", globals.topology_file,
-                  "The cluster's topology file; ATOLL_TOPOLOGY overrides the default")
-      ->capture_default_str();
+      .add_option("--context", globals.context,
+                  "The cluster's context (default: ATOLL_CONTEXT, or the current context)")
+      ->type_name("NAME");
+  command
+      .add_option(
+          "-t,--topology", globals.topology_file,
+          "The cluster's topology file, instead of a context (default: ATOLL_TOPOLOGY, or topology.toml)")
+      ->type_name("FILE");
   add_key_option(command);
   command.add_flag("--json", globals.json, "Print JSON instead of text");
 }
@@ -56,11 +61,13 @@ void register_all(CLI::App& app, Globals& globals) {
   register_deploy(app, globals);
   register_access(app, globals);
   register_node(app, globals);
+  register_region(app, globals);
   register_dev(app, globals);
   register_bench(app, globals);
   register_drill(app, globals);
   if (globals.shell != nullptr) return;
   register_backup(app, globals);  // A shell omits these commands: they need its standard streams.
+  register_context(app, globals);
   register_export(app, globals);
   register_import(app, globals);
   register_changes(app, globals);
@@ -167,6 +174,12 @@ std::string usage_error(const CLI::App& app, const CLI::ParseError& error) {
 }  // namespace
 
 int run_command(const std::vector<std::string>& words, ShellState* shell) {
+  if (std::ranges::any_of(words, holds_credential)) {
+    std::cerr << "atoll: found a credential or token among the arguments, where other users of this machine "
+                 "can see "
+                 "it. Leave it out, and paste it at the prompt or pass it on standard input\n";
+    return kUsageStatus;
+  }
   const KeyOfCommand key;
   CLI::App app{
       "Atoll: a multi-region store in which every region takes writes and no update is lost silently",
@@ -181,14 +194,12 @@ int run_command(const std::vector<std::string>& words, ShellState* shell) {
   app.footer(exit_status);  // The subcommands inherit this footer.
   Globals globals;
   globals.shell = shell;
-  if (const char* file = std::getenv("ATOLL_TOPOLOGY"); file != nullptr && *file != '\0')
-    globals.topology_file = file;
-  if (shell != nullptr) globals.topology_file = shell->topology_file;
   register_all(app, globals);
-  app.footer(
-      exit_status +
-      "\n\n"
-      "If the cluster has users, name your secret key with --key FILE after the command, or with ATOLL_KEY.");
+  app.footer(exit_status +
+             "\n\n"
+             "`atoll context add` connects this machine to a cluster. Root on a node needs no context.\n"
+             "With a topology file and users, name your secret key with --key FILE after the command, or "
+             "with ATOLL_KEY.");
   add_examples(app, "atoll");
   check_options(app);
   take_words_as_typed(app);

@@ -11,6 +11,7 @@
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/connect.h"
+#include "tools/atoll/connect/topology_in_use.h"
 
 namespace atolldb::tools {
 
@@ -22,7 +23,7 @@ struct BackupOptions {
   std::function<void()> check;
 
   Result<backup::Cluster> connect(const Globals& globals, const std::string& region = {}) const {
-    const auto topology = load_topology(globals);
+    const auto topology = load_topology_for(globals, whom);
     if (!topology) return topology.error();
     client::Options options = options_for(whom);
     if (!region.empty()) options.region = region;

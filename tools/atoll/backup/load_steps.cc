@@ -7,6 +7,7 @@
 
 #include "crdt/base/edited_line.h"
 #include "tools/atoll/backup/plan.h"
+#include "tools/atoll/base/prompt.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -170,18 +171,7 @@ void warn_of_unwritten(const Arguments& arguments, const Survey& survey) {
         R"( with "state":"hidden": values that a concurrent write had hidden are not written back)");
 }
 
-Status confirm(const Arguments& arguments) {
-  if (arguments.yes) return ok();
-  if (isatty(STDIN_FILENO) != 1 || arguments.json)
-    return {Errc::refused, "there is no terminal to ask for confirmation; pass --yes to proceed"};
-  std::cout << std::flush;
-  std::cerr << "Go on? [y/N] ";
-  std::string answer;
-  std::getline(std::cin, answer);
-  const BytesView word = without_blanks(answer);
-  return word == "y" || word == "Y" || word == "yes" ? ok()
-                                                     : Error{Errc::refused, "the plan was not confirmed"};
-}
+Status confirm(const Arguments& arguments) { return arguments.yes ? ok() : ask_to_go_on(arguments.json); }
 
 Result<uint64_t> load(const Source& source, const Survey& survey, Loader& loader, Meter& meter,
                       const std::function<bool(KeyView)>& wanted) {

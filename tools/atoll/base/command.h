@@ -13,17 +13,22 @@ namespace atolldb::tools {
 struct ShellState;
 
 struct Globals {
-  std::string topology_file = "topology.toml";  // This is -t. A dev cluster has DIR/topology.toml.
+  // These are -t and --context. If both are empty, load_topology() fills in the one that it has chosen.
+  mutable std::string topology_file, context;
   bool json = false;
   int exit_status = 0;
   ShellState* shell = nullptr;  // This is set if the command is a line of `atoll shell`.
 };
 
-// Adds -t/--topology, --key and --json, which every subcommand takes.
+// Adds --context, -t/--topology, --key and --json, which every subcommand takes.
 void add_common_options(CLI::App& command, Globals& globals);
 // Adds a subcommand that takes the common options.
 CLI::App& add_command(CLI::App& parent, Globals& globals, const char* name, const char* help);
 void add_key_option(CLI::App& command);
+
+void register_context(CLI::App& app, Globals& globals);
+void register_region(CLI::App& app, Globals& globals);
+void register_node_removal(CLI::App& node, Globals& globals);
 
 void register_topology(CLI::App& app, Globals& globals);  // topology check | keygen
 void register_deploy(CLI::App& app, Globals& globals);    // topology init, kubernetes

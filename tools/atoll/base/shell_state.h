@@ -13,8 +13,8 @@
 namespace atolldb::tools {
 
 struct ShellState {
-  std::string topology_file;
-  std::string region, node;  // of `use`; both empty: the nearest region
+  std::string topology_file, context;  // One of them names the shell's cluster.
+  std::string region, node;            // of `use`; both empty: the nearest region
   bool any_region = false;
   bool in_session = false;
   Bytes token;  // of the session

@@ -451,8 +451,10 @@ void register_conflict_actions(CLI::App& conflicts, Globals& globals) {
         ->add_option("--value", args->value,
                      "Write this value instead; - reads the value from standard input")
         ->excludes(keep);
-    command->add_option("--context", args->context,
-                        "Replace only the siblings that `atoll conflicts --json` listed with this context");
+    accept_causal_context(
+        *command, globals,
+        "a causal context from `atoll conflicts --json`, to replace only the listed siblings",
+        [chosen = args](const std::string& text) { chosen->context = text; });
     add_yes(*command, *args);
   }
 }

@@ -1,26 +1,14 @@
 #include "tools/atoll/connect/connect.h"
 
 #include <CLI/CLI.hpp>
-#include <filesystem>
 #include <iostream>
 
 #include "tools/atoll/base/shell_state.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/node_calls.h"
+#include "topology/names.h"
 
 namespace atolldb::tools {
-namespace {
-
-constexpr const char* kDefaultFile = "topology.toml";
-constexpr const char* kDevFile = ".atoll-dev/topology.toml";
-constexpr const char* kSystemFile = "/etc/atoll/topology.toml";
-
-bool exists(const std::string& path) {
-  std::error_code ignored;
-  return std::filesystem::exists(path, ignored);
-}
-
-}  // namespace
 
 void add_whom_options(CLI::App& command, Whom& whom, bool reads) {
   CLI::Option* region = command.add_option("--region", whom.region,
@@ -54,6 +42,30 @@ void add_whom_options(CLI::App& command, Whom& whom, bool reads) {
   if (!reads) return add_write_quorum(command, whom.quorum);
   command.add_flag("--local", whom.local, "Read from one replica without a quorum; the result may be stale");
   add_read_quorum(command, whom.quorum);
+}
+
+void accept_causal_context(CLI::App& command, Globals& globals, const std::string& help,
+                           const std::function<void(const std::string&)>& take) {
+  // A causal context is a short MessagePack array, so its base64 form begins with a letter from k to n.
+  const auto is_causal = [](const std::string& text) {
+    return !topology::is_name(text) ||
+           (text.front() >= 'k' && text.front() <= 'n' && !Context::existing(text));
+  };
+  const auto sort = [&globals, take, is_causal](const std::vector<std::string>& texts) {
+    const auto causal = std::ranges::count_if(texts, is_causal);
+    if (causal > 1 || std::ssize(texts) - causal > 1)
+      throw CLI::ValidationError("--context", "expected at most one cluster and one causal context");
+    for (const std::string& text : texts)
+      if (is_causal(text))
+        take(text);
+      else
+        globals.context = text;
+  };
+  command.remove_option(command.get_option("--context"));
+  command
+      .add_option_function<std::vector<std::string>>(
+          "--context", sort, "The name of the cluster's context, or " + help + " (repeat it for both)")
+      ->allow_extra_args(false);
 }
 
 void add_read_quorum(CLI::App& command, client::Quorum& quorum) {
@@ -106,24 +118,6 @@ void fill_from_shell(const CLI::App& command, const ShellState& shell, Whom& who
   }
   if (!given("--any-region") && whom.node.empty()) whom.any_region = shell.any_region;
   if (!given("--when-behind")) whom.when_behind = shell.when_behind;
-}
-
-std::string topology_path(const Globals& globals) {
-  if (globals.topology_file != kDefaultFile || exists(kDefaultFile)) return globals.topology_file;
-  for (const char* file : {kDevFile, kSystemFile})
-    if (exists(file)) return file;
-  return globals.topology_file;
-}
-
-Result<topology::Topology> load_topology(const Globals& globals) {
-  const std::string path = topology_path(globals);
-  if (path == kDefaultFile && !exists(path))
-    return {Errc::not_found,
-            std::string("which cluster? There is no ") + kDefaultFile + " here and no " + kDevFile +
-                ": name its topology with -t FILE or ATOLL_TOPOLOGY, or make a cluster on this "
-                "machine: atoll dev up"};
-  find_key_beside(path);
-  return topology::load(path);
 }
 
 client::Options options_for(const Whom& whom) {

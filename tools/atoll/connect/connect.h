@@ -13,6 +13,7 @@
 #include "crdt/base/errc_name.h"
 #include "region/request/request.h"
 #include "tools/atoll/base/command.h"
+#include "tools/atoll/connect/chosen_cluster.h"
 #include "topology/topology.h"
 
 namespace atolldb::tools {
@@ -38,6 +39,9 @@ void add_database_filter(CLI::App& command, std::optional<uint8_t>& database);
 void add_whom_options(CLI::App& command, Whom& whom, bool reads);
 // Adds an option that takes a duration such as 90s or 7d.
 void add_span_option(CLI::App& command, const char* name, uint64_t& ms, const char* help);
+// Lets the command's --context also take a causal context, which is passed to `take`.
+void accept_causal_context(CLI::App& command, Globals& globals, const std::string& help,
+                           const std::function<void(const std::string&)>& take);
 void add_read_quorum(CLI::App& command, client::Quorum& quorum);
 void add_write_quorum(CLI::App& command, client::Quorum& quorum);
 // Uses the shell's settings for the options that the command line does not give.
@@ -45,9 +49,6 @@ void fill_from_shell(const CLI::App& command, const ShellState& shell, Whom& who
 // Parses "wait", "elsewhere" or "stale".
 std::optional<client::WhenBehind> when_behind_from(const std::string& name);
 
-// Returns the file that -t names, or else the first topology.toml found in ., .atoll-dev and /etc/atoll.
-std::string topology_path(const Globals& globals);
-Result<topology::Topology> load_topology(const Globals& globals);
 client::Options options_for(const Whom& whom);
 
 inline const char* name_of(region::Outcome outcome) {

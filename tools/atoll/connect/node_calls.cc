@@ -58,6 +58,11 @@ std::string& key_file() {
   return file;
 }
 
+bool& requires_encryption() {
+  static bool required = false;
+  return required;
+}
+
 std::vector<NodeNumber> numbers_in(const topology::Topology& topology) {
   std::vector<NodeNumber> numbers;
   numbers.reserve(topology.nodes.size());
@@ -123,7 +128,7 @@ static std::vector<NodeAnswer> ask_once(const topology::Topology& topology,
 std::vector<NodeAnswer> ask_nodes(const topology::Topology& topology, const std::vector<NodeNumber>& nodes,
                                   const region::Request& request, Duration limit) {
   std::vector<NodeAnswer> answers = ask_once(topology, nodes, request, limit, key_file());
-  if (key_file().empty()) return answers;
+  if (key_file().empty() || (requires_encryption() && request.op != region::Op::status)) return answers;
   std::vector<NodeNumber> silent, slow;
   for (const NodeAnswer& answer : answers)
     if (!answer.response) silent.push_back(answer.node);

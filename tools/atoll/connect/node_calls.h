@@ -17,6 +17,8 @@ namespace atolldb::tools {
 
 // Names the key file with which all clients of this program authenticate (--key, ATOLL_KEY). It may be empty.
 std::string& key_file();
+// If this is set, a caller with a key asks nodes without users for nothing but their status.
+bool& requires_encryption();
 // If key_file() is empty, uses the dev cluster's key if that lies beside the topology file.
 void find_key_beside(const std::string& topology_file);
 // Returns the key of the dev cluster that has this topology file, or an empty text.

@@ -8,7 +8,6 @@
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "topology/known_nodes.h"
-#include "topology/places.h"
 
 namespace atolldb::tools {
 namespace {
@@ -53,17 +52,21 @@ std::optional<topology::Topology> find_topology_in_use(const std::string& path,
   if (!now || difference.empty()) return std::nullopt;
   std::cerr << "atoll: " << path << " is outdated: it " << difference
             << ". This command uses the topology of the nodes, which `atoll topology show` prints.\n";
-  topology::Topology used = topology::without_empty_places(now->file);
-  for (topology::Node& node : used.nodes)
-    if (const topology::Node* own = known.find(node.number);
-        own != nullptr && own->public_key == node.public_key)
-      node.client = own->client;
-  return used;
+  return with_known_addresses(*now, known);
 }
 
 Result<topology::Topology> load_topology_in_use(const Globals& globals) {
   auto known = load_topology(globals);
-  if (!known) return known;
+  if (const auto chosen = choose_cluster(globals); !known || (chosen && chosen->follows_cluster()))
+    return known;
+  return find_topology_in_use(topology_path(globals), *known).value_or(*known);
+}
+
+Result<topology::Topology> load_topology_for(const Globals& globals, const Whom& whom) {
+  auto known = load_topology(globals);
+  if (!known || ((whom.region.empty() || known->find_region(whom.region) != nullptr) &&
+                 (whom.node.empty() || known->find(whom.node) != nullptr)))
+    return known;
   return find_topology_in_use(topology_path(globals), *known).value_or(*known);
 }
 

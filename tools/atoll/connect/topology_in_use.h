@@ -6,7 +6,7 @@
 #include <string>
 
 #include "crdt/base/result.h"
-#include "tools/atoll/base/command.h"
+#include "tools/atoll/connect/connect.h"
 #include "topology/topology.h"
 
 namespace atolldb::tools {
@@ -19,5 +19,8 @@ std::optional<topology::Topology> find_topology_in_use(const std::string& path,
 
 // load_topology(), corrected by find_topology_in_use().
 Result<topology::Topology> load_topology_in_use(const Globals& globals);
+// Like load_topology_in_use(), but asks the nodes only if the file lacks the region or the node of `whom`. In
+// all other cases, the client library learns the current topology by itself.
+Result<topology::Topology> load_topology_for(const Globals& globals, const Whom& whom);
 
 }  // namespace atolldb::tools

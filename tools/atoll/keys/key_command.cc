@@ -6,6 +6,7 @@
 #include "tools/atoll/base/shell_state.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/command_session.h"
+#include "tools/atoll/connect/topology_in_use.h"
 
 namespace atolldb::tools {
 namespace {
@@ -26,7 +27,7 @@ Result<std::shared_ptr<Client>> connect(const Globals& globals, const Whom& whom
   if (globals.shell != nullptr)
     if (const auto open = globals.shell->clients.find(key); open != globals.shell->clients.end())
       return open->second;
-  const auto topology = load_topology(globals);
+  const auto topology = load_topology_for(globals, whom);
   if (!topology) return topology.error();
   auto opened = Client::open(*topology, options_for(whom), whom.quorum);
   if (!opened) return opened.error();

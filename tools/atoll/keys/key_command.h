@@ -52,6 +52,14 @@ class KeyCommand {
     };
     return command_.add_option_function<std::string>(name, store, help);
   }
+  void causal_context(Globals& globals, const char* help) {
+    accept_causal_context(command_, globals, help,
+                          [&command = command_, args = args_](const std::string& text) {
+                            if (command.count("--expires-in") > 0)
+                              throw CLI::ExcludesError("--expires-in", "a causal --context");
+                            args->context = text;
+                          });
+  }
   KeyCommand& range() {
     command_.add_option("start", args_->start, "The first position; 0 is the beginning (default: 0)");
     command_.add_option("stop", args_->stop, "The last position; -1 is the end (default: -1)");

@@ -262,12 +262,11 @@ void register_strings(const KeyCommands& add) {
   add.read("get", "Print the value of a key", run_get).raw();
   KeyCommand set = add.write("set", "Set a key to a value", run_set);
   set.required("value", &KeyArgs::value, "The value; - reads the value from standard input");
-  set.parsed("--context", &KeyArgs::context, std::identity(),
-             "A context from \"atoll siblings\"; overwrite only the siblings that this context names");
+  set.causal_context(add.globals,
+                     "a causal context from \"atoll siblings\", to overwrite only those siblings");
   set.parsed("--expires-in", &KeyArgs::lives_ms, parse_span,
              "The key's TTL, such as 90s, 30m, 2h or 7d (default: no TTL)")
-      ->type_name("SPAN")
-      ->excludes("--context");
+      ->type_name("SPAN");
   add.read("siblings", "Print all concurrent values of a key, and the context that identifies them",
            run_siblings);
   KeyCommand(add.app, add.globals, "del", false, "Delete keys, and print how many existed", run_del)

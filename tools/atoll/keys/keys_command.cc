@@ -13,6 +13,7 @@
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/partition_walk.h"
+#include "tools/atoll/connect/topology_in_use.h"
 
 namespace atolldb::tools {
 namespace {
@@ -36,7 +37,7 @@ void print_key(const Globals& globals, const KeysAsked& asked, const Bytes& key,
 }
 
 int list_keys(const Globals& globals, const KeysAsked& asked) {
-  const auto topology = load_topology(globals);
+  const auto topology = load_topology_for(globals, asked.whom);
   if (!topology) return report("keys", topology.error());
   const auto client = client::Client::open(*topology, options_for(asked.whom));
   if (!client) return report("keys", client.error());

@@ -17,6 +17,7 @@
 #include "tools/atoll/base/shell_state.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/connect.h"
+#include "tools/atoll/connect/node_calls.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {
@@ -44,7 +45,8 @@ Quotes ('...' or "...") and backslashes keep an argument together, and # begins 
 class Shell {
  public:
   Shell(const Globals& globals, const topology::Topology& topology) : topology_(topology) {
-    state_.topology_file = topology_path(globals);
+    state_.topology_file = globals.topology_file;
+    state_.context = globals.context;
     for (const topology::Region& region : topology.regions) places_.push_back(region.name);
     for (const topology::Node& node : topology.nodes) places_.push_back(node.name);
     places_.push_back("any");
@@ -201,7 +203,9 @@ void register_shell(CLI::App& app, Globals& globals) {
   CLI::App& command =
       add_command(app, globals, "shell", "Run atoll commands at an interactive prompt, or from a pipe");
   command.callback([&globals] {
+    const std::string given_key = key_file();
     const auto topology = load_topology(globals);
+    key_file() = given_key;  // A line may name another cluster, which has another key.
     globals.exit_status = topology ? Shell(globals, *topology).run() : report("shell", topology.error());
   });
 }

@@ -71,8 +71,10 @@ std::vector<std::string> find_topology_remarks(const Topology& known,
   const auto now = ask_revision(known, answering);
   if (!now)
     return now.error().code == Errc::refused ? std::vector{now.error().message} : std::vector<std::string>();
-  const bool is_outdated =
-      now->number == 0 ? !fits : known.file_hash() != without_empty_places(now->target()).file_hash();
+  const bool is_outdated = now->number == 0
+                               ? !fits
+                               : known.file_hash() != without_empty_places(now->target()).file_hash() &&
+                                     known.file_hash() != without_empty_places(now->file).file_hash();
   const auto begun = find_begun(*now, answering);
   TopologyNews news{is_outdated, *now, {}, begun && !begun->is_by_steward()};
   if (now->moves()) {

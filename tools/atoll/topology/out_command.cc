@@ -118,6 +118,7 @@ void register_node_orders(CLI::App& node, Globals& globals) {
   register_move(node, globals, NodeOrder::Kind::in, "in",
                 "Bring nodes that are out back into the ring, and give them their partitions again");
   register_hold(node, globals);
+  register_node_removal(node, globals);
 }
 
 }  // namespace atolldb::tools

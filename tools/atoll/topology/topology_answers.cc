@@ -1,12 +1,12 @@
 #include "tools/atoll/topology/topology_answers.h"
 
 #include <algorithm>
-#include <optional>
 #include <string>
 #include <utility>
 
 #include "region/request/request_revision.h"
-#include "topology/region_steps.h"
+#include "tools/atoll/connect/latest_revision.h"
+#include "topology/format.h"
 
 namespace atolldb::tools {
 namespace {
@@ -20,30 +20,6 @@ bool is_silent(const NodeAnswer& answer) {
   return response.outcome != region::Outcome::done &&
          (response.code == Errc::busy || response.code == Errc::timeout ||
           response.code == Errc::unavailable);
-}
-
-// Says which regions have given each other up. `answers` has the revision that each node uses.
-std::string find_split(const std::map<NodeNumber, topology::Revision>& answers) {
-  for (const auto& [number, own] : answers) {
-    const topology::Node* node = own.file.find(number);
-    if (node == nullptr || own.regions.empty()) continue;
-    for (const auto& [other_number, other] : answers) {
-      const topology::Node* apart = other.file.find(other_number);
-      if (apart == nullptr || !topology::has_split(own, node->region, other)) continue;
-      return "nodes " + node->name + " and " + apart->name +
-             " run as separate clusters, because a region was given up while it was only cut off. Keep one "
-             "of "
-             "them, and pass a file with only its nodes as -t "
-             "(docs/operations/regions.md#two-regions-gave-each-other-up)";
-    }
-  }
-  return {};
-}
-
-// A node of a new region has the number 0 until it joins, and was started with the next file.
-bool is_later(const topology::Revision& one, const topology::Revision& other) {
-  if (one.number != other.number) return one.number > other.number;
-  return one.file.regions.size() < other.file.regions.size();
 }
 
 }  // namespace
@@ -85,9 +61,8 @@ Result<topology::Revision> ask_revision(const topology::Topology& known) {
 
 Result<topology::Revision> ask_revision(const topology::Topology& known,
                                         const std::vector<NodeNumber>& nodes) {
-  std::optional<topology::Revision> latest;
   std::map<NodeNumber, topology::Revision> answers;
-  std::string older;
+  std::string older, foreign;
   for (const NodeAnswer& answer : ask_nodes(known, nodes, region::Op::file)) {
     if (is_silent(answer)) continue;
     if (answer.response->code == Errc::forbidden)
@@ -97,16 +72,20 @@ Result<topology::Revision> ask_revision(const topology::Topology& known,
       older = known.find(answer.node)->name;
       continue;
     }
-    if (!latest || is_later(*revision, *latest)) latest = *revision;
-    answers[answer.node] = *revision;
+    if (revision->file.digest == known.digest)
+      answers[answer.node] = *revision;
+    else
+      foreign = known.find(answer.node)->client.text() + " belongs to cluster " + revision->file.cluster +
+                ", and the topology file describes another cluster. If you have edited the file: " +
+                topology::why_another_cluster(revision->file, known);
   }
-  if (std::string why = find_split(answers); !why.empty()) return {Errc::refused, std::move(why)};
   if (!older.empty())
     return {
         Errc::version,
         "node " + older + " runs a version that reads the topology file only at startup: upgrade it first"};
-  if (!latest) return {Errc::unavailable, "no node answers: is -t the file that the nodes use?"};
-  return *latest;
+  if (!answers.empty()) return latest_of(answers);
+  if (!foreign.empty()) return {Errc::refused, std::move(foreign)};
+  return {Errc::unavailable, "no node answers: is -t the file that the nodes use?"};
 }
 
 }  // namespace atolldb::tools

@@ -142,7 +142,9 @@ class Applying {
     if (!options_.undo) {
       auto loaded = topology::load(options_.file);
       if (!loaded) return loaded;
-      if (std::string why = why_outdated(known_, now_, *loaded); !why.empty())
+      if (std::string why = options_.own_file ? why_outdated(*options_.own_file, now_, *loaded, options_.file)
+                                              : why_outdated(known_, now_, *loaded);
+          !why.empty())
         return {Errc::refused, std::move(why)};
       return loaded;
     }

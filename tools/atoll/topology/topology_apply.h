@@ -23,7 +23,7 @@ namespace atolldb::tools {
 
 struct ApplyOptions {
   std::string file;
-  std::string copy;     // the operator's own topology file, which `file` is compared with; empty: `known`
+  std::optional<std::string> own_file;  // from followed_topology_file()
   bool undo = false;    // back to the file before the last change, as long as that is in progress
   bool resume = false;  // goes on with what somebody has begun and not handed over
   bool no_wait = false;

@@ -30,6 +30,7 @@
 #include "tools/atoll/topology/topology_regions.h"
 #include "topology/format.h"
 #include "topology/ring.h"
+#include "topology/stamped_file.h"
 
 namespace atolldb::tools {
 namespace {
@@ -186,23 +187,16 @@ extern "C" void tell_and_end(int) {
   ::_exit(128 + SIGINT);
 }
 
-Json given_up_json(const topology::Revision& now) {
-  Json out = Json::array();
-  for (const topology::RegionState& state : now.regions)
-    if (state.given_up)
-      out.push_back({{"region", now.file.region(state.region).name},
-                     {"safe_until_ms", state.safe_ms == 0 ? Json() : Json(state.safe_ms)}});
-  return out;
-}
-
-int apply(const Globals& globals, const ApplyOptions& options) {
+int apply(const Globals& globals, ApplyOptions options) {
   const auto known = load_topology(globals);
   if (!known) return report("topology apply", known.error());
+  options.own_file = followed_topology_file(globals);
   std::optional<Progress> progress(stderr);
   std::signal(SIGINT, tell_and_end);
   const auto now = apply_topology(*known, options, *progress);
   progress.reset();
   if (!now) return report("topology apply", now.error());
+  remember_topology(globals, *now);
   if (globals.json)
     std::cout << Json{{"file_number", now->number},
                       {"moving", now->moves() || now->changes_regions()},
@@ -218,7 +212,7 @@ int apply(const Globals& globals, const ApplyOptions& options) {
                  "and stops the removed nodes.\n";
   else
     std::cout << "The nodes use topology file number " << now->number
-              << ". Replace the old file with it on every machine and for all clients.\n";
+              << ". Nodes and contexts keep their own copies current.\n";
   return 0;
 }
 
@@ -234,16 +228,13 @@ int show(const Globals& globals) {
     std::cout << out.dump(2) << "\n";
     return 0;
   }
-  std::cout << "# File number " << now->number << " of cluster " << file.cluster
-            << ", as its nodes use it.\n";
+  std::string notes;
   for (const topology::RegionState& state : now->regions)
-    std::cout << "# Note: " << describe_step(*now, state.region) << ".\n";
+    notes += "# Note: " + describe_step(*now, state.region) + ".\n";
   for (const topology::OutNode& out : now->out)
-    std::cout << "# Note: node " << now->file.find(out.node)->name
-              << " is out of the ring, and stays out when this file is applied.\n";
-  if (!now->left.empty() || now->with_leaving().nodes.size() > file.nodes.size())
-    std::cout << topology::format_highest_number(now->highest_number());
-  std::cout << topology::format_to_edit(file);
+    notes += "# Note: node " + now->file.find(out.node)->name +
+             " is out of the ring, and stays out when this file is applied.\n";
+  std::cout << topology::format_stamped(*now, file, notes);
   return 0;
 }
 
@@ -274,7 +265,15 @@ void register_topology(CLI::App& app, Globals& globals) {
   CLI::App& check_command =
       add_command(*topology, globals, "check", "Validate a topology file and summarize it");
   check_command.add_option("FILE", globals.topology_file, "The topology file; the same as -t");
-  check_command.callback([&globals] { globals.exit_status = check(globals.topology_file, globals.json); });
+  check_command.callback([&globals] {
+    // This command is about a file, so the file in this directory comes before the current context.
+    const char* named = std::getenv("ATOLL_TOPOLOGY");
+    if (globals.topology_file.empty() && globals.context.empty() && globals.shell == nullptr)
+      globals.topology_file = named != nullptr && *named != '\0' ? named : "topology.toml";
+    const auto chosen = choose_cluster(globals);
+    globals.exit_status =
+        chosen ? check(chosen->file, globals.json) : report("topology check", chosen.error());
+  });
 
   CLI::App& show_command =
       add_command(*topology, globals, "show",
@@ -285,8 +284,7 @@ void register_topology(CLI::App& app, Globals& globals) {
       add_command(*topology, globals, "plan",
                   "Show what a changed topology file would change, and whether the nodes would accept it");
   const auto changed = std::make_shared<std::string>();
-  plan_command.add_option("NEW", *changed, "The changed topology file; -t names the current file")
-      ->required();
+  plan_command.add_option("NEW", *changed, "The changed topology file")->required();
   const auto dead = std::make_shared<std::vector<std::string>>();
   plan_command.add_option("--dead", *dead, "Plan as if `apply` were called with this option (repeatable)")
       ->type_name("NAME")
@@ -298,7 +296,7 @@ void register_topology(CLI::App& app, Globals& globals) {
       add_command(*topology, globals, "apply",
                   "Apply a changed topology file to the running cluster, and wait until the data has moved");
   const auto how = std::make_shared<ApplyOptions>();
-  apply_command.add_option("NEW", how->file, "The changed topology file; -t names the current file");
+  apply_command.add_option("NEW", how->file, "The changed topology file");
   apply_command.add_flag(
       "--undo", how->undo,
       "Return to the previous topology file; possible only while the change is in progress");

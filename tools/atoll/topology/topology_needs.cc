@@ -1,13 +1,16 @@
 #include "tools/atoll/topology/topology_needs.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <set>
 
+#include "tools/atoll/base/whole_file.h"
 #include "tools/atoll/topology/topology_protection.h"
 #include "topology/agreement.h"
 #include "topology/known_nodes.h"
 #include "topology/reverts.h"
 #include "topology/ring_needs.h"
+#include "topology/stamped_file.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {
@@ -161,6 +164,24 @@ std::string why_outdated(const Topology& known, const Revision& now, const Topol
          "): it seems to be made from an outdated copy. Get the topology in use with `atoll topology show`, "
          "and "
          "make your change there. To take these changes back on purpose, pass the topology in use as -t";
+}
+
+std::string why_outdated(const std::string& own_file, const Revision& now, const Topology& file,
+                         const std::string& path) {
+  const Topology target = now.target();
+  // A pipe cannot be read a second time.
+  if (std::error_code ignored;
+      std::filesystem::is_regular_file(path, ignored) && topology::is_stamped_from(read_whole(path), target))
+    return {};
+  const auto own = topology::load(own_file);
+  const Topology& seen = own ? *own : file;
+  std::vector<std::string> changes = topology::find_reverts(seen, now, file);
+  for (const Node& node : target.nodes)
+    if (seen.find(node.number) == nullptr && file.find(node.number) == nullptr)
+      changes.push_back("addition of node " + node.name);
+  if (changes.empty()) return {};
+  return path + " was not made from the current topology, and would take back changes (" + joined(changes) +
+         "). Make your change in the output of `atoll topology show`, and keep its comments";
 }
 
 Statuses ask_old_and_new(const Revision& now, const Topology& file, const std::vector<RegionId>& dead) {

@@ -19,6 +19,10 @@ std::string find_overlooked(const topology::Topology& known, const topology::Top
 // other changes back that `known` does not show. Empty: it may be applied.
 std::string why_outdated(const topology::Topology& known, const topology::Revision& now,
                          const topology::Topology& file);
+// The same for a command that has fetched the topology by itself, which says nothing about what the operator
+// has seen. The comments in the file at `path` tell that, or else `own_file`, which may be empty.
+std::string why_outdated(const std::string& own_file, const topology::Revision& now,
+                         const topology::Topology& file, const std::string& path);
 
 // Asks the nodes that the cluster has, at their present addresses, and those that `file` adds.
 Statuses ask_old_and_new(const topology::Revision& now, const topology::Topology& file,

@@ -14,6 +14,7 @@
 #include "tools/atoll/topology/topology_regions.h"
 #include "topology/change.h"
 #include "topology/ring_needs.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -106,17 +107,15 @@ void add_region_changes(const Revision& now, const Revision& next, const Statuse
   }
 }
 
-Plan make_plan(const Topology& known, const Topology& file, const std::vector<std::string>& dead_names) {
+// `objections` holds the reasons against the file that the caller has found.
+Plan make_plan(const Revision& now, bool answered, const Topology& file,
+               const std::vector<std::string>& dead_names, const std::vector<std::string>& objections = {}) {
   Plan plan;
-  auto asked = ask_revision(known);
-  plan.answered = asked || asked.error().code != Errc::unavailable;
-  const Revision now = asked ? *asked : Revision(known);
+  plan.answered = answered;
   plan.file_number = now.number;
-  plan.is_outdated = asked && without_empty_places(now.target()).file_hash() != known.file_hash();
   plan.change = topology::change_of(now.target(), file);
   std::vector<std::string>& refused = plan.change.refused;
-  if (std::string why = why_outdated(known, now, file); !why.empty()) refused.push_back(why);
-  if (!asked && plan.answered) refused.push_back(asked.error().message);
+  refused.insert(refused.end(), objections.begin(), objections.end());
   const auto dead = find_dead(now, file, dead_names);
   if (!dead) refused.push_back(dead.error().message);
   if (!refused.empty()) return plan;
@@ -195,14 +194,18 @@ void print_verdict(const Plan& plan, const std::string& file) {
   }
 }
 
-void print(const Plan& plan, const std::string& file) {
-  if (plan.is_outdated)
-    std::cout << "The nodes use another topology file than -t, number " << plan.file_number
-              << ". This compares with theirs; `atoll topology show` prints it.\n";
+void print_changes(const Plan& plan) {
   for (const std::string& what : plan.change.done) std::cout << what << "\n";
   for (const std::string& why : plan.change.refused) std::cout << "refused: " << why << "\n";
   print_moves(plan);
   for (const std::string& risk : plan.risks) std::cout << "at risk: " << risk << "\n";
+}
+
+void print(const Plan& plan, const std::string& file) {
+  if (plan.is_outdated)
+    std::cout << "The nodes use another topology file than -t, number " << plan.file_number
+              << ". This compares with theirs; `atoll topology show` prints it.\n";
+  print_changes(plan);
   print_verdict(plan, file);
 }
 
@@ -221,6 +224,30 @@ Json json_of(const Plan& plan) {
 
 }  // namespace
 
+Status preview_change(const Revision& now, const Topology& file, const std::vector<std::string>& dead,
+                      PlanOutput output) {
+  Plan plan = make_plan(now, true, file, dead);
+  if (!plan.is_taken() && now.moves())
+    if (Plan later = make_plan(topology::settled_revision(now), true, file, dead); later.is_taken()) {
+      plan = std::move(later);
+      plan.change.done.insert(plan.change.done.begin(), "first completes the change that is in progress");
+    }
+  if (output == PlanOutput::json) std::cout << json_of(plan).dump(2) << "\n";
+  if (!plan.is_taken() || !plan.needs.empty()) {
+    if (Status allowed = check_may_see_statuses(now.file); !allowed) return allowed;
+    return {Errc::refused,
+            "nothing was changed: " + joined(plan.is_taken() ? plan.needs : plan.change.refused, {}, "\n  ")};
+  }
+  if (output != PlanOutput::text) return ok();
+  const std::vector<std::string> old_risks = risks_of(now.file);
+  std::erase_if(plan.risks, [&](const std::string& risk) { return std::ranges::count(old_risks, risk) > 0; });
+  if (plan.change.done.empty()) plan.change.done.emplace_back("completes the change that is in progress");
+  std::cout << "The plan for cluster " << file.cluster << ":\n";
+  print_changes(plan);
+  std::cout << std::flush;
+  return ok();
+}
+
 int run_plan(const Globals& globals, const std::string& file, const std::vector<std::string>& dead) {
   const auto known = load_topology(globals);
   if (!known) return report("topology plan", known.error());
@@ -229,7 +256,17 @@ int run_plan(const Globals& globals, const std::string& file, const std::vector<
     std::cerr << to.error().message << "\n";
     return kFailedStatus;
   }
-  const Plan plan = make_plan(*known, *to, dead);
+  const auto asked = ask_revision(*known);
+  const bool answered = asked || asked.error().code != Errc::unavailable;
+  const Revision now = asked ? *asked : Revision(*known);
+  const auto own_file = followed_topology_file(globals);
+  std::vector<std::string> objections;
+  if (std::string why = own_file ? why_outdated(*own_file, now, *to, file) : why_outdated(*known, now, *to);
+      !why.empty())
+    objections.push_back(std::move(why));
+  if (!asked && answered) objections.push_back(asked.error().message);
+  Plan plan = make_plan(now, answered, *to, dead, objections);
+  plan.is_outdated = !own_file && without_empty_places(now.target()).file_hash() != known->file_hash();
   if (!plan.answered || !plan.needs.empty())
     if (const Status allowed = check_may_see_statuses(*known); !allowed)
       return report("topology plan", allowed.error());

@@ -6,10 +6,16 @@
 #include <vector>
 
 #include "tools/atoll/base/command.h"
+#include "topology/revision.h"
 
 namespace atolldb::tools {
 
 // The exit status.
 int run_plan(const Globals& globals, const std::string& file, const std::vector<std::string>& dead);
+
+enum class PlanOutput : uint8_t { none, text, json };
+// Prints what applying `file` would change. Fails with the reasons if the nodes would not take the file now.
+Status preview_change(const topology::Revision& now, const topology::Topology& file,
+                      const std::vector<std::string>& dead, PlanOutput output);
 
 }  // namespace atolldb::tools

@@ -69,10 +69,8 @@ std::string need_of_region(const Region& region, const Statuses& statuses, bool 
            std::to_string(silent) + " of its " + std::to_string(region.nodes.size()) +
            " nodes do not answer. Start or replace them";
   return "region " + region.name + " does not answer, and may have writes that the other regions lack. " +
-         "Start it. If it is lost for good, give it up" +
-         (is_removed ? ": repeat this command with"
-                     : " first: apply a file that lacks only this region, with") +
-         " --dead " + region.name;
+         "Start it. If it is lost for good, give it up" + (is_removed ? ": " : " first: ") +
+         "`atoll region remove --dead " + region.name + "`";
 }
 
 // Refuses --dead if a node still hears the region. The operator's machine may be alone in not reaching it.
@@ -178,6 +176,16 @@ std::string describe_step(const Revision& now, RegionId region) {
   return name +
          " was removed, and the other regions have all its writes that had a quorum or were on a running "
          "node";
+}
+
+nlohmann::ordered_json given_up_json(const topology::Revision& now) {
+  auto out = nlohmann::ordered_json::array();
+  for (const topology::RegionState& state : now.regions)
+    if (state.given_up)
+      out.push_back(
+          {{"region", now.file.region(state.region).name},
+           {"safe_until_ms", state.safe_ms == 0 ? nullptr : nlohmann::ordered_json(state.safe_ms)}});
+  return out;
 }
 
 std::string describe_loss(const std::string& region, uint64_t safe_ms) {

@@ -29,6 +29,8 @@ region::RegionReports ask_reports(const topology::Revision& now);
 
 // Says which step a region is at, in a sentence without a period.
 std::string describe_step(const topology::Revision& now, RegionId region);
+// Lists the regions that were given up, each with the time until which its writes are safe.
+nlohmann::ordered_json given_up_json(const topology::Revision& now);
 // Says which writes of a region that is given up have survived. `safe_ms` is 0 if that is unknown.
 std::string describe_loss(const std::string& region, uint64_t safe_ms);
 

@@ -1,0 +1,169 @@
+#include "tools/atoll/connect/chosen_cluster.h"
+
+#include <cstdlib>
+#include <filesystem>
+#include <iostream>
+#include <utility>
+
+#include "client/client_key.h"
+#include "tools/atoll/base/shell_state.h"
+#include "tools/atoll/base/whole_file.h"
+#include "tools/atoll/connect/local_node.h"
+#include "tools/atoll/connect/node_calls.h"
+
+namespace atolldb::tools {
+namespace {
+
+struct ClusterNames {
+  std::string file, context;
+  const char* sources = "";
+  bool empty() const { return file.empty() && context.empty(); }
+};
+
+ClusterNames given_cluster_names(const Globals& globals) {
+  if (ClusterNames options{globals.topology_file, globals.context, "-t and --context"}; !options.empty())
+    return options;
+  if (globals.shell != nullptr) return {globals.shell->topology_file, globals.shell->context};
+  const auto variable = [](const char* name) {
+    const char* value = std::getenv(name);
+    return value == nullptr ? "" : value;
+  };
+  return {variable("ATOLL_TOPOLOGY"), variable("ATOLL_CONTEXT"), "ATOLL_TOPOLOGY and ATOLL_CONTEXT"};
+}
+
+std::vector<std::string> existing_default_files() {
+  std::vector<std::string> files{"topology.toml", ".atoll-dev/topology.toml", system_topology_file()};
+  std::error_code ignored;
+  std::erase_if(files, [&](const std::string& file) { return !std::filesystem::exists(file, ignored); });
+  return files;
+}
+
+bool is_system_file(const std::string& file) {
+  std::error_code ignored;
+  return std::filesystem::equivalent(file, system_topology_file(), ignored);
+}
+
+Result<ChosenCluster> choose_context(const std::string& name) {
+  const auto context = Context::existing(name);
+  if (!context) return context.error();
+  return ChosenCluster{context->topology_file(), *context};
+}
+
+Result<ChosenCluster> choose_default() {
+  std::vector<std::string> files = existing_default_files();
+  const std::string current = Context::current();
+  if (current.empty() && !files.empty()) return ChosenCluster{files.front()};
+  if (current.empty())
+    return {
+        Errc::not_found,
+        "which cluster? There is no current context, no topology.toml here and no .atoll-dev/topology.toml. "
+        "Choose a cluster with `atoll context add` or `atoll context use`, name its topology with -t FILE or "
+        "ATOLL_TOPOLOGY, or make a cluster on this machine: atoll dev up"};
+  auto chosen = choose_context(current);
+  // The shell creates an empty file before it runs `atoll topology show > topology.toml`.
+  std::erase_if(files, [](const std::string& file) { return read_whole(file).empty(); });
+  if (!chosen || files.empty()) return chosen;
+  const std::string& file = files.front();
+  const auto own = load_copy(chosen->file),
+             other = is_system_file(file) ? load_system_topology() : load_copy(file);
+  if (own && other && is_same_cluster(own->topology, other->topology)) return chosen;
+  return {Errc::refused, "which cluster? The current context is " + current + ", but " + file +
+                             " does not describe the same cluster. Nothing was done. Pass --context " +
+                             current + " or -t " + file + ", or set ATOLL_CONTEXT or ATOLL_TOPOLOGY"};
+}
+
+Result<topology::Topology> load_from_context(const Context& context) {
+  const auto failure = [&](const Error& error) {
+    const bool has_other_key = key_file() != context.key_file();
+    return Error{error.code, "context " + context.name() + ": " + error.message +
+                                 (has_other_key ? ". The command used " + key_file() +
+                                                      " of --key or ATOLL_KEY, and not the context's key"
+                                                : ". `atoll context add " + context.name() +
+                                                      " ADDRESS --replace` sets the context up again")};
+  };
+  if (key_file().empty()) key_file() = context.key_file();
+  const auto copy = load_copy(context.topology_file());
+  if (!copy) return failure(copy.error());
+  const auto secret_key = secret_key_in(key_file());
+  if (!secret_key) return failure(secret_key.error());
+  const auto latest = find_latest_revision(*copy, *secret_key, context.first_contact());
+  if (latest) {
+    context.remember(*latest);
+    return topology::without_empty_places(latest->file);
+  }
+  if (latest.error().code != Errc::unavailable) return failure(latest.error());
+  std::cerr
+      << "atoll: no node of context " << context.name()
+      << " tells the current topology, so this command uses the last known one. If all nodes have moved, run "
+         "`atoll context add "
+      << context.name() << " ADDRESS --keep-credential`.\n";
+  return copy->topology;
+}
+
+}  // namespace
+
+bool ChosenCluster::follows_cluster() const { return context || is_system_file(file); }
+
+Result<ChosenCluster> choose_cluster(const Globals& globals) {
+  const ClusterNames names = given_cluster_names(globals);
+  if (names.empty()) return choose_default();
+  if (names.context.empty()) return ChosenCluster{names.file};
+  if (names.file.empty()) return choose_context(names.context);
+  return {Errc::invalid,
+          std::string("which cluster? Found both ") + names.sources + ", expected one of them"};
+}
+
+bool names_cluster(const Globals& globals) {
+  return !given_cluster_names(globals).empty() || !Context::current().empty();
+}
+
+std::string topology_path(const Globals& globals) {
+  const auto chosen = choose_cluster(globals);
+  return chosen ? chosen->file : "";
+}
+
+std::optional<std::string> followed_topology_file(const Globals& globals) {
+  const auto chosen = choose_cluster(globals);
+  if (!chosen || !chosen->follows_cluster()) return std::nullopt;
+  return chosen->context ? "" : chosen->file;
+}
+
+Result<std::string> secret_key_in(const std::string& path) {
+  if (path.empty()) return std::string();
+  auto key = client::read_client_key(path);
+  if (!key) return key.error();
+  return std::move(key->secret_key);
+}
+
+Result<topology::Topology> load_topology(const Globals& globals) {
+  const auto chosen = choose_cluster(globals);
+  if (!chosen) return chosen.error();
+  requires_encryption() = chosen->context.has_value();
+  // A command that runs for days keeps its cluster, whatever becomes of the current context.
+  if (chosen->context) {
+    globals.context = chosen->context->name();
+    return load_from_context(*chosen->context);
+  }
+  globals.topology_file = chosen->file;
+  find_key_beside(chosen->file);
+  if (!chosen->follows_cluster()) {
+    auto file = topology::load(chosen->file);
+    if (file && key_file().empty()) key_file() = find_root_key(*file);
+    return file;
+  }
+  const auto copy = load_system_topology();
+  if (!copy) return copy.error();
+  if (key_file().empty()) key_file() = find_root_key(copy->topology);
+  const auto secret_key = secret_key_in(key_file());
+  if (!secret_key) return secret_key.error();
+  const auto latest = find_latest_revision(*copy, *secret_key);
+  // Before the first change, each node reports its own file, which is no better than this one.
+  return latest && latest->number > 0 ? with_known_addresses(*latest, copy->topology) : copy->topology;
+}
+
+void remember_topology(const Globals& globals, const topology::Revision& revision) {
+  if (const auto chosen = choose_cluster(globals); chosen && chosen->context)
+    chosen->context->remember(revision);
+}
+
+}  // namespace atolldb::tools

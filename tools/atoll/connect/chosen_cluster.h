@@ -1,0 +1,40 @@
+#pragma once
+// Decides which cluster a command means (docs/operations/contexts.md#which-cluster-a-command-uses). Options
+// come before environment variables, and those come before the defaults. If two sources of the same rank
+// disagree, the command fails instead of guessing.
+
+#include <optional>
+#include <string>
+
+#include "tools/atoll/base/command.h"
+#include "tools/atoll/connect/context.h"
+
+namespace atolldb::tools {
+
+struct ChosenCluster {
+  std::string file;
+  std::optional<Context> context = {};
+
+  // Returns whether load_topology() replaces the file's content with the cluster's current topology.
+  bool follows_cluster() const;
+};
+
+// Contacts no node.
+Result<ChosenCluster> choose_cluster(const Globals& globals);
+// Returns whether an option, an environment variable or the current context names a cluster.
+bool names_cluster(const Globals& globals);
+// Returns the file of the chosen cluster, or an empty text.
+std::string topology_path(const Globals& globals);
+// Returns nothing if load_topology() returns a file as the operator has seen it. Otherwise, returns the path
+// of the operator's file, which is empty with a context.
+std::optional<std::string> followed_topology_file(const Globals& globals);
+
+// Returns the topology of the chosen cluster. Unless the operator has named a key, this also sets key_file().
+Result<topology::Topology> load_topology(const Globals& globals);
+// Tells the chosen context, if there is one, about a change that this command has made.
+void remember_topology(const Globals& globals, const topology::Revision& revision);
+
+// Returns the secret key in this file, or an empty text for an empty path.
+Result<std::string> secret_key_in(const std::string& path);
+
+}  // namespace atolldb::tools

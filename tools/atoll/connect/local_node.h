@@ -1,0 +1,24 @@
+#pragma once
+// Lets root operate the cluster from a node's machine without a context. Whoever can read a node's data
+// directory finds the current topology there, and the node's key, which the cluster accepts as root.
+
+#include <string>
+
+#include "tools/atoll/connect/latest_revision.h"
+
+namespace atolldb::tools {
+
+// Returns /etc/atoll/topology.toml, below the directory that ATOLL_ROOT names.
+std::string system_topology_file();
+
+// Returns the latest copy that a node of this machine keeps of that file's cluster, or else the file itself.
+Result<TopologyCopy> load_system_topology();
+
+// Returns the key file of a node of `topology` on this machine, if the cluster accepts that key as root.
+// Otherwise, returns an empty text.
+std::string find_root_key(const topology::Topology& topology);
+
+// Returns the node whose secret key is in this file, or nullptr.
+const topology::Node* node_with_key(const topology::Topology& topology, const std::string& key_file);
+
+}  // namespace atolldb::tools

@@ -1,0 +1,160 @@
+// `atoll node remove` and `atoll region remove` (docs/operations/nodes.md, docs/operations/regions.md). The
+// nodes remember how far a removal has come, so repeating the command completes the removal.
+
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <csignal>
+#include <iostream>
+#include <memory>
+#include <nlohmann/json.hpp>
+
+#include "tools/atoll/base/prompt.h"
+#include "tools/atoll/connect/connect.h"
+#include "tools/atoll/connect/local_node.h"
+#include "tools/atoll/topology/removal.h"
+#include "tools/atoll/topology/topology_apply.h"
+#include "tools/atoll/topology/topology_plan.h"
+#include "tools/atoll/topology/topology_regions.h"
+#include "topology/wording.h"
+
+namespace atolldb::tools {
+namespace {
+
+struct RemoveArguments {
+  bool of_regions = false;
+  std::vector<std::string> names;
+  bool dead = false, yes = false, dry_run = false;
+  uint64_t megabytes_per_second = 0;
+};
+
+extern "C" void end_interrupted_removal(int /*signal*/) {
+  constexpr std::string_view kText =
+      "\nInterrupted. Repeat this command to complete the removal, or take it back with `atoll topology "
+      "apply "
+      "--undo`. Until then, a region that is being removed refuses clients.\n";
+  (void)!::write(STDERR_FILENO, kText.data(), kText.size());
+  ::_exit(128 + SIGINT);
+}
+
+std::vector<std::string> present_names(const topology::Revision& now, std::vector<std::string> names) {
+  const topology::Topology present = now.with_leaving();
+  std::erase_if(names, [&](const std::string& name) {
+    return present.find(name) == nullptr && present.find_region(name) == nullptr;
+  });
+  return names;
+}
+
+Status check_own_key_stays(const topology::Revision& now, const Removal& removal) {
+  const topology::Topology present = now.with_leaving();
+  const topology::Node* own = node_with_key(present, key_file());
+  if (own == nullptr || !removal.covers(*own)) return ok();
+  return {Errc::refused, "this command authenticates with the key of " + own->name +
+                             ", which loses its rights before the removal ends. Run the command on a node "
+                             "that stays, or with a context"};
+}
+
+// Another removal may come first, and the operator has not confirmed that both together cost replicas.
+TopologyEdit as_confirmed(const Removal& removal, const topology::Topology& confirmed) {
+  return [&](const topology::Revision& now, topology::Topology& file) -> Status {
+    if (Status edited = removal(now, file); !edited) return edited;
+    for (const topology::Region& region : file.regions)
+      if (const topology::Region* shown = confirmed.find_region(region.name);
+          shown != nullptr && region.n < std::min(shown->n, now.file.find_region(region.name)->n))
+        return {Errc::refused,
+                "the cluster has changed since the preview, and the removal would now lower n of region " +
+                    region.name + ". Nothing was removed. Repeat the command to see the new plan"};
+    return ok();
+  };
+}
+
+void print_removed(const Globals& globals, const RemoveArguments& arguments, const topology::Revision& now) {
+  if (globals.json) {
+    std::cout << nlohmann::ordered_json{{"cluster", now.file.cluster},
+                                        {"file_number", now.number},
+                                        {"removed", arguments.names},
+                                        {"given_up", given_up_json(now)}}
+                     .dump()
+              << "\n";
+    return;
+  }
+  std::cout << "Cluster " << now.file.cluster << " no longer has " << joined(arguments.names)
+            << ". On each removed machine, run `systemctl disable atoll@NODE`, and delete the node's data "
+               "directory.\n";
+}
+
+Status run_removal(const Globals& globals, const RemoveArguments& arguments) {
+  const auto known = load_topology(globals);
+  if (!known) return known.error();
+  const auto now = ask_revision(*known);
+  if (!now) return now.error();
+  const auto removal =
+      (arguments.of_regions ? Removal::of_regions : Removal::of_nodes)(*now, arguments.names);
+  if (!removal) return removal.error();
+  if (removal->empty()) {
+    print_removed(globals, arguments, *now);
+    return ok();
+  }
+  const auto file = edited_file(*now, *removal);
+  if (!file) return file.error();
+  if (Status stays = check_own_key_stays(*now, *removal); !stays) return stays;
+  ApplyOptions options;
+  options.megabytes_per_second = arguments.megabytes_per_second;
+  if (arguments.dead) options.dead = present_names(*now, arguments.names);
+  const PlanOutput output = !globals.json       ? PlanOutput::text
+                            : arguments.dry_run ? PlanOutput::json
+                                                : PlanOutput::none;
+  if (Status possible = preview_change(*now, *file, options.dead, output); !possible || arguments.dry_run)
+    return possible;
+  if (Status confirmed = arguments.yes ? ok() : ask_to_go_on(globals.json); !confirmed) return confirmed;
+
+  const auto usual_handler = std::signal(SIGINT, end_interrupted_removal);
+  std::optional<Progress> progress(stderr);
+  const auto after =
+      edit_topology(without_empty_places(now->file), as_confirmed(*removal, *file), options, *progress);
+  progress.reset();
+  std::signal(SIGINT, usual_handler);
+  if (!after) return after.error();
+  remember_topology(globals, *after);
+  print_removed(globals, arguments, *after);
+  return ok();
+}
+
+void add_removal(CLI::App& parent, Globals& globals, bool of_regions) {
+  const auto arguments = std::make_shared<RemoveArguments>();
+  arguments->of_regions = of_regions;
+  CLI::App& command = add_command(
+      parent, globals, "remove",
+      of_regions ? "Remove a region after it has sent its last writes, or give up a dead region"
+                 : "Remove nodes for good, and move their partitions to the other nodes of their region");
+  command
+      .add_option("NAME", arguments->names,
+                  of_regions ? "The region, or several regions with --dead" : "Names of the nodes")
+      ->required();
+  command.add_flag("--dead", arguments->dead,
+                   of_regions
+                       ? "The region is lost for good: give up the writes that have reached no other region"
+                       : "The nodes are stopped and stay stopped: do not wait for them");
+  command.add_flag("--dry-run", arguments->dry_run, "Only show what would change");
+  command.add_flag("--yes", arguments->yes, "Do not ask for confirmation");
+  if (!of_regions)
+    command
+        .add_option("--rate", arguments->megabytes_per_second,
+                    "Megabytes per second that each node may send (default: the capacity that clients leave)")
+        ->check(CLI::Range(1, 10'000));
+  command.callback([&globals, arguments, name = parent.get_name() + " remove"] {
+    if (const Status removed = run_removal(globals, *arguments); !removed)
+      globals.exit_status = report(name, removed.error());
+  });
+}
+
+}  // namespace
+
+void register_node_removal(CLI::App& node, Globals& globals) { add_removal(node, globals, false); }
+
+void register_region(CLI::App& app, Globals& globals) {
+  add_removal(*app.add_subcommand("region", "Remove a region from the cluster")->require_subcommand(1),
+              globals, true);
+}
+
+}  // namespace atolldb::tools
