@@ -11,6 +11,7 @@
 
 #include "region/request/request_backup.h"
 #include "tools/atoll/backup/cluster.h"
+#include "tools/atoll/backup/format/encryption.h"
 #include "tools/atoll/backup/format/line.h"
 #include "topology/wording.h"
 
@@ -24,6 +25,9 @@ struct Arguments {
   Selection selection;
   uint64_t rate = 0;
   bool json = false;
+  bool with_users = false;
+  Recipients recipients;  // A backup is encrypted to these keys.
+  Keyring secret_keys;
 
   // Options of `atoll backup`.
   bool full = false, follow = false;
@@ -45,6 +49,8 @@ struct Arguments {
 Status run_backup(const Arguments& arguments);
 Status run_list(const Arguments& arguments);
 Status run_verify(const Arguments& arguments);
+Status run_keygen(const Arguments& arguments);
+Status run_decrypt(const Arguments& arguments);
 Status run_restore(const Arguments& arguments);
 
 }  // namespace atolldb::tools::backup

@@ -125,6 +125,19 @@ class BackupCommand {
     return at->check(refuse_age)->excludes("--before");
   }
 
+  CLI::Option* add_decrypt_with() {
+    const auto take = [&keys = arguments().secret_keys](const std::vector<std::string>& paths) {
+      for (const std::string& path : paths)
+        if (const Status read = read_secret_keys(path, keys); !read)
+          throw CLI::ValidationError("--decrypt-with", read.error().message);
+    };
+    return app
+        .add_option_function<std::vector<std::string>>(
+            "--decrypt-with", take, "Decrypt the backups with the secret key in this file; may be repeated")
+        ->type_name("FILE")
+        ->allow_extra_args(false);
+  }
+
   // `check` throws a CLI::Error if the options do not fit together.
   void check_with(std::function<void()> check) { values_->check = std::move(check); }
 

@@ -32,7 +32,36 @@ void register_backup_inspection(CLI::App& parent, Globals& globals) {
   verify.app
       .add_option("BACKUP", verify.arguments().path, "A folder of backups, one file, or - for standard input")
       ->required();
+  verify.add_decrypt_with();
   verify.app.add_flag("--json", globals.json, "Print JSON instead of text");
+}
+
+void register_backup_encryption(BackupCommand& parent, Globals& globals) {
+  const auto take = [&recipients = parent.arguments().recipients](const std::vector<std::string>& texts) {
+    for (const std::string& text : texts) {
+      const auto key = BackupPublicKey::parse(text);
+      if (!key) throw CLI::ValidationError("--encrypt-to", key.error().message);
+      recipients.push_back(*key);
+    }
+    if (texts.empty()) throw CLI::ValidationError("--encrypt-to", "found nothing, expected a public key");
+  };
+  parent.app
+      .add_option_function<std::vector<std::string>>(
+          "--encrypt-to", take, "Encrypt to this public key from `atoll backup keygen`; may be repeated")
+      ->type_name("KEY")
+      ->allow_extra_args(false);
+
+  BackupCommand keygen(parent.app, globals, "backup keygen",
+                       "Create a secret key for encrypted backups, and print its public key",
+                       backup::run_keygen);
+  keygen.app.add_option("FILE", keygen.arguments().path, "The new file for the secret key")->required();
+
+  BackupCommand decrypt(parent.app, globals, "backup decrypt",
+                        "Print the JSON lines of one encrypted backup file, beginning with its header",
+                        backup::run_decrypt);
+  decrypt.app.add_option("FILE", decrypt.arguments().path, "A backup file, or - for standard input")
+      ->required();
+  decrypt.add_decrypt_with();
 }
 
 void register_backup_command(CLI::App& app, Globals& globals) {
@@ -74,6 +103,7 @@ void register_backup_command(CLI::App& app, Globals& globals) {
     if (arguments.follow && arguments.every_ms == 0) arguments.every_ms = kFollowerBacksUpEveryMs;
   });
   register_backup_inspection(command.app, globals);
+  register_backup_encryption(command, globals);
 }
 
 void register_restore(CLI::App& app, Globals& globals) {
@@ -84,6 +114,7 @@ void register_restore(CLI::App& app, Globals& globals) {
       ->required();
   command.add_before();
   command.add_at();
+  command.add_decrypt_with();
   command.app.add_flag("--delete", arguments.deletes, "Also delete the selected keys that the backup lacks");
   command.add_writing_options("Also overwrite the keys that differ from the backup");
   command.app

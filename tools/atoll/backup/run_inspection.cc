@@ -1,4 +1,4 @@
-// `atoll backup list` and `atoll backup verify`, which need no cluster.
+// `atoll backup list`, `verify`, `keygen` and `decrypt`, which need no cluster.
 
 #include <algorithm>
 #include <filesystem>
@@ -11,6 +11,7 @@
 #include "tools/atoll/backup/format/replay.h"
 #include "tools/atoll/backup/format/timeline.h"
 #include "tools/atoll/backup/meter.h"
+#include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/base/times.h"
 
@@ -46,7 +47,8 @@ std::vector<Status> links_of(const Folder& folder) {
   return links;
 }
 
-void print_entry_json(const std::string& name, const Result<Envelope>& envelope, const Status& status) {
+void print_entry_json(const std::string& name, const Result<Envelope>& envelope, const Status& status,
+                      bool only_checksum = false) {
   std::string text;
   JsonObject object(text);
   object.bytes("file", name);
@@ -56,33 +58,41 @@ void print_entry_json(const std::string& name, const Result<Envelope>& envelope,
     object.flag("full", header.is_full()).text("cluster", header.cluster).text("region", header.region);
     object.number("began_ms", header.began_ms).number("ended_ms", summary.ended_ms);
     summary.keys ? object.number("keys", *summary.keys) : object.null("keys");
-    object.number("changed", summary.changed).number("deleted", summary.deleted);
+    object.number("changed", summary.changed);
+    header.names_kept_keys() ? object.null("deleted") : object.number("deleted", summary.deleted);
+    if (header.is_encrypted()) object.text("encrypted_to", header.seal.key_ids);
     object.number("file_bytes", envelope->file_bytes).text("sha256", summary.sha256);
   }
+  if (only_checksum) object.flag("only_checksum", true);
   (status ? object.null("problem") : object.bytes("problem", status.error().message)).close();
   std::cout << text << "\n";
 }
 
 void print_table(const Folder& folder, const std::vector<Status>& links) {
   constexpr auto kRight = Table::Align::right;
-  Table table({{"FILE"},
-               {"ENDED"},
-               {"KEYS", kRight},
-               {"CHANGED", kRight},
-               {"DELETED", kRight},
-               {"SIZE", kRight},
-               {"CHAIN"}});
+  std::vector<Table::Column> columns{
+      {"FILE"},         {"ENDED"}, {"KEYS", kRight}, {"CHANGED", kRight}, {"DELETED", kRight},
+      {"SIZE", kRight}, {"CHAIN"}};
+  if (std::ranges::any_of(folder.entries(), &Folder::Entry::is_encrypted))
+    columns.push_back({"ENCRYPTED TO"});
+  Table table(columns);
+  const auto add_row = [&](std::vector<std::string> cells) {
+    cells.resize(columns.size(), "-");
+    table.add(std::move(cells));
+  };
   for (size_t i = 0; i < links.size(); ++i) {
     const Folder::Entry& entry = folder.entries()[i];
     if (!entry.envelope) {
-      table.add({entry.name, "-", "-", "-", "-", "-", "broken"});
+      add_row({entry.name, "-", "-", "-", "-", "-", "broken"});
       continue;
     }
     const Summary& summary = entry.envelope->summary;
-    table.add({entry.name, time_of(summary.ended_ms), summary.keys ? std::to_string(*summary.keys) : "-",
-               std::to_string(summary.changed), std::to_string(summary.deleted),
-               human_bytes(static_cast<double>(entry.envelope->file_bytes)),
-               links[i] ? "complete" : "broken"});
+    const Header& header = entry.envelope->header;
+    add_row({entry.name, time_of(summary.ended_ms), summary.keys ? std::to_string(*summary.keys) : "-",
+             std::to_string(summary.changed),
+             header.names_kept_keys() ? "-" : std::to_string(summary.deleted),
+             human_bytes(static_cast<double>(entry.envelope->file_bytes)), links[i] ? "complete" : "broken",
+             header.is_encrypted() ? printable(header.seal.key_ids) : "-"});
   }
   table.print(std::cout);
 }
@@ -101,7 +111,9 @@ Status check_age(const Folder& folder, const std::vector<Status>& links, const T
 }
 
 // Parses every line of one file, including the lines that later increments supersede.
-Status verify_lines(const BackupFile& file) {
+Status verify_lines(BackupFile& file, const Keyring& keys) {
+  if (file.is_locked() && keys.empty()) return ok();
+  if (Status unlocked = file.unlock(keys); !unlocked) return unlocked;
   Meter meter("verifying " + file.name());
   LineCursor cursor(file);
   if (Status moved = cursor.advance(); !moved) return moved;
@@ -116,7 +128,9 @@ Status verify_lines(const BackupFile& file) {
 }
 
 // Reads the chain as a restore does.
-Status verify_chain(const Chain& chain) {
+Status verify_chain(Chain& chain, const Keyring& keys) {
+  if (chain.newest().is_locked() && keys.empty()) return ok();
+  if (Status unlocked = chain.unlock(keys); !unlocked) return unlocked;
   Meter meter("verifying " + chain.newest().name());
   Status walked = chain.walk([&meter](Line&& line) {
     if (!line.more) meter.count_key();
@@ -127,24 +141,28 @@ Status verify_chain(const Chain& chain) {
   return walked;
 }
 
-Status verify_entry(const Folder& folder, size_t index) {
+Status verify_entry(const Folder& folder, size_t index, const Keyring& keys) {
   const std::vector<Folder::Entry>& entries = folder.entries();
   const bool has_increment = index + 1 < entries.size() && entries[index + 1].envelope &&
                              !entries[index + 1].envelope->header.is_full();
   if (has_increment) {
-    const auto file = BackupFile::open(entries[index].path);
+    auto file = BackupFile::open(entries[index].path);
     if (!file) return file.error();
     const Status linked = folder.check_link(index);
-    return linked ? verify_lines(*file) : linked;
+    return linked ? verify_lines(*file, keys) : linked;
   }
   if (const auto file = BackupFile::open(entries[index].path); !file) return file.error();
-  const auto chain = folder.open_chain(index);
-  return chain ? verify_chain(*chain) : chain.error();
+  auto chain = folder.open_chain(index);
+  return chain ? verify_chain(*chain, keys) : chain.error();
 }
 
 void print_verdict(const Arguments& arguments, const std::string& name, const Result<Envelope>& envelope,
-                   const Status& status) {
-  if (arguments.json) return print_entry_json(name, envelope, status);
+                   const Status& status, bool only_checksum) {
+  if (arguments.json) return print_entry_json(name, envelope, status, only_checksum);
+  if (status && only_checksum) {
+    std::cout << name << ": checksum ok, encrypted content not checked without --decrypt-with" << std::endl;
+    return;
+  }
   const std::optional<uint64_t> keys = status && envelope ? envelope->summary.keys : std::nullopt;
   std::cout << name << (status ? ": ok" : ": cannot be restored")
             << (keys ? ", " + counted(*keys, "key") : "") << std::endl;
@@ -187,10 +205,11 @@ void print_intervals(const Arguments& arguments, const Timeline& timeline) {
 }
 
 Status verify_file(const Arguments& arguments) {
-  const auto chosen = choose_backup(arguments.path, std::nullopt);
+  auto chosen = choose_backup(arguments.path, std::nullopt);
   if (!chosen) return chosen.error();
-  if (Status verified = verify_chain(chosen->chain); !verified) return verified;
-  print_verdict(arguments, chosen->chain.newest().name(), chosen->chain.newest().envelope(), ok());
+  if (Status verified = verify_chain(chosen->chain, arguments.secret_keys); !verified) return verified;
+  const BackupFile& file = chosen->chain.newest();
+  print_verdict(arguments, file.name(), file.envelope(), ok(), file.is_locked());
   return ok();
 }
 
@@ -225,19 +244,48 @@ Status run_verify(const Arguments& arguments) {
   Status of_chain = ok();
   for (size_t i = 0; i < folder->entries().size(); ++i) {
     const Folder::Entry& entry = folder->entries()[i];
-    const Status own = verify_entry(*folder, i);
+    const Status own = verify_entry(*folder, i, arguments.secret_keys);
     problems.note(own);
     if (!own || entry.envelope->header.is_full()) of_chain = own;
-    print_verdict(arguments, entry.name, entry.envelope, of_chain);
+    print_verdict(arguments, entry.name, entry.envelope, of_chain,
+                  entry.is_encrypted() && arguments.secret_keys.empty());
   }
   const Timeline timeline = checked_timeline(arguments, *folder, problems);
   for (const std::string& path : timeline.paths()) {
-    const Status verified = verify_page_file(path);
+    const Result<bool> has_read_lines = verify_page_file(path, arguments.secret_keys);
+    const Status verified = has_read_lines ? ok() : has_read_lines.error();
     problems.note(verified);
     print_verdict(arguments, std::filesystem::path(path).lexically_relative(arguments.path), Error{},
-                  verified);
+                  verified, verified && !*has_read_lines);
   }
   return problems.verdict();
+}
+
+Status run_keygen(const Arguments& arguments) {
+  if (arguments.path == "-") return {Errc::invalid, "found \"-\", expected the name of a new file"};
+  const BackupSecretKey key = BackupSecretKey::generate();
+  Status written = write_secret(arguments.path, key.file_text());
+  if (written) written = sync_folder(std::filesystem::path(arguments.path).replace_filename("."));
+  if (!written) return written;
+  std::cout << key.public_key.text() << std::endl;
+  std::cerr << "Pass this public key to `atoll backup --encrypt-to`. The secret key is in " << arguments.path
+            << ".\nKeep copies of that file away from the backups. Nobody can restore them without it.\n";
+  return ok();
+}
+
+Status run_decrypt(const Arguments& arguments) {
+  if (is_folder(arguments.path))
+    return {Errc::invalid, "found the folder " + arguments.path + ", expected one backup file"};
+  auto file = BackupFile::open(arguments.path);
+  if (!file) return file.error();
+  if (Status unlocked = file->unlock(arguments.secret_keys); !unlocked) return unlocked;
+  for (LineCursor cursor(*file); !cursor.at_end() && std::cout;) {
+    const auto line = cursor.take();
+    if (!line) return line.error();
+    std::cout << *line << '\n';
+    if (Status moved = cursor.advance(); !moved) return moved;
+  }
+  return std::cout.flush() ? ok() : system_error("write", "standard output");
 }
 
 }  // namespace atolldb::tools::backup

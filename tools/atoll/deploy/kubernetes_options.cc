@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 #include <string_view>
 
+#include "tools/atoll/base/backup_key.h"
 #include "tools/atoll/connect/dev_layout.h"
 #include "tools/atoll/setup/dev_files.h"
 #include "topology/names.h"
@@ -15,7 +16,7 @@
 namespace atolldb::tools {
 namespace {
 
-constexpr int kOptionsVersion = 2;
+constexpr int kOptionsVersion = 3;
 constexpr size_t kLabelBytesMax = 63;
 constexpr size_t kStatefulSetBytesMax = 52;  // Pods carry a label with the StatefulSet's name and a hash.
 constexpr size_t kCronJobBytesMax = 52;
@@ -125,6 +126,9 @@ Status KubernetesOptions::check() const {
     return wrong_option("backup", backup, "a size such as 100Gi, or none");
   if (!backup_class.empty() && !is_dns_name(backup_class))
     return wrong_option("backup-class", backup_class, kLabelForm);
+  for (const std::string& text : entries_of(backup_recipients))
+    if (const auto key = BackupPublicKey::parse(text); !key)
+      return {Errc::invalid, "--backup-encrypt-to: " + key.error().message};
   return check_network_policy(*this);
 }
 

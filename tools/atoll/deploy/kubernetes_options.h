@@ -21,7 +21,7 @@ inline constexpr const char* kZoneLabel = "topology.kubernetes.io/zone";
 
 struct KubernetesOptions {
   std::string name_space, domain, context, image, storage, storage_class, spread, zone_label, updates;
-  std::string clients, peers, backup, backup_class;
+  std::string clients, peers, backup, backup_class, backup_recipients;
   uint16_t highest_number = 0;      // of all nodes that the folder has ever had
   bool allows_unprotected = false;  // The folder forgets this option, because it would hide later mistakes.
 
@@ -47,7 +47,7 @@ struct KubernetesOption {
   const char* help;
   int since_version = 1;  // of the file
 };
-inline constexpr std::array<KubernetesOption, 13> kKubernetesOptions{{
+inline constexpr std::array<KubernetesOption, 14> kKubernetesOptions{{
     {"namespace", &KubernetesOptions::name_space, "atoll", "The namespace of all objects"},
     {"domain", &KubernetesOptions::domain, "cluster.local",
      "The DNS domain of the Kubernetes cluster; {region} stands for the name of a region"},
@@ -69,6 +69,8 @@ inline constexpr std::array<KubernetesOption, 13> kKubernetesOptions{{
     {"backup", &KubernetesOptions::backup, kOptionOff,
      "Add an hourly backup job to each region, with a volume of this size", 2},
     {"backup-class", &KubernetesOptions::backup_class, "", "The storage class of the backup volumes", 2},
+    {"backup-encrypt-to", &KubernetesOptions::backup_recipients, kOptionOff,
+     "Encrypt the backups to these public keys from `atoll backup keygen`, separated by commas", 3},
 }};
 
 // The entries of a list such as --clients.

@@ -93,8 +93,10 @@ std::string backup_objects(const RegionObjects& objects, const KubernetesOptions
   values["KEY_VOLUME"] =
       with_key("\n            - name: key\n              secret: {secretName: " + objects.name() +
                ".backup, defaultMode: 288}");
-  values["COMMAND"] =
-      "[atoll, backup, --to, /backups/atoll, --region, " + yaml_string(objects.region) + ", --keep, 14d]";
+  std::string encryption;
+  for (const std::string& key : entries_of(options.backup_recipients)) encryption += ", --encrypt-to, " + key;
+  values["COMMAND"] = "[atoll, backup, --to, /backups/atoll, --region, " + yaml_string(objects.region) +
+                      ", --keep, 14d" + encryption + "]";
   values["BACKUP_POD"] = fill_in(kBackupPodTemplate, values);
   values["COMMAND"] = R"([sleep, "2147483647"])";
   values["RESTORE_POD"] = fill_in(kBackupPodTemplate, values);

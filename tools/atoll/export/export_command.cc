@@ -92,6 +92,7 @@ void register_export(CLI::App& app, Globals& globals) {
           ->type_name("BACKUP");
   command.add_before()->needs(from);
   command.add_at()->needs(from);
+  command.add_decrypt_with()->needs(from);
   CLI::Option* const file = add_rdb_options(own, *options);
   CLI::Option* const follow = add_cut_over_options(command, *options)->excludes(from)->excludes(file);
   CLI::Option* const replace =

@@ -6,13 +6,14 @@
 #include <utility>
 
 #include "tools/atoll/backup/format/line_parser.h"
+#include "tools/atoll/backup/format/segments.h"
 
 namespace atolldb::tools::backup {
 namespace {
 
 constexpr size_t kReadBytes = 64u << 10;
-// A topology file has at most 4 MiB.
-constexpr size_t kHeaderBytesMax = 8u << 20;
+// A header holds the topology file, the cursors and the users, each of a few MiB at most.
+constexpr size_t kHeaderBytesMax = 16u << 20;
 constexpr BytesView kZstdMagic = "\x28\xb5\x2f\xfd";
 
 }  // namespace
@@ -46,7 +47,11 @@ Status BackupFile::read_end() {
   if (Status read = file_.read(size - tail_bytes, tail_bytes, bytes); !read) return read;
   if (auto end = parse_end_frame(bytes)) {
     envelope_.summary = std::move(end->summary);
-    compressed_bytes_ = size - end->bytes;
+    claims_ = std::move(end->claims);
+    const Summary& summary = envelope_.summary;
+    lines_end_ = size - end->bytes - summary.index_bytes;
+    if (summary.index_bytes > size - end->bytes || summary.header_bytes > lines_end_)
+      return {Errc::corrupt, name() + " is truncated or damaged: it is shorter than its end line claims"};
     return ok();
   }
   if (Status read = file_.read(0, std::min<uint64_t>(size, kZstdMagic.size()), bytes); !read) return read;
@@ -79,11 +84,37 @@ Status BackupFile::read_header() {
   if (!header && header.error().code == Errc::version)
     return {Errc::version, name() + ": " + header.error().message};
   if (!header) return damage(header.error().message);
-  envelope_.header = std::move(*header);
+  if (stream_)
+    envelope_.header.users = std::move(header->users);
+  else
+    envelope_.header = std::move(*header);
   return ok();
 }
 
-LineCursor::LineCursor(const BackupFile& file) : file_(&file), context_(ZSTD_createDCtx(), ZSTD_freeDCtx) {
+Status BackupFile::unlock(const Keyring& keys) {
+  if (!is_locked()) return ok();
+  auto stream = CipherStream::open(name(), envelope_.header.seal, keys);
+  if (!stream) return stream.error();
+  LineCursor cursor(*this);
+  const auto readable_header = cursor.take();
+  if (!readable_header) return readable_header.error();
+  stream->bind_to(*readable_header);
+  stream_ = *stream;
+  return read_header();
+}
+
+Result<Bytes> BackupFile::read_index() const {
+  Bytes index;
+  if (Status read = file_.read(lines_end_, envelope_.summary.index_bytes, index); !read) return read.error();
+  return index;
+}
+
+LineCursor::LineCursor(const BackupFile& file)
+    : file_(&file), context_(ZSTD_createDCtx(), ZSTD_freeDCtx), stream_(file.stream_) {
+  // Without the key, only the readable header of an encrypted file is in reach.
+  const uint64_t header_bytes = file.envelope_.summary.header_bytes;
+  file_offset_ = stream_ ? header_bytes : 0;
+  file_end_ = stream_ || header_bytes == 0 ? file.lines_end_ : header_bytes;
   ensure(
       context_ && ZSTD_isError(ZSTD_DCtx_setParameter(context_.get(), ZSTD_d_windowLogMax, kWindowLog)) == 0,
       "zstd can decompress");
@@ -93,14 +124,26 @@ Error LineCursor::damage_in_line(const std::string& reason) const {
   return file_->damage("line " + std::to_string(lines_taken_ + 1) + ": " + reason);
 }
 
+Status LineCursor::read_input() {
+  const size_t bytes_max = stream_ ? kMessageBytes + CipherStream::kBytesAddedToMessage : kReadBytes;
+  const size_t bytes = std::min<uint64_t>(file_end_ - file_offset_, bytes_max);
+  if (Status read = file_->file_.read(file_offset_, bytes, input_); !read) return read;
+  file_offset_ += bytes;
+  input_used_ = 0;
+  if (!stream_ || bytes == 0) return ok();
+  auto message = stream_->decrypt(input_, file_offset_ == file_end_ ? file_->claims_ : "");
+  if (!message)
+    return file_->damage("it was changed after its encryption, which shows at byte " +
+                         std::to_string(file_offset_ - bytes));
+  input_ = std::move(*message);
+  return ok();
+}
+
 Status LineCursor::decompress() {
   if (input_used_ == input_.size()) {
-    const size_t bytes = std::min<uint64_t>(file_->compressed_bytes_ - file_offset_, kReadBytes);
-    drained_ = bytes == 0 && frame_ended_;
+    drained_ = file_offset_ == file_end_ && frame_ended_;
     if (drained_) return ok();
-    if (Status read = file_->file_.read(file_offset_, bytes, input_); !read) return read;
-    file_offset_ += bytes;
-    input_used_ = 0;
+    if (Status read = read_input(); !read) return read;
   }
   // Assigning a new buffer gives back the memory that a large line has needed.
   if (buffer_used_ > 0) Bytes(buffer_, std::exchange(buffer_used_, 0)).swap(buffer_);
@@ -148,6 +191,7 @@ Result<BytesView> LineCursor::take() {
 }
 
 Status LineCursor::advance() {
+  ensure(!file_->is_locked(), "a file is unlocked before its keys are read");
   if (lines_taken_ == 0)
     if (const auto header = take(); !header) return header.error();
   const auto text = peek(kHeadBytesMax);
@@ -169,6 +213,11 @@ Status LineCursor::advance() {
   is_patch_ = head->patch.has_value();
   if (is_patch_ && !file_->envelope_.header.from_feed)
     return damage_in_line("found a patch, expected none in format 1");
+  if (file_->envelope_.header.names_kept_keys()) {
+    const BytesView whole = text->ends_with('\n') ? text->substr(0, text->size() - 1) : BytesView();
+    ends_kept_range_ = whole.ends_with(kKeptRangeEnds);
+    is_kept_ = ends_kept_range_ || whole.ends_with(kKeptKeyEnds);
+  }
   place_ = std::move(place);
   is_deletion_ = head->deleted;
   return ok();
@@ -186,6 +235,7 @@ Result<Line> LineCursor::read() {
 }
 
 Result<Line> LineCursor::parse(BytesView text) const {
+  if (is_kept_) return Line{.piece = {.key = place_.key, .hash = place_.hash}};
   auto line = parse_line(text);
   const auto damage = [this](const std::string& reason) {
     return file_->damage("line " + std::to_string(lines_taken_) + ": " + reason);

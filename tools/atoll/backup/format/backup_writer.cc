@@ -16,19 +16,38 @@ constexpr size_t kCompressAfterBytes = 128u << 10;
 }  // namespace
 
 BackupWriter::BackupWriter(File& out, Header header, const std::string& topology, const Chain* parent,
-                           std::string spool_folder)
-    : out_(out), context_(ZSTD_createCCtx(), ZSTD_freeCCtx), held_(std::move(spool_folder)) {
+                           const std::string& spool_folder, Encryption encryption)
+    : out_(out), context_(ZSTD_createCCtx(), ZSTD_freeCCtx), held_(spool_folder) {
   for (const auto& [parameter, value] :
        {std::pair(ZSTD_c_compressionLevel, kCompressionLevel), std::pair(ZSTD_c_windowLog, kWindowLog),
         std::pair(ZSTD_c_checksumFlag, 1)})
     ensure(context_ && ZSTD_isError(ZSTD_CCtx_setParameter(context_.get(), parameter, value)) == 0,
            "zstd can compress");
   if (parent != nullptr) {
-    parent_ = std::make_unique<ChainCursor>(*parent);
+    if (encryption.recipients.empty()) parent_ = std::make_unique<ChainCursor>(*parent);
     header.parent = parent->newest().envelope().summary.sha256;
   }
+  header.seal = {};
   plain_ = header_line(header, topology) + '\n';
   envelope_.header = std::move(header);
+  if (encryption.recipients.empty()) return;
+  begin_encryption(encryption.recipients);
+  if (!envelope_.header.from_feed)
+    segments_ = std::make_unique<SegmentFilter>(encryption.index_secret, std::move(encryption.parent_index),
+                                                spool_folder, [this](BytesView text) { return write(text); });
+}
+
+void BackupWriter::begin_encryption(const Recipients& recipients) {
+  CipherStream& stream = stream_.emplace(CipherStream::create(recipients, envelope_.header.seal));
+  std::string line = header_line(envelope_.header, {});
+  stream.bind_to(line);
+  line += '\n';
+  readable_header_.resize(ZSTD_compressBound(line.size()));
+  const size_t bytes = ZSTD_compress2(context_.get(), readable_header_.data(), readable_header_.size(),
+                                      line.data(), line.size());
+  ensure(ZSTD_isError(bytes) == 0, "zstd can compress");
+  readable_header_.resize(bytes);
+  envelope_.summary.header_bytes = bytes;
 }
 
 Status BackupWriter::add(const Line& line) {
@@ -38,6 +57,7 @@ Status BackupWriter::add(const Line& line) {
   counter_.add(line);
   text_.clear();
   append_line(text_, line, LineForm::backup);
+  if (segments_) return segments_->add(line, text_);
   return unchanged_ ? compare(text_) : write(text_);
 }
 
@@ -98,14 +118,29 @@ Status BackupWriter::compress(bool is_last) {
         ZSTD_compressStream2(context_.get(), &out, &in, is_last ? ZSTD_e_end : ZSTD_e_continue);
     if (ZSTD_isError(left) != 0)
       return {Errc::io, std::string("cannot compress: ") + ZSTD_getErrorName(left)};
-    const BytesView bytes(compressed_.data(), out.pos);
-    checksum_.add(bytes);
-    if (Status written = out_.write(bytes); !written) return written;
     done = is_last ? left == 0 : in.pos == in.size;
+    if (Status written = encrypt_and_emit({compressed_.data(), out.pos}, is_last && done); !written)
+      return written;
   }
   out_.start_write_back();
   plain_.clear();
   return ok();
+}
+
+Status BackupWriter::encrypt_and_emit(BytesView compressed, bool is_last) {
+  if (!stream_) return emit(compressed);
+  Bytes out = std::exchange(readable_header_, {});
+  BytesView rest = unencrypted_.append(compressed);
+  for (; rest.size() > kMessageBytes; rest.remove_prefix(kMessageBytes))
+    out += stream_->encrypt(rest.substr(0, kMessageBytes), {});
+  if (is_last) out += stream_->encrypt(rest, claims_of(envelope_.summary));
+  unencrypted_.erase(0, unencrypted_.size() - rest.size());
+  return emit(out);
+}
+
+Status BackupWriter::emit(BytesView bytes) {
+  checksum_.add(bytes);
+  return out_.write(bytes);
 }
 
 Result<Envelope> BackupWriter::finish(uint64_t ended_ms, Bytes token, uint64_t read_ms) {
@@ -114,8 +149,13 @@ Result<Envelope> BackupWriter::finish(uint64_t ended_ms, Bytes token, uint64_t r
   envelope_.summary.read_ms = read_ms;
   envelope_.summary.ended_ms = ended_ms;
   envelope_.summary.token = std::move(token);
-  Status status = delete_keys_before(nullptr);
+  Status status = segments_ ? segments_->finish() : delete_keys_before(nullptr);
+  if (segments_) {
+    envelope_.summary.changed = segments_->written_keys();
+    envelope_.summary.index_bytes = segments_->index().size();
+  }
   if (status) status = compress(true);
+  if (status && segments_) status = emit(segments_->index());
   if (status) status = out_.write(end_frame(envelope_.summary, checksum_));
   if (status) status = out_.sync();
   if (!status) return status.error();

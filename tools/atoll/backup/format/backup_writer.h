@@ -2,6 +2,7 @@
 // Writes one backup file from the lines of all keys, which it receives in the order of their Place. For an
 // increment, it compares those lines with the parent chain in one merge pass. It then writes each changed key
 // whole, and each deleted key by name. A file from the feed receives only changes, and compares nothing.
+// An encrypted file cannot read its parent, and leaves the comparison to a SegmentFilter.
 
 #include <cstdint>
 #include <memory>
@@ -9,10 +10,17 @@
 #include <string>
 
 #include "tools/atoll/backup/format/chain.h"
+#include "tools/atoll/backup/format/segments.h"
 
 struct ZSTD_CCtx_s;
 
 namespace atolldb::tools::backup {
+
+struct Encryption {
+  Recipients recipients;  // Without recipients, the file is not encrypted.
+  Bytes index_secret;     // If the parent had another secret, the increment holds all keys.
+  Bytes parent_index;
+};
 
 class BackupWriter {
  public:
@@ -20,7 +28,9 @@ class BackupWriter {
   // writer. While a large key equals its parent's version, the key's lines wait in a temporary file in
   // `spool_folder`.
   BackupWriter(File& out, Header header, const std::string& topology, const Chain* parent,
-               std::string spool_folder);
+               const std::string& spool_folder, Encryption encryption = {});
+  BackupWriter(const BackupWriter&) = delete;
+  BackupWriter& operator=(const BackupWriter&) = delete;
 
   Status add(const Line& line);
   // Writes the end line and syncs the file. Without the end line, no reader accepts the file.
@@ -34,6 +44,13 @@ class BackupWriter {
   Status compare(BytesView text);
   Status write(BytesView text);
   Status compress(bool is_last);
+  void begin_encryption(const Recipients& recipients);
+  Status encrypt_and_emit(BytesView compressed, bool is_last);
+  Status emit(BytesView bytes);
+
+  std::unique_ptr<SegmentFilter> segments_;
+  std::optional<CipherStream> stream_;
+  Bytes readable_header_, unencrypted_;  // These bytes have yet to be written.
 
   File& out_;
   Envelope envelope_;

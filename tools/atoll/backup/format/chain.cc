@@ -53,9 +53,18 @@ Result<Chain> Chain::open(const std::vector<std::string>& paths) {
                   "under its original name in a folder with those backups, and name that folder"};
     if (!chain.files_.empty() && parent != chain.newest().envelope().summary.sha256)
       return {Errc::corrupt, file->name() + " is not an increment of " + chain.newest().name()};
+    if (!chain.files_.empty() &&
+        file->envelope().header.is_encrypted() != chain.newest().envelope().header.is_encrypted())
+      return file->damage("a chain cannot mix encrypted and unencrypted files");
     chain.files_.push_back(std::move(*file));
   }
   return chain;
+}
+
+Status Chain::unlock(const Keyring& keys) {
+  for (BackupFile& file : files_)
+    if (Status unlocked = file.unlock(keys); !unlocked) return unlocked;
+  return ok();
 }
 
 void Chain::append(BackupFile file, std::vector<bool> replaced) {
@@ -103,6 +112,17 @@ Status ChainCursor::skip_lines_of(const Place& place) {
   return ok();
 }
 
+bool ChainCursor::find_supplier(const Place& place) {
+  for (size_t file = cursors_.size(), oldest = chain_.first_file_for(place.hash); file-- > oldest;) {
+    const LineCursor& cursor = cursors_[file];
+    if (cursor.drops(place)) break;
+    if (!cursor.is_at(place) || cursor.is_kept()) continue;
+    current_ = file;
+    return !cursor.is_deletion() || !chain_.has_full_backup();
+  }
+  return false;
+}
+
 Status ChainCursor::next_key() {
   if (!std::exchange(started_, true))
     for (LineCursor& cursor : cursors_)
@@ -115,9 +135,7 @@ Status ChainCursor::next_key() {
       if (!cursor.at_end() && (first == nullptr || cursor.place() <= first->place())) first = &cursor;
     if (first == nullptr) break;
     place_ = first->place();
-    current_ = static_cast<size_t>(first - cursors_.data());
-    if (current_ < chain_.first_file_for(first->place().hash)) continue;
-    if (!first->is_deletion() || !chain_.has_full_backup()) return ok();
+    if (find_supplier(first->place())) return ok();
   }
   place_.reset();
   return ok();
@@ -139,7 +157,8 @@ Status ChainCursor::visit_key(const LineVisitor& visit) {
   if (newest.is_patch()) {
     std::vector<LineCursor*> versions;
     for (size_t i = chain_.first_file_for(newest.place().hash); i <= current_; ++i) {
-      if (!cursors_[i].is_at(newest.place())) continue;
+      if (cursors_[i].drops(newest.place())) versions.clear();
+      if (!cursors_[i].is_at(newest.place()) || cursors_[i].is_kept()) continue;
       if (!cursors_[i].is_patch()) versions.clear();
       versions.push_back(&cursors_[i]);
     }

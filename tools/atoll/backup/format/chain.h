@@ -20,6 +20,9 @@ class Chain {
   // Checks the checksum of each file, and that each file is an increment of the file before it.
   static Result<Chain> open(const std::vector<std::string>& paths);
 
+  // This must precede a walk if the files may be encrypted.
+  Status unlock(const Keyring& keys);
+
   const std::vector<BackupFile>& files() const { return files_; }
   const BackupFile& newest() const { return files_.back(); }
   // Adds a temporary increment. For each partition, `replaced` may say that this file has all of its keys.
@@ -56,6 +59,8 @@ class ChainCursor {
 
  private:
   Status skip_lines_of(const Place& place);
+  // Sets `current_`, and returns whether a file supplies the key.
+  bool find_supplier(const Place& place);
 
   const Chain& chain_;
   std::vector<LineCursor> cursors_;

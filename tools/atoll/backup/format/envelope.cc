@@ -44,7 +44,8 @@ std::string Sha256::finish() {
 std::string header_line(const Header& header, const std::string& topology) {
   std::string line;
   JsonObject object(line);
-  object.number("atoll", header.from_feed ? kFeedFormat : kDumpedFormat)
+  const uint64_t plain_format = header.from_feed ? kFeedFormat : kDumpedFormat;
+  object.number("atoll", header.is_encrypted() ? kEncryptedFormat : plain_format)
       .text("cluster", header.cluster)
       .text("cluster_id", header.cluster_id);
   object.text("region", header.region).number("began_ms", header.began_ms);
@@ -53,6 +54,12 @@ std::string header_line(const Header& header, const std::string& topology) {
   if (header.selection.database) object.number("database", *header.selection.database);
   if (header.partitions > 0) object.number("partitions", header.partitions);
   if (!header.cursors.empty()) object.text("cursors", base64(header.cursors));
+  if (header.is_encrypted()) {
+    object.number("content_format", plain_format).text("encrypted_to", header.seal.key_ids);
+    object.text("seal", base64(header.seal.boxes)).close();
+    return line;
+  }
+  if (!header.users.empty()) object.text("users", base64(header.users));
   object.text("topology", topology).close();
   return line;
 }
@@ -60,12 +67,16 @@ std::string header_line(const Header& header, const std::string& topology) {
 Result<Header> parse_header(std::string_view line) {
   JsonMembers members(line);
   const uint64_t version = members.number("atoll");
-  if (members.valid() && version != kDumpedFormat && version != kFeedFormat)
+  if (members.valid() && (version < kDumpedFormat || version > kEncryptedFormat))
     return {Errc::version, "found backup format " + std::to_string(version) + ", expected at most format " +
-                               std::to_string(kFeedFormat) + "; use a newer `atoll`"};
+                               std::to_string(kEncryptedFormat) + "; use a newer `atoll`"};
   Header header{members.text("cluster"), members.text("cluster_id"), members.text("region"),
                 members.number("began_ms")};
-  header.from_feed = version == kFeedFormat;
+  if (version == kEncryptedFormat)
+    header.seal = {members.text("encrypted_to"), members.decoded("seal", base64_decoded)};
+  header.from_feed =
+      (version == kEncryptedFormat ? members.number("content_format") : version) == kFeedFormat;
+  if (members.has("users")) header.users = members.decoded("users", base64_decoded);
   if (members.has("cursors")) header.cursors = members.decoded("cursors", base64_decoded);
   if (members.has("partitions")) header.partitions = static_cast<uint32_t>(members.number("partitions"));
   if (members.has("parent")) header.parent = members.text("parent");
@@ -78,7 +89,7 @@ Result<Header> parse_header(std::string_view line) {
   return header;
 }
 
-Bytes end_frame(Summary& summary, Sha256& checksum) {
+std::string claims_of(const Summary& summary) {
   std::string line;
   JsonObject object(line);
   // Version 0.4 needs `keys` to get as far as the header, from which it learns that the format is newer.
@@ -88,7 +99,14 @@ Bytes end_frame(Summary& summary, Sha256& checksum) {
   object.number("deleted", summary.deleted)
       .number("bytes", summary.bytes)
       .number("ended_ms", summary.ended_ms);
+  if (summary.header_bytes > 0)
+    object.number("header_bytes", summary.header_bytes).number("index_bytes", summary.index_bytes);
   object.text("token", region::token_text(summary.token)).open("sha256") += '"';
+  return line;
+}
+
+Bytes end_frame(Summary& summary, Sha256& checksum) {
+  const std::string line = claims_of(summary);
   Bytes frame = raw_frame_header(line.size() + kUncheckedBytes) + line;
   ensure(frame.size() + kUncheckedBytes <= kEndFrameBytesMax, "the token of one region is short");
   checksum.add(frame);
@@ -111,10 +129,15 @@ std::optional<EndFrame> parse_end_frame(BytesView tail) {
     summary.keys.reset();
     summary.read_ms = members.number("read_ms");
   }
+  if (members.has("header_bytes")) {
+    summary.header_bytes = members.number("header_bytes");
+    summary.index_bytes = members.number("index_bytes");
+  }
   const std::string unchecked = summary.sha256 + std::string(kEndLineEnds);
   if (!members.valid() || unchecked.size() != kUncheckedBytes || !line.ends_with(unchecked))
     return std::nullopt;
-  return EndFrame{std::move(summary), kRawFrameHeaderBytes + line.size()};
+  return EndFrame{std::move(summary), kRawFrameHeaderBytes + line.size(),
+                  std::string(line.substr(0, line.size() - kUncheckedBytes))};
 }
 
 }  // namespace atolldb::tools::backup

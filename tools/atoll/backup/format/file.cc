@@ -85,7 +85,9 @@ Result<File> File::temporary(const std::string& folder) {
   std::string path = in + "/.atoll-" + std::string(6, 'X');
   Descriptor descriptor(::mkostemp(path.data(), O_CLOEXEC));
   if (!descriptor.valid() || ::unlink(path.c_str()) != 0) return system_error("create", name);
-  return File(std::move(descriptor), name);
+  File file(std::move(descriptor), name);
+  file.cipher_.emplace();
+  return file;
 }
 
 Result<File> File::standard_output() {
@@ -104,10 +106,16 @@ Status File::read(uint64_t offset, size_t bytes, Bytes& out) const {
     if (got == 0) return {Errc::io, name_ + " was truncated while it was being read"};
     have += static_cast<size_t>(got);
   }
+  if (cipher_) cipher_->apply(offset, out);
   return ok();
 }
 
 Status File::write(BytesView bytes) {
+  Bytes encrypted;
+  if (cipher_) {
+    cipher_->apply(size_, encrypted.assign(bytes));
+    bytes = encrypted;
+  }
   while (!bytes.empty()) {
     const ssize_t written = ::write(descriptor_.get(), bytes.data(), bytes.size());
     if (written < 0 && may_repeat_call(descriptor_.get(), POLLOUT)) continue;

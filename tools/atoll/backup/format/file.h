@@ -11,6 +11,7 @@
 #include "crdt/base/key.h"
 #include "crdt/base/result.h"
 #include "region/io/os/descriptor.h"
+#include "tools/atoll/backup/format/encryption.h"
 
 namespace atolldb::tools::backup {
 
@@ -23,7 +24,7 @@ class File {
   static Result<File> open(const std::string& path);
   // Fails if the path exists.
   static Result<File> create(const std::string& path, unsigned permissions);
-  // The file has no name, so it disappears with the process. An empty `folder` means TMPDIR, or /tmp.
+  // The file has no name, and only this process can decrypt it. An empty `folder` means TMPDIR, or /tmp.
   static Result<File> temporary(const std::string& folder);
   static Result<File> standard_output();
 
@@ -48,9 +49,10 @@ class File {
   Descriptor descriptor_;
   std::string name_;
   uint64_t size_ = 0, written_back_ = 0;
+  std::optional<ScratchCipher> cipher_;  // Only a temporary file has it.
 };
 
-// Backups hold all data unencrypted.
+// A backup may hold all data unencrypted.
 inline constexpr unsigned kOwnerOnly = 0600;
 
 // Makes the creation, renaming or removal of a folder's files durable.

@@ -45,6 +45,7 @@ std::optional<uint64_t> backup_number_in(const std::string& name) {
 Result<Envelope> envelope_without_cursors(const std::string& path) {
   auto envelope = BackupFile::read_envelope(path);
   if (envelope) Bytes().swap(envelope->header.cursors);
+  if (envelope) Bytes().swap(envelope->header.users);
   return envelope;
 }
 

@@ -20,7 +20,9 @@ class Folder {
   struct Entry {
     std::string name, path;
     uint64_t number = 0;
-    Result<Envelope> envelope;  // The checksum has not been checked, and the cursors are left out.
+    Result<Envelope> envelope;  // The checksum is unchecked, and the cursors and users are left out.
+
+    bool is_encrypted() const { return envelope && envelope->header.is_encrypted(); }
   };
 
   static Result<Folder> read(const std::string& path);

@@ -32,6 +32,17 @@ uint64_t next_link(uint64_t link, BytesView head) {
   return crdt::hash_of(before, head).low;
 }
 
+// `atoll backup list` and --keep need the header and the bases, so these blocks are never encrypted.
+bool is_readable_kind(PageBlock::Kind kind) {
+  return kind == PageBlock::Kind::header || kind == PageBlock::Kind::base;
+}
+
+Bytes context_of_block(PageBlock::Kind kind, uint64_t offset, uint64_t time_ms, uint64_t asked_ms) {
+  Bytes context(1, static_cast<char>(kind));
+  for (const uint64_t number : {offset, time_ms, asked_ms}) append_big_endian(context, number);
+  return context;
+}
+
 PageBlock parse_block_head(BytesView head, uint64_t offset) {
   head.remove_prefix(kBlockMagic.size());
   const auto take = [&head](size_t bytes) {
@@ -87,7 +98,8 @@ Result<std::vector<std::string>> page_files_in(const std::string& folder) {
   return paths;
 }
 
-Result<PageWriter> PageWriter::create(const std::string& folder, const Header& header) {
+Result<PageWriter> PageWriter::create(const std::string& folder, Header header,
+                                      const Recipients& recipients) {
   const std::filesystem::path path = std::filesystem::path(folder) / kPageFolder;
   if (Status created = create_folder(path); !created) return created.error();
   const auto earlier = page_files_in(folder);
@@ -96,7 +108,9 @@ Result<PageWriter> PageWriter::create(const std::string& folder, const Header& h
   auto file = File::create(path / numbered_name(number, header.began_ms, kPageSuffix), kOwnerOnly);
   if (!file) return file.error();
   PageWriter writer(std::move(*file));
+  if (!recipients.empty()) writer.stream_ = CipherStream::create(recipients, header.seal);
   writer.lines_ = header_line(header, {}) + '\n';
+  if (writer.stream_) writer.stream_->bind_to(writer.lines_);
   Status status = writer.write_block(PageBlock::Kind::header);
   if (status) status = sync_folder(path);
   if (!status) return status.error();
@@ -120,6 +134,8 @@ void PageWriter::add_complete(uint32_t partition) {
 }
 
 Status PageWriter::add_base(const std::string& sha256) {
+  if (stream_ && !lines_.empty())
+    if (Status written = write_block(PageBlock::Kind::changes); !written) return written;
   JsonObject(lines_).text("base", sha256).close();
   lines_ += '\n';
   return write_block(PageBlock::Kind::base);
@@ -145,10 +161,13 @@ Status PageWriter::write_block(PageBlock::Kind kind, const Mark& mark) {
   if (ZSTD_isError(bytes) != 0)
     return {Errc::io, std::string("cannot compress: ") + ZSTD_getErrorName(bytes)};
   frame.resize(bytes);
+  if (stream_ && !is_readable_kind(kind))
+    frame = stream_->encrypt(
+        frame, context_of_block(kind, file_.size() + kBlockHeadBytes, mark.time_ms, mark.asked_ms));
   lines_.clear();
   Bytes block(kBlockMagic);
   block += static_cast<char>(kind);
-  append_big_endian(block, bytes, 4);
+  append_big_endian(block, frame.size(), 4);
   for (const uint64_t number : {crdt::hash_of({}, frame).low, mark.time_ms, mark.asked_ms})
     append_big_endian(block, number);
   link_ = next_link(link_, block);
@@ -157,10 +176,10 @@ Status PageWriter::write_block(PageBlock::Kind kind, const Mark& mark) {
   return file_.sync();
 }
 
-Result<PageReader> PageReader::open(const std::string& path) {
+Result<PageReader> PageReader::open(const std::string& path, const Keyring* keys) {
   auto file = File::open(path);
   if (!file) return file.error();
-  return PageReader(std::move(*file));
+  return PageReader(std::move(*file), keys);
 }
 
 Error PageReader::damage(uint64_t offset, const std::string& reason) const {
@@ -200,7 +219,8 @@ Result<std::optional<PageBlock>> PageReader::next() {
   if (end > file_.size()) return none;
   // A power failure can leave the last block with its full length and without its content.
   if (end == file_.size())
-    if (const auto lines = lines_of(block); !lines && lines.error().code == Errc::corrupt) return none;
+    if (const auto content = content_of(block); !content && content.error().code == Errc::corrupt)
+      return none;
   if (offset_ == 0)
     if (Status parsed = read_header(block); !parsed) return parsed.error();
   offset_ = end;
@@ -225,15 +245,33 @@ Status PageReader::read_header(const PageBlock& block) {
   if (header->partitions == 0 || header->partitions > kPagePartitionsMax)
     return damage(0, "its header lacks the number of partitions");
   header_ = std::move(*header);
+  if (!header_.is_encrypted() || keys_ == nullptr) return ok();
+  const auto stream = CipherStream::open(file_.name(), header_.seal, *keys_);
+  if (!stream) return stream.error();
+  stream_.emplace(*stream).bind_to(*line);
   return ok();
 }
 
-Result<Bytes> PageReader::lines_of(const PageBlock& block) const {
+Result<Bytes> PageReader::content_of(const PageBlock& block) const {
   if (block.bytes > kBlockBytesMax) return damage(block.offset, "a block is too large");
   Bytes frame;
   if (Status got = file_.read(block.offset, block.bytes, frame); !got) return got.error();
   if (crdt::hash_of({}, frame).low != block.checksum)
     return damage(block.offset, "a block does not match its checksum");
+  return frame;
+}
+
+Result<Bytes> PageReader::lines_of(const PageBlock& block) {
+  auto content = content_of(block);
+  if (!content) return content;
+  Bytes& frame = *content;
+  if (header_.is_encrypted() && !is_readable_kind(block.kind)) {
+    if (!stream_) return Bytes();
+    auto message =
+        stream_->decrypt(frame, context_of_block(block.kind, block.offset, block.time_ms, block.asked_ms));
+    if (!message) return damage(block.offset, "the file was changed after its encryption");
+    frame = std::move(*message);
+  }
   const uint64_t size = ZSTD_getFrameContentSize(frame.data(), frame.size());
   Bytes lines(size <= kBlockBytesMax ? size : 0, '\0');
   if (ZSTD_decompress(lines.data(), lines.size(), frame.data(), frame.size()) != lines.size() ||
@@ -242,7 +280,7 @@ Result<Bytes> PageReader::lines_of(const PageBlock& block) const {
   return lines;
 }
 
-Status PageReader::read(const PageBlock& block, const std::function<Status(const PageRecord&)>& visit) const {
+Status PageReader::read(const PageBlock& block, const std::function<Status(const PageRecord&)>& visit) {
   if (block.kind == PageBlock::Kind::header) return ok();
   const auto lines = lines_of(block);
   if (!lines) return lines.error();
@@ -250,6 +288,8 @@ Status PageReader::read(const PageBlock& block, const std::function<Status(const
     const size_t end = rest.find('\n');
     const std::optional<PageRecord> record = parse_page_record(rest.substr(0, end), header_.partitions);
     if (!record) return damage(block.offset, "a block has an unknown line");
+    if (header_.is_encrypted() && is_readable_kind(block.kind) && record->kind != PageRecord::Kind::base)
+      return damage(block.offset, "a block has a line that should be encrypted");
     if (Status visited = visit(*record); !visited) return visited;
     rest.remove_prefix(end + 1);
   }

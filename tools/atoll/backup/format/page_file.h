@@ -49,7 +49,8 @@ struct PageRecord {
 class PageWriter {
  public:
   // Adds a file to the folder of backups. Header::parent is the link() of the file that it continues, if any.
-  static Result<PageWriter> create(const std::string& folder, const Header& header);
+  static Result<PageWriter> create(const std::string& folder, Header header,
+                                   const Recipients& recipients = {});
 
   Status add(const Line& change);
   // The changes that follow replace the whole partition.
@@ -67,17 +68,20 @@ class PageWriter {
 
   File file_;
   std::string lines_;
+  std::optional<CipherStream> stream_;
   uint64_t link_ = 0;
 };
 
 // Every error of this class names the file.
 class PageReader {
  public:
-  static Result<PageReader> open(const std::string& path);
+  // With `keys`, an encrypted file is decrypted, and all blocks must be read in their order. Without `keys`,
+  // read() checks only the checksum of an encrypted block. The keys must outlive the reader.
+  static Result<PageReader> open(const std::string& path, const Keyring* keys = nullptr);
 
   // Visits the whole blocks without reading their lines. No block behind `last_offset` is looked at.
   Status walk(const std::function<Status(const PageBlock&)>& visit, uint64_t last_offset = UINT64_MAX);
-  Status read(const PageBlock& block, const std::function<Status(const PageRecord&)>& visit) const;
+  Status read(const PageBlock& block, const std::function<Status(const PageRecord&)>& visit);
   // The header is empty until walk() has found a block.
   const Header& header() const { return header_; }
   // Identifies all blocks that walk() has visited.
@@ -88,13 +92,16 @@ class PageReader {
   Error damage(uint64_t offset, const std::string& reason) const;
 
  private:
-  explicit PageReader(File file) : file_(std::move(file)) {}
+  PageReader(File file, const Keyring* keys) : file_(std::move(file)), keys_(keys) {}
   Result<std::optional<PageBlock>> next();
-  Result<Bytes> lines_of(const PageBlock& block) const;
+  Result<Bytes> content_of(const PageBlock& block) const;
+  Result<Bytes> lines_of(const PageBlock& block);
   Status read_header(const PageBlock& block);
   Status check_that_no_block_follows() const;
 
   File file_;
+  const Keyring* keys_;
+  std::optional<CipherStream> stream_;
   Header header_;
   uint64_t offset_ = 0, link_ = 0;
 };

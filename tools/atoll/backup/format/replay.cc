@@ -22,10 +22,12 @@ Result<Line> parse_change(const std::string& path, const PageRecord& record) {
 // Reads the page files of a span twice: to find out which records count, and to sort them.
 class Replay {
  public:
-  Replay(const Timeline& timeline, const Timeline::Span& span, const ReplayProgress& progress)
-      : paths_(timeline.paths()), span_(span), progress_(progress) {}
+  Replay(const Timeline& timeline, const Timeline::Span& span, const ReplayProgress& progress,
+         const Keyring& keys)
+      : paths_(timeline.paths()), span_(span), progress_(progress), keys_(keys) {}
 
   Status extend(Chain& chain, uint64_t time_ms) {
+    is_encrypted_ = chain.newest().envelope().header.is_encrypted();
     Status status = find_mark(time_ms);
     if (status) status = find_ranges();
     if (status) status = sort_changes();
@@ -65,7 +67,7 @@ class Replay {
     uint64_t number = 0;
     std::string link;
     for (size_t file = span_.first_file; file <= span_.file; ++file) {
-      auto reader = PageReader::open(paths_[file]);
+      auto reader = PageReader::open(paths_[file], &keys_);
       if (!reader) return reader.error();
       const Error changed{Errc::corrupt, paths_[file] + " has changed while it was being read"};
       const auto each = [&](const PageRecord& record) {
@@ -75,6 +77,8 @@ class Replay {
       Status walked = reader->walk([&](const PageBlock& block) { return reader->read(block, each); },
                                    is_last ? mark_offset_ : UINT64_MAX);
       if (!walked) return walked;
+      if (is_encrypted_ && !reader->header().is_encrypted())
+        return reader->damage(0, "it is not encrypted, although its backup is");
       if (!link.empty() && reader->header().parent != link) return changed;
       if (is_last && reader->whole_bytes() <= mark_offset_) return changed;
       link = reader->link();
@@ -124,8 +128,10 @@ class Replay {
   const std::vector<std::string>& paths_;
   const Timeline::Span& span_;
   const ReplayProgress& progress_;
+  const Keyring& keys_;
   uint64_t mark_offset_ = 0, records_ = 0;
   Mark mark_;
+  bool is_encrypted_ = false;
   std::vector<Range> ranges_;
   ChangeSorter sorter_{std::string()};
 };
@@ -174,7 +180,7 @@ Timeline timeline_around(const Folder& folder, const std::vector<std::string>& p
 }  // namespace
 
 Result<ChosenBackup> choose_time(const std::string& path, uint64_t time_ms, uint32_t occurrence,
-                                 const ReplayProgress& progress) {
+                                 const ReplayProgress& progress, const Keyring& keys) {
   if (!is_folder(path))
     return {Errc::invalid,
             "--at: found " + path + ", expected a folder that `atoll backup --follow` has written"};
@@ -195,21 +201,24 @@ Result<ChosenBackup> choose_time(const std::string& path, uint64_t time_ms, uint
                                ". If you have no intact copy, move that file out of the folder: --at then "
                                "uses an earlier backup, if the follower has run since that backup"};
   if (!chain) return chain.error();
-  if (Status extended = Replay(timeline, span, progress).extend(*chain, time_ms); !extended)
+  if (Status unlocked = chain->unlock(keys); !unlocked) return unlocked.error();
+  if (Status extended = Replay(timeline, span, progress, keys).extend(*chain, time_ms); !extended)
     return extended.error();
   const auto begin = folder->entries().begin();
   return ChosenBackup{std::move(*chain), {begin, begin + static_cast<std::ptrdiff_t>(span.base + 1)}};
 }
 
-Status verify_page_file(const std::string& path) {
-  auto reader = PageReader::open(path);
+Result<bool> verify_page_file(const std::string& path, const Keyring& keys) {
+  auto reader = PageReader::open(path, keys.empty() ? nullptr : &keys);
   if (!reader) return reader.error();
   const auto check = [&path](const PageRecord& record) {
     if (record.kind != PageRecord::Kind::change) return ok();
     const auto line = parse_change(path, record);
     return line ? ok() : line.error();
   };
-  return reader->walk([&](const PageBlock& block) { return reader->read(block, check); });
+  const Status walked = reader->walk([&](const PageBlock& block) { return reader->read(block, check); });
+  if (!walked) return walked.error();
+  return !keys.empty() || !reader->header().is_encrypted();
 }
 
 }  // namespace atolldb::tools::backup

@@ -87,7 +87,8 @@ class Recording {
     if (std::exchange(file_has_base_, false)) {
       auto link = pages_.finish();
       if (!link) return link.error();
-      auto next = PageWriter::create(arguments_.path, page_header_for(arguments_, cluster_, *link));
+      auto next = PageWriter::create(arguments_.path, page_header_for(arguments_, cluster_, *link),
+                                     arguments_.recipients);
       if (!next) return next.error();
       pages_ = std::move(*next);
     }
@@ -212,7 +213,7 @@ Error record_feed(const Arguments& arguments, FolderWriter& folder, BackupMetric
   const auto cluster = arguments.connect();
   if (!cluster) return cluster.error();
   Status checked = folder.refresh();
-  if (checked) checked = check_same_source(folder.folder(), *cluster, arguments.selection);
+  if (checked) checked = check_same_source(folder.folder(), *cluster, arguments);
   if (!checked) return checked.error();
   region::ReaderOptions options = feed_options_of(arguments);
   // A recording stays in one region, which falls behind its own pages only if it has lost disks.
@@ -221,7 +222,8 @@ Error record_feed(const Arguments& arguments, FolderWriter& folder, BackupMetric
   if (!cursors) return cursors.error();
   auto reader = feed::FeedReader::open(*cluster, options, *cursors);
   if (!reader) return reader.error();
-  auto pages = PageWriter::create(arguments.path, page_header_for(arguments, *cluster, {}));
+  auto pages =
+      PageWriter::create(arguments.path, page_header_for(arguments, *cluster, {}), arguments.recipients);
   if (!pages) return pages.error();
   return Recording(arguments, *cluster, folder, metrics, std::move(*reader), std::move(*pages)).run();
 }

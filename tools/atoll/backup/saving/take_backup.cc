@@ -2,6 +2,7 @@
 
 #include <sys/resource.h>
 
+#include <fstream>
 #include <utility>
 
 #include "crdt/base/human_bytes.h"
@@ -11,6 +12,7 @@
 #include "tools/atoll/backup/format/timeline.h"
 #include "tools/atoll/backup/saving/feed_changes.h"
 #include "tools/atoll/base/times.h"
+#include "tools/atoll/connect/node_calls.h"
 #include "topology/format.h"
 
 namespace atolldb::tools::backup {
@@ -21,9 +23,25 @@ constexpr uint64_t kMsOfDay = 86'400'000;
 // However small the full backup is, this many bytes of changes are read from the feed.
 constexpr uint64_t kFeedBytesMin = 16U << 20;
 
+// Only somebody who could read the cluster with this command's credential can compute an index.
+Result<Encryption> encryption_of_dump(const Arguments& arguments, const Cluster& cluster,
+                                      const Chain* parent) {
+  if (arguments.recipients.empty()) return Encryption();
+  Result<Bytes> index = parent != nullptr ? parent->newest().read_index() : Bytes();
+  if (!index) return index.error();
+  std::string secret;
+  std::ifstream(key_file()) >> secret;
+  for (const BytesView half : {"backup index 1", "backup index 2"})
+    secret += hex_word(siphash24(cluster.topology().placement.seed, half));
+  return Encryption{arguments.recipients, std::move(secret), std::move(*index)};
+}
+
 Result<Envelope> write_dump(const Arguments& arguments, const Cluster& cluster, File& out, Header header,
                             const Chain* parent) {
-  BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), parent, arguments.path);
+  auto encryption = encryption_of_dump(arguments, cluster, parent);
+  if (!encryption) return encryption.error();
+  BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), parent, arguments.path,
+                      std::move(*encryption));
   Meter meter("backing up", arguments.rate);
   auto token = dump(cluster, arguments.selection, meter, [&writer](Line&& line) { return writer.add(line); },
                     {arguments.page_keys, arguments.path == "-" ? "" : arguments.path,
@@ -42,7 +60,8 @@ Result<Envelope> write_from_feed(const Arguments& arguments, const Cluster& clus
   const uint64_t ended_ms = wall_now_ms();
   header.parent = parent.summary.sha256;
   header.from_feed = true;
-  BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), nullptr, {});
+  BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), nullptr, {},
+                      {arguments.recipients});
   if (Status written = sorter.drain([&writer](Line&& line) { return writer.add(line); }); !written)
     return written.error();
   return writer.finish(ended_ms, std::move(read->token), read->read_ms);
@@ -55,6 +74,16 @@ bool is_due_for_check(const Folder& folder, size_t first, uint64_t now_ms) {
          folder.entries().back().envelope->header.began_ms / kMsOfDay != now_ms / kMsOfDay;
 }
 
+// All files of a chain have the same recipients, so that each of them can restore the chain.
+Status check_same_recipients(const Arguments& arguments, const Folder::Entry& newest) {
+  const std::string now = key_ids_of(arguments.recipients);
+  if (!newest.envelope || newest.envelope->header.seal.key_ids == now) return ok();
+  const std::string earlier = newest.is_encrypted()
+                                  ? "encrypted to " + printable(newest.envelope->header.seal.key_ids)
+                                  : "unencrypted";
+  return {Errc::invalid, "backups are now encrypted to " + now + ", and the earlier backups stay " + earlier};
+}
+
 // A damaged chain is not continued, and does not prevent further backups either.
 Result<Envelope> write_next(const Arguments& arguments, const Cluster& cluster, File& out,
                             const Folder& folder, const Header& header) {
@@ -64,7 +93,10 @@ Result<Envelope> write_next(const Arguments& arguments, const Cluster& cluster, 
     return full();
   };
   if (const Status whole = folder.check_newest(); !whole) return full_because(whole.error());
-  if (arguments.full || folder.entries().empty()) return full();
+  if (folder.entries().empty()) return full();
+  if (const Status same = check_same_recipients(arguments, folder.entries().back()); !same)
+    return full_because(same.error());
+  if (arguments.full) return full();
   const size_t last = folder.entries().size() - 1;
   const auto first = folder.first_of_chain(last);
   if (!first) return full_because(first.error());
@@ -80,6 +112,7 @@ Result<Envelope> write_next(const Arguments& arguments, const Cluster& cluster, 
     if (written || written.error().code != Errc::not_found || out.size() > 0) return written;
     arguments.warn(written.error().message + "; reading all keys");
   }
+  if (parent->header.is_encrypted() && parent->header.from_feed) return full();  // The parent has no index.
   const auto chain = folder.open_chain(last);
   return chain ? write_dump(arguments, cluster, out, header, &*chain) : full_because(chain.error());
 }
@@ -93,7 +126,9 @@ void print_backup(std::ostream& out, const Arguments& arguments, const std::stri
     JsonObject object(text);
     object.bytes("file", path).flag("full", backup.header.is_full());
     summary.keys ? object.number("keys", *summary.keys) : object.null("keys");
-    object.number("changed", summary.changed).number("deleted", summary.deleted);
+    object.number("changed", summary.changed);
+    backup.header.names_kept_keys() ? object.null("deleted") : object.number("deleted", summary.deleted);
+    if (backup.header.is_encrypted()) object.text("encrypted_to", backup.header.seal.key_ids);
     object.number("file_bytes", backup.file_bytes).number("began_ms", backup.header.began_ms);
     object.number("ended_ms", summary.ended_ms).text("sha256", summary.sha256).close();
     out << text + "\n" << std::flush;
@@ -101,11 +136,15 @@ void print_backup(std::ostream& out, const Arguments& arguments, const std::stri
   }
   std::string text = backup.header.is_full() ? "full backup" : "incremental backup";
   text += summary.keys ? " of " + counted(*summary.keys, "key") : " from the change feed";
-  if (!backup.header.is_full())
+  if (backup.header.names_kept_keys())
+    text += " (" + std::to_string(summary.changed) + " saved again)";
+  else if (!backup.header.is_full())
     text +=
         " (" + std::to_string(summary.changed) + " changed, " + std::to_string(summary.deleted) + " deleted)";
   text += ": " + (path == "-" ? "standard output" : path) + ", " +
           human_bytes(static_cast<double>(backup.file_bytes));
+  if (!backup.header.users.empty()) text += ", with users";
+  if (backup.header.is_encrypted()) text += ", encrypted to " + backup.header.seal.key_ids;
   out << text + "\n" << std::flush;
 }
 
@@ -127,7 +166,8 @@ Header header_for(const Arguments& arguments, const Cluster& cluster) {
   return {topology.cluster, topology.digest, cluster.region().name, wall_now_ms(), {}, arguments.selection};
 }
 
-Status check_same_source(const Folder& folder, const Cluster& cluster, const Selection& selection) {
+Status check_same_source(const Folder& folder, const Cluster& cluster, const Arguments& arguments) {
+  const Selection& selection = arguments.selection;
   for (const Folder::Entry& entry : folder.entries()) {
     if (!entry.envelope) continue;
     const Header& header = entry.envelope->header;
@@ -135,6 +175,10 @@ Status check_same_source(const Folder& folder, const Cluster& cluster, const Sel
       return {Errc::invalid, entry.path + " is a backup of another cluster (" + header.cluster + ", id " +
                                  header.cluster_id +
                                  "), expected only backups of this cluster: use another folder"};
+    if (header.is_encrypted() && arguments.recipients.empty())
+      return {Errc::invalid, entry.path +
+                                 " is encrypted, but this backup would not be: pass --encrypt-to, or "
+                                 "use another folder for unencrypted backups"};
     if (header.selection != selection)
       return {Errc::invalid, entry.path + " holds " + header.selection.text() +
                                  ", but this backup would hold " + selection.text() + ": use another folder"};
@@ -143,8 +187,7 @@ Status check_same_source(const Folder& folder, const Cluster& cluster, const Sel
 }
 
 Result<Envelope> back_up_to_folder(const Arguments& arguments, const Cluster& cluster, FolderWriter& writer) {
-  if (Status same = check_same_source(writer.folder(), cluster, arguments.selection); !same)
-    return same.error();
+  if (Status same = check_same_source(writer.folder(), cluster, arguments); !same) return same.error();
   for (const std::string& sentence : cluster.cut_off_regions()) arguments.warn(sentence);
   auto added = writer.add([&](File& file) -> Result<Envelope> {
     Header header = header_for(arguments, cluster);

@@ -10,8 +10,8 @@ namespace atolldb::tools::backup {
 Header header_for(const Arguments& arguments, const Cluster& cluster);
 
 // All backups of a folder hold the same keys of the same cluster, so that `restore` and --keep may take any
-// of them for a newer version of the others.
-Status check_same_source(const Folder& folder, const Cluster& cluster, const Selection& selection);
+// of them for a newer version of the others. After an encrypted backup, all further backups are encrypted.
+Status check_same_source(const Folder& folder, const Cluster& cluster, const Arguments& arguments);
 
 // Adds the cheapest possible kind of backup, and then applies --keep.
 Result<Envelope> back_up_to_folder(const Arguments& arguments, const Cluster& cluster, FolderWriter& writer);
