@@ -40,7 +40,7 @@ Status check_limits(const GivenLimits& given) {
           "`atoll access list` shows the present limits"};
 }
 
-Status set_limits(AccessText& access, const std::string& name, const GivenLimits& given) {
+Status set_limits(UserEdits& access, const std::string& name, const GivenLimits& given) {
   for (const LimitOption& option : kLimitOptions) {
     const std::optional<std::string>& text = given[option.limit];
     if (!text) continue;
@@ -63,20 +63,22 @@ std::string text_of_limits(const region::UserLimits& limits) {
   return out;
 }
 
-std::vector<std::string> remarks_on_limits(const region::AccessRules& rules) {
+std::vector<std::string> remarks_on_limits(const region::AccessRules& rules, bool are_of_file) {
   std::vector<std::string> out;
   for (const region::User& user : rules.users)
     if (user.operate && user.limits.any())
       out.push_back("The limits of " + printable(user.name) +
                     " have no effect, because users with the permission operate are never limited.");
-  if (std::ranges::any_of(rules.users, [](const region::User& user) { return user.limits.any(); }))
+  if (are_of_file &&
+      std::ranges::any_of(rules.users, [](const region::User& user) { return user.limits.any(); }))
     out.emplace_back(
         "Nodes of version 0.3 refuse a users file with limits, and so miss every later change, including "
         "revoked passwords: upgrade all nodes before you copy this file.");
   for (const region::User& user : rules.users)
     if (user.regions > 1)
       out.push_back("The writes of " + printable(user.name) + " wait for " + std::to_string(user.regions) +
-                    " regions. Nodes before version 0.5 refuse this file, and do not wait.");
+                    " regions." +
+                    (are_of_file ? " Nodes before version 0.5 refuse this file, and do not wait." : ""));
   return out;
 }
 

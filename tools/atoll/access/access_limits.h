@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "tools/atoll/access/access_text.h"
+#include "tools/atoll/access/user_edits.h"
 
 namespace atolldb::tools {
 
@@ -31,11 +31,11 @@ struct GivenLimits : region::ByLimit<std::optional<std::string>> {
 // Errc::invalid: no option was given, or a value is neither "none" nor a number in its range.
 Status check_limits(const GivenLimits& given);
 // Requires: the user exists. Errc::refused: the user may operate the cluster, and so cannot be limited.
-Status set_limits(AccessText& access, const std::string& name, const GivenLimits& given);
+Status set_limits(UserEdits& access, const std::string& name, const GivenLimits& given);
 
 // "1000 requests/s, 50 connections"; empty without limits.
 std::string text_of_limits(const region::UserLimits& limits);
-// What an operator has to know about the limits in a file.
-std::vector<std::string> remarks_on_limits(const region::AccessRules& rules);
+// What an operator has to know about the limits.
+std::vector<std::string> remarks_on_limits(const region::AccessRules& rules, bool are_of_file);
 
 }  // namespace atolldb::tools

@@ -12,7 +12,6 @@
 namespace atolldb::tools {
 namespace {
 
-using region::KeyPattern;
 using region::User;
 using topology::Entry;
 using topology::Place;
@@ -21,8 +20,6 @@ using topology::Value;
 constexpr auto kEnd = std::string::npos;
 constexpr std::string_view kBlanks = " \t";
 constexpr std::array<std::string_view, 6> kLists{"write", "read", "publish", "subscribe", "may", "secrets"};
-
-bool is_of_channels(std::string_view key) { return key == "publish" || key == "subscribe"; }
 
 // Converts a line and a column in characters to a byte offset. A byte-order mark is harmless here, because it
 // shifts only line 1, which defines no user.
@@ -182,7 +179,7 @@ std::string without_table(const std::string& text, const Value& table) {
 std::vector<std::vector<std::string>> meaning_of(const std::vector<User>& users) {
   std::vector<std::vector<std::string>> out;
   for (const User& user : users) {
-    out.push_back({user.name, user.channels ? "channels" : ""});
+    out.push_back({user.name, user.channels ? "channels" : "", user.disabled ? "disabled" : ""});
     for (const std::string_view key : kLists) {
       const auto values = values_of(user, key);
       out.push_back(values);
@@ -191,27 +188,6 @@ std::vector<std::vector<std::string>> meaning_of(const std::vector<User>& users)
     out.push_back({std::to_string(user.regions)});
   }
   return out;
-}
-
-void set_values(User& user, std::string_view key, const std::vector<std::string>& values) {
-  if (key == "secrets") user.secrets = values;
-  if (key == "may") {
-    user.status = std::ranges::count(values, "status") > 0;
-    user.operate = std::ranges::count(values, "operate") > 0;
-  }
-  if (key == "secrets" || key == "may") return;
-  region::ChannelRights channels = user.channel_rights();
-  auto& patterns = key == "write"     ? user.write
-                   : key == "read"    ? user.read
-                   : key == "publish" ? channels.publish
-                                      : channels.subscribe;
-  patterns.clear();
-  for (std::string value : values) {
-    const bool open = value.ends_with('*');
-    if (open) value.pop_back();
-    patterns.push_back({std::move(value), open});
-  }
-  if (is_of_channels(key)) user.channels = std::move(channels);
 }
 
 std::string list_of(const std::vector<std::string>& values) { return "[" + joined(values, toml_text) + "]"; }
@@ -223,23 +199,6 @@ std::string without_place(const std::string& message) {
 }
 
 }  // namespace
-
-std::vector<std::string> values_of(const User& user, std::string_view key) {
-  if (key == "secrets") return user.secrets;
-  std::vector<std::string> out;
-  if (key == "may") {
-    if (user.status) out.emplace_back("status");
-    if (user.operate) out.emplace_back("operate");
-    return out;
-  }
-  const region::ChannelRights channels = user.channel_rights();
-  for (const KeyPattern& pattern : key == "write"     ? user.write
-                                   : key == "read"    ? user.read
-                                   : key == "publish" ? channels.publish
-                                                      : channels.subscribe)
-    out.push_back(pattern.text + (pattern.all_that_begin_so ? "*" : ""));
-  return out;
-}
 
 std::string toml_text(std::string_view text) {
   std::string out = "\"";
@@ -258,28 +217,23 @@ std::string toml_text(std::string_view text) {
 }
 
 Result<AccessText> AccessText::read(std::string text, std::string file) {
-  AccessText out(std::move(text), std::move(file));
-  auto rules = region::parse_access(out.text_, out.file_);
+  auto rules = region::parse_access(text, file);
   if (!rules) return rules.error();
-  auto document = topology::read_document(out.text_, out.file_);
+  auto document = topology::read_document(text, file);
   if (!document) return document.error();
-  out.rules_ = std::move(*rules);
+  AccessText out(std::move(*rules), std::move(text), std::move(file));
   out.document_ = std::move(*document);
   return out;
 }
 
-const User* AccessText::find(std::string_view name) const {
-  const auto found = std::ranges::find(rules_.users, name, &User::name);
-  return found == rules_.users.end() ? nullptr : &*found;
-}
-
-Status AccessText::accept(const std::string& changed, const std::vector<User>& expected) {
+Status AccessText::accept(const std::string& changed, const UserEdits& expected) {
   if (changed.size() > region::kAccessBytesMax)
     return {Errc::too_large, file_ + ": the file would have " + std::to_string(changed.size()) +
                                  " bytes, and nodes read at most " + std::to_string(region::kAccessBytesMax)};
   auto next = read(changed, file_);
   if (!next) return {Errc::invalid, without_place(next.error().message)};
-  if (next->rules_.far_plain != rules_.far_plain || meaning_of(next->rules_.users) != meaning_of(expected))
+  if (next->rules().far_plain != expected.rules().far_plain ||
+      meaning_of(next->rules().users) != meaning_of(expected.rules().users))
     return {
         Errc::invalid,
         file_ + ": this user is written in a form that this command cannot change: edit the file by hand"};
@@ -291,48 +245,44 @@ Status AccessText::add_users(const std::vector<User>& users) {
   const std::string feed = feed_of(text_);
   std::string added = text_;
   if (!added.empty() && !added.ends_with('\n')) added += feed;
-  std::vector<User> expected = rules_.users;
+  UserEdits expected(rules());
+  if (Status made = expected.add_users(users); !made) return made;
   for (const User& user : users) {
     added += feed + "[[user]]" + feed + "name = " + toml_text(user.name) + feed;
     for (const std::string_view key : kLists)
       if (const auto values = values_of(user, key);
           is_of_channels(key) ? user.channels.has_value() : !values.empty())
         added += std::string(key) + " = " + list_of(values) + feed;
-    expected.push_back(user);
+    if (user.disabled) added += "disabled = true" + feed;
   }
   return accept(added, expected);
 }
 
 Status AccessText::remove_user(const std::string& name) {
-  const Value* table = find_table(document_, name);
-  if (table == nullptr) return {Errc::not_found, file_ + ": found no user \"" + name + "\""};
-  std::vector<User> expected = rules_.users;
-  std::erase_if(expected, [&](const User& user) { return user.name == name; });
-  return accept(without_table(text_, *table), expected);
+  UserEdits expected(rules());
+  if (Status made = expected.remove_user(name); !made) return made;
+  return accept(without_table(text_, *find_table(document_, name)), expected);
 }
 
 Status AccessText::name_channels(const std::string& name) {
   const Value* table = find_table(document_, name);
   if (table == nullptr) return {Errc::not_found, file_ + ": found no user \"" + name + "\""};
-  std::vector<User> expected = rules_.users;
-  User& user = *std::ranges::find(expected, name, &User::name);
+  region::AccessRules expected = rules();
+  User& user = *std::ranges::find(expected.users, name, &User::name);
   if (user.channels) return ok();
   user.channels = user.channel_rights();
   // Both entries are inserted at the same offset, so "publish" ends up before "subscribe".
   const std::string with_one = with_entry(text_, *table, "subscribe", list_of(values_of(user, "subscribe")));
-  return accept(with_entry(with_one, *table, "publish", list_of(values_of(user, "publish"))), expected);
+  return accept(with_entry(with_one, *table, "publish", list_of(values_of(user, "publish"))),
+                UserEdits(expected));
 }
 
 Status AccessText::add_value(const std::string& name, std::string_view key, const std::string& value) {
   if (is_of_channels(key))
     if (Status named = name_channels(name); !named) return named;
+  UserEdits expected(rules());
+  if (Status made = expected.add_value(name, key, value); !made) return made;
   const Value* table = find_table(document_, name);
-  if (table == nullptr) return {Errc::not_found, file_ + ": found no user \"" + name + "\""};
-  std::vector<User> expected = rules_.users;
-  User& user = *std::ranges::find(expected, name, &User::name);
-  auto values = values_of(user, key);
-  values.push_back(value);
-  set_values(user, key, values);
   const Value* list = find_value(*table, key);
   const std::string item = toml_text(value);
   return accept(
@@ -343,36 +293,44 @@ Status AccessText::add_value(const std::string& name, std::string_view key, cons
 Status AccessText::remove_value(const std::string& name, std::string_view key, const std::string& value) {
   if (is_of_channels(key))
     if (Status named = name_channels(name); !named) return named;
-  std::vector<User> expected = rules_.users;
-  const auto user = std::ranges::find(expected, name, &User::name);
-  auto values = user == expected.end() ? std::vector<std::string>() : values_of(*user, key);
-  const auto found = std::ranges::find(values, value);
-  if (found == values.end()) return {Errc::not_found, file_ + ": found no such entry of \"" + name + "\""};
-  values.erase(found);
-  set_values(*user, key, values);
+  UserEdits expected(rules());
+  if (Status made = expected.remove_value(name, key, value); !made) return made;
   const Value& list = *find_value(*find_table(document_, name), key);
   const auto item = std::ranges::find(list.items, value, &Value::text);  // A bare string has no items.
   return accept(without_item(text_, list, static_cast<size_t>(item - list.items.begin())), expected);
 }
 
 Status AccessText::set_limit(const std::string& name, const region::LimitInfo& limit, uint64_t value) {
-  if (find(name) == nullptr) return {Errc::not_found, file_ + ": found no user \"" + name + "\""};
-  std::vector<User> expected = rules_.users;
-  if (std::exchange(std::ranges::find(expected, name, &User::name)->limits[limit.limit], value) == value)
-    return ok();
+  UserEdits expected(rules());
+  if (Status made = expected.set_limit(name, limit, value); !made) return made;
+  if (find(name)->limits[limit.limit] == value) return ok();
   return set_number(name, limit.key, value, expected);
 }
 
 Status AccessText::set_regions(const std::string& name, uint8_t regions) {
-  if (find(name) == nullptr) return {Errc::not_found, file_ + ": found no user \"" + name + "\""};
-  std::vector<User> expected = rules_.users;
-  const uint8_t value = regions == 1 ? uint8_t{0} : regions;
-  if (std::exchange(std::ranges::find(expected, name, &User::name)->regions, value) == value) return ok();
+  UserEdits expected(rules());
+  if (Status made = expected.set_regions(name, regions); !made) return made;
+  const uint8_t value = expected.find(name)->regions;
+  if (find(name)->regions == value) return ok();
   return set_number(name, "regions", value, expected);
 }
 
+Status AccessText::set_far_plain(bool is_allowed) {
+  UserEdits expected(rules());
+  if (Status made = expected.set_far_plain(is_allowed); !made) return made;
+  // The search for the quote makes up for a byte-order mark in the same line.
+  const size_t at = text_.find_first_of("\"'", offset_of(text_, find_value(document_, "plain")->place));
+  std::string changed = text_;
+  return accept(changed.replace(at, end_of_value(text_, at) - at, toml_text(is_allowed ? "any" : "local")),
+                expected);
+}
+
+Status AccessText::add_comment(std::string_view line) {
+  return accept(text_ + feed_of(text_) + std::string(line) + feed_of(text_), UserEdits(rules()));
+}
+
 Status AccessText::set_number(const std::string& name, const char* key, uint64_t value,
-                              const std::vector<User>& expected) {
+                              const UserEdits& expected) {
   const Value& table = *find_table(document_, name);
   const Value* before = find_value(table, key);
   if (before == nullptr) return accept(with_entry(text_, table, key, std::to_string(value)), expected);

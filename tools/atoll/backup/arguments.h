@@ -25,7 +25,7 @@ struct Arguments {
   Selection selection;
   uint64_t rate = 0;
   bool json = false;
-  bool with_users = false;
+  bool with_users = false, only_users = false;
   Recipients recipients;  // A backup is encrypted to these keys.
   Keyring secret_keys;
 

@@ -73,6 +73,8 @@ void register_backup_command(CLI::App& app, Globals& globals) {
   command.app.add_option("--to", arguments.path, "The folder of the backups, or - for standard output")
       ->type_name("DIR");
   command.app.add_flag("--full", arguments.full, "Take a full backup, even if an increment is possible");
+  command.app.add_flag("--users", arguments.with_users,
+                       "Include the users that the cluster keeps; needs the permission backup-users");
   command.app.add_flag("--follow", arguments.follow,
                        "Keep running, and save the changes of every second for `atoll restore --at`");
   command.add_span("--every", arguments.every_ms,
@@ -116,6 +118,10 @@ void register_restore(CLI::App& app, Globals& globals) {
   command.add_at();
   command.add_decrypt_with();
   command.app.add_flag("--delete", arguments.deletes, "Also delete the selected keys that the backup lacks");
+  command.app.add_flag("--users", arguments.with_users,
+                       "Also restore the users, without undoing any revocation");
+  command.app.add_flag("--only-users", arguments.only_users, "Restore the users, and no keys")
+      ->excludes("--delete", "--before", "--at");
   command.add_writing_options("Also overwrite the keys that differ from the backup");
   command.app
       .add_option("--lost-region", arguments.lost_regions,

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/encoding/sizes.h"
+#include "tools/atoll/backup/audit.h"
 #include "tools/atoll/backup/dump.h"
 #include "tools/atoll/backup/format/import_file.h"
 #include "tools/atoll/backup/key_table.h"
@@ -133,8 +134,12 @@ Status import_lines(const Arguments& arguments, const Cluster& cluster, const st
   {
     Meter meter("importing", arguments.rate);
     Loader loader(cluster, {.replaces = arguments.replace, .time_ms = wall_now_ms()}, meter);
-    if (const auto loaded = load(source, survey, loader, meter, [](KeyView) { return true; }); !loaded)
-      return interrupted(arguments, loaded.error());
+    const auto loaded = load(source, survey, loader, meter, [](KeyView) { return true; });
+    record_deed(cluster, arguments.selection, audit::Kind::imported,
+                "import of " + counted(survey.keys(), "key") + " from " + name +
+                    (arguments.replace ? " --replace" : ""),
+                loaded);
+    if (!loaded) return interrupted(arguments, loaded.error());
     meter.finish();
     tally = loader.tally();
   }

@@ -6,6 +6,7 @@
 #include <iomanip>
 #include <utility>
 
+#include "tools/atoll/backup/audit.h"
 #include "tools/atoll/backup/choose_source.h"
 #include "tools/atoll/backup/dump.h"
 #include "tools/atoll/backup/format/page_file.h"
@@ -13,6 +14,7 @@
 #include "tools/atoll/backup/plan.h"
 #include "tools/atoll/backup/read_back.h"
 #include "tools/atoll/backup/saved_increments.h"
+#include "tools/atoll/backup/saved_users.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -50,6 +52,7 @@ class Restore {
   // Does everything that comes before the first write.
   Status prepare() {
     Status status = check_lost_names();
+    if (status && arguments_.with_users) status = plan_users();
     if (status) status = read_back_.begin();
     if (status) status = decide_on_plan();
     if (status) status = read_backup();
@@ -62,7 +65,7 @@ class Restore {
     warn_of_unwritten(arguments_, survey_);
     for (const std::string& sentence : cluster_.cut_off_regions())
       arguments_.warn(sentence + "; a delete among those writes would still remove keys after the restore");
-    if (arguments_.dry_run || !plan_) return ok();
+    if (arguments_.dry_run || (!plan_ && !(users_ && users_->changes_users()))) return ok();
     status = confirm(arguments_);
     if (!status && arguments_.json) print_plan_json();
     return status;
@@ -76,6 +79,26 @@ class Restore {
         std::cout << "nothing was written, because of --dry-run\n";
       return ok();
     }
+    Status restored = restore_keys();
+    record_deed(cluster_, selection_, audit::Kind::restore,
+                "restore of " + counted(survey_.keys(), "key") + " from " + chain_.newest().name() +
+                    (arguments_.replace ? " --replace" : "") + (arguments_.deletes ? " --delete" : ""),
+                restored);
+    if (!users_) return restored;
+    if (restored) return users_->run(arguments_, cluster_);
+    return {restored.error().code,
+            restored.error().message + "\nThe users were not restored; --only-users restores them."};
+  }
+
+ private:
+  Status plan_users() {
+    auto users = UsersRestore::plan(arguments_, cluster_, chain_.newest());
+    if (!users) return users.error();
+    users_ = std::move(*users);
+    return ok();
+  }
+
+  Status restore_keys() {
     const auto tally = write();
     if (!tally) return interrupted(arguments_, tally.error());
     report_tally(arguments_, *tally);
@@ -96,7 +119,6 @@ class Restore {
                                ". Check `atoll status`, and run the same command again"};
   }
 
- private:
   const Header& header() const { return chain_.newest().envelope().header; }
   bool is_same_cluster() const { return header().cluster_id == cluster_.topology().digest; }
 
@@ -237,6 +259,7 @@ class Restore {
     JsonObject object(json);
     object.bytes("file", chain_.newest().name())
         .number("ended_ms", chain_.newest().envelope().summary.ended_ms);
+    if (users_) users_->describe(object);
     JsonObject plan(object.open("plan"));
     plan.number("missing", all.missing).number("different", all.different).number("equal", all.equal);
     plan.number("expired", all.expired).number("extra", all.extra).close();
@@ -348,17 +371,39 @@ class Restore {
   Survey survey_{cluster_};
   SavedIncrements increments_{cluster_, selection_.prefix};
   std::optional<Plan> plan_;  // Absent if the cluster has none of the selected keys.
+  std::optional<UsersRestore> users_;
   Bytes token_;
   ReadBack read_back_{cluster_, selection_};
   Spool deleted_;                    // the keys that --delete has removed
   std::array<uint64_t, 3> named_{};  // by ReadBack::Finding
 };
 
+Status restore_only_users(const Arguments& arguments, const BackupFile& chosen) {
+  const auto cluster = arguments.connect();
+  const auto users = cluster ? UsersRestore::plan(arguments, *cluster, chosen) : cluster.error();
+  if (!users) return unwritten(users.error());
+  if (arguments.json) {
+    std::string json;
+    JsonObject object(json);
+    users->describe(object);
+    object.close();
+    std::cout << json << "\n";
+  } else if (arguments.dry_run) {
+    std::cout << "nothing was written, because of --dry-run\n";
+  }
+  if (arguments.dry_run) return ok();
+  const Status confirmed = users->changes_users() ? confirm(arguments) : ok();
+  return confirmed ? users->run(arguments, *cluster) : unwritten(confirmed.error());
+}
+
 }  // namespace
 
 Status run_restore(const Arguments& arguments) {
   const auto chosen = choose_source(arguments);
   if (!chosen) return unwritten(chosen.error());
+  if (arguments.only_users) return restore_only_users(arguments, chosen->chain.newest());
+  if (!arguments.with_users && !arguments.json && !chosen->chain.newest().envelope().header.users.empty())
+    std::cout << "the backup also holds users, which only --users restores\n";
   // --delete must never reach keys that the backup was not asked to hold.
   const Selection& saved = chosen->chain.newest().envelope().header.selection;
   const std::optional<Selection> selection = arguments.selection.shared_with(saved);

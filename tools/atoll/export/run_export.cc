@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "tools/atoll/backup/audit.h"
 #include "tools/atoll/backup/choose_source.h"
 #include "tools/atoll/backup/dump.h"
 #include "tools/atoll/backup/format/json_writer.h"
@@ -25,9 +26,16 @@ Status export_cluster(const Arguments& arguments, Meter& meter, const LineVisito
   const auto cluster = arguments.connect();
   if (!cluster) return cluster.error();
   for (const std::string& sentence : cluster->cut_off_regions()) arguments.warn(sentence);
+  backup::KeyCounter counter;
+  const auto count_and_print = [&](Line&& line) {
+    counter.add(line);
+    return print(std::move(line));
+  };
   const auto token =
-      dump(*cluster, arguments.selection, meter, print,
+      dump(*cluster, arguments.selection, meter, count_and_print,
            {.warn = [&arguments](const std::string& text) { arguments.warn(text); }, .keeps_groups = true});
+  backup::record_deed(*cluster, arguments.selection, audit::Kind::exported,
+                      "export of " + counted(counter.keys(), "key"), token);
   return token ? ok() : token.error();
 }
 

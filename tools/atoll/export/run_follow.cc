@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "tools/atoll/backup/audit.h"
 #include "tools/atoll/backup/load_steps.h"
 #include "tools/atoll/export/session.h"
 
@@ -81,12 +82,16 @@ Status run_follow(const backup::Arguments& arguments, const ExportOptions& optio
   if (Status checked = arguments.replace ? check_source_has_keys(*source, **target) : ok(); !checked)
     return backup::unwritten(checked.error());
   for (const std::string& sentence : source->cut_off_regions()) arguments.warn(sentence);
+  const std::string deed = "export that " + (*target)->name() + " follows";
+  backup::record_deed(*source, arguments.selection, audit::Kind::exported, "start of an " + deed, ok());
   // The console must have stopped before the result is printed.
   const Result<Comparison> compared = [&] {
     Following following{arguments, options, *source, **target};
     following.meter.lift_rate_while([&following] { return following.is_awaited(); });
     return run_sessions(following);
   }();
+  backup::record_deed(*source, arguments.selection, audit::Kind::exported,
+                      compared ? "cut-over of an " + deed : deed, compared);
   if (!compared) return compared.error();
   (*target)->await_replication();
   report_cut_over(arguments, **target, *compared);

@@ -6,6 +6,7 @@
 
 #include "region/rdb/payload_reader.h"
 #include "region/rdb/repeats.h"
+#include "tools/atoll/backup/audit.h"
 #include "tools/atoll/backup/run_import.h"
 #include "tools/atoll/import/follow/census.h"
 #include "tools/atoll/import/follow/follower.h"
@@ -67,9 +68,13 @@ class LiveImport {
     if (!overlap) return backup::unwritten(overlap.error());
     if (arguments_.dry_run)
       return backup::finish_dry_run(arguments_, source_.name(), survey.keys(), findings_.keys());
+    const std::string deed = "import that follows " + source_.name();
+    backup::record_deed(cluster_, source_.selection(), audit::Kind::imported, "start of an " + deed, ok());
     LossGuard guard(cluster_, source_, *overlap, options_.allows_mass_deletion);
     const auto outcome =
         Follower(arguments_, options_.skips_unsupported, cluster_, source_, guard, survey.witnesses).run();
+    backup::record_deed(cluster_, source_.selection(), audit::Kind::imported,
+                        outcome ? "cut-over of an " + deed : deed, outcome);
     if (!outcome)
       return {outcome.error().code,
               outcome.error().message +

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "region/request/request_token.h"
+#include "tools/atoll/backup/audit.h"
 #include "tools/atoll/backup/format/json_writer.h"
 #include "tools/atoll/backup/format/timeline.h"
 #include "tools/atoll/backup/saving/feed_changes.h"
@@ -19,6 +20,7 @@ namespace {
 // A mark is written when the oldest complete page has become so much newer, which spares most syncs.
 constexpr Duration kMarkStep = Duration::millis(250), kFeedWait = Duration::millis(100);
 constexpr Duration kMetricsEvery = Duration::seconds(5), kLagWarningAfter = Duration::seconds(5);
+constexpr Duration kAuditEvery = Duration::seconds(600);
 constexpr uint64_t kFirstPauseMs = 1'000, kPauseMsMax = 60'000;
 constexpr int64_t kClockJumpMsMin = 1'000;
 
@@ -161,6 +163,11 @@ class Recording {
     metrics_.restorable_ms = time_ms;
     restorable_at_ = monotonic_now();
     resets_ = 0;
+    if (restorable_at_ >= audit_due_) {
+      audit_due_ = restorable_at_ + kAuditEvery;
+      record_deed(cluster_, arguments_.selection, audit::Kind::backup,
+                  "continuous backup to " + arguments_.path, ok());
+    }
     if (std::exchange(keeps_up_, true)) return;
     publish_metrics(arguments_, metrics_);
     const std::string& region = cluster_.region().name;
@@ -202,7 +209,7 @@ class Recording {
   std::vector<uint64_t> read_ms_;  // This is the coordinator's time of each partition's last complete page.
   Bytes token_;
   std::string next_base_;  // This backup has ended at `base_ended_`, and is not yet named in the file.
-  Instant base_ended_, backup_due_, marked_, restorable_at_, metrics_due_, jumped_at_;
+  Instant base_ended_, backup_due_, marked_, restorable_at_, metrics_due_, audit_due_, jumped_at_;
   std::optional<int64_t> clock_offset_ms_;  // This is the wall clock minus the monotonic clock.
   bool has_base_ = false, file_has_base_ = false, keeps_up_ = false;
   uint64_t resets_ = 0;

@@ -6,10 +6,12 @@
 #include <utility>
 
 #include "crdt/base/human_bytes.h"
+#include "tools/atoll/backup/audit.h"
 #include "tools/atoll/backup/dump.h"
 #include "tools/atoll/backup/format/backup_writer.h"
 #include "tools/atoll/backup/format/json_writer.h"
 #include "tools/atoll/backup/format/timeline.h"
+#include "tools/atoll/backup/saved_users.h"
 #include "tools/atoll/backup/saving/feed_changes.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/node_calls.h"
@@ -117,6 +119,28 @@ Result<Envelope> write_next(const Arguments& arguments, const Cluster& cluster, 
   return chain ? write_dump(arguments, cluster, out, header, &*chain) : full_because(chain.error());
 }
 
+std::string text_of_backup(const std::string& path, const Envelope& backup) {
+  const Summary& summary = backup.summary;
+  std::string text = backup.header.is_full() ? "full backup" : "incremental backup";
+  text += summary.keys ? " of " + counted(*summary.keys, "key") : " from the change feed";
+  if (backup.header.names_kept_keys())
+    text += " (" + std::to_string(summary.changed) + " saved again)";
+  else if (!backup.header.is_full())
+    text +=
+        " (" + std::to_string(summary.changed) + " changed, " + std::to_string(summary.deleted) + " deleted)";
+  text += ": " + (path == "-" ? "standard output" : path) + ", " +
+          human_bytes(static_cast<double>(backup.file_bytes));
+  if (!backup.header.users.empty()) text += ", with users";
+  if (backup.header.is_encrypted()) text += ", encrypted to " + backup.header.seal.key_ids;
+  return text;
+}
+
+void record_backup(const Arguments& arguments, const Cluster& cluster, const std::string& path,
+                   const Result<Envelope>& backup) {
+  record_deed(cluster, arguments.selection, audit::Kind::backup,
+              backup ? text_of_backup(path, *backup) : "backup to " + path, backup);
+}
+
 // Each line is printed in one piece, because a follower prints from two threads.
 void print_backup(std::ostream& out, const Arguments& arguments, const std::string& path,
                   const Envelope& backup) {
@@ -134,18 +158,7 @@ void print_backup(std::ostream& out, const Arguments& arguments, const std::stri
     out << text + "\n" << std::flush;
     return;
   }
-  std::string text = backup.header.is_full() ? "full backup" : "incremental backup";
-  text += summary.keys ? " of " + counted(*summary.keys, "key") : " from the change feed";
-  if (backup.header.names_kept_keys())
-    text += " (" + std::to_string(summary.changed) + " saved again)";
-  else if (!backup.header.is_full())
-    text +=
-        " (" + std::to_string(summary.changed) + " changed, " + std::to_string(summary.deleted) + " deleted)";
-  text += ": " + (path == "-" ? "standard output" : path) + ", " +
-          human_bytes(static_cast<double>(backup.file_bytes));
-  if (!backup.header.users.empty()) text += ", with users";
-  if (backup.header.is_encrypted()) text += ", encrypted to " + backup.header.seal.key_ids;
-  out << text + "\n" << std::flush;
+  out << text_of_backup(path, backup) + "\n" << std::flush;
 }
 
 void remove_old_files(const Arguments& arguments, FolderWriter& writer) {
@@ -191,11 +204,16 @@ Result<Envelope> back_up_to_folder(const Arguments& arguments, const Cluster& cl
   for (const std::string& sentence : cluster.cut_off_regions()) arguments.warn(sentence);
   auto added = writer.add([&](File& file) -> Result<Envelope> {
     Header header = header_for(arguments, cluster);
+    auto users = users_for_header(arguments, cluster);
+    if (!users) return users.error();
+    header.users = std::move(*users);
     auto cursors = cursors_for_header(arguments, cluster);
     if (!cursors) return cursors.error();
     header.cursors = std::move(*cursors);
     return write_next(arguments, cluster, file, writer.folder(), header);
   });
+  record_backup(arguments, cluster, added ? added->path : arguments.path,
+                added ? added->envelope : added.error());
   if (!added) return {added.error().code, added.error().message + "; no backup was written"};
   print_backup(std::cout, arguments, added->path, *added->envelope);
   if (arguments.keep_ms > 0) remove_old_files(arguments, writer);
@@ -208,7 +226,12 @@ Result<Envelope> back_up_to_output(const Arguments& arguments) {
   const auto cluster = arguments.connect();
   if (!cluster) return cluster.error();
   for (const std::string& sentence : cluster->cut_off_regions()) arguments.warn(sentence);
-  auto backup = write_dump(arguments, *cluster, *out, header_for(arguments, *cluster), nullptr);
+  Header header = header_for(arguments, *cluster);
+  auto users = users_for_header(arguments, *cluster);
+  if (!users) return users.error();
+  header.users = std::move(*users);
+  auto backup = write_dump(arguments, *cluster, *out, std::move(header), nullptr);
+  record_backup(arguments, *cluster, out->name(), backup);
   if (!backup) return {backup.error().code, backup.error().message + "; the output is not a complete backup"};
   print_backup(std::cerr, arguments, arguments.path, *backup);
   return backup;

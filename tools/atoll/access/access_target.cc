@@ -1,0 +1,149 @@
+#include "tools/atoll/access/access_target.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <iostream>
+#include <set>
+
+#include "region/users/user_set.h"
+#include "tools/atoll/access/access_edit.h"
+#include "tools/atoll/base/new_secret.h"
+#include "tools/atoll/base/output.h"
+#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/topology_in_use.h"
+
+namespace atolldb::tools {
+namespace {
+
+// Editing a file needs no cluster, so it must not wait long for one.
+constexpr uint32_t kStaleFileProbeMs = 1'000;
+
+bool is_present_path(const std::string& path) {
+  std::error_code ignored;
+  return std::filesystem::exists(std::filesystem::symlink_status(path, ignored)) ||
+         ignored == std::errc::permission_denied;
+}
+
+bool share_a_secret(const region::AccessRules& a, const region::AccessRules& b) {
+  std::set<std::string> secrets;
+  for (const region::User& user : a.users) secrets.insert(user.secrets.begin(), user.secrets.end());
+  secrets.erase(region::kNoSecret);
+  return std::ranges::any_of(b.users, [&](const region::User& user) {
+    return std::ranges::any_of(user.secrets, [&](const std::string& one) { return secrets.contains(one); });
+  });
+}
+
+// Returns whether the cluster keeps its users. The administrator of a users file may see only the status.
+bool keeps_its_users(client::Client& client) {
+  const auto status = nlohmann::json::parse(
+      client.call({.op = region::Op::status, .deadline_ms = kStaleFileProbeMs}).value, nullptr, false);
+  return status.is_object() && status.value("users_source", "") == "cluster";
+}
+
+// A file that --file names passes if the cluster's users show that it belongs to another cluster.
+Status check_file_in_use(const AccessOptions& options, const Globals& globals) {
+  const auto text = read_access(options.file);
+  if (!text || options.force) return ok();
+  const auto stale = [&options](const std::string& cluster) {
+    return Error{Errc::refused, cluster + " keeps its own users, and ignores " + options.file +
+                                    ". To work on the cluster's users, pass --cluster" +
+                                    (options.names_file ? " instead of the file" : ", or delete the file") +
+                                    ". If the file is for another cluster, pass --force"};
+  };
+  if (text->find(kAdoptedMark) != std::string::npos) return stale("the cluster");
+  const auto topology = load_topology(globals);
+  if (!topology) return ok();
+  client::Options probe = options_for({.region = topology->regions.front().name, .any_region = true});
+  probe.wait_for_nodes = false;
+  if (const std::string key = options.beside_file("ops.key"); probe.key_file.empty() && is_present_path(key))
+    probe.key_file = key;
+  const auto client = client::Client::open(*topology, probe);
+  if (!client || !keeps_its_users(**client)) return ok();
+  const auto users = ClusterUsers::read(**client);
+  const auto rules = region::parse_access(*text, options.file);
+  if (!options.names_file || !users || (rules && share_a_secret(*rules, users->rules())))
+    return stale("cluster " + topology->cluster);
+  std::cerr << "Cluster " << topology->cluster << " keeps its own users, and ignores " << options.file
+            << ".\n";
+  return ok();
+}
+
+}  // namespace
+
+Result<AccessTarget> AccessTarget::open(const AccessOptions& options, const Globals& globals) {
+  const bool has_file = options.names_file || is_present_path(options.file);
+  if (options.on_cluster ||
+      (!has_file && (names_cluster(globals) || is_present_path(topology_path(globals)))))
+    return open_cluster(options, globals);
+  if (const Status in_use = check_file_in_use(options, globals); !in_use) {
+    if (!options.only_reads) return in_use.error();
+    std::cerr << "warning: " << in_use.error().message << "\n";
+  }
+  return AccessTarget(options, globals.json);
+}
+
+Result<AccessTarget> AccessTarget::open_cluster(const AccessOptions& options, const Globals& globals) {
+  // Only a report on all nodes is worth the wait for the nodes that are down.
+  auto topology = options.only_reads ? load_topology_in_use(globals) : load_topology(globals);
+  if (!topology) return topology.error();
+  client::Options connection = options_for(options.whom);
+  connection.any_region = options.whom.region.empty() && options.whom.node.empty();
+  connection.attempt_timeout_ms = ClusterUsers::kAttemptMs;
+  auto client = client::Client::open(*topology, connection);
+  if (!client) return client.error();
+  auto users = ClusterUsers::read(**client);
+  if (!users) return {users.error().code, "cluster " + topology->cluster + ": " + users.error().message};
+  AccessTarget target(options, globals.json);
+  target.topology_ = std::move(*topology);
+  target.client_ = std::move(*client);
+  target.users_ = std::make_unique<ClusterUsers>(std::move(*users));
+  return target;
+}
+
+std::string AccessTarget::name() const { return users_ ? "cluster " + topology_.cluster : options_->file; }
+
+Status AccessTarget::edit(const std::function<Status(UserEdits&)>& change) {
+  if (!users_) return edit_access(options_->file, change);
+  if (Status kept = users_->check_kept(); !kept) return kept;
+  UserEdits edits(users_->rules());
+  if (Status changed = change(edits); !changed) return changed;
+  return note(users_->change_to(edits.rules()));
+}
+
+Status AccessTarget::found(const region::AccessRules& rules) {
+  uint64_t actor = 0;
+  if (Status filled = fill_random(&actor, sizeof actor); !filled) return filled;
+  return note(users_->merge(region::UserSet::founded(rules, actor).encode()));
+}
+
+Status AccessTarget::note(const Result<UsersSpread>& spread) {
+  if (!spread) return spread.error();
+  spread_ = *spread;
+  return ok();
+}
+
+int AccessTarget::finish(const std::string& text, nlohmann::ordered_json json,
+                         const std::string& secret) const {
+  if (users_) {
+    json["confirmed"] = !spread_.doubt;
+    json["lacking"] = spread_.lacking;
+  }
+  if (json_)
+    std::cout << json_text_of_users(json) << "\n";
+  else if (!secret.empty())
+    std::cout << secret << "\n";
+  else if (!text.empty() && !spread_.doubt)
+    std::cout << text << "\n";
+  if (const Status told = flush_output(); !told && !secret.empty())
+    return report(options_->verb, {Errc::io, "the new secret is lost, remove it by `atoll access remove`: " +
+                                                 told.error().message});
+  if (users_)
+    std::cerr << spread_.text(topology_) << "\n";
+  else
+    std::cerr << "Only the file has changed. Copy " << options_->file
+              << " to each machine: the nodes reload the file within seconds, unless the cluster keeps its "
+                 "own users.\n";
+  return spread_.doubt ? kUnknownStatus : 0;
+}
+
+}  // namespace atolldb::tools
