@@ -269,6 +269,14 @@ test('cluster restore', python, args: [files('restore_test.py'), 'Restores'],
   env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster restore into a rebuilt cluster', python, args: [files('restore_test.py'), 'Rebuilt'],
   env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 600)
+foreach name, suite : {'Chains': 'cluster', 'Continuous': 'long'}
+  test('cluster encrypted backup ' + name, python, args: [files('encrypted_backup_test.py'), name],
+    env: backup_environment, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 300)
+endforeach
+foreach name, suite : {'Verbs': 'cluster', 'Faults': 'long'}
+  test('cluster access command ' + name, python, args: [files('access_command_test.py'), name],
+    env: backup_environment, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 300)
+endforeach
 foreach name, suite : {'PointInTime': 'cluster', 'Faults': 'long'}
   test('cluster continuous backup ' + name, python, args: [files('continuous_backup_test.py'), name],
     env: backup_environment, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 900)

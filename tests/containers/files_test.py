@@ -247,6 +247,14 @@ class Files(unittest.TestCase):
         self.assertEqual([list(self.objects()["Secret", volume["secret"]["secretName"]]["data"])
                           for volume in pod["volumes"] if "secret" in volume], [["backup.key"]])
 
+    def test_the_backup_job_keeps_encrypting_to_the_given_keys(self):
+        keys = [re.findall(r"atoll-backup-public-\S+", self.done("backup", "keygen", name))[0] for name in "ab"]
+        self.done("kubernetes", "shop", "--regions", "eu", "--backup", "1Gi", "--backup-encrypt-to", ",".join(keys))
+        self.refused("mistyped key", "--backup-encrypt-to", keys[0][:-1])
+        self.done("kubernetes", "shop")
+        pod = self.objects()["CronJob", "atoll-eu-backup"]["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+        self.assertEqual(pod["containers"][0]["command"][-4:], ["--encrypt-to", keys[0], "--encrypt-to", keys[1]])
+
     def test_prometheus_scrapes_every_node(self):
         self.done("kubernetes", "shop", "--regions", "eu,us")
         self.done("access", "init", "--file", "shop/access.toml")

@@ -3,8 +3,8 @@
 
     backup_files_test.py ATOLL
 
-The backups in golden/backups were written by version 0.4.0, and those in golden/continuous by version 0.5.0. They must
-stay readable. Never regenerate them."""
+The backups in golden/backups were written by version 0.4.0, and those in golden/continuous and golden/encrypted by
+version 0.5.0. They must stay readable. Never regenerate them."""
 
 import hashlib
 import json
@@ -23,6 +23,7 @@ GOLDEN = Path(__file__).resolve().with_name("golden")
 FULL, SECOND, THIRD = sorted(path.name for path in (GOLDEN / "backups").iterdir())
 MAGIC, BLOCK_BYTES = b"\x28\xb5\x2f\xfd", 1 << 17
 BEFORE_FLUSH = "2026-12-29T19:57:18.918Z"  # golden/continuous.jsonl is an export of the cluster at this time.
+SECRET = ("--decrypt-with", GOLDEN / "encrypted.secret")
 KEY = b'{"hash":"0000000000000001","key":"a","value":"1"}\n'
 
 
@@ -81,6 +82,50 @@ class Files(unittest.TestCase):
         self.assertIn("later time is --at " + first, self.atoll("restore", "c", "--at", "2020-01-01T00:00Z", status=1))
         self.assertIn("earlier time is --at " + last, self.atoll("restore", "c", "--at", "2200-01-01T00:00Z", status=1))
         self.assertIn("--before restores", self.atoll("restore", "b", "--at", "2200-01-01T00:00Z", status=1))
+
+    def encrypted(self):
+        """Copies the golden encrypted backups to the folder "e", and returns the files of their chain."""
+        return sorted(Path(shutil.copytree(GOLDEN / "encrypted", self.dir / "e")).glob("*.zst"))
+
+    def test_the_golden_encrypted_backups_yield_their_keys_only_to_the_secret_key(self):
+        full = self.encrypted()[0]
+        last = re.findall(r" to (\S+Z)", self.atoll("backup", "list", "e"))[0]
+        keys = [json.loads(line) for line in self.atoll("export", "--from", "e", "--at", last, *SECRET).splitlines()]
+        self.assertEqual({line["key"]: line["value"] for line in keys},
+                         {**{str(n): "full" for n in range(1, 100)}, "1": "segments", "2": "feed", "3": "pages"})
+        self.assertEqual(self.atoll("backup", "verify", "e", *SECRET).count(": ok"), 4)
+        self.assertEqual(self.atoll("backup", "verify", "e").count("content not checked"), 4)
+        self.assertIn("[cluster]", json.loads(self.atoll("backup", "decrypt", full, *SECRET).split("\n")[0])["topology"])
+        self.atoll("backup", "keygen", "other")
+        for words in (["restore", "e"], ["export", "--from", "e", "--at", last], ["backup", "decrypt", full]):
+            self.assertIn("pass --decrypt-with", self.atoll(*words, status=1))
+            self.assertIn("has only", self.atoll(*words, "--decrypt-with", "other", status=1))
+
+    def test_a_changed_encrypted_backup_is_refused_even_with_a_matching_checksum(self):
+        whole = self.encrypted()[0].read_bytes()
+        middle = len(whole) // 2
+        for changed in (whole[:middle] + bytes([whole[middle] ^ 1]) + whole[middle + 1:],
+                        whole[:middle] + whole[middle + 9:], whole.replace(b'"ended_ms":1', b'"ended_ms":2')):
+            self.assertIn("SHA-256", self.atoll("backup", "verify", "-", feed=changed, status=1))
+            matching = changed[:-67] + hashlib.sha256(changed[:-67]).hexdigest().encode() + changed[-3:]
+            self.assertIn("changed after its encryption", self.atoll("restore", "-", *SECRET, feed=matching, status=1))
+        self.assertIn("is truncated", self.atoll("restore", "-", *SECRET, feed=whole[:middle], status=1))
+
+    def test_wrong_keys_are_refused_and_never_quoted(self):
+        public = self.atoll("backup", "keygen", "key").strip()
+        secret = (self.dir / "key").read_text().split()[-1]
+        self.assertEqual((self.dir / "key").stat().st_mode & 0o777, 0o600)
+        self.assertIn("never overwritten", self.atoll("backup", "keygen", "key", status=1))
+        (self.dir / "short").write_text(secret[:-1])
+        (self.dir / "public").write_text(public)
+        encrypt, decrypt = ["backup", "--to", "new", "--encrypt-to"], ["restore", "b", "--decrypt-with"]
+        for words, value, text in ((encrypt, secret, "found a secret key"), (encrypt, "", "public key"),
+                                   (encrypt, public[:-8] + "01234567", "mistyped"), (decrypt, "short", "mistyped"),
+                                   (decrypt, "public", "no secret key"), (decrypt, secret, "name of its file"),
+                                   (decrypt, "absent", "cannot read"), (decrypt, "b", "cannot read")):
+            said = self.atoll(*words, value, status=2)
+            self.assertIn(text, said)
+            self.assertNotIn(secret[-40:-10], said)
 
     def test_an_age_is_refused_because_a_repeated_restore_would_use_a_later_time(self):
         self.assertRegex(self.atoll("restore", "b", "--at", "30m", status=2), r"pass --at \S+Z")
