@@ -33,11 +33,26 @@ bool share_a_secret(const region::AccessRules& a, const region::AccessRules& b) 
   });
 }
 
-// Returns whether the cluster keeps its users. The administrator of a users file may see only the status.
-bool keeps_its_users(client::Client& client) {
+// What a cluster has told about its users. The administrator of a users file may see only the source.
+struct UsersProbe {
+  std::string source;
+  std::optional<region::AccessRules> rules = {};
+};
+
+UsersProbe probe_users(const AccessOptions& options, const topology::Topology& topology) {
+  client::Options connection = options_for({.region = topology.regions.front().name, .any_region = true});
+  connection.wait_for_nodes = false;
+  const std::string key = options.beside_file("ops.key");
+  if (connection.key_file.empty() && is_present_path(key)) connection.key_file = key;
+  const auto client = client::Client::open(topology, connection);
+  if (!client) return {};
+  const region::Response users = (*client)->call({.op = region::Op::users, .deadline_ms = kStaleFileProbeMs});
+  if (auto rules = region::decode_users(users.value); rules && users.outcome == region::Outcome::done)
+    return {region::users_source_name(static_cast<region::UsersSource>(users.number)), std::move(*rules)};
+  if (raw(users.node) == 0) return {};
   const auto status = nlohmann::json::parse(
-      client.call({.op = region::Op::status, .deadline_ms = kStaleFileProbeMs}).value, nullptr, false);
-  return status.is_object() && status.value("users_source", "") == "cluster";
+      (*client)->call({.op = region::Op::status, .deadline_ms = kStaleFileProbeMs}).value, nullptr, false);
+  return {status.is_object() ? status.value("users_source", "file") : ""};
 }
 
 // A file that --file names passes if the cluster's users show that it belongs to another cluster.
@@ -52,16 +67,14 @@ Status check_file_in_use(const AccessOptions& options, const Globals& globals) {
   };
   if (text->find(kAdoptedMark) != std::string::npos) return stale("the cluster");
   const auto topology = load_topology(globals);
-  if (!topology) return ok();
-  client::Options probe = options_for({.region = topology->regions.front().name, .any_region = true});
-  probe.wait_for_nodes = false;
-  if (const std::string key = options.beside_file("ops.key"); probe.key_file.empty() && is_present_path(key))
-    probe.key_file = key;
-  const auto client = client::Client::open(*topology, probe);
-  if (!client || !keeps_its_users(**client)) return ok();
-  const auto users = ClusterUsers::read(**client);
+  const UsersProbe probe = topology ? probe_users(options, *topology) : UsersProbe();
+  const bool has_context = !globals.context.empty() || (!topology && topology.error().code == Errc::refused);
+  if (probe.source.empty() && has_context && !options.names_file)
+    return {Errc::refused, "cannot tell whether the context's cluster uses " + options.file +
+                               ": pass --cluster or --file " + options.file};
+  if (probe.source != "cluster") return ok();
   const auto rules = region::parse_access(*text, options.file);
-  if (!options.names_file || !users || (rules && share_a_secret(*rules, users->rules())))
+  if (!options.names_file || !probe.rules || (rules && share_a_secret(*rules, *probe.rules)))
     return stale("cluster " + topology->cluster);
   std::cerr << "Cluster " << topology->cluster << " keeps its own users, and ignores " << options.file
             << ".\n";
