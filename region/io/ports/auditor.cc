@@ -44,7 +44,7 @@ std::string describe_user_request(const Request& request) {
 }
 
 // Ports that know their client's TCP port write HOST:PORT or [HOST]:PORT.
-std::string without_port(const std::string& address) {
+std::string host_of_client(const std::string& address) {
   const size_t colon = address.rfind(':');
   return address.starts_with('[') || colon == address.find(':') ? address.substr(0, colon) : address;
 }
@@ -151,7 +151,7 @@ Status Auditor::take_report(const Access& access, const ClientServer::Accepted& 
 
 void Auditor::note_bulk(Instant now, audit::Actor&& actor, std::string_view text, BytesView prefix) {
   if (runs_.size() == kRunsMax) runs_.clear();
-  const auto [at, is_new] = runs_.try_emplace({actor.user, without_port(actor.address), text}, Run{now, now});
+  const auto [at, is_new] = runs_.try_emplace({actor.user, host_of_client(actor.address), text}, Run{now, now});
   Run& run = at->second;
   const bool has_paused = now - std::exchange(run.latest, now) > kRunPause;
   if (!is_new && !has_paused && now - run.recorded < kRunRecordedEvery) return;
