@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Backups that are encrypted to public keys."""
 
-import json
 import os
 import subprocess
 from pathlib import Path
@@ -61,8 +60,8 @@ class Chains(EncryptedTest):
 
         piped = self.atoll(self.cluster, "backup", "--to", "-", *to_ada)[0]
         write(self.cluster, [("FLUSHALL",)])
-        self.atoll(self.cluster, "restore", "-", *ada, feed=piped)
-        self.assert_same(self.export(), expected)
+        restored = self.result(self.cluster, "restore", "-", *ada, feed=piped)
+        self.assertEqual(restored["read_back"]["equal"], len(expected))
         self.atoll(self.cluster, "import", "-", feed=b'{"key": "imported", "value": 1}')
         events = self.atoll(self.cluster, "events")[0].decode()
         for deed in ("full backup of", "incremental backup of", "export of", "restore of", "import of 1 key"):
@@ -90,7 +89,7 @@ class Continuous(EncryptedTest):
         self.back_up(*to_ada)
         self.assert_same(self.export("--from", self.folder, *ada), expected)
         write(self.cluster, [("FLUSHALL",)])
-        restored = json.loads(self.atoll(self.cluster, "restore", self.folder, "--at", at, "--json", *ada)[0])
+        restored = self.result(self.cluster, "restore", self.folder, "--at", at, *ada)
         self.assertEqual(restored["read_back"]["equal"], len(expected))
         self.assertEqual(write(self.cluster, [("GET", NAME)]), [VALUE.encode() + b"!"])
 

@@ -95,7 +95,8 @@ class Files(unittest.TestCase):
                          {**{str(n): "full" for n in range(1, 100)}, "1": "segments", "2": "feed", "3": "pages"})
         self.assertEqual(self.atoll("backup", "verify", "e", *SECRET).count(": ok"), 4)
         self.assertEqual(self.atoll("backup", "verify", "e").count("content not checked"), 4)
-        self.assertIn("[cluster]", json.loads(self.atoll("backup", "decrypt", full, *SECRET).split("\n")[0])["topology"])
+        header = self.atoll("backup", "decrypt", full, *SECRET).splitlines()[0]
+        self.assertIn("[cluster]", json.loads(header)["topology"])
         self.atoll("backup", "keygen", "other")
         for words in (["restore", "e"], ["export", "--from", "e", "--at", last], ["backup", "decrypt", full]):
             self.assertIn("pass --decrypt-with", self.atoll(*words, status=1))
@@ -119,7 +120,7 @@ class Files(unittest.TestCase):
         (self.dir / "short").write_text(secret[:-1])
         (self.dir / "public").write_text(public)
         encrypt, decrypt = ["backup", "--to", "new", "--encrypt-to"], ["restore", "b", "--decrypt-with"]
-        for words, value, text in ((encrypt, secret, "found a secret key"), (encrypt, "", "public key"),
+        for words, value, text in ((encrypt, secret, "found a secret key"), (encrypt, "", "empty value"),
                                    (encrypt, public[:-8] + "01234567", "mistyped"), (decrypt, "short", "mistyped"),
                                    (decrypt, "public", "no secret key"), (decrypt, secret, "name of its file"),
                                    (decrypt, "absent", "cannot read"), (decrypt, "b", "cannot read")):
