@@ -63,7 +63,7 @@ class Chains(EncryptedTest):
         restored = self.result(self.cluster, "restore", "-", *ada, feed=piped)
         self.assertEqual(restored["read_back"]["equal"], len(expected))
         self.atoll(self.cluster, "import", "-", feed=b'{"key": "imported", "value": 1}')
-        events = self.atoll(self.cluster, "events")[0].decode()
+        events = Path(self.cluster.node_dir("eu-1"), "log.txt").read_text()
         for deed in ("full backup of", "incremental backup of", "export of", "restore of", "import of 1 key"):
             self.assertIn(deed, events)
 

@@ -75,7 +75,7 @@ int create_users_file(const AccessOptions& options, const Globals& globals) {
                "4. Restart the nodes one by one. `atoll status` names those that still admit everybody.\n";
   if (options.open)
     std::cout << "5. When all programs authenticate: atoll access remove default, and copy the file again.\n";
-  std::cout << "A running cluster needs no file if it keeps its users: atoll access init --cluster\n";
+  std::cout << "A running cluster needs no file if it keeps its users: see --cluster\n";
   return 0;
 }
 
@@ -132,6 +132,9 @@ int run_access_init(const AccessOptions& options, const Globals& globals) {
   if (const Status founded = target->found(rules); !founded) return report(options.verb, founded.error());
   std::cerr << "This is the credential of the administrator ops, shown only this once. Paste it into `atoll "
                "context add`.\n";
+  if (!options.open)
+    std::cerr << "Unauthenticated clients are refused from now on. To admit them again: atoll access add "
+                 "default --write '*' --no-secret\n";
   warn_of_users(rules, false);
   const std::string line = format_credential(*credential);
   return target->finish({}, {{"user", "ops"}, {"credential", line}}, line);

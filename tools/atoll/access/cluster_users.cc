@@ -73,7 +73,9 @@ Status ClusterUsers::check_kept() const {
             "the nodes take their users from a file: edit that file with --file and copy it to "
             "each machine, or let the cluster keep its users with `atoll access adopt`"};
   if (source_ == region::UsersSource::none)
-    return {Errc::refused, "the cluster has no users: `atoll access init --cluster` creates the first user"};
+    return {Errc::refused,
+            "the cluster has no users: `atoll access init --cluster --open` creates the first user. Without "
+            "--open, it also locks out all present clients"};
   return {Errc::unavailable,
           "the node has not received the cluster's users yet: try again, or choose another "
           "--node. If no node has users, `atoll access init --cluster` creates the first user"};
