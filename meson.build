@@ -128,7 +128,7 @@ atolld_exe = executable('atolld', atolld_sources,
 # Of the copies of an inline function, the linker keeps the first. The most optimized libraries therefore come first.
 atoll_exe = executable('atoll',
   link_whole: [client_lib, request_lib, topology_lib, crdt_lib, crdt_with_canaries_lib, rdb_lib, backup_lib, dev_tools_lib,
-               commands_lib],
+               commands_lib, joining_lib],
   dependencies: [backup_dep, libedit_dep],
   install: true)
 

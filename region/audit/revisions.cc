@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "region/request/versioned.h"
+#include "topology/joining/invitations.h"
 
 namespace atolldb::audit {
 
@@ -70,12 +71,29 @@ void describe_nodes(const Revision& before, const Revision& next, Phrases& out) 
     if (std::ranges::count(next.dead, node.number) > std::ranges::count(before.dead, node.number))
       out.push_back("declared " + node.name + " dead");
 }
+
+void describe_invitations(const Revision& before, const Revision& next, Phrases& out) {
+  bool has_invited = false;
+  for (const topology::Invitation& invitation : next.invitations) {
+    const topology::Invitation* old = find_invitation(before, invitation.token_key);
+    has_invited |= old == nullptr;
+    if (old == nullptr)
+      out.push_back("invited " + invitation.name);
+    else if (old->node_key != invitation.node_key)
+      out.push_back("accepted the join token of " + invitation.name);
+  }
+  // A new invitation also drops the invitations that expired long ago, which is no revocation.
+  for (const topology::Invitation& old : before.invitations)
+    if (!has_invited && find_invitation(next, old.token_key) == nullptr)
+      out.push_back("revoked the join token of " + old.name);
+}
 }  // namespace
 
 Event event_of_revision(const Revision& before, const Revision& next) {
   Phrases phrases;
   describe_regions(before, next, phrases);
   describe_nodes(before, next, phrases);
+  describe_invitations(before, next, phrases);
   if (before.moves() && !next.moves()) phrases.emplace_back("finished moving partitions");
   if (phrases.empty()) phrases.push_back("applied the topology " + next.file.file_digest());
   Event event{.id = next.number, .kind = next.is_by_steward() ? Kind::automatic : Kind::topology};

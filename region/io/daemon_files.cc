@@ -7,6 +7,8 @@
 #include "region/io/config/node_key.h"
 #include "region/io/daemon_state.h"
 #include "region/io/log/log_line.h"
+#include "region/io/os/clock.h"
+#include "topology/joining/invitations.h"
 #include "wan/io/curve_keys.h"
 
 namespace atolldb::region {
@@ -59,6 +61,7 @@ Refusal read_token_key(const DaemonOptions& options, EventLog& log, Daemon& daem
   if (secret->readable_by_others)
     log.write(LogLevel::warn, "token secret is readable by others node=" + daemon.self->name +
                                   log_field("file", path) + " remedy=\"chmod 600\"");
+  daemon.token_secret = secret->secret;
   daemon.tokens = std::make_unique<TokenKey>(daemon.topology, secret->secret);
   if (!daemon.tokens->has_secret())
     log.write(
@@ -82,10 +85,20 @@ void admit_roots(Daemon& daemon) {
   roots.reserve(daemon.topology.nodes.size());
   for (const topology::Node& node : daemon.topology.nodes)
     roots.push_back(root_of_node(node.name, node.public_key));
-  daemon.access->set_roots(std::move(roots));
+  std::map<std::string, int64_t> expiries_s;
+  // A machine that has claimed an invitation adds its own node to the topology (rule 62).
+  for (const topology::Invitation& invitation : claimed_invitations(daemon.revision, system_now().wall_ms)) {
+    // The rights outlast the token briefly, so that a change which has just begun is not cut off.
+    constexpr int64_t kGraceS = 10;
+    roots.push_back(root_of_node(invitation.name, invitation.node_key));
+    expiries_s[roots.back().secrets.front()] = static_cast<int64_t>(invitation.expires_ms / 1000) + kGraceS;
+  }
+  daemon.access->set_roots(std::move(roots), std::move(expiries_s));
 }
 
 Refusal read_users(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
+  if (const Status taken = take_first_users(options.data_directory); !taken)
+    return {{ExitCode::data_directory, taken.error().message}};
   auto kept = kept_users(options.data_directory);
   if (!kept) return {{ExitCode::data_directory, kept.error().message}};
   daemon.kept_users = std::move(*kept);

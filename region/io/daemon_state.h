@@ -48,7 +48,7 @@ struct Daemon {
   topology::Topology topology;
   topology::Revision revision;  // from which `topology` is derived
   std::optional<topology::Node> self;
-  std::string secret_key;
+  std::string secret_key, token_secret;
   std::unique_ptr<TokenKey> tokens;
   UserSet kept_users;  // The engine takes these over.
   std::unique_ptr<AccessSource> access;
@@ -110,6 +110,10 @@ Refusal find_removal(const DaemonOptions& options);
 // -- daemon_ports.cc
 
 Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log, Daemon& daemon);
+
+// -- daemon_joining.cc
+
+node::AnswerJoin join_handler_of(const Daemon& daemon);
 
 // -- daemon_engine.cc
 

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "region/io/daemon.h"
+#include "region/io/joining/join_messages.h"
 #include "region/io/os/large_pages.h"
 #include "region/io/os/standard_descriptors.h"
 #include "topology/topology.h"
@@ -40,6 +41,17 @@ void join_if_new(DaemonOptions& options, const std::string& next_file) {
   const auto current = topology::load(options.topology_file);
   if (!current || current->find(options.node) != nullptr) return;
   options.topology_file = next_file;
+  options.joins = true;
+}
+
+// `atoll node join` leaves the machine's topology file alone until the cluster has added the node.
+void join_if_invited(DaemonOptions& options) {
+  std::error_code ignored;
+  const std::string file = options.data_directory + "/" + kJoiningFile;
+  if (!std::filesystem::exists(file, ignored)) return;
+  if (options.token_key_file.empty())
+    options.token_key_file = std::filesystem::path(options.topology_file).replace_filename("token.key");
+  options.topology_file = file;
   options.joins = true;
 }
 
@@ -100,6 +112,7 @@ int run(int argc, char** argv) {
   }
   options.log_level = kLevels.at(level);
   join_if_new(options, next_file);
+  join_if_invited(options);
   return static_cast<int>(run_daemon(options));
 }
 

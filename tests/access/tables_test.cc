@@ -238,6 +238,7 @@ Does what(Op op) {
       {Op::command, Does::ask},      {Op::changes, Does::all},
       {Op::event_flags, Does::ask},  {Op::set_event_flags, Does::operate}};
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;
+  if (op == Op::join) return Does::greet;
   if (op == Op::cluster_key) return Does::ask;
   const bool only_looks =
       op == Op::inspect || op == Op::inspect_all || op == Op::route || op == Op::transaction_replies;

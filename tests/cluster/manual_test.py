@@ -1,55 +1,26 @@
 #!/usr/bin/env python3
 """The README and the manual's procedures work as written, and the manual explains every alert."""
 
-import glob
-import json
 import os
 import re
+import shlex
 import shutil
-import signal
 import subprocess
 import sys
 import unittest
 
 import redis
 
-from cluster import Cluster, main, wait_until
-from pages import BUILD, SOURCE, PageTest
+import walkthrough
+from cluster import Cluster, long_only, main
+from machines import MachinesTest
+from pages import SOURCE, PageTest
 from redis_server import RedisServer
-
-# Each machine is a directory. `ssh MACHINE atoll node init ...` runs with that machine's paths. Without systemd,
-# the command prints how to start the node, and this script does so in place of systemd.
-SSH = r"""
-set -e
-machine=$PWD/machines/$1
-shift
-mkdir -p "$machine/etc/atoll" "$machine/var/lib/atoll"
-printed=$("$@" --topology "$machine/etc/atoll/topology.toml" --data "$machine/var/lib/atoll" --base-port "$BASE_PORT")
-echo "$printed"
-if daemon=$(grep '^  atolld ' <<<"$printed"); then
-  eval "exec $daemon" </dev/null &>"$machine/log.txt" &
-  echo $! >"$machine/pid"
-fi"""
-SCP = r"""
-arguments=()
-for argument; do
-  [[ $argument != *:/* ]] || argument=machines/${argument/:/}
-  arguments+=("$argument")
-done
-exec cp "${arguments[@]}" """.rstrip()
 
 
 def read(path):
     with open(os.path.join(SOURCE, path)) as file:
         return file.read()
-
-
-def is_gone(pid):
-    try:
-        with open("/proc/{}/stat".format(pid)) as stat:
-            return stat.read().rpartition(") ")[2].startswith("Z")
-    except OSError:
-        return True
 
 
 @unittest.skipIf(shutil.which("redis-cli") is None, "needs redis-cli")
@@ -66,36 +37,18 @@ class ExamplesTest(PageTest):
 
 
 @unittest.skipIf(shutil.which("redis-cli") is None, "needs redis-cli")
-class InstallationTest(PageTest):
-    LOGS = "machines/*/log.txt"
-    MUST_SUCCEED = True
+@long_only
+class InstallationTest(MachinesTest):
+    def run_on(self, name, command, typed):
+        command = command.replace("-p 7000", "-p {}".format(self.base))
+        command = re.sub(r"((?:join|context add shop) [\d.]+)", r"\1:{}".format(self.base + 3000), command)
+        done = self.machine(name).start(shlex.split(command), typed).finish()
+        return done.status, done.out, done.err
 
-    def here(self, text):
-        """The machine 10.R.0.N has the address 127.55.R.N."""
-        return re.sub(r"\b10\.(\d)\.0\.(\d)\b", r"127.55.\1.\2", super().here(text))
-
-    def kill_nodes(self):
-        for path in glob.glob(self.dir + "/machines/*/pid"):
-            with open(path) as file:
-                pid = int(file.read())
-            if not is_gone(pid):
-                os.kill(pid, signal.SIGKILL)
-                wait_until("the node has exited", lambda: is_gone(pid))
-
-    def test_three_regions(self):
-        self.add_program("ssh", SSH)
-        self.add_program("scp", SCP)
-        self.environment.update(BASE_PORT=str(self.base), PATH=BUILD + ":" + self.environment["PATH"])
-        self.addCleanup(self.kill_nodes)
-        self.run_page("docs/operations/three-regions.md", commands_min=20)
-
-        def healthy():
-            status = subprocess.run(["build/atoll", "status"], cwd=self.dir, capture_output=True, text=True).stdout
-            return len(re.findall(r" vote .* 8/8 ", status)) == 9
-
-        wait_until("all nodes vote and have 8/8 peers, as the page says", healthy)
-        checked = subprocess.run(["build/atoll", "topology", "check", "--json"], cwd=self.dir, capture_output=True)
-        self.assertEqual([region["n"] for region in json.loads(checked.stdout)["regions"]], [3, 3, 3])
+    def test_three_regions_and_a_fourth(self):
+        for name in walkthrough.NODES:
+            self.machine(name).install_certificate()
+        walkthrough.follow_manual(self, self.run_on, lambda name: self.machine(name).kill())
 
 
 class MigrationTest(unittest.TestCase):

@@ -291,3 +291,9 @@ foreach name : ['backup', 'backup_faults', 'backup_upgrade']
     is_parallel: name != 'backup_upgrade',
     timeout: 1800)
 endforeach
+foreach name, suite : {'Joins': 'cluster', 'Faults': 'long'}
+  test('cluster join ' + name, python, args: [files('join_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},
+    depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: suite != 'long', timeout: 1800)
+endforeach
+test('cluster installation', python, args: [files('manual_test.py'), '--long', 'InstallationTest'],
+  env: {'ATOLL': atoll_exe.full_path()}, depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)

@@ -56,8 +56,9 @@ SUB_FOLDERS = {
     "region/node": ["events"],
     "region/resp": ["protocol", "dispatch", "cluster", "commands", "commands/bits", "commands/geo", "waits"],
     "region/http": ["protocol", "paths"],
-    "region/io": ["os", "log", "security", "config", "net", "ring", "ports"],
-    "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "deploy", "keys", "status", "bench",
+    "region/io": ["os", "log", "security", "config", "joining", "net", "ring", "ports"],
+    "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "joining", "deploy", "keys",
+                    "status", "bench",
                     "drill", "backup/format", "backup", "feed", "backup/saving", "import/source", "import/follow",
                     "import", "export"],
 }

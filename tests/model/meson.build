@@ -48,6 +48,7 @@ test('model removal order', python, args: [files('removal_order_model.py')], sui
 test('model moves', python, args: [files('move_model.py')], suite: specifications, timeout: 120)
 test('model pub/sub', python, args: [files('pubsub_model.py')], suite: specifications, timeout: 120)
 test('model protection', python, args: [files('protection_model.py')], suite: specifications, timeout: 120)
+test('model joins', python, args: [files('join_model.py')], suite: specifications)
 test('model repair', python, args: [files('repair_model.py')], suite: specifications, timeout: 120)
 test('model difference', python, args: [files('difference_model.py')], suite: specifications, timeout: 300)
 

@@ -9,7 +9,14 @@ ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C.UTF-8", "HO
 
 
 def build_packages(source: Path, revision: str, out: Path) -> None:
-    subprocess.run([str(source / "tools/package"), "--revision", revision, str(out)], check=True)
+    """If ATOLL_PROGRAMS names a folder with atoll and atolld, these two are packed, and nothing is compiled."""
+    if "ATOLL_PROGRAMS" not in os.environ:
+        subprocess.run([str(source / "tools/package"), "--revision", revision, str(out)], check=True)
+        return
+    programs = Path(os.environ["ATOLL_PROGRAMS"]).resolve()
+    version = subprocess.check_output([programs / "atoll", "--version"], text=True).split()[1]
+    out.mkdir()
+    subprocess.run([source / "tools/debian/pack", out.parent, version + "-" + revision, out, programs], check=True)
 
 
 class Debian:

@@ -5,3 +5,5 @@ test('packages installed', python3, args: [files('install_test.py'), meson.proje
   suite: 'long', is_parallel: false, timeout: 3600)
 test('packages booted', python3, args: [files('booted_test.py'), meson.project_source_root()],
   suite: 'long', is_parallel: false, timeout: 3600)
+test('packages in three regions', python3, args: [files('three_regions_test.py'), meson.project_source_root()],
+  suite: 'long', is_parallel: false, timeout: 3600)

@@ -46,6 +46,7 @@ commands_lib = static_library('commands',
   'feed/changes_command.cc',
   'export/export_command.cc',
   'import/import_command.cc',
+  'joining/join_commands.cc',
   'keys/key_command.cc',
   'keys/key_commands.cc',
   'keys/keys_command.cc',
@@ -55,6 +56,8 @@ commands_lib = static_library('commands',
   'main.cc',
   'setup/dev_command.cc',
   'setup/node_command.cc',
+  'setup/node_service.cc',
+  'setup/node_settings.cc',
   'status/cluster_commands.cc',
   'status/hot_command.cc',
   'status/inspect_command.cc',
@@ -129,6 +132,14 @@ dev_tools_lib = static_library('dev_tools',
   override_options: command_options,
   dependencies: dev_tools_deps)
 dev_tools_dep = declare_dependency(link_with: dev_tools_lib, include_directories: root_inc, dependencies: dev_tools_deps)
+# `atoll node invite` and `atoll node join`, apart from their command lines.
+joining_lib = static_library('joining',
+  'joining/invite.cc',
+  'joining/join.cc',
+  'joining/join_files.cc',
+  'joining/token_holder.cc',
+  override_options: command_batch_options + ['optimization=g'],
+  dependencies: dev_tools_dep)
 # `atoll backup`, `restore`, `export` and `import`, apart from their command lines.
 backup_deps = [dev_tools_dep, feed_dep, openssl_dep, openssl_tls_dep, rdb_dep, sodium_dep, zstd_dep]
 backup_lib = static_library('backup',

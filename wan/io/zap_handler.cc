@@ -113,7 +113,8 @@ Result<std::string> ZapHandler::find_peer(const std::string& public_key) const {
 // A node's key authenticates only as root of that node, even if a user has the same key.
 Result<std::string> ZapHandler::find_client(const std::string& public_key) const {
   const bool is_node = node_of_.contains(public_key) || neighbours_.contains(public_key) ||
-                       departed_.contains(public_key) || public_key == own_key_;
+                       departed_.contains(public_key) || public_key == own_key_ ||
+                       access_->who_has_node_key(public_key) != region::kOtherNode;
   const auto who =
       is_node ? access_->who_has_node_key(public_key) : access_->who_has(region::kCurveSecret, public_key);
   if (who) return std::to_string(who->number) + ' ' + public_key;

@@ -1,11 +1,29 @@
 #include "region/io/config/kept_users.h"
 
+#include <filesystem>
+#include <fstream>
+#include <iterator>
+
 #include "region/io/config/kept_topology.h"
 
 namespace atolldb::region {
 
 Status keep_users(const std::string& data_directory, BytesView encoded) {
   return write_with_reserve(data_directory, data_directory + "/users", encoded);
+}
+
+Status take_first_users(const std::string& data_directory) {
+  const std::string path = data_directory + "/" + kFirstUsersFile;
+  std::error_code ignored;
+  if (!std::filesystem::exists(path, ignored)) return ok();
+  if (!std::filesystem::exists(data_directory + "/users", ignored)) {
+    std::ifstream file(path, std::ios::binary);
+    const Bytes encoded(std::istreambuf_iterator<char>(file), {});
+    if (!UserSet::decode(encoded)) return {Errc::corrupt, path + " cannot be read, or does not hold users"};
+    if (Status kept = keep_users(data_directory, encoded); !kept) return kept;
+  }
+  std::filesystem::remove(path, ignored);
+  return ok();
 }
 
 Result<UserSet> kept_users(const std::string& data_directory) {

@@ -7,6 +7,12 @@
 
 namespace atolldb::region {
 
+// `atoll node init` and `atoll node join` leave an encoded UserSet under this name for the node's first
+// start.
+inline constexpr const char* kFirstUsersFile = "users.first";
+// Makes that file the node's copy, unless the node has a copy, and deletes the file.
+Status take_first_users(const std::string& data_directory);
+
 // Stores an encoded UserSet durably.
 Status keep_users(const std::string& data_directory, BytesView encoded);
 // Returns a set that is not founded if the node has no copy.

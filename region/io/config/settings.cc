@@ -173,7 +173,9 @@ Result<Settings> parse_settings(std::string_view toml, std::string_view file_nam
   const auto document = topology::read_document(toml, file_name);
   if (!document) return document.error();
   try {
-    return read_document(Section(file_name, *document, "the node's settings"));
+    Settings settings = read_document(Section(file_name, *document, "the node's settings"));
+    settings.text = toml;
+    return settings;
   } catch (const topology::Invalid& invalid) {
     return invalid.error;
   }

@@ -54,6 +54,7 @@ struct Settings {
   uint64_t out_after_s = 0;      // 0: this node does not take part in automatic re-replication
   bool compresses = true;        // whether traffic with other regions is compressed
   bool guard_plain_sets = true;  // whether a SET without options gets a receipt, too
+  std::string text = {};         // the whole file, which the node passes on to machines that join
 };
 
 // Fails with Errc::invalid and the message "FILE:LINE:COLUMN: found ..., expected ...".

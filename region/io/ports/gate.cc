@@ -15,6 +15,7 @@ constexpr Duration kAddressStaysFor = Duration::seconds(10);  // an address may 
 Status Gate::may_come(Instant now, const ClientServer::Accepted& accepted) {
   const std::string& from = accepted.from;
   if (from.empty() || access_->takes_far_plain() || (from == near_ && now < near_until_)) return ok();
+  if (accepted.request.op == Op::join) return ok();  // The request has an encryption of its own.
   if (!is_this_machine(from))
     return {Errc::forbidden, "this node accepts unencrypted connections from its own machine only"};
   near_ = from;

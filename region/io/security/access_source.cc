@@ -62,9 +62,10 @@ void AccessSource::adopt(const UserSet& users) {
   start_watch();
 }
 
-void AccessSource::set_roots(std::vector<User> roots) {
+void AccessSource::set_roots(std::vector<User> roots, std::map<std::string, int64_t> expiries_s) {
   const std::lock_guard lock(mutex_);
   roots_ = std::move(roots);
+  root_expiries_s_ = std::move(expiries_s);
   if (source_ != UsersSource::none) publish(std::time(nullptr));
 }
 
@@ -161,7 +162,13 @@ void AccessSource::publish(int64_t now_s) {
   published_s_ = now_s;
   keep_usable_secrets(users, now_s);
   allowances_.assign(users);
-  add_roots(roots_, users);
+  std::vector<User> roots = roots_;
+  for (const auto& expiry : root_expiries_s_)
+    if (now_s >= expiry.second)
+      std::erase_if(roots, [&](const User& root) { return root.secrets.front() == expiry.first; });
+    else
+      next_expiry_s_ = std::min(next_expiry_s_, expiry.second);
+  add_roots(roots, users);
   latest_ = std::make_shared<Access>(std::move(users), rules_.far_plain, digest_, numbers_);
   has_news_ = true;
 }

@@ -8,6 +8,7 @@
 
 #include <atomic>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -36,8 +37,8 @@ class AccessSource {
                                                     EventLog& log);
 
   void adopt(const UserSet& users);
-  // These users come from root_of_node(). They exist unless the node is open.
-  void set_roots(std::vector<User> roots);
+  // These users come from root_of_node(). They exist unless the node is open, or their secret has expired.
+  void set_roots(std::vector<User> roots, std::map<std::string, int64_t> expiries_s = {});
 
   // Returns the rights once at first and once after each change, and otherwise nullptr.
   std::shared_ptr<const Access> take_news();
@@ -78,6 +79,7 @@ class AccessSource {
   UserAllowances allowances_;
   AccessRules rules_;
   std::vector<User> roots_;
+  std::map<std::string, int64_t> root_expiries_s_;
   std::string digest_, file_digest_, file_fault_, key_fault_;
   int64_t published_s_ = 0, next_expiry_s_ = INT64_MAX;
   bool is_watching_ = false;

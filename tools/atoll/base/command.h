@@ -34,8 +34,9 @@ void register_topology(CLI::App& app, Globals& globals);  // topology check | ke
 void register_deploy(CLI::App& app, Globals& globals);    // topology init, kubernetes
 void register_access(CLI::App& app, Globals& globals);  // access init | add | remove | list | check | import
 void register_node(CLI::App& app, Globals& globals);    // node init
-void register_node_orders(CLI::App& node, Globals& globals);  // node out | in | hold
-void register_forget_disk(CLI::App& node, Globals& globals);  // node forget-disk
+void register_node_orders(CLI::App& node, Globals& globals);   // node out | in | hold
+void register_node_joining(CLI::App& node, Globals& globals);  // node invite | join
+void register_forget_disk(CLI::App& node, Globals& globals);   // node forget-disk
 void register_dev(CLI::App& app, Globals& globals);   // dev up | status | kill | start | cut | heal | down
 void register_keys(CLI::App& app, Globals& globals);  // get set del incr decr sadd srem smembers
 void register_key_list(CLI::App& app, Globals& globals);  // keys

@@ -1,11 +1,5 @@
 // `atoll node init` creates the files that a machine needs for its node, and starts the node.
 
-#include <fcntl.h>
-#include <spawn.h>
-#include <sys/file.h>
-#include <sys/wait.h>
-#include <unistd.h>
-
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cctype>
@@ -13,19 +7,16 @@
 #include <iostream>
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "crdt/base/siphash.h"
-#include "region/io/os/descriptor.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/placement_choice.h"
-#include "tools/atoll/base/ports_in_use.h"
-#include "tools/atoll/base/table.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/setup/dev_files.h"
-#include "tools/atoll/setup/node_files.h"
+#include "tools/atoll/setup/node_service.h"
+#include "tools/atoll/setup/node_settings.h"
 #include "topology/format.h"
 #include "topology/names.h"
 
@@ -34,71 +25,19 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr const char* kTopology = "/etc/atoll/topology.toml";
-constexpr const char* kData = "/var/lib/atoll";
 constexpr const char* kLoopback = "127.0.0.1";
-constexpr uint16_t kHighestOffset = 4000;
 constexpr const char* kAnySeed = "00000000000000000000000000000001";
 
-struct InitOptions {
-  std::string name = "node-1", cluster = "atoll", region, address;
-  std::string topology = kTopology, data = kData;
-  uint16_t base_port = 7000;
+struct InitOptions : NodeService {
+  std::string cluster = "atoll", region, address;
   uint16_t number = 0;  // 0: the command chooses the node's number
   PlacementChoice placement;
-  bool section = false, no_start = false;
+  bool section = false, no_start = false, users = false, usual_tls = false;
 
-  NodeFiles files() const { return {topology, data + "/" + name}; }
-  // Returns whether systemd is running and the paths are those of the package's unit.
-  bool has_unit() const {
-    return topology == kTopology && data == kData && fs::exists("/run/systemd/system");
-  }
+  bool wants_tls() const { return usual_tls || !certificate.empty(); }
 };
 
 int refuse(const std::string& message) { return report("node init", {Errc::refused, message}); }
-
-int run_program(std::vector<std::string> words) {
-  std::vector<char*> argv;
-  argv.reserve(words.size() + 1);
-  for (std::string& word : words) argv.push_back(word.data());
-  argv.push_back(nullptr);
-  pid_t child = 0;
-  int status = 0;
-  if (::posix_spawnp(&child, argv[0], nullptr, nullptr, argv.data(), environ) != 0) return -1;
-  while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
-  }
-  return status;
-}
-
-bool is_local(const topology::Node& node) {
-  return node.resp.host.starts_with("127.") || node.resp.host == "::1" || node.resp.host == "localhost";
-}
-
-void print_ports(const InitOptions& options, const topology::Node& node) {
-  const std::string redis = "redis-cli -h " + node.resp.host + " -p " + std::to_string(node.resp.port);
-  Table table({{"FOR"}, {"ADDRESS"}, {"TRY"}});
-  table.add({"Redis clients", node.resp.text(), redis + " set greeting hello"});
-  if (const auto at = announced_cluster_port(options.files().settings(), node))
-    table.add(
-        {"cluster clients", at->text(), "redis-cli -c -h " + at->host + " -p " + std::to_string(at->port)});
-  table.add({"HTTP clients", node.http.text(), "curl http://" + node.http.text() + "/v1/kv/greeting"});
-  table.add({"web console", node.http.text(), "http://" + node.http.text() + "/console"});
-  table.add({"atoll, C++ clients", node.client.text(),
-             "atoll status" + (options.topology == kTopology ? "" : " -t " + options.topology)});
-  table.add({"other nodes", node.peer.text() + ", " + std::to_string(node.ring.port)});
-  table.print(std::cout);
-  if (is_local(node)) return;
-  std::cout
-      << "Anyone who can reach these ports has full access until you add users: see atoll access --help\n";
-}
-
-std::string daemon_command(const InitOptions& options) {
-  std::error_code ignored;
-  const NodeFiles files = options.files();
-  return "atolld --topology " + shell_word(options.topology) + " --node " + options.name + " --data " +
-         shell_word(files.data) +
-         (fs::exists(files.settings(), ignored) ? " --config " + shell_word(files.settings()) : "");
-}
 
 // Starts a node whose files are complete, unless --no-start was given.
 int start(const InitOptions& options, const topology::Node& node) {
@@ -106,19 +45,8 @@ int start(const InitOptions& options, const topology::Node& node) {
     std::cout << "Made " << options.topology << " and the key of " << node.name << ".\n";
     return 0;
   }
-  if (!options.has_unit()) {
-    std::cout << "To start it:\n  " << daemon_command(options) << "\n\n";
-    print_ports(options, node);
-    return 0;
-  }
-  const std::string unit = "atoll@" + node.name;
-  std::cerr << "Starting " << unit << "\n";
-  if (run_program({"systemctl", "enable", "--quiet", "--now", unit}) != 0) {
-    run_program({"journalctl", "--unit", unit, "--lines", "5", "--output", "cat", "--no-pager"});
-    return refuse(unit + " did not start. Fix the cause in the log lines above, and run this command again");
-  }
-  std::cout << node.name << " is running, and will start when this machine boots.\n\n";
-  print_ports(options, node);
+  if (const Status started = options.start(); !started) return report("node init", started.error());
+  options.print_ports(node);
   return 0;
 }
 
@@ -149,7 +77,10 @@ void tell_how_to_join(const InitOptions& options, const topology::Topology& know
                       const topology::Region& region) {
   const std::string file = shell_word(options.topology);
   std::cerr
-      << "\nTo add " << options.name << " to the running cluster:\n1. Append the section to " << file
+      << "\nTo add " << options.name
+      << " to the running cluster, use `atoll node invite` and `atoll node join`, or:\n1. Append the section "
+         "to "
+      << file
       << " on this machine. Start from the file that `atoll topology show` prints.\n"
          "2. Give the node the settings, users file and token.key of the other nodes, and a certificate if "
          "they use TLS.\n   Start the node with --join: "
@@ -157,12 +88,12 @@ void tell_how_to_join(const InitOptions& options, const topology::Topology& know
               ? "put ATOLL_OPTIONS=--join into /etc/default/atoll, and run\n   systemctl enable --now "
                 "atoll@" +
                     options.name
-              : "\n   " + daemon_command(options) + " --join")
+              : "\n   " + options.daemon_command() + " --join")
       << "\n3. atoll topology apply " << file << "\n4. Copy the file to the other machines.\n";
   if (region.n < 3)
     std::cerr << "\nRegion " << region.name << " has n = " << region.n
               << " (replicas of each key). Once the region has three nodes, remove that line in step 1.\n";
-  if (std::ranges::any_of(known.nodes, is_local))
+  if (std::ranges::any_of(known.nodes, has_loopback_address))
     std::cerr
         << "\nA node of the cluster has a loopback address, which other machines cannot reach. Change that "
            "address first.\n";
@@ -235,6 +166,33 @@ int start_known(const InitOptions& options, const topology::Node& node) {
   return start(options, node);
 }
 
+// Returns the machine's settings, with the sections that --users and --tls ask for.
+Result<std::string> first_settings(const InitOptions& options) {
+  const NodeFiles files = options.files();
+  std::string wanted = options.users ? kClusterUsersSection : "";
+  if (options.wants_tls())
+    wanted += tls_section(options.tls({files.beside("tls.pem"), files.beside("tls.key")}));
+  if (wanted.empty()) return wanted;
+  auto text = with_missing_sections(read_whole(files.settings()), wanted, files.settings());
+  if (!text) return text;
+  const auto settings = check_settings(*text, files);
+  if (!settings) return settings.error();
+  if (!options.users || settings->cluster_users) return text;
+  return {Errc::refused,
+          files.settings() + " names a users file: remove its section [access], or leave out --users"};
+}
+
+// An option that protects the cluster must never be ignored.
+Status check_has_protections(const InitOptions& options) {
+  const auto settings = region::read_settings(options.files().settings());
+  const std::string exists = options.topology + " exists, and only a new cluster takes ";
+  if (options.users && !(settings && settings->cluster_users))
+    return {Errc::refused, exists + "--users: see docs/operations/users.md"};
+  if (options.wants_tls() && (!settings || settings->tls.certificate.empty()))
+    return {Errc::refused, exists + "--tls: see docs/operations/tls.md"};
+  return ok();
+}
+
 int make_cluster(const InitOptions& options) {
   const NodeFiles files = options.files();
   std::error_code ignored;
@@ -244,15 +202,9 @@ int make_cluster(const InitOptions& options) {
   topology::Node node =
       node_at(options.name, options.address.empty() ? kLoopback : options.address, options.base_port);
   if (options.number != 0) node.number = NodeNumber{options.number};
-  const topology::Node* const alone = &node;
-  if (const std::string taken = ports_in_use({&alone, 1}); !taken.empty())
-    return refuse("another process holds port " + taken +
-                  "; stop that process, or choose other ports with --base-port");
-  const bool sets_addresses = read_whole(files.settings()).find("listen") != std::string::npos;
-  if (!sets_addresses && !is_own_address(node.resp.host))
-    return refuse("found the address " + node.resp.host +
-                  ", expected an address of this machine. Behind NAT, first set the listen addresses in "
-                  "atolld.toml");
+  if (const Status free = options.check_ports(node); !free) return report("node init", free.error());
+  const auto settings = first_settings(options);
+  if (!settings) return report("node init", settings.error());
   const auto placement = options.placement.applied_to();
   if (!placement) return report("node init", placement.error());
   const auto seed = random_hex(sizeof(SipKey));
@@ -266,8 +218,19 @@ int make_cluster(const InitOptions& options) {
   auto key = keep_node_key(files);
   if (!key) return report("node init", key.error());
   node.public_key = *std::move(key);
+  if (const Status written = settings->empty() ? ok() : write_settings(*settings, files); !written)
+    return report("node init", written.error());
+  const auto administrator =
+      options.users ? write_administrator(files, options.wants_tls()) : Result<std::string>(std::string());
+  if (!administrator) return report("node init", administrator.error());
   if (const Status written = write_cluster_of_one(files, node, text()); !written)
     return report("node init", written.error());
+  if (!options.users) return start(options, node);
+  const auto credential = credential_from_files(files, *administrator);
+  if (!credential) return report("node init", credential.error());
+  std::cout << "The credential of the administrator " << kAdministrator
+            << " is shown only once. `atoll context add` asks for it:\n  " << *credential << "\n\n"
+            << std::flush;
   return start(options, node);
 }
 
@@ -275,20 +238,15 @@ int init(const InitOptions& options) {
   std::error_code ignored;
   if (!topology::is_name(options.name))
     return refuse("found the name \"" + options.name + "\", expected letters, digits, '-', '_' and '.'");
-  if (!fs::is_directory(options.data, ignored))
-    return refuse("there is no directory " + options.data +
-                  ": install atoll-server first, or name another one with --data");
-  if (::access(options.data.c_str(), W_OK) != 0)
-    return refuse("cannot write to " + options.data + ": run this as root");
-  // The lock serializes concurrent commands.
-  const Descriptor turn(::open(options.data.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!turn.valid() || ::flock(turn.get(), LOCK_EX) != 0) return refuse("cannot lock " + options.data);
+  const auto lock = options.lock();
+  if (!lock) return report("node init", lock.error());
   if (!fs::exists(options.topology, ignored))
     return options.section ? print_section(options, nullptr) : make_cluster(options);
   const auto known = topology::load(options.topology);
   if (!known) return report("node init", known.error());
   if (const Status same = options.placement.check_same(known->placement, options.topology); !same)
     return report("node init", same.error());
+  if (const Status has = check_has_protections(options); !has) return report("node init", has.error());
   const topology::Node* node = known->find(options.name);
   return node == nullptr ? print_section(options, &*known) : start_known(options, *node);
 }
@@ -297,7 +255,7 @@ int init(const InitOptions& options) {
 
 void register_node(CLI::App& app, Globals& globals) {
   CLI::App* node =
-      app.add_subcommand("node", "Set up a node on this machine, or take a node out of the ring and back in");
+      app.add_subcommand("node", "Set up, add and remove nodes, or take a node out of the ring and back in");
   node->require_subcommand(1);
   const auto options = std::make_shared<InitOptions>();
   CLI::App* command = node->add_subcommand(
@@ -316,23 +274,21 @@ void register_node(CLI::App& app, Globals& globals) {
           "--number", options->number,
           "Number of the node, which no other node may ever have had (default: chosen automatically)")
       ->check(CLI::Range(1, UINT16_MAX));
-  command
-      ->add_option("--base-port", options->base_port,
-                   "Port for Redis clients; the http, peer, client and ring ports are 1000, 2000, 3000 and "
-                   "4000 higher")
-      ->check(CLI::Range(1024, UINT16_MAX - kHighestOffset))
-      ->capture_default_str();
+  command->add_flag("--users", options->users,
+                    "Require users from the start, and print the credential of the administrator ops");
+  command->add_flag(
+      "--tls", options->usual_tls,
+      "Use tls.pem and tls.key beside the topology file; with --users, other machines must use TLS");
+  options->add_options(*command);
   options->placement.add_options(*command);
   command
       ->add_flag("--section", options->section,
                  "Create no cluster, but the node's key, and print the text to append to the cluster's "
                  "topology file")
-      ->excludes("--placement", "--whole", "--partitions");
+      ->excludes("--placement", "--whole", "--partitions", "--users", "--tls", "--tls-certificate");
   command->add_flag("--no-start", options->no_start, "Create the files without starting the node");
-  command->add_option("-t,--topology", options->topology, "Path of the topology file")->capture_default_str();
-  command->add_option("--data", options->data, "Parent directory of the nodes' data directories")
-      ->capture_default_str();
   command->callback([&globals, options] { globals.exit_status = init(*options); });
+  register_node_joining(*node, globals);
   register_node_orders(*node, globals);
   register_forget_disk(*node, globals);
 }

@@ -8,16 +8,20 @@
 #include <filesystem>
 
 #include "client/client_key.h"
+#include "region/io/config/kept_users.h"
+#include "region/io/config/token_key.h"
+#include "region/io/joining/join_messages.h"
+#include "region/users/user_set.h"
 #include "tools/atoll/base/new_secret.h"
+#include "tools/atoll/connect/credential.h"
 #include "tools/atoll/setup/dev_files.h"
 #include "topology/format.h"
 
 namespace atolldb::tools {
 namespace {
-
 namespace fs = std::filesystem;
+}  // namespace
 
-// Root makes the files, and the node runs as the user who owns the folder of all data directories.
 Status give_to_node(const std::string& path, const NodeFiles& files) {
   struct stat above {};
   const std::string folder = fs::path(files.data).parent_path();
@@ -27,24 +31,62 @@ Status give_to_node(const std::string& path, const NodeFiles& files) {
   return {Errc::io, "cannot give " + path + " to the owner of " + folder + ": " + std::strerror(errno)};
 }
 
-}  // namespace
+std::string NodeFiles::joining() const { return data + "/" + region::kJoiningFile; }
 
-std::string NodeFiles::token() const { return fs::path(topology).replace_filename("token.key"); }
+std::string NodeFiles::beside(const std::string& name) const {
+  return fs::path(topology).replace_filename(name);
+}
 
-std::string NodeFiles::settings() const { return fs::path(topology).replace_filename("atolld.toml"); }
-
-Result<std::string> keep_node_key(const NodeFiles& files) {
+Status store_node_key(const NodeFiles& files, const std::string& secret_key) {
   std::error_code ignored;
   if (!fs::exists(files.key(), ignored)) {
-    const auto pair = make_key_pair();
-    if (!pair) return pair.error();
-    if (const Status written = write_secret(files.key(), pair->secret_key + "\n"); !written)
-      return written.error();
+    fs::create_directories(files.data, ignored);
     fs::permissions(files.data, fs::perms::owner_all, ignored);
+    if (Status written = replace_file(files.key(), secret_key + "\n", 0600); !written) return written;
   }
   for (const std::string& path : {files.data, files.key(), files.token()})
     if (fs::exists(path, ignored))
-      if (const Status given = give_to_node(path, files); !given) return given.error();
+      if (Status given = give_to_node(path, files); !given) return given;
+  return ok();
+}
+
+Status write_for_node(const std::string& path, const std::string& content, const NodeFiles& files) {
+  const Status written = replace_file(path, content, 0600);
+  return written ? give_to_node(path, files) : written;
+}
+
+Status write_first_users(const NodeFiles& files, const std::string& users) {
+  return write_for_node(files.data + "/" + region::kFirstUsersFile, users, files);
+}
+
+Result<std::string> write_administrator(const NodeFiles& files, bool requires_tls) {
+  const auto pair = make_key_pair();
+  if (!pair) return pair.error();
+  uint64_t random = 0;
+  if (Status filled = fill_random(&random, sizeof random); !filled) return filled.error();
+  region::User user;
+  user.name = kAdministrator;
+  for (const auto& [name, right] : region::kUserRights) user.*right = true;
+  user.secrets = {std::string(region::kCurveSecret) + pair->public_key};
+  const Status written =
+      write_first_users(files, region::UserSet::founded({{user}, !requires_tls}, random).encode());
+  if (!written) return written.error();
+  return pair->secret_key;
+}
+
+Result<std::string> credential_from_files(const NodeFiles& files, const std::string& secret_key) {
+  const auto cluster = topology::load(files.topology);
+  if (!cluster) return cluster.error();
+  const auto token = region::read_token_secret(files.token());
+  if (!token) return token.error();
+  return format_credential(
+      {cluster->cluster, region::TokenKey(*cluster, token->secret).cluster_public_key(), secret_key});
+}
+
+Result<std::string> keep_node_key(const NodeFiles& files) {
+  const auto pair = make_key_pair();
+  if (!pair) return pair.error();
+  if (const Status stored = store_node_key(files, pair->secret_key); !stored) return stored.error();
   auto key = client::read_client_key(files.key());
   if (!key) return key.error();
   return std::move(key->public_key);

@@ -125,7 +125,9 @@ Status agree_on(const Revision& now, const Revision& next, const std::vector<Reg
   const Statuses statuses = ask_statuses(present, numbers_outside(present, dead));
   std::random_device entropy;
   // Older versions cannot read revisions with region changes or excluded nodes, and stewards write no keys.
-  const auto is_old_form = [](const Revision& one) { return one.regions.empty() && !one.excludes_nodes(); };
+  const auto is_old_form = [](const Revision& one) {
+    return one.regions.empty() && !one.excludes_nodes() && one.invitations.empty();
+  };
   const bool has_keys = is_old_form(now) && is_old_form(next) && !next.is_by_steward();
   bool in_all = has_keys;  // This stays true if every region stores the key.
   for (const Region& region : now.file.regions) {
@@ -177,7 +179,7 @@ std::optional<Revision> find_begun(const Revision& now, const std::vector<NodeNu
   const Votes votes = ask_for_votes(now.file, nodes, {number, 0, {}});
   if (votes.accepted.accepted > 0)
     if (auto found = region::decode_revision(votes.accepted.file)) return *found;
-  if (!now.regions.empty() || now.excludes_nodes()) return std::nullopt;
+  if (!now.regions.empty() || now.excludes_nodes() || !now.invitations.empty()) return std::nullopt;
   region::Request read;
   read.op = region::Op::get;
   const Region& first = now.file.regions.front();

@@ -1,0 +1,43 @@
+#include "region/io/joining/join_handler.h"
+
+#include <utility>
+
+#include "topology/joining/invitations.h"
+#include "topology/names.h"
+
+namespace atolldb::region {
+namespace {
+constexpr size_t kJoinRequestBytesMax = 1024;
+}  // namespace
+
+Result<Bytes> JoinHandler::operator()(BytesView message, const topology::Revision& now, uint64_t wall_ms,
+                                      const std::function<std::string(topology::Revision)>& propose) const {
+  const Error malformed{Errc::invalid, "found a malformed request, expected that of `atoll node join`"};
+  if (message.size() > kJoinRequestBytesMax) return malformed;
+  const auto box = decode_join_box(message);
+  if (!box) return malformed;
+  if (box->receiver != cluster_public_key)
+    return {Errc::refused,
+            "the token belongs to another cluster, or this node lacks the token.key of its cluster. Use the "
+            "address of a node of the cluster that made the token"};
+  // Strangers are refused before they cost a key exchange.
+  if (topology::find_invitation(now, box->sender) == nullptr)
+    return topology::check_token(now, box->sender, {}, wall_ms).error();
+  const auto request = open_join_request(*box, cluster_secret_key);
+  if (!request) return request.error();
+  if (!topology::is_public_key(request->node_key)) return malformed;
+  const auto state = topology::check_token(now, box->sender, request->node_key, wall_ms);
+  if (!state) return state.error();
+
+  JoinReply reply{request->challenge, now, settings(), {}, {}};
+  if (request->claims && *state == topology::InvitationState::open)
+    reply.obstacle = propose(topology::revision_with_claim(now, box->sender, request->node_key));
+  if (request->claims && *state == topology::InvitationState::claimed) {
+    auto shared = secrets();
+    if (!shared) return shared.error();
+    reply.secrets = *std::move(shared);
+  }
+  return seal(reply, cluster_secret_key, request->node_key);
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,121 @@
+// What a node tells a machine that presents a join token, and how invitations change a topology (rule 62).
+
+#include <zmq.h>
+
+#include <array>
+#include <catch2/catch.hpp>
+
+#include "region/io/joining/join_handler.h"
+#include "topology/joining/invitations.h"
+
+namespace atolldb::region {
+namespace {
+
+struct JoinKeys {
+  JoinKeys() {
+    std::array<char, 41> first{}, second{};
+    REQUIRE(zmq_curve_keypair(first.data(), second.data()) == 0);
+    open = first.data();
+    secret = second.data();
+  }
+  std::string open, secret;
+};
+
+topology::Node joining_machine(int number, const std::string& key = JoinKeys().open) {
+  const std::string host = "127.0.0." + std::to_string(number);
+  return {.resp = {host, 7000},
+          .http = {host, 8000},
+          .peer = {host, 9000},
+          .client = {host, 10000},
+          .ring = {host, 11000},
+          .public_key = key};
+}
+
+topology::Topology grown_by(const topology::Topology& file, uint16_t number, uint32_t replicas = 0) {
+  const topology::Invitation invitation{.name = "eu-" + std::to_string(number),
+                                        .region = "eu",
+                                        .number = NodeNumber{number},
+                                        .replicas = replicas};
+  return *with_invited_node(file, invitation, joining_machine(number));
+}
+
+struct InvitingNode {
+  static constexpr uint64_t kExpiry = 1000;
+
+  InvitingNode() {
+    topology::Topology empty{.cluster = "shop"};
+    empty.placement.seed.k0 = 1;
+    empty.placement.partitions = 4;
+    now = *revision_with_invitations(
+        grown_by(empty, 1),
+        {{.name = "eu-2", .region = "eu", .expires_ms = kExpiry, .token_key = token.open}}, 0);
+  }
+
+  Bytes request(const JoinKeys& keys, bool claims = true) const {
+    return *seal(JoinRequest{keys.open, claims, "challenge"}, token.secret, cluster.open);
+  }
+  Result<Bytes> answer(const Bytes& message, uint64_t wall_ms = 0) {
+    const JoinHandler handler{cluster.open, cluster.secret, [] { return SharedSettings{}; },
+                              [] {
+                                return SharedSecrets{"the secret", {}};
+                              }};
+    return handler(message, now, wall_ms, [this](topology::Revision next) {
+      proposals.push_back(std::move(next));
+      return std::string();
+    });
+  }
+  Bytes secret_for(const JoinKeys& keys, uint64_t wall_ms = 0) {
+    const auto sealed = answer(request(keys), wall_ms);
+    return sealed ? open_join_reply(*decode_join_box(*sealed), keys.secret)->secrets.token_secret : "";
+  }
+
+  JoinKeys cluster, token, machine, rival;
+  topology::Revision now;
+  std::vector<topology::Revision> proposals;
+};
+
+TEST_CASE_METHOD(InvitingNode, "join: only the agreed claimant gets the secrets, until it has joined",
+                 "[join]") {
+  CHECK(answer(request(machine, false)));
+  CHECK(proposals.empty());
+  CHECK(secret_for(machine).empty());
+  CHECK(secret_for(rival).empty());
+  now = proposals.at(0);
+  CHECK(secret_for(machine) == "the secret");
+  CHECK(secret_for(rival).empty());
+  CHECK(secret_for(machine, kExpiry).empty());
+  const JoinBox reply = *decode_join_box(*answer(request(machine)));
+  CHECK(!open_join_reply(reply, token.secret));
+
+  const topology::Topology before = now.file;
+  now = *next_revision(now, *with_invited_node(before, now.invitations[0], joining_machine(2, machine.open)),
+                       true);
+  CHECK(secret_for(machine).empty());
+  now = settled_revision(*next_revision(now, before, true));
+  CHECK(!answer(request(machine)));
+  CHECK(claimed_invitations(now, 0).empty());
+}
+
+TEST_CASE_METHOD(InvitingNode, "join: a damaged request claims nothing", "[join]") {
+  const Bytes valid = request(machine);
+  for (size_t at = 0; at < valid.size(); ++at) {
+    Bytes damaged = valid;
+    damaged[at] ^= 1;
+    CHECK(!answer(damaged));
+    CHECK(!answer(valid.substr(0, at)));
+  }
+  CHECK(proposals.empty());
+}
+
+TEST_CASE_METHOD(InvitingNode, "join: n grows up to 3, unless the operator has chosen it", "[join]") {
+  topology::Topology two = grown_by(now.file, 2);
+  CHECK(two.regions[0].w == 2);
+  CHECK(grown_by(grown_by(two, 3), 4).regions[0].n == 3);
+  CHECK(grown_by(grown_by(two, 3), 4, 5).regions[0].n == 4);
+  CHECK(grown_by(grown_by(now.file, 2, 1), 3).regions[0].n == 1);
+  two.regions[0].r = 1;
+  CHECK(grown_by(two, 3).regions[0].n == 2);
+}
+
+}  // namespace
+}  // namespace atolldb::region

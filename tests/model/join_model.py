@@ -1,0 +1,67 @@
+#!/usr/bin/env python3
+"""Rule 62: two machines present one join token to two nodes, which may lag behind the agreed revisions.
+
+Agreement (rule 22, files_model.py) is a log here: a proposal is chosen only if it follows the last revision. A machine
+may stop for ever at any step. At most one machine gets the secrets, and none gets them with a token that expired or
+was revoked before its claim. A member has the secrets, and no machine becomes a member after a revocation."""
+
+import sys
+from typing import Iterator, NamedTuple
+
+from state_graph import Graph, report, require
+
+
+class Revision(NamedTuple):
+    invited: bool = True
+    claimant: str = ""
+    member: str = ""
+
+
+class State(NamedTuple):
+    log: tuple[Revision, ...] = (Revision(),)
+    known: tuple[int, ...] = (0, 0)  # Each node uses the revision with this index.
+    expired: bool = False
+    informed: frozenset[str] = frozenset()  # These machines have the secrets.
+
+
+def present(state: State, machine: str, index: int, fault: str) -> State:
+    seen = state.log[index]
+    if not seen.invited or seen.member or (state.expired and fault != "expiry is ignored"):
+        return state
+    if seen.claimant == machine or fault == ("any claim opens" if seen.claimant else "secrets before agreement"):
+        require(not state.expired, "an expired token yields secrets")
+        return state._replace(informed=state.informed | {machine})
+    if not seen.claimant and (index == len(state.log) - 1 or (fault == "a node decides alone" and len(state.log) < 4)):
+        return state._replace(log=(*state.log, seen._replace(claimant=machine)))
+    return state
+
+
+def moves(state: State, fault: str) -> Iterator[tuple[str, State]]:
+    last = state.log[-1]
+    require(len(state.informed) <= 1, "two machines have the secrets")
+    require(state.informed <= {revision.claimant for revision in state.log}, "secrets without a claim")
+    require(not last.member or last.member in state.informed, "a member cannot start")
+    require(not last.member or last.invited, "a revoked machine has joined")
+    yield "expire", state._replace(expired=True)
+    if last.invited and not last.member:
+        yield "revoke", state._replace(log=(*state.log, Revision(invited=False)))
+    for node, index in enumerate(state.known):
+        known = (*state.known[:node], len(state.log) - 1, *state.known[node + 1:])
+        yield f"learn {node}", state._replace(known=known)
+        for machine in "ab":
+            yield f"present {machine} to {node}", present(state, machine, index, fault)
+    for machine in state.informed:
+        if not last.member and not state.expired and (last.claimant == machine or fault == "the change is unchecked"):
+            yield f"add {machine}", state._replace(log=(*state.log, last._replace(member=machine)))
+
+
+def check(_: str, fault: str) -> None:
+    graph = Graph(State(), lambda state: moves(state, fault))
+    graph.require_progress(lambda state: state.expired or not state.log[-1].invited or state.log[-1].member != "",
+                           ("learn", "present", "add"))
+
+
+if __name__ == "__main__":
+    FAULTS = ("secrets before agreement", "a node decides alone", "any claim opens", "expiry is ignored",
+              "the change is unchecked")
+    sys.exit(report(check, ["two machines"], dict.fromkeys(FAULTS, "two machines")))

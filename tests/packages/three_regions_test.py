@@ -1,0 +1,114 @@
+#!/usr/bin/env python3
+"""Installs three regions with users and TLS from the Debian packages, as the manual says, and counts the commands.
+Then a fourth region is added and given up. Each machine is a container with its own files and its own systemd. The
+containers share a network that has only loopback addresses.
+
+    [ATOLL_PROGRAMS=BUILD_DIR] [ATOLL_PARTITIONS=N] three_regions_test.py SOURCE_ROOT
+
+ATOLL_PARTITIONS shortens the test, because each join then moves fewer partitions."""
+
+import os
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+from debian import ENVIRONMENT, Debian, build_packages
+
+SOURCE = Path(sys.argv.pop()).resolve()
+sys.path.append(str(SOURCE / "tests/cluster"))
+
+import walkthrough  # noqa: E402
+from cluster import SKIPPED, wait_until  # noqa: E402
+
+
+def own_cgroups() -> list[Path]:
+    """Returns the groups of this process in the hierarchies by which systemd tracks its services."""
+    top = Path("/sys/fs/cgroup")
+    mounts = {"": top} if (top / "cgroup.procs").exists() else {"": top / "unified", "name=systemd": top / "systemd"}
+    lines = (line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines())
+    return [mounts[kind] / path[1:] for _, kind, path in lines if kind in mounts and mounts[kind].exists()]
+
+
+def remove_cgroup(group: Path) -> None:
+    for folder, _, _ in os.walk(group, topdown=False):
+        os.rmdir(folder)
+
+
+class ThreeRegions(unittest.TestCase):
+    def setUp(self) -> None:
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="atoll-regions-")))
+        build_packages(SOURCE, "1", self.folder / "packages")
+        debian = Debian(self.folder / "image")
+        debian.run("apt-get", "install", "-y", "--no-install-recommends", "systemd-sysv", "redis-tools")
+        debian.install(self.folder / "packages")
+        for unneeded in ("packages", "var/cache/apt", "var/lib/apt/lists"):
+            shutil.rmtree(debian.root / unneeded)
+        self.containers: dict[str, subprocess.Popen] = {}
+        for name in ("work", *walkthrough.NODES):
+            self.boot(name, debian.root)
+        (self.folder / "work/trusted.pem").write_text("".join(
+            walkthrough.make_certificate(node, self.folder / node / "etc/atoll") for node in walkthrough.NODES))
+
+    def init_of(self, name: str) -> str:
+        """Returns the process id of the container's systemd."""
+        return Path("/proc/{0}/task/{0}/children".format(self.containers[name].pid)).read_text().strip()
+
+    def boot(self, name: str, image: Path) -> None:
+        root = self.folder / name
+        root.mkdir()
+        subprocess.run(["cp", "--archive", "--link", image / "usr", root], check=True)
+        subprocess.run(["cp", "--archive", *(path for path in image.iterdir() if path.name != "usr"), root], check=True)
+        network = "--private-network"
+        if self.containers:
+            network = f"--network-namespace-path=/proc/{self.init_of('work')}/ns/net"
+        # In a shared group, each systemd would take the services of the other containers for its own.
+        groups = [parent / f"{self.folder.name}-{name}" for parent in own_cgroups()]
+        for group in groups:
+            group.mkdir()
+            self.addCleanup(remove_cgroup, group)
+        self.containers[name] = subprocess.Popen(
+            ["systemd-nspawn", "--quiet", "--boot", "--register=no", "--keep-unit", network, "--console=pipe",
+             f"--directory={root}"], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, start_new_session=True,
+            preexec_fn=lambda: [(group / "cgroup.procs").write_text("0") for group in groups])
+        self.addCleanup(self.destroy, name)
+        wait_until(name + " has its own files",
+                   lambda: Path(f"/proc/{self.init_of(name)}/root/run/systemd/system").exists())
+        wait_until(name + " has booted",
+                   lambda: self.run_on(name, "systemctl is-system-running")[1].strip() in ("running", "degraded"))
+
+    def destroy(self, name: str) -> None:
+        if self.containers[name].poll() is None:
+            os.kill(int(self.init_of(name)), signal.SIGKILL)
+        self.containers[name].wait(timeout=60)
+
+    def run_on(self, name: str, command: str, typed: str = "") -> tuple[int, str, str]:
+        if command.startswith("atoll node init") and "ATOLL_PARTITIONS" in os.environ:
+            command += " --partitions " + os.environ["ATOLL_PARTITIONS"]
+        done = subprocess.run(["nsenter", "--target", self.init_of(name), "--mount", "--uts", "--ipc", "--net", "--pid",
+                               "--", *shlex.split(command)], input=typed, capture_output=True, text=True, timeout=600,
+                              env={**ENVIRONMENT, "HOME": "/root", "SSL_CERT_FILE": "/trusted.pem"})
+        return done.returncode, done.stdout, done.stderr
+
+    def test_the_manual(self) -> None:
+        secrets = walkthrough.follow_manual(self, self.run_on, self.destroy)
+        secrets.append((self.folder / "eu-1/etc/atoll/token.key").read_text().strip())
+        for node in walkthrough.NODES[:9]:
+            self.assertEqual(self.run_on(node, "systemctl is-enabled atoll@" + node)[1], "enabled\n")
+            journal = self.run_on(node, "journalctl --no-pager")[1]
+            self.assertIn("node=" + node, journal)
+            self.assertEqual([secret for secret in secrets if secret in journal], [])
+        self.assertEqual(self.run_on("us-1", "systemctl restart atoll@us-1")[0], 0)
+        wait_until("root on a node finds the cluster healthy", lambda: self.run_on("us-1", "atoll status")[0] == 0)
+
+
+if __name__ == "__main__":
+    missing = [name for name in ("mmdebstrap", "systemd-nspawn") if shutil.which(name) is None]
+    if missing or os.geteuid() != 0:
+        print("skipped: found no {}, expected it".format(", ".join(missing) or "root"))
+        sys.exit(SKIPPED)
+    unittest.main()

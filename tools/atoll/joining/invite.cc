@@ -1,0 +1,136 @@
+#include "tools/atoll/joining/invite.h"
+
+#include <algorithm>
+#include <functional>
+#include <set>
+
+#include "region/core/formats/forms.h"
+#include "region/request/request_revision.h"
+#include "tools/atoll/base/clock.h"
+#include "tools/atoll/base/new_secret.h"
+#include "tools/atoll/connect/first_contact.h"
+#include "tools/atoll/topology/topology_agreement.h"
+#include "topology/joining/invitations.h"
+
+namespace atolldb::tools {
+namespace {
+
+using topology::Invitation;
+using topology::Revision;
+
+constexpr Duration kInviteWithin = Duration::seconds(20), kInviteAgainAfter = Duration::millis(300);
+
+// Returns "eu" for "eu-4".
+std::string stem_of(const std::string& name) { return name.substr(0, name.rfind('-')); }
+
+// A new region has to be named explicitly, so that a typing error cannot found one.
+Result<std::string> region_for(const Revision& now, const InviteOptions& options, const std::string& name) {
+  std::string region = options.region.empty() ? stem_of(name) : options.region;
+  if (now.file.find_region(region) != nullptr || std::ranges::count(options.new_regions, region) > 0)
+    return region;
+  std::set<std::string> of_namesakes;
+  for (const topology::Node& node : now.file.nodes)
+    if (stem_of(node.name) == region) of_namesakes.insert(now.file.region_of(node.number));
+  if (options.region.empty() && of_namesakes.size() == 1) return *of_namesakes.begin();
+  return {Errc::invalid, "the cluster has no region " + region + " for " + name +
+                             ". Name an existing region with --region, or pass --new-region " + region};
+}
+
+Result<Invitation> invitation_for(const Revision& now, const InviteOptions& options,
+                                  const std::string& name) {
+  Invitation invitation{.name = name,
+                        .zone = options.zone,
+                        .replicas = options.replicas,
+                        .expires_ms = wall_now_ms() + options.valid_ms};
+  if (options.replaces.empty()) {
+    auto region = region_for(now, options, name);
+    if (!region) return region.error();
+    invitation.region = *std::move(region);
+    return invitation;
+  }
+  const topology::Node* old = now.file.find(options.replaces);
+  if (old == nullptr) return {Errc::invalid, "--replace: the cluster has no node " + options.replaces};
+  if (options.names.size() > 1) return {Errc::invalid, "--replace: found several new nodes, expected one"};
+  invitation.replaces = old->number;
+  invitation.region = now.file.region_of(old->number);
+  if (invitation.zone.empty()) invitation.zone = old->zone;
+  return invitation;
+}
+
+Status check_nodes_know_invitations(const topology::Topology& file) {
+  for (const auto& [node, status] : ask_statuses(file, numbers_in(file)))
+    if (status.value("data_format", uint32_t{0}) >= region::format_of(region::Feature::invitations))
+      return ok();
+  if (Status allowed = check_may_see_statuses(file); !allowed) return allowed;
+  return {Errc::version,
+          "nodes can be invited once every node has run the current version: finish the upgrade, or add the "
+          "node with a topology file (docs/operations/nodes.md#adding-nodes-with-a-topology-file)"};
+}
+
+// Agrees on the revision that `revise` makes of the latest revision, and starts again if a rival comes first.
+Status agree_on_invitations(Revision now, const std::function<Result<Revision>(const Revision&)>& revise) {
+  const auto agree = [&now](const Revision& next) {
+    Status agreed = agree_on(now, next);
+    const topology::Topology present = next.with_leaving();
+    if (agreed) ask_nodes(present, numbers_in(present), region::Op::file, region::encode_revision(next));
+    return agreed;
+  };
+  for (const Instant end = monotonic_now() + kInviteWithin;;) {
+    const auto next = revise(now);
+    if (!next) return next.error();
+    Status agreed = agree(*next);
+    if (agreed || agreed.error().code != Errc::refused || monotonic_now() >= end) return agreed;
+    sleep_for(kInviteAgainAfter);
+    // An interrupted invitation or claim would block the number for ever. Other changes are left to
+    // operators.
+    if (const auto begun = find_begun(now, numbers_in(now.file));
+        begun && begun->target().file_hash() == now.target().file_hash() && begun->change == now.change)
+      (void)agree(*begun);
+    auto latest = ask_revision(now.with_leaving());
+    if (!latest) return latest.error();
+    now = *std::move(latest);
+  }
+}
+
+}  // namespace
+
+Result<std::vector<Invited>> invite_nodes(const topology::Topology& known, const InviteOptions& options) {
+  const auto now = ask_revision(known);
+  if (!now) return now.error();
+  const topology::Topology file = without_empty_places(now->file);
+  if (Status able = check_nodes_know_invitations(file); !able) return able.error();
+  const auto cluster = credential_for(file, "");
+  if (!cluster) return cluster.error();
+  std::vector<Invitation> invitations;
+  std::vector<Invited> invited;
+  for (const std::string& name : options.names) {
+    if (std::ranges::count(options.names, name) > 1)
+      return {Errc::invalid, "found the name " + name + " twice, expected each node once"};
+    auto invitation = invitation_for(*now, options, name);
+    if (!invitation) return invitation.error();
+    const auto pair = make_key_pair();
+    if (!pair) return pair.error();
+    invitation->token_key = pair->public_key;
+    invitations.push_back(*invitation);
+    invited.push_back(
+        {*invitation,
+         format_credential({file.cluster, cluster->cluster_key, pair->secret_key, name}, kJoinToken)});
+  }
+  const Status agreed = agree_on_invitations(*now, [&](const Revision& latest) {
+    return topology::revision_with_invitations(latest, invitations, wall_now_ms());
+  });
+  if (!agreed) return agreed.error();
+  return invited;
+}
+
+Status revoke_invitations(const topology::Topology& known, const std::vector<std::string>& names) {
+  const auto now = ask_revision(known);
+  if (!now) return now.error();
+  for (const std::string& name : names)
+    if (std::ranges::count(now->invitations, name, &Invitation::name) == 0)
+      return {Errc::invalid, name + " is not invited: `atoll node invite --list` shows the invitations"};
+  return agree_on_invitations(
+      *now, [&](const Revision& latest) { return topology::revision_without_invitations(latest, names); });
+}
+
+}  // namespace atolldb::tools

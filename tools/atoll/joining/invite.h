@@ -1,0 +1,31 @@
+#pragma once
+// Makes and revokes join tokens. The nodes agree on the public half of each token, and the secret half exists
+// only in the output of `atoll node invite`.
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "crdt/base/result.h"
+#include "topology/revision.h"
+
+namespace atolldb::tools {
+
+struct InviteOptions {
+  std::vector<std::string> names;
+  std::string region, zone, replaces;
+  std::vector<std::string> new_regions;
+  uint32_t replicas = 0;
+  uint64_t valid_ms = 3'600'000;
+};
+
+struct Invited {
+  topology::Invitation invitation;
+  std::string token;
+};
+
+// `known` is any topology that the nodes have used.
+Result<std::vector<Invited>> invite_nodes(const topology::Topology& known, const InviteOptions& options);
+Status revoke_invitations(const topology::Topology& known, const std::vector<std::string>& names);
+
+}  // namespace atolldb::tools

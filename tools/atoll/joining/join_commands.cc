@@ -1,0 +1,192 @@
+// `atoll node invite` and `atoll node join` (docs/operations/nodes.md#adding-a-node).
+
+#include <CLI/CLI.hpp>
+#include <array>
+#include <iostream>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <optional>
+
+#include "tools/atoll/base/command.h"
+#include "tools/atoll/base/table.h"
+#include "tools/atoll/base/times.h"
+#include "tools/atoll/connect/connect.h"
+#include "tools/atoll/connect/first_contact.h"
+#include "tools/atoll/joining/invite.h"
+#include "tools/atoll/joining/join.h"
+#include "tools/atoll/topology/topology_answers.h"
+#include "topology/joining/invitations.h"
+#include "topology/names.h"
+#include "topology/wording.h"
+
+namespace atolldb::tools {
+namespace {
+
+constexpr uint64_t kTokenValidMaxMs = uint64_t{7} * 86'400'000;
+
+struct InviteCommand : InviteOptions {
+  bool lists = false, revokes = false;
+};
+
+struct JoinCommand : JoinOptions {
+  std::string contact_text, token_file;
+};
+
+nlohmann::ordered_json invitation_json(const topology::Invitation& invitation) {
+  return {
+      {"name", invitation.name}, {"region", invitation.region}, {"expires", time_of(invitation.expires_ms)}};
+}
+
+Status list_invitations(const topology::Topology& known, bool as_json) {
+  constexpr std::array kStates{"open", "joining", "used", "expired"};
+  const auto now = ask_revision(known);
+  if (!now) return now.error();
+  Table table({{"node"}, {"region"}, {"token"}, {"expires"}});
+  auto list = nlohmann::ordered_json::array();
+  for (const topology::Invitation& one : now->invitations) {
+    const char* state = kStates.at(static_cast<size_t>(topology::state_of(*now, one, wall_now_ms())));
+    table.add({one.name, one.region, state, time_of(one.expires_ms)});
+    list.emplace_back(invitation_json(one))["state"] = state;
+  }
+  if (as_json)
+    std::cout << list.dump() << "\n";
+  else
+    table.print(std::cout);
+  return ok();
+}
+
+Status print_tokens(const topology::Topology& known, const InviteOptions& options, bool as_json) {
+  const auto invited = invite_nodes(known, options);
+  if (!invited) return invited.error();
+  auto list = nlohmann::ordered_json::array();
+  for (const Invited& one : *invited) {
+    list.emplace_back(invitation_json(one.invitation))["token"] = one.token;
+    if (!as_json) std::cout << one.invitation.name << "  " << one.token << "\n";
+  }
+  if (as_json) std::cout << list.dump() << "\n";
+  const auto contact =
+      std::ranges::find_if(known.nodes, [&](const auto& node) { return node.name != options.replaces; });
+  std::cerr << "Each token admits one machine until " << time_of(invited->front().invitation.expires_ms)
+            << ", and is not shown again. On each new machine, run this as root, and paste its token:\n"
+            << "  atoll node join "
+            << (contact == known.nodes.end() ? known.nodes.front() : *contact).client.text() << "\n";
+  return ok();
+}
+
+Status run_invite(const Globals& globals, const InviteCommand& command) {
+  if (command.names.empty() != command.lists)
+    return {Errc::invalid, "expected either the names of new nodes, such as eu-4, or --list"};
+  if (command.valid_ms > kTokenValidMaxMs)
+    return {Errc::invalid, "--valid-for: found " + span_text(command.valid_ms) + ", expected at most 7d"};
+  const auto known = load_topology(globals);
+  if (!known) return known.error();
+  if (command.lists) return list_invitations(*known, globals.json);
+  if (!command.revokes) return print_tokens(*known, command, globals.json);
+  if (Status revoked = revoke_invitations(*known, command.names); !revoked) return revoked;
+  std::cout << (globals.json ? nlohmann::json{{"revoked", command.names}}.dump()
+                             : "Revoked the token of " + joined(command.names) + ".")
+            << "\n";
+  return ok();
+}
+
+// The line may begin with the node's name, as `atoll node invite` prints it.
+Result<Credential> read_join_token(const std::string& file) {
+  const auto line = read_secret_line("Token: ", file);
+  if (!line) return line.error();
+  const size_t start = line->find(kJoinToken.prefix);
+  auto token = parse_credential(line->substr(start == std::string::npos ? 0 : start), kJoinToken);
+  if (!token || topology::is_name(token->extra)) return token;
+  return {Errc::invalid, "the token names no node. Make a new token with `atoll node invite`"};
+}
+
+Status run_join(JoinCommand command) {
+  const auto contact = parse_node_address(command.contact_text);
+  if (!contact) return contact.error();
+  if (!command.address.empty() && !topology::is_host(command.address))
+    return {Errc::invalid,
+            "--address: expected an IP address or a host name of this machine, without a port"};
+  const auto token = read_join_token(command.token_file);
+  if (!token) return token.error();
+  command.contact = *contact;
+  command.token = *token;
+  command.service.name = token->extra;
+  std::optional<Progress> progress(stderr);
+  const auto now = join_cluster(command, *progress);
+  progress.reset();
+  if (!now) return now.error();
+  const topology::Node* node = now->file.find(command.service.name);
+  if (node == nullptr)
+    return {Errc::refused, "the node was renamed or removed meanwhile: see `atoll status`"};
+  const topology::Region& region = now->file.region(node->region);
+  std::cout << node->name << " has joined cluster " << now->file.cluster << ". Region " << region.name
+            << " has " << counted(region.nodes.size(), "node") << ", and " << counted(region.n, "replica")
+            << " of each key.\n";
+  if (region.w == region.n) std::cout << "While one node of this region is down, some writes fail there.\n";
+  std::cout << "\n";
+  command.service.print_ports(*node);
+  return ok();
+}
+
+void register_invite(CLI::App& node, Globals& globals) {
+  const auto options = std::make_shared<InviteCommand>();
+  CLI::App& command = add_command(node, globals, "invite", "Make a short-lived join token for each new node");
+  command.add_option("NAME", options->names, "Names of the new nodes");
+  command.add_option("--region", options->region, "The nodes' region (default: eu for a node named eu-4)");
+  command.add_option("--new-region", options->new_regions, "Regions that these nodes found, such as us,ap")
+      ->delimiter(',')
+      ->allow_extra_args(false);
+  command.add_option("--zone", options->zone, "The nodes' rack or availability zone");
+  command
+      .add_option("--replace", options->replaces, "Remove this node, dead or alive, when the new node joins")
+      ->excludes("--region", "--new-region");
+  command
+      .add_option("--replicas", options->replicas,
+                  "The n that the region gets as far as it has nodes (default: n grows up to 3)")
+      ->check(CLI::Range(1, UINT8_MAX));
+  add_span_option(command, "--valid-for", options->valid_ms,
+                  "How long the tokens are valid, up to 7d (default: 1h)");
+  command.add_flag("--revoke", options->revokes, "Revoke the tokens of these nodes");
+  command.add_flag("--list", options->lists, "List the invitations and their states")->excludes("--revoke");
+  command.callback([&globals, options] {
+    if (const Status done = run_invite(globals, *options); !done)
+      globals.exit_status = report("node invite", done.error());
+  });
+}
+
+void register_join(CLI::App& node, Globals& globals) {
+  const auto options = std::make_shared<JoinCommand>();
+  CLI::App& command =
+      *node.add_subcommand("join", "Add this machine to a cluster, with a token from `atoll node invite`");
+  command.add_option("ADDRESS", options->contact_text, "HOST or HOST:CLIENT_PORT of any node of the cluster")
+      ->required();
+  command.add_option("--token-file", options->token_file,
+                     "Read the token from this file (default: a prompt, or standard input)");
+  command.add_option(
+      "--address", options->address,
+      "Address at which other machines reach this node (default: the one that reaches ADDRESS)");
+  options->service.add_options(command);
+  command
+      .add_option("--rate", options->apply.megabytes_per_second,
+                  "Megabytes per second that each node may send (default: as for `atoll topology apply`)")
+      ->check(CLI::Range(1, 10'000));
+  command
+      .add_option("--dead", options->apply.dead,
+                  "Do not wait for this node, which must stay down until the change completes (repeatable)")
+      ->type_name("NAME")
+      ->allow_extra_args(false);
+  add_span_option(command, "--connect-within", options->connect_within_ms,
+                  "Undo the join if the other nodes do not connect within this time (default: 60s)");
+  command.callback([&globals, options] {
+    if (const Status done = run_join(*options); !done)
+      globals.exit_status = report("node join", done.error());
+  });
+}
+
+}  // namespace
+
+void register_node_joining(CLI::App& node, Globals& globals) {
+  register_invite(node, globals);
+  register_join(node, globals);
+}
+
+}  // namespace atolldb::tools
