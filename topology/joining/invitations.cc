@@ -144,13 +144,12 @@ Revision revision_with_claim(const Revision& now, std::string_view token_key, st
 
 Result<Topology> with_invited_node(const Topology& file, const Invitation& invitation, Node machine) {
   Topology next = without_empty_places(file);
-  if (next.find_region(invitation.region) == nullptr)
-    next.regions.push_back(
-        {invitation.region, RegionId{static_cast<uint16_t>(next.regions.size())}, 1, 1, 1, {}});
+  const Region* known = next.find_region(invitation.region);
+  machine.region = known != nullptr ? known->id : RegionId{static_cast<uint16_t>(next.regions.size())};
+  if (known == nullptr) next.regions.push_back({invitation.region, machine.region, 1, 1, 1, {}});
   machine.name = invitation.name;
   machine.number = invitation.number;
   machine.zone = invitation.zone;
-  machine.region = next.find_region(invitation.region)->id;
   add_to_region(next.regions[raw(machine.region)], invitation);
   next.nodes.push_back(std::move(machine));
   std::ranges::sort(next.nodes, {}, &Node::number);
