@@ -71,8 +71,6 @@ Lines find_late_feed_readers(const Reports& nodes);
 Lines find_suspected(const Reports& nodes);
 // Names each node that answers `status`, but that other nodes have been unable to reach for a while.
 Lines find_unreached(const Reports& nodes);
-// Names each pair of regions whose link `atoll dev cut` has cut.
-Lines find_cuts(const Reports& nodes);
 // Names each region from which some other region receives nothing, unless their link was cut.
 Lines find_regions_away(const Reports& nodes);
 // Names each region that is connected to another region, and is at least ten seconds behind that region.
@@ -84,8 +82,12 @@ std::string via_text(const Json& region);
 
 struct Unserved {
   size_t partitions = 0;  // Counts the partitions that all their reachable replicas report as unserved.
-  bool refuses_requests = false;  // Some partitions are not served, or take no writes.
-  Lines lines;  // The lines also name nodes that cannot reach a coordinator which other nodes reach.
+  struct OfRegion {
+    std::string region;
+    bool refuses_requests = false;  // Some partitions are not served, or take no writes.
+    Lines lines = {};  // The lines also name nodes that cannot reach a coordinator which other nodes reach.
+  };
+  std::vector<OfRegion> regions;  // A region without lines is left out.
 };
 // Finds the partitions that no node serves.
 Unserved find_unserved(const topology::Topology& file, const Reports& nodes);

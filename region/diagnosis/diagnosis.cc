@@ -3,36 +3,46 @@
 #include <algorithm>
 
 #include "region/diagnosis/checks.h"
+#include "region/diagnosis/incidents.h"
 
 namespace atolldb::diagnosis {
 namespace {
 
-constexpr const char* kRestoreQuorum =
-    "Start the region's stopped nodes. If you cannot do that quickly, send the clients to another region.";
 constexpr const char* kCheckDisks =
     "The nodes repair this by themselves if all replicas run. Check the disks and the RAM of these machines.";
-constexpr const char* kCheckLink =
-    "Check the route and the firewall rules between the machines. Replication catches up by itself.";
 constexpr const char* kWatchLag =
     "If the lag keeps growing, check that both regions have a quorum, and the bandwidth of their link.";
 
+std::optional<uint64_t> find_backup_age(const Reports& nodes) {
+  std::optional<uint64_t> least;
+  for (const Json& node : nodes)
+    if (const auto age = node.find("backup_age_ms"); age != node.end() && age->is_number())
+      least = std::min(least.value_or(UINT64_MAX), age->get<uint64_t>());
+  return least;
+}
+
+// A line that begins with spaces is a detail of the line before it.
+void add_finding(std::vector<Finding>& findings, Finding&& next) {
+  const auto has_it = [&](const Finding& one) { return std::ranges::count(one.details, next.text) > 0; };
+  if (next.text.starts_with("  ") && !findings.empty())
+    findings.back().details.push_back(next.text.substr(2));
+  else if (std::ranges::none_of(findings, has_it))
+    findings.push_back(std::move(next));
+}
+
 }  // namespace
 
-Diagnosis diagnose(const topology::Topology& topology, const Reports& nodes,
-                   const std::vector<std::string>& changes) {
+Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std::vector<std::string>& changes,
+                   const std::vector<Absence>& absences) {
   const Unserved unserved = find_unserved(topology, nodes);
   Diagnosis out;
   out.unserved = unserved.partitions;
   out.fails = unserved.partitions > 0 ||
               std::ranges::any_of(nodes, [](const auto& node) { return node.contains("unreachable"); });
-  for (const std::string& line : unserved.lines) {
-    if (unserved.refuses_requests)
-      out.findings.push_back({Severity::failure, line, kRestoreQuorum});
-    else
-      out.findings.push_back({Severity::warning, line, kCheckLink});
-  }
+  out.backup_age_ms = find_backup_age(nodes);
+  out.findings = take_incidents(topology, nodes, absences, unserved);
   const auto add = [&out](Severity severity, const Lines& lines, const char* advice = "") {
-    for (const std::string& line : lines) out.findings.push_back({severity, line, advice});
+    for (const std::string& line : lines) add_finding(out.findings, {severity, line, advice});
     out.fails |= severity == Severity::failure && !lines.empty();
   };
 
@@ -42,16 +52,8 @@ Diagnosis diagnose(const topology::Topology& topology, const Reports& nodes,
 
   add(Severity::warning, find_weak_writes(nodes));
 
-  add(Severity::warning, find_cuts(nodes));
-  add(Severity::warning, find_regions_away(nodes), kCheckLink);
-  add(Severity::warning, find_detours(nodes), kCheckLink);
   add(Severity::warning, find_lagging(nodes), kWatchLag);
   add(Severity::warning, find_failed_waits(nodes), "Bring the other regions back, or require fewer regions.");
-
-  add(Severity::warning, find_suspected(nodes),
-      "If the suspected node runs, check the network between the nodes, and the load of its machine.");
-
-  add(Severity::warning, find_unreached(nodes), kCheckLink);
 
   add(Severity::warning, find_lost_messages(nodes),
       "Messages are not sent again. Check the links between the nodes, or publish less.");

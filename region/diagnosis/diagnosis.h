@@ -9,6 +9,8 @@
 
 #include <cstdint>
 #include <nlohmann/json.hpp>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -24,19 +26,31 @@ enum class Severity : uint8_t {
 
 struct Finding {
   Severity severity = Severity::warning;
-  std::string text;         // A text that begins with spaces gives a detail of the finding before it.
+  std::string text;
   std::string advice = {};  // What to do, for the console. It is empty if the text says that itself.
+  std::vector<std::string> details = {};  // These are further symptoms of the same incident.
 };
+
+// Describes nodes of one region that have sent no report.
+struct Absence {
+  std::string region;
+  std::set<std::string> nodes;
+  Finding finding;              // It is a failure unless the nodes seem to run.
+  std::string unheard_in = {};  // The observer is in this region, and does not hear the nodes.
+};
+// Returns the absences as an observer outside the cluster sees them.
+std::vector<Absence> find_absences(const std::vector<nlohmann::ordered_json>& nodes);
 
 struct Diagnosis {
   std::vector<Finding> findings;
   size_t unserved = 0;  // The number of partitions that no node serves, summed over the regions.
-  bool fails = false;   // Whether `atoll status` exits with an error.
+  std::optional<uint64_t> backup_age_ms;  // This is the age of the latest backup of all keys.
+  bool fails = false;                     // Whether `atoll status` exits with an error.
 };
 
 // `nodes` holds one report for each node of `topology`. `changes` describes a topology change that is in
 // progress, which the reports alone do not show.
-Diagnosis diagnose(const topology::Topology& topology, const std::vector<nlohmann::ordered_json>& nodes,
-                   const std::vector<std::string>& changes);
+Diagnosis diagnose(const topology::Topology& topology, std::vector<nlohmann::ordered_json> nodes,
+                   const std::vector<std::string>& changes, const std::vector<Absence>& absences);
 
 }  // namespace atolldb::diagnosis

@@ -34,13 +34,6 @@ std::set<RegionPair> cut_pairs(const Reports& nodes) {
 
 }  // namespace
 
-Lines find_cuts(const Reports& nodes) {
-  Lines lines;
-  for (const auto& [one, other] : cut_pairs(nodes))
-    lines.push_back("the link between " + one + " and " + other + " is cut: `atoll dev heal` restores it");
-  return lines;
-}
-
 Lines find_regions_away(const Reports& nodes) {
   std::map<RegionPair, bool> heard;  // The key is the sending and the receiving region.
   for (const Json& node : nodes) {

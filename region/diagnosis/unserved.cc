@@ -102,15 +102,15 @@ Unserved find_unserved(const topology::Topology& file, const Reports& nodes) {
       if (!why.empty()) reasons[why].insert(p);
     }
     out.partitions += unserved.size();
-    out.refuses_requests |= !unserved.empty();
+    Unserved::OfRegion here{region.name, !unserved.empty()};
     if (!unserved.empty())
-      out.lines.push_back(region.name + ": " + std::to_string(unserved.size()) + " of " +
-                          std::to_string(topology.placement.partitions) + " partitions are not served");
+      here.lines.push_back(region.name + ": " + std::to_string(unserved.size()) + " of " +
+                           std::to_string(topology.placement.partitions) + " partitions are not served");
     if (std::string why = find_unwritable(topology, region, answers); theirs && !why.empty()) {
-      out.lines.push_back(std::move(why));
-      out.refuses_requests = true;
+      here.lines.push_back(std::move(why));
+      here.refuses_requests = true;
     }
-    for (const auto& [why, partitions] : reasons) out.lines.push_back("  " + named(partitions) + ": " + why);
+    for (const auto& [why, partitions] : reasons) here.lines.push_back("  " + named(partitions) + ": " + why);
     for (const NodeNumber number : region.nodes) {
       const auto answer = answers.find(topology.find(number)->name);
       if (answer == answers.end()) continue;
@@ -119,9 +119,10 @@ Unserved find_unserved(const topology::Topology& file, const Reports& nodes) {
         if (!unserved.contains(p)) alone.insert(p);
       if (alone.empty()) continue;
       const auto why = answer->second.why.find(*alone.begin());
-      out.lines.push_back(answer->first + " does not reach those who serve " + named(alone) +
-                          (why == answer->second.why.end() ? "" : ": " + why->second));
+      here.lines.push_back(answer->first + " does not reach those who serve " + named(alone) +
+                           (why == answer->second.why.end() ? "" : ": " + why->second));
     }
+    if (!here.lines.empty()) out.regions.push_back(std::move(here));
   }
   return out;
 }

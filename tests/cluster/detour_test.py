@@ -71,7 +71,7 @@ class Detour(DetourTest):
             self.cut_link()
             self.send("relayed")
             wait_until("eu has timed the write", lambda: self.metric("eu-1", samples) > 0)
-            self.assertIn("eu reaches us via ap", self.cluster.atoll("status"))
+            self.assertIn("between eu and us is cut, and its traffic goes through ap", self.cluster.atoll("status"))
             self.assertEqual(self.metric("eu-1", "atoll_peers_unreached"), 1)
             self.assertGreater(self.metric("ap-1", "atoll_relayed_bytes_total"), 0)
 

@@ -62,8 +62,6 @@ TEST_CASE("links: a cut and a region that nobody hears, each is named once", "[d
   const std::vector<Json> nodes{node("us", "eu", false, true),  node("eu", "us", false, false),
                                 node("eu", "ap", false, false), node("us", "ap", false, false),
                                 node("eu", "sa", false, false), node("eu", "sa", true, false)};
-  CHECK(find_cuts(nodes) ==
-        std::vector<std::string>{"the link between eu and us is cut: `atoll dev heal` restores it"});
   const auto away = find_regions_away(nodes);
   REQUIRE(away.size() == 1);
   CHECK(away[0].starts_with("region ap is away: nothing of it arrives in eu, us,"));

@@ -25,26 +25,26 @@ TEST_CASE(
   const Json silent{{"node", "eu-3"}, {"unreachable", "no connection"}};
   const Unserved none = find_unserved(topology, {answer("eu-1", {}), answer("eu-2", {}), silent});
   CHECK(none.partitions == 0);
-  CHECK(none.lines.empty());
+  CHECK(none.regions.empty());
   const Unserved two =
       find_unserved(topology, {answer("eu-1", {3, 7}, "few"), answer("eu-2", {3, 7, 9}, "few"), silent});
   CHECK(two.partitions == 2);
-  CHECK(two.lines == std::vector<std::string>{"eu: 2 of 256 partitions are not served",
-                                              "  partitions 3, 7: few",
-                                              "eu-2 does not reach those who serve partition 9: few"});
+  CHECK(two.regions.at(0).lines ==
+        std::vector<std::string>{"eu: 2 of 256 partitions are not served", "  partitions 3, 7: few",
+                                 "eu-2 does not reach those who serve partition 9: few"});
 }
 
 TEST_CASE("unserved: a node is up and has not reported, it counts for writes and hides nothing",
           "[diagnosis]") {
   const Json quiet{{"node", "eu-2"}, {"unreachable", "up, too old to report"}, {"votes", true}};
   const topology::Topology topology = tools::make_topology({});
-  CHECK(find_unserved(topology, {answer("eu-1", {}), quiet}).lines.empty());
+  CHECK(find_unserved(topology, {answer("eu-1", {}), quiet}).regions.empty());
   CHECK(find_unserved(topology, {answer("eu-1", {3}), quiet}).partitions == 1);
 }
 
 TEST_CASE("unserved: an older node gives no reasons, counted without them", "[diagnosis]") {
   const Json older{{"node", "eu-1"}, {"unserved_partitions", {3}}};
-  CHECK(find_unserved(tools::make_topology({}), {older, answer("eu-2", {3})}).lines ==
+  CHECK(find_unserved(tools::make_topology({}), {older, answer("eu-2", {3})}).regions.at(0).lines ==
         std::vector<std::string>{"eu: 1 of 256 partitions are not served"});
 }
 
@@ -52,7 +52,8 @@ TEST_CASE("unserved: fewer than w replicas are up, told although reads go on", "
   const Json silent{{"node", "eu-3"}, {"unreachable", "no connection"}};
   topology::Topology topology = tools::make_topology({});
   const auto lines = [&] {
-    return find_unserved(topology, {answer("eu-1", {}), answer("eu-2", {}), silent}).lines;
+    const Unserved found = find_unserved(topology, {answer("eu-1", {}), answer("eu-2", {}), silent});
+    return found.regions.empty() ? Lines() : found.regions[0].lines;
   };
   CHECK(lines().empty());
   topology.regions[0].w = 3;
@@ -67,7 +68,7 @@ TEST_CASE("unserved: the nodes go by another file than the one at hand, which sa
   topology.regions[0].w = 3;
   Json other = answer("eu-1", {});
   other["topology"] = "of another file";
-  CHECK(find_unserved(topology, {other, answer("eu-2", {})}).lines.empty());
+  CHECK(find_unserved(topology, {other, answer("eu-2", {})}).regions.empty());
 }
 
 }  // namespace

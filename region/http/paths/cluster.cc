@@ -8,6 +8,7 @@
 #include "region/diagnosis/diagnosis.h"
 #include "region/http/paths/console.h"
 #include "region/http/paths/gathered.h"
+#include "topology/wording.h"
 
 namespace atolldb::http {
 namespace {
@@ -61,42 +62,32 @@ Finding finding_of_missing(const Gathered& cluster, const Gathered::Node& node) 
           "Start the nodes that have stopped. If they run, check the network and their logs."};
 }
 
-struct ListedFinding {
-  Finding finding;
-  std::vector<std::string> details = {};
-};
-
 // Nodes of one region that are missing for the same reason share a finding, which gives the shortest time.
-// The lines of `suspected` that concern these nodes move into its details.
-std::vector<ListedFinding> find_missing_reports(const Gathered& cluster,
-                                                std::vector<std::string>& suspected) {
+std::vector<diagnosis::Absence> find_missing_reports(const Gathered& cluster) {
   struct Group {
-    std::string names;
     uint64_t ms = UINT64_MAX;
-    ListedFinding listed;
+    diagnosis::Absence absence;
   };
+  const topology::Node* observer = cluster.topology.find(cluster.observer);
   std::map<std::tuple<Severity, ReportState, RegionId>, Group> groups;
   for (const Gathered::Node& node : cluster.nodes) {
     if (node.state == ReportState::reported || (node.state == ReportState::awaited && node.ms < kOverdueMs))
       continue;
     Finding finding = finding_of_missing(cluster, node);
     Group& group = groups[{finding.severity, node.state, node.place.region}];
-    group.names += (group.names.empty() ? "" : ", ") + node.place.name;
-    const auto line = std::ranges::find_if(
-        suspected, [&node](const std::string& one) { return one.starts_with(node.place.name + " "); });
-    if (line != suspected.end() && finding.severity != Severity::note) {
-      group.listed.details.push_back(*line);
-      suspected.erase(line);
-    }
+    group.absence.region = node.region;
+    group.absence.nodes.insert(node.place.name);
+    if (observer != nullptr && node.state != ReportState::too_old)
+      group.absence.unheard_in = cluster.topology.region(observer->region).name;
     if (node.ms >= group.ms) continue;
     group.ms = node.ms;
-    group.listed.finding = std::move(finding);
+    group.absence.finding = std::move(finding);
   }
-  std::vector<ListedFinding> out;
+  std::vector<diagnosis::Absence> out;
   out.reserve(groups.size());
   for (auto& [kind, group] : groups) {
-    group.listed.finding.text.insert(0, group.names + ": ");
-    out.push_back(std::move(group.listed));
+    group.absence.finding.text.insert(0, joined(group.absence.nodes) + ": ");
+    out.push_back(std::move(group.absence));
   }
   return out;
 }
@@ -116,32 +107,19 @@ std::vector<OrderedJson> statuses_of(const Gathered& cluster) {
   return out;
 }
 
-// One broken link makes many nodes suspect each other, so suspicions are listed as details.
-std::vector<ListedFinding> list_findings(const Gathered& cluster) {
-  const std::vector<OrderedJson> statuses = statuses_of(cluster);
-  const std::vector<std::string> all_suspected = diagnosis::find_suspected(statuses);
-  std::vector<std::string> suspected = all_suspected;
-  std::vector<ListedFinding> out = find_missing_reports(cluster, suspected);
+diagnosis::Diagnosis diagnosis_of(const Gathered& cluster) {
+  std::vector<OrderedJson> statuses = statuses_of(cluster);
   const auto changes = diagnosis::find_changes(cluster.revision, statuses);
-  for (Finding& finding : diagnosis::diagnose(cluster.topology, statuses, changes).findings) {
-    if (std::ranges::count(all_suspected, finding.text) > 0) continue;
-    if (finding.text.starts_with("  ") && !out.empty())
-      out.back().details.push_back(finding.text.substr(2));
-    else
-      out.push_back({std::move(finding)});
-  }
-  if (!suspected.empty())
-    out.push_back({{Severity::warning, "some nodes are not heard by all of their peers"}, suspected});
-  return out;
+  return diagnosis::diagnose(cluster.topology, std::move(statuses), changes, find_missing_reports(cluster));
 }
 
-OrderedJson findings_json(const Gathered& cluster) {
+OrderedJson findings_json(const std::vector<Finding>& findings) {
   OrderedJson out = OrderedJson::array();
-  for (const ListedFinding& listed : list_findings(cluster))
-    out.push_back({{"severity", severity_name(listed.finding.severity)},
-                   {"text", listed.finding.text},
-                   {"details", listed.details},
-                   {"advice", listed.finding.advice}});
+  for (const Finding& finding : findings)
+    out.push_back({{"severity", severity_name(finding.severity)},
+                   {"text", finding.text},
+                   {"details", finding.details},
+                   {"advice", finding.advice}});
   return out;
 }
 
@@ -155,12 +133,14 @@ OrderedJson regions_json(const topology::Topology& file) {
 }
 
 Answer cluster_answer(Gathered& cluster) {
+  const diagnosis::Diagnosis found = diagnosis_of(cluster);
   OrderedJson out{
       {"cluster", cluster.topology.cluster},
       {"node", cluster.observer},
       {"partitions", cluster.topology.placement.partitions},
       {"complete", std::ranges::count(cluster.nodes, ReportState::awaited, &Gathered::Node::state) == 0},
-      {"findings", findings_json(cluster)},
+      {"backup_age_ms", found.backup_age_ms ? OrderedJson(*found.backup_age_ms) : OrderedJson()},
+      {"findings", findings_json(found.findings)},
       {"regions", regions_json(cluster.topology)},
       {"nodes", OrderedJson::array()}};
   for (Gathered::Node& node : cluster.nodes) {

@@ -18,6 +18,7 @@
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"
+#include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "tools/atoll/connect/topology_in_use.h"
@@ -164,12 +165,14 @@ int run_status(const Globals& globals) {
     nodes = ask_all(**client, *used, region::Op::status);
     *topology = std::move(*used);
   }
-  const diagnosis::Diagnosis found = diagnosis::diagnose(*topology, nodes, changes);
+  const diagnosis::Diagnosis found =
+      diagnosis::diagnose(*topology, nodes, changes, diagnosis::find_absences(nodes));
   if (globals.json) {
     std::cout << Json{{"cluster", topology->cluster},
                       {"placement", topology->placement.by_slots ? "slots" : "hash"},
                       {"whole_databases", topology::whole_databases_in(topology->placement)},
                       {"unserved", found.unserved},
+                      {"backup_age_ms", found.backup_age_ms ? Json(*found.backup_age_ms) : Json()},
                       {"differences", diagnosis::find_lasting_differences(nodes)},
                       {"nodes", nodes}}
                      .dump()
@@ -180,7 +183,13 @@ int run_status(const Globals& globals) {
     if (std::ranges::any_of(nodes, [&](const Json& node) { return text_of(node, "topology") == file; }))
       std::cout << "cluster " << topology->cluster << ": "
                 << topology::describe_placement(topology->placement) << "\n";
-    for (const diagnosis::Finding& finding : found.findings) std::cout << finding.text << "\n";
+    if (std::ranges::any_of(nodes, [](const Json& node) { return node.contains("backup_age_ms"); }))
+      std::cout << "last backup: "
+                << (found.backup_age_ms ? span_text(*found.backup_age_ms) + " ago" : "none recorded") << "\n";
+    for (const diagnosis::Finding& finding : found.findings) {
+      std::cout << finding.text << "\n";
+      for (const std::string& detail : finding.details) std::cout << "  " << detail << "\n";
+    }
   }
   return found.fails ? kFailedStatus : 0;
 }
