@@ -29,7 +29,7 @@ class Trail {
   };
   explicit Trail(Host host) : host_(std::move(host)), last_id_(host_.process) {}
 
-  // `text` continues a sentence whose subject is the actor, and may hold any bytes.
+  // `text` says what the actor has done, and may hold any bytes.
   void record(Kind kind, const Actor& actor, std::string_view text) {
     record({.kind = kind, .actor = actor, .text = std::string(text)});
   }

@@ -376,6 +376,11 @@ void add_node(Families& families, const json& status) {
   gauge("peers_silent", "atoll_peers_silent", "Other nodes from which this node receives no heartbeats.");
   gauge("disk_bytes", "atoll_disk_bytes", "Size of the data directory's file system, or 0 if unknown.");
   gauge("disk_free_bytes", "atoll_disk_free_bytes", "Free bytes on the data directory's file system.");
+  families.gauge("atoll_last_backup_age_seconds",
+                 "Age of the cluster's latest backup of all keys, or +Inf if none is recorded.",
+                 status.contains("backup_age_ms") && status["backup_age_ms"].is_number()
+                     ? number(status, "backup_age_ms") / 1000
+                     : std::numeric_limits<double>::infinity());
   families.gauge("atoll_clock_ahead_seconds",
                  "How far this node's wall clock is ahead of the median clock of all running nodes.",
                  number(status, "clock_ahead_ms") / 1000);

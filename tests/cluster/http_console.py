@@ -33,6 +33,13 @@ class ConsolePaths:
         self.assertEqual([node["node"] for node in said["nodes"]], self.cluster.names())
         self.assertEqual((said["node"], said["findings"][-1]["severity"]), ("us-1", "note"))
 
+    def test_events_and_slow_requests_are_listed(self):
+        events = self.eu.get("/v1/events?kind=start&region=eu&count=1").json()["events"]
+        self.assertEqual([(event["kind"], event["region"]) for event in events], [("start", "eu")])
+        self.assertIn("entries", self.eu.get("/v1/slowlog?count=1").json())
+        for target in ("events?kind=other", "events?since_ms=-1", "events?limit=1", "slowlog?count=0"):
+            self.assertEqual(self.eu.get("/v1/" + target).status, 400, target)
+
     def test_keys_are_listed_in_pages(self):
         names = ["listed:{}".format(number) for number in range(30)]
         with Client(self.cluster.port("eu-1")) as client:

@@ -106,6 +106,10 @@ class Short(BrowserTest):
             self.assertEqual(self.redis("eu-1", "GET", MARKUP), b"hello")
             self.confirm("Drop", "Drop")
             browser.wait_for("No conflicts")
+            browser.go("#/events?kind=conflict")
+            browser.wait_for("dropped losing values in database 0: " + MARKUP, "td")
+            browser.wait_for("restored the losing value", "td")
+            self.assertFalse(browser.overflows())
             self.assertEqual(browser.run("return document.querySelectorAll('img, #app script').length"), 0)
             requested = browser.requested()
             self.assertGreater(len(requested), 5)
@@ -129,6 +133,8 @@ class Short(BrowserTest):
                     self.assertLess(shared, a["height"] / 4, (a["name"], b["name"]))
             self.assertEqual(self.browser.texts(".label.warning"), ["via us", "42 s"])
             self.assertEqual(self.browser.texts(".dot.failure title"), ["ap-3: not heard by eu-1 for 12 s"])
+            colours = "return [...document.querySelectorAll('.link.ok')].map(link => getComputedStyle(link).stroke)"
+            self.assertEqual((len(self.browser.texts(".link.detour")), len(set(self.browser.run(colours)))), (2, 1))
             node.fails = True
             self.browser.wait_for("No news from eu-1")
 
@@ -212,7 +218,7 @@ class Acceptance(BrowserTest):
         printed = self.cluster.atoll("status", check=False).replace("`", "").lower().splitlines()
         shown = [text.lower() for text in self.browser.texts(".verdict li p")]
         for beginning in beginnings:
-            lines = [line for line in printed if line.startswith(beginning)]
+            lines = [line for line in map(str.strip, printed) if line.startswith(beginning)]
             self.assertTrue(lines, printed)
             self.assertLessEqual(set(lines), set(shown))
 
@@ -301,6 +307,63 @@ class Acceptance(BrowserTest):
             self.browser.go("#/keys?key=h")
             self.browser.wait_for("expires in", ".fields")
 
+    def edit(self, action, text):
+        self.browser.wait_for(action, "button")
+        self.browser.press(action)
+        self.browser.wait_for("?", "dialog[open] h2")
+        self.browser.type(text)
+        self.browser.tab_to("Save")
+
+    def test_an_edit_keeps_all_bytes_and_overwrites_nothing_unseen(self):
+        browser, key = self.browser, b"\xff/.."
+        with Cluster(regions="eu", nodes=1, partitions=4) as self.cluster:
+            for value in (bytes(range(256)) * 20, "\ufeff\r\n\\x41 \U0001f30d\n".encode(), b""):
+                self.redis("eu-1", "SET", key, value, "EXAT", 4_000_000_000)
+                self.open(r"#/keys?key=\xff/..")
+                self.edit("Edit value", "!")
+                browser.type(Keys.ENTER)
+                browser.wait_for("value was saved", "#toast")
+                self.assertEqual(self.redis("eu-1", "GET", key), value + b"!")
+                self.assertEqual(self.redis("eu-1", "EXPIRETIME", key), 4_000_000_000)
+            for action, text, change, read, saved in [("Edit value", "?", ("APPEND", key, MARKUP), "GET", b"!?"),
+                                                      ("Edit TTL", "none", ("EXPIRE", key, 9000), "EXPIRETIME", -1)]:
+                self.edit(action, text)
+                self.redis("eu-1", *change)
+                theirs = self.redis("eu-1", read, key)
+                browser.type(Keys.ENTER)
+                browser.wait_for("has changed meanwhile", "dialog")
+                self.assertEqual(self.redis("eu-1", read, key), theirs)
+                browser.type(Keys.ENTER)
+                browser.wait_for("", "dialog:not([open])")
+                self.assertEqual(self.redis("eu-1", read, key), saved)
+            self.edit("Edit TTL", "2h")
+            browser.type(Keys.ENTER)
+            browser.wait_for("expires in", "h3")
+            self.assertIn(self.redis("eu-1", "TTL", key), range(3600, 7201))
+            self.edit("Edit value", "late")
+            self.redis("eu-1", "DEL", key)
+            browser.type(Keys.ENTER)
+            browser.wait_for("does not exist", "dialog")
+            self.redis("eu-1", "SET", key, "x" * 300_000)
+            browser.press("Cancel")
+            browser.press("Edit value")
+            browser.wait_for("up to 256.0 KiB", "#toast")
+
+    def test_a_cut_link_is_one_problem_and_slow_requests_show(self):
+        with Cluster(nodes=1, partitions=4) as self.cluster:
+            self.open()
+            self.browser.wait_for("no backup recorded")
+            self.cluster.atoll("backup", "--to", self.cluster.dir + "/backups")
+            self.browser.wait_for("last backup")
+            self.cluster.cut("eu", "us")
+            self.browser.wait_for("us-1: not heard by eu-1")
+            self.browser.wait_for("1 problem needs attention")
+            self.redis("eu-1", "CONFIG", "SET", "slowlog-log-slower-than", 0)
+            self.redis("eu-1", "SET", MARKUP, 1)
+            self.browser.press("Slow log")
+            self.browser.wait_for("SET " + MARKUP, "td")
+            self.browser.wait_for("lacks the requests of us-1")
+
     def sign_in(self, user, password, fragment):
         self.open(fragment)
         self.browser.wait_for("Sign in", "h2")
@@ -328,7 +391,7 @@ class Acceptance(BrowserTest):
             self.browser.wait_for("shop:cart", ".keys")
             self.assertEqual(self.browser.texts(".keys bdi"), ["shop:cart"])
             self.browser.go("#/keys?key=secret")
-            self.browser.wait_for("no permissions")
+            self.browser.wait_for("may read only keys that begin with shop:")
             self.browser.press("Cluster")
             self.browser.wait_for("shop may not see this")
             users.write_text(USERS.replace('"shop"', '"renamed"'))
@@ -364,6 +427,8 @@ class Acceptance(BrowserTest):
             self.confirm("Keep", "Resolve")
             self.browser.wait_for("No conflicts")
             self.assertEqual(values(), ["merged"])
+            self.browser.go("#/events")
+            self.browser.wait_for("resolved a conflict in database 0: key")
 
     def test_7_the_console_works_beside_older_nodes(self):
         with Cluster(regions="eu,us", program=released_atoll()) as self.cluster:

@@ -296,15 +296,16 @@ TEST_CASE("daemon shell: --log-json, every line is an object with its fields", "
   std::istringstream lines(process->output());
   std::vector<nlohmann::json> parsed;
   for (std::string line; std::getline(lines, line);) parsed.push_back(nlohmann::json::parse(line));
-  REQUIRE(parsed.size() == 6);
+  REQUIRE(parsed.size() == 7);
   CHECK(parsed[0]["event"] == "starting");
   CHECK(parsed[0]["node"] == "a-1");
   CHECK(parsed[0]["level"] == "info");
   CHECK(parsed[1]["event"].get<std::string>().starts_with("no token secret"));
   CHECK(parsed[2]["event"].get<std::string>().starts_with("everybody who reaches this node"));
-  CHECK(parsed[3]["event"] == "ready");
-  CHECK(parsed[3]["client"] == rig.node(1).client.endpoint());
-  CHECK(parsed[5]["event"] == "stopped");
+  CHECK(parsed[3]["event"] == "audit");
+  CHECK(parsed[4]["event"] == "ready");
+  CHECK(parsed[4]["client"] == rig.node(1).client.endpoint());
+  CHECK(parsed[6]["event"] == "stopped");
 }
 
 // More than a pipe and the log's own queue hold.

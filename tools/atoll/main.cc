@@ -56,6 +56,7 @@ void register_all(CLI::App& app, Globals& globals) {
   register_keys(app, globals);
   register_key_list(app, globals);
   register_cluster(app, globals);
+  register_events(app, globals);
   register_hot(app, globals);
   register_topology(app, globals);
   register_deploy(app, globals);

@@ -99,12 +99,12 @@ class Loaded {
   }
 }
 
-/** @param {Bytes} key */
-function mayWrite(key) {
+/** @param {"read" | "write"} right @param {Bytes} key */
+function may(right, key) {
   const name = hexOf(bytesOf(key), "");
   return (
     !!session.me &&
-    session.me.write.some((pattern) =>
+    session.me[right].some((pattern) =>
       pattern.prefix === undefined
         ? name === hexOf(bytesOf(pattern.key || ""), "")
         : name.startsWith(hexOf(bytesOf(pattern.prefix), "")),

@@ -3,7 +3,8 @@
 const POLL_MS = 1000,
   HIDDEN_POLL_MS = 10000,
   POLL_TIMEOUT_MS = 4000;
-const FINDINGS_SHOWN = 6;
+const FINDINGS_SHOWN = 6,
+  DETAILS_SHOWN = 2;
 /** @type {Level[]} */
 const LEVELS = ["failure", "warning", "note", "ok"];
 
@@ -101,9 +102,14 @@ function findingView(finding, index, all) {
       "div",
       null,
       h("p.finding", null, withCode(text)),
-      details.length > 2
-        ? h("details.small", null, h("summary", null, plural(details.length, "detail")), details)
-        : details,
+      details.slice(0, DETAILS_SHOWN),
+      details.length > DETAILS_SHOWN &&
+        h(
+          "details.small",
+          null,
+          h("summary", null, plural(details.length - DETAILS_SHOWN, "more detail")),
+          details.slice(DETAILS_SHOWN),
+        ),
       finding.advice && !(next && next.advice === finding.advice) && h("p.small.muted", null, withCode(finding.advice)),
     ),
   );
@@ -126,6 +132,10 @@ function verdictOf(cluster, links) {
   if (!cluster.complete) return ["note", "Waiting for the nodes' reports"];
   return ["ok", cluster.nodes.every((node) => node.report) ? "The cluster is healthy" : "No problems reported"];
 }
+
+/** @param {Cluster} cluster */
+const backupText = ({ backup_age_ms: age }) =>
+  typeof age === "number" ? `last backup ${durationText(Math.max(1000, age))} ago` : "no backup recorded";
 
 /** @param {Cluster} cluster @param {Link[]} links */
 function findingsView(cluster, links) {
@@ -150,6 +160,7 @@ function findingsView(cluster, links) {
           `${countUp(cluster.nodes)} of ${plural(cluster.nodes.length, "node")} up`,
           plural(cluster.regions.length, "region"),
           plural(cluster.partitions, "partition"),
+          backupText(cluster),
         ].join(" \u00b7 "),
       ),
     ),

@@ -172,7 +172,7 @@ function sideView(label, region, time, value, actions) {
 function conflictView([place, group]) {
   const [first] = group,
     isOpen = first.state === "open",
-    writes = mayWrite(first.key);
+    writes = may("write", first.key);
   const losers = group.map((conflict) => {
     /** @type {Record<string, string>} */
     const names = { element: "member", score: "score", item: "item" };

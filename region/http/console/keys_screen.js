@@ -32,7 +32,12 @@ function searchOn() {
 
 function inspect() {
   const { key, database } = keyPlace;
-  if (key !== null) inspected.load(() => call("v1/inspect", { key: parseEscaped(key), database }));
+  if (key === null) return;
+  inspected.load(async () => {
+    // The node would answer a user without a password with 401, which looks like a revoked password.
+    if (!session.authorization && !may("read", unescaped(key))) throw new CallError(403, "");
+    return call("v1/inspect", { key: parseEscaped(key), database });
+  });
 }
 
 async function pollHotKeys() {
@@ -185,6 +190,24 @@ function hotKeysView() {
   );
 }
 
+/** @param {string} key @param {CallError} error */
+function refusalView(key, error) {
+  const me = session.me;
+  if (!me || error.status !== 403) return errorView("The key could not be read", error, inspect);
+  const patterns = me.read.map(({ prefix, key: name }, index) => [
+    index > 0 && ", ",
+    prefix === undefined ? ["the key ", nameView(name || "", "key")] : ["keys that begin with ", nameView(prefix, "")],
+  ]);
+  return stateView(
+    "lock",
+    `${me.user || "You"} may not read this key`,
+    may("read", unescaped(key))
+      ? error.message
+      : ["This user may read only ", patterns, withCode(". `atoll access` sets permissions.")],
+    me.has_users && button("Sign in as another user", () => askForPassword("")),
+  );
+}
+
 /** @param {string} key */
 function keyView(key) {
   const { data, error, busy } = inspected,
@@ -204,12 +227,13 @@ function keyView(key) {
       h(
         "div.aside",
         null,
+        editButtons(key, database, error ? null : data),
         button("Refresh", inspect),
         button("Close", () => go(address("keys", { prefix, database }))),
       ),
     ),
     error
-      ? errorView("The key could not be read", error, inspect)
+      ? refusalView(key, error)
       : data
         ? inspectionView(data)
         : stateView("busy", "Asking all replicas"),

@@ -6,6 +6,8 @@ const SCREENS = new Map([
   ["nodes", nodesScreen],
   ["keys", keysScreen],
   ["conflicts", conflictsScreen],
+  ["events", eventsScreen],
+  ["slowlog", slowLogScreen],
 ]);
 
 const credentials = { user: "", password: "" };
@@ -115,7 +117,7 @@ function contentView() {
     );
   if (screen.allowed(me)) return screen.view(params);
   const needed =
-    screen === clusterScreen || screen === nodesScreen ? "the permission `status`" : "the permission to read some keys";
+    screen === keysScreen || screen === conflictsScreen ? "the permission to read keys" : "the permission `status`";
   return h(
     "div.card",
     null,

@@ -69,6 +69,7 @@ type Cluster = {
   node: string;
   partitions: number;
   complete: boolean;
+  backup_age_ms: number | null;
   findings: Finding[];
   regions: { name: string; n: number; r: number; w: number }[];
   nodes: ClusterNode[];
@@ -142,6 +143,36 @@ type Conflict = {
   shown_time_ms: number | null;
 };
 type ConflictPage = { conflicts: Conflict[]; cursor: string | null; complete: boolean };
+
+type AuditEvent = {
+  time_ms: number;
+  kind: string;
+  user: string | null;
+  address: string | null;
+  node: string;
+  text: string | null;
+  key: string | null;
+};
+type EventPage = {
+  events: AuditEvent[];
+  has_earlier: boolean;
+  dropped: { kind: string; until_ms: number }[];
+  unheard: string[];
+};
+type SlowRequest = {
+  node: string;
+  time_ms: number;
+  duration_us: number;
+  command: string;
+  key: string | null;
+  key_hidden: boolean;
+  database: number;
+  client: string;
+  user: string;
+  coordinator: string | null;
+  waits_us: Record<string, number>;
+};
+type SlowLog = { entries: SlowRequest[]; nodes: { threshold_us: number }[]; missing: { node: string }[] };
 
 type Link = { a: string; b: string; level: Level; state: string; via: string[]; lag: number | null; waiting: number };
 type Sample = {

@@ -12,6 +12,8 @@ std::span<const Path> browsing_paths();
 Answer get_console(const Exchange& exchange);
 Answer get_me(const Exchange& exchange);
 Answer get_cluster(const Exchange& exchange);
+Answer get_events(const Exchange& exchange);
+Answer get_slow_log(const Exchange& exchange);
 Answer list_keys(const Exchange& exchange);
 Answer inspect_key(const Exchange& exchange);
 

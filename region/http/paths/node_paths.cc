@@ -73,10 +73,18 @@ constexpr Path::Method kStatus[] = {{"GET", status, {}, false, false, region::Ne
 constexpr Path::Method kHotKeys[] = {{"GET", hot_keys, {}}};
 constexpr Path::Method kOpenApiMethods[] = {{"GET", openapi, {}, false, false, region::Need::nothing}};
 constexpr Path::Method kMetrics[] = {{"GET", metrics, {}, false, false, region::Need::status}};
-constexpr Path kNodePaths[] = {{"/healthz", kHealthz}, {"/console", kConsole},
-                               {"/v1/me", kMe},        {"/v1/cluster", kCluster},
-                               {"/readyz", kReadyz},   {"/v1/status", kStatus},
-                               {"/v1/hot", kHotKeys},  {"/v1/openapi.json", kOpenApiMethods},
+constexpr Path::Method kEventsMethods[] = {{"GET", get_events, {}, false, false, region::Need::status}};
+constexpr Path::Method kSlowLogMethods[] = {{"GET", get_slow_log, {}, false, false, region::Need::status}};
+constexpr Path kNodePaths[] = {{"/healthz", kHealthz},
+                               {"/console", kConsole},
+                               {"/v1/me", kMe},
+                               {"/v1/cluster", kCluster},
+                               {"/readyz", kReadyz},
+                               {"/v1/status", kStatus},
+                               {"/v1/hot", kHotKeys},
+                               {"/v1/openapi.json", kOpenApiMethods},
+                               {"/v1/events", kEventsMethods},
+                               {"/v1/slowlog", kSlowLogMethods},
                                {"/metrics", kMetrics}};
 
 }  // namespace

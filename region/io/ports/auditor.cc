@@ -1,5 +1,6 @@
 #include "region/io/ports/auditor.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "region/request/arguments.h"
@@ -151,10 +152,15 @@ Status Auditor::take_report(const Access& access, const ClientServer::Accepted& 
 
 void Auditor::note_bulk(Instant now, audit::Actor&& actor, std::string_view text, BytesView prefix) {
   if (runs_.size() == kRunsMax) runs_.clear();
-  const auto [at, is_new] = runs_.try_emplace({actor.user, host_of_client(actor.address), text}, Run{now, now});
+  const auto [at, is_new] =
+      runs_.try_emplace({actor.user, host_of_client(actor.address), text}, Run{now, now});
   Run& run = at->second;
   const bool has_paused = now - std::exchange(run.latest, now) > kRunPause;
-  if (!is_new && !has_paused && now - run.recorded < kRunRecordedEvery) return;
+  if (!is_new && !has_paused) {
+    if (prefix.starts_with(run.prefix) && now - run.recorded < kRunRecordedEvery) return;
+    prefix = {prefix.begin(), std::ranges::mismatch(prefix, run.prefix).in1};
+  }
+  run.prefix = prefix.substr(0, audit::Trail::kKeyBytesKept);
   run.recorded = now;
   trail_.record({.kind = audit::Kind::bulk,
                  .actor = std::move(actor),

@@ -33,6 +33,7 @@ class Auditor {
   };
   struct Run {
     Instant recorded, latest;
+    Bytes prefix = {};  // The recorded prefix covers all requests of the run.
   };
 
   Status take_report(const Access& access, const ClientServer::Accepted& accepted, audit::Actor&& actor);

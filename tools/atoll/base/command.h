@@ -43,6 +43,7 @@ void register_key_list(CLI::App& app, Globals& globals);  // keys
 void register_cluster(CLI::App& app, Globals& globals);   // status, digest, inspect
 void register_inspect(CLI::App& app, Globals& globals);
 void register_changes(CLI::App& app, Globals& globals);
+void register_events(CLI::App& app, Globals& globals);
 void register_conflicts(CLI::App& app, Globals& globals);
 void register_conflict_actions(CLI::App& conflicts, Globals& globals);
 void register_hot(CLI::App& app, Globals& globals);     // hot

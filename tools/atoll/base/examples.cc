@@ -66,6 +66,7 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll keys", "--type set --count"},
     {"atoll status", "-t /etc/atoll/topology.toml"},
     {"atoll digest", "--wait 30"},
+    {"atoll events", "--since 2h --kind flush,users"},
     {"atoll hot", "--region eu --count 20"},
     {"atoll inspect", "greeting"},
     {"atoll conflicts", "--open --prefix cart:"},
