@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "region/request/refusals.h"
-#include "region/resp/dispatch/flushes.h"
+#include "region/resp/audit/flushes.h"
 #include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/rights.h"

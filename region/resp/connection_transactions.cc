@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "region/request/refusals.h"
+#include "region/resp/audit/flushes.h"
 #include "region/resp/connection.h"
-#include "region/resp/dispatch/flushes.h"
 #include "region/resp/execution.h"
 #include "region/resp/lone_command.h"
 #include "region/resp/pipelined_exec.h"

@@ -54,7 +54,7 @@ SUB_FOLDERS = {
     "region/core": ["formats", "cluster", "state", "feed", "replica", "operations", "quorum", "coordinator", "election",
                     "routing", "repair", "folding", "healing"],
     "region/node": ["events"],
-    "region/resp": ["protocol", "dispatch", "cluster", "commands", "commands/bits", "commands/geo", "waits"],
+    "region/resp": ["protocol", "dispatch", "cluster", "commands", "commands/bits", "commands/geo", "waits", "audit"],
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "joining", "net", "ring", "ports"],
     "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "joining", "deploy", "keys",

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "region/audit/event.h"
 #include "region/pubsub/key_events.h"
 #include "region/request/refusals.h"
-#include "region/resp/dispatch/flushes.h"
 
 namespace atolldb::resp {
 
@@ -76,7 +76,8 @@ std::optional<std::string> why_no_messages(const Node& node) {
 std::string text_of(const Error& error) { return failure_text(region::rejected(error)); }
 
 region::Request publish_request(pubsub::Message&& message) {
-  if (is_flush_notice(message)) return report_of_flush(message);
+  if (message.kind == pubsub::Kind::pattern)  // This is a script's notice of a flush (audit/flushes.h).
+    return request_for(audit::Report{audit::Kind::flush, std::move(message.payload)});
   region::Request request = request_of(region::Op::publish, message.channel);
   request.value = std::move(message.payload);
   pubsub::KindArg::set(request, message.kind);

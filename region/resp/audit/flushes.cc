@@ -1,8 +1,7 @@
-#include "region/resp/dispatch/flushes.h"
+#include "region/resp/audit/flushes.h"
 
 #include <algorithm>
 
-#include "region/audit/event.h"
 #include "region/resp/dispatch/key_walk.h"
 
 namespace atolldb::resp {
@@ -35,12 +34,7 @@ void note_queued_flushes(const Node& node, const Session& session) {
 }
 
 pubsub::Message flush_notice(uint8_t database) {
-  return {pubsub::Kind::pattern, {}, std::to_string(database)};
-}
-
-region::Request report_of_flush(const pubsub::Message& notice) {
-  return request_for(
-      audit::Report{audit::Kind::flush, "ran FLUSHDB for database " + notice.payload + " in a script"});
+  return {pubsub::Kind::pattern, {}, "ran FLUSHDB for database " + std::to_string(database) + " in a script"};
 }
 
 }  // namespace atolldb::resp

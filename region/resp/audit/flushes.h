@@ -18,9 +18,7 @@ void note_flush(const Node& node, const Session& session, const std::vector<Byte
 // Requires: the session is about to execute its transaction.
 void note_queued_flushes(const Node& node, const Session& session);
 
-// No client can publish a message of this kind.
-inline bool is_flush_notice(const pubsub::Message& message) { return message.kind == pubsub::Kind::pattern; }
+// No client can publish a message of this kind. publish_request() turns it into a report.
 pubsub::Message flush_notice(uint8_t database);
-region::Request report_of_flush(const pubsub::Message& notice);
 
 }  // namespace atolldb::resp
