@@ -22,19 +22,19 @@ void Checkpointer::freeze(std::shared_ptr<const MemtablePair> frozen, LogPositio
 }
 
 bool Checkpointer::poll() {
-  bool done, grow;
+  bool done, remaps;
   {
     const std::lock_guard lock(mutex_);
     done = std::exchange(done_, false);
-    grow = needs_growth_;
+    remaps = needs_remap_;
   }
-  if (!grow) return done;
-  const Status grown = table_.grow();
+  if (!remaps) return done;
+  const Status remapped = table_.remap();
   {
     const std::lock_guard lock(mutex_);
-    if (!grown) failed_ = grown.error();
+    if (!remapped) failed_ = remapped.error();
     broken_ = failed_.has_value();
-    needs_growth_ = false;
+    needs_remap_ = false;
   }
   hooks_.wake();
   return done;
@@ -81,7 +81,7 @@ Instant Checkpointer::wake_at() const {
 
 bool Checkpointer::begin(Instant now) {
   const std::lock_guard lock(mutex_);
-  if (failed_ || needs_growth_) return false;
+  if (failed_ || needs_remap_) return false;
   piece_ = Piece::look;
   if (!full_ || now >= retry_at_) {
     if (frozen_ && !table_.is_full()) {
@@ -109,7 +109,7 @@ void Checkpointer::complete(Instant now) {
     if (piece_ != Piece::look) {
       const bool was_full = std::exchange(full_, written == Table::Written::disk_full);
       retry_at_ = now + kFullRetry;
-      needs_growth_ = written == Table::Written::needs_growth;
+      needs_remap_ = written == Table::Written::needs_remap;
       news = full_ ? !was_full : news || was_full;
     }
     if (piece_ == Piece::checkpoint && done) {

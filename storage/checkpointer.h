@@ -25,7 +25,7 @@ class Checkpointer final : public Worker {
   // -- the protocol thread
   // Every change whose record lies below `position` is in `frozen` or was checkpointed earlier.
   void freeze(std::shared_ptr<const MemtablePair> frozen, LogPosition position);
-  // Grows the table if a checkpoint needs that. Returns whether a checkpoint has ended since the last call.
+  // Remaps the table if the worker needs that. Returns whether a checkpoint has ended since the last call.
   bool poll();
 
   // -- any thread
@@ -58,7 +58,7 @@ class Checkpointer final : public Worker {
   std::shared_ptr<const MemtablePair> frozen_;
   LogPosition position_;
   Instant retry_at_{INT64_MIN}, reserve_at_{INT64_MIN};
-  bool waits_for_log_ = false, needs_growth_ = false, done_ = false, full_ = false, stopped_ = false;
+  bool waits_for_log_ = false, needs_remap_ = false, done_ = false, full_ = false, stopped_ = false;
   bool reserved_;
   std::optional<Error> failed_;
   std::atomic<bool> broken_{false};  // lets every write check for failed_ without the lock

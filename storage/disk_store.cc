@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <chrono>
 
+#include "storage/tables/lmdb_compactor.h"
 #include "storage/tables/lmdb_table.h"
 
 namespace atolldb::storage {
@@ -56,6 +57,7 @@ DiskStore::DiskStore(const DiskStoreOptions& options, Directory&& directory, Par
                      int bell)
     : LoggedStore(options, std::move(parts)),
       directory_(std::move(directory)),
+      lmdb_(table),
       bell_(bell),
       prefetcher_(std::make_unique<Prefetcher>([&table](BytesView head) { table.touch(head); },
                                                [this] { notify(); })) {}
@@ -87,7 +89,34 @@ void DiskStore::count_faults() {
   if (++turns_ % kTurnsBetweenCounts != 0) return;
   const std::chrono::nanoseconds since_boot = std::chrono::steady_clock::now().time_since_epoch();
   prefetcher_->note_faults(Instant{since_boot.count()}, major_faults_of_thread());
+  merge_erasures(Instant{since_boot.count()});
 }
+
+// A few erasures in a memtable can stand for most of the data file. Without further writes they would never
+// reach the tree, and their space would not count as reclaimable.
+void DiskStore::merge_erasures(Instant now) {
+  constexpr Duration kMergeErasuresEvery = Duration::seconds(60);
+  constexpr uint64_t kLargeFileBytes = 256U << 20;
+  if (!erasures_merged_at_) erasures_merged_at_ = now;
+  if (now - *erasures_merged_at_ < kMergeErasuresEvery) return;
+  erasures_merged_at_ = now;
+  if (lmdb_.used_bytes() >= kLargeFileBytes && compaction().state != Compaction::State::running &&
+      take_erasures())
+    lmdb_.merge_soon(request_checkpoint());
+}
+
+Status DiskStore::begin_compaction() {
+  lmdb_.merge_soon(request_checkpoint());
+  lmdb_.compactor().begin();
+  return ok();
+}
+
+void DiskStore::cancel_compaction() {
+  lmdb_.compactor().cancel();
+  wake(Job::checkpoint);
+}
+
+Compaction DiskStore::compaction() const { return lmdb_.compactor().progress(); }
 
 void DiskStore::flush() {
   count_faults();
@@ -112,6 +141,7 @@ Events DiskStore::poll() {
 Usage DiskStore::usage() const {
   Usage out = LoggedStore::usage();
   out.prefetches = prefetcher_->fetches();
+  out.reclaimable_bytes = lmdb_.reclaimable_bytes();
   return out;
 }
 

@@ -40,6 +40,9 @@ class DiskStore final : public LoggedStore {
   Events poll() override;
   int event_fd() const override { return bell_; }
   Usage usage() const override;
+  Status begin_compaction() override;
+  void cancel_compaction() override;
+  Compaction compaction() const override;
 
  private:
   DiskStore(const DiskStoreOptions& options, Directory&& directory, Parts&& parts, LmdbTable& table,
@@ -47,13 +50,16 @@ class DiskStore final : public LoggedStore {
   void wake(Job job) override;
   void notify() override;
   void count_faults();
+  void merge_erasures(Instant now);
   WorkerThread& thread(Job job) const { return *threads_[static_cast<size_t>(job)]; }
 
   Directory directory_;
+  LmdbTable& lmdb_;
   const int bell_;  // an eventfd: what the threads wake the protocol thread with
   std::array<std::unique_ptr<WorkerThread>, std::size(kJobs)> threads_;
   std::unique_ptr<Prefetcher> prefetcher_;
   uint32_t turns_ = 0;
+  std::optional<Instant> erasures_merged_at_;
 };
 
 }  // namespace atolldb::storage

@@ -135,8 +135,11 @@ Result<std::vector<LogPosition>> LoggedStore::commit(Batch&& batch) {
     if (!rows_damaged_.empty()) subtract(rows_damaged_, range.from, range.to);
     active_.rows.erase_range(std::move(range.from), std::move(range.to));
   }
-  for (Batch::Change& change : batch.rows)
+  has_erased_ |= !batch.erased.empty();
+  for (Batch::Change& change : batch.rows) {
+    has_erased_ |= !change.value;
     active_.rows.change(change.key, std::move(change.value), change.is_new);
+  }
   for (Batch::Change& change : batch.meta) active_.meta.change(change.key, std::move(change.value));
   // A continued update must not use up the room that the caller has found for its next commit.
   if (batch.continues && active_.bytes() > bytes_before) excess_bytes_ += active_.bytes() - bytes_before;
@@ -268,6 +271,7 @@ void LoggedStore::plan_checkpoint() {
 bool LoggedStore::wants_checkpoint() const {
   const uint64_t log_bytes = log_->end().value - checkpoint_.value;
   if (frozen_) return false;
+  if (checkpoints_ < requested_checkpoint_) return true;
   // On a full disk, a checkpoint may free the space of removed rows, and of the log that it covers.
   if (disk_full_ && (active_.bytes() > 0 || log_bytes > options_.log_segment_bytes)) return true;
   return active_.bytes() >= checkpoint_due_bytes_ || log_bytes >= checkpoint_due_log_bytes_;

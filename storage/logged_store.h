@@ -84,6 +84,10 @@ class LoggedStore : public Store {
   bool take_news();
   // Returns whether the caller should sync the log itself, because there are many writers and few bytes.
   bool is_worth_a_sync() const;
+  // Makes a checkpoint due, and returns how many checkpoints this process will have written with that one.
+  uint64_t request_checkpoint() { return requested_checkpoint_ = checkpoints_ + (frozen_ ? 2 : 1); }
+  // Returns whether rows were erased since the last call.
+  bool take_erasures() { return std::exchange(has_erased_, false); }
 
  private:
   // Any thread calls wake() when a worker may have a task, and notify() when poll() has events.
@@ -127,6 +131,8 @@ class LoggedStore : public Store {
   uint64_t records_ = 0, checkpoints_ = 0, passed_ = 0;
   uint64_t told_records_ = 0, told_before_ = 0;  // records_ at the last two notifications of the log's worker
   bool many_write_ = false;
+  uint64_t requested_checkpoint_ = 0;
+  bool has_erased_ = true;  // An earlier process may have left erasures in the runs.
 
   // Each worker uses the workers that are declared before it.
   std::unique_ptr<SegmentPool> pool_;

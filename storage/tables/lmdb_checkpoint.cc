@@ -14,7 +14,8 @@ namespace {
 // Writes one table's changes in key order.
 class TableWriter {
  public:
-  TableWriter(MDB_txn* txn, MDB_dbi dbi) : txn_(txn), dbi_(dbi) {}
+  TableWriter(MDB_txn* txn, MDB_dbi dbi, std::optional<BytesView> last_key = std::nullopt)
+      : txn_(txn), dbi_(dbi), last_key_(last_key) {}
   ~TableWriter() {
     if (cursor_) mdb_cursor_close(cursor_);
   }
@@ -66,6 +67,7 @@ class TableWriter {
 
   // Chunk 0 also clears what an older, longer value left behind the new one's `chunks`.
   int put_chunk(const StoredKey& key, const StoredRow& row, size_t chunks) {
+    if (last_key_ && key.view() > *last_key_) return 0;
     MDB_val k = to_val(key.view());
     MDB_val data{stored_size(row.kind, row.payload.size()), nullptr};
     int rc;
@@ -145,6 +147,7 @@ class TableWriter {
 
   MDB_txn* txn_;
   MDB_dbi dbi_;
+  std::optional<BytesView> last_key_;
   MDB_cursor* cursor_ = nullptr;
   Bytes end_;  // no stored key is greater
 };
@@ -205,6 +208,14 @@ int commit(WriteTxn& txn, const LmdbTables& tables, const CheckpointState& state
 
 }  // namespace
 
+int write_changes(MDB_txn* txn, MDB_dbi table, const TreeChanges& changes,
+                  std::optional<BytesView> last_key) {
+  Memtable::Iterator at = changes.begin;
+  Load all;
+  const int rc = TableWriter(txn, table).erase(changes.erased);
+  return rc != 0 ? rc : TableWriter(txn, table, last_key).write(at, changes.end, all);
+}
+
 int visit_runs(MDB_txn* txn, MDB_dbi table, uint32_t runs, const RunVisitor& visit) {
   MDB_cursor* cursor = nullptr;
   if (const int rc = mdb_cursor_open(txn, table, &cursor); rc != 0) return rc;
@@ -232,12 +243,12 @@ int write_checkpoint(MDB_env* env, const LmdbTables& tables, const MemtablePair&
   return rc != 0 ? rc : commit(txn, tables, state);
 }
 
-int merge_rows(MDB_env* env, const LmdbTables& tables, const Memtable& generation, Memtable::Iterator& at,
-               Load step, CheckpointState& state, bool nesting) {
+int merge_rows(MDB_env* env, const LmdbTables& tables, const Memtable& generation, const ErasureStep& erasure,
+               Memtable::Iterator& at, Load step, CheckpointState& state, bool nesting) {
   WriteTxn txn(env);
   int rc = txn.begun();
-  if (rc == 0 && at == generation.begin())
-    rc = TableWriter(txn.get(), tables.rows()).erase(generation.ranges());
+  if (rc == 0) rc = TableWriter(txn.get(), tables.rows()).erase(erasure.ranges);
+  if (rc == 0 && erasure.next) return commit(txn, tables, state);
   if (rc == 0) rc = write_rows(env, txn.get(), tables.rows(), at, generation.end(), step, nesting);
   if (rc == 0 && at == generation.end()) {
     // LMDB frees every page that the table names, and would free those of others.

@@ -51,6 +51,21 @@ struct Load {
 // What one step of merging takes: LMDB keeps the memory of the pages that a transaction changes.
 inline constexpr Load kMergeStep{8192, 8u << 20};
 
+// What one transaction changes in the tree of a part. The ranges are erased first.
+struct TreeChanges {
+  Table::Part part;
+  const Memtable::Ranges& erased;
+  Memtable::Iterator begin, end;
+};
+// Leaves out the entries whose stored keys lie behind `last_key`, and does not commit.
+int write_changes(MDB_txn* txn, MDB_dbi table, const TreeChanges& changes, std::optional<BytesView> last_key);
+
+// The erased ranges of one merge step.
+struct ErasureStep {
+  Memtable::Ranges ranges;
+  std::optional<Bytes> next;  // the key at which the next step continues, if there is more to erase
+};
+
 // Nothing is changed unless they answer 0, and then all is synced. MDB_TXN_FULL comes with `nesting` alone:
 // too many pages for small transactions within the large one.
 
@@ -60,9 +75,9 @@ int write_checkpoint(MDB_env* env, const LmdbTables& tables, const MemtablePair&
                      const CheckpointState& state, bool as_run, bool nesting);
 
 // The next rows of a generation go into the tree, from `at` on, which moves. With the last ones its runs are
-// deleted, and `state` says so then.
-int merge_rows(MDB_env* env, const LmdbTables& tables, const Memtable& generation, Memtable::Iterator& at,
-               Load step, CheckpointState& state, bool nesting);
+// deleted, and `state` says so then. The rows wait until the last step of `erasure`.
+int merge_rows(MDB_env* env, const LmdbTables& tables, const Memtable& generation, const ErasureStep& erasure,
+               Memtable::Iterator& at, Load step, CheckpointState& state, bool nesting);
 
 // The parts of the first `runs` runs. MDB_CORRUPTED: a table of runs has other keys than it should, and so
 // its pages may be anybody's. Parts are for the caller to verify.

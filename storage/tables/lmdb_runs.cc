@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "storage/tables/lmdb_file.h"
 #include "storage/tables/row_format.h"
 #include "storage/tables/run_format.h"
 
@@ -23,6 +24,31 @@ int nested_or_not(const Write& write) {
 std::shared_ptr<const Memtable> joined(const std::shared_ptr<const Memtable>& older, const Memtable& newer) {
   static const Memtable kNothing;
   return std::make_shared<const Memtable>(Memtable::merged(older ? *older : kNothing, newer));
+}
+
+// Erasing consecutive entries writes few pages, so a step erases more entries than it would write.
+constexpr size_t kErasedPerWrittenRow = 8;
+
+// Returns as much of the ranges, beginning at `from`, as one step may erase. A range can hold a partition of
+// many gigabytes, and no checkpoint can be written during a step.
+ErasureStep plan_erasure(MDB_env* env, MDB_dbi table, const Memtable::Ranges& ranges, const Bytes& from,
+                         Load step) {
+  ErasureStep out;
+  ReadTxn at(env);
+  size_t entries = 0;
+  for (const auto& [first, end] : ranges) {
+    if (end <= from) continue;
+    const Bytes& begin = std::max(first, from);
+    for (int rc = at.seek(table, begin); rc == 0 && at.key() < end; rc = at.next()) {
+      const BytesView key = at.key().substr(0, at.key().size() - kChunkNumberBytes);
+      if (++entries <= step.rows * kErasedPerWrittenRow || key <= begin) continue;
+      out.ranges.emplace(begin, key);
+      out.next = Bytes(key);
+      return out;
+    }
+    out.ranges.emplace(begin, end);
+  }
+  return out;
 }
 
 }  // namespace
@@ -76,7 +102,9 @@ int LmdbRuns::load(MDB_txn* reader, MDB_dbi table, uint32_t runs, std::shared_pt
 int LmdbRuns::write(const MemtablePair& changes, LogPosition position) {
   const bool above = layers_.newer || layers_.older;
   const bool large = changes.rows.bytes() > kLargeRowBytes * changes.rows.size();
-  const bool as_run = changes.rows.size() > 0 && (above || !large);
+  const bool as_run =
+      changes.rows.size() > 0 &&
+      (above || !large || plan_erasure(env_, tables_.rows(), changes.rows.ranges(), {}, kMergeStep).next);
   CheckpointState next = state_;
   next.position = position;
   next.runs += as_run ? 1 : 0;
@@ -85,7 +113,13 @@ int LmdbRuns::write(const MemtablePair& changes, LogPosition position) {
       [&](bool nesting) { return write_checkpoint(env_, tables_, changes, next, as_run, nesting); });
   if (rc != 0) return rc;
   state_ = std::move(next);
-  if (as_run) publish(joined(layers_.newer, changes.rows), layers_.older);
+  if (!layers_.newer) writes_before_newer_ = writes_;
+  ++writes_;
+  if (as_run)
+    publish(joined(layers_.newer, changes.rows), layers_.older);
+  else
+    observer_({Table::Part::rows, changes.rows.ranges(), changes.rows.begin(), changes.rows.end()});
+  observer_({Table::Part::meta, changes.meta.ranges(), changes.meta.begin(), changes.meta.end()});
   return 0;
 }
 
@@ -93,25 +127,32 @@ int LmdbRuns::merge() {
   if (!layers_.older) {
     if (!layers_.newer) return 0;
     ++state_.generation;
+    writes_before_older_ = writes_before_newer_;
     state_.merging = std::exchange(state_.runs, 0);
     publish(nullptr, layers_.newer);
   }
   if (!merged_) merged_ = layers_.older->begin();
+  const ErasureStep erasure =
+      erases_from_ ? plan_erasure(env_, tables_.rows(), layers_.older->ranges(), *erases_from_, step_)
+                   : ErasureStep();
   CheckpointState next;
   Memtable::Iterator at = *merged_;
   const int rc = nested_or_not([&](bool nesting) {
     next = state_;
     at = *merged_;
-    return merge_rows(env_, tables_, *layers_.older, at, step_, next, nesting);
+    return merge_rows(env_, tables_, *layers_.older, erasure, at, step_, next, nesting);
   });
   // On a full disk any commit helps: the next one has the pages that the last one freed.
   step_ =
       rc == 0 ? kMergeStep : Load{std::max<size_t>(step_.rows / 2, 1), std::max<size_t>(step_.bytes / 2, 1)};
   if (rc != 0) return rc;
   state_ = std::move(next);
+  observer_({Table::Part::rows, erasure.ranges, *merged_, at});
+  erases_from_ = erasure.next;
   merged_ = at;
   if (state_.merging > 0) return 0;
   merged_.reset();
+  erases_from_ = Bytes();
   publish(layers_.newer, nullptr);
   return 0;
 }

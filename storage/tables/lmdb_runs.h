@@ -22,9 +22,13 @@ class LmdbRuns {
     std::shared_ptr<const Memtable> newer, older;
   };
 
-  // A generation of `bytes_max` is merged.
-  LmdbRuns(MDB_env* env, const LmdbTables& tables, size_t bytes_max)
-      : env_(env), tables_(tables), bytes_max_(bytes_max) {}
+  using Observer = std::function<void(const TreeChanges&)>;
+
+  // A generation of `bytes_max` is merged. `observer` sees every committed change of rows and meta entries.
+  LmdbRuns(MDB_env* env, const LmdbTables& tables, size_t bytes_max, Observer observer)
+      : env_(env), tables_(tables), bytes_max_(bytes_max), observer_(std::move(observer)) {}
+  // Continues in another environment with the same contents.
+  void move_to(MDB_env* env) { env_ = env; }
   // What the last process has left. Return values are LMDB's here, too.
   int load(MDB_txn* reader, CheckpointState&& state);
   const CheckpointState& state() const { return state_; }
@@ -40,6 +44,12 @@ class LmdbRuns {
   // Whether merge() has something to do; `all`: though it would bring more later.
   bool wants_merge(bool all) const { return layers_.older || fills(all ? 1 : bytes_max_); }
   int merge();
+  // These count the calls of write() that have succeeded, and those of them whose rows are all in the tree.
+  uint64_t writes() const { return writes_; }
+  uint64_t merged_writes() const {
+    if (layers_.older) return writes_before_older_;
+    return layers_.newer ? writes_before_newer_ : writes_;
+  }
 
  private:
   // Small runs cost memory and a start's time, too.
@@ -50,11 +60,14 @@ class LmdbRuns {
   void publish(std::shared_ptr<const Memtable> newer, std::shared_ptr<const Memtable> older);
   int load(MDB_txn* reader, MDB_dbi table, uint32_t runs, std::shared_ptr<const Memtable>& into);
 
-  MDB_env* const env_;
+  MDB_env* env_;
   const LmdbTables& tables_;
   const size_t bytes_max_;
+  const Observer observer_;
   CheckpointState state_;
-  std::optional<Memtable::Iterator> merged_;  // up to here the older generation is in the tree
+  uint64_t writes_ = 0, writes_before_older_ = 0, writes_before_newer_ = 0;
+  std::optional<Bytes> erases_from_ = Bytes();  // Below this key, the older generation's ranges are erased.
+  std::optional<Memtable::Iterator> merged_;    // up to here the older generation is in the tree
   Load step_ = kMergeStep;
 
   mutable std::mutex mutex_;  // for those who read layers_ elsewhere

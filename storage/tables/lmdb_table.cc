@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <cerrno>
 #include <mutex>
 #include <shared_mutex>
@@ -14,6 +15,7 @@
 
 #include "storage/files/directory.h"
 #include "storage/files/file_system.h"
+#include "storage/tables/lmdb_compactor.h"
 #include "storage/tables/lmdb_runs.h"
 #include "storage/tables/lmdb_touch.h"
 #include "storage/tables/merged_walk.h"
@@ -25,8 +27,6 @@ namespace {
 
 constexpr uint64_t kMapBytesMin = 64u << 20;
 constexpr uint64_t kMapBytesUsual = uint64_t{256} << 30;  // address space, not memory
-constexpr unsigned kNamedTables = 4;
-constexpr MDB_dbi kFreePages = 0;  // LMDB's free list; each record begins with its number of pages
 constexpr uint64_t kReservedWrites = 2;
 constexpr uint64_t kReserveStep = 1u << 20;
 constexpr uint64_t kFileMapBytes = 64u << 10;  // A file's block count includes its extent metadata.
@@ -53,7 +53,6 @@ struct LmdbTable::Impl {
   LmdbTables tables;
   MDB_txn* read_txn = nullptr;
   bool reading = false;
-  uint64_t map_bytes = 0;
   std::shared_mutex mapped;  // touch() shares it, because the map must not move under a reader.
   uint64_t page_bytes = 0;
   uint64_t reserved_end = 0;  // the file offset up to which disk space is allocated
@@ -63,6 +62,9 @@ struct LmdbTable::Impl {
   const DiskFaults* faults = nullptr;
   size_t runs_bytes = 0;
   std::unique_ptr<LmdbRuns> runs;
+  std::unique_ptr<LmdbCompactor> compactor;
+  ReclaimableSpace reclaimable;
+  std::atomic<uint64_t> reclaimable_bytes{0}, writes_to_merge{0};
   bool pressed = false;  // The last check found no disk reserve. Only the checkpointer uses this.
 
   // These members belong to the current read transaction.
@@ -71,10 +73,21 @@ struct LmdbTable::Impl {
   size_t above_count = 0;
 
   ~Impl() {
-    for (const Probe& probe : probes)
-      if (probe.cursor) mdb_cursor_close(probe.cursor);
-    if (read_txn) mdb_txn_abort(read_txn);
+    close_reader();
     if (env) mdb_env_close(env);
+  }
+  void close_reader() {
+    for (Probe& probe : probes)
+      if (probe.cursor) mdb_cursor_close(std::exchange(probe.cursor, nullptr));
+    if (read_txn) mdb_txn_abort(std::exchange(read_txn, nullptr));
+  }
+  bool is_merged() const { return runs->merged_writes() >= writes_to_merge; }
+  // On a full disk, merging deletions into the tree may free space.
+  bool wants_merge() const {
+    return runs->wants_merge(pressed || (!is_merged() && runs->writes() >= writes_to_merge));
+  }
+  bool wants_compaction_step() const {
+    return compactor->has_work([this] { return is_merged(); });
   }
   MDB_dbi dbi(Part part) const { return tables.parts[static_cast<size_t>(part)]; }
 
@@ -123,8 +136,7 @@ struct LmdbTable::Impl {
       if (*layer) above[above_count++] = layer->get();
   }
 
-  int open_env(uint64_t bytes);
-  uint64_t free_pages(uint64_t from = 0) const;
+  uint64_t free_pages(uint64_t from) const;
   Status check_length() const;
   void find_reserve(uint64_t end, uint64_t most);
   Status open(uint64_t bytes);
@@ -136,30 +148,12 @@ struct LmdbTable::Impl {
 LmdbTable::LmdbTable(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 LmdbTable::~LmdbTable() = default;
 
-int LmdbTable::Impl::open_env(uint64_t bytes) {
-  if (const int rc = mdb_env_create(&env); rc != 0) return rc;
-  mdb_env_set_maxdbs(env, kNamedTables);
-  mdb_env_set_mapsize(env, bytes);
-  // Reads are points and short ranges; read-ahead would fill memory with neighbours.
-  const int rc = mdb_env_open(env, path.c_str(), MDB_NOTLS | MDB_NORDAHEAD, 0640);
-  if (rc != 0) {
-    mdb_env_close(env);
-    env = nullptr;
-  }
-  map_bytes = bytes;
-  return rc;
-}
-
 Status LmdbTable::Impl::open(uint64_t bytes) {
   const bool usual = bytes == 0;
   if (usual) bytes = kMapBytesUsual;
-  int rc = open_env(bytes);
-  while (rc == ENOMEM && usual && bytes > kMapBytesMin) rc = open_env(bytes /= 2);
+  int rc = open_environment(path, bytes, env);
+  while (rc == ENOMEM && usual && bytes > kMapBytesMin) rc = open_environment(path, bytes /= 2, env);
   if (rc != 0) return lmdb_error("open ", path, rc);
-  // LMDB enlarges a map that is smaller than its data.
-  MDB_envinfo info;
-  mdb_env_info(env, &info);
-  map_bytes = info.me_mapsize;
   MDB_stat stat;
   mdb_env_stat(env, &stat);
   page_bytes = stat.ms_psize;
@@ -167,17 +161,9 @@ Status LmdbTable::Impl::open(uint64_t bytes) {
   int dead = 0;
   mdb_reader_check(env, &dead);
   if ((rc = mdb_env_sync(env, 1)) != 0) return lmdb_error("sync ", path, rc);
-
-  WriteTxn txn(env);
-  if ((rc = txn.begun()) != 0) return lmdb_error("open ", path, rc);
-  const std::pair<const char*, MDB_dbi*> named[kNamedTables] = {{"rows", &tables.parts[0]},
-                                                                {"meta", &tables.parts[1]},
-                                                                {"runs0", &tables.runs[0]},
-                                                                {"runs1", &tables.runs[1]}};
-  for (const auto& [name, dbi] : named)
-    if ((rc = mdb_dbi_open(txn.get(), name, MDB_CREATE, dbi)) != 0)
-      return lmdb_error("open table " + std::string(name) + " in ", path, rc);
-  if ((rc = txn.commit()) != 0) return lmdb_error("open ", path, rc);
+  // An earlier process may have been killed between the rename of a compaction and its sync.
+  if (Status synced = sync_directory(path); !synced) return synced;
+  if ((rc = open_tables(env, tables)) != 0) return lmdb_error("open the tables in ", path, rc);
   return read_checkpoint();
 }
 
@@ -194,7 +180,8 @@ Status LmdbTable::Impl::read_checkpoint() {
     return {Errc::corrupt,
             "the checkpoint's position in " + path + " does not verify; " + damage_remedy(path)};
   checkpoint = state->position;
-  auto found = std::make_unique<LmdbRuns>(env, tables, runs_bytes);
+  auto found = std::make_unique<LmdbRuns>(env, tables, runs_bytes,
+                                          [this](const TreeChanges& changes) { compactor->repeat(changes); });
   rc = found->load(reader(), std::move(*state));
   if (rc == MDB_CORRUPTED) {
     disordered();
@@ -210,6 +197,8 @@ Result<std::unique_ptr<LmdbTable>> LmdbTable::open(const std::string& directory,
   impl->path = directory;
   impl->faults = options.faults;
   impl->runs_bytes = options.runs_bytes;
+  impl->compactor =
+      std::make_unique<LmdbCompactor>(directory, impl->tables, options.runs_bytes, options.faults);
   if (Status opened = impl->open(options.map_bytes); !opened) return opened.error();
   std::unique_ptr<LmdbTable> table(new LmdbTable(std::move(impl)));
   table->end_read();
@@ -287,12 +276,19 @@ std::optional<Error> LmdbTable::failed() const { return impl_->failed; }
 
 LogPosition LmdbTable::checkpoint() const { return impl_->checkpoint; }
 
-Status LmdbTable::grow() {
+Status LmdbTable::remap() {
   end_read();
   const std::lock_guard lock(impl_->mapped);
-  const int rc = mdb_env_set_mapsize(impl_->env, impl_->map_bytes * 2);
+  if (impl_->compactor->awaits_exchange()) {
+    impl_->close_reader();
+    impl_->env = impl_->compactor->exchange(impl_->env);
+    impl_->runs->move_to(impl_->env);
+    impl_->reserved_end = 0;
+    impl_->reclaimable = {};
+    return ok();
+  }
+  const int rc = mdb_env_set_mapsize(impl_->env, map_bytes_of(impl_->env) * 2);
   if (rc != 0) return lmdb_error("grow the map of ", impl_->path, rc);
-  impl_->map_bytes *= 2;
   return ok();
 }
 
@@ -301,11 +297,10 @@ void LmdbTable::touch(BytesView key_head) {
   touch_rows(impl_->env, impl_->dbi(Part::rows), key_head);
 }
 
-uint64_t LmdbTable::used_bytes() const {
-  MDB_envinfo info;
-  mdb_env_info(impl_->env, &info);
-  return (info.me_last_pgno + 1) * impl_->page_bytes;
-}
+uint64_t LmdbTable::used_bytes() const { return file_bytes(impl_->env); }
+uint64_t LmdbTable::reclaimable_bytes() const { return impl_->reclaimable_bytes; }
+LmdbCompactor& LmdbTable::compactor() { return *impl_->compactor; }
+void LmdbTable::merge_soon(uint64_t writes) { impl_->writes_to_merge = writes; }
 
 std::span<const Memtable* const> LmdbTable::above() {
   impl_->reader();
@@ -330,27 +325,19 @@ Status LmdbTable::Impl::check_length() const {
                              damage_remedy(path)};
 }
 
-// Counts the free pages from page number `from` on. Pages that a commit frees are reused two commits later.
+// Counts the free pages from page number `from` on.
 uint64_t LmdbTable::Impl::free_pages(uint64_t from) const {
-  MDB_txn* txn = nullptr;
-  MDB_cursor* at = nullptr;
+  ReadTxn at(env);
   uint64_t pages = 0;
-  if (mdb_txn_begin(env, nullptr, MDB_RDONLY, &txn) != 0) return 0;
-  if (mdb_cursor_open(txn, kFreePages, &at) == 0) {
-    MDB_val key, data;
-    while (mdb_cursor_get(at, &key, &data, MDB_NEXT) == 0) {
-      const auto number = [&](uint64_t i) {  // A record holds a count, followed by page numbers.
-        uint64_t value = 0;
-        std::memcpy(&value, static_cast<const char*>(data.mv_data) + i * sizeof value, sizeof value);
-        return value;
-      };
-      const uint64_t count = std::min<uint64_t>(number(0), data.mv_size / sizeof(uint64_t) - 1);
-      if (from == 0) pages += count;
-      for (uint64_t i = 1; from > 0 && i <= count; ++i) pages += number(i) >= from ? 1 : 0;
-    }
-    mdb_cursor_close(at);
+  for (int rc = at.seek(kFreePages, {}); rc == 0; rc = at.next()) {
+    const auto number = [&](uint64_t i) {  // A record holds a count, followed by page numbers.
+      uint64_t value = 0;
+      std::memcpy(&value, at.data().data() + i * sizeof value, sizeof value);
+      return value;
+    };
+    const uint64_t count = std::min<uint64_t>(number(0), at.data().size() / sizeof(uint64_t) - 1);
+    for (uint64_t i = 1; i <= count; ++i) pages += number(i) >= from ? 1 : 0;
   }
-  mdb_txn_abort(txn);
   return pages;
 }
 
@@ -374,6 +361,7 @@ void LmdbTable::Impl::find_reserve(uint64_t end, uint64_t most) {
 // The reserve allows for a merge step that rewrites every page of a small table. The rows of runs are also
 // stored twice until their merge is complete, on pages that are two thirds full.
 bool LmdbTable::reserve(uint64_t largest) {
+  impl_->reclaimable_bytes = impl_->reclaimable.estimate(impl_->env, impl_->tables);
   const uint64_t end = used_bytes();
   const uint64_t step = kMergeStep.rows * impl_->page_bytes;
   const uint64_t twice = impl_->runs->bytes() * 3 / 2;
@@ -384,7 +372,7 @@ bool LmdbTable::reserve(uint64_t largest) {
   const uint64_t reserved = std::max(impl_->reserved_end, end) - end;
   impl_->pressed = false;
   if (reserved >= wanted_for(end)) return true;
-  const uint64_t free = impl_->free_pages() * impl_->page_bytes;
+  const uint64_t free = free_page_bytes(impl_->env, impl_->tables);
   const uint64_t wanted = wanted_for(end - std::min(free, end));
   if (free + reserved >= wanted) return true;
   const uint64_t more = (wanted - free + kReserveStep - 1) / kReserveStep * kReserveStep;
@@ -406,8 +394,10 @@ Table::Written LmdbTable::Impl::outcome(int rc, const char* what, std::optional<
   if (rc == 0) return Written::done;
   if (rc == EIO && nearly_full(path)) rc = ENOSPC;
   error = lmdb_error(what, path, rc);
-  if (rc == MDB_MAP_FULL) return Written::needs_growth;
-  return error->code == Errc::full ? Written::disk_full : Written::failed;
+  if (rc == MDB_MAP_FULL) return Written::needs_remap;
+  if (error->code != Errc::full) return Written::failed;
+  compactor->note_full_disk();
+  return Written::disk_full;
 }
 
 Table::Written LmdbTable::write(const MemtablePair& changes, LogPosition position,
@@ -416,13 +406,19 @@ Table::Written LmdbTable::write(const MemtablePair& changes, LogPosition positio
   return impl_->outcome(impl_->runs->write(changes, position), "checkpoint into ", error);
 }
 
-// On a full disk, merging deletions into the tree may free space.
-bool LmdbTable::wants_merge() const { return impl_->runs->wants_merge(impl_->pressed); }
+bool LmdbTable::wants_merge() const { return impl_->wants_merge() || impl_->wants_compaction_step(); }
 bool LmdbTable::is_full() const { return impl_->runs->is_full(); }
 
 Table::Written LmdbTable::merge(std::optional<Error>& error) {
   if (impl_->faults && impl_->faults->no_checkpoints) return Written::disk_full;
-  return impl_->outcome(impl_->runs->merge(), "merge checkpoints in ", error);
+  const bool compacts = impl_->wants_compaction_step();
+  const int rc = !compacts || impl_->wants_merge() ? impl_->runs->merge() : 0;
+  if (rc != 0 || !impl_->wants_compaction_step()) return impl_->outcome(rc, "merge checkpoints in ", error);
+  if (const Status stepped = impl_->compactor->step(impl_->env); !stepped) {
+    error = stepped.error();
+    return Written::failed;
+  }
+  return impl_->compactor->awaits_exchange() ? Written::needs_remap : Written::done;
 }
 
 // -- the cursor

@@ -9,6 +9,8 @@
 
 namespace atolldb::storage {
 
+class LmdbCompactor;
+
 class LmdbTable final : public Table {
  public:
   struct Options {
@@ -25,7 +27,7 @@ class LmdbTable final : public Table {
   Found get(Part part, BytesView key, Bytes& value) override;
   void end_read() override;
   LogPosition checkpoint() const override;
-  Status grow() override;  // doubles the map
+  Status remap() override;  // doubles the map, or switches to the file that a compaction has written
   uint64_t used_bytes() const override;
   uint64_t above_bytes() const override;
   std::vector<Batch::Range> rows_damaged() const override;
@@ -39,6 +41,13 @@ class LmdbTable final : public Table {
   bool wants_merge() const override;
   bool is_full() const override;
   Written merge(std::optional<Error>& error) override;
+
+  // -- any thread
+  // Merges the rows of the first `writes` calls of write() into the tree, without waiting for further runs.
+  void merge_soon(uint64_t writes);
+  // The compactor's steps run within merge(). Its copy begins when merge_soon() is fulfilled.
+  LmdbCompactor& compactor();
+  uint64_t reclaimable_bytes() const;  // as of the last reserve()
 
  private:
   struct Impl;

@@ -39,8 +39,8 @@ class Table {
   virtual void end_read() = 0;
   // At the opening: the position below which every record is contained.
   virtual LogPosition checkpoint() const = 0;
-  // Called when write() has answered needs_growth, and not while it runs. Ends the read.
-  virtual Status grow() = 0;
+  // Called when write() or merge() has answered needs_remap, and not while they run. Ends the read.
+  virtual Status remap() = 0;
   virtual uint64_t used_bytes() const = 0;
   virtual uint64_t above_bytes() const { return 0; }
   virtual std::vector<Batch::Range> rows_damaged() const { return {}; }  // the store's
@@ -76,7 +76,7 @@ class Table {
   // Sees to it that two writes of `largest` bytes find space on a disk that is full by then: what is free in
   // the table counts, the rest is taken from the disk now. False: the disk is full.
   virtual bool reserve(uint64_t largest) = 0;
-  enum class Written : unsigned char { done, needs_growth, disk_full, failed };
+  enum class Written : unsigned char { done, needs_remap, disk_full, failed };
   // Both memtables and the position in one synced transaction. Anything but `done` changed nothing; `error`
   // says why.
   virtual Written write(const MemtablePair& changes, LogPosition position, std::optional<Error>& error) = 0;

@@ -29,6 +29,7 @@ struct Told {
   std::atomic<uint64_t> durable{0};      // updates up to this one
   std::atomic<uint64_t> position{0};     // the log position that was said to be durable
   std::atomic<uint64_t> checkpoints{0};  // over all rounds
+  std::atomic<uint64_t> compactions{0};
 };
 
 uint64_t number(BytesView bytes) {
@@ -48,8 +49,10 @@ void apply(Store& store, uint64_t n) {
 }
 
 // `bell` hears of it when so many steps are done: the start, commits, syncs and checkpoints.
-[[noreturn]] void run_child(const DiskStoreOptions& options, Told& told, uint64_t steps, int bell) {
+[[noreturn]] void run_child(const DiskStoreOptions& options, Told& told, uint64_t steps, int bell,
+                            bool compacts) {
   const auto step = [&] {
+    if (compacts && told.compactions == 0) return;  // The first child lives until it has compacted once.
     if (steps-- == 0 && ::write(bell, "", 1) != 1) ::_exit(7);
   };
   auto store = DiskStore::open(options);
@@ -78,6 +81,10 @@ void apply(Store& store, uint64_t n) {
       waiting.emplace_back(at->back(), n);
       step();
       if (n % 3 == 0) (*store)->sync();  // as the loop does it now and then
+    }
+    if (const auto state = (*store)->compaction().state; compacts && state != Compaction::State::running) {
+      if (state == Compaction::State::failed || !(*store)->begin_compaction()) ::_exit(8);
+      told.compactions += state == Compaction::State::done ? 1 : 0;
     }
     if ((*store)->wants_checkpoint()) (*store)->begin_checkpoint({put("frozen at", number_key(n))});
     const Events events = (*store)->poll();
@@ -140,7 +147,7 @@ TEST_CASE("disk store: killed at random moments, everything that was durable is 
     int bell[2];
     REQUIRE(::pipe2(bell, O_CLOEXEC) == 0);
     const pid_t child = ::fork();
-    if (child == 0) run_child(options, told, steps, bell[1]);
+    if (child == 0) run_child(options, told, steps, bell[1], round % 2 == 0);
     ::close(bell[1]);
     pollfd news{bell[0], POLLIN, 0};  // or the child has ended by itself
     REQUIRE(::poll(&news, 1, patience_ms) >= (patience_ms == 60'000 ? 1 : 0));
@@ -156,6 +163,7 @@ TEST_CASE("disk store: killed at random moments, everything that was durable is 
   }
   CHECK(told.durable.load() > 1000);
   CHECK(told.checkpoints.load() > 10);
+  CHECK(told.compactions.load() > 0);
   ::munmap(shared, sizeof(Told));
 }
 

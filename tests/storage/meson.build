@@ -10,6 +10,7 @@ storage_lives_dep = declare_dependency(link_with: storage_lives_lib, dependencie
 
 storage_test = executable('storage_test',
   'caller_syncs_test.cc',
+  'compaction_test.cc',
   'contract_test.cc',
   'crash_test.cc',
   'delta_stream_test.cc',

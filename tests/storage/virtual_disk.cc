@@ -406,7 +406,7 @@ std::unique_ptr<Table::Cursor> VirtualTable::cursor(Part part, BytesView) {
   return std::make_unique<VirtualCursor>(part == Part::rows ? disk_.rows_ : disk_.meta_);
 }
 
-Status VirtualTable::grow() {
+Status VirtualTable::remap() {
   map_bytes_ *= 2;
   return ok();
 }
@@ -429,7 +429,7 @@ Table::Written VirtualTable::write(const MemtablePair& changes, LogPosition posi
     for (const auto& [key, erased, value] : *table)
       if (!erased) more += row_bytes(key.size(), value.size());
   // As LMDB's pages: what is replaced is free only afterwards.
-  if (disk_.table_bytes_ + more > map_bytes_) return Written::needs_growth;
+  if (disk_.table_bytes_ + more > map_bytes_) return Written::needs_remap;
   if (!disk_.take_for_table(more)) return Written::disk_full;
   const auto apply = [&](const Memtable& table, VirtualDisk::Rows& rows) {
     for (const auto& [from, to] : table.ranges()) {

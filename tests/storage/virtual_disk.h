@@ -144,7 +144,7 @@ class VirtualTable final : public Table {
   Found get(Part part, BytesView key, Bytes& value) override;
   void end_read() override {}
   LogPosition checkpoint() const override { return disk_.checkpoint_; }
-  Status grow() override;
+  Status remap() override;
   uint64_t used_bytes() const override { return disk_.table_bytes_; }
   std::vector<Batch::Range> rows_damaged() const override { return disk_.rows_damaged_; }
   std::unique_ptr<Cursor> cursor(Part part, BytesView key_head) override;
