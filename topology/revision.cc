@@ -158,6 +158,7 @@ Result<Revision> next_revision_with(const Revision& now, const Topology& file, c
   if (!placed) return placed.error();
   Revision next = now;
   if (now.moves() && ended) end_change(next);
+  if (!next.moves()) next.bytes_per_second = kNoMoveLimit;  // An operator's limit ends with its change.
   ++next.number;
   if (std::string why = never_changes(now, *placed); !why.empty()) return refuse(std::move(why));
   if (std::string why = find_short_ring(*placed, out); !why.empty()) return refuse(std::move(why));

@@ -45,7 +45,7 @@ class Cluster:
                  partitions=None, room_for=ports.REGIONS_MAX, placement=None, whole=None, **defaults):
         """`environment`: what the nodes have in theirs on top. `secure`: with a user and certificates. `defaults`: what the topology's section of that name is
         to say instead. `program`: the `atoll` that runs commands, and starts the `atolld` beside it.
-        `partitions`: how many the cluster has outside the suite long. A node moves at most four a second.
+        `partitions`: how many the cluster has outside the suite long. A busy node moves four a second.
         `room_for`: how many regions the cluster may have at a time.
         `placement`, `whole`: the options of `atoll dev up`. A released `program` always places keys by hash."""
         self.placement = (["--placement", placement] if placement else []) + (["--whole", whole] if whole else [])

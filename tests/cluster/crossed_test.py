@@ -172,7 +172,7 @@ class Crossed(ClusterTest):
         """From here on, partitions of eu move to another node, two a second."""
         self.newcomer.start()
         wait_until("the new node waits", lambda: "The nodes will take this file: " in self.newcomer.plan())
-        self.newcomer.topology("apply", "--no-wait", self.newcomer.file)
+        self.newcomer.topology("apply", "--rate", "5", "--no-wait", self.newcomer.file)
 
     @staticmethod
     def takes_all(redis):

@@ -12,6 +12,8 @@ from cluster import ATOLL, WAIT_SECONDS_MAX, Cluster, ClusterTest, main, wait_un
 from newcomer import Newcomer
 from resp_client import Client
 
+SLOWLY = ("--rate", "5")  # With a fixed rate, a node moves only about four partitions a second.
+
 
 class Members(ClusterTest):
     def test_changes_under_load(self):
@@ -48,7 +50,7 @@ class Members(ClusterTest):
             self.assertIn("first: the new node eu-4 does not answer: start it with --join", fourth.plan())
             fourth.start()
             wait_until("eu-4 waits for its file", lambda: "The nodes will take this file: " in fourth.plan())
-            with subprocess.Popen([ATOLL, "topology", "apply", "-t", cluster.topology, fourth.file],
+            with subprocess.Popen([ATOLL, "topology", "apply", *SLOWLY, "-t", cluster.topology, fourth.file],
                                   stderr=subprocess.PIPE, text=True) as first:
                 wait_until("the change is told of",
                            lambda: "partitions are on their way" in cluster.atoll("status", check=False))
@@ -60,7 +62,7 @@ class Members(ClusterTest):
 
             fourth.start()
             wait_until("eu-4 may come back", lambda: "The nodes will take this file: " in fourth.plan())
-            fourth.topology("apply", "--no-wait", fourth.file)
+            fourth.topology("apply", *SLOWLY, "--no-wait", fourth.file)
             self.assertIn("the nodes use another topology file than -t", cluster.atoll("status"))
             self.assertIn('name = "eu-4"', fourth.topology("show").stdout)
             self.refuse_what_forgets_the_fourth(cluster)
@@ -75,7 +77,7 @@ class Members(ClusterTest):
             cluster.kill("eu-3")
             fourth.start()
             wait_until("eu-4 waits for its file", lambda: "The nodes will take this file: " in fourth.plan())
-            fourth.topology("apply", "--no-wait", fourth.file)
+            fourth.topology("apply", *SLOWLY, "--no-wait", fourth.file)
             self.keep_what_is_the_clusters_own(cluster)
 
             with open(cluster.topology) as source:

@@ -198,7 +198,6 @@ class Doctor {
   Remedy propose(const topology::OutNodes& out) const {
     auto next = topology::next_revision_with(now_, now_.file, out, false);
     if (!next) return Remedy::wait("refused", next.error().message);
-    if (!now_.moves()) next->bytes_per_second = topology::kNoMoveLimit;
     if (next->change != now_.change) next->steward_change = next->change;
     return {Remedy::State::moving, {}, describe(*next, now_.out), std::move(*next)};
   }

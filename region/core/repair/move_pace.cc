@@ -17,7 +17,8 @@ void MovePace::observe(const Sample& sample, uint64_t limit) {
   interval_->has_room = interval_->has_room && sample.has_room;
   const Duration length = sample.now - interval_->now;
   if (length < kPaceInterval) return;
-  has_spare_capacity_ = interval_->has_room && (sample.idle - interval_->idle) * 3 >= length;
+  has_spare_capacity_ = limit_ == topology::kNoMoveLimit && interval_->has_room &&
+                        (sample.idle - interval_->idle) * 3 >= length;
   interval_ = Sample{sample.now, sample.idle};
   uint64_t bytes = 0;
   for (Budget& budget : budgets_) bytes = std::max(bytes, std::exchange(budget.bytes, 0));

@@ -231,7 +231,6 @@ class Applying {
     for (topology::RegionState& state : next->regions)
       if (state.given_up && state.left_in == next->number) state.given_up_ms = wall_now_ms();
     topology::note_replaced(target, *next);
-    if (!now_.moves()) next->bytes_per_second = topology::kNoMoveLimit;  // Resets an earlier --rate.
     if (options_.megabytes_per_second > 0) next->bytes_per_second = options_.megabytes_per_second << 20;
     if (Status given_up = give_up_dead(*next); !given_up) return given_up;
     for (const std::string& what : change_in_rings(now_, file, next->out).done) say(what);
