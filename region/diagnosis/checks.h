@@ -46,6 +46,8 @@ Lines find_orders(const Reports& nodes);
 
 // Names the nodes that run with different topology files or versions.
 Lines find_differing(const Reports& nodes);
+// Reports running and failed compactions, and the nodes on which a compaction would free much space.
+Lines find_compactions(const Reports& nodes);
 // Reports disks that fill up, clocks that are off, and nodes that need an upgrade.
 Lines find_remarks(const Reports& nodes);
 // Names the partitions that approach a limit of their size (docs/reference/limits.md, Large partitions).

@@ -372,6 +372,8 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"log_bytes", usage.log_bytes},
       {"memtable_bytes", usage.memtable_bytes},
       {"map_bytes", usage.map_bytes},
+      {"reclaimable_bytes", usage.reclaimable_bytes},
+      {"compaction", compaction_json(state.store.compaction())},
       {"records", usage.records},
       {"syncs", usage.syncs},
       {"checkpoints", usage.checkpoints},

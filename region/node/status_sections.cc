@@ -1,6 +1,7 @@
 #include "region/node/status_sections.h"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <map>
 #include <nlohmann/json.hpp>
@@ -130,6 +131,15 @@ nlohmann::json feed_json(const region::Node& node) {
                      {"resets", resets}};
   if (too_late_ms != 0) out["too_late_ms"] = state.now.wall_ms - std::min(state.now.wall_ms, too_late_ms);
   return out;
+}
+
+nlohmann::json compaction_json(const storage::Compaction& compaction) {
+  constexpr std::array kStates{"none", "running", "done", "cancelled", "failed"};
+  return {{"state", kStates.at(static_cast<size_t>(compaction.state))},
+          {"percent", compaction.percent},
+          {"bytes_before", compaction.bytes_before},
+          {"bytes_after", compaction.bytes_after},
+          {"error", compaction.error}};
 }
 
 }  // namespace atolldb::node

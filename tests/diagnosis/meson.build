@@ -1,5 +1,6 @@
 diagnosis_tests = executable('diagnosis_test',
   'access_remarks_test.cc',
+  'compactions_test.cc',
   'differing_test.cc',
   'healing_test.cc',
   'incidents_test.cc',

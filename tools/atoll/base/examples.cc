@@ -119,6 +119,7 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll node out", "eu-3"},
     {"atoll node in", "eu-3 --rate 50"},
     {"atoll node hold", "eu-3 --for 2h"},
+    {"atoll node compact", "eu-3"},
     {"atoll node forget-disk", "eu-3"},
     {"atoll node remove", "eu-4"},
     {"atoll node remove", "eu-3 --dead --yes"},

@@ -290,6 +290,7 @@ void register_node(CLI::App& app, Globals& globals) {
   command->callback([&globals, options] { globals.exit_status = init(*options); });
   register_node_joining(*node, globals);
   register_node_orders(*node, globals);
+  register_compact(*node, globals);
   register_forget_disk(*node, globals);
 }
 
