@@ -202,7 +202,7 @@ class Faults(JoinTest):
     def test_a_users_file_reaches_a_new_region(self) -> None:
         first = self.machine("eu-1")
         users = first.etc / "access.toml"
-        users.write_text('[[user]]\nname = "shop"\nwrite = ["*"]\nsecrets = ["password:{}"]\n'.format("ab" * 32))
+        users.write_text('plain = "any"\n[[user]]\nname = "shop"\nsecrets = ["password:{}"]\n'.format("ab" * 32))
         (first.etc / "atolld.toml").write_text(f'[access]\nfile = "{users}"\n')
         self.found("--placement", "hash")
         self.grow("us-1")

@@ -7,6 +7,7 @@
 #include <array>
 #include <filesystem>
 #include <functional>
+#include <random>
 
 #include "client/client_key.h"
 #include "tools/atoll/base/clock.h"
@@ -25,7 +26,8 @@ using topology::Revision;
 using topology::Topology;
 
 constexpr Duration kOwnNodeStartsWithin = Duration::seconds(600), kAskOwnNodeEvery = Duration::millis(200);
-constexpr int kRetriesOfRefusedKey = 25;
+constexpr int kEditFailuresMax = 4;
+constexpr int64_t kEditPauseMs = 1000;
 
 // Connecting a UDP socket chooses a route, and sends nothing.
 Result<std::string> own_address_towards(const topology::Address& contact) {
@@ -165,21 +167,9 @@ class Join {
     if (!await_own_status(kOwnNodeStartsWithin, "waiting for the node to start",
                           [](const auto&) { return true; }))
       return {Errc::unavailable, node_.name + " does not answer at " + node_.client.text()};
-    const TopologyEdit edit = std::bind_front(&Join::add_node, this);
     ApplyOptions begin = options_.apply;
     begin.no_wait = true;
-    auto begun = edit_topology(cluster_, edit, begin, progress_);
-    // A node refuses this machine's key until the node has heard of the claim.
-    for (int retry = 0; retry < kRetriesOfRefusedKey && !begun && !is_final_; ++retry) {
-      if (const auto still = holder_.preview();
-          !still && still.error().code != Errc::unavailable && still.error().code != Errc::timeout) {
-        is_final_ = true;
-        return still.error();
-      }
-      if (begun.error().code != Errc::forbidden) break;
-      sleep_for(kAskOwnNodeEvery);
-      begun = edit_topology(cluster_, edit, begin, progress_);
-    }
+    auto begun = edit_with_retries(cluster_, begin);
     if (!begun) return begun;
     if (is_being_added(*begun) && !await_peers(*begun)) return withdraw(*begun);
     auto own = ask_revision(begun->file, {node_.number});
@@ -187,7 +177,27 @@ class Join {
     if (own->number == 0) return {Errc::unavailable, node_.name + " has not stored the cluster's topology"};
     if (Status finished = finish_join_files(files_, *own); !finished) return finished.error();
     if (!is_being_added(*begun)) return begun;
-    return edit_topology(begun->file, edit, {}, progress_);
+    return edit_with_retries(begun->file, {});
+  }
+
+  // Other joins may outbid this command's ballots, and a node refuses this machine's key until the node has
+  // heard of the claim. Only the failures since the cluster's latest revision count.
+  Result<Revision> edit_with_retries(const Topology& known, const ApplyOptions& how) {
+    std::random_device entropy;
+    uint64_t number = 0;
+    for (int failures = 1;; ++failures) {
+      auto edited = edit_topology(known, std::bind_front(&Join::add_node, this), how, progress_);
+      if (edited || is_final_ || failures == kEditFailuresMax) return edited;
+      sleep_for(Duration::millis(kEditPauseMs + entropy() % kEditPauseMs));
+      const auto latest = holder_.preview();
+      if (!latest) {
+        is_final_ = latest.error().code == Errc::forbidden || latest.error().code == Errc::not_found;
+        return is_final_ ? latest.error() : edited.error();
+      }
+      const uint64_t before = std::exchange(number, latest->revision.number);
+      if (before != 0 && before != number) failures = 0;
+      progress_.line("trying again, because: " + edited.error().message);
+    }
   }
 
   // The token is checked against the revision that the change follows, so a revocation cannot be overtaken.
