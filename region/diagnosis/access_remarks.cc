@@ -53,7 +53,7 @@ void add_cluster_users_remarks(const Reports& nodes, Lines& lines) {
     if (source_of(node) == "awaited")
       append(
           faults["only root is admitted until the cluster's users arrive from another node; if no node has "
-                 "them, run `atoll access init` as root on a node"],
+                 "them, run `atoll access init --cluster` as root on a node"],
           name);
     else if (std::ranges::any_of(nodes, [&](const Json& other) { return lacks_users_of(node, other); }))
       append(lagging, name);

@@ -52,9 +52,10 @@ Result<UserSet> UserReplica::changed_by(BytesView encoded_change) const {
   if (source() == UsersSource::file)
     return {Errc::refused,
             "this node reads its users from a file: change that file, or let the cluster keep the users with "
-            "`atoll access import`"};
+            "`atoll access adopt`"};
   if (!set_.is_founded())
-    return {Errc::refused, "this node has no users yet: create the first ones with `atoll access init`"};
+    return {Errc::refused,
+            "this node has no users yet: create the first ones with `atoll access init --cluster`"};
   const auto change = decode_user_change(encoded_change);
   if (!change) return change.error();
   if (change->added.empty() && change->removed.empty()) return set_;

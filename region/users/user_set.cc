@@ -147,6 +147,8 @@ Status UserSet::check(const UserChange& change) const {
       owners.emplace(name.text, name.user);
   std::set<BytesView> created;
   for (const auto& [name, value] : change.added) {
+    if (name.kind == FactKind::exists && name.user.starts_with(kRootPrefix))
+      return {Errc::invalid, "names that begin with root@ stand for root on a node; choose another name"};
     if (name.kind == FactKind::exists) created.insert(name.user);
     if (!name.user.empty() && !created.contains(name.user) && !holds({name.user}))
       return {Errc::not_found,

@@ -28,7 +28,7 @@ full_size_environment.set('ATOLL_CLUSTER_LONG', '1')
 priority = 100
 foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'region_kill', 'damage', 'members', 'node_kill', 'alerts', 'disk', 'library_session',
                 'slow_disk', 'events', 'weak', 'library', 'guide', 'http', 'http_retries', 'dev', 'session', 'redis_clients', 'resp', 'conflicts', 'overload', 'signed_in', 'encrypted', 'drill',
-                'compaction', 'resp_strange', 'locks', 'expiry', 'outdated_ttl', 'by_hand', 'manual', 'databases', 'pause', 'increments', 'link_bytes', 'redis_table', 'users', 'protection', 'operators', 'user_limits', 'supervised', 'scripts', 'transactions', 'resp_bounds']
+                'compaction', 'resp_strange', 'locks', 'expiry', 'outdated_ttl', 'by_hand', 'manual', 'databases', 'pause', 'increments', 'link_bytes', 'redis_table', 'users', 'kept_users', 'protection', 'operators', 'user_limits', 'supervised', 'scripts', 'transactions', 'resp_bounds']
   test('cluster ' + name.replace('_', ' '), python,
     args: [files(name + '_test.py')],
     env: cluster_environment,
@@ -133,6 +133,8 @@ test('cluster port', python, args: [files('cluster_port_test.py')], env: cluster
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster port, other placements', python, args: [files('cluster_port_test.py'), '--long', 'WithoutSlots', 'WholeDatabase', 'AfterRestarts'],
   env: cluster_environment, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 600)
+test('cluster kept users, with restarts', python, args: [files('kept_users_test.py'), '--long'],
+  env: cluster_environment, depends: [atoll_exe, atolld_exe], suite: ['long'], timeout: 300)
 test('cluster pub/sub', python, args: [files('pubsub_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster keyspace notifications', python, args: [files('notifications_test.py')], env: cluster_environment,

@@ -26,7 +26,8 @@ OFFERED = ("same", "with differences", "in part", "cluster port")
 ARGUMENTS = {"SETNAME": ["me"], "SETINFO": ["LIB-NAME", "me"], "NO-EVICT": ["off"], "NO-TOUCH": ["off"],
              "GET": ["port"], "ENCODING": ["key"], "GETKEYS": ["GET", "key"], "LOAD": ["return"], "EXISTS": ["0"],
              "UNBLOCK": ["0"], "GETKEYSANDFLAGS": ["GET", "key"], "REPLY": ["ON"], "USAGE": ["key"],
-             "CLIENT KILL": ["TYPE", "pubsub"], "CONFIG SET": ["notify-keyspace-events", "Ex"]}
+             "CLIENT KILL": ["TYPE", "pubsub"], "CONFIG SET": ["notify-keyspace-events", "Ex"],
+             "GETUSER": ["default"], "DRYRUN": ["default", "GET", "key"], "SETUSER": ["app"], "DELUSER": ["app"]}
 
 
 def cli(*args):
@@ -117,6 +118,7 @@ class RedisTableTest(ClusterTest):
                 arguments = ARGUMENTS.get(container + " " + subcommand, ARGUMENTS.get(subcommand, []))
                 answer = self.ask(container, subcommand, *arguments)
                 failed = answer.startswith("-") and not answer.startswith("-NOTBUSY")  # what SCRIPT KILL always finds
+                failed = failed and "has no users yet" not in answer  # kept_users_test.py changes users.
                 self.assertEqual(failed, subcommand not in named, container + " " + subcommand + answer)
                 if subcommand not in named:
                     refused.add((container, subcommand))

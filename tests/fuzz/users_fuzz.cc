@@ -18,7 +18,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   for (const region::User& user : rules->users)
     for (const std::string& secret : user.secrets) {
       const auto who = access.sign_in(user.name, secret);
-      check(who && access.user_of(*who)->name == user.name, "a secret authenticates its own user");
+      check(user.disabled ? !who : who && access.user_of(*who)->name == user.name,
+            "a secret authenticates its own user, unless that user is disabled");
       const int64_t expiry_s = region::expiry_of(secret);
       check(expiry_s == INT64_MAX ? region::without_expiry(secret) == secret
                                   : secret.ends_with(region::utc_text(expiry_s)),

@@ -5,8 +5,17 @@
 
 #include "tests/sim/detour_runs.h"
 #include "tests/sim/run.h"
+#include "tests/sim/user_runs.h"
 
 namespace atolldb::sim {
+
+TEST_CASE("users: cuts, relays and lost disks, revocations spread and win (rule 61)", "[sim]") {
+  for (const char* name : kUserRuns)
+    for (uint64_t seed = 1; seed <= 3; ++seed) {
+      INFO(name << ", seed " << seed);
+      CHECK(run_users(name, seed).value_or("") == "");
+    }
+}
 
 TEST_CASE("detours: a link fails, everything flows through a third region and only then (G3, G8, G11)",
           "[sim]") {

@@ -1,0 +1,143 @@
+// One node's users with bad input, a full disk and long histories. tests/sim/user_runs.cc tests whole
+// clusters.
+
+#include "region/users/user_replica.h"
+
+#include <catch2/catch.hpp>
+
+#include "region/io/security/access_source.h"
+#include "region/users/acl_rules.h"
+
+namespace atolldb::region {
+namespace {
+
+AccessRules one_user(const std::string& entries, const std::string& name = "shop") {
+  return parse_access("plain = \"any\"\n[[user]]\nname = \"" + name + "\"\n" + entries, "file").value();
+}
+
+struct LoneReplica final : UserReplica::Port, EventLog {
+  std::vector<UserReplica::Peer> peers() const override { return others; }
+  std::string name_of(NodeNumber /*node*/) const override { return "us-1"; }
+  Status check_founding() const override { return ok(); }
+  void send(NodeNumber /*to*/, BytesView /*message*/) override {}
+  void write(LogLevel /*level*/, std::string_view /*line*/) override {}
+
+  Response call(const Request& request) {
+    Response response;
+    replica.handle_request(now, request, [&](Response&& given) { response = std::move(given); });
+    now = now + Duration::seconds(4);
+    replica.flush(now);
+    return response;
+  }
+  Response become(const AccessRules& rules) { return call(change_users_request(replica.rules(), rules)); }
+
+  Instant now;
+  std::vector<UserReplica::Peer> others;
+  Status disk = ok();
+  AccessRules in_effect;
+  UserReplica replica{*this,
+                      {.kept = UserSet::founded(one_user(""), 1),
+                       .keep = [this](BytesView) { return disk; },
+                       .adopt = [this](const UserSet& users) { in_effect = users.rules(); }},
+                      2};
+};
+
+TEST_CASE("users: a full disk, a change takes effect but is not acknowledged", "[access]") {
+  LoneReplica node;
+  node.disk = Error{Errc::full, "no space"};
+  CHECK(node.become(one_user("disabled = true")).outcome == Outcome::unknown);
+  CHECK(node.in_effect.users.at(0).disabled);
+  CHECK(node.replica.disk_fault() == "no space");
+  node.disk = ok();
+  CHECK(node.become(node.in_effect).outcome == Outcome::done);
+  CHECK(node.replica.disk_fault().empty());
+}
+
+TEST_CASE("users: endless changes, the size is bounded and a revocation always fits", "[access]") {
+  LoneReplica node;
+  const bool is_peer_down = GENERATE(false, true);
+  if (is_peer_down) node.others.emplace_back();
+  AccessRules rules = one_user("");
+  Response last;
+  for (int round = 0; round < 20 && last.outcome == Outcome::done; ++round) {
+    rules.users[0].write.clear();
+    for (size_t i = 0; i < (256U << 10) / kKeyBytesMax; ++i)
+      rules.users[0].write.push_back(
+          {std::to_string(round) + Bytes(kKeyBytesMax - 8, 'k') + std::to_string(i)});
+    last = node.become(rules);
+  }
+  CHECK((last.code == Errc::too_large) == is_peer_down);
+  CHECK(node.replica.set().encode().size() <=
+        (is_peer_down ? UserSet::kBytesMax : 2 * UserSet::kRevocationBytesKept));
+  CHECK(node.become(one_user("")).outcome == Outcome::done);
+}
+
+TEST_CASE("users: bad requests, nothing changes", "[access]") {
+  LoneReplica node;
+  const Bytes before = node.replica.set().encode();
+  AccessRules rules = one_user("");
+  rules.users[0].secrets = {GENERATE("none", "password:hunter2", "node:key")};
+  CHECK_THAT(node.become(rules).message,
+             Catch::StartsWith("the user shop has") && !Catch::Contains("hunter2"));
+  CHECK(node.call({.op = Op::merge_users, .value = UserSet::founded(rules, 3).encode()}).outcome ==
+        Outcome::rejected);
+  CHECK(node.become(one_user("", "root@eu-1")).outcome == Outcome::rejected);
+  CHECK(node.call(change_users_request(one_user("", "gone"), one_user("regions = 2", "gone"))).code ==
+        Errc::not_found);
+  for (size_t size = 0; size < before.size(); ++size)
+    CHECK(node.call({.op = Op::merge_users, .value = before.substr(0, size)}).outcome == Outcome::rejected);
+  CHECK(node.replica.set().encode() == before);
+}
+
+TEST_CASE("users: concurrent grants, the stricter value wins and a shared key is nobody's", "[access]") {
+  const std::string digest(64, 'a'), secrets = "secrets = [\"certificate:" + digest;
+  UserSet users = UserSet::founded(one_user(secrets + "\"]\nconnections_max = 9\nregions = 2"), 1);
+  users.merge(UserSet::founded(
+      one_user(secrets + " until 2999-01-31T12:00:00Z\"]\nconnections_max = 300\nregions = 3"), 2));
+  const User merged = users.rules().users.at(0);
+  CHECK(merged.limits[Limit::connections] == 9);
+  CHECK(merged.regions == 3);
+  CHECK(merged.secrets.at(0).ends_with(" until 2999-01-31T12:00:00Z"));
+  LoneReplica log;
+  const auto source = AccessSource::open({.file = "", .kept = &users}, "eu-1", log).value();
+  CHECK(source->latest()->who_has(kCertificateSecret, digest));
+  const AccessRules other = one_user(secrets + "\"]", "other");
+  CHECK_FALSE(users.check(change_between({}, other)));
+  users.merge(UserSet::founded(other, 3));
+  source->adopt(users);
+  CHECK_FALSE(source->latest()->who_has(kCertificateSecret, digest));
+  CHECK_THAT(source->fault(), Catch::StartsWith("the users other and shop"));
+}
+
+TEST_CASE("users: a node leaves, its open connection keeps only the topology", "[access]") {
+  LoneReplica log;
+  const auto source = AccessSource::open({"", true}, "eu-1", log).value();
+  source->set_roots({root_of_node("eu-2", "key")});
+  const Who root = source->latest()->who_has_node_key("key");
+  const auto admits = [&](Who who, Op op) {
+    Request request{.op = op};
+    return source->latest()->admit(who, request).has_value();
+  };
+  CHECK(admits(root, Op::merge_users));
+  CHECK_FALSE(admits(root, Op::get));
+  source->set_roots({});
+  CHECK_FALSE(admits({}, Op::get));
+  CHECK_FALSE(admits(root, Op::merge_users));
+  CHECK(admits(root, Op::file));
+}
+
+TEST_CASE("users: ACL SETUSER after other changes, it neither adds nor restores rights", "[access]") {
+  const auto set = [](const User& user, const std::vector<BytesView>& rules) {
+    return with_acl_rules(user, rules, password_secret).value();
+  };
+  const AccessRules rules = one_user("write = [\"a*\"]\nread = [\"b\"]\nmay = [\"operate\"]\nregions = 2");
+  CHECK(describe_user_change(change_between(rules, {{set(rules.users[0], {">new"})}, true})) ==
+        "user shop: granted a password");
+  CHECK_FALSE(set(rules.users[0], {"-@all"}).operate);
+  User user = set(rules.users[0], {"+@all", "~c"});
+  user.write.pop_back();
+  CHECK(set(user, {"on"}).write == rules.users[0].write);
+}
+
+}  // namespace
+}  // namespace atolldb::region
