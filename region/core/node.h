@@ -115,6 +115,7 @@ class Node {
   std::string why_joining() const {
     return state_.own.joining && !memory_.joined() ? memory_.waits_for() : "";
   }
+  bool awaits_topology() const { return memory_.is_to_be_told(); }
   bool has_regained(const Partition& partition) const { return memory_.has_regained(partition); }
   NodeDisk& disk() { return disk_; }
   Steward& steward() { return steward_; }

@@ -112,8 +112,9 @@ Refusal read_users(const DaemonOptions& options, EventLog& log, Daemon& daemon) 
   daemon.access = std::move(*access);
   admit_roots(daemon);
   if (daemon.access->source() == UsersSource::none)
-    log.write(LogLevel::warn, "everybody who reaches this node may read and change everything node=" +
-                                  daemon.self->name + " remedy=\"`atoll access init` creates users\"");
+    log.write(LogLevel::warn,
+              "everybody who reaches this node may read and change everything node=" + daemon.self->name +
+                  " remedy=\"`atoll access init --cluster` creates users\"");
   return std::nullopt;
 }
 

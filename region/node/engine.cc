@@ -555,7 +555,7 @@ Output Engine::take_output() {
   if (out.revision && impl_->audit_port) impl_->audit_port->handle_revision();
   const region::NodeState& state = impl_->node.state();
   out.unneeded = state.unneeded || state.revision.is_leaving(state.region);
-  out.awaits_users = impl_->users.replica().is_starting();
+  out.awaits_users = impl_->users.replica().is_starting() && !impl_->node.awaits_topology();
   out.starts_again = state.work.starts_again;
   out.refuses_clients = state.configurations.protection().refuses_clients();
   const auto declared = declared_state(state);

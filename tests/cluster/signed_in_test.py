@@ -161,7 +161,9 @@ class SignedIn(unittest.TestCase):
         wait_until("eu-1 logs the refusal", is_logged)
 
     def test_the_key_of_a_node(self):
-        self.refused("forbidden.*this key is a node's", "get", "motd", key="eu-1/node")
+        """Root on a node has only the keys of the user `default`."""
+        self.assertEqual(self.atoll("get", "motd", key="eu-1/node").stdout, "hello\n")
+        self.refused("forbidden", "set", "motd", "mine", key="eu-1/node")
 
     def test_without_a_key(self):
         self.assertEqual(self.atoll("get", "motd").stdout, "hello\n")

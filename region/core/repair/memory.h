@@ -79,13 +79,14 @@ class Memory {
   // is found out. Replicas of this region are witnesses at once; those of others stand in where these are
   // lost too, and are asked for it with each `second` where they are alone, and else when it is `far_due`.
   void witness(bool second, bool far_due);
+  // Returns whether the node has an empty disk, and waits for a topology that includes it.
+  bool is_to_be_told() const;
 
  private:
   void ask();
   void try_join();
   bool gives_way_to(const Peer& peer) const;
   bool is_awaited_when_down(NodeNumber node) const;
-  bool is_to_be_told() const;
   bool may_be_of_new_region() const;
   bool awaits_word_of_data() const;
   bool awaits_word_of_history() const;

@@ -86,6 +86,9 @@ Result<AccessTarget> open_cluster_to_found(const AccessOptions& options, const G
     return {Errc::refused, target->name() + " keeps its users already: `atoll access add` adds users to it"};
   if (options.force) return target;
   const auto nodes = target->cluster()->compare_nodes(target->topology());
+  if (!nodes.older.empty())
+    return {Errc::version, "found nodes that are too old to keep users: upgrade " +
+                               text_of_nodes(target->topology(), nodes.older) + " first"};
   if (nodes.different.empty() && nodes.silent.empty()) return target;
   return {Errc::refused,
           (nodes.different.empty()

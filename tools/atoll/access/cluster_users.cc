@@ -102,6 +102,7 @@ ClusterUsers::Comparison ClusterUsers::compare_nodes(const topology::Topology& t
   Comparison found;
   for (size_t i = 0; i < responses.size(); ++i) {
     const region::Response& response = responses[i];
+    if (region::is_unknown_operation(response)) found.older.push_back(topology.nodes[i].name);
     const auto theirs = region::decode_users(response.value);
     if (response.outcome != region::Outcome::done || !theirs)
       found.silent.push_back(topology.nodes[i].name);

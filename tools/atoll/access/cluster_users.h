@@ -43,6 +43,7 @@ class ClusterUsers {
 
   struct Comparison {
     std::vector<std::string> different, silent;
+    std::vector<std::string> older;  // These silent nodes run a version that cannot keep users.
   };
   Comparison compare_nodes(const topology::Topology& topology) const;
 
