@@ -21,7 +21,8 @@ KEYED_PORT_OFFSET = 5000  # from a node's Redis port
 
 def users_file(**passwords: str) -> str:
     return 'plain = "any"\n' + "".join(
-        f'[[user]]\nname = "{name}"\nwrite = ["*"]\nsecrets = ["password:{hashlib.sha256(word.encode()).hexdigest()}"]\n'
+        f'[[user]]\nname = "{name}"\nwrite = ["*"]\n'
+        f'secrets = ["password:{hashlib.sha256(word.encode()).hexdigest()}"]\n'
         for name, word in passwords.items())
 
 
@@ -101,8 +102,8 @@ class KeptUsersTest(ClusterTest):
         for rules in ("", "~a:* %R~b", ">one", "&c*", "+@all", "on"):
             self.assertEqual(admin.call("ACL", "SETUSER", "app", *rules.split()), "OK")
         line = f"user app on #{hashlib.sha256(b'one').hexdigest()} ~a:* %R~b resetchannels &c* +@all".encode()
-        for rules in ("-del", "-@dangerous", "-config", "+@admin", "-publish", "-@read", "%W~w", "~a?b", "&a*b", "nopass",
-                      "-@all +get", "+gett", "(+get)", "<hunter2", "hunter2", "#12", "", "+", "%"):
+        for rules in ("-del", "-@dangerous", "-config", "+@admin", "-publish", "-@read", "%W~w", "~a?b", "&a*b",
+                      "nopass", "-@all +get", "+gett", "(+get)", "<hunter2", "hunter2", "#12", "", "+", "%"):
             reply = str(admin.call("ACL", "SETUSER", "app", "off", *rules.split(" ")))
             self.assertIn("Error in ACL SETUSER", reply, rules)
             self.assertNotIn("hunter2", reply)
@@ -145,7 +146,8 @@ class KeptUsersTest(ClusterTest):
         with Cluster(regions="eu", nodes=3, partitions=2) as self.cluster:
             with socket.create_server(("127.0.0.1", self.cluster.port("eu-2") + KEYED_PORT_OFFSET)):
                 self.found()
-            wait_until("eu-2 opens its port", lambda: "ops" in self.as_root("access", "list", "--node", "eu-2", check=False))
+            wait_until("eu-2 opens its port",
+                       lambda: "ops" in self.as_root("access", "list", "--node", "eu-2", check=False))
             admin = self.add_admin()
             admin.call(*"ACL SETUSER shop on >stolen >kept ~* +@all".split())
             stored = pathlib.Path(self.cluster.node_dir("eu-3"), "users")
