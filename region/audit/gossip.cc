@@ -7,7 +7,7 @@
 namespace atolldb::audit {
 
 namespace {
-constexpr uint8_t kAskEventsType = 120, kEventsType = 121;
+constexpr uint8_t kAskEventsType = 105, kEventsType = 106;
 constexpr size_t kEventsOfAnswer = 256;  // An answer ends with the bucket that reaches this number.
 
 struct AskEvents {
