@@ -60,11 +60,13 @@ DiskStore::DiskStore(const DiskStoreOptions& options, Directory&& directory, Par
       lmdb_(table),
       bell_(bell),
       prefetcher_(std::make_unique<Prefetcher>([&table](BytesView head) { table.touch(head); },
-                                               [this] { notify(); })) {}
+                                               [this] { notify(); })),
+      read_ahead_(std::make_unique<ReadAhead>([&table](const ScanStep& step) { table.touch(step); })) {}
 
 // The pool outlives the log, which may need a segment for what is left to write.
 DiskStore::~DiskStore() {
   prefetcher_.reset();
+  read_ahead_.reset();
   if (recovered()) {
     for (const Job job : {Job::checkpoint, Job::log, Job::segments}) {
       worker(job).stop();

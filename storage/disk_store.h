@@ -11,6 +11,7 @@
 #include "storage/files/worker_thread.h"
 #include "storage/logged_store.h"
 #include "storage/tables/prefetcher.h"
+#include "storage/tables/read_ahead.h"
 
 namespace atolldb::storage {
 
@@ -34,6 +35,7 @@ class DiskStore final : public LoggedStore {
 
   Status recover(const RecordVisitor& old, const RecordVisitor& apply, LogRange known = {}) override;
   bool prefetch(BytesView key_head) const override { return prefetcher_->fetch(key_head); }
+  bool read_ahead(ScanStep&& step) const override { return read_ahead_->read(std::move(step)); }
   void flush() override;
   bool syncs_quickly() const override;
   void sync() override;
@@ -58,6 +60,7 @@ class DiskStore final : public LoggedStore {
   const int bell_;  // an eventfd: what the threads wake the protocol thread with
   std::array<std::unique_ptr<WorkerThread>, std::size(kJobs)> threads_;
   std::unique_ptr<Prefetcher> prefetcher_;
+  std::unique_ptr<ReadAhead> read_ahead_;
   uint32_t turns_ = 0;
   std::optional<Instant> erasures_merged_at_;
 };

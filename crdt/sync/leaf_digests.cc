@@ -103,8 +103,7 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
     last = key;
     return true;
   };
-  rows.walk(last.empty() ? partition_begin(partition_) : last + '\0', partition_end(partition_),
-            std::cref(show));
+  rows.walk(next_to_check(), partition_end(partition_), std::cref(show));
   scrub_.reach(std::move(last));
   if (all) scrub_.end(leaves_);
   out.differing = scrub_.take_differing();
@@ -113,6 +112,10 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
   scrub_ = {};
   idle_known_ = true;
   return out;
+}
+
+Bytes LeafDigests::next_to_check() const {
+  return scrub_.at().empty() ? partition_begin(partition_) : scrub_.at() + '\0';
 }
 
 size_t LeafDigests::used_leaves() const {

@@ -76,6 +76,8 @@ class LeafDigests {
   };
   // Takes one step of the scrub, which ends at whichever limit it reaches first.
   Checked check(Rows& rows, size_t rows_max, size_t bytes_max);
+  // Returns the row key at which the next step begins.
+  Bytes next_to_check() const;
 
   // -- Checkpoints. The idle sums (see above) are stored separately, because older versions cannot read them.
   // Returns the number of non-empty leaves. write() writes only these leaves.

@@ -77,6 +77,13 @@ struct Steps {
   Bytes stopped_at;  // the key at which the walk stopped for want of steps; empty: it did not
 };
 
+// One step of a background scan reads the rows from `from` on, until it reaches either limit.
+struct ScanStep {
+  Bytes from;
+  size_t rows = 0, bytes = 0;
+  friend bool operator==(const ScanStep&, const ScanStep&) = default;
+};
+
 // What is taken now.
 enum class Room : unsigned char {
   none,
@@ -148,6 +155,8 @@ class Store {
   // Returns true if reading the key's rows might block on the disk, and a thread has begun to fetch them. The
   // caller should then ask again after Events::prefetched. Reading earlier is slow, but correct.
   virtual bool prefetch(BytesView /*key_head*/) const { return false; }
+  // Lets a thread bring the step's rows into memory. Returns true until the thread has done so.
+  virtual bool read_ahead(ScanStep&& /*step*/) const { return false; }
   virtual Found get(BytesView row_key, Bytes& value) = 0;
   // Rows with from <= key < to, in order, one state throughout; the visitor must not change the store. False
   // when a damaged row was met (it is skipped and the walk goes on). `steps`: nullptr for as many as it

@@ -297,6 +297,11 @@ void LmdbTable::touch(BytesView key_head) {
   touch_rows(impl_->env, impl_->dbi(Part::rows), key_head);
 }
 
+void LmdbTable::touch(const ScanStep& step) {
+  const std::shared_lock lock(impl_->mapped);
+  touch_rows(impl_->env, impl_->dbi(Part::rows), step);
+}
+
 uint64_t LmdbTable::used_bytes() const { return file_bytes(impl_->env); }
 uint64_t LmdbTable::reclaimable_bytes() const { return impl_->reclaimable_bytes; }
 LmdbCompactor& LmdbTable::compactor() { return *impl_->compactor; }

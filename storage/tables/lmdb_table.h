@@ -35,6 +35,7 @@ class LmdbTable final : public Table {
   std::unique_ptr<Cursor> cursor(Part part, BytesView key_head) override;
   // Brings the pages into memory that a read of the key's first rows needs. Any thread may call this.
   void touch(BytesView key_head);
+  void touch(const ScanStep& step);
   // Takes space behind the file's end, which is LMDB's as the file grows.
   bool reserve(uint64_t largest) override;
   Written write(const MemtablePair& changes, LogPosition position, std::optional<Error>& error) override;

@@ -6,6 +6,7 @@
 #include <cstdint>
 
 #include "storage/tables/lmdb_checkpoint.h"
+#include "storage/tables/row_format.h"
 
 namespace atolldb::storage {
 namespace {
@@ -38,16 +39,37 @@ void touch_from(MDB_cursor* at, BytesView key_head) {
   for (int i = 0; i < kTouchedNeighbours && rc == 0; ++i) rc = mdb_cursor_get(at, &key, &data, MDB_PREV);
 }
 
-}  // namespace
+bool is_later_chunk(BytesView key) { return key.size() > kChunkNumberBytes && chunk_of(key) != 0; }
 
-void touch_rows(MDB_env* env, MDB_dbi rows, BytesView key_head) {
+// A walk also reads the row at which it stops, and verifies that row's neighbour.
+void touch_from(MDB_cursor* at, const ScanStep& step) {
+  MDB_val key = to_val(step.from), data;
+  size_t rows = 0, bytes = 0;
+  int rows_beyond = 0;
+  for (int rc = mdb_cursor_get(at, &key, &data, MDB_SET_RANGE); rc == 0;
+       rc = mdb_cursor_get(at, &key, &data, MDB_NEXT)) {
+    if (!is_later_chunk(to_view(key)) && (++rows > step.rows || bytes >= step.bytes) &&
+        ++rows_beyond > kTouchedNeighbours)
+      return;
+    touch_value(to_view(data));
+    bytes += data.mv_size;
+  }
+}
+
+template <typename Rows>
+void touch_in_transaction(MDB_env* env, MDB_dbi rows, const Rows& wanted) {
   MDB_txn* txn = nullptr;
   if (mdb_txn_begin(env, nullptr, MDB_RDONLY, &txn) != 0) return;
   if (MDB_cursor* at = nullptr; mdb_cursor_open(txn, rows, &at) == 0) {
-    touch_from(at, key_head);
+    touch_from(at, wanted);
     mdb_cursor_close(at);
   }
   mdb_txn_abort(txn);
 }
+
+}  // namespace
+
+void touch_rows(MDB_env* env, MDB_dbi rows, BytesView key_head) { touch_in_transaction(env, rows, key_head); }
+void touch_rows(MDB_env* env, MDB_dbi rows, const ScanStep& step) { touch_in_transaction(env, rows, step); }
 
 }  // namespace atolldb::storage

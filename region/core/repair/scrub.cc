@@ -27,6 +27,13 @@ std::vector<NodeNumber> others(const NodeState& node, PartitionId partition) {
   return out;
 }
 
+// The scrub reads rows that nobody else uses, so they are often not in memory. Returns true while it has to
+// wait.
+bool read_next_step_ahead(const storage::Store& store, const Partition& partition) {
+  return store.read_ahead(
+      {partition.data().digests().next_to_check(), Scrub::kRowsAStep, Scrub::kBytesAStep});
+}
+
 std::string place_of_leaf(const LeafName& leaf) {
   return "partition=" + std::to_string(raw(leaf.first)) + " leaf=" + std::to_string(leaf.second);
 }
@@ -48,14 +55,16 @@ void Scrub::tick() {
     if (!at_) return;
   }
   const auto at = partitions_.find(*at_);
+  if (read_next_step_ahead(node_.store, *at->second)) return;
   const crdt::LeafDigests::Checked checked = at->second->data().check(kRowsAStep, kBytesAStep);
   held_.damaged.erase(*at_);  // No request has read the corrupt rows, so they only count as missing.
   work_.counted.rows_checked += checked.rows;
   note_missing(node_, held_, *at_, checked.differing);
   measure(*at_, checked);
-  if (!checked.all) return;
-  const auto next = std::next(at);
-  at_ = !is_round_ || next == partitions_.end() ? std::nullopt : std::optional(next->first);
+  const auto next = checked.all ? std::next(at) : at;
+  if (next == partitions_.end() || (checked.all && !is_round_)) return at_.reset();
+  at_ = next->first;
+  read_next_step_ahead(node_.store, *next->second);
 }
 
 // Returns whether the measured sizes are outdated. Without slots, all partitions grow alike.
