@@ -29,6 +29,11 @@ class File {
   const std::string& path() const { return path_; }
 
   virtual Status write_at(BytesView bytes, uint64_t offset) = 0;
+  // Works like write_at(), but may also overwrite the following bytes with zeros, up to the offset
+  // `unused_end`.
+  virtual Status append_at(BytesView bytes, uint64_t offset, uint64_t /*unused_end*/) {
+    return write_at(bytes, offset);
+  }
   // Fewer bytes than asked for: the file ended.
   virtual Result<size_t> read_at(char* into, size_t size, uint64_t offset) const = 0;
   virtual Status sync_data() = 0;  // the bytes, and of the rest what it takes to read them

@@ -3,9 +3,11 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <filesystem>
 #include <system_error>
@@ -53,6 +55,21 @@ Status PosixFile::write_at(BytesView bytes, uint64_t offset) {
     offset += static_cast<uint64_t>(n);
   }
   return ok();
+}
+
+// If a write covers only a part of a block that is not in memory, the kernel first reads the block from the
+// disk. A write that begins a new block therefore fills that block with zeros.
+Status PosixFile::append_at(BytesView bytes, uint64_t offset, uint64_t unused_end) {
+  static constexpr std::array<char, 4096> kBlock{};
+  const uint64_t end = offset + bytes.size(), used = end % kBlock.size();
+  if (used == 0 || used > bytes.size() || unused_end <= end) return write_at(bytes, offset);
+  const std::array<iovec, 2> parts{
+      {{const_cast<char*>(bytes.data()), bytes.size()},
+       {const_cast<char*>(kBlock.data()), std::min(kBlock.size() - used, unused_end - end)}}};
+  const ssize_t n = ::pwritev(fd_, parts.data(), parts.size(), static_cast<off_t>(offset));
+  if (n < 0 && errno != EINTR) return system_error("write " + path(), errno);
+  const size_t written = n < 0 ? 0 : std::min(static_cast<size_t>(n), bytes.size());
+  return write_at(bytes.substr(written), offset + written);
 }
 
 Result<size_t> PosixFile::read_at(char* into, size_t size, uint64_t offset) const {

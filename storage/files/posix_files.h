@@ -17,6 +17,7 @@ class PosixFile final : public File {
   int fd() const { return fd_; }
 
   Status write_at(BytesView bytes, uint64_t offset) override;
+  Status append_at(BytesView bytes, uint64_t offset, uint64_t unused_end) override;
   Result<size_t> read_at(char* into, size_t size, uint64_t offset) const override;
   Status sync_data() override;  // fdatasync
   Status sync_all() override;   // fsync

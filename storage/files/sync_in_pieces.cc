@@ -20,6 +20,11 @@ namespace {
 // parts.
 constexpr off_t kPieceBytes = 512 << 10;
 constexpr off_t kPiecesMax = 4096;
+// Scattered pages would cost a round trip to the disk for each of thousands of pieces. The pieces therefore
+// double whenever this many of them had something to write, until the whole file is kPiecesMin pieces.
+constexpr int kWrittenPiecesOfOneSize = 32;
+constexpr off_t kPiecesMin = 64;
+constexpr auto kHadPages = std::chrono::microseconds(20);
 // A disk that has others' writes to do lets each piece wait behind them. A checkpoint that stood in that
 // queue with hundreds of pieces would not end, and writes would have no room: after this many slow ones it is
 // synced at once.
@@ -32,14 +37,21 @@ constexpr int kSlowPiecesMax = 8;
 bool write_pieces(int fd) {
   struct stat file {};
   if (::fstat(fd, &file) != 0 || !S_ISREG(file.st_mode)) return true;
-  const off_t piece = std::max(kPieceBytes, file.st_size / kPiecesMax);
+  off_t piece = std::max(kPieceBytes, file.st_size / kPiecesMax);
   constexpr unsigned kWritten =
       SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
-  int slow = 0;
-  for (off_t at = 0; at < file.st_size && slow < kSlowPiecesMax; at += piece) {
+  int slow = 0, written = 0;
+  // New pages lie together at the file's end, which therefore gets the first and smallest pieces.
+  for (off_t end = file.st_size; end > 0 && slow < kSlowPiecesMax;) {
+    const off_t at = (end - 1) / piece * piece;
     const auto begun = std::chrono::steady_clock::now();
-    if (::sync_file_range(fd, at, piece, kWritten) != 0) return errno == ENOSYS || errno == EPERM;
-    if (std::chrono::steady_clock::now() - begun > kSlow) ++slow;
+    if (::sync_file_range(fd, at, end - at, kWritten) != 0) return errno == ENOSYS || errno == EPERM;
+    const auto took = std::chrono::steady_clock::now() - begun;
+    if (took > kSlow) ++slow;
+    if (took > kHadPages && ++written % kWrittenPiecesOfOneSize == 0 &&
+        2 * piece * kPiecesMin <= file.st_size)
+      piece *= 2;
+    end = at;
   }
   return true;
 }

@@ -235,7 +235,7 @@ LogWriter::Part LogWriter::write_part(Instant now) {
     writing_.seal(next_, end, options_.incarnation, synced_);
   const BytesView bytes = writing_.bytes(written_, writing_.end_of(end - 1));
   const uint64_t offset = kSegmentHeaderBytes + (written_ - current_->header.begin);
-  Status done = current_->segment.file->write_at(bytes, offset);
+  Status done = current_->segment.file->append_at(bytes, offset, current_->segment.bytes);
   if (!done && !canary(Canary::refused_write_counts)) return refused(done.error(), now);
   retry_at_.reset();
   full_ = false;
