@@ -101,6 +101,33 @@ void ClusterReports::begin_inspection(const ReplyTo& to, const Key& key) {
   inspections_.emplace(token, std::move(inspection));
 }
 
+void ClusterReports::collect_slow_logs(const ReplyTo& to, int64_t count) {
+  constexpr int64_t kCountDefault = 128, kCountMax = 1'024;
+  if (count < 0 || count > kCountMax)
+    return reject(
+        node_, work_, to, Errc::invalid,
+        "found a count of " + std::to_string(count) + ", expected 1 to " + std::to_string(kCountMax));
+  if (inspections_.size() >= kInspectionsMax)
+    return reject(node_, work_, to, Errc::busy, "too many reports are being collected; try again soon");
+  const AskSlowLog question{next_token(), static_cast<uint64_t>(count == 0 ? kCountDefault : count)};
+  Inspection inspection{to, node_.now.monotonic + kInspectionPatience, {}, {}};
+  inspection.replicas[node_.self] = own_report(node_.host.slow_report(question.count));
+  for (const auto& [number, peer] : node_.peers.all()) {
+    NodeReport& report = inspection.replicas[number] = without_report(number);
+    if (peer.up && !has_feature(peer, Feature::slow_log)) report.state = NodeReport::State::too_old;
+    if (report.state != NodeReport::State::awaited) continue;
+    inspection.awaited.insert(number);
+    work_.out.send(number, question);
+  }
+  if (inspection.awaited.empty()) return reply(to, inspection.replicas);
+  inspections_.emplace(question.token, std::move(inspection));
+}
+
+void ClusterReports::on_asked(NodeNumber from, const AskSlowLog& asked) {
+  const Bytes entries = node_.host.slow_report(asked.count);
+  work_.out.send(from, Report{asked.token, entries});
+}
+
 void ClusterReports::on_asked(NodeNumber from, const AskReport& asked) {
   if (asked.key.size() > kKeyBytesMax) return;
   const Bytes json = asked.of_key ? node_.host.key_report(asked.key) : node_.host.status_report();

@@ -33,7 +33,10 @@ class ClusterReports {
   void answer_cluster(const ReplyTo& to);
   // Begins Op::inspect_all. It is answered when all replicas have reported, or after kInspectionPatience.
   void begin_inspection(const ReplyTo& to, const Key& key);
+  // Begins Op::slow_log, which works like an inspection of all nodes.
+  void collect_slow_logs(const ReplyTo& to, int64_t count);
   void on_asked(NodeNumber from, const AskReport& asked);
+  void on_asked(NodeNumber from, const AskSlowLog& asked);
   // `process` is the random number of the sender's process.
   void on_report(NodeNumber from, uint32_t process, const Report& report);
   void tick();

@@ -284,6 +284,10 @@ void Inbox::on(const Survey& m) { parts_.steward.on(from_, m); }
 void Inbox::on(const AskFileVote& m) { parts_.steward.on(from_, m); }
 void Inbox::on(const FileVoted& m) { parts_.steward.on(from_, m); }
 void Inbox::on(const AskReport& m) { parts_.reports.on_asked(from_, m); }
+void Inbox::on(const AskSlowLog& m) { parts_.reports.on_asked(from_, m); }
+void Inbox::on(const Waited& m) {
+  if (node_.host.tracer != nullptr) node_.host.tracer->handle_message(from_, m.explanations);
+}
 void Inbox::on(const Report& m) { parts_.reports.on_report(from_, process_, m); }
 void Inbox::on(const Delivered& m) { compare(m); }
 void Inbox::on(const AskLeafVote& m) { compare(m); }

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "region/core/replica/request_ids.h"
+#include "region/request/arguments.h"
 #include "region/request/dispatch.h"
 
 namespace atolldb::region {
@@ -204,6 +205,9 @@ struct Node::Handlers {
   }
   void inspect_replicas(const ReplyTo& to, const Request& request) const {
     self.reports_.begin_inspection(to, request.key);
+  }
+  void collect_slow_logs(const ReplyTo& to, const Request& request) const {
+    self.reports_.collect_slow_logs(to, arg::LatestEntries::of(request));
   }
   void run_script_alone(const ReplyTo& to, Request&& request) const {
     self.scripts_.add_alone(to, std::move(request));

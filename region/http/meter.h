@@ -8,6 +8,7 @@
 
 #include "crdt/base/time.h"
 #include "region/request/request.h"
+#include "region/slow/waits.h"
 
 namespace atolldb::http {
 
@@ -27,12 +28,15 @@ inline constexpr std::array<double, 15> kLatencyBounds{
     0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5};
 
 struct Latencies {
+  void add(Duration time);
+
   std::array<uint64_t, kLatencyBounds.size() + 1> counts{};
   double seconds = 0;
 };
 
 struct Counts {
   std::array<std::array<Latencies, kOps>, kDoors> latencies{};
+  std::array<Latencies, slow::kCauses> slow_waits{};
   // By door, outcome and code; the code of what is done is 0.
   std::array<std::array<std::array<uint64_t, kCodes>, kOutcomes>, kDoors> outcomes{};
 };
@@ -41,11 +45,17 @@ class Meter {
  public:
   // A mark that names the operation and the time, for Request::correlation.
   static uint64_t mark(region::Op op, Instant now);
+  static region::Op op_of(uint64_t mark) { return static_cast<region::Op>(static_cast<uint8_t>(mark)); }
+  static Instant time_of(uint64_t mark) { return {static_cast<int64_t>(mark >> kOpBits) * kNsPerUs}; }
   // The answer to a request that was marked.
   void answered(DoorKind door, uint64_t mark, const region::Response& response, Instant now);
+  void count_slow(const slow::Waits& waits);
   const Counts& counts() const { return *counts_; }
 
  private:
+  static constexpr int kOpBits = 8;
+  static constexpr int64_t kNsPerUs = 1000;
+
   std::unique_ptr<Counts> counts_ = std::make_unique<Counts>();
 };
 

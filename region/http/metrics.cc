@@ -93,6 +93,13 @@ void add_latencies(Families& families, const Counts& counts) {
     }
 }
 
+void add_slow_waits(Families& families, const Counts& counts) {
+  MetricFamily& family = families.add(MetricType::Histogram, "atoll_slow_request_wait_seconds",
+                                      "Time that the requests in the slow log have waited, by cause.");
+  for (size_t cause = 0; cause < slow::kCauses; ++cause)
+    family.metric.push_back(histogram_of(counts.slow_waits[cause], {{"cause", slow::kCauseNames[cause]}}));
+}
+
 // Prometheus sees no increase in the first sample of a series, so the first error would go unnoticed unless
 // its series exists from the start.
 bool starts_at_zero(region::Outcome outcome, size_t code) {
@@ -524,6 +531,7 @@ std::string metrics_text(const Figures& figures, BytesView status_text) {
   add_info(families, figures, status);
   add_conflicts(families, figures, status);
   add_latencies(families, figures.counts);
+  add_slow_waits(families, figures.counts);
   add_outcomes(families, figures.counts);
   add_doors(families, figures);
   add_busy(families, figures);

@@ -92,6 +92,7 @@ Stop run(const DaemonOptions& options, Signals& signals, StderrLog& log, std::at
                   *daemon.http,
                   daemon.meter,
                   daemon.idle_time,
+                  daemon.slow_log,
                   *daemon.inquiry,
                   *daemon.access,
                   *daemon.tokens,

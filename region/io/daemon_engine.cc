@@ -56,6 +56,13 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.host.regions_apart = [&inquiry = *daemon.inquiry] { return inquiry.regions_apart(); };
   config.traffic = [&meter = daemon.meter] { return http::traffic_json(meter.counts()); };
   config.host.idle_time = [&idle = daemon.idle_time] { return idle; };
+  daemon.slow_log.set_limits(daemon.settings.slow_log);
+  daemon.slow_log.set_listener(
+      [&meter = daemon.meter](const slow::Waits& waits) { meter.count_slow(waits); });
+  config.host.tracer = &daemon.slow_log.tracer();
+  config.host.slow_report = [&daemon](uint64_t count) {
+    return encode_excerpt(daemon.slow_log.excerpt(count));
+  };
   config.disk_space = [&room = *daemon.disk_room] { return room.space(); };
   daemon.stored_trail =
       std::make_unique<StoredTrail>(options.data_directory, daemon.self->name,

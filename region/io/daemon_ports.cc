@@ -107,6 +107,7 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
   daemon.ring = std::move(*ring);
   ListenAddresses resp_addresses = listen_addresses(listen.resp, daemon.self->resp);
   resp::Node facts = facts_of(options, daemon);
+  facts.slow_log = &daemon.slow_log;
   if (daemon.settings.cluster_port) {
     const auto at = addresses_of(*daemon.settings.cluster_port, listen, *daemon.self);
     if (!at) return {{ExitCode::usage, options.settings_file + ": " + at.error().message}};

@@ -26,6 +26,7 @@
 #include "region/io/security/access_source.h"
 #include "region/node/engine.h"
 #include "region/script/interpreter.h"
+#include "region/slow/slow_log.h"
 #include "storage/disk_store.h"
 #include "topology/topology.h"
 #include "wan/io/transport.h"
@@ -67,6 +68,7 @@ struct Daemon {
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
   std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
   std::shared_ptr<topology::SlotMap> slot_map;  // null without a cluster port
+  slow::SlowLog slow_log;
   std::unique_ptr<RespServer> resp;
   std::unique_ptr<HttpServer> http;
   http::Meter meter;

@@ -132,6 +132,7 @@ void EventLoop::adopt_access() {
   const auto access = parts_.access.take_news();
   if (!access) return;
   gate_.set_access(access);
+  slow_.set_access(access);
   parts_.transport.zap().set_access(access);
   parts_.clients.set_access(access);
   if (parts_.keyed_clients != nullptr) parts_.keyed_clients->set_access(access);
@@ -147,6 +148,7 @@ void EventLoop::adopt_access() {
 void EventLoop::turn(Now now) {
   const Instant began = now.monotonic;
   keepalive_.note_turn(began);
+  slow_.begin_turn(began);
   adopt_access();
   const Ready ready = std::exchange(ready_, {});
   if (ready.signals || serves_until_) handle_signals(now);
@@ -176,6 +178,7 @@ void EventLoop::turn(Now now) {
   take_inquiry(now);
   carry_out(now);
   take_farewell_step(now);
+  slow_.end_turn();
 }
 
 // Acknowledgements may have arrived during a stall. The next turn reads them before the tick judges timeouts.
@@ -327,6 +330,7 @@ void EventLoop::hand_over(Now now, ClientServer::Accepted& accepted) {
   const uint64_t correlation = accepted.request.correlation;
   auto admitted = gate_.admit(now.monotonic, accepted);
   if (!admitted) return refuse(accepted.client, correlation, admitted.error(), now.monotonic);
+  if (!RespServer::is_own(accepted.client)) slow_.begin(accepted, now.monotonic);
   if (accepted.request.op != Op::command)
     return parts_.engine.handle_request(now, accepted.client, *std::move(admitted));
   accepted.from = sender_of(accepted).second;
@@ -343,6 +347,7 @@ void EventLoop::refuse(const node::ClientId& client, uint64_t correlation, const
 
 void EventLoop::carry_out(Now now) {
   tell_unsent();
+  const Instant answered = slow_.begin_output(now);
   node::Output output = parts_.engine.take_output();
   if (output.heartbeat_changed) keepalive_.set_heartbeat(parts_.engine.heartbeat());
   if (output.revision) parts_.adopt(*output.revision);
@@ -368,13 +373,13 @@ void EventLoop::carry_out(Now now) {
     parts_.transport.renew(now.monotonic, peer);
   }
   tell_unsent();
-  const Instant answered = output.replies.empty() ? now.monotonic : system_now().monotonic;
   parts_.resp.set_now(answered);
   const bool has_refused = std::exchange(refuses_clients_, output.refuses_clients);
   if (refuses_clients_ && !has_refused)
     parts_.resp.dismiss_subscribers("this node is less protected than its cluster");
   for (const pubsub::Message& message : output.messages) parts_.resp.deliver(message);
   for (auto& reply : output.replies) answer(std::move(reply), answered);
+  slow_.end_output();
   parts_.resp.flush(now.monotonic);
   for (auto& reply : parts_.resp.take_relayed_replies()) {
     reply.response.node = parts_.node.number;
@@ -382,7 +387,7 @@ void EventLoop::carry_out(Now now) {
   }
   parts_.clients.flush(now.monotonic);
   if (parts_.keyed_clients != nullptr) parts_.keyed_clients->flush(now.monotonic);
-  if (syncs) parts_.store.sync();  // The replies have left, so clients send more during the sync.
+  if (syncs) slow_.sync(parts_.store);  // The replies have left, so clients send more during the sync.
   deadline_ = output.next_deadline;
   unneeded_ = output.unneeded;
   starts_again_ = output.starts_again;
@@ -401,6 +406,7 @@ void EventLoop::carry_out_much(Now now) {
 void EventLoop::answer(node::ClientReply&& reply, Instant now) {
   Response& response = reply.response;
   gate_.answered(reply.to, response);
+  slow_.note_reply(response);
   const auto count = [&](http::DoorKind door) {
     parts_.meter.answered(door, response.correlation, response, now);
   };
@@ -408,6 +414,7 @@ void EventLoop::answer(node::ClientReply&& reply, Instant now) {
     count(http::DoorKind::resp);
     return parts_.resp.reply(reply.to, std::move(response));
   }
+  slow_.end(reply.to, response);
   if (response.seen != 0) response.token = parts_.tokens.make({{parts_.node.region, response.seen}});
   if (HttpServer::is_own(reply.to)) {
     count(http::DoorKind::http);

@@ -30,6 +30,7 @@
 #include "region/io/ports/gate.h"
 #include "region/io/ports/http_server.h"
 #include "region/io/ports/resp_server.h"
+#include "region/io/ports/slow_requests.h"
 #include "region/io/ring/keepalive.h"
 #include "region/io/ring/ring_links.h"
 #include "region/io/security/access_source.h"
@@ -55,6 +56,7 @@ class EventLoop {
     HttpServer& http;
     http::Meter& meter;
     Duration& idle_time;  // The loop adds the time for which it has waited for events.
+    slow::SlowLog& slow_log;
     FileInquiry& inquiry;
     AccessSource& access;
     const TokenKey& tokens;
@@ -159,6 +161,9 @@ class EventLoop {
   Gate gate_;
   bool watches_clients_ = false;
   std::string keyed_port_fault_;  // why the port for clients with keys is not open although it should be
+  SlowRequests slow_{parts_.slow_log, parts_.topology, [this](const node::ClientId& client) {
+                       return sender_of({client, {}}).second;
+                     }};
   bool unneeded_ = false, starts_again_ = false, refuses_clients_ = false;  // see node::Output
   Farewell farewell_{parts_.notice};
   Inbox near_, far_;

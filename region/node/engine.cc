@@ -73,6 +73,7 @@ class Engine::Impl {
         broker(broker_port, *subscriptions) {
     node.host() = config.host;
     if (config.trail != nullptr) audit_port = std::make_unique<AuditPort>(node, *config.trail);
+    node.work().out.set_tracer(config.host.tracer);
     join_desk = config.answer_join;
     node.steward().voter().restore(config.vote);
     node.steward().configure(config.out_after, [disk_space = config.disk_space] {
@@ -146,6 +147,14 @@ class Engine::Impl {
                                ? broker.handle_message(now.monotonic, message.from, message.bytes)
                                : notifier.handle_message(message.from, message.bytes);
     if (!handled) note_broken(message.from, handled.error());
+  }
+
+  void explain_replies() {
+    const region::NodeState& state = node.state();
+    if (state.host.tracer == nullptr) return;
+    for (const auto& [to, bytes] :
+         state.host.tracer->note_output(state.store.log_end().value, state.journal.durable.value))
+      if (!bytes.empty()) node.work().out.send_first(to, region::Waited{bytes});
   }
 
   void follow_regions() {
@@ -546,6 +555,7 @@ Output Engine::take_output() {
   Output out;
   if (impl_->broker.message_bytes() > 0) out.messages = impl_->broker.take_messages();
   std::vector<std::pair<NodeNumber, Bytes>> frames;
+  impl_->explain_replies();
   impl_->node.take_frames(frames);
   for (auto& [to, bytes] : frames) impl_->streams.append_shipped(to, bytes);
   out.frames = impl_->route(std::move(frames));

@@ -51,6 +51,7 @@ using Count = Number<Op::sample, Op::spop, Op::zsample, Op::zpop, Op::lpop, Op::
 using PageSize = Number<Op::smembers, Op::hgetall, Op::zscan, Op::lrange>;
 using RemovalLimit = Number<Op::lrem, Op::zremrange>;
 using Offset = Number<Op::setrange>;
+using LatestEntries = Number<Op::slow_log>;
 using TimeoutMs = Number<Op::await_items>;
 using DatabasePlusOne = Number<Op::dump>;
 

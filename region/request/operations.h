@@ -124,6 +124,8 @@ inline constexpr uint32_t kShowsSiblings = 1U << 24;
 inline constexpr uint32_t kReadsTime = 1U << 26;
 // No user's limits apply, so that clients can always find the nodes, and monitoring goes on.
 inline constexpr uint32_t kFreeOfLimits = 1U << 28;
+// The client has asked to wait, so the time does not count for the slow log.
+inline constexpr uint32_t kWaitsOnPurpose = 1U << 23;
 // Without a condition, the write can be acknowledged with W = 1 or a sloppy quorum.
 inline constexpr uint32_t kMayBeWeak = 1U << 30;
 // The reply shows any keys of the partition, so it waits until all earlier updates of the partition commit.

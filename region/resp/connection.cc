@@ -320,6 +320,7 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
   slot.writes = (command.flags & Command::kWrite) != 0;
   slot.command = command.number;
   slot.begun = node_.statistics->now();
+  slot.ticket = timer_.begin(command, words, session_);
   slot.render = call.render;
   slot.option = call.option;
   slot.protocol = session_.protocol;
@@ -410,6 +411,7 @@ Connection::Slot Connection::slot_for_routine(const Command& command, const std:
   slot.conversation->database = session_.database;
   slot.command = command.number;
   slot.begun = node_.statistics->now();
+  slot.ticket = timer_.begin(command, words, session_);
   slot.protocol = session_.protocol;
   return slot;
 }
@@ -488,6 +490,7 @@ void Connection::deliver(uint32_t number, uint32_t part, region::Response&& resp
                       (!redirects_ || response.outcome == region::Outcome::done);
   const size_t before = output_.size();
   if (slot.conversation) {
+    timer_.note_reply(slot.ticket);
     slot.conversation->answer(part, std::move(response));
     if (slot.conversation->awaits_turn) {
       ++awaiting_turn_;
@@ -518,6 +521,7 @@ void Connection::deliver(uint32_t number, uint32_t part, region::Response&& resp
   if (redirects_ && !execution_ && !slot.of_script && redirects_->offer_retry(slot.reply, session_, number))
     slot.reply_bytes = slot.reply.size();
   node_.statistics->end(slot.command, slot.begun);
+  timer_.end(slot.ticket, session_);
   note_done(slot);
   finish_slots();
 }

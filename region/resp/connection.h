@@ -22,6 +22,7 @@
 #include "crdt/base/prng.h"
 #include "region/resp/cluster/redirects.h"
 #include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/command_timer.h"
 #include "region/resp/dispatch/session.h"
 #include "region/resp/failed_writes.h"
 #include "region/resp/hang_up.h"
@@ -133,6 +134,7 @@ class Connection {
     Protocol protocol = Protocol::resp2;
     uint16_t command = 0;  // Command::number
     Instant begun;
+    slow::Ticket ticket;
     bool done = false;
     bool read = false, writes = false;
     bool of_script = false;  // its reply may be any error, and says nothing of the region
@@ -233,6 +235,7 @@ class Connection {
   FailedWrites failed_;
   std::unique_ptr<Redirects> redirects_;  // This is set at the cluster port.
   HeldReplies held_;
+  CommandTimer timer_{node_};
   // While this is set, all commands in work belong to this group, and `exec_slot_` is that of the last EXEC.
   std::optional<Key> exec_group_;
   uint32_t exec_slot_ = 0;

@@ -16,6 +16,7 @@ void Connection::begin_execution(const Command& exec, std::vector<Asked>& asked)
   const auto group = exec_group_ || !is_last_input_ ? group_of_pipelined_exec(session_, node_) : std::nullopt;
   if (!group) {
     ensure(slots_.empty(), "a transaction begins when all before it is answered");
+    timer_.begin_transaction(exec, {}, session_);
     execution_ = std::make_unique<Execution>(session_, node_, random_);
     return;
   }
@@ -85,6 +86,7 @@ void Connection::end_execution() {
 
 void Connection::end_transaction() {
   lone_.reset();
+  timer_.end_transaction(session_);
   if (held_.is_active()) {
     held_.end_reply(false, output_);
     output_bytes_ = output_.size();
@@ -101,6 +103,7 @@ bool Connection::try_make_lone(const Command& command, const std::vector<BytesVi
   auto transaction = std::make_shared<Transaction>(*node_.room);
   if (transaction->queue(command, words).empty()) {
     lone_ = std::make_unique<LoneCommand>(std::move(transaction));
+    timer_.begin_transaction(command, words, session_);
   } else {
     if ((command.flags & Command::kWrite) != 0) failed_.note(next_slot() - 1, command.entry, Errc::busy);
     node_.statistics->go_on(command.number);

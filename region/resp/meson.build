@@ -23,6 +23,7 @@ resp_lib = static_library('resp',
   'commands/commands_script.cc',
   'commands/commands_server.cc',
   'commands/commands_set.cc',
+  'commands/commands_slowlog.cc',
   'commands/commands_sort.cc',
   'commands/commands_string.cc',
   'commands/commands_transaction.cc',
@@ -41,6 +42,7 @@ resp_lib = static_library('resp',
   'audit/flushes.cc',
   'dispatch/channels.cc',
   'dispatch/command.cc',
+  'dispatch/command_timer.cc',
   'dispatch/conflicts.cc',
   'dispatch/conversation.cc',
   'dispatch/info.cc',
@@ -79,7 +81,7 @@ resp_lib = static_library('resp',
   'waits/write_effects.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [request_dep, audit_dep, pubsub_dep, rdb_dep, users_dep, json_dep, openssl_dep])
+  dependencies: [request_dep, audit_dep, pubsub_dep, rdb_dep, slow_dep, users_dep, json_dep, openssl_dep])
 # These hold canaries: tests/canaries compiles all of them once more, and takes none from here.
 resp_with_canaries = files(
   'request_order.cc',
@@ -88,4 +90,4 @@ resp_with_canaries_lib = static_library('resp_with_canaries', resp_with_canaries
   include_directories: root_inc,
   dependencies: [request_dep, pubsub_dep])
 resp_dep = declare_dependency(link_with: [resp_lib, resp_with_canaries_lib],
-  include_directories: root_inc, dependencies: [request_dep, audit_dep, pubsub_dep, rdb_dep, users_dep])
+  include_directories: root_inc, dependencies: [request_dep, audit_dep, pubsub_dep, rdb_dep, slow_dep, users_dep])

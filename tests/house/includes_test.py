@@ -13,7 +13,8 @@ STORE = ["storage/interface/store.h", "storage/interface/outbox.h", "storage/int
 FORMS = ["crdt/base", "crdt", "topology", "region/request"]
 CORES = [*FORMS, "region/core", "wan/core"]
 DAEMON = [*CORES, "storage", "region/node", "wan/io", "region/resp", "region/script", "region/http",
-          "region/diagnosis", "region/pubsub", "region/users", "region/rdb", "region/checks", "region/audit", "region/feed"]
+          "region/diagnosis", "region/pubsub", "region/users", "region/rdb", "region/checks", "region/audit",
+          "region/feed", "region/slow"]
 
 # Layer -> what it may include besides itself. A name ending in ".h" is one header.
 LAYERS = {
@@ -23,20 +24,22 @@ LAYERS = {
     "storage": ["crdt/base", "crdt"],
     "region/request": ["crdt/base", "crdt", "topology"],
     "region/checks": ["crdt/base", "crdt", "region/request"],
+    "region/slow": ["crdt/base", "crdt", "region/request"],
     "region/feed": ["crdt/base", "crdt", "region/request"],
     "region/audit": FORMS,
     "region/rdb": ["crdt/base", "crdt", "region/request"],
     "region/diagnosis": ["crdt/base", "topology"],
-    "region/core": [*FORMS, *STORE, "region/checks", "region/feed/changes.h"],
+    "region/core": [*FORMS, *STORE, "region/checks", "region/feed/changes.h", "region/slow/trace.h"],
     "wan/core": ["crdt/base", "crdt", "topology", *STORE],
     "region/users": FORMS,
     "region/pubsub": ["crdt/base", "crdt", "region/request"],
     "region/node": [*CORES, *STORE, "region/users", "region/audit", "region/pubsub"],
     "region/resp": ["crdt/base", "crdt/bits/bitmap.h", "crdt/bits/sketch.h", "region/request", "region/pubsub",
-                    "region/rdb", "region/checks", "region/users", "region/audit/event.h", "topology/slot_map.h"],
+                    "region/rdb", "region/checks", "region/users", "region/audit/event.h", "topology/slot_map.h",
+                    "region/slow"],
     "region/script": ["crdt/base", "region/request", "region/pubsub", "region/resp"],
     "region/http": ["crdt/base", "topology", "region/request", "region/checks", "region/diagnosis", "region/feed",
-                    "region/audit/event.h"],
+                    "region/audit/event.h", "region/slow/waits.h"],
     "client": FORMS,
     "wan/io": [*CORES, "storage", "region/node"],
     "region/io": DAEMON,
@@ -85,7 +88,7 @@ LIBRARIES = [
 
 # Protocol logic owns no thread, socket, file, clock or dice.
 PURE_LAYERS = ("crdt/base", "crdt", "region/request", "region/core", "wan/core", "region/node", "region/resp",
-               "region/users",
+               "region/users", "region/slow",
                "region/script", "region/http", "region/diagnosis", "region/pubsub", "region/rdb", "region/feed")
 IMPURE = re.compile(r"^(thread|mutex|shared_mutex|condition_variable|future|semaphore|barrier|latch|chrono|ctime|"
                     r"random|iostream|fstream|filesystem|csignal|time\.h|unistd\.h|fcntl\.h|poll\.h|pthread\.h|"

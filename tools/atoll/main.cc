@@ -58,6 +58,7 @@ void register_all(CLI::App& app, Globals& globals) {
   register_cluster(app, globals);
   register_events(app, globals);
   register_hot(app, globals);
+  register_slowlog(app, globals);
   register_topology(app, globals);
   register_deploy(app, globals);
   register_access(app, globals);

@@ -42,6 +42,8 @@ void PendingAnswers::add(PendingAnswer&& answer) {
     return replies_.reject(answer.to, Errc::busy, kTooManyLargeReplies);
   answer.period = work_.answers.add(node_.now.monotonic, answer.bytes);
   ++work_.load.waiting;
+  const bool awaits_commit = answer.own || (answer.of_key && !answer.of_key->empty());
+  answer.to.trace.wait_for(awaits_commit ? slow::Cause::log_sync : slow::Cause::replica, node_.now.monotonic);
   if (answer.confirm) work_.effects.want_confirmation(partition_.id);
   answers_.push_back(std::move(answer));
 }

@@ -85,6 +85,7 @@ bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadl
   term_.work.load.behind_bytes += bytes;
   ++term_.work.load.waiting;
   waiters_.push_back({request, to, deadline, bytes});
+  waiters_.back().to.trace.wait_for(slow::Cause::replica, term_.now());
   return true;
 }
 
@@ -109,6 +110,7 @@ std::list<SessionWaits::Waiter> SessionWaits::take_ready() {
     const auto next = std::next(at);
     if (!awaited(at->request)) {
       forget(*at);
+      at->to.trace.wait_for(slow::Cause::queue, term_.now());
       ready.splice(ready.end(), waiters_, at);
     }
     at = next;

@@ -26,6 +26,7 @@ bool may_enter_any_time(const crdt::Delta& delta) {
 void WeakAnswers::add(Answer&& answer) {
   answer.after = canary(Canary::weak_reply_before_sync) ? storage::LogPosition{} : node_.store.log_end();
   ++work_.load.waiting;
+  answer.to.trace.wait_for(slow::Cause::log_sync, node_.now.monotonic);
   syncing_.push_back(std::move(answer));
   serve();
 }
@@ -84,6 +85,7 @@ bool WeakAnswers::is_hinted(PartitionId partition, const Dot& dot) const {
 void WeakAnswers::add_hinted(Answer&& answer, PartitionId partition, const Dot& dot, Bytes&& delta,
                              uint32_t copies) {
   ++work_.load.waiting;
+  answer.to.trace.cause = slow::Cause::replica;
   hinted_bytes_ += delta.size();
   const auto at = hinted_.emplace(Name{partition, dot}, Hinted{std::move(answer), std::move(delta), copies});
   ask(at.first->first, at.first->second);

@@ -49,6 +49,7 @@ enum class Feature : uint8_t {
   kept_ttls = 12,  // A TTL reaches concurrent writes that keep the TTL, and concurrent increments of a field.
   cluster_users = 13,   // The nodes replicate the users (rule 61).
   marked_records = 13,  // The name of a reply record has a checksum (rule 58).
+  slow_log = 13,
   change_feed = 13,
   audit_trail = 13,
   invitations = 13,

@@ -78,6 +78,8 @@ inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
   X(191, fold_answer, FoldAnswer)     \
   X(173, ask_report, AskReport)       \
   X(174, report, Report)              \
+  X(240, waited, Waited)              \
+  X(241, ask_slow_log, AskSlowLog)    \
   X(185, item_wait, ItemWait)         \
   X(200, leads, Leads)                \
   X(130, ask_scripts, AskScripts)     \
@@ -434,6 +436,12 @@ struct AskReport {
 struct Report {
   uint64_t token = 0;
   BytesView json;
+};
+struct AskSlowLog {  // Asks for a Report with the latest entries of the receiver's slow log.
+  uint64_t token = 0, count = 0;
+};
+struct Waited {  // Says where the forwarded requests have waited whose replies follow (region/slow/tracer.h).
+  BytesView explanations;
 };
 // Lets replicas with the same version vector compare their rows (comparisons.h).
 struct PartitionSum {

@@ -257,6 +257,14 @@ void fields(Io& io, Compare& m) {
   io(m.sums);
 }
 template <typename Io>
+void fields(Io& io, AskSlowLog& m) {
+  io(m.token, m.count);
+}
+template <typename Io>
+void fields(Io& io, Waited& m) {
+  io(m.explanations);
+}
+template <typename Io>
 void fields(Io& io, AskHotKeys& m) {
   io(m.token);
 }

@@ -12,10 +12,17 @@ namespace {
 // Limits a read's wait for large replies to be sent. After a second, the client retries at another node, and
 // the read would then be queued here twice.
 constexpr Duration kAnswersAwaitedMax = Duration::millis(700);
+
+slow::Cause cause_of_parking(Placed why) {
+  if (why == Placed::nobody) return slow::Cause::replica;
+  if (why == Placed::no_room) return slow::Cause::checkpoint;
+  return why == Placed::on_disk ? slow::Cause::page_fault : slow::Cause::queue;
+}
 }  // namespace
 
 void ParkedRequests::set_reason(Job& job, Placed why) const {
   job.parked_for = why;
+  job.to.trace.wait_for(cause_of_parking(why), node_.now.monotonic);
   if (why != Placed::answers)
     job.refuse_at = Instant::never();
   else if (job.refuse_at == Instant::never())

@@ -160,7 +160,10 @@ void ReplicaReads::ask(Read&& read, NodeNumber preferred) {
       waits_for_replies_ = true;
       break;
     }
-    if (to == node_.self && begin_prefetch(job)) break;
+    if (to == node_.self && begin_prefetch(job)) {
+      job.to.trace.wait_for(slow::Cause::page_fault, node_.now.monotonic);
+      break;
+    }
     if (!is_preferred) ++read.next;
     const bool insists = job.tries++ > 0 || is_preferred;
     if (to != node_.self) return send(std::move(read), to, insists);
@@ -181,6 +184,7 @@ void ReplicaReads::send(Read&& read, NodeNumber to, bool insists) {
   const Bytes bytes = encode_requests(one);
   work_.out.send(to, Forward{++last_token_, bytes, 0, insists});
   job.sent_to = to;
+  job.to.trace.wait_for(slow::Cause::replica, node_.now.monotonic);
   job.again =
       node_.now.monotonic + kReplicaPatience * (int64_t{1} << std::min(job.tries - 1, kPatienceDoublingsMax));
   sent_.emplace(last_token_, std::move(read));

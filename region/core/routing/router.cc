@@ -141,6 +141,7 @@ void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place)
           .partition = place.partition,
           .key_hash = place.hash};
   job.to.turn = ++turns_;
+  job.to.trace.arrived = node_.now.monotonic;
   if (is_ordered(job) && !node_.peers.all().empty()) {
     job.to.line = line_of(job);
     job.to.writes = !is_read(job.request.op);
@@ -292,6 +293,7 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
     return Placed::nobody;
   // With N = 1, programs may rely on the order of writes across keys, so writes do not wait for a prefetch.
   if ((reads || node_.home().n > 1) && prefetch_rows(node_, job)) return Placed::on_disk;
+  job.to.trace.wait_for(slow::Cause::queue, node_.now.monotonic);
   if (!retries_increment && (job.unsure || guarding_for(job) != Guarding::nothing)) {
     execute_and_keep(std::move(job), coordinator);
   } else {
@@ -344,6 +346,7 @@ Placed Router::forward(Job& job, NodeNumber to) {
     message.promised = partitions_.acceptor(job.partition).promise_for(to, node_.journal.durable);
   work_.out.send(to, message, kForwardFixedBytes + bytes.size());
   job.sent_to = to;
+  job.to.trace.wait_for(slow::Cause::replica, node_.now.monotonic);
   forwarded_.emplace_hint(forwarded_.end(), token, std::move(job));
   return Placed::yes;
 }

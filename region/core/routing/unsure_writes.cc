@@ -47,6 +47,7 @@ void UnsureWrites::wait(Job&& job) {
   }
   if (!std::exchange(job.unsure, true)) ++undecided_[connection_key(job)].count;
   ++job.request.attempt;
+  job.to.trace.wait_for(slow::Cause::replica, node_.now.monotonic);
   // The retry of an increment may be answered only after the requests that wait for it have gone on.
   if (!has_receipt_id(job.request)) work_.out.note_written(job.to);
   const int64_t most_ms = misses_a_replica(node_, job.partition) ? kAgainInFailoverMs : kAgainMostMs;

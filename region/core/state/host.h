@@ -12,6 +12,7 @@
 #include "region/request/file_vote.h"
 #include "region/request/known_scripts.h"
 #include "region/request/request_script.h"
+#include "region/slow/trace.h"
 #include "topology/revision.h"
 #include "topology/slot_map.h"
 
@@ -52,6 +53,9 @@ struct Host {
   // These return the JSON that ClusterReports passes on: the node's status, and the node's copy of a key.
   std::function<Bytes()> status_report = [] { return Bytes("{}"); };
   std::function<Bytes(KeyView)> key_report = [](KeyView) { return Bytes("{}"); };
+  // Returns the latest `count` entries of the node's slow log, which ClusterReports passes on, too.
+  std::function<Bytes(uint64_t count)> slow_report = [](uint64_t) { return Bytes(); };
+  slow::Observer* tracer = nullptr;          // If this is set, it outlives the node.
   std::shared_ptr<Interpreter> interpreter;  // Scripts are refused if this is nullptr.
   // The node's Redis clients may name these scripts by their digests.
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();

@@ -37,6 +37,16 @@ Bytes& Outgoing::frame_with_room(NodeNumber to, size_t bytes) {
   return frame;
 }
 
+void Outgoing::send_first(NodeNumber to, const Waited& message) {
+  Bytes& last = frame_for(to);
+  const size_t end = last.size();
+  encode(message, last);
+  std::vector<Bytes>& full = frames_[raw(to)].full;
+  const size_t bytes = last.size() - end;
+  (full.empty() ? last : full.front()).insert(head_bytes_, last, end);
+  last.resize(last.size() - bytes);
+}
+
 void Outgoing::begin_next(Frames& frames) {
   full_frame_bytes_ += frames.last.size() - head_bytes_;
   frames.full.push_back(std::exchange(frames.last, Bytes(head_bytes_, '\0')));
@@ -100,6 +110,7 @@ void Outgoing::reply(const ReplyTo& to, Response&& response) {
     return;
   }
   response.correlation = to.correlation;
+  if (tracer_ != nullptr) tracer_->note_answered(to.correlation, to.via, response.node, to.trace);
   if (to.unsure && response.outcome == Outcome::rejected) response.outcome = Outcome::unknown;
   if (to.token == 0) {
     if (const auto at = to.line != 0 ? lines_.find(to.line) : lines_.end(); at != lines_.end()) {

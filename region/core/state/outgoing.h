@@ -35,6 +35,8 @@ class Outgoing {
   // A sign of life: a frame goes out, if only its header.
   void beat(NodeNumber to) { frame_for(to); }
   void send_encoded(NodeNumber to, BytesView message) { frame_for(to).append(message); }
+  // Puts the message before all messages that wait for `to`.
+  void send_first(NodeNumber to, const Waited& message);
 
   // Once the log is synced up to `after`.
   template <typename Message>
@@ -53,6 +55,7 @@ class Outgoing {
   void open_gates(storage::LogPosition durable);
 
   void reply(const ReplyTo& to, Response&& response);
+  void set_tracer(slow::Observer* tracer) { tracer_ = tracer; }
   const RefusedForwards& refused_forwards() const { return refused_forwards_; }
   // The turns of the answered requests with ReplyTo::reports_answer, and the nodes that have served them.
   using Answered = std::vector<std::pair<uint64_t, NodeNumber>>;
@@ -126,6 +129,7 @@ class Outgoing {
   size_t reply_bytes_ = 0, full_frame_bytes_ = 0;
   size_t head_bytes_ = 0;  // The size of the last header, which the next one usually has, too.
   RefusedForwards refused_forwards_;
+  slow::Observer* tracer_ = nullptr;
   Answered answered_;
   ForRouter for_router_;
   std::unordered_map<uint64_t, Line> lines_;

@@ -8,6 +8,7 @@
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
 #include "region/request/request.h"
+#include "region/slow/trace.h"
 
 namespace atolldb::region {
 
@@ -51,6 +52,7 @@ struct ReplyTo {
   // The router gets this job back with the response if its local coordinator resigns, or if it `inquires`.
   bool inquires = false;
   std::shared_ptr<Job> job = {};
+  slow::Trace trace = {};
 };
 
 }  // namespace atolldb::region

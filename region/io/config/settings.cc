@@ -152,15 +152,27 @@ void read_replication(const Section& section, Settings& settings) {
   settings.guard_plain_sets = section.flag("guard_plain_sets").value_or(true);
 }
 
+slow::Limits read_slow_log(const Section& section) {
+  section.allow({"threshold_us", "entries_max"});
+  slow::Limits limits;
+  if (const auto us = section.number("threshold_us", {0, 3'600'000'000}))
+    limits.threshold_us = static_cast<int64_t>(*us);
+  if (const auto entries = section.number("entries_max", {0, slow::Limits::kEntriesMost}))
+    limits.entries_max = static_cast<int64_t>(*entries);
+  return limits;
+}
+
 Settings read_document(const Section& document) {
   Settings settings;
-  document.allow({"listen", "http", "access", "tls", "scripts", "healing", "replication", "cluster_port"});
+  document.allow(
+      {"listen", "http", "access", "tls", "scripts", "healing", "replication", "cluster_port", "slowlog"});
   if (const auto section = document.section("listen")) settings.listen = read_listen(*section);
   if (const auto section = document.section("http")) settings.http = read_http(*section);
   if (const auto section = document.section("access")) read_access(*section, settings);
   if (const auto section = document.section("tls")) settings.tls = read_tls(*section);
   if (const auto section = document.section("scripts")) settings.script_steps_max = read_scripts(*section);
   if (const auto section = document.section("healing")) settings.out_after_s = read_healing(*section);
+  if (const auto section = document.section("slowlog")) settings.slow_log = read_slow_log(*section);
   if (const auto section = document.section("replication")) read_replication(*section, settings);
   if (const auto section = document.section("cluster_port"))
     settings.cluster_port = read_cluster_port(*section);

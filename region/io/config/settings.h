@@ -16,6 +16,7 @@
 #include "region/http/protocol/sites.h"
 #include "region/io/security/certificate.h"
 #include "region/request/request_script.h"
+#include "region/slow/log_limits.h"
 #include "topology/topology.h"
 
 namespace atolldb::region {
@@ -55,6 +56,7 @@ struct Settings {
   bool compresses = true;        // whether traffic with other regions is compressed
   bool guard_plain_sets = true;  // whether a SET without options gets a receipt, too
   std::string text = {};         // the whole file, which the node passes on to machines that join
+  slow::Limits slow_log = {};
 };
 
 // Fails with Errc::invalid and the message "FILE:LINE:COLUMN: found ..., expected ...".

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "region/io/ports/http_server.h"
 #include "region/io/ports/resp_server.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
@@ -84,8 +85,9 @@ Status RespServer::relay(const ClientServer::Accepted& accepted, Instant now) {
   const std::vector<BytesView> words(request.args.begin(), request.args.end());
   if (Status fit = check_relayed(words, limits_.connection.parser); !fit) return fit;
   set_now(std::max(now, now_));
+  const slow::Port port = HttpServer::is_own(accepted.client) ? slow::Port::http : slow::Port::client;
   Peer& peer = peers_.add(-1, [&](const Name&) {
-    return resp::Connection(0, {.peer = accepted.from}, node_, random_, limits_.connection);
+    return resp::Connection(0, {.peer = accepted.from, .port = port}, node_, random_, limits_.connection);
   });
   peer.has_ended = peer.is_deaf = true;
   peer.relayed = std::make_unique<Peer::Relayed>();

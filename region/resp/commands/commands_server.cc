@@ -5,6 +5,7 @@
 #include <bit>
 
 #include "region/pubsub/key_events.h"
+#include "region/resp/commands/commands_slowlog.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/info.h"
 #include "region/resp/dispatch/key_walk.h"
@@ -259,6 +260,8 @@ Routine get_settings(Conversation& c, const Node& node) {
   std::vector<std::pair<const char*, std::string>> shown;
   for (auto& setting : settings(node))
     if (is_asked_for(c, setting.first)) shown.push_back(std::move(setting));
+  for (auto& setting : slowlog_parameters(node))
+    if (is_asked_for(c, setting.first)) shown.push_back(std::move(setting));
   if (is_asked_for(c, kEventsSetting)) {
     c.who = region::kNodeItself;
     Request request = request_of(Op::event_flags, {});
@@ -277,10 +280,11 @@ void refuse_setting(Conversation& c, const std::string& why) {
 }
 
 Routine set_settings(Conversation& c, const Node& node) {
+  if (try_set_slowlog_parameters(c, node)) co_return;
   if (c.words.size() != 4 || !equals(c.words[2], kEventsSetting))
     co_return c.reply.error(std::string("ERR unknown subcommand or option: CONFIG SET takes only '") +
-                            kEventsSetting +
-                            "' and its value (not offered: " + why_not_offered("config|rewrite") + ")");
+                            kEventsSetting + "' and its value, or the slow log's parameters (not offered: " +
+                            why_not_offered("config|rewrite") + ")");
   const auto wanted = pubsub::EventFlags::parse(c.words[3]);
   if (!wanted) co_return refuse_setting(c, wanted.error().message);
   const region::Who who = std::exchange(c.who, region::kNodeItself);
@@ -316,7 +320,7 @@ Routine configure(Conversation& c, const Node& node) {
 
 constexpr Subcommand kOfConfig[] = {{"get", -3, "<pattern> ...", nullptr},
                                     {"resetstat", 2, "", nullptr},
-                                    {"set", -4, "notify-keyspace-events <flags>", nullptr}};
+                                    {"set", -4, "<parameter> <value>", nullptr}};
 
 void time(Call& call) {
   const uint64_t now = call.node.wall_us();

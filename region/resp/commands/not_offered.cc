@@ -21,7 +21,7 @@ constexpr NotOffered kNotOffered[] = {
      "persistence, replication and failover are automatic; atoll status shows their state"},
     {"asking cluster readonly readwrite ",
      "this port serves every key in standalone mode; connect cluster clients to the cluster port"},
-    {"latency slowlog ", "latency statistics are at /metrics on the HTTP port"},
+    {"latency ", "use SLOWLOG, or the latency statistics at /metrics on the HTTP port"},
     // These are unsupported subcommands of supported commands.
     {"acl|load ", "nodes read no ACL file; use atoll access import"},
     {"acl|log ", "refused commands and passwords are in the log of each node"},

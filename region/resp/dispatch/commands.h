@@ -14,6 +14,7 @@ std::span<const Command> cluster_commands();
 std::span<const Command> pubsub_commands();
 std::span<const Command> server_commands();
 std::span<const Command> memory_commands();
+std::span<const Command> slowlog_commands();
 std::span<const Command> key_commands();
 std::span<const Command> copy_commands();
 std::span<const Command> dump_commands();
@@ -46,6 +47,7 @@ inline constexpr std::array kCommandGroups{
     hash_commands,       zset_commands,   zset_combining_commands, list_commands,
     blocking_commands,   stream_commands, transaction_commands,    script_commands,
     acl_commands,        atoll_commands,  pubsub_commands,         copy_commands,
-    dump_commands,       sort_commands,   wait_commands,           cluster_commands};
+    dump_commands,       sort_commands,   wait_commands,           cluster_commands,
+    slowlog_commands};
 
 }  // namespace atolldb::resp

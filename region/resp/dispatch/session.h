@@ -22,6 +22,7 @@
 #include "region/resp/dispatch/writer.h"
 #include "region/resp/dispatch/written.h"
 #include "region/resp/protocol/room.h"
+#include "region/slow/ticket.h"
 #include "topology/slot_map.h"
 
 namespace atolldb::resp {
@@ -33,6 +34,7 @@ struct Endpoint {
   bool encrypted = false;
   uint64_t handle = 0;  // The socket's owner uses this to find a subscriber.
   bool is_cluster_port = false;
+  slow::Port port = slow::Port::resp;  // Other ports relay commands through connections without a socket.
 };
 
 enum class Replies : uint8_t { on, off, skip_next };
@@ -125,6 +127,7 @@ struct Node {
   std::function<void(const Session&)> end_client = [](const Session&) {};
   size_t lua_bytes = 0;  // Lua's memory use between script runs
   std::shared_ptr<Statistics> statistics = std::make_shared<Statistics>();
+  slow::SlowLog* slow_log = nullptr;  // If this is set, it outlives the connections.
   std::shared_ptr<const region::Access> access = std::make_shared<region::Access>();
   std::function<std::optional<region::Who>(const Session&, BytesView user, BytesView password)> sign_in;
   std::function<std::string(BytesView password)> hash_password = [](BytesView) { return std::string(); };

@@ -47,12 +47,13 @@ void register_changes(CLI::App& app, Globals& globals);
 void register_events(CLI::App& app, Globals& globals);
 void register_conflicts(CLI::App& app, Globals& globals);
 void register_conflict_actions(CLI::App& conflicts, Globals& globals);
-void register_hot(CLI::App& app, Globals& globals);     // hot
-void register_bench(CLI::App& app, Globals& globals);   // bench
-void register_drill(CLI::App& app, Globals& globals);   // drill
-void register_backup(CLI::App& app, Globals& globals);  // backup, restore
-void register_export(CLI::App& app, Globals& globals);  // export
-void register_import(CLI::App& app, Globals& globals);  // import
-void register_shell(CLI::App& app, Globals& globals);   // shell
+void register_hot(CLI::App& app, Globals& globals);      // hot
+void register_slowlog(CLI::App& app, Globals& globals);  // slowlog
+void register_bench(CLI::App& app, Globals& globals);    // bench
+void register_drill(CLI::App& app, Globals& globals);    // drill
+void register_backup(CLI::App& app, Globals& globals);   // backup, restore
+void register_export(CLI::App& app, Globals& globals);   // export
+void register_import(CLI::App& app, Globals& globals);   // import
+void register_shell(CLI::App& app, Globals& globals);    // shell
 
 }  // namespace atolldb::tools

@@ -68,6 +68,7 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll digest", "--wait 30"},
     {"atoll events", "--since 2h --kind flush,users"},
     {"atoll hot", "--region eu --count 20"},
+    {"atoll slowlog", "--count 50"},
     {"atoll inspect", "greeting"},
     {"atoll conflicts", "--open --prefix cart:"},
     {"atoll conflicts", "--count"},
