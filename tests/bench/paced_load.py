@@ -1,14 +1,31 @@
+#!/usr/bin/env python3
 """Requests at a fixed rate, whose latencies count from the time at which each request was due. A slow reply therefore
-does not hide the delay of the requests behind it."""
+does not hide the delay of the requests behind it.
+
+As a program, it loads a region of three nodes with values of 10 KB, of which it reads as many as it writes. It prints
+the latency, where the slowest requests have waited, and the latency of bare syncs on the same disk at the same time."""
 
 from __future__ import annotations
 
+import argparse
 import collections
+import concurrent.futures
 import gc
+import os
+import random
+import re
 import select
 import socket
+import tempfile
 import time
-from typing import Callable, Sequence
+from typing import Callable, NamedTuple, Sequence
+
+from servers import Client, atoll, say
+
+VALUE_BYTES = 10_000
+PROBE_BYTES, PROBE_PLACES, PROBE_PAUSE_SECONDS = 12_288, 64, 0.01
+SLOWLOG_ENTRIES_MAX = 16_384
+TAIL_SHARE = 0.02  # The 99th percentile lies in the middle of these requests.
 
 Request = tuple[str, bytes]  # the name under which its latency is recorded, and one encoded command
 
@@ -63,3 +80,88 @@ def run_paced(port: int, rate: int, seconds: float, next_request: Callable[[int]
 
 def percentile(ordered: Sequence[float], share: float) -> float:
     return ordered[min(len(ordered) - 1, int(share * len(ordered)))]
+
+
+class Tail(NamedTuple):
+    """All times are in milliseconds."""
+    latencies: list[float]  # sorted
+    waits: list[dict[str, float]]  # of each request, by cause; empty if the server does not explain its requests
+    syncs: list[float]
+
+
+def probe_syncs(seconds: float) -> list[float]:
+    """Overwrites and syncs the blocks of one value at a time in the present directory, which also holds the nodes."""
+    took = []
+    with tempfile.TemporaryFile(dir=os.getcwd(), buffering=0) as file:
+        for _ in range(PROBE_PLACES):
+            file.write(bytes(PROBE_BYTES))
+        os.fsync(file)
+        blocks, until = os.urandom(PROBE_BYTES), time.perf_counter() + seconds
+        while (began := time.perf_counter()) < until:
+            os.pwrite(file.fileno(), blocks, random.randrange(PROBE_PLACES) * PROBE_BYTES)
+            os.fdatasync(file)
+            took.append(1000 * (time.perf_counter() - began))
+            time.sleep(PROBE_PAUSE_SECONDS)
+    return took
+
+
+def explain_tail(ports: Sequence[int], rate: int, seconds: float, next_request: Callable[[int], Request]) -> Tail:
+    """Loads the first port, whose slow log also covers the requests that the node forwards."""
+    with Client(ports[0]) as client, concurrent.futures.ProcessPoolExecutor(1) as pool:
+        has_log = client.call("CONFIG", "SET", "slowlog-log-slower-than", 0,
+                              "slowlog-max-len", SLOWLOG_ENTRIES_MAX) == "OK"
+        client.call("SLOWLOG", "RESET")
+        syncs = pool.submit(probe_syncs, seconds)
+        latencies = sorted(ms for kind in run_paced(ports[0], rate, seconds, next_request).values() for ms in kind)
+        notes = [entry[3][-1] for entry in client.call("SLOWLOG", "GET", -1)] if has_log else []
+        waits = [{cause: float(ms) for cause, ms in re.findall(r"(\w+) ([\d.]+) ms", note.decode())}
+                 for note in notes if note.startswith(b"(waited: ")]
+        return Tail(latencies, waits, syncs.result())
+
+
+def summary(times: Sequence[float]) -> str:
+    ordered = sorted(times)
+    return "median {:.2f} ms, p99 {:.1f} ms".format(percentile(ordered, 0.5), percentile(ordered, 0.99))
+
+
+def describe(tails: Sequence[Tail]) -> str:
+    """Says where the slowest requests of all runs have waited, and how fast the disk was meanwhile."""
+    disk = "A bare sync on the same disk meanwhile: {}.".format(summary([ms for tail in tails for ms in tail.syncs]))
+    waits = sorted((one for tail in tails for one in tail.waits), key=lambda one: -sum(one.values()))
+    if not waits:
+        return disk
+    totals: dict[str, float] = collections.defaultdict(float)
+    for one in waits[:max(1, int(TAIL_SHARE * len(waits)))]:
+        for cause, ms in one.items():
+            totals[cause] += ms
+    shares = ("{} {:.0%}".format(cause.replace("_", " "), ms / sum(totals.values()))
+              for cause, ms in sorted(totals.items(), key=lambda total: -total[1]))
+    return "Inside the nodes: {}. The slowest {:.0%} waited for: {}. {}".format(
+        summary([sum(one.values()) for one in waits]), TAIL_SHARE, ", ".join(shares), disk)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--build", default="build")
+    parser.add_argument("--megabytes", type=int, default=1000, help="the size of the data")
+    parser.add_argument("--rate", type=int, default=1000, help="requests a second")
+    parser.add_argument("--rounds", type=int, default=6, help="of five seconds each")
+    parser.add_argument("--base-port", type=int, default=21000)
+    options = parser.parse_args()
+    draw, keys = random.Random(1), options.megabytes * 1_000_000 // VALUE_BYTES
+    value = draw.randbytes(VALUE_BYTES)
+
+    def next_request(number: int) -> Request:
+        key = draw.randrange(keys)
+        return "", Client.encode("GET", key) if number % 2 else Client.encode("SET", key, value)
+
+    with atoll(options.build, ["eu"], 3, options.base_port) as system:
+        say("writing {:,} keys".format(keys))
+        run_paced(system.port, keys, 1, lambda key: ("", Client.encode("SET", key, value)))
+        os.sync()
+        tails = [explain_tail([system.port], options.rate, 5, next_request) for _ in range(options.rounds)]
+    print("At the client: {}. {}".format(summary([ms for tail in tails for ms in tail.latencies]), describe(tails)))
+
+
+if __name__ == "__main__":
+    main()

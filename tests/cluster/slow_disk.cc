@@ -4,11 +4,14 @@
 // another.
 //
 //   ATOLL_SLOW_DISK_SEED    a number. The waits of a node are a function of it and of the node's name.
+//   ATOLL_HELD_SYNCS        a directory. While it has a file NODE.THREAD, the syncs of that thread wait.
 //
 // Other programs (without --node NAME) are left alone.
 
 #include <dlfcn.h>
+#include <pthread.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <cstdint>
 #include <cstdlib>
@@ -50,7 +53,16 @@ std::optional<uint64_t> first_state() {
   return state;
 }
 
+void wait_while_held() {
+  const char* directory = std::getenv("ATOLL_HELD_SYNCS");
+  char thread[16];
+  if (directory == nullptr || pthread_getname_np(pthread_self(), thread, sizeof thread) != 0) return;
+  const std::string hold = std::string(directory) + "/" + node_name() + "." + thread;
+  while (access(hold.c_str(), F_OK) == 0) usleep(1'000);
+}
+
 void wait_for_disk() {
+  wait_while_held();
   static std::mutex disk;
   const std::lock_guard lock(disk);
   static std::optional<uint64_t> state = first_state();

@@ -88,6 +88,16 @@ TEST_CASE("disk store: a file that is synced in pieces, holds all of it", "[stor
   ::close(fd);
 }
 
+TEST_CASE("disk store: an append begins a block, the block is filled as far as allowed", "[storage][disk]") {
+  TemporaryDirectory dir;
+  const auto file = PosixFiles().create(dir.path() + "/file");
+  Bytes bytes(9'000, 'o');
+  REQUIRE((*file)->write_at(bytes, 0));
+  REQUIRE((*file)->append_at("new", 4'095, 5'000));
+  REQUIRE((*file)->read_at(bytes.data(), bytes.size(), 0));
+  CHECK(bytes == Bytes(4'095, 'o') + "new" + Bytes(902, '\0') + Bytes(4'000, 'o'));
+}
+
 // Commits and checkpoints until the store says that it is full. Returns what was committed.
 uint64_t write_until_full(Store& store, uint64_t n, uint64_t limit) {
   const uint64_t first = n;

@@ -3,6 +3,7 @@
 #include <catch2/catch.hpp>
 #include <semaphore>
 
+#include "storage/tables/read_ahead.h"
 #include "storage/tables/row_checks.h"
 
 using namespace atolldb;
@@ -56,6 +57,19 @@ TEST_CASE("prefetcher: faults are frequent, a key waits once and other keys do n
 
   for (int second = 0; second < 11; ++second) disk.pass_second(1'000, 0);
   CHECK_FALSE(disk.prefetcher.fetch("other"));
+}
+
+TEST_CASE("read-ahead: a scan asks for a step, it waits until the thread has read that step", "[storage]") {
+  std::counting_semaphore<> answers{0};
+  Bytes touched;
+  ReadAhead ahead([&](const ScanStep& step) {
+    answers.acquire();
+    touched += step.from;
+  });
+  for (const char* from : {"a", "a", "b"}) CHECK(ahead.read({from, 1, 1}));
+  answers.release(2);
+  while (ahead.read({"b", 1, 1})) std::this_thread::yield();
+  CHECK(touched == "ab");
 }
 
 TEST_CASE("row checks: a large row beside a search, it is verified if its key may be the sought one",
