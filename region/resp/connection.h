@@ -22,7 +22,6 @@
 #include "crdt/base/prng.h"
 #include "region/resp/cluster/redirects.h"
 #include "region/resp/dispatch/command.h"
-#include "region/resp/dispatch/command_timer.h"
 #include "region/resp/dispatch/session.h"
 #include "region/resp/failed_writes.h"
 #include "region/resp/hang_up.h"
@@ -30,6 +29,7 @@
 #include "region/resp/protocol/parser.h"
 #include "region/resp/protocol/postponed_reads.h"
 #include "region/resp/request_order.h"
+#include "region/resp/waits/command_timer.h"
 #include "region/resp/waits/held_replies.h"
 
 namespace atolldb::resp {

@@ -1,4 +1,4 @@
-#include "region/resp/dispatch/command_timer.h"
+#include "region/resp/waits/command_timer.h"
 
 #include "region/slow/slow_log.h"
 
