@@ -18,9 +18,17 @@ constexpr uint32_t kRecentSeconds = 60;
 constexpr Duration kFaultPeriod = Duration::seconds(1), kPrefetchingLasts = Duration::seconds(10);
 // Rarer faults do not reach the 99th percentile, and cost less than handing requests to threads would.
 constexpr uint64_t kFaultsInPeriodMin = 4, kRequestsPerFaultMax = 200;
+constexpr long kSectorsOfPage = 8;
 
 uint64_t hash_of_head(BytesView head) { return std::hash<BytesView>()(head); }
 uint32_t tag_of(uint64_t hash) { return static_cast<uint32_t>(hash >> 32); }
+
+// Large values are read with madvise(), whose reads the kernel does not count as major faults.
+uint64_t disk_reads_of_thread() {
+  rusage usage{};
+  ::getrusage(RUSAGE_THREAD, &usage);
+  return static_cast<uint64_t>(std::max(usage.ru_majflt, usage.ru_inblock / kSectorsOfPage));
+}
 
 }  // namespace
 
@@ -109,7 +117,7 @@ void Prefetcher::remember(uint64_t hash) {
 }
 
 void Prefetcher::work() {
-  uint64_t faults = major_faults_of_thread();
+  uint64_t faults = disk_reads_of_thread();
   std::unique_lock lock(mutex_);
   while (true) {
     has_work_.wait(lock, [this] { return stopping_ || !waiting_.empty(); });
@@ -118,7 +126,7 @@ void Prefetcher::work() {
     waiting_.pop_front();
     lock.unlock();
     touch_(head);
-    const uint64_t before = std::exchange(faults, major_faults_of_thread());
+    const uint64_t before = std::exchange(faults, disk_reads_of_thread());
     thread_faults_.fetch_add(faults - before, std::memory_order_relaxed);
     lock.lock();
     finished_.push_back(hash_of_head(head));
