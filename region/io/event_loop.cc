@@ -178,7 +178,7 @@ void EventLoop::turn(Now now) {
   take_inquiry(now);
   carry_out(now);
   take_farewell_step(now);
-  slow_.end_turn();
+  slow_.end_turn(!near_.frames.empty());
 }
 
 // Acknowledgements may have arrived during a stall. The next turn reads them before the tick judges timeouts.

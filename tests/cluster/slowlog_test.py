@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """The slow log on real processes. Each cause is provoked, with a request through every node, so that one request is
-local and two are forwarded. A busy machine adds waits of its own, so a provocation is repeated until its cause is
-the longest wait. A wrong attribution never gets there."""
+local and two are forwarded. A busy machine adds waits of its own, so a provocation is repeated until its cause has
+the expected share. A wrong attribution never gets there."""
 
 import contextlib
 import ctypes
 import json
 import os
+import select
 import tempfile
 import time
 
@@ -72,7 +73,7 @@ class SlowlogTest(ClusterTest):
             yield
             time.sleep(HELD_SECONDS)
 
-    def expect(self, cause, provocation, command, *arguments):
+    def expect(self, cause, provocation, command, *arguments, share=0.5):
         def is_blamed():
             with provocation():
                 for node, client in zip(self.nodes, self.clients):
@@ -81,7 +82,8 @@ class SlowlogTest(ClusterTest):
                 client.read()
             latest = [entry for entry in self.entries() if entry["command"] == command][:3]
             print(*((entry["node"], entry["coordinator"], entry["waits_us"]) for entry in latest), sep="\n")
-            return {(entry["node"], entry["cause"]) for entry in latest} == {(node, cause) for node in self.nodes}
+            return self.nodes == sorted(entry["node"] for entry in latest
+                                        if entry["waits_us"][cause] > share * entry["duration_us"])
 
         series = 'atoll_slow_request_wait_seconds_sum{{cause="{}"}}'.format(cause)
         before = self.users.metric(series)
@@ -109,13 +111,15 @@ class SlowlogTest(ClusterTest):
     def test_checkpoints_hang_the_cause_is_the_checkpoint(self):
         @contextlib.contextmanager
         def with_full_memtables():
-            client = self.redis("ops", self.coordinator())
-            with self.held("checkpoint", self.nodes):
-                for i in range(12):
-                    client.send("MSET", "{a}filler" + str(i), LARGE)
-                time.sleep(5 * HELD_SECONDS)
+            coordinator = self.coordinator()
+            client = self.redis("ops", coordinator)
+            with self.held("checkpoint", [coordinator]):
+                for i in range(200):  # A write without a reply shows that the memtables are full.
+                    client.send("SET", "{a}filler" + str(i), LARGE[:500_000])
+                    if not select.select([client.socket], [], [], 5 * HELD_SECONDS)[0]:
+                        break
+                    client.read()
                 yield
-                time.sleep(5 * HELD_SECONDS)
 
         self.expect("checkpoint", with_full_memtables, "set", "0")
 
@@ -131,7 +135,7 @@ class SlowlogTest(ClusterTest):
                 self.skipTest("evicting the pages of another process needs CAP_SYS_NICE")
             return contextlib.nullcontext()
 
-        self.expect("page_fault", evict, "getrange", 0, 0)
+        self.expect("page_fault", evict, "getrange", 0, 0, share=0.1)  # Checksums can take longer than a fast disk.
 
     def test_a_blocking_pop_waits_only_the_rest_is_timed(self):
         def is_not_logged():

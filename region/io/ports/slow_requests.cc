@@ -56,7 +56,7 @@ SlowJson json_of_slow_entry(const slow::Entry& entry, const std::optional<Bytes>
 void SlowRequests::begin_turn(Instant now) {
   work_began_ = now;
   faults_.begin_work(now);
-  log_.tracer().timeline().begin_turn(now);
+  if (!continues_turn_) log_.tracer().timeline().begin_turn(now);
 }
 
 Instant SlowRequests::end_work() {
@@ -78,7 +78,11 @@ void SlowRequests::sync(storage::Store& store) {
   log_.tracer().timeline().note_blocked(began, work_began_, slow::Cause::log_sync, work_began_ - began);
 }
 
-void SlowRequests::end_turn() { log_.tracer().timeline().end_turn(end_work()); }
+void SlowRequests::end_turn(bool has_frames_left) {
+  const Instant now = end_work();
+  continues_turn_ = has_frames_left;
+  if (!continues_turn_) log_.tracer().timeline().end_turn(now);
+}
 
 void SlowRequests::begin(const ClientServer::Accepted& accepted, Instant now) {
   const Request& request = accepted.request;

@@ -31,7 +31,8 @@ class SlowRequests {
   void end_output() { log_.end_output(); }
   // Syncs the log in the event loop, and records the time that this takes.
   void sync(storage::Store& store);
-  void end_turn();
+  // While frames of peers are left over, the loop reads no new ones, so its iterations count as one.
+  void end_turn(bool has_frames_left);
 
   // Call this for each admitted request that does not come from the Redis port.
   void begin(const ClientServer::Accepted& accepted, Instant now);
@@ -59,6 +60,7 @@ class SlowRequests {
   std::shared_ptr<const Access> access_ = std::make_shared<Access>();
   FaultTimer faults_;
   Instant work_began_;
+  bool continues_turn_ = false;
   ByRoute pending_;
   std::vector<ByRoute::node_type> spare_;  // Reusing the map's nodes saves allocations.
 };
