@@ -59,8 +59,8 @@ Answer get_events(const Exchange& exchange) {
 Answer get_slow_log(const Exchange& exchange) {
   const auto count = count_among(exchange.target, {"count"});
   if (!count) return invalid(count.error().message);
-  Request request = exchange.request(Op{240});
-  request.amount = *count;
+  Request request = exchange.request(Op::slow_log);
+  region::arg::LatestEntries::set(request, *count);
   Response response = exchange.door.ask(std::move(request));
   return failed(response) ? failure(response) : content("application/json", std::move(response.value));
 }
