@@ -70,6 +70,7 @@ void Connection::begin_step(std::vector<Asked>& asked) {
 
 void Connection::end_execution() {
   const std::unique_ptr<Execution> ended = std::move(execution_);
+  if (!lone_ && ended->is_aborted()) note_aborted_flushes(node_, session_, ended->transaction());
   if (lone_ && !has_hung_up_ && ended->has_failed_without_effect()) {
     if (lone_->retries_after(ended->error())) return;
     node_.statistics->go_on(lone_->command().number);

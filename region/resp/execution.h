@@ -59,6 +59,8 @@ class Execution {
   bool is_written() const { return is_written_; }
   // Returns whether the execution was stopped before it had changed anything. error() then says why.
   bool has_failed_without_effect() const { return !has_changed_ && !stopped_by_.empty(); }
+  bool is_aborted() const { return watch_failed_ || has_failed_without_effect(); }
+  const Transaction& transaction() const { return *transaction_; }
   // Returns whether the execution was stopped, and has writes that may not have taken effect.
   bool has_lost_writes() const;
   const std::string& error() const { return stopped_by_; }

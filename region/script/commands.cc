@@ -134,7 +134,7 @@ Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
   else
     run_routine(run, command, words, out);
   if (resp::is_flush_command(command) && out.front().starts_with('+') &&
-      !std::exchange(run.has_flushed, true))
+      !std::exchange(run.flushed_database, session_.database))
     run.messages.push_back(resp::flush_notice(session_.database));
   return run.budget.spend_bytes(out.size()) ? std::move(out).joined() : Bytes();
 }

@@ -237,6 +237,8 @@ class LuaInterpreter::Execution final : public Running {
       run_.commands.writer(out, resp::Protocol::resp2).error(*error);
       outcome_.ran.reply = std::move(out).joined();
       outcome_.ran.failed = true;
+    } else if (run_.flushed_database && owner_.on_flush_) {
+      owner_.on_flush_(*run_.flushed_database);
     }
     return std::move(outcome_.ran);
   }

@@ -2,7 +2,9 @@
 // Runs EVAL scripts with Lua 5.1, as Redis does (docs/reference/scripts.md). The interpreter uses one thread,
 // and simulated nodes may share it. A run's outcome depends only on the script, its input and its data.
 
+#include <functional>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "crdt/base/placement.h"
@@ -26,6 +28,8 @@ class LuaInterpreter final : public region::Interpreter {
   std::unique_ptr<region::TransactionCommands> begin_transaction(uint64_t seed) override;
   // Sets the function that counts subscribers for PUBLISH in scripts. By default, the count is 0.
   void set_audience(pubsub::Audience audience);
+  // `observer` is called when a script that has run FLUSHDB ends without an error, before its update is made.
+  void set_flush_observer(std::function<void(uint8_t database)> observer) { on_flush_ = std::move(observer); }
   // The memory of Lua between two runs, with the compiled scripts.
   size_t state_bytes() const;
 
@@ -38,6 +42,7 @@ class LuaInterpreter final : public region::Interpreter {
   const uint64_t steps_max_;
   const std::unique_ptr<Commands> commands_;    // Each machine takes its audience from these.
   std::vector<std::unique_ptr<Machine>> idle_;  // The machine that was used last is at the end.
+  std::function<void(uint8_t database)> on_flush_;
 };
 
 }  // namespace atolldb::script

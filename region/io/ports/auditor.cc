@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crdt/deltas/context_codec.h"
 #include "region/request/arguments.h"
 #include "region/users/user_set.h"
 
@@ -27,6 +28,15 @@ std::string links_named_by(const Request& request) {
   std::string names;
   for (const Bytes& name : request.args) names += (names.empty() ? "" : ", ") + name;
   return " the node's links to " + (names.empty() ? "all other regions" : names);
+}
+
+// A write whose context names one value is an application's routine.
+bool resolves_conflict(const Request& write) {
+  if (arg::JournalLaterValues::of(write)) return true;
+  if (write.args.empty()) return false;
+  const auto context = crdt::decode_context(write.args.front(), write.key);
+  const auto is_sibling = [](const crdt::NamedContext::Named& one) { return !one.total_started; };
+  return context && std::ranges::count_if(context->dots, is_sibling) > 1;
 }
 
 // Returns an empty string for a request that changes nothing.
@@ -103,9 +113,12 @@ Status Auditor::begin(Instant now, const Access& access, const ClientServer::Acc
     case Op::put_back_conditionally:
       note_bulk(now, std::move(actor), "loads keys", {});
       break;
-    case Op::set_context:  // Resolutions keep the TTL. Other writes with a context are an application's
-                           // routine.
-      if (request.expiry.kind == Expiry::Kind::keep) conflict("resolved a conflict", false);
+    case Op::set_context:
+      if (resolves_conflict(request)) conflict("resolved a conflict", false);
+      // The resolution of a conflict with another type or with increments looks like any write that keeps the
+      // TTL.
+      else if (request.expiry.kind == Expiry::Kind::keep)
+        conflict("replaced a value by its context", false);
       break;
     case Op::restore:
       conflict("restored the losing value of a conflict", true);

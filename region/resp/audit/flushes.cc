@@ -33,6 +33,14 @@ void note_queued_flushes(const Node& node, const Session& session) {
   }
 }
 
+void note_aborted_flushes(const Node& node, const Session& session, const Transaction& transaction) {
+  const auto flushes = [](const QueuedCommand& one) {
+    return is_flush_command(*one.command) && is_flush(one.words);
+  };
+  if (node.note_flush && std::ranges::any_of(transaction.commands(), flushes))
+    node.note_flush(*node.access, session, "flushed nothing, because the transaction was aborted");
+}
+
 pubsub::Message flush_notice(uint8_t database) {
   return {pubsub::Kind::pattern, {}, "ran FLUSHDB for database " + std::to_string(database) + " in a script"};
 }

@@ -1,7 +1,7 @@
 #pragma once
 // Brings flushes into the audit trail. A command is recorded before it deletes anything, because a flush that
-// fails may have deleted most keys. A script flushes at its coordinator, which does not know the user, so a
-// notice travels back among the script's messages (script_messages.h).
+// fails may have deleted most keys. A script flushes at its coordinator, which records that but does not know
+// the user. A notice among the script's messages (script_messages.h) makes the client's node name the user.
 
 #include <vector>
 
@@ -17,6 +17,8 @@ inline bool is_flush_command(const Command& command) {
 void note_flush(const Node& node, const Session& session, const std::vector<BytesView>& words);
 // Requires: the session is about to execute its transaction.
 void note_queued_flushes(const Node& node, const Session& session);
+// Corrects that record after the transaction has ended without any effect.
+void note_aborted_flushes(const Node& node, const Session& session, const Transaction& transaction);
 
 // No client can publish a message of this kind. publish_request() turns it into a report.
 pubsub::Message flush_notice(uint8_t database);
