@@ -363,6 +363,9 @@ namespace atolldb {
   X(unseen_revocation_pruned, "a revocation is dropped before all nodes have it")                           \
   X(restarted_node_has_users, "a new process is taken to have the users of its predecessor")                \
   X(users_on_one_disk, "a change of users is acknowledged by one node of several")                          \
+  X(flood_drops_quiet_user, "a full kind of events drops its oldest event, whoever has caused it")          \
+  X(asker_digest_ignored, "a node does not notice that a peer who asks for events has new ones")            \
+  X(anonymous_event_wins, "the record of a topology change without a user replaces the one with a user")    \
   X(feed_never_behind, "the feed serves a reader that has seen more than the coordinator")                  \
   X(feed_skips_gaps, "the feed passes over updates that have no entry")                                     \
   X(feed_replies_before_commit, "a page of the feed shows uncommitted updates")                             \

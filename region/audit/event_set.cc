@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "crdt/base/canary.h"
 #include "crdt/base/siphash.h"
 #include "region/request/versioned.h"
 
@@ -10,15 +11,17 @@ namespace atolldb::audit {
 
 namespace {
 auto preference_of(const EventSet::Entry& entry) {
-  return std::tuple(entry.event.actor.user.empty(), entry.event.time_ms, entry.hash);
+  const bool is_anonymous = entry.event.actor.user.empty() != canary(Canary::anonymous_event_wins);
+  return std::tuple(is_anonymous, entry.event.time_ms, entry.hash);
 }
 }  // namespace
 
 const EventSet::Times& EventSet::Shares::largest() const {
   const Times* most = &by_user.begin()->second;
-  for (const auto& [user, times] : by_user)
-    if (times.size() > most->size() || (times.size() == most->size() && *times.begin() < *most->begin()))
-      most = &times;
+  for (const auto& [user, times] : by_user) {
+    const bool is_tie = times.size() == most->size() || canary(Canary::flood_drops_quiet_user);
+    if (is_tie ? *times.begin() < *most->begin() : times.size() > most->size()) most = &times;
+  }
   return *most;
 }
 

@@ -2,6 +2,7 @@
 
 #include <numeric>
 
+#include "crdt/base/canary.h"
 #include "region/request/versioned.h"
 
 namespace atolldb::audit {
@@ -86,7 +87,8 @@ Status Gossip::handle_message(const Peer& from, BytesView message) {
     if (!ask) return ask.error();
     if (ask->hashes.size() != EventSet::kBuckets)
       return {Errc::corrupt, "a request for events has a wrong number of hashes"};
-    known = {from.process, digest_of(ask->hashes), known.next_bucket};
+    if (!canary(Canary::asker_digest_ignored))
+      known = {from.process, digest_of(ask->hashes), known.next_bucket};
     answer(from.node, ask->hashes, ask->first_bucket);
     return ok();
   }

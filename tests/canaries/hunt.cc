@@ -24,6 +24,7 @@
 #include "tests/sim/run.h"
 #include "tests/sim/schedule_runs.h"
 #include "tests/sim/swarm.h"
+#include "tests/sim/trail_runs.h"
 #include "tests/sim/user_runs.h"
 #include "tests/sim/wait_runs.h"
 #include "tests/sim/weak_runs.h"
@@ -258,6 +259,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("notifications: ")) {
     const auto wrong = sim::run_notifications(where, seed);
     return wrong ? Catch{"notifications", *wrong} : Catch{};
+  }
+  if (where.starts_with("events: ")) {
+    const auto wrong = sim::run_trail(where, seed);
+    return wrong ? Catch{"events", *wrong} : Catch{};
   }
   if (where.starts_with("users: ")) {
     const auto wrong = sim::run_users(where, seed);

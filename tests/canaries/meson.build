@@ -3,5 +3,6 @@
 # keeps the lists complete; a file that is missing would be built without its bug.
 atoll_sim_canaries_sources = [files('hunt.cc', 'hunts.cc', 'main.cc'),
   crdt_with_canaries, region_core_with_canaries, pubsub_with_canaries, request_with_canaries,
-  events_with_canaries, resp_with_canaries, storage_with_canaries, users_with_canaries, wan_core_with_canaries]
+  events_with_canaries, resp_with_canaries, storage_with_canaries, users_with_canaries, wan_core_with_canaries,
+  audit_with_canaries]
 atoll_sim_canaries_args = ['-DATOLL_CANARIES', '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root())]

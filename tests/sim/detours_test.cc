@@ -5,6 +5,7 @@
 
 #include "tests/sim/detour_runs.h"
 #include "tests/sim/run.h"
+#include "tests/sim/trail_runs.h"
 #include "tests/sim/user_runs.h"
 
 namespace atolldb::sim {
@@ -14,6 +15,14 @@ TEST_CASE("users: cuts, relays and lost disks, revocations spread and win (rule 
     for (uint64_t seed = 1; seed <= 3; ++seed) {
       INFO(name << ", seed " << seed);
       CHECK(run_users(name, seed).value_or("") == "");
+    }
+}
+
+TEST_CASE("events: floods, cuts and crashes, all nodes keep the same audit trail (rule 63)", "[sim]") {
+  for (const char* name : kTrailRuns)
+    for (uint64_t seed = 1; seed <= 3; ++seed) {
+      INFO(name << ", seed " << seed);
+      CHECK(run_trail(name, seed).value_or("") == "");
     }
 }
 

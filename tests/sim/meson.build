@@ -90,6 +90,7 @@ sim_lib = static_library('sim',
   'world_stewards.cc',
   'zset_load.cc',
   'zset_reads.cc',
+  'trail_runs.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [feed_dep, node_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep])

@@ -231,6 +231,8 @@ void World::drain(uint32_t i) {
   flush(i, "a drain");
 }
 
+audit::Trail& World::trail(uint32_t i) { return machines_[i].process->trail; }
+
 void World::withdraw(uint32_t i) {
   machines_[i].process->engine.withdraw();
   flush(i, "a withdrawal");

@@ -6,6 +6,7 @@
 #include <memory>
 #include <string_view>
 
+#include "region/audit/trail.h"
 #include "tests/sim/world.h"
 
 namespace atolldb::sim {
@@ -17,8 +18,11 @@ struct World::Process final : EventLog {
         store(mount(world_in, machine_in, seed), machine_in, *world_in.machines_[machine_in].facts,
               world_in.options_.keep_facts ? &world_in.facts_ : nullptr, world_in.probes_, world_in.now_),
         knows(world_in.revision_of(machine_in).with_leaving()),
-        engine(config_of(world_in, machine_in, seed), world_in.revision_of(machine_in), store, *this) {}
-  static node::EngineConfig config_of(World& world, uint32_t machine, uint64_t seed) {
+        trail({world_in.name(machine_in), world_in.topology_.regions[world_in.region_of(machine_in)].name,
+               seed, [this] { return world.now_for(machine).wall_ms; }}),
+        engine(config_of(world_in, machine_in, seed, trail), world_in.revision_of(machine_in), store, *this) {
+  }
+  static node::EngineConfig config_of(World& world, uint32_t machine, uint64_t seed, audit::Trail& trail) {
     node::EngineConfig config{world.node(machine), seed, world.options_.clears};
     config.backlog_sync_bytes = world.options_.backlog_sync_bytes;
     config.host.folds = world.options_.folds;
@@ -43,6 +47,7 @@ struct World::Process final : EventLog {
       return ok();
     };
     config.subscriptions = world.machines_[machine].subscriptions;
+    if (world.options_.has_trails) config.trail = &trail;
     config.out_after = world.options_.out_after;
     Bytes& users = world.machines_[machine].users;
     if (!users.empty()) config.users.kept = region::UserSet::decode(users).value();
@@ -75,6 +80,7 @@ struct World::Process final : EventLog {
   uint32_t machine;
   ObservedStore store;
   topology::Topology knows;
+  audit::Trail trail;
   node::Engine engine;
   Instant tick_at = Instant::never();  // true time of the tick that is scheduled
   uint64_t tick_generation = 0;
