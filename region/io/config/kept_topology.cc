@@ -13,9 +13,9 @@
 #include "region/request/versioned.h"
 #include "storage/files/directory.h"
 #include "storage/files/posix_files.h"
+#include "topology/copies/stamped_file.h"
 #include "topology/region_placement.h"
 #include "topology/region_steps.h"
-#include "topology/stamped_file.h"
 
 namespace atolldb::region {
 

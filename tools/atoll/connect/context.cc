@@ -14,8 +14,8 @@
 #include "region/io/os/descriptor.h"
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/whole_file.h"
+#include "topology/copies/stamped_file.h"
 #include "topology/names.h"
-#include "topology/stamped_file.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {

@@ -5,8 +5,8 @@
 
 #include "region/request/request_revision.h"
 #include "tools/atoll/base/whole_file.h"
+#include "topology/copies/stamped_file.h"
 #include "topology/region_steps.h"
-#include "topology/stamped_file.h"
 
 namespace atolldb::tools {
 namespace {

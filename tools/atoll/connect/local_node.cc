@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "client/client_key.h"
-#include "topology/stamped_file.h"
+#include "topology/copies/stamped_file.h"
 
 namespace atolldb::tools {
 namespace {

@@ -4,8 +4,8 @@
 
 #include "tools/atoll/base/whole_file.h"
 #include "tools/atoll/setup/node_settings.h"
+#include "topology/copies/stamped_file.h"
 #include "topology/format.h"
-#include "topology/stamped_file.h"
 
 namespace atolldb::tools {
 namespace {

@@ -28,9 +28,9 @@
 #include "tools/atoll/topology/topology_apply.h"
 #include "tools/atoll/topology/topology_plan.h"
 #include "tools/atoll/topology/topology_regions.h"
+#include "topology/copies/stamped_file.h"
 #include "topology/format.h"
 #include "topology/ring.h"
-#include "topology/stamped_file.h"
 
 namespace atolldb::tools {
 namespace {

@@ -7,10 +7,10 @@
 #include "tools/atoll/base/whole_file.h"
 #include "tools/atoll/topology/topology_protection.h"
 #include "topology/agreement.h"
+#include "topology/copies/stamped_file.h"
 #include "topology/known_nodes.h"
 #include "topology/reverts.h"
 #include "topology/ring_needs.h"
-#include "topology/stamped_file.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {

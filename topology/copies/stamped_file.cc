@@ -1,4 +1,4 @@
-#include "topology/stamped_file.h"
+#include "topology/copies/stamped_file.h"
 
 #include <charconv>
 
