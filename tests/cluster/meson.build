@@ -75,6 +75,9 @@ foreach release, name : {'0.3.0': 'From03', '0.4.0': 'From04'}
     timeout: 1800)
 endforeach
 
+test('cluster upgrade from files to commands', python, args: [files('upgrade_commands_test.py')],
+  env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 test('cluster contexts', python, args: [files('contexts_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster contexts and removals, full size', python, args: [files('contexts_test.py')], env: full_size_environment,
