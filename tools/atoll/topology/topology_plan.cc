@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <vector>
 
+#include "tools/atoll/base/clock.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/topology/topology_answers.h"
 #include "tools/atoll/topology/topology_arrivals.h"
@@ -227,6 +228,12 @@ Json json_of(const Plan& plan) {
 Status preview_change(const Revision& now, const Topology& file, const std::vector<std::string>& dead,
                       PlanOutput output) {
   Plan plan = make_plan(now, true, file, dead);
+  // Nodes take a few seconds to start, and to notice that others have stopped.
+  for (const Instant end = monotonic_now() + Duration::seconds(5);
+       !plan.needs.empty() && monotonic_now() < end;) {
+    sleep_for(Duration::millis(300));
+    plan = make_plan(now, true, file, dead);
+  }
   if (!plan.is_taken() && now.moves())
     if (Plan later = make_plan(topology::settled_revision(now), true, file, dead); later.is_taken()) {
       plan = std::move(later);
