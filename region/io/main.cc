@@ -2,10 +2,12 @@
 
 #include <CLI/CLI.hpp>
 #include <filesystem>
+#include <iostream>
 #include <map>
 #include <string>
 #include <vector>
 
+#include "region/io/config/start_file.h"
 #include "region/io/daemon.h"
 #include "region/io/joining/join_messages.h"
 #include "region/io/os/large_pages.h"
@@ -88,6 +90,10 @@ int run(int argc, char** argv) {
       ->check(CLI::Range(0, 86'400))
       ->take_last()
       ->capture_default_str();
+  bool refreshes = false;
+  app.add_flag(
+      "--refresh-topology", refreshes,
+      "Start no node: update the topology file from the data directory, unless the file has a pending edit");
   std::string level = "info";
   app.add_option(
          "--notice", options.notice_s,
@@ -109,6 +115,11 @@ int run(int argc, char** argv) {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
     return app.exit(error) == 0 ? 0 : static_cast<int>(ExitCode::usage);
+  }
+  if (refreshes) {
+    const auto outcome = refresh_start_file(options.topology_file, options.node, options.data_directory);
+    std::cerr << (outcome ? *outcome : outcome.error().message) << "\n";
+    return outcome ? 0 : static_cast<int>(ExitCode::usage);
   }
   options.log_level = kLevels.at(level);
   join_if_new(options, next_file);

@@ -166,6 +166,7 @@ class Contexts(OperatorTest):
         self.assertNotIn("eu-4", self.read("eu-1", "current-topology.toml"))
         self.assertEqual(self.read(self.file), system_file.read_text())
         self.assertNotRegex(self.atoll("status", status=None), "eu-4|outdated|another topology")
+        self.check_refresh(system_file)
         self.site.kill("eu-1")
         system_file.write_text("[[node")
         self.assertEqual([name for name, node in self.nodes().items() if "standing" in node], ["eu-2", "eu-3"])
@@ -173,6 +174,22 @@ class Contexts(OperatorTest):
         self.site.start("eu-1", self.file, "--join", *self.settings)
         wait_until("a node with an empty disk and an old file votes", lambda: self.nodes()["eu-1"].get("ready"))
         self.assertNotIn("eu-4", self.read("eu-1", "current-topology.toml"))
+
+    def check_refresh(self, file: Path) -> None:
+        def refreshed(text: str) -> str:
+            file.write_text(text)
+            subprocess.run([ATOLL + "d", "--refresh-topology", "--topology", file, "--node", "eu-1",
+                            "--data", self.site.path("eu-1")], check=True)
+            return file.read_text()
+
+        first = "# Ask Anna before you change this.\n" + self.read(self.file)
+        for edit in (first.replace("n = 3", "n = 2"), first + "[[no"):
+            self.assertEqual(refreshed(edit), edit)
+        file.chmod(0o640)
+        self.assertNotIn("eu-4", refreshed(first))
+        self.assertEqual((self.read(f"{file}.previous"), file.stat().st_mode & 0o777), (first, 0o640))
+        self.site.start("eu-1", str(file), *self.settings)
+        self.assertIn("would take back", self.atoll("topology", "plan", self.file, status=1))
 
 
 @long_only

@@ -212,7 +212,7 @@ int apply(const Globals& globals, ApplyOptions options) {
                  "and stops the removed nodes.\n";
   else
     std::cout << "The nodes use topology file number " << now->number
-              << ". Nodes and contexts keep their own copies current.\n";
+              << ". Contexts and packaged nodes update their copies; replace any other copies.\n";
   return 0;
 }
 

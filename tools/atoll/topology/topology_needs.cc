@@ -174,7 +174,8 @@ std::string why_outdated(const std::string& own_file, const Revision& now, const
       std::filesystem::is_regular_file(path, ignored) && topology::is_stamped_from(read_whole(path), target))
     return {};
   const auto own = topology::load(own_file);
-  const Topology& seen = own ? *own : file;
+  // A stamped file may have been refreshed without the operator.
+  const Topology& seen = own && topology::stamped_number(read_whole(own_file)) == 0 ? *own : file;
   std::vector<std::string> changes = topology::find_reverts(seen, now, file);
   for (const Node& node : target.nodes)
     if (seen.find(node.number) == nullptr && file.find(node.number) == nullptr)
