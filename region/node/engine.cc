@@ -323,8 +323,7 @@ class Engine::Impl {
     storage::Store& store = node.state().journal.store;
     response.found = store.compaction().state == storage::Compaction::State::running;
     if (node.state().own.joining)  // A joining node writes no checkpoint, and a compaction needs one.
-      response =
-          region::rejected({Errc::unavailable, "this node is still joining; try again when it serves"});
+      response = region::rejected({Errc::unavailable, "this node is still joining its cluster"});
     else if (const Status begun = store.begin_compaction(); !begun)
       response = region::rejected(begun.error());
   }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 import shutil
@@ -65,15 +66,14 @@ class KeptNode:
              topology, "--log-file", self.folder / (name + ".log"), *more])
 
     def start(self) -> None:
-        """Returns when the node has answered a read."""
+        """Returns when the node serves all partitions."""
         self.launch(self.name, self.topology)
         while self.processes[self.name].poll() is None:
-            try:
-                with Client(self.port) as client:
-                    if client.call("EXISTS", "absent") == 0:
-                        return
-            except (OSError, EOFError):
-                time.sleep(0.01)
+            with contextlib.suppress(OSError):
+                Client(self.port).close()
+                if self.status().get("epochs_held") == self.setting("partitions"):
+                    return
+            time.sleep(0.01)
         raise SystemExit("{0} has exited; see {1}/{0}.log".format(self.name, self.folder))
 
     def kill(self) -> None:

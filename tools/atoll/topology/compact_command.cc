@@ -46,16 +46,21 @@ class CompactedNode {
 
  private:
   static constexpr std::chrono::milliseconds kAskEvery{200};
-  static constexpr uint32_t kTimeoutMs = 10'000;
+  static constexpr std::chrono::seconds kRetryFor{10};
 
+  // A busy node can be silent for a moment. All operations of this command are safe to repeat.
   Result<region::Response> call(region::Op op) {
     region::Request request;
     request.op = op;
-    region::Response response = ask_nodes(client_, {node_.number}, request, kTimeoutMs).front();
-    if (response.outcome == region::Outcome::done) return response;
-    const bool may_pass = response.code == Errc::unavailable || response.code == Errc::timeout;
-    return Error{response.code, node_.name + ": " + response.message +
-                                    (may_pass ? "; run this command again when the node serves" : "")};
+    const auto until = std::chrono::steady_clock::now() + kRetryFor;
+    for (;; std::this_thread::sleep_for(kAskEvery)) {
+      region::Response response = ask_nodes(client_, {node_.number}, request).front();
+      if (response.outcome == region::Outcome::done) return response;
+      if (response.code != Errc::unavailable && response.code != Errc::timeout)
+        return Error{response.code, node_.name + ": " + response.message};
+      if (std::chrono::steady_clock::now() >= until)
+        return Error{response.code, response.message + "; run this command again when the node serves"};
+    }
   }
 
   Result<Report> fetch_report() {
