@@ -92,6 +92,9 @@ void Coordinators::depose(PartitionId id) {
   if (at == running_.end()) return;
   const auto coordinator = std::move(at->second);
   running_.erase(at);
+  // The next partition can move now. A busy node lets it wait for the next second, in which all partitions
+  // wake.
+  if (moving_.erase(id) > 0 && work_.load.has_spare_capacity) partitions_.wake_all();
   partitions_.wake(id)->set_coordinator(nullptr);
   coordinator->resign("another node has taken over the key's partition");
   if (work_.key_observer != nullptr) work_.key_observer->after_term_change(*partitions_.peek(id));
@@ -168,8 +171,7 @@ std::optional<NodeNumber> Coordinators::heir(const Partition& partition) const {
 bool Coordinators::move_on(Partition& partition, Coordinator& coordinator) {
   const PartitionId id = partition.id;
   if (!coordinator.active() || coordinator.ring_change().has_arrived()) {
-    // A busy node lets the next partition wait for the next second, in which all partitions wake.
-    if (moving_.erase(id) > 0 && work_.load.has_spare_capacity) partitions_.wake_all();
+    moving_.erase(id);
     return false;
   }
   const bool moves_data = node_.rings.moves_data(id);
