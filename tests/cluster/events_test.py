@@ -21,6 +21,7 @@ class WithUsers(ClusterTest):
         cls.cluster = cls.enterClassContext(Cluster(regions="eu", nodes=1, secure=True, partitions=8, whole="1"))
         cls.users = Users(cls.cluster)
         cls.users.add("shop", "--write", "shop:*")
+        cls.users.add("owner", "--write", "*")
         cls.users.add("watcher", "--may", "status")
         cls.users.wait_for_reload()
 
@@ -47,11 +48,31 @@ class WithUsers(ClusterTest):
             self.assertEqual(client.call("EXEC"), [7])
         self.assertEqual(self.users.http("ops", "/v1/redis", "POST", b'["FLUSHALL"]').status, 200)
         self.cluster.run("redis", "-t", self.cluster.topology, "--key", self.users.key("ops"), "FLUSHALL")
-        events = self.events("--kind", "flush", "--since", "1h")
+        self.assertEqual(texts(self.events("--user", "(script)")), ["began to flush database 1"] * 2)
+        events = self.events("--kind", "flush", "--since", "1h", "--user", "ops")
         self.assertEqual(texts(events), ["sent FLUSHDB for database 0", "sent FLUSHDB for database 1 in a transaction",
                                          *["ran FLUSHDB for database 1 in a script"] * 2, *["sent FLUSHALL"] * 2])
         self.assertEqual({(event["user"], event["address"][:9]) for event in events}, {("ops", "127.0.0.1")})
         wait_until("the flushes are logged", lambda: self.log().count("kind=flush user=ops address=127.") == 6)
+
+    def test_an_aborted_flush_is_corrected(self):
+        with self.users.redis("owner")[0] as client:
+            for words in "WATCH kept,SET kept 1,MULTI,FLUSHDB".split(","):
+                client.call(*words.split())
+            self.assertEqual((client.call("EXEC"), client.call("DEL", "kept")), (None, 1))
+        self.assertEqual(texts(self.events("--user", "owner")), [
+            "sent FLUSHDB for database 0 in a transaction", "flushed nothing, because the transaction was aborted"])
+
+    def test_a_write_with_a_context_is_recorded_if_it_replaces_siblings(self):
+        with self.users.redis("ops")[0] as client:
+            client.call("SET", "pair", "first")
+            context = client.call("ATOLL.CONTEXT", "pair")
+            for sibling in ("left", "right"):
+                client.call("ATOLL.SET", "pair", sibling, context)
+            self.assertEqual(self.events("--kind", "conflict"), [])
+            client.call("ATOLL.SET", "pair", "both", client.call("ATOLL.CONTEXT", "pair"))
+            client.call("DEL", "pair")
+        self.assertEqual(texts(self.events("--kind", "conflict")), ["resolved a conflict in database 0"])
 
     def test_backups_are_recorded_and_their_prefixes_are_hidden(self):
         part, whole = self.cluster.dir + "/part\x1b[2J", self.cluster.dir + "/whole"
@@ -112,6 +133,18 @@ class Faults(ClusterTest):
                              ["eu-1 stopped answering; its partitions fail over to other nodes", "eu-1 answers again"])
             self.assertEqual([(event["user"], event["text"]) for event in self.at("eu-2", "topology")],
                              [("default", "put a hold on eu-2 (revision 1)")])
+
+    def test_the_stewards_changes_are_automatic(self):
+        with Cluster(regions="eu", nodes=4, partitions=8, whole="none") as self.cluster:
+            settings = Path(self.cluster.dir, "atolld.toml")
+            settings.write_text(settings.read_text().replace("out_after_s = 600", "out_after_s = 3"))
+            self.cluster.kill("eu")
+            self.cluster.dev("up")
+            self.cluster.kill("eu-4")
+            wait_until("the node is out", lambda: "took eu-4 out of the ring" in str(self.at("eu-2", "automatic")))
+            self.cluster.start("eu-4")
+            wait_until("the node is back", lambda: "took eu-4 back into" in str(self.at("eu-4", "automatic")))
+            self.assertEqual(self.at("eu-4", "topology"), [])
 
     def test_a_follower_prints_each_event_once_across_a_cut_and_restarts(self):
         with Cluster(regions="eu,us", nodes=1, partitions=8, whole="none") as self.cluster:

@@ -106,6 +106,10 @@ class Joins(JoinTest):
         self.refused(self.join("eu-3", brief), "has expired")
         self.assertEqual(other.files(), [])
         self.done(self.join("eu-2", token))
+        self.done(self.atoll("access", "add", "shop", "--write", "shop:*"))
+        events = self.done(self.atoll("events", on="eu-2"))
+        for event in ("root@eu-1 .* invited eu-2", "root@eu-2 .* added node eu-2", "root@eu-1 .* user shop: added"):
+            self.assertRegex(events, event)
 
 
 class Faults(JoinTest):
