@@ -122,7 +122,10 @@ bool Connection::try_restart(Slot& slot) {
     return false;
   const Command& command = all_commands()[slot.command];
   const std::vector<BytesView> words(conversation.words.begin(), conversation.words.end());
-  return restarts_as_transaction(command, words) && try_make_lone(command, words, conversation.output);
+  if (!restarts_as_transaction(command, words) || !try_make_lone(command, words, conversation.output))
+    return false;
+  timer_.hand_to_transaction(slot.ticket);
+  return true;
 }
 
 // Requires: the latest command may end with a closed connection. Earlier commands still get their replies.

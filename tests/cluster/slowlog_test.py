@@ -149,13 +149,14 @@ class SlowlogTest(ClusterTest):
     def test_all_ports_are_logged_and_a_transaction_is_one_entry(self):
         for words in (["MULTI"], ["SET", "first", 1], ["INCR", "second"], ["EXEC"], ["MGET", "x", "y", "z"]):
             self.clients[0].call(*words)
+        self.clients[0].call("OBJECT", "ENCODING", "first")  # This command restarts as a transaction.
         self.users.http("ops", "/v1/kv/web", "PUT", b"v")
         self.atoll("set", "library", "v", "--node", "eu-1")
         self.atoll("redis", "--node", "eu-1", "LLEN", "relayed")
         entries = self.entries()[::-1]
         self.assertEqual([(entry["port"], entry["command"], entry["key"]) for entry in entries],
-                         [("resp", "exec", "first"), ("resp", "mget", "x"), ("http", "set", "web"),
-                          ("client", "set", "library"), ("client", "llen", "relayed")])
+                         [("resp", "exec", "first"), ("resp", "mget", "x"), ("resp", "object", "first"),
+                          ("http", "set", "web"), ("client", "set", "library"), ("client", "llen", "relayed")])
         self.assertEqual({(entry["user"], entry["client"][:9]) for entry in entries}, {("ops", "127.0.0.1")})
         self.assertRegex(self.atoll("slowlog").stdout, r"eu-1 .*%.* http +set web\n")
 
