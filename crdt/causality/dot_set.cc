@@ -12,13 +12,13 @@ namespace {
 using Interval = DotSet::Interval;
 using Entry = DotSet::Entry;
 using Spans =
-    std::vector<Interval>;  // sorted, disjoint, not adjacent: an entry with its base as a first interval
+    DotSet::Intervals;  // sorted, disjoint, not adjacent: an entry with its base as a first interval
 
 Spans spans_of(const Entry& entry) {
   Spans out;
-  out.reserve(entry.above.size() + 1);
+  out.reserve(entry.above.size() + (entry.base > 0 ? 1 : 0));
   if (entry.base > 0) out.push_back({1, entry.base});
-  out.insert(out.end(), entry.above.begin(), entry.above.end());
+  for (const Interval& span : entry.above) out.push_back(span);
   return out;
 }
 
@@ -128,7 +128,7 @@ void insert_span(Entry& entry, uint64_t first, uint64_t last) {
     return;
   }
   if (has(entry, first) && first == last) return;
-  assign(entry, unite(spans_of(entry), {{first, last}}));
+  assign(entry, unite(spans_of(entry), {Interval{first, last}}));
 }
 
 void join_entry(Entry& a, const Entry& b) {
@@ -181,7 +181,7 @@ void combine_counters(const Entry& a, const Entry& b, Combined how, Entry& out) 
 }
 
 // Neighbouring actors with all their counters become one range.
-void append_joined(std::vector<Entry>& entries, Entry&& entry) {
+void append_joined(DotSet::Entries& entries, Entry&& entry) {
   Entry* const before = entries.empty() ? nullptr : &entries.back();
   if (before == nullptr || before->base != kDotCounterMax || entry.base != kDotCounterMax ||
       before->actor.node != entry.actor.node || rank_of(before->actor) + 1 != rank_of(entry.first_actor()))
@@ -194,10 +194,10 @@ void append_joined(std::vector<Entry>& entries, Entry&& entry) {
 Uint128 position_of(const Actor& actor) { return Uint128{raw(actor.node)} << 64 | rank_of(actor); }
 
 // Sweeps over all actors, in stretches within which neither set changes.
-std::vector<Entry> combine(const std::vector<Entry>& a, const std::vector<Entry>& b, Combined how) {
+DotSet::Entries combine(const DotSet::Entries& a, const DotSet::Entries& b, Combined how) {
   constexpr Uint128 kEnd = ~Uint128{0};
   const Entry none;
-  std::vector<Entry> out;
+  DotSet::Entries out;
   Uint128 from = 0;
   for (auto i = a.begin(), j = b.begin(); i != a.end() || j != b.end();) {
     const Uint128 next_a = i == a.end() ? kEnd : std::max(from, position_of(i->actor) - i->width);
@@ -228,7 +228,8 @@ bool DotSet::has_ranges() const {
   return std::ranges::any_of(entries_, [](const Entry& entry) { return entry.width != 0; });
 }
 
-const Entry* DotSet::find(const Actor& actor) const {
+[[gnu::flatten]] const Entry* DotSet::find(const Actor& actor) const {
+  if (entries_.size() == 1 && entries_.front().actor == actor) return entries_.begin();
   const auto it = lower(entries_, actor);
   return it != entries_.end() && (it->actor == actor || reaches_down_to(*it, actor)) ? &*it : nullptr;
 }
@@ -287,7 +288,7 @@ void DotSet::erase(const Dot& dot) {
   }
   // A replication backlog erases its oldest dot for each update.
   if (it->above.empty() || dot.counter != it->above.front().first)
-    assign(*it, without(spans_of(*it), {{dot.counter, dot.counter}}));
+    assign(*it, without(spans_of(*it), {Interval{dot.counter, dot.counter}}));
   else if (dot.counter < it->above.front().last)
     ++it->above.front().first;
   else
@@ -311,7 +312,7 @@ void DotSet::join_by_merging(const DotSet& other) {
   } else if (has_ranges() || other.has_ranges()) {
     entries_ = combine(entries_, other.entries_, Combined::either);
   } else {
-    std::vector<Entry> out;
+    DotSet::Entries out;
     out.reserve(entries_.size() + other.entries_.size());
     auto i = entries_.begin();
     for (const Entry& more : other.entries_) {
@@ -335,7 +336,7 @@ void DotSet::subtract(const DotSet& other) {
     return;
   }
   auto j = other.entries_.begin();
-  std::erase_if(entries_, [&](Entry& entry) {
+  entries_.erase_if([&](Entry& entry) {
     while (j != other.entries_.end() && j->actor < entry.actor) ++j;
     if (j == other.entries_.end() || j->actor != entry.actor) return false;
     if (covers_entry(*j, entry)) return true;
@@ -350,7 +351,7 @@ void DotSet::intersect(const DotSet& other) {
     return;
   }
   auto j = other.entries_.begin();
-  std::erase_if(entries_, [&](Entry& entry) {
+  entries_.erase_if([&](Entry& entry) {
     while (j != other.entries_.end() && j->actor < entry.actor) ++j;
     if (j == other.entries_.end() || j->actor != entry.actor) return true;
     if (covers_entry(*j, entry)) return false;

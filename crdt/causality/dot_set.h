@@ -20,6 +20,7 @@
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
 #include "crdt/base/result.h"
+#include "crdt/base/small_vector.h"
 
 namespace atolldb::crdt {
 
@@ -39,16 +40,19 @@ class DotSet {
     uint64_t first = 0, last = 0;
     friend bool operator==(const Interval&, const Interval&) = default;
   };
+  // The sets of one update or one acknowledgement have one actor and one interval, and allocate nothing.
+  using Intervals = SmallVector<Interval, 1>;
   struct Entry {
     Actor actor;
     uint64_t base = 0;  // The set contains the counters 1..base.
-    std::vector<Interval> above;
+    Intervals above;
     uint64_t width = 0;  // If not 0, the entry is a range that also covers this many actors before `actor`.
     Actor first_actor() const { return actor_of_rank(actor.node, rank_of(actor) - width); }
     bool is_floor() const { return width != 0 && width == rank_of(actor); }
     uint64_t last() const { return above.empty() ? base : above.back().last; }
     friend bool operator==(const Entry&, const Entry&) = default;
   };
+  using Entries = SmallVector<Entry, 1>;
 
   bool empty() const { return entries_.empty(); }
   bool contains(const Dot& dot) const;
@@ -68,7 +72,7 @@ class DotSet {
   // size() and each() leave out the endless runs of counters that floors and their remainders consist of.
   uint64_t size() const;  // the number of dots, saturating on overflow
   bool is_one_dot() const;
-  const std::vector<Entry>& entries() const { return entries_; }
+  const Entries& entries() const { return entries_; }
   // Visits the dots in order, until the visitor returns false.
   void each(const std::function<bool(const Dot&)>& visit) const;
   void clear() { entries_.clear(); }
@@ -78,7 +82,7 @@ class DotSet {
   bool has_ranges() const;
   void join_by_merging(const DotSet& other);
 
-  std::vector<Entry> entries_;
+  Entries entries_;
 };
 
 DotSet join(DotSet a, const DotSet& b);

@@ -270,7 +270,8 @@ bool Reader::skip_one(uint64_t& open) {
 }
 
 [[gnu::flatten]] void Reader::skip() {
-  uint64_t left[kDepthMax + 1] = {1};  // the number of values left to skip at each nesting level
+  uint64_t left[kDepthMax + 1];  // the number of values left to skip at each nesting level up to `depth`
+  left[0] = 1;
   int depth = 0;
   while (depth >= 0) {
     if (left[depth] == 0) {

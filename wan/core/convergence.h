@@ -7,6 +7,7 @@
 #include <array>
 #include <cstdint>
 #include <optional>
+#include <span>
 
 #include "crdt/base/ids.h"
 #include "crdt/base/time.h"
@@ -39,7 +40,7 @@ class ConvergenceSample {
   void begin(Instant now, NodeNumber self, const crdt::DotSet& committed, const crdt::DotSet& confirmed,
              const crdt::DotSet& acked) {
     if (dot_) return;
-    const auto& entries = committed.entries();
+    const std::span<const crdt::DotSet::Entry> entries(committed.entries());
     const auto own = std::find_if(entries.rbegin(), entries.rend(), [self](const crdt::DotSet::Entry& entry) {
       return entry.actor.node == self;
     });

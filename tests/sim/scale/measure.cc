@@ -49,9 +49,8 @@ crdt::DotSet parse_clock(const json& clock) {
 }
 
 size_t memory_of(const crdt::DotSet& set) {
-  size_t out = sizeof(set);
-  for (const auto& entry : set.entries())
-    out += sizeof(entry) + entry.above.capacity() * sizeof(crdt::DotSet::Interval);
+  size_t out = sizeof(set) + set.entries().heap_bytes();
+  for (const auto& entry : set.entries()) out += entry.above.heap_bytes();
   return out;
 }
 
