@@ -10,6 +10,7 @@
 #include <functional>
 #include <utility>
 
+#include "crdt/base/fast_path_backoff.h"
 #include "crdt/rows/lifetimes.h"
 
 namespace atolldb::crdt {
@@ -63,6 +64,9 @@ class ReadTime {
   void forget_key() { prefix_.clear(); }
   // Removes what has expired or was cleared from a stored row. Returns whether the row has changed.
   bool strip(const Replica& replica, BytesView prefix, const RowName& name, Row& row);
+
+  // A key with an expiry time is read twice if the fast path of GET or INCR is tried on it.
+  FastPathBackoff plain_reads, plain_increments;
 
  private:
   uint64_t now_ms_ = 0, passed_ = 0;

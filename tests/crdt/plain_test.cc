@@ -5,6 +5,7 @@
 
 #include "crdt/base/prng.h"
 #include "crdt/encoding/codec.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/types/counters/plain_add.h"
 #include "crdt/types/strings/plain_set.h"
 #include "crdt/types/strings/strings.h"
@@ -69,7 +70,8 @@ struct Ways {
   }
   void add(KeyView key, int64_t amount) {
     const Dot dot{longer.actor, longer.counter + 1};
-    const auto mutation = counters::add(longer.replica, key, amount, dot, longer.hlc());
+    auto mutation = counters::add(longer.replica, key, amount, dot, longer.hlc());
+    if (mutation && longer.replica.dated()) date(longer.replica, *mutation->delta, std::nullopt, false);
     int64_t sum = 0;
     auto add = counters::prepare_plain(shorter.replica, {key, dot}, amount, sum);
     if (!mutation) {
@@ -259,6 +261,9 @@ TEST_CASE("plain increment: any key before, the result equals that of the long p
     Prng dice(seed);
     for (int i = 0; i < 200; ++i) {
       const Bytes key = "n" + std::to_string(dice.below(8));
+      if (seed % 3 == 0 && i % 80 == 0)
+        ways.take(elsewhere.dated(counters::add(elsewhere.replica, key, 1, elsewhere.dot(), elsewhere.hlc()),
+                                  5'000));
       switch (dice.below(40)) {
         case 0:
           ways.write([&](Site& site) { return site.del(key); });
@@ -289,6 +294,19 @@ TEST_CASE("plain increment: any key before, the result equals that of the long p
   }
   CHECK(plain > 2000);
   CHECK(followed > plain);  // A follower looks only at the total that changes.
+}
+
+TEST_CASE("plain increment: the partition has a TTL, only the key with the TTL takes the long path",
+          "[crdt]") {
+  Ways ways;
+  Site far(2), unaware(3);
+  ways.take(far.dated(counters::add(far.replica, "dated", 1, far.dot(), far.hlc()), 5'000));
+  for (const BytesView key : {"n", "dated", "n"}) ways.add(key, 1);
+  CHECK(ways.plain == 2);
+  CHECK(ways.followed == 2);
+  ways.require_same();
+  const Bytes concurrent = encode(*unaware.add("dated", 1).delta);
+  CHECK_FALSE(counters::prepare_plain(ways.follower.replica, concurrent));
 }
 
 TEST_CASE("plain increment: totals of finished starts, the long path folds them", "[crdt]") {
@@ -327,8 +345,10 @@ TEST_CASE("plain increment: out of order, cut short or of another kind, the foll
 
 TEST_CASE("plain read: any key, the reply equals that of the long path", "[crdt]") {
   Site plain(1), dated(2), one(3), other(4);
+  if (GENERATE(false, true))
+    plain.dated(strings::set(plain.replica, "own", "v", plain.dot(), plain.hlc()), 5'000);
   dated.dated(strings::set(dated.replica, "dated", "v", dated.dot(), dated.hlc()), 5'000);
-  REQUIRE(dated.replica.dated());  // It never takes the short path.
+  REQUIRE(dated.replica.dated());
   for (const Mutation& update :
        {one.set("string", "v"), one.set("empty", ""), one.add("counter", 4), other.add("counter", -9),
         one.add("too large", INT64_MAX), other.add("too large", 1), one.set("both", "5"), one.add("both", 1),
@@ -339,6 +359,8 @@ TEST_CASE("plain read: any key, the reply equals that of the long path", "[crdt]
   for (const BytesView key :
        {"absent", "string", "empty", "counter", "too large", "both", "siblings", "hiding", "reset", "gone"}) {
     CAPTURE(key);
+    plain.replica.read_time().plain_reads = {};
+    for (int i = 0; i < 2; ++i) dated.replica.read_time().plain_reads.note_outcome(false);  // It backs off.
     const auto found = strings::read(plain.replica, key), expected = strings::read(dated.replica, key);
     REQUIRE(found.has_value() == expected.has_value());
     if (found)

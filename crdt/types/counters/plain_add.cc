@@ -19,8 +19,17 @@ static_assert(static_cast<char>(RowTag::total) == kBeforeActor.back());
 constexpr BytesView kBehindActor("\x00\x90", 2);
 constexpr BytesView kNoBaseline("\xc0", 1);
 
-// If the replica has any TTLs, its counters often have one, and trying the fast path would read them twice.
-bool may_take_short_path(const Replica& replica) { return replica.is_quiet() && !replica.dated(); }
+// Returns whether all rows of the key are integer totals without expiry times, so that no TTL concerns the
+// key.
+bool has_only_lasting_totals(const Replica& replica, const Bytes& prefix) {
+  bool are_lasting = true;
+  const auto visit = [&](BytesView key, BytesView row) {
+    are_lasting = key[prefix.size()] == static_cast<char>(RowTag::total) && read_total_row(row);
+    return are_lasting;
+  };
+  replica.rows().walk(prefix, key_end(prefix), std::cref(visit));
+  return are_lasting;
+}
 
 [[gnu::flatten]] void write_plain_total(Writer& writer, const PlainTotal& total) {
   writer.array(3);
@@ -33,7 +42,9 @@ bool may_take_short_path(const Replica& replica) { return replica.is_quiet() && 
 
 std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& head, int64_t amount,
                                       int64_t& sum) {
-  if (!may_take_short_path(replica) || is_long(head.key)) return std::nullopt;
+  FastPathBackoff& backoff = replica.read_time().plain_increments;
+  if (!replica.is_quiet() || is_long(head.key) || (replica.dated() && !backoff.take_turn()))
+    return std::nullopt;
   PlainAdd out{.head = head, .place = replica.placement().place_in(replica.partition(), head.key)};
   const Bytes prefix = key_prefix(out.place, head.key);
   out.row_key = row_key(prefix, total_row(head.dot.actor));
@@ -59,6 +70,7 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& h
     return true;
   };
   replica.rows().walk(prefix, key_end(prefix), std::cref(visit));
+  backoff.note_outcome(plain);
   if (!plain || !fits_64_bits(all)) return std::nullopt;
   sum = static_cast<int64_t>(all);
   return out;
@@ -85,13 +97,15 @@ std::optional<PlainAdd> read_plain(BytesView delta) {
 // Prepares a replicated increment. Unlike for a SET, the follower must read its row, because the update need
 // not have a context that could prove the follower's state equal to the coordinator's.
 std::optional<PlainAdd> prepare_plain(const Replica& replica, BytesView delta) {
-  std::optional<PlainAdd> add = may_take_short_path(replica) ? read_plain(delta) : std::nullopt;
+  std::optional<PlainAdd> add = replica.is_quiet() ? read_plain(delta) : std::nullopt;
   if (!add || replica.clock().contains(add->head.dot)) return std::nullopt;
   PlainAdd& out = *add;
   const uint64_t after_add = std::exchange(out.after_add, 0);
   out.place = replica.placement().place(out.head.key);
   if (out.place.partition != replica.partition()) return std::nullopt;
-  out.row_key = row_key(key_prefix(out.place, out.head.key), total_row(out.head.dot.actor));
+  const Bytes prefix = key_prefix(out.place, out.head.key);
+  if (replica.dated() && !has_only_lasting_totals(replica, prefix)) return std::nullopt;
+  out.row_key = row_key(prefix, total_row(out.head.dot.actor));
   if (Bytes row; replica.rows().get(out.row_key, row)) {
     const std::optional<TotalRow> held = read_total_row(row);
     if (!held || !held->live || held->has_baseline) return std::nullopt;

@@ -15,9 +15,10 @@ namespace atolldb::crdt::strings {
 namespace {
 
 // The fast path of a read, for a key that is absent, one plain string, or an integer counter. Returns nothing
-// for other keys. A replica with expiry times skips this path, because many of its keys would be read twice.
+// for other keys. Plain rows have neither expiry times nor timers, so the time does not matter.
 std::optional<Shown> show_plain(const Replica& replica, KeyView name) {
-  if (replica.dated() || !replica.is_quiet()) return std::nullopt;
+  FastPathBackoff& backoff = replica.read_time().plain_reads;
+  if (!replica.is_quiet() || (replica.dated() && !backoff.take_turn())) return std::nullopt;
   const Bytes prefix = key_prefix(replica.placement().place_in(replica.partition(), name), name);
   Shown out;
   std::optional<Int128> sum;
@@ -34,6 +35,7 @@ std::optional<Shown> show_plain(const Replica& replica, KeyView name) {
     return plain = total.has_value();
   };
   replica.rows().walk(prefix, key_end(prefix), std::cref(visit));
+  backoff.note_outcome(plain);
   if (!plain || (sum && !fits_64_bits(*sum))) return std::nullopt;
   if (sum) {
     out.type = Type::string;
