@@ -41,7 +41,7 @@ class SortTree::Node {
     bytes[0] = static_cast<char>(node_height);
   }
 
-  static std::optional<Node> parse(uint64_t node_id, Bytes&& stored) {
+  [[gnu::flatten]] static std::optional<Node> parse(uint64_t node_id, Bytes&& stored) {
     if (stored.size() <= kNodeHeadBytes) return std::nullopt;
     Node out(node_id, 0);
     out.bytes = std::move(stored);
@@ -71,7 +71,7 @@ class SortTree::Node {
     return is_leaf() ? 1 : number_at(end_of(i) - kNodeNumberBytes, kNodeNumberBytes);
   }
   // The strings below the first `end` entries.
-  uint64_t count_before(size_t end) const {
+  [[gnu::flatten]] uint64_t count_before(size_t end) const {
     if (is_leaf()) return end;
     uint64_t sum = 0;
     for (size_t i = 0; i < end; ++i) sum += count(i);
@@ -140,7 +140,10 @@ class SortTree::Node {
     return start + kTextSizeBytes + (number_at(start, kTextSizeBytes) & ~kOverflowBit);
   }
   size_t end_of(size_t i) const { return i + 1 < entries() ? starts_[i + 1] : bytes.size(); }
-  uint64_t number_at(size_t at, size_t width) const { return read_big_endian({bytes.data() + at, width}); }
+  uint64_t number_at(size_t at, size_t width) const {
+    if (at + sizeof(uint64_t) > bytes.size()) return read_big_endian({bytes.data() + at, width});
+    return read_big_endian({bytes.data() + at, sizeof(uint64_t)}) >> (64 - 8 * width);  // This is one load.
+  }
   void set_number(size_t at, uint64_t number) {
     for (size_t i = kNodeNumberBytes; i-- > 0; number >>= 8) bytes[at + i] = static_cast<char>(number);
   }
@@ -226,7 +229,9 @@ void SortTree::store_root(Node&& node) {
 // -- Reading
 
 std::optional<SortTree::Path> SortTree::find(BytesView text) const {
+  constexpr size_t kUsualHeight = 4;
   Path path;
+  path.steps.reserve(kUsualHeight);
   Bytes buffer;
   bool is_broken = false;
   // A head compares with `text` as its whole string does, unless `text` begins with that head.

@@ -54,8 +54,14 @@ size_t Memtable::count_before(std::span<const Slot> slots, uint64_t prefix, Byte
     const size_t half = count / 2;
     const Slot& middle = slots[first + half];
     size_t is_before = middle.prefix < prefix ? 1 : 0;
-    if (middle.prefix == prefix) [[unlikely]]
+    if (middle.prefix == prefix) [[unlikely]] {
+      // The rows of a large collection share their prefix. Both candidates for the next step are fetched now.
+      for (const size_t next : {half / 2, std::min(count - half + half / 2, count - 1)}) {
+        __builtin_prefetch(slots[first + next].item);
+        __builtin_prefetch(reinterpret_cast<const char*>(slots[first + next].item) + kCacheLine);
+      }
       is_before = middle.item->key() < key ? 1 : 0;
+    }
     first += is_before * (count - half);
     count = half;
   }

@@ -1,5 +1,6 @@
 #include "region/resp/commands/zset_words.h"
 
+#include <algorithm>
 #include <array>
 #include <cctype>
 #include <cerrno>
@@ -129,6 +130,11 @@ std::optional<RangeQuery> parse_range_query(const Words<Bytes>& words, RangeForm
 
 Bytes redis_score(BytesView score) {
   constexpr int kDigits = 17;
+  constexpr size_t kExactDigitsMax = 15;  // A double holds such integers exactly, so their text stays.
+  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
+  if (!score.empty() && score.size() <= kExactDigitsMax && score.front() != '0' &&
+      std::ranges::all_of(score, is_digit))
+    return Bytes(score);
   std::array<char, 32> text{};
   const double number = parse_score(score).value_or(0);
   return {
