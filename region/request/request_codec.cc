@@ -170,7 +170,7 @@ struct FrameReader {
     if (in.ok() && value == otherwise) in.fail("a field that should have been left out");
     return value;
   }
-  Bytes bytes() { return present(Bytes(in.bin()), Bytes()); }
+  Bytes bytes() { return Bytes(present(in.bin(), BytesView())); }
   uint64_t number(uint64_t max, uint64_t otherwise) { return present(in.uint(max), otherwise); }
   std::vector<Bytes> items() {
     const size_t count = in.array();
@@ -233,8 +233,7 @@ void put_request(Writer& out, const Request& request) {
   if (bits & kExpiry) put_expiry(out, request.expiry);
 }
 
-Request take_request(FrameReader& frame) {
-  Request request;
+void take_request(FrameReader& frame, Request& request) {
   Reader& in = frame.in;
   const uint32_t bits = frame.bitmap(kRequestBits, kRequestFlags, 2);
   request.correlation = in.uint();
@@ -267,7 +266,6 @@ Request take_request(FrameReader& frame) {
   if (bits & kSeen) request.seen = take_seen(in);
   if (bits & kDatabase) request.key.move_to(static_cast<uint8_t>(frame.number(kDatabases - 1, 0)));
   if (bits & kExpiry) request.expiry = take_expiry(in);
-  return request;
 }
 
 void put_response(Writer& out, const Response& response) {
@@ -303,8 +301,7 @@ void put_response(Writer& out, const Response& response) {
   }
 }
 
-Response take_response(FrameReader& frame) {
-  Response response;
+void take_response(FrameReader& frame, Response& response) {
   Reader& in = frame.in;
   const uint32_t bits = frame.bitmap(kResponseBits, kResponseFlags, 1);
   response.correlation = in.uint();
@@ -332,7 +329,6 @@ Response take_response(FrameReader& frame) {
     response.behind->region = RegionId{static_cast<uint16_t>(in.uint(UINT16_MAX))};
     response.behind->ms = in.uint();
   }
-  return response;
 }
 
 void put_header(Writer& out, uint8_t version, uint64_t kind, size_t messages) {
@@ -385,7 +381,7 @@ Result<std::vector<Message>> decode(BytesView bytes, size_t bytes_max, uint64_t 
   if (!count) return count.error();
   std::vector<Message> messages;
   messages.reserve(*count);
-  for (size_t i = 0; i < *count && frame.good(); ++i) messages.push_back(take(frame));
+  for (size_t i = 0; i < *count && frame.good(); ++i) take(frame, messages.emplace_back());
   if (frame.too_many_items)
     return {Errc::too_large,
             "client frame: more than " + std::to_string(kClientFrameItemsMax) + " list items in one frame"};
@@ -412,7 +408,42 @@ Bytes encode(uint64_t kind, size_t count, const Message& message_at, Put put,
   return frame;
 }
 
+template <typename Message, typename Put>
+void encode_single(uint64_t kind, const Message& message, Put put, Bytes& frame) {
+  frame.clear();
+  frame.reserve(kFrameHeaderBytesMax + encoded_bytes_max(message));
+  Writer out(frame);
+  put_header(out, kClientProtocolVersion, kind, 1);
+  put(out, message);
+}
+
+template <typename Message, typename Take>
+bool decode_single(uint64_t kind, BytesView bytes, Take take, Message& message) {
+  FrameReader frame(bytes);
+  const Result<size_t> count =
+      take_header(frame, bytes, kForwardedFrameBytesMax, kind, kClientProtocolVersion);
+  if (!count || *count != 1) return false;
+  take(frame, message);
+  return frame.good() && frame.in.done();
+}
+
 }  // namespace
+
+void encode_forwarded(const Request& request, Bytes& frame) {
+  encode_single(kKindRequest, request, put_request, frame);
+}
+
+void encode_forwarded(const Response& response, Bytes& frame) {
+  encode_single(kKindResponse, response, put_response, frame);
+}
+
+bool decode_forwarded(BytesView frame, Request& request) {
+  return decode_single(kKindRequest, frame, take_request, request);
+}
+
+bool decode_forwarded(BytesView frame, Response& response) {
+  return decode_single(kKindResponse, frame, take_response, response);
+}
 
 size_t encoded_bytes_max(const Request& request) {
   constexpr size_t kSeenBytesMax = 3 + 9;

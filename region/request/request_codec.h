@@ -40,4 +40,12 @@ Result<std::vector<Request>> decode_requests(BytesView frame, size_t bytes_max =
 Result<std::vector<Request>> decode_client_requests(BytesView frame, bool by_slots);
 Result<std::vector<Response>> decode_responses(BytesView frame, size_t bytes_max = kClientFrameBytesMax);
 
+// These functions handle the frames with one message that nodes forward to each other, and allocate only for
+// the message's own strings. The encoders replace the content of `frame`. The decoders need a
+// default-constructed message, and return false unless the frame is valid and has exactly one message.
+void encode_forwarded(const Request& request, Bytes& frame);
+void encode_forwarded(const Response& response, Bytes& frame);
+bool decode_forwarded(BytesView frame, Request& request);
+bool decode_forwarded(BytesView frame, Response& response);
+
 }  // namespace atolldb::region

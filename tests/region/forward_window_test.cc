@@ -69,3 +69,15 @@ TEST_CASE("forward window: requests wait for its answers, it is stuck after a wh
   CHECK_FALSE(window.is_stuck(kNow + Duration::millis(999)));
   CHECK(window.is_stuck(kNow + ForwardWindow::kAwaitedMax));
 }
+
+TEST_CASE("forward window: some requests were answered out of order, giving up awaits only the others",
+          "[region]") {
+  Three window;
+  for (uint64_t token = 4; token <= 9; ++token) window.note_sent(kThere, token);
+  for (const uint64_t token : {5U, 1U, 9U}) window.note_answered(token);
+  window.give_up();
+  CHECK_FALSE(window.try_send(kThere, kNow));
+  for (const uint64_t token : {8U, 2U, 4U, 7U, 3U}) CHECK_FALSE(window.note_answered(token));
+  CHECK(window.note_answered(6));
+  CHECK(window.try_turn(kNow));
+}

@@ -5,10 +5,10 @@
 // nothing new leaves until these are back: a later request would overtake them.
 
 #include <algorithm>
-#include <deque>
 #include <optional>
 #include <utility>
 
+#include "crdt/base/small_vector.h"
 #include "region/core/routing/job.h"
 
 namespace atolldb::region {
@@ -38,11 +38,15 @@ class ForwardWindow {
   bool note_answered(uint64_t token);
 
  private:
+  void remove(uint64_t token);
+
   NodeNumber to_{};
-  std::deque<uint64_t> in_flight_;  // tokens
-  bool returned_ = false;           // one of them
-  uint64_t first_returned_ = 0;     // all that were sent after this one come back, too
-  size_t to_come_back_ = 0;         // how many of these are unanswered
+  // The tokens ascend. The first `answered_` places are unused, and the vector is empty if all would be.
+  SmallVector<uint64_t, 4> in_flight_;
+  size_t answered_ = 0;
+  bool returned_ = false;        // one of them
+  uint64_t first_returned_ = 0;  // all that were sent after this one come back, too
+  size_t to_come_back_ = 0;      // how many of these are unanswered
   uint64_t refused_ = 0;
   std::optional<Instant> awaited_since_;
 };

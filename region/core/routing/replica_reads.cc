@@ -180,9 +180,7 @@ void ReplicaReads::send(Read&& read, NodeNumber to, bool insists) {
   Job& job = read.job;
   job.request.local = job.request.forwarded = true;
   job.request.attempt = 2;  // Retries are exempt from the ordering of forwarded requests.
-  const Request* const one[] = {&job.request};
-  const Bytes bytes = encode_requests(one);
-  work_.out.send(to, Forward{++last_token_, bytes, 0, insists});
+  work_.out.forward(to, {++last_token_, {}, 0, insists}, job.request);
   job.sent_to = to;
   job.to.trace.wait_for(slow::Cause::replica, node_.now.monotonic);
   job.again =
@@ -193,10 +191,9 @@ void ReplicaReads::send(Read&& read, NodeNumber to, bool insists) {
 void ReplicaReads::on_reply(NodeNumber from, const ForwardReply& reply) {
   const auto at = sent_.find(reply.token);
   if (at == sent_.end() || at->second.job.sent_to != from) return;
-  auto responses = decode_responses(reply.response, kForwardedFrameBytesMax);
-  if (!responses || responses->size() != 1) return;
+  Response response;
+  if (!decode_forwarded(reply.response, response)) return;
   Read read = std::move(sent_.extract(at).mapped());
-  Response& response = responses->front();
   if (may_succeed_elsewhere(response)) return ask(std::move(read), response.coordinator);
   forget_waiting(work_, read.job);
   work_.out.reply(read.job.to, std::move(response));

@@ -1,7 +1,6 @@
 #include "region/core/routing/router.h"
 
 #include <algorithm>
-#include <set>
 #include <utility>
 
 #include "crdt/base/canary.h"
@@ -288,8 +287,7 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
   const bool retries_increment = job.unsure && !is_inquiry(job.request);
   if (retries_increment && !can_tell(coordinator.term(), *job.request.id))
     return unsure_.give_up_if_hopeless(job) ? Placed::yes : Placed::nobody;
-  if (const auto& window = windows_[index_of(channel_of(job))];
-      !job.request.forwarded && window && !window->try_turn(node_.now.monotonic))
+  if (!job.request.forwarded && !window_of(channel_of(job)).try_turn(node_.now.monotonic))
     return Placed::nobody;
   // With N = 1, programs may rely on the order of writes across keys, so writes do not wait for a prefetch.
   if ((reads || node_.home().n > 1) && prefetch_rows(node_, job)) return Placed::on_disk;
@@ -332,34 +330,34 @@ Placed Router::forward(Job& job, NodeNumber to) {
   job.request.forwarded = true;  // The flag is set only for encoding, since the job may still run here.
   job.request.deadline_ms =
       static_cast<uint32_t>(std::max<int64_t>(1, (job.deadline - node_.now.monotonic).as_millis()));
-  const Request* const one[] = {&job.request};
-  const Bytes bytes = job.unsure && is_inquiry(job.request) ? encode_requests({inquiry_about(job.request)})
-                                                            : encode_requests(one);
-  job.request.forwarded = false;
   const uint64_t token = ++next_token_;
   window.note_sent(to, token);
-  Forward message{token, bytes, window.refused(), has_nobody_else(job, to), job.to.weak};
+  Forward message{token, {}, window.refused(), has_nobody_else(job, to), job.to.weak};
   // A write that changes nothing is confirmed like a read, or later reads would be answered before it.
   const bool may_only_read =
       is_read(job.request.op) || (is_guarded(job.request) && !job.request.passes_holds);
   if (may_only_read && !node_.own.joining && partitions_.peek(job.partition) != nullptr)
     message.promised = partitions_.acceptor(job.partition).promise_for(to, node_.journal.durable);
-  work_.out.send(to, message, kForwardFixedBytes + bytes.size());
+  if (job.unsure && is_inquiry(job.request))
+    work_.out.forward(to, message, inquiry_about(job.request));
+  else
+    work_.out.forward(to, message, job.request);
+  job.request.forwarded = false;
   job.sent_to = to;
   job.to.trace.wait_for(slow::Cause::replica, node_.now.monotonic);
-  forwarded_.emplace_hint(forwarded_.end(), token, std::move(job));
+  forwarded_[token] = std::make_unique<Job>(std::move(job));
   return Placed::yes;
 }
 
 ForwardWindow& Router::window_of(const Channel& channel) {
-  std::unique_ptr<ForwardWindow>& window = windows_[index_of(channel)];
-  if (!window) window = std::make_unique<ForwardWindow>();
-  return *window;
+  std::vector<ForwardWindow>& windows = channel.second ? weak_windows_ : windows_;
+  if (windows.empty()) windows.resize(node_.topology.placement.partitions);
+  return windows[raw(channel.first)];
 }
 
 const Bytes* Router::forwarded_value(NodeNumber to, uint64_t token) const {
-  const auto at = forwarded_.find(token);
-  return at != forwarded_.end() && at->second.sent_to == to ? &at->second.request.value : nullptr;
+  const auto* job = forwarded_.find(token);
+  return job != nullptr && (*job)->sent_to == to ? &(*job)->request.value : nullptr;
 }
 
 // Returns whether no replica other than `to` would serve the request. Only then may `to` take a weak write
@@ -381,9 +379,8 @@ bool Router::has_nobody_else(const Job& job, NodeNumber to) const {
 void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forward) {
   const bool fresh = seen_[from].take(process, forward.token);
   if (!fresh && !canary(Canary::forwarded_twice)) return;
-  auto requests = decode_requests(forward.request, kForwardedFrameBytesMax);
-  if (!requests || requests->size() != 1) return;
-  Request& request = requests->front();
+  Request request;
+  if (!decode_forwarded(forward.request, request)) return;
   request.forwarded = true;
   ReplyTo to;
   to.correlation = request.correlation;
@@ -415,22 +412,21 @@ void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forwar
 // -- Replies to forwarded requests
 
 void Router::on_forward_reply(NodeNumber from, const ForwardReply& reply) {
-  const auto at = forwarded_.find(reply.token);
-  if (at == forwarded_.end()) return replica_reads_.on_reply(from, reply);
-  if (at->second.sent_to != from) return;
+  const auto* found = forwarded_.find(reply.token);
+  if (found == nullptr) return replica_reads_.on_reply(from, reply);
+  Job& job = **found;
+  if (job.sent_to != from) return;
   if (reply.response.empty()) {  // The coordinator has extended the request's timeout (patience.h).
     const Duration extension =
         Duration::millis(kDeadlineDefaultMs + kPatienceStepMs) + node_.peers.merge_pause(node_.now);
-    at->second.deadline = std::max(at->second.deadline, node_.now.monotonic + extension);
+    job.deadline = std::max(job.deadline, node_.now.monotonic + extension);
     return;
   }
-  auto responses = decode_responses(reply.response, kForwardedFrameBytesMax);
-  if (!responses || responses->size() != 1) return;
-  const auto taken = forwarded_.extract(at);
-  Job& job = taken.mapped();
+  Response response;
+  if (!decode_forwarded(reply.response, response)) return;
+  const std::unique_ptr<Job> owner = forwarded_.take(reply.token);
   const PartitionId partition = job.partition;
   const Channel channel = channel_of(job);
-  Response& response = responses->front();
   ForwardWindow& window = window_of(channel);
   if (is_sent_back(response)) {
     ++job.returns;
@@ -519,12 +515,8 @@ void Router::on_connection_lost(NodeNumber node) {
 
 void Router::give_up(const std::function<bool(const Job&)>& which, std::string_view why) {
   std::vector<std::pair<uint64_t, Job>> jobs;  // with their tokens
-  for (auto at = forwarded_.begin(); at != forwarded_.end();) {
-    const auto one = at++;
-    if (!which(one->second)) continue;
-    jobs.emplace_back(one->first, std::move(one->second));
-    forwarded_.erase(one);
-  }
+  for (const uint64_t token : forwarded_.keys_where([&](const auto& job) { return which(*job); }))
+    jobs.emplace_back(token, std::move(*forwarded_.take(token)));
   for (const auto& [token, job] : jobs)
     window_of(channel_of(job)).give_up();  // This must happen before any job is sent again.
   for (auto& [token, job] : jobs) {
@@ -568,30 +560,22 @@ void Router::tick() {
 
 void Router::expire_forwarded() {
   const Instant now = node_.now.monotonic;
-  std::set<Channel> stuck;
-  for (const auto& [token, job] : forwarded_)
-    if (window_of(channel_of(job)).is_stuck(now)) stuck.insert(channel_of(job));
   // The coordinator replies by itself when the request times out. This later timeout covers lost replies.
   const auto is_overdue = [now](const Job& job) { return now >= job.deadline + Duration::millis(200); };
   give_up(
       [&](const Job& job) {
-        return stuck.contains(channel_of(job)) || (is_overdue(job) && unsure_.may_get_overtime(job));
+        return window_of(channel_of(job)).is_stuck(now) || (is_overdue(job) && unsure_.may_get_overtime(job));
       },
       "the node that was to coordinate the key does not answer, and another one takes over; the write may "
       "have happened");
   std::vector<std::pair<Channel, uint64_t>> answered;
-  for (auto at = forwarded_.begin(); at != forwarded_.end();) {
-    if (!is_overdue(at->second)) {
-      ++at;
-      continue;
-    }
-    const Job& job = at->second;
+  for (const uint64_t token : forwarded_.keys_where([&](const auto& job) { return is_overdue(*job); })) {
+    const Job job = std::move(*forwarded_.take(token));
     const char* why = "the coordinator did not reply before the timeout";
     respond(node_, work_, job.to,
             is_read(job.request.op) ? rejected(Errc::timeout, why) : uncertain(Errc::timeout, why));
     if (job.unsure) unsure_.note_decided(job);
-    answered.emplace_back(channel_of(job), at->first);
-    at = forwarded_.erase(at);
+    answered.emplace_back(channel_of(job), token);
   }
   for (const auto& [channel, token] : answered) note_answered(channel, token);
 }

@@ -9,6 +9,7 @@
 #include <memory>
 #include <vector>
 
+#include "crdt/base/number_map.h"
 #include "region/core/election/coordinators.h"
 #include "region/core/replica/held_partitions.h"
 #include "region/core/routing/forward_window.h"
@@ -35,7 +36,6 @@ class Router {
         known_(node, work, [&partitions](PartitionId id) { return partitions.peek(id); }),
         parked_(node, work),
         unsure_(node, work),
-        windows_(size_t{2} * node.topology.placement.partitions),
         next_token_(work.prng.next() >> 1),
         replica_reads_(node, work, partitions, next_token_),
         key_order_(node, work, [this](Job&& job, Way way, NodeNumber served_by) {
@@ -98,9 +98,6 @@ class Router {
   // Each partition has two channels, since weak writes (`true`) may go to another node than other requests.
   using Channel = std::pair<PartitionId, bool>;
   static Channel channel_of(const Job& job) { return {job.partition, job.to.weak}; }
-  static size_t index_of(const Channel& channel) {
-    return 2 * size_t{raw(channel.first)} + (channel.second ? 1 : 0);
-  }
   ForwardWindow& window_of(const Channel& channel);
   void heard(Job&& job, Response&& response);
   void heard_inquiry(Job&& job, Response&& response);
@@ -117,11 +114,11 @@ class Router {
   KnownCoordinators known_;
   ParkedRequests parked_;
   UnsureWrites unsure_;
-  std::vector<std::unique_ptr<ForwardWindow>> windows_;  // by channel; nullptr until the first forward
-  std::map<uint64_t, Job> forwarded_;                    // by token
-  std::map<NodeNumber, SeenTokens> seen_;                // by forwarding node
-  bool reads_wait_ = false;                              // Reads wait until large replies have been sent.
-  size_t items_retried_ = 0;                             // arguments retried since retry_parked() began
+  std::vector<ForwardWindow> windows_, weak_windows_;  // by partition; empty until the first use
+  NumberMap<std::unique_ptr<Job>> forwarded_;          // by token
+  std::map<NodeNumber, SeenTokens> seen_;              // by forwarding node
+  bool reads_wait_ = false;                            // Reads wait until large replies have been sent.
+  size_t items_retried_ = 0;                           // arguments retried since retry_parked() began
   // Until then, requests with long names wait for the cluster's first agreement on a format.
   Instant agreement_due_ = Instant::never();
   uint64_t turns_ = 0, first_valid_turn_ = 0;

@@ -52,6 +52,13 @@ void Outgoing::begin_next(Frames& frames) {
   frames.full.push_back(std::exchange(frames.last, Bytes(head_bytes_, '\0')));
 }
 
+void Outgoing::forward(NodeNumber to, Forward message, const Request& request) {
+  encode_forwarded(request, encoded_);
+  message.request = encoded_;
+  send(to, message, kForwardFixedBytes + encoded_.size());
+  if (encoded_.capacity() > kKeptMax) Bytes().swap(encoded_);
+}
+
 void Outgoing::ack_when(storage::LogPosition after, NodeNumber to, PartitionId partition, const Epoch& epoch,
                         crdt::DotSet&& dots, crdt::DotSet&& judged) {
   if (canary(Canary::acknowledge_before_sync)) after = {};
@@ -94,14 +101,13 @@ void Outgoing::open_gates(storage::LogPosition durable) {
 }
 
 void Outgoing::note_written(const ReplyTo& to) {
-  if (const auto at = lines_.find(to.line); at != lines_.end())
-    at->second.written = std::max(at->second.written, to.turn);
+  if (Line* line = lines_.find(to.line)) line->written = std::max(line->written, to.turn);
 }
 
 bool Outgoing::is_overtaken(const ReplyTo& to) const {
-  const auto at = lines_.find(to.line);
-  if (at == lines_.end() || canary(Canary::overtaken_request_runs)) return false;
-  return at->second.written > to.turn || (to.writes && at->second.read > to.turn);
+  const Line* line = lines_.find(to.line);
+  if (line == nullptr || canary(Canary::overtaken_request_runs)) return false;
+  return line->written > to.turn || (to.writes && line->read > to.turn);
 }
 
 void Outgoing::reply(const ReplyTo& to, Response&& response) {
@@ -113,13 +119,13 @@ void Outgoing::reply(const ReplyTo& to, Response&& response) {
   if (tracer_ != nullptr) tracer_->note_answered(to.correlation, to.via, response.node, to.trace);
   if (to.unsure && response.outcome == Outcome::rejected) response.outcome = Outcome::unknown;
   if (to.token == 0) {
-    if (const auto at = to.line != 0 ? lines_.find(to.line) : lines_.end(); at != lines_.end()) {
-      if (--at->second.unanswered == 0)
-        lines_.erase(at);
+    if (Line* line = to.line != 0 ? lines_.find(to.line) : nullptr) {
+      if (--line->unanswered == 0)
+        lines_.take(to.line);
       else if (to.writes && response.outcome != Outcome::rejected)
-        at->second.written = std::max(at->second.written, to.turn);
+        line->written = std::max(line->written, to.turn);
       else if (response.outcome == Outcome::done || response.code == Errc::wrong_type)
-        at->second.read = std::max(at->second.read, to.turn);
+        line->read = std::max(line->read, to.turn);
     }
     if (to.reports_answer) answered_.emplace_back(to.turn, response.node);
     reply_bytes_ += bytes_of_values(response);
@@ -127,9 +133,9 @@ void Outgoing::reply(const ReplyTo& to, Response&& response) {
     return;
   }
   if (to.in_order && is_sent_back(response)) refused_forwards_.note(to);
-  const Response* const one[] = {&response};
-  const Bytes bytes = encode_responses(one);
-  send(to.via, ForwardReply{to.token, bytes}, kForwardFixedBytes + bytes.size());
+  encode_forwarded(response, encoded_);
+  send(to.via, ForwardReply{to.token, encoded_}, kForwardFixedBytes + encoded_.size());
+  if (encoded_.capacity() > kKeptMax) Bytes().swap(encoded_);
 }
 
 std::vector<ClientReply> Outgoing::take_replies() {

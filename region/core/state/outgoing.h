@@ -5,12 +5,12 @@
 
 #include <deque>
 #include <functional>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
+#include "crdt/base/number_map.h"
 #include "crdt/causality/dot_set.h"
 #include "region/core/formats/message.h"
 #include "region/core/state/refused_forwards.h"
@@ -32,6 +32,8 @@ class Outgoing {
   void send(NodeNumber to, const Message& message, size_t bytes) {
     encode(message, frame_with_room(to, bytes));
   }
+  // Sends the message with the encoding of `request`.
+  void forward(NodeNumber to, Forward message, const Request& request);
   // A sign of life: a frame goes out, if only its header.
   void beat(NodeNumber to) { frame_for(to); }
   void send_encoded(NodeNumber to, BytesView message) { frame_for(to).append(message); }
@@ -132,7 +134,8 @@ class Outgoing {
   slow::Observer* tracer_ = nullptr;
   Answered answered_;
   ForRouter for_router_;
-  std::unordered_map<uint64_t, Line> lines_;
+  NumberMap<Line> lines_;
+  Bytes encoded_;  // Forwarded requests and their replies reuse this buffer.
 };
 
 }  // namespace atolldb::region
