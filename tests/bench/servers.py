@@ -54,7 +54,8 @@ def wait_for(port: int, section: str = "server", text: str = "") -> None:
 
 @contextlib.contextmanager
 def redis_server(program: str = "redis-server", replicas: int = 0, more: Sequence[str] = ()) -> Iterator[System]:
-    """A server that syncs every write, with replicas that do the same."""
+    """A server that syncs every write, with replicas that do the same. Each server has its own session, like a node of
+    `atoll dev`, because Linux can divide the processors by session."""
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         port = probe.getsockname()[1]
@@ -63,7 +64,7 @@ def redis_server(program: str = "redis-server", replicas: int = 0, more: Sequenc
         process = subprocess.Popen(
             [program, "--bind", "127.0.0.1", "--port", str(port), "--dir", directory, "--save", "", "--appendonly",
              "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0", "--repl-diskless-sync-delay", "0",
-             *more], stdout=subprocess.DEVNULL)
+             *more], stdout=subprocess.DEVNULL, start_new_session=True)
         stack.callback(process.wait)
         stack.callback(process.terminate)
         wait_for(port)

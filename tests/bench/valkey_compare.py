@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
-"""Compares Atoll with Valkey 9 under valkey-benchmark, with 50 connections. A region of three nodes is compared with a
-primary and two replicas, and one node with one server. Valkey runs with `appendfsync always`. With `WAITAOF 1 1 0`
-behind each SET, it promises what W = 2 promises. The systems take turns in each round, each round begins with
-another system, and the median round counts. The rounds are short, because the speed of a shared machine varies. Two
-starts of the same program differ, too, so the rounds are spread over several fresh starts of all systems.
+"""Compares Atoll with Valkey 9.1 under valkey-benchmark, with 50 connections. A region of three nodes is compared with
+a primary and two replicas, and one node with one server. Valkey runs with `appendfsync always`. With `WAITAOF 1 1 0`
+behind each write or pipeline, it promises what W = 2 promises. The systems take turns in each round, each round begins
+with another system, and the median round counts. A turn lasts one second, because the speed of a shared machine varies.
+Two starts of the same program differ, too, so the rounds are spread over several fresh starts of all systems.
 
 Prints a table in Markdown: the requests per second, the processor time for each request over all processes of a system
-and the load generator, and the ratio of Atoll's throughput to Valkey's. The last row is the latency at a fixed rate.
+and the load generator, and the ratio of Atoll's throughput to Valkey's. The last rows give the latency at a fixed rate.
 
-With --cluster-port, Atoll is loaded through its cluster port, and the baseline is the plain port of the same nodes.
+At the cluster port, valkey-benchmark gives all keys of a pipeline the same hash tag. Atoll therefore runs such a
+pipeline of writes as one update. Valkey is always loaded through its primary.
 
     tests/bench/valkey_compare.py --valkey ~/valkey/bin --write docs/reference/performance.md"""
 
@@ -17,28 +18,35 @@ from __future__ import annotations
 import argparse
 import contextlib
 import functools
-import itertools
+import hashlib
 import os
 import random
 import re
 import shutil
 import statistics
 import subprocess
-from typing import Callable, NamedTuple, Sequence, TypeVar
+from typing import Callable, NamedTuple, Optional, Sequence, TypeVar
 
-from paced_load import Request, percentile, run_paced
+from paced_load import Request, Tail, describe, explain_tail, percentile, summary
 from servers import Client, System, atoll, cpu_seconds, redis_server, say, seconds_to_converge, write_into
 from ports import CLUSTER_PORT_OFFSET  # The module servers has added its folder to the path.
 
 KEY = "key:__rand_int__"
 SET, GET, INCR = ("SET", KEY, "__data__"), ("GET", KEY), ("INCR", "counter:__rand_int__")
+HSET = ("HSET", "hash:__rand_int__", *(word for i in range(5) for word in ("field{}".format(i), "value:__rand_1st__")))
+ZADD = ("ZADD", "board", "__rand_int__", "member:__rand_1st__")
+LIMITER = """local time = redis.call('TIME')
+local now = time[1] * 1000 + math.floor(time[2] / 1000)
+redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, now - 60000)
+if redis.call('ZCARD', KEYS[1]) >= 100 then return 0 end
+redis.call('ZADD', KEYS[1], now, ARGV[1])
+redis.call('PEXPIRE', KEYS[1], 60000)
+return 1"""
+LIMIT = ("EVALSHA", hashlib.sha1(LIMITER.encode()).hexdigest(), "1", "window:__rand_int__", "__rand_int__")
 WAIT = (";", "WAITAOF", "1", "1", "0")
-TAIL = "Latency at 1,000 requests a second, values of 10 KB, half of them reads"
-TAIL_VALUE_BYTES, TAIL_RATE, TAIL_STARTS = 10_000, 1_000, 2
-SLOTS = 16_384
-# In cluster mode, valkey-benchmark has a thread for each node, and rounds the measured time up to quarter seconds.
-# For a fair comparison, all systems then get as many threads, and longer runs.
-THREADED_RUN_FACTOR = 5
+TAIL = "Latency at 1,000 requests a second, values of 10 KB, half of them reads, {:,} MB of data"
+TAIL_VALUE_BYTES, TAIL_RATE, TAIL_STARTS_MAX = 10_000, 1_000, 2
+SLOTS, COLLECTION_KEYS = 16_384, 10_000
 Result = TypeVar("Result")
 
 
@@ -52,19 +60,30 @@ class Setup(NamedTuple):
 class Row(NamedTuple):
     name: str
     command: Sequence[str]
-    requests: int
     depth: int = 1
-    valkey_waits: bool = False
+    writes: bool = False
+    keys: int = 0  # the range of __rand_int__, if it is not the setup's
+    filled_by: Sequence[str] = ()  # writes the keys that the row reads, unless the setup has them
+    cluster_port: bool = False  # Reads at the cluster port are sent after READONLY.
 
 
+# The rows that leave TTLs come last, so that no other row pays for the expiry of their keys.
 ROWS = {
-    Setup(): (Row("SET, Valkey with WAITAOF", SET, 12_000, valkey_waits=True),
-              Row("SET 16 deep, Valkey without waiting", SET, 40_000, 16), Row("GET", GET, 25_000),
-              Row("GET 16 deep", GET, 160_000, 16)),
-    Setup(value_bytes=10_000, keys=10_000): (Row("SET of 10 KB, Valkey with WAITAOF", SET, 3_000, valkey_waits=True),
-                                             Row("GET of 10 KB", GET, 15_000)),
-    Setup(reads_one_replica=True): (Row("GET with R = 1", GET, 25_000),),
-    Setup(nodes=1): (Row("One node: INCR", INCR, 25_000), Row("One node: GET 16 deep", GET, 240_000, 16)),
+    Setup(): (Row("SET", SET, writes=True), Row("SET 16 deep", SET, 16, writes=True), Row("GET", GET),
+              Row("GET 16 deep", GET, 16), Row("MGET of ten", ("MGET",) + (KEY,) * 10),
+              Row("GET 16 deep, cluster port with READONLY", GET, 16, filled_by=SET, cluster_port=True),
+              Row("SET, cluster port", SET, writes=True, cluster_port=True),
+              Row("SET 16 deep, cluster port", SET, 16, writes=True, cluster_port=True),
+              Row("HGETALL of five fields", ("HGETALL", HSET[1]), keys=COLLECTION_KEYS, filled_by=HSET),
+              Row("HSET of five fields", HSET, writes=True, keys=COLLECTION_KEYS),
+              Row("Top ten of a sorted set", ("ZREVRANGE", ZADD[1], "0", "9", "WITHSCORES"), keys=COLLECTION_KEYS,
+                  filled_by=ZADD),
+              Row("ZADD on one key", ZADD, writes=True, keys=COLLECTION_KEYS),
+              Row("SET NX PX", ("SET", "lock:__rand_int__", "owner", "NX", "PX", "600000"), writes=True, keys=10**9),
+              Row("Sliding-window limiter in Lua, many keys", LIMIT, writes=True, keys=COLLECTION_KEYS)),
+    Setup(value_bytes=10_000, keys=10_000): (Row("SET of 10 KB", SET, writes=True), Row("GET of 10 KB", GET)),
+    Setup(reads_one_replica=True): (Row("GET with R = 1", GET),),
+    Setup(nodes=1): (Row("One node: INCR", INCR, writes=True), Row("One node: GET 16 deep", GET, 16)),
 }
 
 
@@ -73,25 +92,23 @@ class Figure(NamedTuple):
     cpu_us: float
 
 
-def run_load(options: argparse.Namespace, system: System, setup: Setup, row: Row, more: Sequence[str] = ()) -> Figure:
-    """A command and the WAITAOF behind it count as one request."""
-    waits = row.valkey_waits and system.topology is None
-    if options.cluster_port and not more:
-        row, more = row._replace(requests=row.requests * THREADED_RUN_FACTOR), ["--threads", str(setup.nodes)]
+def run_load(options: argparse.Namespace, system: System, setup: Setup, row: Row,
+             length: Sequence[str] = ("--duration", "1")) -> Figure:
+    """WAITAOF does not count as a request."""
+    keys, words, counted_share = row.keys or setup.keys, ["-P", str(row.depth), "--", *row.command], 1.0
+    if row.writes and system.topology is None and setup.nodes > 1:
+        words, counted_share = ["--", str(row.depth), *row.command, *WAIT], row.depth / (row.depth + 1)
     if system.cluster_mode:  # The load generator replaces {tag} with the hash tag of a random slot.
-        row = row._replace(command=[word.replace(":", ":{tag}:") for word in row.command])
-        setup, more = setup._replace(keys=max(1, setup.keys // SLOTS)), ["--cluster"]
+        words = ["--cluster", "--rfr", "no" if row.writes else "all", *(word.replace(":", ":{tag}:") for word in words)]
+        keys = max(1, keys // SLOTS)
     before, own_before = sum(map(cpu_seconds, system.pids)), os.times()
-    result = subprocess.run(
-        [program(options, "valkey-benchmark"), "-p", str(system.port), "-c", "50", "-P", str(row.depth), "-n",
-         str(row.requests * (2 if waits else 1)), "-d", str(setup.value_bytes), "-r", str(setup.keys), "--csv", *more,
-         "--", *row.command, *(WAIT if waits else ())], capture_output=True, text=True)
-    if result.returncode != 0 or "Error" in result.stdout + result.stderr:
+    result = subprocess.run([program(options, "valkey-benchmark"), "-p", str(system.port), "-c", "50", "-d",
+                             str(setup.value_bytes), "-r", str(keys), *length, *words], capture_output=True, text=True)
+    found = re.search(r"(\d+) requests completed.*throughput summary: ([\d.]+)", result.stdout, re.S)
+    if result.returncode != 0 or found is None or "Error" in result.stdout + result.stderr:
         raise SystemExit("valkey-benchmark: " + result.stdout + result.stderr)
-    own = os.times()
-    seconds = sum(map(cpu_seconds, system.pids)) - before + sum(own[2:4]) - sum(own_before[2:4])
-    rate = float(re.findall(r'"([^"]*)"', result.stdout.splitlines()[-1])[1])
-    return Figure(rate / (2 if waits else 1), seconds / row.requests * 1e6)
+    seconds = sum(map(cpu_seconds, system.pids)) - before + sum(os.times()[2:4]) - sum(own_before[2:4])
+    return Figure(float(found[2]) * counted_share, seconds / (int(found[1]) * counted_share) * 1e6)
 
 
 def program(options: argparse.Namespace, name: str) -> str:
@@ -110,28 +127,40 @@ def use_one_replica(build: str, topology: str) -> None:
                    stdout=subprocess.DEVNULL)
 
 
-def start(options: argparse.Namespace, stack: contextlib.ExitStack, setup: Setup, number: int) -> list[System]:
-    """Starts and fills Valkey, Atoll and the baseline, which has no reads of one replica. Every other start fills them
-    in reverse order, because a machine that trims its page cache takes most from the system that was filled first."""
+def start(options: argparse.Namespace, stack: contextlib.ExitStack, setup: Setup, number: int,
+          baseline: Optional[str]) -> list[System]:
+    """Starts and fills Valkey, Atoll and the baseline. Every other start fills them in reverse order, because a machine
+    that trims its page cache takes most from the system that was filled first."""
     systems = [stack.enter_context(redis_server(program(options, "valkey-server"), setup.nodes - 1))]
-    builds = [options.build] + ([options.baseline] if options.baseline and not setup.reads_one_replica else [])
+    builds = [options.build] + ([baseline] if baseline else [])
     for i, build in enumerate(builds):
         systems.append(stack.enter_context(atoll(build, ["eu"], setup.nodes, options.base_port + 300 * i)))
         if setup.reads_one_replica:
             use_one_replica(build, str(systems[-1].topology))
-    if options.cluster_port:
-        systems.insert(1, systems[1]._replace(port=systems[1].port + CLUSTER_PORT_OFFSET, cluster_mode=True))
     for system in systems[::-1] if number % 2 else systems:
-        fill(options, system, setup)
+        fill(options, system, setup, SET, setup.keys)
+        with Client(system.port) as client:
+            client.call("SCRIPT", "LOAD", LIMITER)
     os.sync()  # Otherwise the first rounds would share the disk with the data of the filling.
     return systems
 
 
-def fill(options: argparse.Namespace, system: System, setup: Setup) -> None:
-    writes = 4 * max(setup.keys, SLOTS) if system.cluster_mode else setup.keys  # Random writes reach 98 % of the keys.
-    run_load(options, system, setup, Row("", SET, writes, 16 if setup.value_bytes < 1000 else 1), ["--sequential"])
+def fill(options: argparse.Namespace, system: System, setup: Setup, command: Sequence[str], keys: int) -> None:
+    writes, depth = keys, 16 if setup.value_bytes < 1000 else 1
+    if system.cluster_mode:  # Each pipeline writes all keys of a random slot. Together they reach 95 % of the slots.
+        writes, depth = 3 * keys, keys // SLOTS
+    run_load(options, system, setup, Row("", command, depth, system.cluster_mode, keys),
+             ["-n", str(writes), "--sequential"])
     if system.topology:
         seconds_to_converge(options.build, system.topology)
+
+
+def at_cluster_ports(systems: list[System]) -> list[System]:
+    """Leaves out a baseline that has no cluster port."""
+    moved = [system._replace(port=system.port + CLUSTER_PORT_OFFSET, cluster_mode=True) for system in systems[1:]]
+    with contextlib.suppress(OSError), Client(moved[-1].port):
+        return systems[:1] + moved
+    return systems[:1] + moved[:1]
 
 
 def take_turns(rounds: int, systems: list[System], measure: Callable[[System], Result]) -> list[list[Result]]:
@@ -149,9 +178,12 @@ def measure_rows(options: argparse.Namespace, setup: Setup, rows: list[Row]) -> 
     rounds: dict[Row, list[list[Figure]]] = {row: [] for row in rows}
     for number in range(options.starts if rows else 0):
         with contextlib.ExitStack() as stack:
-            systems = start(options, stack, setup, number)
+            started = start(options, stack, setup, number, options.baseline)
             for row in rows:
                 say("start {} of {}: {}".format(number + 1, options.starts, row.name))
+                systems = at_cluster_ports(started) if row.cluster_port else started
+                for system in systems if row.filled_by else ():
+                    fill(options, system, setup, row.filled_by, row.keys or setup.keys)
                 measure = functools.partial(run_load, options, setup=setup, row=row)
                 rounds[row] += take_turns(max(1, options.rounds // options.starts), systems, measure)
     return rounds
@@ -168,9 +200,9 @@ def compare(row: Row, rounds: list[list[Figure]]) -> str:
     return "| {} | {} | {} | **{:.2f}** |{}".format(row.name, cell(0), cell(1), ratio(0), to_baseline)
 
 
-def compare_tails(options: argparse.Namespace) -> str:
+def compare_tails(options: argparse.Namespace, megabytes: int) -> str:
     """The percentiles are those of all rounds together. Valkey's writes wait for no replica here."""
-    setup = Setup(value_bytes=TAIL_VALUE_BYTES, keys=options.tail_megabytes * 1_000_000 // TAIL_VALUE_BYTES)
+    setup = Setup(value_bytes=TAIL_VALUE_BYTES, keys=megabytes * 1_000_000 // TAIL_VALUE_BYTES)
     draw = random.Random(1)
     value = draw.randbytes(TAIL_VALUE_BYTES)
 
@@ -178,37 +210,38 @@ def compare_tails(options: argparse.Namespace) -> str:
         key = "key:{:012}".format(draw.randrange(setup.keys))
         return "", Client.encode("GET", key) if number % 2 else Client.encode("SET", key, value)
 
-    def measure(system: System) -> list[float]:
-        return run_paced(system.port, TAIL_RATE, options.tail_seconds / options.rounds, next_request)[""]
+    def measure(system: System) -> Tail:
+        return explain_tail([system.port], TAIL_RATE, options.tail_seconds / options.rounds, next_request)
 
-    rounds: list[list[list[float]]] = []
-    for number in range(TAIL_STARTS):
+    rounds: list[list[Tail]] = []
+    starts = min(options.starts, TAIL_STARTS_MAX)
+    for number in range(starts):
         with contextlib.ExitStack() as stack:
-            systems = start(options, stack, setup, number)
-            rounds += take_turns(max(1, options.rounds // TAIL_STARTS), systems, measure)
-    cells = []
-    for of_system in zip(*rounds):
-        latencies = sorted(itertools.chain(*of_system))
-        median, p99 = percentile(latencies, 0.5), percentile(latencies, 0.99)
-        cells.append("median {:.2f} ms, p99 {:.1f} ms".format(median, p99))
-    baseline = " The baseline has {} |".format(cells[2]) if len(cells) > 2 else ""
-    return "| {} | {} | {} | |{}".format(TAIL, cells[0], cells[1], baseline)
+            systems = start(options, stack, setup, number, None if options.quick else options.baseline)
+            rounds += take_turns(max(1, options.rounds // starts), systems, measure)
+    valkey, own, *baseline = (sorted(ms for tail in tails for ms in tail.latencies) for tails in zip(*rounds))
+    remark = "p99 is **{:.1f}** times the median. {}".format(percentile(own, 0.99) / percentile(own, 0.5),
+                                                             describe([one[1] for one in rounds]))
+    return "| {} |".format(" | ".join([TAIL.format(megabytes), summary(valkey), summary(own), remark,
+                                       *("The baseline has " + summary(times) for times in baseline)]))
 
 
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--build", default="build")
-    third = parser.add_mutually_exclusive_group()
-    third.add_argument("--baseline", metavar="BUILD", help="the programs of an earlier Atoll, which take part too")
-    third.add_argument("--cluster-port", action="store_true", help="compare the cluster port with the plain port")
+    parser.add_argument("--baseline", metavar="BUILD", help="the programs of Atoll 0.4 or later, which take part too")
+    parser.add_argument("--quick", action="store_true", help="about five minutes: one start, three rounds, only the "
+                        "throughput of three nodes with small values, and shorter latency rows without the baseline")
     parser.add_argument("--valkey", metavar="DIR", help="the folder of Valkey's programs (default: PATH)")
     parser.add_argument("--rounds", type=int, default=18)
-    parser.add_argument("--starts", type=int, default=6, help="of each system; the last row has two")
+    parser.add_argument("--starts", type=int, default=6, help="of each system; the latency rows have at most two")
     parser.add_argument("--only", metavar="PATTERN", default="", help="a regular expression for the names of the rows")
-    parser.add_argument("--tail-megabytes", type=int, default=1000, help="the size of the data for the last row")
+    parser.add_argument("--tail-megabytes", type=int, nargs="*", default=[100, 1000], help="one for each latency row")
     parser.add_argument("--tail-seconds", type=float, default=30, help="for each system, over all rounds")
     parser.add_argument("--base-port", type=int, default=21000)
     parser.add_argument("--write", metavar="FILE", help="a document whose table is replaced")
+    if parser.parse_args().quick:
+        parser.set_defaults(rounds=3, starts=1, tail_seconds=9)
     return parser.parse_args()
 
 
@@ -217,21 +250,20 @@ def main() -> None:
     columns = ["Load", "Valkey", "Atoll", "Atoll's throughput relative to Valkey's"]
     if options.baseline:
         columns.append("Atoll's throughput relative to the baseline's")
-    if options.cluster_port:
-        columns.append("The cluster port's throughput relative to the plain port's")
     lines = ["| {} |".format(" | ".join(columns)), "| --- " * len(columns) + "|"]
     for setup, rows in ROWS.items():
-        if options.cluster_port and setup.nodes == 1:
+        if options.quick and setup != Setup():
             continue
         wanted = [row for row in rows if re.search(options.only, row.name)]
         for row, rounds in measure_rows(options, setup, wanted).items():
             lines.append(compare(row, rounds))
             say(lines[-1])
-    if re.search(options.only, TAIL) and not options.cluster_port:
-        lines.append(compare_tails(options))
+    for megabytes in options.tail_megabytes if re.search(options.only, TAIL) else ():
+        lines.append(compare_tails(options, megabytes))
+        say(lines[-1])
     print("\n".join(lines))
     if options.write:
-        write_into(options.write, "cluster_port" if options.cluster_port else "valkey_compare", lines)
+        write_into(options.write, "valkey_compare", lines)
 
 
 if __name__ == "__main__":
