@@ -33,8 +33,8 @@ uint64_t look_at_expired(Partition& partition, KeyView key, uint64_t now_ms) {
 bool Removals::step() {
   if (held_.deadlines.empty()) return false;
   const uint64_t now_ms = node_.peers.clamped_wall(node_.now);
-  for (size_t i = 0; i < partitions_.size(); ++i) {
-    auto at = partitions_.upper_bound(last_);
+  auto at = partitions_.upper_bound(last_);
+  for (size_t i = 0; i < partitions_.size(); ++i, ++at) {
     if (at == partitions_.end()) at = partitions_.begin();
     last_ = at->first;
     if (held_.deadlines.first_of(last_) > now_ms) continue;

@@ -44,13 +44,24 @@ void Upkeep::step() {
 }
 
 void Upkeep::tick() {
-  look_for_sweeps();
   scrub_.tick();
   comparisons_.tick();
   work_.kept_replies.expire(node_.now.monotonic);
   index_conflicts();
   spill_snapshots();
-  trim_changes();
+  if (node_.topology.feed_hours != 0) trim_changes();
+  if (node_.now.monotonic >= next_survey_) survey();
+}
+
+// Looks for work in all partitions. A node with many partitions does so less often than it ticks, but at
+// least as often as an idle node.
+void Upkeep::survey() {
+  constexpr Duration kPausePerPartition{400'000}, kPauseMax = Duration::millis(80);
+  next_survey_ = node_.now.monotonic +
+                 std::min(kPausePerPartition * static_cast<int64_t>(partitions_.size()), kPauseMax);
+  look_for_sweeps();
+  forget_surplus_receipts(partitions_);
+  if (node_.topology.feed_hours == 0) trim_changes();  // The feed may have been on earlier.
   if (next_count_ == Instant::never()) count_items();
   if (next_removal_ == Instant::never()) remove_expired();
 }
@@ -167,7 +178,6 @@ void Upkeep::forget_old_ids(storage::Batch& batch) {
 
 // Above a million request ids, the partition with the most drops its oldest ids faster than new ids arrive.
 void Upkeep::forget_surplus_ids() {
-  forget_surplus_receipts(partitions_);
   if (work_.load.ids <= RequestIds::kCountMax || node_.own.joining || !node_.store.has_room()) return;
   const auto most =
       std::max_element(partitions_.begin(), partitions_.end(), [](const auto& a, const auto& b) {

@@ -49,6 +49,7 @@ class Upkeep {
 
  private:
   bool knows_its_data() const { return !node_.own.joining && node_.held.damaged.empty(); }
+  void survey();
   void look_for_sweeps();
   void sweep();
   void remove_expired();
@@ -64,6 +65,7 @@ class Upkeep {
   const Partitions& partitions_;
   const std::function<bool()> make_room_;
   const std::function<void(Partition&)> wake_;
+  Instant next_survey_{INT64_MIN};
   Instant next_sweep_ = Instant::never();
   std::set<PartitionId> sweeping_;
   PartitionId swept_{};             // last; the next one in the order is due

@@ -76,12 +76,41 @@ TEST_CASE("progress reports: ordinary updates are told after 100 ms, a condition
   ReportsRig at;
   at.settle(at.dot);
   CHECK(at.tell(Duration::millis(99)).empty());
-  at.reports.note_carried_out(at.dot);
+  at.reports.note_carried_out(at.dot, 100);
   CHECK(at.tell(Duration::millis(0)).size() == 2);
   at.settle(at.other);
-  at.reports.note_carried_out(at.other);
+  at.reports.note_carried_out(at.other, 100);
   CHECK(at.tell(Duration::millis(9)).empty());
   CHECK(at.tell(Duration::millis(1)).size() == 2);
+}
+
+TEST_CASE("progress reports: many partitions are busy, a few small conditional writes share a report",
+          "[region]") {
+  ReportsRig at;
+  at.node.work.load.busy_partitions = 1000;
+  at.settle(at.dot);
+  at.reports.note_carried_out(at.dot, 100);
+  CHECK(at.tell(Duration::millis(99)).empty());
+  CHECK(at.reports.can_skip_tick());
+  SECTION("100 ms have passed") { at.node.now.monotonic = at.node.now.monotonic + Duration::millis(1); }
+  SECTION("a large write follows") { at.reports.note_carried_out(at.other, 16U << 10); }
+  SECTION("many writes follow") {
+    for (uint64_t counter = 1; counter < 16; ++counter)
+      at.reports.note_carried_out({at.other.actor, counter}, 100);
+  }
+  CHECK_FALSE(at.reports.can_skip_tick());
+  CHECK(at.tell(Duration::millis(0)).size() == 2);
+  CHECK_FALSE(at.reports.can_skip_tick());  // The next tick lets the partition rest.
+}
+
+TEST_CASE("progress reports: the next report is 400 ms away, a tick is due after 100 ms", "[region]") {
+  ReportsRig at;
+  at.settle(at.dot);
+  CHECK_FALSE(at.reports.can_skip_tick());  // Few partitions are busy.
+  at.node.work.load.busy_partitions = 1000;
+  CHECK(at.reports.can_skip_tick());
+  at.node.now.monotonic = at.node.now.monotonic + Duration::millis(100);
+  CHECK_FALSE(at.reports.can_skip_tick());
 }
 
 TEST_CASE("progress reports: every replica has an update, it is confirmed when other regions have it, too",
@@ -123,7 +152,7 @@ TEST_CASE("progress reports: the own log has a verdict but not the outcome, the 
   SECTION("it is not carried out") {}
   SECTION("the outcome is not synced") {
     REQUIRE(at.partition.carry_out(at.dot));
-    at.reports.note_carried_out(at.dot);
+    at.reports.note_carried_out(at.dot, 100);
   }
   at.tell();
   CHECK(at.partition.backlog.confirmed().empty());

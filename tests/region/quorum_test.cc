@@ -71,11 +71,12 @@ TEST_CASE("quorum: whom to ask, first who has answered last, and nobody who is a
           "[region]") {
   Replicas at;
   at.confirm(at.third, 7);
-  CHECK(at.quorum.confirmers(0, false) == std::vector{at.third});  // R = 2, and this node is one of them
-  CHECK(at.quorum.confirmers(3, false) == std::vector{at.third, at.second});
-  CHECK(at.quorum.confirmers(0, true) == std::vector{at.third, at.second});
+  CHECK(at.quorum.confirmers(0, false) ==
+        region::Confirmers{at.third});  // R = 2, and this node is one of them
+  CHECK(at.quorum.confirmers(3, false) == region::Confirmers{at.third, at.second});
+  CHECK(at.quorum.confirmers(0, true) == region::Confirmers{at.third, at.second});
   at.hear(at.third, false);
-  CHECK(at.quorum.confirmers(3, false) == std::vector{at.second});
+  CHECK(at.quorum.confirmers(3, false) == region::Confirmers{at.second});
   at.hear_nobody();
   CHECK(at.quorum.confirmers(3, false).empty());
 }

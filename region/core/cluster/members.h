@@ -3,7 +3,9 @@
 // to one ring, or to two rings while the region's ring changes (docs/internals/replication.md, rule 21).
 
 #include <algorithm>
+#include <compare>
 #include <cstdint>
+#include <memory>
 #include <utility>
 #include <vector>
 
@@ -34,44 +36,50 @@ struct RingMembers {
   uint32_t alone() const { return std::max(promises(), w); }
   bool has(NodeNumber node) const { return std::ranges::find(nodes, node) != nodes.end(); }
   bool counts(NodeNumber node) const { return has(node) && std::ranges::find(silent, node) == silent.end(); }
-  friend bool operator==(const RingMembers&, const RingMembers&) = default;
+  friend auto operator<=>(const RingMembers&, const RingMembers&) = default;
 };
 
+// An immutable value, whose copies share their memory.
 class Members {
  public:
-  Members() = default;
+  Members() : Members(std::vector<RingMembers>()) {}
   // The first of `rings` is the ring to which the partition is moving, if there are two.
-  explicit Members(std::vector<RingMembers> rings) : rings_(std::move(rings)) {
-    for (const RingMembers& ring : rings_)
+  explicit Members(std::vector<RingMembers> rings) {
+    std::vector<NodeNumber> nodes;
+    for (const RingMembers& ring : rings)
       for (const NodeNumber node : ring.nodes)
-        if (!has(node)) all_.push_back(node);
+        if (std::ranges::count(nodes, node) == 0) nodes.push_back(node);
+    lists_ = std::make_shared<const Lists>(Lists{std::move(rings), std::move(nodes)});
   }
 
-  const std::vector<RingMembers>& rings() const { return rings_; }
+  const std::vector<RingMembers>& rings() const { return lists_->rings; }
   // Returns the members of all rings, in their order of preference as coordinators.
-  const std::vector<NodeNumber>& all() const { return all_; }
-  bool has(NodeNumber node) const { return std::ranges::find(all_, node) != all_.end(); }
+  const std::vector<NodeNumber>& all() const { return lists_->all; }
+  bool has(NodeNumber node) const { return std::ranges::find(all(), node) != all().end(); }
   // Returns the smallest replication factor N of the rings.
   uint32_t n() const {
     uint32_t least = UINT32_MAX;
-    for (const RingMembers& ring : rings_) least = std::min(least, ring.n());
+    for (const RingMembers& ring : rings()) least = std::min(least, ring.n());
     return least;
   }
   // Returns the smallest read quorum of the rings.
   uint32_t r() const {
     uint32_t least = UINT32_MAX;
-    for (const RingMembers& ring : rings_) least = std::min(least, ring.r);
+    for (const RingMembers& ring : rings()) least = std::min(least, ring.r);
     return least;
   }
   uint32_t w() const {
     uint32_t most = 0;
-    for (const RingMembers& ring : rings_) most = std::max(most, ring.w);
+    for (const RingMembers& ring : rings()) most = std::max(most, ring.w);
     return most;
   }
 
  private:
-  std::vector<RingMembers> rings_;
-  std::vector<NodeNumber> all_;
+  struct Lists {
+    std::vector<RingMembers> rings;
+    std::vector<NodeNumber> all;
+  };
+  std::shared_ptr<const Lists> lists_;
 };
 
 }  // namespace atolldb::region

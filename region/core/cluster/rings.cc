@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <map>
 #include <utility>
 
 #include "crdt/base/canary.h"
@@ -28,7 +29,9 @@ Rings::Rings(const topology::Revision& revision, RegionId home)
     : version_(revision.number), change_(revision.change), base_(revision.base), dead_(revision.dead) {
   const topology::Topology file = revision.ring_file();
   for (const topology::Region& region : file.regions) now_.emplace_back(file, region.id);
-  target_ = members_of(file, home, of(home));
+  std::map<RingMembers, Members> distinct;
+  for (const RingMembers& ring : members_of(file, home, of(home)))
+    target_.push_back(distinct.try_emplace(ring, std::vector{ring}).first->second);
   if (!revision.moves()) return;
   const topology::Topology other =
       canary(Canary::old_ring_forgets_out) ? revision.other : revision.ring_other();
@@ -57,13 +60,13 @@ bool Rings::moves_data(PartitionId partition) const {
 }
 
 Members Rings::members(PartitionId partition, uint32_t stage) const {
-  if (!moves(partition)) return Members({target(partition)});
+  if (!moves(partition)) return target_[raw(partition)];
   const RingMembers& other = other_[raw(partition)];
   if (stage > 2 * base_ && counts_both(stage)) {
     const bool newest = stage + 1 == 2 * change_;
     return Members({newest ? target(partition) : rest_of(target(partition)), rest_of(other)});
   }
-  if (stage == 2 * change_) return Members({target(partition)});
+  if (stage == 2 * change_) return target_[raw(partition)];
   // The changes after `base_` alternate between two rings, so a change's parity tells which ring counts.
   const uint32_t change = std::max(base_, stage / 2);
   return Members({rest_of((change_ - change) % 2 == 0 ? target(partition) : other)});

@@ -41,7 +41,7 @@ class Rings {
   // Returns whether the node is a member in this stage or in any later one.
   bool may_count(PartitionId partition, uint32_t stage, NodeNumber node) const;
   // By the file's ring.
-  const RingMembers& target(PartitionId partition) const { return target_[raw(partition)]; }
+  const RingMembers& target(PartitionId partition) const { return target_[raw(partition)].rings().front(); }
   // A change is under way that this partition takes part in.
   bool moves(PartitionId partition) const {
     return !other_.empty() && !(other_[raw(partition)] == target(partition));
@@ -67,7 +67,9 @@ class Rings {
   uint32_t change_ = 0, base_ = 0;
   std::vector<NodeNumber> dead_;
   std::vector<topology::Ring> now_;
-  std::vector<RingMembers> target_, other_;  // by partition; `other_` is empty where there is one ring
+  // Partitions with the same replicas share their Members, so quorums are counted without cache misses.
+  std::vector<Members> target_;                              // by partition
+  std::vector<RingMembers> other_;                           // by partition; empty where there is one ring
   std::vector<std::vector<std::vector<NodeNumber>>> asked_;  // by region and partition, while something moves
 };
 

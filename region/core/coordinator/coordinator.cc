@@ -3,10 +3,12 @@
 #include "region/core/coordinator/coordinator.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
+#include "crdt/base/small_vector.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/key_observer.h"
 
@@ -17,6 +19,8 @@ constexpr Duration kPrepareEvery = Duration::millis(300);
 constexpr Duration kPartEvery = Duration::millis(100);
 constexpr Duration kRecountEvery = Duration::millis(500);
 constexpr Duration kActiveWithin = Duration::seconds(3);
+
+using HeldDots = SmallVector<Dot, 8>;
 
 Epoch epoch_for(const NodeState& node, const Partition& partition, uint32_t stage, bool alone) {
   if (alone && canary(Canary::lone_without_promise)) return partition.highest();
@@ -186,6 +190,7 @@ void Coordinator::commit_one(const Dot& dot) {
   if (pending != nullptr) {
     const Key key = pending->key;
     const std::vector<Key> more_keys = pending->more_keys;
+    const size_t bytes = pending->bytes();
     // If the write cannot be applied yet, the next recount() tries again.
     if (!term_.partition.carry_out(dot)) return;
     const auto wake = [this](const Key& one) {
@@ -194,7 +199,7 @@ void Coordinator::commit_one(const Dot& dot) {
     };
     wake(key);
     std::ranges::for_each(more_keys, wake);
-    progress_.note_carried_out(dot);
+    progress_.note_carried_out(dot, bytes);
   }
   term_.partition.mark_committed(dot);
   incoming_.arrivals().committed(dot);
@@ -223,7 +228,7 @@ void Coordinator::release_verdicts() {
 
 void Coordinator::commit_held() {
   release_verdicts();
-  std::vector<Dot> held;
+  HeldDots held;
   for (const auto& [dot, entry] : term_.partition.commits.uncommitted())
     if (term_.quorum.holds(dot)) held.push_back(dot);
   for (const Dot& dot : held) commit_one(dot);
@@ -233,7 +238,7 @@ void Coordinator::commit_held() {
 
 void Coordinator::commit_acked(const crdt::DotSet& dots) {
   release_verdicts();
-  std::vector<Dot> held;
+  HeldDots held;
   for (const auto& entry : dots.entries()) {
     const auto& uncommitted = term_.partition.commits.uncommitted();
     for (auto at = uncommitted.lower_bound({entry.actor, 0});
@@ -249,8 +254,9 @@ void Coordinator::commit_acked(const crdt::DotSet& dots) {
 
 // An anti-entropy sync does not say which key each update belongs to, so its updates commit all together.
 void Coordinator::commit_bulk() {
+  if (term_.partition.commits.bulk().empty()) return;
   const crdt::DotSet bulk = term_.partition.commits.bulk();
-  if (bulk.empty() || !term_.active || !term_.quorum.holds(bulk)) return;
+  if (!term_.active || !term_.quorum.holds(bulk)) return;
   term_.partition.mark_committed(bulk);
   answers_.note_committed(term_.partition.stamp());
   progress_.note_committed(bulk);
@@ -314,14 +320,15 @@ void Coordinator::on_ack(NodeNumber from, const Ack& ack) {
 // their commit. If such a write is committed already, the follower has missed the news and is notified again.
 void Coordinator::on_judged(Follower& follower, const crdt::DotSet& dots) {
   term_.verdicts.note_acknowledged(follower, dots);
-  std::vector<Dot> held;
-  dots.each([&](const Dot& dot) {
+  HeldDots held;
+  const auto count = [&](const Dot& dot) {
     if (!term_.partition.commits.is_uncommitted(dot))
       progress_.repeat(dot.actor);
     else if (term_.quorum.holds(dot))
       held.push_back(dot);
     return true;
-  });
+  };
+  dots.each(std::cref(count));
   for (const Dot& dot : held) commit_one(dot);
 }
 
@@ -416,6 +423,13 @@ bool Coordinator::tick() {
   scheduler_.run_released();
   answers_.expire();
   return !idle() || delegation_.is_running();
+}
+
+bool Coordinator::can_skip_tick() const {
+  const NodeState& node = term_.node;
+  if (node.leaving || node.host.withdraws || node.rings.moves(term_.partition.id)) return false;
+  return progress_.can_skip_tick() && answers_.empty() && scheduler_.is_idle() && session_waits_.empty() &&
+         watermarks_->idle() && !handover_.stands() && !delegation_.is_running();
 }
 
 // Replicas that are down do not keep the coordinator busy, because their return restarts the ticks.

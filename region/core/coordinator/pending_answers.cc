@@ -122,7 +122,7 @@ void PendingAnswers::assign_round(uint64_t round) {
   ask_everybody_ = false;
 }
 
-std::vector<NodeNumber> PendingAnswers::confirmers() const {
+Confirmers PendingAnswers::confirmers() const {
   uint32_t r = 0;
   for (const PendingAnswer& answer : answers_) r = std::max(r, answer.r);
   return quorum_.confirmers(r, ask_everybody_);

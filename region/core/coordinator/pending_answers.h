@@ -106,7 +106,7 @@ class PendingAnswers {
   // Assigns this round of confirmations to the answers that have no round yet.
   void assign_round(uint64_t round);
   // Returns the replicas to ask for confirmation: R-1 replicas, or all if a confirmation is overdue.
-  std::vector<NodeNumber> confirmers() const;
+  Confirmers confirmers() const;
 
  private:
   bool is_ripe(const PendingAnswer& answer) const;

@@ -15,19 +15,21 @@ constexpr uint32_t kQuickStepsMax = 8;
 }  // namespace
 
 const Coordinator* Coordinators::peek(PartitionId id) const {
-  const Partition* held = partitions_.peek(id);
-  const bool any = held != nullptr && held->coordinator() != nullptr && !held->coordinator()->deposed();
-  return any ? held->coordinator() : nullptr;
+  const Coordinator* coordinator = running_for(id);
+  return coordinator != nullptr && !coordinator->deposed() ? coordinator : nullptr;
 }
 
 void Coordinators::retire_if_deposed(PartitionId id) {
-  const Partition* held = partitions_.peek(id);
-  if (held != nullptr && held->coordinator() != nullptr && held->coordinator()->deposed()) depose(id);
+  const Coordinator* coordinator = running_for(id);
+  if (coordinator != nullptr && coordinator->deposed()) depose(id);
 }
 
 Coordinator* Coordinators::wake(PartitionId id) {
-  if (peek(id) != nullptr) return partitions_.wake(id)->coordinator();
-  retire_if_deposed(id);
+  Coordinator* coordinator = running_for(id);
+  if (coordinator == nullptr) return nullptr;
+  partitions_.wake(id);
+  if (!coordinator->deposed()) return coordinator;
+  depose(id);
   return nullptr;
 }
 
@@ -73,6 +75,7 @@ void Coordinators::take_over(Partition& partition, uint32_t stage, bool alone) {
   if (work_.key_observer != nullptr) work_.key_observer->before_election(partition);
   auto coordinator = std::make_shared<Coordinator>(node_, work_, partition, stage, weak_answers_, alone);
   running_[partition.id] = coordinator;
+  by_number_[raw(partition.id)] = coordinator.get();
   partition.set_coordinator(coordinator.get());
   count_own_log(partition.id);
 }
@@ -92,6 +95,7 @@ void Coordinators::depose(PartitionId id) {
   if (at == running_.end()) return;
   const auto coordinator = std::move(at->second);
   running_.erase(at);
+  by_number_[raw(id)] = nullptr;
   // The next partition can move now. A busy node lets it wait for the next second, in which all partitions
   // wake.
   if (moving_.erase(id) > 0 && work_.load.has_spare_capacity) partitions_.wake_all();
@@ -105,10 +109,12 @@ void Coordinators::depose(PartitionId id) {
 
 // Returns whether the partition needs the next tick, too.
 bool Coordinators::tick(Partition& partition) {
-  if (partition.coordinator() != nullptr && partition.coordinator()->deposed()) {
+  Coordinator* const running = running_for(partition.id);
+  if (running != nullptr && running->deposed()) {
     depose(partition.id);
-  } else if (partition.coordinator() != nullptr) {
-    Coordinator& coordinator = *partition.coordinator();
+  } else if (running != nullptr) {
+    Coordinator& coordinator = *running;
+    if (coordinator.can_skip_tick()) return true;
     if (!coordinator.active() && !fitness_.may_take_over(partition.members()) &&
         !coordinator.has_lone_clients()) {
       // A candidate that cannot win gives up, or its epoch would depose the coordinator when links return.

@@ -8,6 +8,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "region/core/coordinator/coordinator.h"
 #include "region/core/election/fitness.h"
@@ -26,7 +27,8 @@ class Coordinators {
         fitness_(fitness),
         partitions_(partitions),
         on_returned_(std::move(on_returned)),
-        weak_answers_(node, work) {}
+        weak_answers_(node, work),
+        by_number_(node.topology.placement.partitions) {}
 
   WeakAnswers& weak_answers() { return weak_answers_; }
 
@@ -72,6 +74,9 @@ class Coordinators {
   std::string waits_for(PartitionId id) const;
 
  private:
+  Coordinator* running_for(PartitionId id) const {
+    return raw(id) < by_number_.size() ? by_number_[raw(id)] : nullptr;
+  }
   void take_over(Partition& partition, uint32_t stage, bool alone = false);
   bool may_stand_alone(const Partition& partition) const;
   bool preferred(const Partition& partition) const;
@@ -85,6 +90,7 @@ class Coordinators {
   const std::function<void()> on_returned_;
   WeakAnswers weak_answers_;
   std::map<PartitionId, std::shared_ptr<Coordinator>> running_;
+  std::vector<Coordinator*> by_number_;  // This index of `running_` spares look-ups the partition's memory.
   std::map<PartitionId, Instant> takeover_after_;
   std::set<PartitionId> moving_;  // coordinated here, and on the way to another ring
   Instant quick_steps_at_;

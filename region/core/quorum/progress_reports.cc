@@ -11,11 +11,25 @@ namespace {
 constexpr Duration kProgressEvery = Duration::millis(100), kProgressSoon = Duration::millis(10);
 // A report costs about as much as a write. If many partitions are busy, each of them reports less often.
 constexpr Duration kProgressPerBusyPartition = Duration::millis(4), kProgressEveryMax = Duration::millis(400);
+constexpr Duration kSoonPerBusyPartition = Duration::millis(1);
+// So many conditional writes are worth a report of their own. They occupy the stream's window until then.
+constexpr size_t kWritesWorthReport = 16, kBytesWorthReport = storage::DeltaStream::kWindowBytesLeast / 4;
 }  // namespace
 
 Duration ProgressReports::interval() const {
   const auto busy = static_cast<int64_t>(term_.work.load.busy_partitions);
   return std::clamp(kProgressPerBusyPartition * busy, kProgressEvery, kProgressEveryMax);
+}
+
+// Returns the least time between two reports. If a node's writes spread over many partitions, nearly every
+// write would have its own early report, and its own second acknowledgement. The node's partitions therefore
+// share a budget of about one early report per millisecond.
+Duration ProgressReports::pause() const {
+  if (unreported_.writes == 0) return interval();
+  if (unreported_.writes >= kWritesWorthReport || unreported_.bytes >= kBytesWorthReport)
+    return kProgressSoon;
+  const auto busy = static_cast<int64_t>(term_.work.load.busy_partitions);
+  return std::clamp(kSoonPerBusyPartition * busy, kProgressSoon, kProgressEvery);
 }
 
 void ProgressReports::forget_synced_outcomes() {
@@ -47,7 +61,7 @@ void ProgressReports::confirm() {
     confirmed.subtract(crdt::minus(crdt::restrict_to(confirmed, ours), term_.partition.remote.have()));
   const crdt::DotSet fresh = crdt::minus(std::move(confirmed), term_.partition.backlog.confirmed());
   if (!fresh.empty()) term_.partition.note_confirmed(fresh);
-  for (const auto& entry : fresh.entries()) actors_.insert(entry.actor);
+  for (const auto& entry : fresh.entries()) note_changed(entry.actor);
   if (!term_.partition.backlog.confirmed().covers(here)) count_applied(crdt::restrict_to(here, ours));
 }
 
@@ -57,13 +71,19 @@ void ProgressReports::count_applied(const crdt::DotSet& here) {
   const crdt::DotSet fresh = term_.quorum.held_among(crdt::minus(
       crdt::minus(here, term_.partition.backlog.confirmed()), term_.partition.commits.applied_by_quorum()));
   term_.partition.commits.note_applied_by_quorum(fresh);
-  for (const auto& entry : fresh.entries()) actors_.insert(entry.actor);
+  for (const auto& entry : fresh.entries()) note_changed(entry.actor);
+}
+
+bool ProgressReports::can_skip_tick() const {
+  const Instant now = term_.now();
+  return interval() > kProgressEvery && !idle() && now - told_ < pause() && now - ticked_ < kProgressEvery;
 }
 
 void ProgressReports::tick() {
   const Instant now = term_.now();
-  if (now - told_ < (soon_ ? kProgressSoon : interval())) return;
-  soon_ = false;
+  ticked_ = now;
+  if (now - told_ < pause()) return;
+  unreported_ = {};
   // An early report only has to say what is committed. Confirming costs more, and keeps the usual interval.
   if (now - confirmed_at_ >= interval()) {
     confirmed_at_ = now;
@@ -78,7 +98,8 @@ void ProgressReports::tick() {
     const bool whole = std::exchange(follower.progress_whole, false);
     const auto news_in = [&](const crdt::DotSet& dots) {
       if (whole) return dots;
-      return crdt::restrict_to(dots, [&](const Actor& actor) { return changed.contains(actor); });
+      return crdt::restrict_to(
+          dots, [&](const Actor& actor) { return std::ranges::binary_search(changed, actor); });
     };
     const Partition& partition = term_.partition;
     Progress progress{.partition = partition.id,

@@ -167,8 +167,8 @@ bool Quorum::is_confirmed_by(NodeNumber other, uint32_t r) const {
       true, [other](const Follower& follower) { return follower.node == other; }, &RingMembers::r, r);
 }
 
-std::vector<NodeNumber> Quorum::confirmers(uint32_t r, bool everybody) const {
-  std::vector<NodeNumber> out;
+Confirmers Quorum::confirmers(uint32_t r, bool everybody) const {
+  Confirmers out;
   const auto is_asked = [&](const Follower& follower) { return std::ranges::count(out, follower.node) > 0; };
   const auto is_able = [&](const Follower& follower) {
     return follower.counts != 0 && node_.peers.up(follower.node) && node_.peers.votes(follower.node);

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "crdt/base/ids.h"
+#include "crdt/base/small_vector.h"
 #include "crdt/base/time.h"
 #include "crdt/causality/dot_set.h"
 #include "region/core/formats/message.h"
@@ -28,8 +29,6 @@ struct Follower {
   // The revision of the topology that the node used when it last voted under this epoch.
   std::optional<uint64_t> voted;
   storage::DeltaStream stream;
-  // A promise that does not count yet, because the candidate still has to fetch updates that it names.
-  std::optional<Promise> open_promise;
   bool promise_counts = false;
   // The number of the epoch in which the node last recovered from an empty or outdated disk, or 0.
   uint64_t lost_epoch = 0;
@@ -42,7 +41,11 @@ struct Follower {
   uint64_t progress_number = 0;
   Instant asked{INT64_MIN / 2};           // when the node was last sent a Prepare
   Instant exchange_asked{INT64_MIN / 2};  // when the node was last asked to sync the partition
+  // A promise that does not count yet, because the candidate still has to fetch updates that it names.
+  std::optional<Promise> open_promise;
 };
+
+using Confirmers = SmallVector<NodeNumber, 4>;
 
 class Quorum {
  public:
@@ -103,7 +106,7 @@ class Quorum {
   // Returns whether this node and `other` are enough to confirm a read.
   bool is_confirmed_by(NodeNumber other, uint32_t r) const;
   // Returns the replicas to ask for a confirmation: all, or just enough, preferring those that answered last.
-  std::vector<NodeNumber> confirmers(uint32_t r, bool everybody) const;
+  Confirmers confirmers(uint32_t r, bool everybody) const;
 
   // -- Reachability
   // Returns whether at least W replicas, and at least `replicas`, are up. This replica is included.

@@ -71,13 +71,13 @@ bool Commits::add(const Dot& dot, KeyView key, crdt::Hlc stamp, uint64_t number)
   if (behind != uncommitted_.end() && behind->first == dot) return false;
   const std::shared_ptr<KeyUncommitted> updates = find_or_add(key);
   updates->add(number);
-  if (spare_.empty()) {
+  if (spares_->updates.empty()) {
     uncommitted_.emplace_hint(behind, dot, Uncommitted{number, updates, stamp});
   } else {
-    spare_.back().key() = dot;
-    spare_.back().mapped() = {number, updates, stamp};
-    uncommitted_.insert(behind, std::move(spare_.back()));
-    spare_.pop_back();
+    spares_->updates.back().key() = dot;
+    spares_->updates.back().mapped() = {number, updates, stamp};
+    uncommitted_.insert(behind, std::move(spares_->updates.back()));
+    spares_->updates.pop_back();
   }
   ++node_count_;
   bulk_.erase(dot);
@@ -86,13 +86,13 @@ bool Commits::add(const Dot& dot, KeyView key, crdt::Hlc stamp, uint64_t number)
 
 std::shared_ptr<KeyUncommitted> Commits::find_or_add(KeyView key) {
   if (const auto at = by_key_.find(key); at != by_key_.end()) return at->second;
-  if (spare_keys_.empty()) {
+  if (spares_->keys.empty()) {
     auto made = std::make_shared<KeyUncommitted>(key);
     const KeyView own = made->key();
     return by_key_.emplace(own, std::move(made)).first->second;
   }
-  ByKey::node_type again = std::move(spare_keys_.back());
-  spare_keys_.pop_back();
+  ByKey::node_type again = std::move(spares_->keys.back());
+  spares_->keys.pop_back();
   again.mapped()->begin(key);
   again.key() = again.mapped()->key();
   return by_key_.insert(std::move(again)).position->second;
@@ -107,13 +107,13 @@ Commits::Place Commits::remove(Place at) {
   if (updates->empty()) {
     ByKey::node_type key = by_key_.extract(updates->key());
     const bool held_by_nobody = updates.use_count() == 2;  // Only `updates` and `key` own the object.
-    if (held_by_nobody && spare_keys_.size() < kSparesMax) spare_keys_.push_back(std::move(key));
+    if (held_by_nobody && spares_->keys.size() < kSparesMax) spares_->keys.push_back(std::move(key));
   }
   for (const auto& of_key : std::exchange(gone.mapped().of_more_keys, {})) {
     of_key->erase(gone.mapped().number);
     if (of_key->empty()) by_key_.erase(of_key->key());
   }
-  if (spare_.size() < kSparesMax) spare_.push_back(std::move(gone));
+  if (spares_->updates.size() < kSparesMax) spares_->updates.push_back(std::move(gone));
   --node_count_;
   return next;
 }

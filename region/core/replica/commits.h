@@ -57,8 +57,18 @@ class Commits {
     }
   };
 
+  using All = std::map<Dot, Uncommitted>;
+  using ByKey = std::unordered_map<KeyView, std::shared_ptr<KeyUncommitted>, KeyHash, KeyEqual>;
+  // Erased map nodes are reused, because allocation is most of the cost of tracking an update.
+  struct Spares {
+    std::vector<All::node_type> updates;
+    std::vector<ByKey::node_type> keys;
+  };
+
   // `node_count` counts the uncommitted updates with known keys in all partitions of the node.
   explicit Commits(uint64_t& node_count) : node_count_(node_count) {}
+  // The partitions of a node share their spares, so that the next spare is still in the processor's cache.
+  void share_spares(std::shared_ptr<Spares> spares) { spares_ = std::move(spares); }
 
   const crdt::DotSet& committed() const { return committed_; }
   const std::map<Dot, Uncommitted>& uncommitted() const {
@@ -127,15 +137,11 @@ class Commits {
   uint64_t& node_count_;
   crdt::DotSet committed_;  // a subset of the version vector
   uint64_t last_entered_ = 0;
-  using All = std::map<Dot, Uncommitted>;
-  using ByKey = std::unordered_map<KeyView, std::shared_ptr<KeyUncommitted>, KeyHash, KeyEqual>;
   All uncommitted_;
   std::vector<Unindexed> unindexed_;  // These updates arrived after all those in `uncommitted_`.
   ByKey by_key_;                      // Its keys are views into the KeyUncommitted objects.
-  // Erased map nodes are reused, because allocation is most of the cost of tracking an update.
-  static constexpr size_t kSparesMax = 64, kUnindexedKeptMax = 128;
-  std::vector<All::node_type> spare_;
-  std::vector<ByKey::node_type> spare_keys_;
+  static constexpr size_t kSparesMax = 1024, kUnindexedKeptMax = 128;
+  std::shared_ptr<Spares> spares_ = std::make_shared<Spares>();
   crdt::DotSet bulk_;
   crdt::DotSet applied_by_quorum_;
 };

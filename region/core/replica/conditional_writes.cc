@@ -30,10 +30,19 @@ crdt::DotSet ConditionalWrites::judged_by(const Epoch& epoch, crdt::DotSet among
   return out;
 }
 
-const ConditionalWrites::Counts& ConditionalWrites::counts_by_key() const {
+bool ConditionalWrites::has_key(KeyView key) const {
+  constexpr size_t kScannedMax = 6;
+  if (of_key_.empty() && pending_.size() <= kScannedMax) {
+    bool has_seen_all = true;
+    for (const auto& [dot, write] : pending_) {
+      if (write.key == key) return true;
+      has_seen_all = has_seen_all && write.more_keys.empty();
+    }
+    if (has_seen_all) return false;
+  }
   if (of_key_.empty())
     for (const auto& [dot, write] : pending_) count_keys(write);
-  return of_key_;
+  return of_key_.contains(key);
 }
 
 void ConditionalWrites::count_keys(const Pending& write) const {

@@ -59,7 +59,7 @@ class ConditionalWrites {
     return at == end() ? nullptr : &at->second;
   }
   bool waits(const Dot& dot) const { return find(dot) != end(); }
-  bool waits_for(KeyView key) const { return !pending_.empty() && counts_by_key().contains(key); }
+  bool waits_for(KeyView key) const { return !pending_.empty() && has_key(key); }
   // These two return whether an inherited write is pending, in any group or in the key's group (rule 47).
   bool has_inherited() const { return !inherited_.empty(); }
   bool has_inherited(KeyView key) const {
@@ -98,7 +98,7 @@ class ConditionalWrites {
 
  private:
   using Counts = std::unordered_map<Key, uint32_t, KeyHash, KeyEqual>;
-  const Counts& counts_by_key() const;
+  bool has_key(KeyView key) const;
   void count_keys(const Pending& write) const;
   void count(const Pending& write);
   void uncount(const Pending& write);
@@ -106,7 +106,7 @@ class ConditionalWrites {
   Placement placement_;
   AllPending pending_;
   // This counts the pending writes of each key. A follower rarely asks for keys, so the map stays empty until
-  // the first question, and is then complete until no write is pending.
+  // a question meets more than a few writes, and is then complete until no write is pending.
   mutable Counts of_key_;
   Counts inherited_;  // the number of inherited writes of each group
   size_t pending_bytes_ = 0;

@@ -50,6 +50,7 @@ class HeldPartitions {
   HeldRows& held_;
   const std::function<void()> hurry_;
   MissedUpdates missed_;
+  const std::shared_ptr<Commits::Spares> commit_spares_ = std::make_shared<Commits::Spares>();
   Partitions all_;
   std::vector<Partition*> by_number_;  // nullptr if this node has no replica of the partition
   std::vector<std::unique_ptr<Acceptor>> acceptors_;

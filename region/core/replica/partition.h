@@ -79,6 +79,7 @@ class Partition {
   Partition(const NodeState& node, Work& work, Journal& journal, HeldRows& held, PartitionId id);
 
   const PartitionId id;
+  bool is_awake = false;  // Node visits the partition in its next tick.
   Epochs epochs;
   Commits commits;
   ConditionalWrites conditional;
@@ -298,7 +299,6 @@ class Partition {
     coordinator_ = coordinator;
     conflicts.count_reads_in(coordinator != nullptr ? promised().number : 0);
   }
-  bool is_awake = false;  // Node visits the partition in its next tick.
 
  private:
   bool is_fresh(const Dot& dot, const Epoch& epoch, crdt::Hlc entry_stamp) const;

@@ -37,14 +37,14 @@ bool Partition::takes_plain(const Epoch& epoch, KeyView key) const {
 // Logs the update, and stores its row. A pending write has no row yet.
 storage::LogPosition Partition::log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
                                           std::optional<crdt::PlainRow>&& row) {
-  storage::Batch batch;
+  storage::Batch& batch = journal_.reused_batch();
   if (row) {
     if (work_.key_observer != nullptr) work_.key_observer->before_plain(*this, head.key, head.dot, row->key);
     held_.rows.write(std::move(*row), batch);
     request_ids.remember(entry.request_id, head.dot, batch);
     if (changes.is_on()) changes.add_merged(head.dot, head.key, std::max(stamp_, entry.stamp), batch);
   }
-  batch.records.emplace_back().reserve(kRecordFixedBytes + entry.request_id.size() + entry.delta.size());
+  batch.records.back().reserve(kRecordFixedBytes + entry.request_id.size() + entry.delta.size());
   encode(DeltaRecord{id, epoch, entry.stamp, entry.request_id, entry.delta, entry.verdict, entry.judged},
          batch.records.back());
   const auto bytes = static_cast<uint32_t>(batch.records.back().size());
@@ -54,7 +54,7 @@ storage::LogPosition Partition::log_plain(const Epoch& epoch, const crdt::PlainH
     commits.enter_unindexed(head.dot, head.key, entry.stamp);
   else
     commits.enter(head.dot, head.key, entry.stamp);
-  const storage::LogPosition at = journal_.commit(std::move(batch));
+  const storage::LogPosition at = journal_.commit_reused();
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
   backlog.add({head.dot, at, bytes, entry.pending(), 0});
   if (row) entered_deltas.note(at);
@@ -152,15 +152,15 @@ bool Partition::carry_out_plain(ConditionalWrites::Place at) {
     return false;
   std::optional<crdt::PlainRow> row = enter_committed(*this, held_, write);
   if (!row) return false;
-  storage::Batch batch;
-  batch.records.push_back(to_bytes(VerdictRecord{id, dot}));
+  storage::Batch& batch = journal_.reused_batch();
+  encode(VerdictRecord{id, dot}, batch.records.back());
   if (work_.key_observer != nullptr) work_.key_observer->before_plain(*this, write.key, dot, row->key);
   held_.rows.write(std::move(*row), batch);
   request_ids.remember(write.receipts, dot, batch);
   if (changes.is_on()) changes.add_merged(dot, write.key, stamp_, batch);
   entered_deltas.note(write.at);
   conditional.remove(at);
-  conditional.note_carried_out(dot, journal_.commit(std::move(batch)));
+  conditional.note_carried_out(dot, journal_.commit_reused());
   dirty_ = true;
   return true;
 }

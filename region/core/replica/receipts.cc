@@ -119,8 +119,8 @@ void Receipts::add(BytesView request_id, const Dot& dot) {
   const bool cancels = request_id.front() == kCancellationMark;
   if (!cancels && canary(Canary::receipt_not_kept)) return;
   const uint64_t made_ms = latest_made_ms(request_id);
-  const Forgotten before = updates_.empty() ? Forgotten() : updates_.back().up_to_here;
-  updates_.push_back({dot, Bytes(request_id), second_, latest_of(before, {made_ms, cancels ? made_ms : 0})});
+  up_to_last_ = latest_of(updates_.empty() ? Forgotten() : up_to_last_, {made_ms, cancels ? made_ms : 0});
+  updates_.push_back({dot, Bytes(request_id), second_, up_to_last_});
   if (cancels) cancelled_.emplace(request_id);
   bytes_ += sizeof(OfUpdate) + request_id.size();
   while (bytes_ > kNodeBytesMax) forget_first();

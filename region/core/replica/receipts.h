@@ -81,6 +81,7 @@ class Receipts {
   std::deque<OfUpdate> updates_;
   std::multiset<Bytes, std::less<>> cancelled_;
   Forgotten forgotten_;
+  Forgotten up_to_last_;  // This copy from the last of `updates_` spares each write a cache miss.
   uint64_t dropped_ = 0;  // the number of updates before the first of `updates_`
   uint64_t second_ = 0;
   size_t bytes_ = 0;

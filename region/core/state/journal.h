@@ -23,6 +23,23 @@ struct Journal {
     told_end = store.log_end();
     return positions->front();
   }
+  // Returns an empty batch with one empty record. The fast paths fill it, and call commit_reused(). The
+  // batch keeps its memory from one write to the next.
+  storage::Batch& reused_batch() {
+    reused_.records.resize(1);
+    return reused_;
+  }
+  storage::LogPosition commit_reused() {
+    constexpr size_t kKeptBytesMax = 64U << 10;
+    const storage::LogPosition at = commit(std::move(reused_));
+    Bytes& record = reused_batch().records.front();
+    record.clear();
+    if (record.capacity() > kKeptBytesMax) record.shrink_to_fit();
+    reused_.rows.clear();
+    reused_.meta.clear();
+    reused_.erased.clear();
+    return at;
+  }
   // Commits a batch that frees space, or is needed for that. The caller has checked has_reserve().
   storage::LogPosition commit_from_reserve(storage::Batch&& batch) {
     batch.from_reserve = true;
@@ -48,6 +65,7 @@ struct Journal {
 
  private:
   std::optional<std::string>& fatal_;
+  storage::Batch reused_;
 };
 
 }  // namespace atolldb::region
