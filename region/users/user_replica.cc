@@ -1,6 +1,7 @@
 #include "region/users/user_replica.h"
 
 #include <algorithm>
+#include <set>
 
 #include "crdt/base/canary.h"
 #include "crdt/encoding/fields.h"
@@ -27,7 +28,7 @@ void fields(Io& io, UsersMessage& m) {
   io(m.version, m.is_stored, m.asks, m.wants_set, m.set);
 }
 
-// A revocation replaces a grant of about its size, so revocations get some more room and always fit.
+// Revocations get more room than grants, and the removal of a user always fits.
 Status check_size(const UserSet& before, const UserSet& after, bool only_revokes) {
   const size_t bytes = after.encode().size();
   if (bytes <= UserSet::kBytesMax * (only_revokes ? 2 : 1) || bytes <= before.encode().size()) return ok();
@@ -35,6 +36,42 @@ Status check_size(const UserSet& before, const UserSet& after, bool only_revokes
                                std::to_string(UserSet::kBytesMax) +
                                " are allowed: remove users, and start or remove the nodes that are down, so "
                                "that old revocations can be dropped"};
+}
+
+// Returns a user's rights to read keys and to use channels, including the rights that other rights imply.
+std::set<FactName> implied_rights_of(const User& user) {
+  std::set<FactName> rights;
+  const auto add = [&](FactKind kind, const std::vector<KeyPattern>& patterns) {
+    for (const KeyPattern& pattern : patterns) rights.insert({user.name, kind, glob_of(pattern)});
+  };
+  const ChannelRights channels = user.channel_rights();
+  add(FactKind::read, user.read);
+  add(FactKind::read, user.write);
+  add(FactKind::publish, channels.publish);
+  add(FactKind::subscribe, channels.subscribe);
+  return rights;
+}
+
+// Revokes every fact that could give back a right which a user has lost. A concurrent change may state such a
+// fact even if it only takes rights away: reducing `write` to `read`, for example, grants the fact `read`.
+UserChange implied_revocations(const AccessRules& before, const AccessRules& after) {
+  UserChange change;
+  for (const User& user : after.users) {
+    const auto earlier = std::ranges::lower_bound(before.users, user.name, {}, &User::name);
+    if (earlier == before.users.end() || earlier->name != user.name) continue;
+    if (earlier->write == user.write && earlier->read == user.read && earlier->channels == user.channels)
+      continue;
+    // Named channels hide this fact, which a user who was created twice may hold as well.
+    if (earlier->channels && !user.channels)
+      change.removed.push_back({{user.name, FactKind::channels_of_keys}});
+    const std::set<FactName> kept = implied_rights_of(user);
+    for (const FactName& right : implied_rights_of(*earlier)) {
+      if (kept.contains(right)) continue;
+      change.removed.push_back({right});
+      if (right.kind == FactKind::read) change.removed.push_back({{user.name, FactKind::write, right.text}});
+    }
+  }
+  return change;
 }
 
 }  // namespace
@@ -62,6 +99,7 @@ Result<UserSet> UserReplica::changed_by(BytesView encoded_change) const {
   if (const Status fits = set_.check(*change); !fits) return fits.error();
   UserSet next = set_;
   next.apply(*change, actor_);
+  if (!change->removed.empty()) next.apply(implied_revocations(set_.rules(), next.rules()), actor_);
   next.prune(stable_, actor_);
   const bool only_revokes =
       std::ranges::none_of(change->added, [](const UserFact& fact) { return gives_access(fact.name.kind); });

@@ -109,6 +109,32 @@ TEST_CASE("users: concurrent grants, the stricter value wins and a shared key is
   CHECK_THAT(source->fault(), Catch::StartsWith("the users other and shop"));
 }
 
+TEST_CASE("users: a concurrent change of the same pattern, no revoked right returns", "[access]") {
+  const std::string reader = "read = [\"a*\"]\n", writer = "write = [\"a*\"]\n";
+  const auto merged = [](const std::string& first, const std::string& here, const std::string& there) {
+    LoneReplica node;
+    node.become(one_user(first));
+    UserSet other = node.replica.set();
+    other.apply(change_between(one_user(first), one_user(there)), 3);
+    node.become(one_user(here));
+    node.call({.op = Op::merge_users, .value = other.encode()});
+    return node.in_effect.users.at(0);
+  };
+  CHECK(merged(writer, "", reader).read.empty());
+  CHECK(merged(reader, "", writer).write.empty());
+  CHECK(merged(writer, reader, reader).read.size() == 1);
+  CHECK(merged(writer, writer + "subscribe = [\"a*\"]", writer + "publish = [\"a*\"]").may_publish().empty());
+}
+
+TEST_CASE("users: created twice, removing the last channel reveals no other channels", "[access]") {
+  LoneReplica node;
+  const std::string writer = "write = [\"a*\"]\n";
+  node.call(
+      {.op = Op::merge_users, .value = UserSet::founded(one_user(writer + "publish = [\"b\"]"), 3).encode()});
+  node.become(one_user(writer + "publish = []"));
+  CHECK(node.in_effect.users.at(0).may_publish().empty());
+}
+
 TEST_CASE("users: a node leaves, its open connection keeps only the topology", "[access]") {
   LoneReplica log;
   const auto source = AccessSource::open({"", true}, "eu-1", log).value();
