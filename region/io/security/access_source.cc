@@ -30,6 +30,12 @@ void add_roots(const std::vector<User>& roots, std::vector<User>& users) {
   }
 }
 
+// Comments do not count, because `atoll access adopt` adds one to the file.
+std::string digest_of_users_in(const std::string& text) {
+  const auto rules = parse_access(text, "");
+  return access_digest(rules ? encode_users(*rules) : text);
+}
+
 }  // namespace
 
 Result<std::unique_ptr<AccessSource>> AccessSource::open(const AccessOptions& options,
@@ -116,11 +122,13 @@ Status AccessSource::read(bool is_first) {
   if (!text) return text.error();
   auto rules = parse_access(*text, path_);
   if (!rules) return rules.error();
+  std::string users_digest = access_digest(encode_users(*rules));
   const std::lock_guard lock(mutex_);
   if (source_ == UsersSource::cluster) return ok();
   source_ = UsersSource::file;
   rules_ = *std::move(rules);
-  digest_ = file_digest_ = access_digest(*text);
+  digest_ = access_digest(*text);
+  file_digest_ = std::move(users_digest);
   log_.write(LogLevel::info, "users read node=" + node_ + log_field("file", path_) + " access=" + digest_ +
                                  " users=" + std::to_string(rules_.users.size()));
   publish(std::time(nullptr));
@@ -202,7 +210,7 @@ void AccessSource::read_again(bool changed) {
 // Whoever edits the file after its import may believe that a password is revoked.
 void AccessSource::check_ignored_file() {
   const auto text = read_text(false);
-  const std::string digest = access_digest(text ? *text : "");
+  const std::string digest = digest_of_users_in(text ? *text : "");
   if (pinned_digest_.empty()) pinned_digest_ = pin_file_(file_digest_.empty() ? digest : file_digest_);
   const std::lock_guard lock(mutex_);
   file_fault_.clear();
