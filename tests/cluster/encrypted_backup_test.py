@@ -50,6 +50,8 @@ class Chains(EncryptedTest):
         self.assert_same(self.export("--from", self.folder, *ada), expected)
         for mode in ((), ("--full",), ("--follow",)):
             self.assertIn("pass --encrypt-to", self.refusal(self.cluster, "backup", "--to", self.folder, *mode))
+        with self.assertRaises(OSError):  # Version 0.4 begins every backup in this way.
+            (self.folder / ".partial").unlink(missing_ok=True)
 
         self.assertTrue(self.back_up(*to_ada, *to_bob)["full"])
         self.assertFalse(self.back_up(*to_bob, *to_ada)["full"])

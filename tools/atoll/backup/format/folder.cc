@@ -19,7 +19,7 @@ namespace fs = std::filesystem;
 
 constexpr std::string_view kSuffix = ".jsonl.zst", kFullSuffix = "-full.jsonl.zst",
                            kIncrementSuffix = "-incr.jsonl.zst";
-constexpr std::string_view kMarkerPrefix = ".newest-";
+constexpr std::string_view kMarkerPrefix = ".newest-", kPartialName = ".partial";
 constexpr size_t kNumberDigitsMin = 6, kNumberDigitsMax = 18, kNameTimeBytes = 16;
 constexpr unsigned kFolderOwnerOnly = 0700;
 
@@ -267,8 +267,22 @@ Status FolderWriter::refresh() {
   return ok();
 }
 
+// Version 0.4 takes encrypted backups for damaged files, and would add an unencrypted backup. It cannot
+// create its temporary file where a folder has that name. The note also makes tools copy that folder.
+Status FolderWriter::bar_older_versions() const {
+  const std::string barrier = fs::path(folder_.path()) / kPartialName;
+  if (is_folder(barrier)) return ok();
+  ::unlink(barrier.c_str());
+  if (Status created = create_folder(barrier); !created) return created;
+  auto note = File::create(barrier + "/README", kOwnerOnly);
+  if (!note) return note.error();
+  return note->write(
+      "This folder stops Atoll 0.4 from adding unencrypted backups to the encrypted backups.\n");
+}
+
 Result<Folder::Entry> FolderWriter::add(const std::function<Result<Envelope>(File&)>& write) {
-  const std::string partial = fs::path(folder_.path()) / ".partial";
+  std::string partial = fs::path(folder_.path()) / kPartialName;
+  if (is_folder(partial)) partial += "-backup";
   ::unlink(partial.c_str());  // An interrupted backup has left it.
   auto file = File::create(partial, kOwnerOnly);
   Result<Envelope> envelope = file ? write(*file) : file.error();

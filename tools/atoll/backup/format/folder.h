@@ -71,6 +71,8 @@ class FolderWriter {
   Status refresh();
   // Returns the backups from the time of locking or refreshing.
   const Folder& folder() const { return folder_; }
+  // Makes the backups of versions without encryption fail in this folder.
+  Status bar_older_versions() const;
   // Lets `write` fill a new file, and returns the file's path. A failure leaves no file behind.
   Result<Folder::Entry> add(const std::function<Result<Envelope>(File&)>& write);
   // Removes each chain whose newest backup ended before the time, except for the newest chain. Returns the

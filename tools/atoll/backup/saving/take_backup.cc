@@ -201,6 +201,8 @@ Status check_same_source(const Folder& folder, const Cluster& cluster, const Arg
 
 Result<Envelope> back_up_to_folder(const Arguments& arguments, const Cluster& cluster, FolderWriter& writer) {
   if (Status same = check_same_source(writer.folder(), cluster, arguments); !same) return same.error();
+  if (!arguments.recipients.empty())
+    if (Status barred = writer.bar_older_versions(); !barred) return barred.error();
   for (const std::string& sentence : cluster.cut_off_regions()) arguments.warn(sentence);
   auto added = writer.add([&](File& file) -> Result<Envelope> {
     Header header = header_for(arguments, cluster);
