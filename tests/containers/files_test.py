@@ -247,6 +247,22 @@ class Files(unittest.TestCase):
         self.assertEqual([list(self.objects()["Secret", volume["secret"]["secretName"]]["data"])
                           for volume in pod["volumes"] if "secret" in volume], [["backup.key"]])
 
+    def test_a_cluster_that_keeps_its_users_needs_no_users_file(self):
+        self.done("kubernetes", "shop", "--regions", "eu")
+        self.done("access", "init", "--file", "shop/access.toml")
+        self.done("kubernetes", "shop")
+        settings = self.shop / "atolld.toml"
+        settings.write_text(re.sub(r'(?m)^file = .*', 'users = "cluster"', settings.read_text()))
+        self.refused("the pods would ignore")
+        (self.shop / "access.toml").unlink()
+        self.refused("--public-key", "--backup", "1Gi")
+        self.done("topology", "keygen", "--out", "shop/backup.key")
+        self.assertNotIn("has no users", self.done("kubernetes", "shop", "--backup", "1Gi"))
+        self.assertIn("backup.key", json.dumps(self.objects()["CronJob", "atoll-eu-backup"]))
+        self.assertIn("basic_auth", (self.shop / "scrape.yml").read_text())
+        self.assertRegex("\n".join(self.commands("--nodes", "4")),
+                         "topology apply .* --key /run/secrets/atoll/atoll-eu-0.key")
+
     def test_the_backup_job_keeps_encrypting_to_the_given_keys(self):
         keys = [re.findall(r"atoll-backup-public-\S+", self.done("backup", "keygen", name))[0] for name in "ab"]
         self.done("kubernetes", "shop", "--regions", "eu", "--backup", "1Gi", "--backup-encrypt-to", ",".join(keys))

@@ -200,7 +200,7 @@ Result<std::string> publish(const ClusterFolder& folder, const KubernetesCluster
   kept = replace_file(folder.file("scrape.yml"), scrape_configuration(*regions, shared.has_users()), 0644);
   if (!kept) return kept.error();
   return "Wrote the manifests of " + summary_of(cluster.current) + ".\n" +
-         kubernetes_warnings(cluster, shared) + kubernetes_steps(folder, cluster, shared.has_users(), news);
+         kubernetes_warnings(cluster, shared) + kubernetes_steps(folder, cluster, shared, news);
 }
 
 // Everything is checked before the first file changes.

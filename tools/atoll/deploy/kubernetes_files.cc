@@ -97,7 +97,26 @@ Result<std::string> read_backup_key(const ClusterFolder& folder, const region::A
   return {Errc::invalid, path + " is not the key of a user who may read all keys" + remedy};
 }
 
+// Only the cluster knows these users, so the permissions of the backup's key cannot be checked here.
+Status add_kept_users(const ClusterFolder& folder, const KubernetesOptions& options, SharedFiles& shared) {
+  std::error_code ignored;
+  if (std::filesystem::exists(folder.file("access.toml"), ignored))
+    return {Errc::invalid, "found " + folder.file("access.toml") + ", which the pods would ignore because " +
+                               folder.settings() +
+                               " has users = \"cluster\": delete the file once `atoll access adopt` has run"};
+  if (!options.has_backups()) return ok();
+  const auto key = client::read_client_key(folder.file("backup.key"));
+  if (!key)
+    return {Errc::invalid,
+            "the backup job needs a key: " + key.error().message + "; run `atoll topology keygen --out " +
+                shell_word(folder.file("backup.key")) +
+                "`, and in a pod `atoll access add backup --read '*' --may status --public-key KEY`"};
+  shared.backup_key = key->secret_key + "\n";
+  return ok();
+}
+
 Status add_users(const ClusterFolder& folder, const KubernetesOptions& options, SharedFiles& shared) {
+  if (shared.keeps_users) return add_kept_users(folder, options, shared);
   if (!shared.has_users()) return ok();
   const auto rules = region::parse_access(shared.secrets.at("access.toml"), folder.file("access.toml"));
   if (!rules) return rules.error();
@@ -119,8 +138,9 @@ Status check_protection(const ClusterFolder& folder, const KubernetesCluster& cl
   if (cluster.options.allows_unprotected) return ok();
   for (const topology::Region& region : cluster.current.regions) {
     const std::string secret = read_whole(folder.file("manifests/" + region.name + ".secret.yaml"));
-    for (const std::string name : {"access.toml", "tls.pem"})
-      if (!shared.secrets.contains(name) && secret.find("\n  " + name + ": ") != std::string::npos)
+    for (const auto& [name, is_kept] : {std::pair(std::string("access.toml"), shared.has_users()),
+                                        std::pair(std::string("tls.pem"), shared.has_tls())})
+      if (!is_kept && secret.find("\n  " + name + ": ") != std::string::npos)
         return {Errc::refused,
                 "found no " + folder.file(name) +
                     ", although the previous manifests have that file, so the new pods would refuse "
@@ -182,10 +202,10 @@ Result<SharedFiles> read_shared_files(const ClusterFolder& folder, const Kuberne
   auto token = read_needed(folder.token(), remedy);
   if (!token) return token.error();
   if (const auto secret = region::read_token_secret(folder.token()); !secret) return secret.error();
-  SharedFiles shared{*std::move(text), {{"token.key", *std::move(token)}}, {}};
+  SharedFiles shared{*std::move(text), {{"token.key", *std::move(token)}}, {}, settings->cluster_users};
   const region::Settings::Tls& tls = settings->tls;
   Status valid = check_listen(folder, settings->listen, cluster);
-  if (valid)
+  if (valid && !shared.keeps_users)
     valid = add_section(folder, "[access]", {{"access.toml", "file", settings->access_file}}, shared);
   if (valid)
     valid = add_section(folder, "[tls]",

@@ -25,8 +25,9 @@ struct KubernetesCluster {
 struct SharedFiles {
   std::string settings;  // The sections for users and TLS are added if their files are in the folder.
   MountedFiles secrets;
-  std::string backup_key;  // empty unless the cluster has users and backups
-  bool has_users() const { return secrets.contains("access.toml"); }
+  std::string backup_key;    // empty unless the cluster has users and backups
+  bool keeps_users = false;  // The cluster keeps its users, so the pods have no users file.
+  bool has_users() const { return keeps_users || secrets.contains("access.toml"); }
   bool has_tls() const { return secrets.contains("tls.pem"); }
 };
 

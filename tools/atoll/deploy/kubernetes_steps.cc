@@ -11,8 +11,8 @@ namespace {
 
 class KubectlSteps {
  public:
-  KubectlSteps(const ClusterFolder& folder, const KubernetesCluster& cluster, bool has_users)
-      : folder_(folder), cluster_(cluster), options_(cluster.options), has_users_(has_users) {}
+  KubectlSteps(const ClusterFolder& folder, const KubernetesCluster& cluster, const SharedFiles& shared)
+      : folder_(folder), cluster_(cluster), options_(cluster.options), shared_(shared) {}
 
   std::string start() const {
     std::string text = "\nTo start the cluster:\n";
@@ -124,7 +124,10 @@ class KubectlSteps {
       return cluster_.target().find_region(region.name) != nullptr;
     });
     const std::string exec = in_namespace(stays->name) + "exec " + set_of(stays->name) + "-0 ";
-    if (!has_users_) return exec + "-- atoll " + words + "\n";
+    if (!shared_.has_users()) return exec + "-- atoll " + words + "\n";
+    // A new pod has not received the cluster's users yet, and admits only the keys of nodes.
+    if (shared_.keeps_users)
+      return exec + "-- atoll " + words + " --key " + kSecretMount + set_of(stays->name) + "-0.key\n";
     return exec + R"(-i -- sh -c 'k=$(mktemp -p /dev/shm) && trap "rm $k" EXIT && cat >$k && atoll )" +
            words + " --key $k' <" + shell_word(folder_.file("ops.key")) + "\n";
   }
@@ -145,7 +148,7 @@ class KubectlSteps {
   const ClusterFolder& folder_;
   const KubernetesCluster& cluster_;
   const KubernetesOptions& options_;
-  const bool has_users_;
+  const SharedFiles& shared_;
 };
 
 }  // namespace
@@ -184,9 +187,9 @@ std::string kubernetes_warnings(const KubernetesCluster& cluster, const SharedFi
   return text;
 }
 
-std::string kubernetes_steps(const ClusterFolder& folder, const KubernetesCluster& cluster, bool has_users,
-                             const FolderNews& news) {
-  const KubectlSteps steps(folder, cluster, has_users);
+std::string kubernetes_steps(const ClusterFolder& folder, const KubernetesCluster& cluster,
+                             const SharedFiles& shared, const FolderNews& news) {
+  const KubectlSteps steps(folder, cluster, shared);
   if (news.is_new)
     return "Keep a copy of the folder in a safe place, because it holds the cluster's secrets.\n" +
            steps.start();

@@ -19,7 +19,7 @@ struct FolderNews {
 };
 
 std::string kubernetes_warnings(const KubernetesCluster& cluster, const SharedFiles& shared);
-std::string kubernetes_steps(const ClusterFolder& folder, const KubernetesCluster& cluster, bool has_users,
-                             const FolderNews& news);
+std::string kubernetes_steps(const ClusterFolder& folder, const KubernetesCluster& cluster,
+                             const SharedFiles& shared, const FolderNews& news);
 
 }  // namespace atolldb::tools
