@@ -56,7 +56,8 @@ class AccessTest(ClusterTest):
 class Verbs(AccessTest):
     def test_an_open_cluster_gets_users_and_every_verb_changes_them(self):
         self.begin("eu-1")
-        self.assertIn("init --cluster", self.refused("access add shop --write a"))
+        for line in ("add shop --write a", "list", "check"):
+            self.assertRegex(self.refused("access " + line), "no access.toml.*init --cluster")
         self.use("ops", self.done("access init --cluster --open"))
         self.assertIn("already", self.refused("access init --cluster"))
         self.assertEqual(self.site.call("eu-1", "SET", "a", 1), "OK")
@@ -131,6 +132,39 @@ class Faults(AccessTest):
         self.use("new", self.done("access add ops --credential --replace"))
         self.done("access check")
         self.refused("access check --context old")
+
+    def test_root_adds_a_node_by_a_topology_file_after_the_adoption(self):
+        self.begin("eu-1", with_file=True)
+        root = " --key eu-1/node.key"
+        self.done("access adopt" + root)
+        self.site.write("kept.toml", '[access]\nusers = "cluster"\n')
+        self.site.start("eu-2", self.site.topology("next.toml", "eu-1", "eu-2"), "--join", "--config", "kept.toml")
+        self.assertIn("as root on a node", self.done("topology plan next.toml"))
+        self.done("topology apply next.toml" + root)
+        wait_until("eu-2 has the users", lambda: self.run_atoll("set a 1 -t next.toml --node eu-2").returncode == 0)
+        wait_until("eu-1 has read the marked file", Path(self.site.path("eu-1", "users.imported")).exists)
+        self.assertNotIn("was changed", self.run_atoll("status").stdout)
+
+    def test_a_change_on_one_disk_is_not_confirmed(self):
+        self.begin("eu-1", "eu-2")
+        self.use("ops", self.done("access init --cluster"))
+        self.site.kill("eu-2")
+        added = self.run_atoll("access add shop --write a")
+        self.assertEqual(added.returncode, 3)
+        self.assertIn("NOT CONFIRMED", added.stderr)
+        self.assertTrue(self.admits("shop", added.stdout.strip()))
+
+    def test_a_restore_does_not_promise_to_require_encryption(self):
+        self.begin("eu-1")
+        self.use("ops", self.done("access init --cluster"))
+        for line in ("access plain local", "access add ops --read *", "backup --to b --users"):
+            self.done(line)
+        folder = self.site.path("b")
+        self.begin("eu-1")
+        self.use("ops", self.done("access init --cluster"))
+        self.assertNotIn("unencrypted", self.done("restore %s --only-users --yes" % folder))
+        self.assertIn("atoll access plain local", self.said)
+        self.assertEqual(json.loads(self.done("access check --json"))["plain"], "any")
 
     def test_a_restore_of_the_users_undoes_no_revocation(self):
         self.begin("eu-1")

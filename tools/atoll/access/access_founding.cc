@@ -152,6 +152,9 @@ int run_access_adopt(const AccessOptions& options, const Globals& globals) {
       "The cluster now keeps its " + counted(rules->users.size(), "user") + ", and ignores all users files.",
       {{"users", rules->users.size()}});
   if (status == 0) mark_as_adopted(options, *rules);
+  std::cerr << "Set users = \"cluster\" instead of `file` under [access] in the settings of each node, and "
+               "delete the users files. A node that loses its disk would otherwise use its file until it "
+               "reaches another node.\n";
   warn_of_users(*rules, false);
   return status;
 }

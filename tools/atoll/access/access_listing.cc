@@ -69,7 +69,8 @@ void print_users(const region::AccessRules& rules, nlohmann::ordered_json facts,
 // Names the nodes that may have other users, and returns the findings as JSON.
 nlohmann::ordered_json survey_users_of_nodes(const AccessTarget& target) {
   const ClusterUsers& cluster = *target.cluster();
-  const auto [different, silent] = cluster.compare_nodes(target.topology());
+  const ClusterUsers::Comparison nodes = cluster.compare_nodes(target.topology());
+  const auto &different = nodes.different, &silent = nodes.silent;
   if (const Status kept = cluster.check_kept(); !kept) std::cerr << kept.error().message << "\n";
   if (!different.empty())
     std::cerr << "Other users are in effect on " << text_of_nodes(target.topology(), different)
@@ -86,6 +87,7 @@ int check_cluster_users(const AccessTarget& target, bool json) {
   const region::AccessRules& rules = target.cluster()->rules();
   nlohmann::ordered_json facts = survey_users_of_nodes(target);
   const bool agree = facts["different"].empty() && facts["silent"].empty();
+  facts["valid"] = agree;
   facts["users"] = rules.users.size();
   const std::string text = target.name() + ": " + counted(rules.users.size(), "user") +
                            (agree ? ", the same on all nodes" : ", not confirmed by all nodes");

@@ -85,9 +85,14 @@ Status check_file_in_use(const AccessOptions& options, const Globals& globals) {
 
 Result<AccessTarget> AccessTarget::open(const AccessOptions& options, const Globals& globals) {
   const bool has_file = options.names_file || is_present_path(options.file);
-  if (options.on_cluster ||
-      (!has_file && (names_cluster(globals) || is_present_path(topology_path(globals)))))
-    return open_cluster(options, globals);
+  if (options.on_cluster) return open_cluster(options, globals);
+  if (!has_file && (names_cluster(globals) || is_present_path(topology_path(globals)))) {
+    // Scripts test for a users file with `list` or `check`, so these fail unless the cluster needs no file.
+    auto target = open_cluster(options, globals);
+    const Status kept = target ? target->cluster()->check_kept() : ok();
+    if (!kept) return {kept.error().code, "found no " + options.file + " here, and " + kept.error().message};
+    return target;
+  }
   if (const Status in_use = check_file_in_use(options, globals); !in_use) {
     if (!options.only_reads) return in_use.error();
     std::cerr << "warning: " << in_use.error().message << "\n";

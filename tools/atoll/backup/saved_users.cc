@@ -49,8 +49,10 @@ void warn_of_merge(const Arguments& arguments, const region::AccessRules& saved,
                      " was removed, and a restore undoes no revocation; `atoll access add` creates users");
   if (admits_unauthenticated(after) && !admits_unauthenticated(before))
     arguments.warn("the saved users admit unauthenticated clients; `atoll access remove default` ends that");
-  if (after.far_plain && !before.far_plain && !before.users.empty())
-    arguments.warn("the saved users allow unencrypted connections; `atoll access plain local` ends that");
+  if (after.far_plain && !saved.far_plain)
+    arguments.warn(
+        "unlike the saved users, the cluster allows unencrypted connections, and a restore does not "
+        "change that; `atoll access plain local` does");
 }
 
 }  // namespace
@@ -87,7 +89,8 @@ Result<UsersRestore> UsersRestore::plan(const Arguments& arguments, const Cluste
     arguments.warn("the saved users are new to this cluster, which cannot know what was revoked after " +
                    time + "; repeat those revocations");
   merged->merge(*saved);
-  const region::AccessRules after = merged->rules();
+  region::AccessRules after = merged->rules();
+  if (present->check_kept()) after.far_plain = before.far_plain;  // The nodes keep this setting in a merge.
   warn_of_merge(arguments, saved->rules(), before, after);
   UsersRestore restore(*present, source->header.users);
   if (!are_same_users(before, after)) restore.change_ = describe_user_change(change_between(before, after));

@@ -47,7 +47,14 @@ std::string need_of_new_node(const Revision& now, const Node& node, const Status
   const std::string standing = standing_of(statuses, node.number);
   if (standing == "joining" && !has_old_disk(now, node, statuses.at(node.number))) return {};
   const std::string start = "start it with --join, the new file and " + std::string(kFreshDirectory);
-  if (standing.empty()) return "the new node " + node.name + " does not answer: " + start;
+  const bool keeps_users = std::ranges::any_of(
+      statuses, [](const auto& status) { return status.second.value("users_source", "") == "cluster"; });
+  if (standing.empty())
+    return "the new node " + node.name + " does not answer: " + start +
+           (keeps_users
+                ? ". Set users = \"cluster\" under [access] in its settings, and run this command as root "
+                  "on a node, because the new node does not know the users yet"
+                : "");
   const Topology known = now.with_leaving();
   if (const Node* same = find_same(known, node))
     return "node " + same->name + " serves as number " + std::to_string(raw(same->number)) +
