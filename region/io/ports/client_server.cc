@@ -74,13 +74,13 @@ Result<std::unique_ptr<ClientServer>> ClientServer::open_keyed(
     wan::ZapHandler& zap, const topology::Node& node, const ClientLimits& limits, EventLog& log,
     const std::vector<topology::Address>& addresses, const std::string& secret_key,
     const std::string& cluster_secret_key) {
-  const topology::Address usual = topology::keyed_client(node.client);
-  if (usual.port == 0)
+  const topology::Address by_default = topology::keyed_client(node.client);
+  if (by_default.port == 0)
     return {Errc::io, "found client port " + std::to_string(node.client.port) + " of node " + node.name +
                           ", expected at most " + std::to_string(UINT16_MAX - topology::kKeyedClientOffset) +
                           ": clients with keys connect " + std::to_string(topology::kKeyedClientOffset) +
                           " above it"};
-  auto listener = Listener::open(addresses.empty() ? ListenAddresses{usual} : addresses, "client key");
+  auto listener = Listener::open(addresses.empty() ? ListenAddresses{by_default} : addresses, "client key");
   if (!listener) return listener.error();
   ZmtpSecurity security{CurveKeys(secret_key),
                         [&zap](const std::string& address, const std::string& public_key) {
