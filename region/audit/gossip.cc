@@ -44,6 +44,7 @@ uint64_t type_of(BytesView message) {
 uint64_t Gossip::digest() const { return digest_of(trail_.events().hashes()); }
 
 void Gossip::push(std::span<const Peer> peers) {
+  if (peers.empty()) return;  // A node that has just started keeps its events for the first peers.
   const Bytes message = region::encode_versioned(kEventsType, Events{trail_.take_unsent(), digest()});
   for (const Peer& peer : peers) send_(peer.node, message);
 }

@@ -78,6 +78,17 @@ TEST_CASE("trail: texts have control characters and any length, they are escaped
   CHECK(json.size() < 2'000);
 }
 
+TEST_CASE("gossip: a node records before it hears a peer, the event is pushed later", "[audit]") {
+  const uint64_t now_ms = 1;
+  Trail trail = trail_at(now_ms);
+  Bytes sent;
+  Gossip gossip(trail, [&sent](NodeNumber, BytesView message) { sent = message; });
+  trail.record(Kind::start, {}, "eu-1 started");
+  gossip.push({});
+  gossip.push(std::array{Gossip::Peer{NodeNumber{2}, 1}});
+  CHECK(sent.find("eu-1 started") != Bytes::npos);
+}
+
 class Network {
  public:
   explicit Network(uint64_t seed) : random_(seed) {
