@@ -3,8 +3,6 @@
 const EVENTS_POLL_MS = 3000;
 const LOG_ROWS = 200;
 const EVENT_KINDS = "users topology flush backup restore export import bulk conflict control failover automatic start";
-/** @type {Record<string, string>} */
-const WAITS = { queue: "queue", log_sync: "log sync", replica: "replica", page_fault: "disk read" };
 
 const eventForm = { kind: "", user: "" };
 /** @type {Loaded<EventPage>} */
@@ -93,7 +91,7 @@ function slowCells(entry) {
     durationText(entry.duration_us / 1000),
     waits
       .sort((a, b) => b[1] - a[1])
-      .map(([name, us]) => h("p", null, `${WAITS[name] || name} ${durationText(us / 1000)}`)),
+      .map(([name, us]) => h("p", null, `${name.replace("_", " ")} ${durationText(us / 1000)}`)),
     [
       entry.node,
       entry.coordinator && entry.coordinator !== entry.node && h("p.small.muted", null, `to ${entry.coordinator}`),
