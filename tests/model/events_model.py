@@ -57,7 +57,8 @@ class State(NamedTuple):
         return self.holding(node, kept)
 
     def knowing(self, node: int, peer: int, digest: Optional[Events]) -> "State":
-        return self._replace(known=tuple(digest if link == (node, peer) else old for link, old in zip(LINKS, self.known)))
+        at = LINKS.index((node, peer))
+        return self._replace(known=self.known[:at] + (digest,) + self.known[at + 1:])
 
     def askers(self) -> Iterator[Tuple[int, int]]:
         return (link for link, digest in zip(LINKS, self.known) if digest != self.trails[link[0]])
@@ -85,7 +86,8 @@ def check(scenario: str, mutation: str) -> None:
     if scenario == "orders":
         check_orders(mutation)
     else:
-        Graph(State(), lambda state: moves(state, mutation)).require_progress(lambda state: not any(state.askers()), ("ask",))
+        graph = Graph(State(), lambda state: moves(state, mutation))
+        graph.require_progress(lambda state: not any(state.askers()), ("ask",))
 
 
 if __name__ == "__main__":
