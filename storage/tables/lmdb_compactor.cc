@@ -109,8 +109,10 @@ void LmdbCompactor::repeat(const TreeChanges& changes) {
   if (const int rc = copy_->repeat(changes); rc != 0) fail(rc);
 }
 
+// No step runs while a checkpoint or a merge lacks space, so the old file cannot wait for its steps.
 void LmdbCompactor::note_full_disk() {
-  if (!is_renamed_ && progress().state == Compaction::State::running) fail(ENOSPC);
+  while (is_renamed_) release_old_file();
+  if (progress().state == Compaction::State::running) fail(ENOSPC);
 }
 
 Status LmdbCompactor::rename_copy(MDB_env* source) {

@@ -35,7 +35,7 @@ class LmdbCompactor {
   // An error means that it is unknown which file a restart would find, so that the store must stop.
   Status step(MDB_env* source);
   void repeat(const TreeChanges& changes);
-  // Gives up an incomplete copy, whose space the store needs.
+  // Frees an incomplete copy or the old file at once, because the store needs the space.
   void note_full_disk();
   // If this is true, the source must not be written any more, and exchange() is due.
   bool awaits_exchange() const { return copy_ != nullptr && is_renamed_; }

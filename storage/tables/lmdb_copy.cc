@@ -4,6 +4,7 @@
 
 #include "crdt/base/ensure.h"
 #include "storage/files/sync_in_pieces.h"
+#include "storage/tables/lmdb_touch.h"
 #include "storage/tables/row_format.h"
 
 namespace atolldb::storage {
@@ -68,6 +69,7 @@ int LmdbCopy::copy(MDB_dbi table, Position& position, size_t bytes_max) {
     BytesView last = from;
     for (size_t bytes = 0; rc == 0 && bytes < bytes_max; rc = at.next()) {
       if (!has_possible_sizes(at) || at.key() <= last) return MDB_CORRUPTED;
+      touch_value(at.data());
       MDB_val key = to_val(at.key()), data = to_val(at.data());
       if (const int put = mdb_cursor_put(end, &key, &data, MDB_APPEND); put != 0) return put;
       last = at.key();

@@ -407,8 +407,8 @@ Table::Written LmdbTable::Impl::outcome(int rc, const char* what, std::optional<
 
 Table::Written LmdbTable::write(const MemtablePair& changes, LogPosition position,
                                 std::optional<Error>& error) {
-  if (impl_->faults && impl_->faults->no_checkpoints) return Written::disk_full;
-  return impl_->outcome(impl_->runs->write(changes, position), "checkpoint into ", error);
+  const bool fails = impl_->faults != nullptr && impl_->faults->no_checkpoints;
+  return impl_->outcome(fails ? ENOSPC : impl_->runs->write(changes, position), "checkpoint into ", error);
 }
 
 bool LmdbTable::wants_merge() const { return impl_->wants_merge() || impl_->wants_compaction_step(); }

@@ -15,17 +15,6 @@ constexpr size_t kTouchedPageBytes = 4096;
 constexpr size_t kTouchedValueBytesMax = 64U << 10;  // One entry has at most a chunk.
 constexpr int kTouchedEntriesMax = 32, kTouchedNeighbours = 2;
 
-void touch_value(BytesView value) {
-  value = value.substr(0, kTouchedValueBytesMax);
-  if (value.size() > kTouchedPageBytes) {  // The disk gets one request, instead of one for each fault.
-    const size_t offset = reinterpret_cast<uintptr_t>(value.data()) % kTouchedPageBytes;
-    ::madvise(const_cast<char*>(value.data()) - offset, offset + value.size(), MADV_WILLNEED);
-  }
-  const volatile char* const bytes = value.data();
-  for (size_t at = 0; at < value.size(); at += kTouchedPageBytes)
-    static_cast<void>(bytes[at] + bytes[std::min(at + kTouchedPageBytes, value.size()) - 1]);
-}
-
 void touch_from(MDB_cursor* at, BytesView key_head) {
   MDB_val key = to_val(key_head), data;
   int rc = mdb_cursor_get(at, &key, &data, MDB_SET_RANGE);
@@ -68,6 +57,17 @@ void touch_in_transaction(MDB_env* env, MDB_dbi rows, const Rows& wanted) {
 }
 
 }  // namespace
+
+void touch_value(BytesView value) {
+  value = value.substr(0, kTouchedValueBytesMax);
+  if (value.size() > kTouchedPageBytes) {  // The disk gets one request, instead of one for each fault.
+    const size_t offset = reinterpret_cast<uintptr_t>(value.data()) % kTouchedPageBytes;
+    ::madvise(const_cast<char*>(value.data()) - offset, offset + value.size(), MADV_WILLNEED);
+  }
+  const volatile char* const bytes = value.data();
+  for (size_t at = 0; at < value.size(); at += kTouchedPageBytes)
+    static_cast<void>(bytes[at] + bytes[std::min(at + kTouchedPageBytes, value.size()) - 1]);
+}
 
 void touch_rows(MDB_env* env, MDB_dbi rows, BytesView key_head) { touch_in_transaction(env, rows, key_head); }
 void touch_rows(MDB_env* env, MDB_dbi rows, const ScanStep& step) { touch_in_transaction(env, rows, step); }

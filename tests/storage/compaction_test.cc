@@ -166,6 +166,17 @@ TEST_CASE("compaction: a full disk or a cancellation, the copy goes and a later 
   at.check_restart();
 }
 
+TEST_CASE("compaction: a checkpoint finds the disk full after the switch, the old file is freed at once",
+          "[storage][compaction]") {
+  CompactedTable at;
+  for (at.table->compactor().begin(); at.table->compactor().progress().bytes_after == 0;) at.step();
+  REQUIRE(at.state() == Compaction::State::running);
+  at.faults.no_checkpoints = true;
+  REQUIRE(at.table->write({}, at.position, at.error) == Table::Written::disk_full);
+  CHECK(at.state() == Compaction::State::done);
+  at.check_restart();
+}
+
 TEST_CASE("compaction: a damaged value stays damaged, and a damaged order stops it",
           "[storage][compaction]") {
   CompactedTable at;
