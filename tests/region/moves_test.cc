@@ -151,3 +151,21 @@ TEST_CASE("moves: partitions come and go, a local read finds its key or is refus
   atolldb::testing::require_converged(world);
   CHECK(read_everywhere() == 3 * kKeys);
 }
+
+TEST_CASE("moves: the loop is idle but the log's syncs lag, the node has no spare capacity", "[region]") {
+  Mover at;
+  at.node.host.idle_time = [&] { return Duration{at.node.now.monotonic.ns}; };
+  REQUIRE(at.moves.adopt(at.without_self()));
+  const auto has_spare_capacity = [&] {
+    for (int tick = 0; tick < 2; ++tick) {
+      at.node.now.monotonic = at.node.now.monotonic + Duration::millis(100);
+      at.parts.exchanges.tick();
+    }
+    return at.node.work.load.has_spare_capacity;
+  };
+  at.commit({.records = {Bytes(2U << 20, 'c')}});
+  REQUIRE(at.store.has_room());
+  CHECK_FALSE(has_spare_capacity());
+  at.node.journal.durable = at.store.log_end();
+  CHECK(has_spare_capacity());
+}

@@ -96,8 +96,7 @@ void Coordinators::depose(PartitionId id) {
   const auto coordinator = std::move(at->second);
   running_.erase(at);
   by_number_[raw(id)] = nullptr;
-  // The next partition can move now. A busy node lets it wait for the next second, in which all partitions
-  // wake.
+  // The next partition can move now. On a busy node, it waits until all partitions wake in the next second.
   if (moving_.erase(id) > 0 && work_.load.has_spare_capacity) partitions_.wake_all();
   partitions_.wake(id)->set_coordinator(nullptr);
   coordinator->resign("another node has taken over the key's partition");
@@ -183,8 +182,7 @@ bool Coordinators::move_on(Partition& partition, Coordinator& coordinator) {
   const bool moves_data = node_.rings.moves_data(id);
   if (moves_data && !moving_.contains(id) && moving_.size() >= kMovesMax) {
     std::erase_if(moving_, [this](PartitionId other) { return peek(other) == nullptr; });
-    // A partition that needs the quorums of both rings has its data there, and must not wait for other
-    // copies.
+    // A partition that needs the quorums of both rings is copied already, and must not wait for others.
     if (moving_.size() >= kMovesMax && partition.members().rings().size() < 2) return false;
   }
   if (moves_data) moving_.insert(id);

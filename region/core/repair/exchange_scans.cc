@@ -158,7 +158,11 @@ bool Exchanges::receives_move(PartitionId id) const {
 
 void Exchanges::adjust_pace() {
   if (!node_.revision.moves()) return;
-  pace_.observe({node_.now.monotonic, node_.host.idle_time(), node_.store.has_room()},
+  // A slow disk leaves the event loop idle, while the clients' writes wait behind all unsynced chunks.
+  constexpr uint64_t kUnsyncedBytesMax = 2 * kChunkBytes;
+  const bool disk_keeps_up = node_.store.has_room() &&
+                             node_.store.log_end().value <= node_.journal.durable.value + kUnsyncedBytesMax;
+  pace_.observe({node_.now.monotonic, node_.host.idle_time(), disk_keeps_up},
                 node_.revision.bytes_per_second);
   work_.load.has_spare_capacity = pace_.has_spare_capacity();
 }
