@@ -94,6 +94,7 @@ TEST_CASE("progress reports: many partitions are busy, a few small conditional w
   CHECK(at.reports.can_skip_tick());
   SECTION("100 ms have passed") { at.node.now.monotonic = at.node.now.monotonic + Duration::millis(1); }
   SECTION("a large write follows") { at.reports.note_carried_out(at.other, 16U << 10); }
+  SECTION("a replica asks for a report") { at.quorum.find(at.second)->progress_whole = true; }
   SECTION("many writes follow") {
     for (uint64_t counter = 1; counter < 16; ++counter)
       at.reports.note_carried_out({at.other.actor, counter}, 100);

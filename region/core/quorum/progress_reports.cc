@@ -28,6 +28,8 @@ Duration ProgressReports::pause() const {
   if (unreported_.writes == 0) return interval();
   if (unreported_.writes >= kWritesWorthReport || unreported_.bytes >= kBytesWorthReport)
     return kProgressSoon;
+  for (const Follower& follower : term_.quorum.followers())  // A `local` read may be waiting there.
+    if (follower.progress_whole && term_.node.peers.up(follower.node)) return kProgressSoon;
   const auto busy = static_cast<int64_t>(term_.work.load.busy_partitions);
   return std::clamp(kSoonPerBusyPartition * busy, kProgressSoon, kProgressEvery);
 }

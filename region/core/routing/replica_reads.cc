@@ -104,6 +104,8 @@ void ReplicaReads::answer_local(const Job& job) {
     return answer_now(job);
   // The coordinator may have acknowledged the pending write already. Later writes do not prolong the wait.
   if (!admit_waiting(node_, work_, job)) return;
+  // A busy coordinator delays its report of the commit, unless a replica asks for a report.
+  work_.out.send(partition->promised().node, ProgressLost{job.partition, partition->promised()});
   const Duration half_of_timeout{(job.deadline - node_.now.monotonic).ns / 2};
   behind_writes_.push_back({job, latest_pending_write(partition->conditional, job.request.key),
                             node_.now.monotonic + std::min(kVerdictAwaitedFor, half_of_timeout)});
