@@ -1,6 +1,7 @@
 #include "region/core/repair/exchange.h"
 
 #include <algorithm>
+#include <set>
 
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
@@ -14,6 +15,15 @@ namespace atolldb::region {
 
 namespace {
 constexpr uint32_t kStagedInReserve = 4;  // the most chunks of one sync that a nearly full disk stores
+
+// A receiver's pace is a rate for each sender. Otherwise all nodes that fill a new node would share the least
+// rate of one sender.
+template <typename Pulls>
+uint64_t per_sender(size_t bytes, const Pulls& pulls) {
+  std::set<NodeNumber> senders;
+  for (const auto& [partition, pull] : pulls) senders.insert(pull.from);
+  return bytes / std::max<size_t>(senders.size(), 1);
+}
 }  // namespace
 
 // This file is the receiver's side of an anti-entropy sync. The sender's side is in exchange_scans.cc.
@@ -236,7 +246,8 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
     return want(chunk.partition, from, again.lost, again.lacks);
   }
   running.scan = chunk.scan;
-  if (receives_move(chunk.partition)) pace_.spend(MovePace::Step::fetch, bytes.size(), node_.now.monotonic);
+  if (receives_move(chunk.partition))
+    pace_.spend(MovePace::Step::fetch, per_sender(bytes.size(), pulls_), node_.now.monotonic);
   ++chunks_;
   batch.records.push_back(bytes);
   keep_aside(partition, record, bytes, batch);
@@ -387,7 +398,7 @@ void Exchanges::apply_some(PartitionId id) {
     batch.records.push_back(to_bytes(PullAppliedRecord{id}));
     const auto applied = apply_next(partition, chunk, batch, false);
     bytes += std::max(chunk.size(), kChunkBytes);  // A short chunk may stand for large rows.
-    if (is_move) pace_.spend(MovePace::Step::merge, chunk.size(), node_.now.monotonic);
+    if (is_move) pace_.spend(MovePace::Step::merge, per_sender(chunk.size(), pulls_), node_.now.monotonic);
     if (!applied) {
       node_.note(LogLevel::error, "an exchange brought bytes that cannot be read partition=" +
                                       std::to_string(raw(id)) + " why=\"" + applied.error().message + "\"");
