@@ -46,13 +46,16 @@ struct InvitingNode {
     topology::Topology empty{.cluster = "shop"};
     empty.placement.seed.k0 = 1;
     empty.placement.partitions = 4;
-    now = *revision_with_invitations(
-        grown_by(empty, 1),
-        {{.name = "eu-2", .region = "eu", .expires_ms = kExpiry, .token_key = token.open}}, 0);
+    now = *revision_with_invitations(grown_by(empty, 1),
+                                     {{.name = "eu-2",
+                                       .region = "eu",
+                                       .expires_ms = kExpiry,
+                                       .token_key = public_key_of_token(token.secret)}},
+                                     0);
   }
 
   Bytes request(const JoinKeys& keys, bool claims = true) const {
-    return *seal(JoinRequest{keys.open, claims, "challenge"}, token.secret, cluster.open);
+    return sign(JoinRequest{keys.open, claims, "challenge"}, token.secret, cluster.open);
   }
   Result<Bytes> answer(const Bytes& message, uint64_t wall_ms = 0) {
     const JoinHandler handler{cluster.open, cluster.secret, [] { return SharedSettings{}; },
@@ -66,7 +69,7 @@ struct InvitingNode {
   }
   Bytes secret_for(const JoinKeys& keys, uint64_t wall_ms = 0) {
     const auto sealed = answer(request(keys), wall_ms);
-    return sealed ? open_join_reply(*decode_join_box(*sealed), keys.secret)->secrets.token_secret : "";
+    return sealed ? open_join_reply(*decode_join_envelope(*sealed), keys.secret)->secrets.token_secret : "";
   }
 
   JoinKeys cluster, token, machine, rival;
@@ -84,7 +87,7 @@ TEST_CASE_METHOD(InvitingNode, "join: only the agreed claimant gets the secrets,
   CHECK(secret_for(machine) == "the secret");
   CHECK(secret_for(rival).empty());
   CHECK(secret_for(machine, kExpiry).empty());
-  const JoinBox reply = *decode_join_box(*answer(request(machine)));
+  const JoinEnvelope reply = *decode_join_envelope(*answer(request(machine)));
   CHECK(!open_join_reply(reply, token.secret));
 
   const topology::Topology before = now.file;
@@ -94,6 +97,20 @@ TEST_CASE_METHOD(InvitingNode, "join: only the agreed claimant gets the secrets,
   now = settled_revision(*next_revision(now, before, true));
   CHECK(!answer(request(machine)));
   CHECK(claimed_invitations(now, 0).empty());
+}
+
+TEST_CASE_METHOD(InvitingNode, "join: the cluster's secret key neither claims a token nor opens a reply",
+                 "[join]") {
+  const std::string& invited = now.invitations[0].token_key;
+  Bytes message = sign(JoinRequest{rival.open, true, "challenge"}, cluster.secret, cluster.open);
+  message.replace(message.find(public_key_of_token(cluster.secret)), invited.size(), invited);
+  CHECK(!answer(message));
+  CHECK(proposals.empty());
+
+  // A plain crypto_box opens with the secret key of either side.
+  JoinEnvelope reply = *decode_join_envelope(*answer(request(machine)));
+  std::swap(reply.sender, reply.receiver);
+  CHECK(!open_join_reply(reply, cluster.secret));
 }
 
 TEST_CASE_METHOD(InvitingNode, "join: a damaged request claims nothing", "[join]") {

@@ -14,24 +14,24 @@ Result<Bytes> JoinHandler::operator()(BytesView message, const topology::Revisio
                                       const std::function<std::string(topology::Revision)>& propose) const {
   const Error malformed{Errc::invalid, "found a malformed request, expected that of `atoll node join`"};
   if (message.size() > kJoinRequestBytesMax) return malformed;
-  const auto box = decode_join_box(message);
-  if (!box) return malformed;
-  if (box->receiver != cluster_public_key)
+  const auto envelope = decode_join_envelope(message);
+  if (!envelope) return malformed;
+  if (envelope->receiver != cluster_public_key)
     return {Errc::refused,
             "the token belongs to another cluster, or this node lacks the token.key of its cluster. Use the "
             "address of a node of the cluster that made the token"};
-  // Strangers are refused before they cost a key exchange.
-  if (topology::find_invitation(now, box->sender) == nullptr)
-    return topology::check_token(now, box->sender, {}, wall_ms).error();
-  const auto request = open_join_request(*box, cluster_secret_key);
+  // Strangers are refused before they cost the check of a signature.
+  if (topology::find_invitation(now, envelope->sender) == nullptr)
+    return topology::check_token(now, envelope->sender, {}, wall_ms).error();
+  const auto request = open_join_request(*envelope);
   if (!request) return request.error();
   if (!topology::is_public_key(request->node_key)) return malformed;
-  const auto state = topology::check_token(now, box->sender, request->node_key, wall_ms);
+  const auto state = topology::check_token(now, envelope->sender, request->node_key, wall_ms);
   if (!state) return state.error();
 
   JoinReply reply{request->challenge, now, settings(), {}, {}};
   if (request->claims && *state == topology::InvitationState::open)
-    reply.obstacle = propose(topology::revision_with_claim(now, box->sender, request->node_key));
+    reply.obstacle = propose(topology::revision_with_claim(now, envelope->sender, request->node_key));
   if (request->claims && *state == topology::InvitationState::claimed) {
     auto shared = secrets();
     if (!shared) return shared.error();

@@ -6,6 +6,7 @@
 #include <array>
 #include <optional>
 
+#include "crdt/base/ensure.h"
 #include "region/request/versioned.h"
 #include "topology/names.h"
 
@@ -21,18 +22,21 @@ void fields(Io& io, JoinReply& m) {
      m.obstacle);
 }
 template <typename Io>
-void fields(Io& io, JoinBox& m) {
-  io(m.sender, m.receiver, m.nonce, m.ciphertext);
+void fields(Io& io, JoinEnvelope& m) {
+  io(m.sender, m.receiver, m.body);
 }
 
 namespace {
 
 // The numbers differ, so that no message can be taken for another kind.
-constexpr uint8_t kJoinBoxType = 1, kJoinRequestType = 2, kJoinReplyType = 3;
+constexpr uint8_t kJoinEnvelopeType = 1, kJoinRequestType = 2, kJoinReplyType = 3;
+constexpr const char* kJoinMessage = "the message of the join";
+constexpr size_t kBoxHeadBytes = crypto_box_NONCEBYTES + crypto_box_MACBYTES;
 
 using BoxKey = std::array<unsigned char, crypto_box_PUBLICKEYBYTES>;
 
 std::optional<BoxKey> box_key_of(const std::string& text) {
+  ensure(sodium_init() >= 0, "libsodium starts");
   BoxKey key{};
   if (!topology::is_public_key(text) || zmq_z85_decode(key.data(), text.c_str()) == nullptr)
     return std::nullopt;
@@ -44,56 +48,83 @@ const unsigned char* box_input(BytesView bytes) {
   return reinterpret_cast<const unsigned char*>(bytes.data());
 }
 
-Result<Bytes> seal_box(BytesView plain, const std::string& secret, const std::string& receiver) {
-  const Error malformed{Errc::invalid, "found a malformed key, expected a CURVE key"};
-  const auto from = box_key_of(secret), to = box_key_of(receiver);
-  std::array<char, topology::kPublicKeyBytes + 1> sender{};
-  if (!from || !to || sodium_init() < 0 || zmq_curve_public(sender.data(), secret.c_str()) != 0)
-    return malformed;
-  JoinBox box{sender.data(), receiver, Bytes(crypto_box_NONCEBYTES, '\0'),
-              Bytes(plain.size() + crypto_box_MACBYTES, '\0')};
-  randombytes_buf(box.nonce.data(), box.nonce.size());
-  if (crypto_box_easy(box_output(box.ciphertext), box_input(plain), plain.size(), box_input(box.nonce),
-                      to->data(), from->data()) != 0)
-    return malformed;
-  return encode_versioned(kJoinBoxType, box);
+std::string box_key_text(const BoxKey& key) {
+  std::array<char, topology::kPublicKeyBytes + 1> text{};
+  return zmq_z85_encode(text.data(), key.data(), key.size());
 }
 
-template <typename Message>
-Result<Message> open_box(uint8_t type, const JoinBox& box, const std::string& secret) {
-  const Error forged{Errc::forbidden, "the message of the join is not authentic"};
-  const auto from = box_key_of(box.sender), to = box_key_of(secret);
-  if (!from || !to || sodium_init() < 0 || box.nonce.size() != crypto_box_NONCEBYTES ||
-      box.ciphertext.size() < crypto_box_MACBYTES)
-    return forged;
-  Bytes plain(box.ciphertext.size() - crypto_box_MACBYTES, '\0');
-  if (crypto_box_open_easy(box_output(plain), box_input(box.ciphertext), box.ciphertext.size(),
-                           box_input(box.nonce), from->data(), to->data()) != 0)
-    return forged;
-  return decode_versioned<Message>(type, plain, "the message of the join");
+BoxKey public_box_key(const BoxKey& secret) {
+  BoxKey key{};
+  crypto_scalarmult_base(key.data(), secret.data());
+  return key;
 }
+
+struct TokenSigner {
+  explicit TokenSigner(const std::string& token_secret) {
+    const auto seed = box_key_of(token_secret);
+    ensure(seed.has_value(), "a token's secret was checked");
+    crypto_sign_seed_keypair(public_key.data(), secret_key.data(), seed->data());
+  }
+  BoxKey public_key{};
+  std::array<unsigned char, crypto_sign_SECRETKEYBYTES> secret_key{};
+};
+
+Error forged_join_message() { return {Errc::forbidden, std::string(kJoinMessage) + " is not authentic"}; }
 
 }  // namespace
 
-Result<JoinBox> decode_join_box(BytesView bytes) {
-  return decode_versioned<JoinBox>(kJoinBoxType, bytes, "the message of the join");
+Result<JoinEnvelope> decode_join_envelope(BytesView bytes) {
+  return decode_versioned<JoinEnvelope>(kJoinEnvelopeType, bytes, kJoinMessage);
 }
 
-Result<Bytes> seal(const JoinRequest& request, const std::string& token_secret,
-                   const std::string& cluster_key) {
-  return seal_box(encode_versioned(kJoinRequestType, request), token_secret, cluster_key);
+std::string public_key_of_token(const std::string& token_secret) {
+  return box_key_text(TokenSigner(token_secret).public_key);
+}
+
+Bytes sign(const JoinRequest& request, const std::string& token_secret, const std::string& cluster_key) {
+  const TokenSigner signer(token_secret);
+  const Bytes plain = encode_versioned(kJoinRequestType, request);
+  Bytes body(crypto_sign_BYTES + plain.size(), '\0');
+  crypto_sign(box_output(body), nullptr, box_input(plain), plain.size(), signer.secret_key.data());
+  return encode_versioned(kJoinEnvelopeType,
+                          JoinEnvelope{box_key_text(signer.public_key), cluster_key, body});
+}
+
+Result<JoinRequest> open_join_request(const JoinEnvelope& envelope) {
+  const auto token = box_key_of(envelope.sender);
+  if (!token || envelope.body.size() < crypto_sign_BYTES) return forged_join_message();
+  const BytesView plain = BytesView(envelope.body).substr(crypto_sign_BYTES);
+  if (crypto_sign_verify_detached(box_input(envelope.body), box_input(plain), plain.size(), token->data()) !=
+      0)
+    return forged_join_message();
+  return decode_versioned<JoinRequest>(kJoinRequestType, plain, kJoinMessage);
 }
 
 Result<Bytes> seal(const JoinReply& reply, const std::string& cluster_secret, const std::string& node_key) {
-  return seal_box(encode_versioned(kJoinReplyType, reply), cluster_secret, node_key);
+  const auto from = box_key_of(cluster_secret), to = box_key_of(node_key);
+  const Bytes plain = encode_versioned(kJoinReplyType, reply);
+  Bytes sealed(crypto_box_SEALBYTES + plain.size(), '\0'), body(kBoxHeadBytes + sealed.size(), '\0');
+  randombytes_buf(body.data(), crypto_box_NONCEBYTES);
+  if (!from || !to || crypto_box_seal(box_output(sealed), box_input(plain), plain.size(), to->data()) != 0 ||
+      crypto_box_easy(box_output(body) + crypto_box_NONCEBYTES, box_input(sealed), sealed.size(),
+                      box_input(body), to->data(), from->data()) != 0)
+    return {Errc::invalid, "found a malformed key, expected a CURVE key"};
+  return encode_versioned(kJoinEnvelopeType,
+                          JoinEnvelope{box_key_text(public_box_key(*from)), node_key, body});
 }
 
-Result<JoinRequest> open_join_request(const JoinBox& box, const std::string& cluster_secret) {
-  return open_box<JoinRequest>(kJoinRequestType, box, cluster_secret);
-}
-
-Result<JoinReply> open_join_reply(const JoinBox& box, const std::string& node_secret) {
-  return open_box<JoinReply>(kJoinReplyType, box, node_secret);
+Result<JoinReply> open_join_reply(const JoinEnvelope& envelope, const std::string& node_secret) {
+  const auto from = box_key_of(envelope.sender), to = box_key_of(node_secret);
+  const BytesView body = envelope.body;
+  if (!from || !to || body.size() < kBoxHeadBytes + crypto_box_SEALBYTES) return forged_join_message();
+  const BytesView box = body.substr(crypto_box_NONCEBYTES);
+  Bytes sealed(body.size() - kBoxHeadBytes, '\0'), plain(sealed.size() - crypto_box_SEALBYTES, '\0');
+  if (crypto_box_open_easy(box_output(sealed), box_input(box), box.size(), box_input(body), from->data(),
+                           to->data()) != 0 ||
+      crypto_box_seal_open(box_output(plain), box_input(sealed), sealed.size(), public_box_key(*to).data(),
+                           to->data()) != 0)
+    return forged_join_message();
+  return decode_versioned<JoinReply>(kJoinReplyType, plain, kJoinMessage);
 }
 
 }  // namespace atolldb::region

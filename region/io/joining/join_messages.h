@@ -1,8 +1,10 @@
 #pragma once
 // The request and the reply of Op::join (docs/internals/formats/join.md). Both travel over the client port
-// that needs no key, inside libsodium's crypto_box. The request is boxed from the token's key to the
-// cluster's key. The reply is boxed from the cluster's key to the new node's key, so neither a copy of the
-// token nor a replayed request opens the reply. All keys are CURVE keys in Z85.
+// that needs no key. All keys are in Z85.
+//
+// A machine that has left the cluster still knows the cluster's secret key, and could make and open any
+// crypto_box that involves that key. The token therefore signs the request, and the reply is sealed to the
+// new node's key before the cluster's key authenticates it.
 
 #include <cstdint>
 #include <string>
@@ -43,19 +45,21 @@ struct JoinReply {
 };
 
 // Anybody can read the two public keys.
-struct JoinBox {
+struct JoinEnvelope {
   std::string sender, receiver;
-  Bytes nonce, ciphertext;
+  Bytes body;
 };
-Result<JoinBox> decode_join_box(BytesView bytes);
+Result<JoinEnvelope> decode_join_envelope(BytesView bytes);
 
-// These return an encoded JoinBox. They fail with Errc::invalid if a key is malformed.
-Result<Bytes> seal(const JoinRequest& request, const std::string& token_secret,
-                   const std::string& cluster_key);
+// Returns the public key by which an invitation names its token. Requires a well-formed secret.
+std::string public_key_of_token(const std::string& token_secret);
+
+// These return an encoded JoinEnvelope. seal() fails with Errc::invalid if a key is malformed.
+Bytes sign(const JoinRequest& request, const std::string& token_secret, const std::string& cluster_key);
 Result<Bytes> seal(const JoinReply& reply, const std::string& cluster_secret, const std::string& node_key);
 
-// Success proves that the holder of `box.sender` has made the box.
-Result<JoinRequest> open_join_request(const JoinBox& box, const std::string& cluster_secret);
-Result<JoinReply> open_join_reply(const JoinBox& box, const std::string& node_secret);
+// Success proves that the holder of `envelope.sender` has made the message.
+Result<JoinRequest> open_join_request(const JoinEnvelope& envelope);
+Result<JoinReply> open_join_reply(const JoinEnvelope& envelope, const std::string& node_secret);
 
 }  // namespace atolldb::region

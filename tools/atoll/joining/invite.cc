@@ -5,6 +5,7 @@
 #include <set>
 
 #include "region/core/formats/forms.h"
+#include "region/io/joining/join_messages.h"
 #include "region/request/request_revision.h"
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/new_secret.h"
@@ -110,7 +111,7 @@ Result<std::vector<Invited>> invite_nodes(const topology::Topology& known, const
     if (!invitation) return invitation.error();
     const auto pair = make_key_pair();
     if (!pair) return pair.error();
-    invitation->token_key = pair->public_key;
+    invitation->token_key = region::public_key_of_token(pair->secret_key);
     invitations.push_back(*invitation);
     invited.push_back(
         {*invitation,

@@ -86,6 +86,8 @@ class Join {
     if (invitation == nullptr || invitation->name != service_.name)
       return {Errc::invalid, "the token was altered. Make a new token with `atoll node invite`"};
     if (preview->settings.users != region::JoinUsers::none) key_file() = files_.key();
+    // An unauthenticated answer must not stand in for a node that is silent at its encrypted port.
+    requires_encryption() = preview->settings.users == region::JoinUsers::cluster;
     if (const topology::Node* member = now.file.find(invitation->number)) {
       progress_.line(member->name + " is already a member of cluster " + now.file.cluster);
       node_ = *member;

@@ -1,12 +1,9 @@
 #include "tools/atoll/joining/token_holder.h"
 
-#include <zmq.h>
-
-#include <array>
+#include <utility>
 
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/connect/first_contact.h"
-#include "topology/names.h"
 
 namespace atolldb::tools {
 namespace {
@@ -19,16 +16,20 @@ constexpr size_t kChallengeBytes = 16;
 Result<region::JoinReply> present_token(const TokenHolder& holder, bool claims) {
   const auto challenge = random_hex(kChallengeBytes);
   if (!challenge) return challenge.error();
-  const auto sealed = region::seal(region::JoinRequest{holder.node_key.public_key, claims, *challenge},
-                                   holder.token.secret_key, holder.token.cluster_key);
-  if (!sealed) return sealed.error();
-  const auto response = call_address(holder.contact, {}, {.op = region::Op::join, .value = *sealed});
+  const Bytes request = region::sign(region::JoinRequest{holder.node_key.public_key, claims, *challenge},
+                                     holder.token.secret_key, holder.token.cluster_key);
+  const auto response = call_address(holder.contact, {}, {.op = region::Op::join, .value = request});
   if (!response) return response.error();
+  // An older node refuses the whole frame, because it does not know the operation.
+  if (response->correlation == 0)
+    return {Errc::version, holder.contact.text() + " does not understand join tokens (" + response->message +
+                               "). Name a node of cluster " + holder.token.cluster +
+                               " that runs version 0.5 or later"};
   if (response->outcome != region::Outcome::done)
     return {response->code, holder.contact.text() + ": " + response->message};
-  const auto box = region::decode_join_box(response->value);
-  if (box && box->sender == holder.token.cluster_key)
-    if (auto reply = open_join_reply(*box, holder.node_key.secret_key);
+  const auto envelope = region::decode_join_envelope(response->value);
+  if (envelope && envelope->sender == holder.token.cluster_key)
+    if (auto reply = open_join_reply(*envelope, holder.node_key.secret_key);
         reply && reply->challenge == *challenge)
       return reply;
   return {Errc::refused, holder.contact.text() + " did not prove that it belongs to cluster " +
@@ -37,11 +38,7 @@ Result<region::JoinReply> present_token(const TokenHolder& holder, bool claims) 
 
 }  // namespace
 
-std::string TokenHolder::token_key() const {
-  std::array<char, topology::kPublicKeyBytes + 1> key{};
-  ensure(zmq_curve_public(key.data(), token.secret_key.c_str()) == 0, "a parsed token has a valid key");
-  return key.data();
-}
+std::string TokenHolder::token_key() const { return region::public_key_of_token(token.secret_key); }
 
 Result<region::JoinReply> TokenHolder::preview() const { return present_token(*this, false); }
 
