@@ -73,7 +73,10 @@ void AuditPort::handle_tick() {
 
 void AuditPort::note_revision(const audit::Actor& actor) {
   if (state_.revision.number == revision_.number) return;
-  audit::Event event = audit::event_of_revision(std::exchange(revision_, state_.revision), state_.revision);
+  const topology::Revision before = std::exchange(revision_, state_.revision);
+  // A new node's first file already has the change, and its record could replace those of the members.
+  if (before.number == 0 && state_.own.joining && state_.host.awaits_file) return;
+  audit::Event event = audit::event_of_revision(before, state_.revision);
   if (actor.user.empty() || event.kind == audit::Kind::automatic)
     return observe(std::move(event), kSenderKnownWithin);
   event.actor = actor;
