@@ -13,6 +13,7 @@ namespace atolldb::region {
 
 struct DaemonOptions {
   std::string topology_file, node, data_directory;
+  std::string refreshed_file;     // The node keeps this topology file current, unless the name is empty.
   std::string secret_key_file;    // empty: node.key in the data directory
   std::string token_key_file;     // empty: token.key beside the topology file, if there is one
   std::string settings_file;      // empty: the defaults

@@ -98,6 +98,8 @@ Refusal open_store(const DaemonOptions& options, Daemon& daemon);
 Refusal find_self(const DaemonOptions& options, Daemon& daemon);
 Status keep_file(const DaemonOptions& options, EventLog& log, Daemon& daemon,
                  const topology::Revision& revision);
+// Keeps the file of --topology current, or warns that it cannot.
+void refresh_own_file(const DaemonOptions& options, EventLog& log, const Daemon& daemon);
 // Switches the links and ports to the topology that the engine now uses.
 void adopt(EventLog& log, Daemon& daemon, const topology::Revision& revision);
 void begin_inquiry(const DaemonOptions& options, Daemon& daemon);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "region/io/config/mixed_up_nodes.h"
+#include "region/io/config/start_file.h"
 #include "region/io/daemon_state.h"
 #include "region/io/log/log_line.h"
 #include "region/io/os/clock.h"
@@ -45,6 +46,17 @@ Refusal find_self(const DaemonOptions& options, Daemon& daemon) {
   return std::nullopt;
 }
 
+void refresh_own_file(const DaemonOptions& options, EventLog& log, const Daemon& daemon) {
+  // The operators of a cluster that has invited no node distribute its files themselves.
+  if (options.refreshed_file.empty() || daemon.kept.revision.invitations.empty()) return;
+  const auto refreshed = refresh_start_file(options.refreshed_file, options.node, daemon.kept);
+  if (refreshed) return;
+  log.write(LogLevel::warn, "the node cannot update its topology file node=" + daemon.self->name +
+                                log_field("reason", refreshed.error().message) +
+                                " remedy=\"replace the file with the output of `atoll topology show`; with "
+                                "an empty disk, the node would take the old file for its whole cluster\"");
+}
+
 Status keep_file(const DaemonOptions& options, EventLog& log, Daemon& daemon,
                  const topology::Revision& revision) {
   KeptTopology next = daemon.kept;
@@ -59,7 +71,9 @@ Status keep_file(const DaemonOptions& options, EventLog& log, Daemon& daemon,
               "the topology file of the others cannot be kept node=" + daemon.self->name +
                   log_field("reason", kept.error().message) +
                   " remedy=\"free some disk space; until then, the node uses its own topology file\"");
-  if (kept) daemon.lacks_file = false;
+  if (!kept) return kept;
+  daemon.lacks_file = false;
+  refresh_own_file(options, log, daemon);
   return kept;
 }
 

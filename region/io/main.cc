@@ -1,6 +1,7 @@
 // atolld: reads the command line and hands over to the daemon.
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <filesystem>
 #include <iostream>
 #include <map>
@@ -51,6 +52,12 @@ void join_if_invited(DaemonOptions& options) {
   std::error_code ignored;
   const std::string file = options.data_directory + "/" + kJoiningFile;
   if (!std::filesystem::exists(file, ignored)) return;
+  // The file is left over if another command has completed an interrupted join.
+  if (const auto kept = kept_topology(options.data_directory); kept && *kept)
+    if (const auto own = topology::load(options.topology_file);
+        own && own->find(options.node) != nullptr &&
+        std::ranges::count((*kept)->followed, own->file_hash()) > 0)
+      return;
   if (options.token_key_file.empty())
     options.token_key_file = std::filesystem::path(options.topology_file).replace_filename("token.key");
   options.topology_file = file;
@@ -94,6 +101,9 @@ int run(int argc, char** argv) {
   app.add_flag(
       "--refresh-topology", refreshes,
       "Start no node: update the topology file from the data directory, unless the file has a pending edit");
+  bool keeps_file = false;
+  app.add_flag("--keep-topology-file", keeps_file,
+               "Never rewrite the topology file, because another tool keeps that file current");
   std::string level = "info";
   app.add_option(
          "--notice", options.notice_s,
@@ -122,6 +132,7 @@ int run(int argc, char** argv) {
     return outcome ? 0 : static_cast<int>(ExitCode::usage);
   }
   options.log_level = kLevels.at(level);
+  if (!keeps_file) options.refreshed_file = options.topology_file;
   join_if_new(options, next_file);
   join_if_invited(options);
   return static_cast<int>(run_daemon(options));

@@ -8,6 +8,7 @@ containers share a network that has only loopback addresses.
 ATOLL_PARTITIONS shortens the test, because each join then moves fewer partitions."""
 
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -102,6 +103,10 @@ class ThreeRegions(unittest.TestCase):
             journal = self.run_on(node, "journalctl --no-pager")[1]
             self.assertIn("node=" + node, journal)
             self.assertEqual([secret for secret in secrets if secret in journal], [])
+            file = self.folder / node / "etc/atoll/topology.toml"
+            wait_until(node + " has a current topology file",
+                       lambda: re.findall(r'name = "(..-\d)"', file.read_text()) == walkthrough.NODES[:9])
+            self.assertEqual(self.run_on(node, "systemctl --failed --no-legend list-units atoll*")[1], "")
         self.assertEqual(self.run_on("us-1", "systemctl restart atoll@us-1")[0], 0)
         wait_until("root on a node finds the cluster healthy", lambda: self.run_on("us-1", "atoll status")[0] == 0)
 

@@ -58,7 +58,7 @@ Status write_join_files(const NodeFiles& files, const std::string& settings, con
                             ? give_to_node(files.joining(), files)
                             : write_for_node(files.joining(), topology::format(with_node), files);
   if (!listed || fs::exists(files.topology, ignored)) return listed;
-  return replace_file(files.topology, topology::format_to_edit(reply.revision.file), 0644);
+  return replace_file(files.topology, format_stamped(reply.revision, reply.revision.file), 0644);
 }
 
 Status finish_join_files(const NodeFiles& files, const topology::Revision& agreed) {
