@@ -115,7 +115,7 @@ class Contexts(OperatorTest):
 
     def check_choice_of_cluster(self) -> None:
         get, file = ("get", "greeting"), self.home / "topology.toml"
-        self.assertIn("no context shoq", self.atoll("set", "a", "b", "--context", "shoq", status=1))
+        self.assertIn("no context live", self.atoll("set", "a", "b", "--context", "live", status=1))
         self.assertIn("topology.toml", self.atoll(*get, "-t", "topology.toml", status=1))
         self.assertIn("both", self.atoll(*get, ATOLL_CONTEXT="shop", ATOLL_TOPOLOGY=self.file, status=1))
         file.write_text(self.read(self.file).replace("127.0.0.1", "127.0.0.2"))
@@ -185,6 +185,9 @@ class Contexts(OperatorTest):
         first = "# Ask Anna before you change this.\n" + self.read(self.file)
         for edit in (first.replace("n = 3", "n = 2"), first + "[[no"):
             self.assertEqual(refreshed(edit), edit)
+        os.mkfifo(self.home / "topology")
+        self.assertEqual(subprocess.run([ATOLL + "d", "--refresh-topology", "--topology", file, "--node", "eu-1",
+                                         "--data", self.home], timeout=COMMAND_SECONDS_MAX).returncode, 2)
         file.chmod(0o640)
         self.assertNotIn("eu-4", refreshed(first))
         self.assertEqual((self.read(f"{file}.previous"), file.stat().st_mode & 0o777), (first, 0o640))

@@ -50,7 +50,7 @@ class JoinTest(MachinesTest):
         return self.machine(name).start(["atoll", "node", "join", contact, *own, *options], token + "\n")
 
     def grow(self, *names: str) -> None:
-        tokens = self.invite(*names, "--new-region", "us,ap")
+        tokens = self.invite(*names, "--new-region", ",".join(name[:2] for name in names))
         for command in [self.join(name, token) for name, token in zip(names, tokens)]:
             self.done(command)
 
@@ -84,6 +84,7 @@ class Joins(JoinTest):
         self.found("--users", "--tls", "--partitions", "1")
         self.refused(self.atoll("node", "invite", "eu-1"), "already a member")
         self.refused(self.atoll("node", "invite", "ue-2"), "--new-region ue")
+        self.refused(self.atoll("node", "invite", "eu-2", "--new-region", "us"), "--region us")
         brief, = self.invite("eu-3", "--valid-for", "1s")
         token, = self.invite("eu-2")
 
@@ -93,6 +94,8 @@ class Joins(JoinTest):
         self.refused(self.join("eu-1", token), "already a member")
         self.claim_and_stop("eu-2", token)
         self.refused(self.join("eu-3", token), "used by another machine")
+        self.refused(self.atoll("node", "init", "eu-2", on="eu-2"), "repeat `atoll node join`")
+        self.refused(self.atoll("node", "remove", "eu-2"), "--revoke eu-2")
         self.assertEqual(self.regions(), {"eu": (1, "eu-1")})
 
         self.done(self.join("eu-2", "eu-2  " + token))
@@ -110,6 +113,9 @@ class Joins(JoinTest):
         events = self.done(self.atoll("events", on="eu-2"))
         for event in ("root@eu-1 .* invited eu-2", "root@eu-2 .* added node eu-2", "root@eu-1 .* user shop: added"):
             self.assertRegex(events, event)
+        self.assertIn('"eu-2"', (first.etc / "topology.toml").read_text())
+        self.assertIn("eu-2", self.done(self.atoll("topology", "show", "-t", "topology.toml")))
+        self.refused(self.atoll("topology", "check", "topology.toml"), "topology.toml")
 
 
 class Faults(JoinTest):
@@ -184,7 +190,7 @@ class Faults(JoinTest):
         for name in ("eu-2", "us-1"):
             machine = self.machine(name)
             (machine.etc / "atolld.toml").write_text('[listen]\nring = "127.55.9.9"\npeer = "127.55.9.9"\n')
-            token, = self.invite(name, "--new-region", "us")
+            token, = self.invite(name, "--new-region", name[:2])
             self.refused(self.join(name, token, "--connect-within", "8s"), "The cluster is as it was")
             self.assertEqual(self.regions(), {"eu": (1, "eu-1")})
             self.await_health()
@@ -202,6 +208,38 @@ class Faults(JoinTest):
         self.assertEqual(self.regions(), {"eu": (3, "eu-1 eu-3 eu-4")})
         self.done(self.atoll("digest", "--wait", "60"))
         self.assertEqual(self.client("eu-4").get("key"), b"value")
+
+        self.machine("eu-3").kill()
+        token, = self.invite("eu-5", "--replace", "eu-3")
+        self.refused(self.join("eu-5", token, "--address", address_of("eu-3")), "atoll node remove eu-3 --dead")
+        self.done(self.atoll("node", "remove", "eu-3", "--dead", "--yes"))
+        self.done(self.join("eu-5", token, "--address", address_of("eu-3")))
+        self.assertEqual(self.regions(), {"eu": (3, "eu-1 eu-4 eu-5")})
+
+    def test_the_first_node_loses_its_disk_and_does_not_run_alone(self) -> None:
+        self.found()
+        self.client("eu-1").set("key", "value")
+        self.grow("eu-2", "eu-3")
+        first = self.machine("eu-1")
+        first.kill()
+        (first.data / "eu-1").rename(first.root / "lost")
+        (first.data / "eu-1").mkdir()
+        shutil.copy(first.root / "lost/node.key", first.data / "eu-1")
+        first.start_node(first.node_words)
+        self.await_health()
+        self.assertEqual(self.client("eu-1").get("key"), b"value")
+
+    def test_a_join_that_another_command_completes_leaves_a_current_file(self) -> None:
+        self.found()
+        second = self.machine("eu-2")
+        command = self.join("eu-2", *self.invite("eu-2"))
+        wait_until("the change has begun", lambda: "they tell the others" in command.err)
+        command.kill()
+        self.grow("eu-3")
+        wait_until("the file is current", lambda: '"eu-3"' in (second.etc / "topology.toml").read_text())
+        second.start_node(second.node_words)
+        self.await_health("eu-2")
+        self.assertEqual(self.client("eu-2").info()["config_file"], str(second.etc / "topology.toml"))
 
     def test_a_users_file_reaches_a_new_region(self) -> None:
         first = self.machine("eu-1")

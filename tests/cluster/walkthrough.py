@@ -97,8 +97,6 @@ def follow_manual(test: unittest.TestCase, run: Run, destroy: Callable[[str], No
 
     for node in NODES[9:]:
         destroy(node)
-    wait_until("the other nodes have noticed the loss",
-               lambda: "still hears" not in run("work", "atoll region remove sa --dead --dry-run", "")[2])
     operator.type("work", "atoll region remove sa --dead --yes", ["..."])
     operator.check(NODES[:9])
     print(f"commands: {installing} to install three regions, {adding} to add a region, 1 to give it up")

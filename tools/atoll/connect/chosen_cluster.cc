@@ -49,6 +49,17 @@ Result<ChosenCluster> choose_context(const std::string& name) {
   return ChosenCluster{context->topology_file(), *context};
 }
 
+// Scripts for version 0.4 may spell out the default name of the file, and still rely on the other default
+// files.
+ChosenCluster choose_file(const std::string& file) {
+  const std::vector<std::string> files = existing_default_files();
+  if (file != "topology.toml" || files.empty() || files.front() == file) return {file};
+  if (static bool has_warned = false; !std::exchange(has_warned, true))
+    std::cerr << "atoll: warning: there is no topology.toml here, so this command uses " << files.front()
+              << "\n";
+  return {files.front()};
+}
+
 Result<ChosenCluster> choose_default() {
   std::vector<std::string> files = existing_default_files();
   const std::string current = Context::current();
@@ -107,7 +118,7 @@ bool ChosenCluster::follows_cluster() const { return context || is_system_file(f
 Result<ChosenCluster> choose_cluster(const Globals& globals) {
   const ClusterNames names = given_cluster_names(globals);
   if (names.empty()) return choose_default();
-  if (names.context.empty()) return ChosenCluster{names.file};
+  if (names.context.empty()) return choose_file(names.file);
   if (names.file.empty()) return choose_context(names.context);
   return {Errc::invalid,
           std::string("which cluster? Found both ") + names.sources + ", expected one of them"};

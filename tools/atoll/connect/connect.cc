@@ -46,10 +46,9 @@ void add_whom_options(CLI::App& command, Whom& whom, bool reads) {
 
 void accept_causal_context(CLI::App& command, Globals& globals, const std::string& help,
                            const std::function<void(const std::string&)>& take) {
-  // A causal context is a short MessagePack array, so its base64 form begins with a letter from k to n.
+  // A causal context begins with the bytes 0x93 0x01, which are "kwE" to "kwH" in base64.
   const auto is_causal = [](const std::string& text) {
-    return !topology::is_name(text) ||
-           (text.front() >= 'k' && text.front() <= 'n' && !Context::existing(text));
+    return !topology::is_name(text) || (text >= "kwE" && text < "kwI" && !Context::existing(text));
   };
   const auto sort = [&globals, take, is_causal](const std::vector<std::string>& texts) {
     const auto causal = std::ranges::count_if(texts, is_causal);

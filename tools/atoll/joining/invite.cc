@@ -117,6 +117,10 @@ Result<std::vector<Invited>> invite_nodes(const topology::Topology& known, const
         {*invitation,
          format_credential({file.cluster, cluster->cluster_key, pair->secret_key, name}, kJoinToken)});
   }
+  for (const std::string& region : options.new_regions)
+    if (std::ranges::count(invitations, region, &Invitation::region) == 0)
+      return {Errc::invalid, "--new-region: none of these nodes would join region " + region +
+                                 ". Name a node like " + region + "-1, or add --region " + region};
   const Status agreed = agree_on_invitations(*now, [&](const Revision& latest) {
     return topology::revision_with_invitations(latest, invitations, wall_now_ms());
   });

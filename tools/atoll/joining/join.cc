@@ -112,18 +112,22 @@ class Join {
   }
 
   Status check_machine() const {
-    if (has_been_member(files_))
-      return {Errc::refused,
-              files_.data +
-                  " holds the data of a node that is or was a member of a cluster. If that node "
-                  "has left its cluster, move the directory away, and repeat this command"};
-    if (std::error_code ignored; !std::filesystem::exists(files_.topology, ignored)) return ok();
-    const auto own = topology::load(files_.topology);
-    if (!own) return own.error();
-    if (own->digest == cluster_.digest) return ok();
-    return {Errc::refused, "this machine belongs to another cluster, which is named " + own->cluster +
-                               ". Stop its node, move " + files_.topology + ", " + files_.token() + " and " +
-                               files_.settings() + " away, and repeat this command"};
+    if (std::error_code ignored; std::filesystem::exists(files_.topology, ignored)) {
+      const auto own = topology::load(files_.topology);
+      if (!own) return own.error();
+      if (own->digest != cluster_.digest)
+        return {Errc::refused, "this machine belongs to another cluster, which is named " + own->cluster +
+                                   ". `atoll node init` is only for the first machine of a cluster. If the "
+                                   "other cluster is not needed, stop and disable its node, move " +
+                                   files_.topology + ", " + files_.token() + ", " + files_.settings() +
+                                   " and the node's directory in " + service_.data +
+                                   " away, and repeat this command"};
+    }
+    if (!has_been_member(files_)) return ok();
+    return {Errc::refused,
+            files_.data +
+                " holds the data of a node that is or was a member of a cluster. If that node has left its "
+                "cluster, stop it, move the directory away, and repeat this command"};
   }
 
   Status describe_node(const Revision& now, const topology::Invitation& invitation) {
@@ -135,10 +139,12 @@ class Join {
     node_.public_key = holder_.node_key.public_key;
     for (const topology::Node& member : cluster_.nodes) {
       if (member.client.text() == node_.client.text())
-        return {Errc::refused, member.name + " at " + member.resp.text() +
-                                   " is already a member. Use the token on another " +
-                                   "machine, or pass another --address or --base-port. If " + member.name +
-                                   " has only lost its disk, see docs/operations/nodes.md#replacing-a-disk"};
+        return {Errc::refused,
+                member.name + " at " + member.resp.text() +
+                    " is already a member. Use the token on another " +
+                    "machine, or pass another --address or --base-port. If " + member.name +
+                    " is lost for good, first run `atoll node remove " + member.name +
+                    " --dead` on another machine (docs/operations/nodes.md#replacing-a-dead-machine)"};
       if (has_loopback_address(member) != has_loopback_address(node_))
         return {Errc::refused, member.name + " at " + member.resp.host + " and " + node_.name + " at " +
                                    *address +

@@ -70,6 +70,9 @@ Status print_tokens(const topology::Topology& known, const InviteOptions& option
             << ", and is not shown again. On each new machine, run this as root, and paste its token:\n"
             << "  atoll node join "
             << (contact == known.nodes.end() ? known.nodes.front() : *contact).client.text() << "\n";
+  if (const auto local = std::ranges::find_if(known.nodes, has_loopback_address); local != known.nodes.end())
+    std::cerr << "Warning: other machines cannot reach " << local->name << " at " << local->resp.host
+              << ". Change that address first (docs/operations/nodes.md#changing-an-address).\n";
   return ok();
 }
 

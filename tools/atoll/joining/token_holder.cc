@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "region/request/refusals.h"
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/connect/first_contact.h"
 
@@ -20,11 +21,12 @@ Result<region::JoinReply> present_token(const TokenHolder& holder, bool claims) 
                                      holder.token.secret_key, holder.token.cluster_key);
   const auto response = call_address(holder.contact, {}, {.op = region::Op::join, .value = request});
   if (!response) return response.error();
-  // An older node refuses the whole frame, because it does not know the operation.
-  if (response->correlation == 0)
-    return {Errc::version, holder.contact.text() + " does not understand join tokens (" + response->message +
-                               "). Name a node of cluster " + holder.token.cluster +
-                               " that runs version 0.5 or later"};
+  if (region::is_unknown_operation(*response))
+    return {
+        Errc::version,
+        holder.contact.text() +
+            " runs a version without join tokens, so it has not made this token. Name a node of cluster " +
+            holder.token.cluster};
   if (response->outcome != region::Outcome::done)
     return {response->code, holder.contact.text() + ": " + response->message};
   const auto envelope = region::decode_join_envelope(response->value);

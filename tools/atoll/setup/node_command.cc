@@ -240,6 +240,10 @@ int init(const InitOptions& options) {
     return refuse("found the name \"" + options.name + "\", expected letters, digits, '-', '_' and '.'");
   const auto lock = options.lock();
   if (!lock) return report("node init", lock.error());
+  if (fs::exists(options.files().joining(), ignored))
+    return refuse(options.name +
+                  " has begun to join a cluster: repeat `atoll node join`, or see "
+                  "docs/operations/nodes.md#when-a-join-fails");
   if (!fs::exists(options.topology, ignored))
     return options.section ? print_section(options, nullptr) : make_cluster(options);
   const auto known = topology::load(options.topology);

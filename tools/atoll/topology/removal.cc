@@ -29,6 +29,11 @@ Result<Removal> Removal::of_nodes(const topology::Revision& now, const std::vect
       removal.nodes.push_back(node->number);
     } else if (present.find_region(name) != nullptr) {
       return {Errc::invalid, name + " is a region: `atoll region remove " + name + "` removes it"};
+    } else if (const auto invited = std::ranges::find(now.invitations, name, &topology::Invitation::name);
+               invited != now.invitations.end() && !now.has_left(invited->number) &&
+               present.find(invited->number) == nullptr) {
+      return {Errc::not_found,
+              name + " is only invited: `atoll node invite --revoke " + name + "` shuts that machine out"};
     } else if (!topology::was_removed(now, name)) {
       return {Errc::not_found,
               "cluster " + present.cluster + " has no node " + name + "; `atoll status` lists its nodes"};

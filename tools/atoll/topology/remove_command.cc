@@ -80,7 +80,7 @@ void print_removed(const Globals& globals, const RemoveArguments& arguments, con
   }
   std::cout << "Cluster " << now.file.cluster << " no longer has " << joined(arguments.names)
             << ". On each removed machine, run `systemctl disable atoll@NODE`, and delete the node's data "
-               "directory.\n";
+               "directory. /etc/atoll still holds the cluster's secrets.\n";
 }
 
 Status run_removal(const Globals& globals, const RemoveArguments& arguments) {

@@ -270,7 +270,9 @@ void register_topology(CLI::App& app, Globals& globals) {
     const char* named = std::getenv("ATOLL_TOPOLOGY");
     if (globals.topology_file.empty() && globals.context.empty() && globals.shell == nullptr)
       globals.topology_file = named != nullptr && *named != '\0' ? named : "topology.toml";
-    const auto chosen = choose_cluster(globals);
+    const bool names_file = !globals.topology_file.empty() && globals.context.empty();
+    const auto chosen =
+        names_file ? Result<ChosenCluster>(ChosenCluster{globals.topology_file}) : choose_cluster(globals);
     globals.exit_status =
         chosen ? check(chosen->file, globals.json) : report("topology check", chosen.error());
   });
