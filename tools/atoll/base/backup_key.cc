@@ -12,7 +12,8 @@
 namespace atolldb::tools {
 namespace {
 
-constexpr std::string_view kPublicKeyPrefix = "atoll-backup-public-", kSecretKeyPrefix = "atoll-backup-secret-";
+constexpr std::string_view kPublicKeyPrefix = "atoll-backup-public-",
+                           kSecretKeyPrefix = "atoll-backup-secret-";
 constexpr size_t kKeyIdDigits = 16, kKeyFileBytesMax = 64U << 10;
 
 // Reads the digits behind the last dash. The caller checks the result by printing it again.
@@ -37,7 +38,8 @@ Result<BackupPublicKey> BackupPublicKey::parse(std::string_view text) {
   if (text.find(kSecretKeyPrefix) != std::string_view::npos)
     return {Errc::invalid, "found a secret key" + expected};
   if (!text.starts_with(kPublicKeyPrefix))
-    return {Errc::invalid, "found a text that does not begin with " + std::string(kPublicKeyPrefix) + expected};
+    return {Errc::invalid,
+            "found a text that does not begin with " + std::string(kPublicKeyPrefix) + expected};
   const BackupPublicKey key{key_bytes_in(text)};
   // libsodium refuses the few points that would give everybody the same shared secret.
   std::array<unsigned char, crypto_box_SEALBYTES> box{};
@@ -74,7 +76,8 @@ Status read_secret_keys(const std::string& path, Keyring& keys) {
   file.read(text.data(), std::ssize(text));
   if (file.fail() && !file.eof()) {
     if (path.find(kSecretKeyPrefix) != std::string::npos)
-      return {Errc::invalid, "found a secret key, expected the name of its file: others can see command lines"};
+      return {Errc::invalid,
+              "found a secret key, expected the name of its file: others can see command lines"};
     return {Errc::io, "cannot read " + path + ": " + std::strerror(errno)};
   }
   const size_t before = keys.size();
@@ -88,8 +91,9 @@ Status read_secret_keys(const std::string& path, Keyring& keys) {
     keys.push_back(key);
   }
   if (keys.size() > before) return ok();
-  return {Errc::invalid,
-          path + ": found no secret key for backups, expected the file that `atoll backup keygen` has written"};
+  return {
+      Errc::invalid,
+      path + ": found no secret key for backups, expected the file that `atoll backup keygen` has written"};
 }
 
 }  // namespace atolldb::tools

@@ -12,7 +12,9 @@ constexpr size_t kStreamHeaderBytes = crypto_secretstream_xchacha20poly1305_HEAD
 constexpr size_t kFileKeyBytes = crypto_secretstream_xchacha20poly1305_KEYBYTES;
 constexpr size_t kSealedBoxBytes = kFileKeyBytes + crypto_box_SEALBYTES;
 
-const unsigned char* octets_in(BytesView bytes) { return reinterpret_cast<const unsigned char*>(bytes.data()); }
+const unsigned char* octets_in(BytesView bytes) {
+  return reinterpret_cast<const unsigned char*>(bytes.data());
+}
 unsigned char* octets_for(Bytes& bytes) { return reinterpret_cast<unsigned char*>(bytes.data()); }
 
 Error missing_secret_key(const std::string& file, const Seal& seal, const Keyring& keys) {
@@ -23,10 +25,9 @@ Error missing_secret_key(const std::string& file, const Seal& seal, const Keyrin
                                  ", which does not decrypt it"};
     given.push_back(key.public_key);
   }
-  return {Errc::forbidden,
-          file + " is encrypted to " + printable(seal.key_ids) +
-              (given.empty() ? "" : ", but --decrypt-with has only " + key_ids_of(given)) +
-              ": pass --decrypt-with FILE, where FILE holds a secret key with such an id"};
+  return {Errc::forbidden, file + " is encrypted to " + printable(seal.key_ids) +
+                               (given.empty() ? "" : ", but --decrypt-with has only " + key_ids_of(given)) +
+                               ": pass --decrypt-with FILE, where FILE holds a secret key with such an id"};
 }
 
 }  // namespace

@@ -40,8 +40,8 @@ BytesView SegmentFilter::parent_digest(size_t segment) const {
 }
 
 std::optional<size_t> SegmentFilter::find_in_parent(BytesView digest) const {
-  const auto found =
-      std::ranges::lower_bound(by_digest_, digest, {}, [this](size_t segment) { return parent_digest(segment); });
+  const auto found = std::ranges::lower_bound(by_digest_, digest, {},
+                                              [this](size_t segment) { return parent_digest(segment); });
   if (found == by_digest_.end() || parent_digest(*found) != digest) return std::nullopt;
   return *found;
 }
