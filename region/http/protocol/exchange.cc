@@ -82,7 +82,7 @@ Answer forbidden(const Door& door) {
   if (door.may(region::Need::user, {}))
     return failure(
         403, name_of(Errc::forbidden),
-        "this user has no permission for this request; permissions are set in the node's users file");
+        "this user has no permission for this request; `atoll access` sets the permissions");
   return unauthorized();
 }
 

@@ -33,7 +33,7 @@ const char* fault_of_wait(const Conversation& c, const Node& node, WaitCommand c
     return R"(NOTOFFERED WAITAOF needs durability = "strict" in the topology file)";
   if (covers_whole_region(c, command) && node.w == 1 && node.r < node.n)
     return "NOTOFFERED this region's quorums make writes weak, so their copies cannot be counted; give the "
-           "user `regions` in the users file";
+           "user a number of regions with `atoll access limit NAME --regions 2`";
   if (!c.session->written.has_weak_writes) return nullptr;
   return "NOTOFFERED this connection has made weak writes, whose copies cannot be counted; use ATOLL.REGIONS "
          "or a larger quorum before you write";
@@ -84,7 +84,7 @@ void set_regions(Call& call) {
   if (call.session.endpoint.is_cluster_port)
     return call.reply.error(
         "NOTOFFERED the setting would not reach a cluster client's other connections; give its user "
-        "`regions` in the users file, or use ATOLL.WAIT");
+        "a number of regions with `atoll access limit NAME --regions 2`, or use ATOLL.WAIT");
   const int64_t regions = parse_number(call.words[1]).value_or(0);
   const int64_t ms =
       call.words.size() == 3 ? parse_number(call.words[2]).value_or(0) : region::kDeadlineDefaultMs;
