@@ -16,8 +16,7 @@ namespace {
 
 class TrailStage : public Stage {
  public:
-  TrailStage(uint64_t seed, uint32_t regions, uint32_t nodes)
-      : Stage(with_trails(options(seed, regions, nodes))) {}
+  TrailStage(uint64_t seed, uint32_t regions, uint32_t nodes) : Stage(options(seed, regions, nodes)) {}
 
   void record(uint32_t machine, const std::string& user) {
     world.trail(machine).record(audit::Kind::users, {user}, "changed a user");
@@ -33,12 +32,6 @@ class TrailStage : public Stage {
       return found.size() == 1;
     };
     expect(world.run_until(are_equal, Duration::seconds(20)), "the trails differ " + when);
-  }
-
- private:
-  static WorldOptions with_trails(WorldOptions chosen) {
-    chosen.has_trails = true;
-    return chosen;
   }
 };
 

@@ -52,7 +52,6 @@ struct WorldOptions {
   uint16_t whole_databases = kUsualWholeDatabases;  // This counts only with `by_slots`.
   bool strict_disks = false;
   bool has_cluster_ports = false;
-  bool has_trails = false;      // Each process has an audit trail, which it keeps only in memory.
   uint64_t feed_bytes_max = 0;  // If this is 0, the change feed is off.
   DiskOptions disk;
   NetworkOptions network;  // distances are drawn from the seed where there are none
@@ -157,7 +156,7 @@ class World {
   // These two require `has_cluster_ports`, and a running process.
   void withdraw(uint32_t machine);
   const topology::SlotMap& slot_map(uint32_t machine) const { return *machines_[machine].slot_map; }
-  audit::Trail& trail(uint32_t machine);  // This requires `has_trails`, and a running process.
+  audit::Trail& trail(uint32_t machine);  // The process must run. It keeps its trail only in memory.
   bool running(uint32_t machine) const { return machines_[machine].process != nullptr; }
   bool paused(uint32_t machine) const { return machines_[machine].paused; }
   bool draining(uint32_t machine) const;

@@ -47,7 +47,7 @@ struct World::Process final : EventLog {
       return ok();
     };
     config.subscriptions = world.machines_[machine].subscriptions;
-    if (world.options_.has_trails) config.trail = &trail;
+    config.trail = &trail;
     config.out_after = world.options_.out_after;
     Bytes& users = world.machines_[machine].users;
     if (!users.empty()) config.users.kept = region::UserSet::decode(users).value();
