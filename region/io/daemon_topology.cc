@@ -63,7 +63,7 @@ Status keep_file(const DaemonOptions& options, EventLog& log, Daemon& daemon,
   next.revision = revision;
   note_followed(next, revision.target().file_hash());
   note_followed(next, revision.file.file_hash());
-  const Status kept = keep_topology(options.data_directory, next);
+  Status kept = keep_topology(options.data_directory, next);
   if (kept) daemon.kept = std::move(next);
   const bool full = !kept && kept.error().code == Errc::full;
   if (full && !std::exchange(daemon.lacks_file, true))

@@ -36,7 +36,7 @@ struct FactName {
   std::string user;
   FactKind kind = FactKind::exists;
   Bytes text = {};
-  friend auto operator<=>(const FactName&, const FactName&) = default;
+  friend auto operator<=>(const FactName&, const FactName&) = default;  // NOLINT(modernize-use-nullptr)
 };
 
 struct UserFact {

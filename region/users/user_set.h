@@ -23,7 +23,7 @@ namespace atolldb::region {
 // Names an entry. The counter is a Lamport clock, and the actor is a random number of the entry's process.
 struct UserDot {
   uint64_t counter = 0, actor = 0;
-  friend auto operator<=>(const UserDot&, const UserDot&) = default;
+  friend auto operator<=>(const UserDot&, const UserDot&) = default;  // NOLINT(modernize-use-nullptr)
 };
 template <typename Io>
 void fields(Io& io, UserDot& dot) {

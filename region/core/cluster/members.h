@@ -36,7 +36,7 @@ struct RingMembers {
   uint32_t alone() const { return std::max(promises(), w); }
   bool has(NodeNumber node) const { return std::ranges::find(nodes, node) != nodes.end(); }
   bool counts(NodeNumber node) const { return has(node) && std::ranges::find(silent, node) == silent.end(); }
-  friend auto operator<=>(const RingMembers&, const RingMembers&) = default;
+  friend auto operator<=>(const RingMembers&, const RingMembers&) = default;  // NOLINT(modernize-use-nullptr)
 };
 
 // An immutable value, whose copies share their memory.

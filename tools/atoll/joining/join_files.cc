@@ -54,9 +54,9 @@ Status write_join_files(const NodeFiles& files, const std::string& settings, con
   if (Status written = write_settings(settings, files); !written) return written;
   if (Status written = write_join_secrets(files, reply); !written) return written;
   // The node of an interrupted join may be running with the earlier file.
-  const Status listed = fs::exists(files.joining(), ignored)
-                            ? give_to_node(files.joining(), files)
-                            : write_for_node(files.joining(), topology::format(with_node), files);
+  Status listed = fs::exists(files.joining(), ignored)
+                      ? give_to_node(files.joining(), files)
+                      : write_for_node(files.joining(), topology::format(with_node), files);
   if (!listed || fs::exists(files.topology, ignored)) return listed;
   return replace_file(files.topology, format_stamped(reply.revision, reply.revision.file), 0644);
 }
