@@ -80,9 +80,8 @@ Answer not_found(const char* what) {
 
 Answer forbidden(const Door& door) {
   if (door.may(region::Need::user, {}))
-    return failure(
-        403, name_of(Errc::forbidden),
-        "this user has no permission for this request; `atoll access` sets the permissions");
+    return failure(403, name_of(Errc::forbidden),
+                   "this user has no permission for this request; `atoll access` sets the permissions");
   return unauthorized();
 }
 
