@@ -195,6 +195,7 @@ Does what(const resp::Command& command) {
   static const std::set<std::string> kGreetings{"auth", "quit", "reset"}, kOfAllKeys{"flushall", "flushdb"};
   if (kGreetings.contains(command.name)) return Does::greet;
   if (kOfAllKeys.contains(command.name)) return Does::all;
+  if (command.name == std::string_view("slowlog")) return Does::ask_node;
   if (names_channel(command))
     return (command.flags & resp::Command::kPublishes) != 0 ? Does::write : Does::read;
   if (command.keys.empty()) return Does::ask;
@@ -273,9 +274,10 @@ TEST_CASE("access: every operation of C++ clients and of the atoll command", "[a
 
 Does what(const http::Path& path, const http::Path::Method& method) {
   static const std::map<std::string, Does> kOfNode{
-      {"/healthz", Does::greet},       {"/console", Does::greet},   {"/v1/me", Does::greet},
-      {"/v1/cluster", Does::ask_node}, {"/readyz", Does::greet},    {"/v1/openapi.json", Does::greet},
-      {"/v1/status", Does::ask_node},  {"/metrics", Does::ask_node}};
+      {"/healthz", Does::greet},       {"/console", Does::greet},    {"/v1/me", Does::greet},
+      {"/v1/cluster", Does::ask_node}, {"/readyz", Does::greet},     {"/v1/openapi.json", Does::greet},
+      {"/v1/status", Does::ask_node},  {"/metrics", Does::ask_node}, {"/v1/events", Does::ask_node},
+      {"/v1/slowlog", Does::ask_node}};
   if (const auto found = kOfNode.find(path.pattern); found != kOfNode.end()) return found->second;
   if (path.pattern == std::string("/v1/inspect") || path.pattern == std::string("/v1/changes/{partition}"))
     return Does::read;

@@ -330,7 +330,10 @@ TEST_CASE("feed: entries are trimmed, the disk gets its space back and only a la
     }
     REQUIRE(site.store.room() == storage::Room::reserve);
   }
-  SECTION("when the feed is turned off") { site.set_hours(0); }
+  SECTION("when the feed is turned off") {
+    site.set_hours(0);
+    site.node.now.monotonic = site.node.now.monotonic + Duration::millis(100);  // The next survey is due.
+  }
   site.upkeep.tick();
   site.set_hours(1);
   CHECK(stored_entries(site) <= entries_max);
