@@ -31,7 +31,7 @@ struct Entry {
   NodeNumber coordinator{};  // the node that has served the longest of the command's requests
 };
 
-// What one node tells another of its slow log (docs/internals/formats/reports.md).
+// A node sends this part of its slow log to another node (docs/internals/formats/reports.md).
 struct Excerpt {
   int64_t threshold_us = 0;
   std::deque<Entry> entries;  // the newest first

@@ -64,7 +64,7 @@ class UserReplica {
   }
 
  private:
-  // What this node knows of one process of a peer.
+  // The replica keeps this state for the current process of each peer.
   struct Known {
     uint64_t process = 0;
     bool has_spoken = false, awaits_answer = false, wants_set = false;

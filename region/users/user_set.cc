@@ -119,7 +119,7 @@ bool UserSet::contains(const UserEntry& entry) const {
   return std::any_of(begin, end, [&](const auto& one) { return one.second.dot == entry.dot; });
 }
 
-// Of concurrent grants of one fact, the strictest one wins.
+// If a fact has concurrent grants, the strictest grant wins.
 AccessRules UserSet::rules() const {
   std::vector<const UserEntry*> winners;
   for (const auto& [name, entry] : entries_) {

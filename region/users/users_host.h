@@ -1,5 +1,5 @@
 #pragma once
-// What the surrounding process provides to the node's replica of the users.
+// The surrounding process provides these services to the node's replica of the users.
 
 #include <functional>
 

@@ -51,7 +51,7 @@ struct Load {
 // What one step of merging takes: LMDB keeps the memory of the pages that a transaction changes.
 inline constexpr Load kMergeStep{8192, 8u << 20};
 
-// What one transaction changes in the tree of a part. The ranges are erased first.
+// One transaction applies these changes to the tree of a part. It erases the ranges first.
 struct TreeChanges {
   Table::Part part;
   const Memtable::Ranges& erased;

@@ -1,4 +1,4 @@
-// What a node tells a machine that presents a join token, and how invitations change a topology (rule 62).
+// Tests a node's replies to join tokens, and the effect of invitations on a topology (rule 62).
 
 #include <zmq.h>
 

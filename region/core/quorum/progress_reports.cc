@@ -12,7 +12,7 @@ constexpr Duration kProgressEvery = Duration::millis(100), kProgressSoon = Durat
 // A report costs about as much as a write. If many partitions are busy, each of them reports less often.
 constexpr Duration kProgressPerBusyPartition = Duration::millis(4), kProgressEveryMax = Duration::millis(400);
 constexpr Duration kSoonPerBusyPartition = Duration::millis(1);
-// So many conditional writes are worth a report of their own. They occupy the stream's window until then.
+// Unreported conditional writes occupy the stream's window, so these amounts trigger an early report.
 constexpr size_t kWritesWorthReport = 16, kBytesWorthReport = storage::DeltaStream::kWindowBytesLeast / 4;
 }  // namespace
 

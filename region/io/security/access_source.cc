@@ -207,7 +207,7 @@ void AccessSource::read_again(bool changed) {
   has_news_ = true;
 }
 
-// Whoever edits the file after its import may believe that a password is revoked.
+// An operator who edits the users file after its import may believe that a password is revoked.
 void AccessSource::check_ignored_file() {
   const auto text = read_text(false);
   const std::string digest = digest_of_users_in(text ? *text : "");
