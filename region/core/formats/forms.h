@@ -53,11 +53,14 @@ enum class Feature : uint8_t {
   change_feed = 13,
   audit_trail = 13,
   invitations = 13,
+  complete_deliveries = 14,
+  shared_appends = 14,
+  shared_reads = 14,
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }
 
-inline constexpr uint32_t kForms = 13;  // This is the newest format that this program reads.
+inline constexpr uint32_t kForms = 14;  // This is the newest format that this program reads.
 // Nodes ignore peers that read only older formats. Such peers know neither TTLs nor databases.
 inline constexpr uint32_t kFormsOfOldestPeer = 2;
 // An agreement on this format or a later one is final. The data directory gets the format's number, so that
