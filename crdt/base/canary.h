@@ -324,6 +324,13 @@ namespace atolldb {
   X(stream_return_ignored, "a group skips the entries that are put back behind its cursor")                 \
   X(stream_return_hides_gap, "a group skips the additions that a put-back has overtaken")                   \
   X(stream_fork_ignored, "a group skips the entries that a region has lost and got back")                   \
+  X(stream_run_continued, "a new coordinator continues the run of its predecessor")                         \
+  X(stream_ancestor_dropped, "a run forgets the ancestor at which an idle group stands")                    \
+  X(stream_top_expires, "an expired top is removed before the entries of its lane")                         \
+  X(stream_hole_closed, "a cursor with many holes closes one that has an expired entry")                    \
+  X(stream_deletion_trusted, "a cursor counts without the XDEL that has made it skip an entry")             \
+  X(stream_put_back_silent, "a put-back into an unknown lane begins no run")                                \
+  X(stream_hidden_twin_acked, "an XACK also counts for an expired or absent entry with that id")            \
   X(stream_twins_share_ack, "one XACK ends the deliveries of two entries with the same id")                 \
   X(pending_overtakes_top, "a pending entry overtakes the entry of a former coordinator")                   \
   X(stream_put_back_doubles, "a put-back adds an entry that another lane has")                              \

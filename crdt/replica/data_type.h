@@ -112,6 +112,8 @@ class CollectionType : public DataType {
   virtual uint64_t deadline(const Row& item) const;
   virtual bool in_conflict(const Row& /*item*/) const { return false; }
   virtual std::vector<Conflict> list_conflicts(const Row& /*item*/) const { return {}; }
+  // Returns whether unexpired items depend on this row, so that its expired values must stay stored.
+  virtual bool outlasts_expiry(const KeyState& /*key*/, const RowName& /*name*/) const { return false; }
   // Counts the new items among `merged` that readers may have passed already. `rows` are not changed yet.
   virtual size_t count_late(Rows& /*rows*/, BytesView /*prefix*/, std::span<const HeldRow> /*merged*/) const {
     return 0;

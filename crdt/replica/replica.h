@@ -57,6 +57,7 @@ struct Origin {
   size_t regions = 1;
   bool checks_deliveries = false;  // All nodes can read the longer values of consumer groups.
   bool marks_records = false;      // All nodes look for marked reply records.
+  bool records_runs = false;       // All nodes can read the runs of streams, and shared pending entries.
 };
 
 class Replica {

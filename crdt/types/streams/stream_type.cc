@@ -175,7 +175,7 @@ class StreamPieces final : public PieceType {
   }
 
   // A row takes one value from each update, so a return makes the piece's own top wait for a repetition.
-  bool announce(Replica& replica, Hlc hlc, Delta& delta) const override {
+  bool announce(Replica& replica, Hlc hlc, bool, Delta& delta) const override {
     std::map<Lane, IdRange> added;
     for (const Part& part : delta.parts)
       if (const RowId& row = part.name.id; part.name.tag == RowTag::entry)
