@@ -86,7 +86,8 @@ Status DiskStore::recover(const RecordVisitor& old, const RecordVisitor& apply, 
 }
 
 // The loop calls flush() or sync() in each of its iterations.
-void DiskStore::count_faults() {
+void DiskStore::end_turn() {
+  prefetcher_->submit();
   constexpr uint32_t kTurnsBetweenCounts = 64;
   if (++turns_ % kTurnsBetweenCounts != 0) return;
   const std::chrono::nanoseconds since_boot = std::chrono::steady_clock::now().time_since_epoch();
@@ -121,14 +122,14 @@ void DiskStore::cancel_compaction() {
 Compaction DiskStore::compaction() const { return lmdb_.compactor().progress(); }
 
 void DiskStore::flush() {
-  count_faults();
+  end_turn();
   LoggedStore::flush();
 }
 
 bool DiskStore::syncs_quickly() const { return is_worth_a_sync() && thread(Job::log).is_quick(); }
 
 void DiskStore::sync() {
-  count_faults();
+  end_turn();
   if (take_news()) thread(Job::log).run_here();
 }
 

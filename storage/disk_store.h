@@ -51,7 +51,7 @@ class DiskStore final : public LoggedStore {
             int bell);
   void wake(Job job) override;
   void notify() override;
-  void count_faults();
+  void end_turn();
   void merge_erasures(Instant now);
   WorkerThread& thread(Job job) const { return *threads_[static_cast<size_t>(job)]; }
 

@@ -4,6 +4,7 @@
 #include <sys/resource.h>
 
 #include <algorithm>
+#include <iterator>
 #include <system_error>
 #include <utility>
 
@@ -13,6 +14,8 @@ namespace {
 constexpr size_t kFetchThreads =
     8;  // A solid-state disk serves this many reads at once without slowing down.
 constexpr size_t kFetchesUnderWayMax = 4'096;
+// The loop looks at all parked requests when it is woken, so busy threads report many keys at once.
+constexpr size_t kFinishedPerWakeUp = 64;
 constexpr size_t kRecentBuckets = 1U << 16;  // 2 MiB for 262,144 keys
 constexpr uint32_t kRecentSeconds = 60;
 constexpr Duration kFaultPeriod = Duration::seconds(1), kPrefetchingLasts = Duration::seconds(10);
@@ -53,6 +56,8 @@ void Prefetcher::note_faults(Instant now, uint64_t loop_faults) {
     const uint64_t total = loop_faults + thread_faults_.load(std::memory_order_relaxed);
     const uint64_t faults = total - std::exchange(faults_before_period_, total);
     const uint64_t requests = std::exchange(requests_in_period_, 0);
+    const uint64_t fetches = fetches_ - std::exchange(fetches_before_period_, fetches_);
+    fetches_per_fault_ = std::max<uint64_t>(1, fetches / std::max<uint64_t>(1, faults));
     period_began_ = now;
     if (faults >= kFaultsInPeriodMin && requests >= kFaultsInPeriodMin &&
         faults * kRequestsPerFaultMax >= requests)
@@ -81,18 +86,28 @@ bool Prefetcher::fetch(BytesView head) {
   if (under_way_.size() >= kFetchesUnderWayMax) return true;  // The request asks again when there is room.
   under_way_.insert(hash);
   ++fetches_;
+  unsubmitted_.emplace_back(head);
+  return true;
+}
+
+// Waking a thread costs more than fetching a key that is in memory. Therefore, only one thread is woken for
+// each fault that these keys are expected to cause.
+void Prefetcher::submit() {
+  if (unsubmitted_.empty()) return;
+  const size_t wanted = std::min(kFetchThreads, 1 + (unsubmitted_.size() - 1) / fetches_per_fault_);
   {
     const std::lock_guard lock(mutex_);
-    waiting_.emplace_back(head);
+    std::ranges::move(unsubmitted_, std::back_inserter(waiting_));
   }
-  has_work_.notify_one();
-  return true;
+  unsubmitted_.clear();
+  for (size_t woken = 0; woken < wanted; ++woken) has_work_.notify_one();
 }
 
 bool Prefetcher::take_finished() {
   if (under_way_.empty()) return false;
   std::unique_lock lock(mutex_);
   const std::vector<uint64_t> finished = std::exchange(finished_, {});
+  has_notified_ = false;
   lock.unlock();
   for (const uint64_t hash : finished) {
     under_way_.erase(hash);
@@ -126,13 +141,14 @@ void Prefetcher::work() {
     waiting_.pop_front();
     lock.unlock();
     touch_(head);
-    const uint64_t before = std::exchange(faults, disk_reads_of_thread());
-    thread_faults_.fetch_add(faults - before, std::memory_order_relaxed);
     lock.lock();
     finished_.push_back(hash_of_head(head));
-    if (finished_.size() > 1) continue;  // The loop has been woken already.
+    if (!waiting_.empty() && finished_.size() < kFinishedPerWakeUp) continue;
+    if (std::exchange(has_notified_, true)) continue;
     lock.unlock();
     notify_();
+    const uint64_t before = std::exchange(faults, disk_reads_of_thread());
+    thread_faults_.fetch_add(faults - before, std::memory_order_relaxed);
     lock.lock();
   }
 }

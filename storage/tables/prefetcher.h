@@ -37,6 +37,8 @@ class Prefetcher {
   // Returns true if the rows that begin with `head` are being fetched. The caller then asks again after
   // take_finished() has returned true.
   bool fetch(BytesView head);
+  // Hands the keys of this iteration of the loop to the threads.
+  void submit();
   bool take_finished();
   uint64_t fetches() const { return fetches_; }
 
@@ -60,14 +62,16 @@ class Prefetcher {
   uint32_t second_ = 0;
   Instant on_until_{INT64_MIN / 2}, period_began_{INT64_MIN / 2};
   uint64_t faults_before_period_ = 0, requests_in_period_ = 0, fetches_ = 0;
+  uint64_t fetches_before_period_ = 0, fetches_per_fault_ = 1;
   std::vector<Bucket> recent_;
+  std::vector<Bytes> unsubmitted_;
   std::unordered_set<uint64_t> under_way_;
 
   std::atomic<uint64_t> thread_faults_{0};
-  std::mutex mutex_;  // guards the three members below
+  std::mutex mutex_;  // guards the four members below
   std::deque<Bytes> waiting_;
   std::vector<uint64_t> finished_;
-  bool stopping_ = false;
+  bool stopping_ = false, has_notified_ = false;
   std::condition_variable has_work_;
   std::vector<std::thread> threads_;
 };

@@ -20,6 +20,7 @@ struct HeldDisk {
     prefetcher.note_faults(now, all_faults += faults);
   }
   void finish_fetch() {
+    prefetcher.submit();
     answers.release();
     woken.acquire();
     REQUIRE(prefetcher.take_finished());
@@ -57,6 +58,26 @@ TEST_CASE("prefetcher: faults are frequent, a key waits once and other keys do n
 
   for (int second = 0; second < 11; ++second) disk.pass_second(1'000, 0);
   CHECK_FALSE(disk.prefetcher.fetch("other"));
+}
+
+TEST_CASE("prefetcher: many keys are submitted at once, the loop is woken until it has all of them",
+          "[storage]") {
+  constexpr int kKeys = 150;
+  HeldDisk disk;
+  disk.pass_second(1'000, 100);
+  const auto waiting = [&] {
+    int count = 0;
+    for (int key = 0; key < kKeys; ++key) count += disk.prefetcher.fetch(std::to_string(key)) ? 1 : 0;
+    return count;
+  };
+  REQUIRE(waiting() == kKeys);
+  disk.answers.release(kKeys);
+  disk.prefetcher.submit();
+  while (waiting() > 0) {
+    REQUIRE(disk.woken.try_acquire_for(std::chrono::seconds(30)));
+    disk.prefetcher.take_finished();
+  }
+  CHECK(disk.prefetcher.fetches() == kKeys);
 }
 
 TEST_CASE("read-ahead: a scan asks for a step, it waits until the thread has read that step", "[storage]") {
