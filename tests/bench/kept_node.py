@@ -6,10 +6,11 @@ import contextlib
 import json
 import re
 import shutil
+import signal
 import subprocess
 import time
 from pathlib import Path
-from typing import Any
+from typing import Any, Iterator
 
 from servers import Client
 
@@ -75,6 +76,13 @@ class KeptNode:
                     return
             time.sleep(0.01)
         raise SystemExit("{0} has exited; see {1}/{0}.log".format(self.name, self.folder))
+
+    @contextlib.contextmanager
+    def resumed(self) -> Iterator[None]:
+        """Suspends the node afterwards, so that its background work is not charged to another node."""
+        self.processes[self.name].send_signal(signal.SIGCONT)
+        yield
+        self.processes[self.name].send_signal(signal.SIGSTOP)
 
     def kill(self) -> None:
         while self.processes:

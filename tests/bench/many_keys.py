@@ -1,21 +1,25 @@
 #!/usr/bin/env python3
 """Loads one node with 5 million small keys and another with 50 million, and compares their rates, latency, memory,
-restart, backup, compaction and replacement. Only one of the nodes runs at a time. The phase `rates` needs
+restart, backup, compaction and replacement. Only one of the nodes runs at a time. The script needs
 redis-benchmark. With --keep, the data stays for further runs, and an interrupted load continues.
 
-    tests/bench/many_keys.py [--build build] [--keys 5000000,50000000] [--phases rates,restart] [--keep DIR]"""
+    tests/bench/many_keys.py [--build build] [--keys 5000000,50000000] [--phases get,restart] [--keep DIR]"""
 
 from __future__ import annotations
 
 import argparse
 import binascii
 import contextlib
+import ctypes
+import mmap
+import os
 import random
 import resource
 import statistics
 import subprocess
 import tempfile
 import time
+from functools import partial
 from pathlib import Path
 from typing import Callable, Iterator
 
@@ -26,7 +30,8 @@ from servers import Client, cpu_seconds, say, write_into
 PARTITIONS, SLOTS, SUFFIX_DIGITS = 256, 16384, 5
 KEYS_PER_PREFIX = 10 ** SUFFIX_DIGITS
 VALUE, OK = b"0123456789abcdef" * 2, b"+OK\r\n"
-WRITES_IN_FLIGHT, PACED_RATE, RESTARTS = 4000, 1000, 3
+WRITES_IN_FLIGHT, PACED_RATE = 4000, 1000
+READ_BYTES = 128 << 10
 Figures = dict[str, float]
 
 
@@ -60,12 +65,18 @@ def load(node: KeptNode, keys: int) -> None:
                                                                           cpu_seconds(node.pid)))
 
 
-def warm(node: KeptNode) -> None:
-    """Brings as much of the data file into the page cache as fits."""
-    buffer = bytearray(1 << 20)
-    with open(node.data_file, "rb", buffering=0) as file:
-        while file.readinto(buffer):
-            pass
+@contextlib.contextmanager
+def cached(node: KeptNode, lock: bool) -> Iterator[None]:
+    """Brings the data file into the page cache. The kernel's own read-ahead is avoided, because it would create large
+    folios, which the node's reads never create, and in which writing one page costs much more."""
+    with open(node.data_file, "r+b") as file, mmap.mmap(file.fileno(), 0) as pages:
+        pages.madvise(mmap.MADV_RANDOM)
+        for offset in range(0, len(pages), READ_BYTES):
+            os.posix_fadvise(file.fileno(), offset, READ_BYTES, os.POSIX_FADV_WILLNEED)
+        address = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(pages)))
+        if lock and ctypes.CDLL(None).mlock(address, ctypes.c_size_t(len(pages))) != 0:
+            raise SystemExit("cannot lock the data file in memory; raise `ulimit -l`, or omit --lock")
+        yield
 
 
 def own_mebibytes(node: KeptNode) -> float:
@@ -78,17 +89,16 @@ def benchmark(node: KeptNode, keys: int, command: str, requests: int, depth: int
                    check=True, capture_output=True)
 
 
-def rates(node: KeptNode, keys: int, options: argparse.Namespace) -> Figures:
-    """The writes must fill several generations of runs, or the rates would leave out the merges into the tree."""
-    figures = {}
-    for command, depth in [("GET", 1), ("GET", 16), ("SET", 1), ("SET", 16)]:
-        name, count = command + (" 16 deep" if depth > 1 else ""), options.requests
-        cpu, written, began = cpu_seconds(node.pid), node.process_figure("io", "wchar"), time.monotonic()
-        benchmark(node, keys, command, count, depth)
-        figures[name + ", requests per second"] = count / (time.monotonic() - began)
-        figures[name + ", µs of the node's CPU"] = 1e6 * (cpu_seconds(node.pid) - cpu) / count
-    figures["Bytes written for each SET"] = (node.process_figure("io", "wchar") - written) / count
-    figures["Own memory after the writes, MiB"] = own_mebibytes(node)
+def rate(command: str, depth: int, node: KeptNode, keys: int, options: argparse.Namespace) -> Figures:
+    """The rounds must fill several generations of runs, or the rates would leave out the merges into the tree."""
+    name, count = command + (" 16 deep" if depth > 1 else ""), options.requests * (2 if depth > 1 else 1)
+    cpu, written, began = cpu_seconds(node.pid), node.process_figure("io", "wchar"), time.monotonic()
+    benchmark(node, keys, command, count, depth)
+    figures = {name + ", requests per second": count / (time.monotonic() - began),
+               name + ", µs of the node's CPU": 1e6 * (cpu_seconds(node.pid) - cpu) / count}
+    if command == "SET" and depth > 1:
+        figures["Bytes written for each SET"] = (node.process_figure("io", "wchar") - written) / count
+        figures["Own memory after the writes, MiB"] = own_mebibytes(node)
     return figures
 
 
@@ -105,15 +115,13 @@ def latency(node: KeptNode, keys: int, options: argparse.Namespace) -> Figures:
 
 def restart(node: KeptNode, keys: int, _: argparse.Namespace) -> Figures:
     """A restart reads the log and the runs, so the writes before each restart vary how full these are."""
-    rounds = []
-    for _round in range(RESTARTS):
-        benchmark(node, keys, "SET", 40_000, 16)
-        node.kill()
-        began = time.monotonic()
-        node.start()
-        rounds.append((time.monotonic() - began, cpu_seconds(node.pid), own_mebibytes(node)))
-    names = ["Restart after a kill, s", "Restart after a kill, s of CPU", "Own memory after a restart, MiB"]
-    return dict(zip(names, map(statistics.mean, zip(*rounds))))
+    benchmark(node, keys, "SET", 40_000, 16)
+    node.kill()
+    began = time.monotonic()
+    node.start()
+    return {"Restart after a kill, s": time.monotonic() - began,
+            "Restart after a kill, s of CPU": cpu_seconds(node.pid),
+            "Own memory after a restart, MiB": own_mebibytes(node)}
 
 
 @contextlib.contextmanager
@@ -147,24 +155,43 @@ def replace(node: KeptNode, _keys: int, _: argparse.Namespace) -> Figures:
 
 
 PHASES: dict[str, Callable[[KeptNode, int, argparse.Namespace], Figures]] = {
-    phase.__name__: phase for phase in (latency, rates, restart, backup, compact, replace)}
+    "get": partial(rate, "GET", 1), "get16": partial(rate, "GET", 16), "latency": latency,
+    "set": partial(rate, "SET", 1), "set16": partial(rate, "SET", 16), "restart": restart,
+    "backup": backup, "replace": replace, "compact": compact}
+REPEATED_PHASES = set(PHASES) - {"backup", "replace", "compact"}
 
 
-def measure(folder: Path, keys: int, options: argparse.Namespace) -> Figures:
-    node = KeptNode(options.build, folder / str(keys), options.base_port)
-    try:
-        node.start()
-        load(node, keys)
-        figures = {"Data file, bytes for each key": node.data_file.stat().st_size / keys}
+def run_phase(phase: str, nodes: dict[int, KeptNode], options: argparse.Namespace) -> dict[int, Figures]:
+    """The nodes take turns, because the machine's speed drifts. The first round of several only warms them up."""
+    rounds: dict[int, list[Figures]] = {keys: [] for keys in nodes}
+    for _round in range(1 + options.rounds if phase in REPEATED_PHASES else 1):
+        for keys, node in nodes.items():
+            with node.resumed():
+                rounds[keys].append(PHASES[phase](node, keys, options))
+            say("{} with {:,} keys: {}".format(phase, keys, rounds[keys][-1]))
+    return {keys: {name: mean_of(name, found[-options.rounds:]) for name in found[0]} for keys, found in rounds.items()}
+
+
+def mean_of(name: str, rounds: list[Figures]) -> float:
+    values = [figures[name] for figures in rounds]
+    return statistics.harmonic_mean(values) if name.endswith("per second") else statistics.mean(values)
+
+
+def measure(folder: Path, sizes: list[int], options: argparse.Namespace) -> list[Figures]:
+    nodes, columns = {}, {}
+    with contextlib.ExitStack() as stack:
+        for number, keys in enumerate(sizes):
+            node = nodes[keys] = KeptNode(options.build, folder / str(keys), options.base_port + 20 * number)
+            stack.callback(node.kill)
+            node.start()
+            with node.resumed():
+                load(node, keys)
+            columns[keys] = {"Data file, bytes for each key": node.data_file.stat().st_size / keys}
+            stack.enter_context(cached(node, options.lock))
         for phase in options.phases:
-            began = time.monotonic()
-            warm(node)
-            found = PHASES[phase](node, keys, options)
-            say("{} with {:,} keys took {:.0f} s: {}".format(phase, keys, time.monotonic() - began, found))
-            figures.update(found)
-        return figures
-    finally:
-        node.kill()
+            for keys, found in run_phase(phase, nodes, options).items():
+                columns[keys].update(found)
+    return list(columns.values())
 
 
 def table(sizes: list[int], columns: list[Figures]) -> list[str]:
@@ -182,8 +209,10 @@ def main() -> None:
     parser.add_argument("--keys", default="5000000,50000000", help="multiples of 100,000")
     parser.add_argument("--phases", default=",".join(PHASES), help="of %(default)s; or load, which only loads")
     parser.add_argument("--keep", metavar="DIR", help="keep the loaded nodes in this folder, and reuse them")
-    parser.add_argument("--requests", type=int, default=600_000, help="for each rate")
-    parser.add_argument("--seconds", type=float, default=10, help="of the phase `latency`")
+    parser.add_argument("--lock", action="store_true", help="lock the data in memory, if the system evicts idle pages")
+    parser.add_argument("--requests", type=int, default=120_000, help="in a round; pipelines send twice as many")
+    parser.add_argument("--rounds", type=int, default=4, help="of the rates, the latency and the restart")
+    parser.add_argument("--seconds", type=float, default=3, help="of each round of the phase `latency`")
     parser.add_argument("--write", metavar="PAGE", help="put the table into this page, such as sizing.md")
     parser.add_argument("--base-port", type=int, default=21000)
     options = parser.parse_args()
@@ -193,7 +222,7 @@ def main() -> None:
         parser.error("found an unknown phase, or a number of keys that is no multiple of 100,000")
     with contextlib.ExitStack() as stack:
         folder = options.keep or stack.enter_context(tempfile.TemporaryDirectory(prefix="atoll-bench-", dir="."))
-        lines = table(sizes, [measure(Path(folder).absolute(), keys, options) for keys in sizes])
+        lines = table(sizes, measure(Path(folder).absolute(), sizes, options))
     print("\n".join(lines))
     if options.write:
         write_into(options.write, "many_keys", lines)
