@@ -2,7 +2,7 @@
 // Sets the rate at which a node sends and receives moving partitions, so that moves use the capacity that
 // clients leave. The rate rises while moves use it and the node has spare capacity, and is halved when the
 // node has none. A node has spare capacity if its event loop is idle for a third of the time, and its
-// memtables have room. Sender and receiver each have their own pace, so the busier node decides.
+// disk keeps up. Sender and receiver each have their own pace, so the busier node decides.
 //
 // The rate never falls below topology::kMoveBytesPerSecond, so every move ends. If an operator has set a
 // limit, the node sends at up to that rate, however busy it is.

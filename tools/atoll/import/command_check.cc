@@ -54,8 +54,7 @@ UsedCommand judge_command(const std::string& name, uint64_t calls) {
     used.note = "a script can access one group of keys; see docs/reference/scripts.md";
   } else if (first == "exec") {
     used.support = Support::in_part;
-    used.note =
-        "a transaction is atomic for each key, but not across keys; see docs/reference/transactions.md";
+    used.note = "a transaction is atomic only within one group of keys; see docs/reference/transactions.md";
   }
   return used;
 }
