@@ -252,9 +252,9 @@ class Engine::Impl {
   // The C++ library cannot tell which writes loose quorums make weak, so it guards none in such a region.
   void answer_ping(const region::Request& /*request*/, region::Response& response) {
     const region::NodeState& state = node.state();
+    response.stamp_ms = state.peers.clamped_wall(state.now);
     if (state.revision.has_left(state.self) || region::has_loose_quorums(state.home())) return;
     response.number = static_cast<int64_t>(region::guarding_of(state));
-    response.stamp_ms = state.peers.clamped_wall(state.now);
   }
   static void refuse_command(const region::Request& /*request*/, region::Response& response) {
     response = region::rejected(Errc::invalid, "this node has no Redis port");

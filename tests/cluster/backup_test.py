@@ -171,6 +171,15 @@ class OneNode(BackupTest):
         repeating.wait()
         self.cluster.run("backup", "verify", str(self.folder))
 
+    def test_a_clock_that_is_far_ahead_removes_no_recent_chain(self):
+        chains = [Path(self.back_up("--full")["file"]) for _ in range(2)]
+        backup = self.command(self.cluster, "backup", "--to", self.folder, "--full", "--keep", "1h")
+        done = subprocess.run(["faketime", "-m", "--exclude-monotonic", "-f", "+30d", *backup], capture_output=True,
+                              text=True, timeout=60, env={**os.environ, "ASAN_OPTIONS": "verify_asan_link_order=0"})
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertTrue(all(chain.exists() for chain in chains))
+        self.assertIn("ahead of the cluster's", done.stderr)
+
 
 if __name__ == "__main__":
     main()

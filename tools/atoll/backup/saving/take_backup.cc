@@ -161,10 +161,21 @@ void print_backup(std::ostream& out, const Arguments& arguments, const std::stri
   out << text_of_backup(path, backup) + "\n" << std::flush;
 }
 
-void remove_old_files(const Arguments& arguments, FolderWriter& writer) {
+// A file must be old by the cluster's clock too, so that one wrong clock cannot remove it too early.
+void remove_old_files(const Arguments& arguments, const Cluster& cluster, FolderWriter& writer) {
+  constexpr uint64_t kAheadMsMax = 60'000;
+  const region::Response pong = cluster.client().call({.op = region::Op::ping});
+  if (pong.outcome != region::Outcome::done)
+    return arguments.warn("removed no old backups, because no node has told its time: " + pong.message);
   const uint64_t now_ms = wall_now_ms();
-  const auto keep_from_ms = remove_pages_before(writer.folder(), now_ms - std::min(now_ms, arguments.keep_ms),
-                                                now_ms, arguments.follow);
+  uint64_t trusted_ms = now_ms;
+  if (pong.stamp_ms != 0 && now_ms > pong.stamp_ms + kAheadMsMax) {  // Older nodes report no time.
+    arguments.warn("this machine's clock is " + span_text(now_ms - pong.stamp_ms) +
+                   " ahead of the cluster's, so --keep goes by the cluster's clock; run NTP on all machines");
+    trusted_ms = pong.stamp_ms;
+  }
+  const auto keep_from_ms = remove_pages_before(
+      writer.folder(), trusted_ms - std::min(trusted_ms, arguments.keep_ms), now_ms, arguments.follow);
   const auto removed = keep_from_ms ? writer.remove_chains_before(*keep_from_ms) : keep_from_ms.error();
   if (!removed)
     arguments.warn(removed.error().message);
@@ -218,7 +229,7 @@ Result<Envelope> back_up_to_folder(const Arguments& arguments, const Cluster& cl
                 added ? added->envelope : added.error());
   if (!added) return {added.error().code, added.error().message + "; no backup was written"};
   print_backup(std::cout, arguments, added->path, *added->envelope);
-  if (arguments.keep_ms > 0) remove_old_files(arguments, writer);
+  if (arguments.keep_ms > 0) remove_old_files(arguments, cluster, writer);
   return added->envelope;
 }
 
