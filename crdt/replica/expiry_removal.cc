@@ -113,8 +113,11 @@ class Removal {
       for (const Collection& one : kCollections)
         if (one.tag != RowTag::field || !has_all_fields) take_rows(one.tag, has_ended ? SIZE_MAX : items_max);
     }
-    if (is_full()) return;
-    for (const auto& [name, row] : anchors_) take_row(name, row);
+    const bool is_last_portion = !is_full();
+    if (is_last_portion)
+      for (const auto& [name, row] : anchors_) take_row(name, row);
+    if (!is_whole) spare_needed_rows();
+    if (!is_last_portion) return;
     is_whole ? take_whole_key() : take_timers();
   }
 
@@ -154,6 +157,17 @@ class Removal {
            std::ranges::all_of(kCollections, [&](const Collection& one) {
              return replica_.counts().have_expired(replica_, key_.prefix(), one.tag);
            });
+  }
+
+  // Leaves the expired rows in place on which unexpired items depend, and looks at them again a day later.
+  void spare_needed_rows() {
+    const size_t spared = std::erase_if(delta_.parts, [this](const Part& part) {
+      return is_item(part.name.tag) && collection_type(part.name.tag).outlasts_expiry(key_, part.name);
+    });
+    if (spared == 0) return;
+    removes_any_ = !delta_.parts.empty();
+    next_ms_ = std::min(next_ms_, removes_any_ ? replica_.time() + kPortionPauseMs
+                                               : (to_ms_ / kLookAtFieldsMs + 2) * kLookAtFieldsMs);
   }
 
   bool is_anchor(const RowName& name) const {

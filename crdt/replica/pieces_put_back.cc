@@ -108,8 +108,7 @@ class PutBackUpdate {
     if (!replaces_ && key_.is_other_than(type_)) return with_result(PutBackResult::differs);
     if (needs_same_list_ && !is_same_list()) return with_result(PutBackResult::other_list);
     Delta delta = replaces_ ? replace() : add_missing();
-    if (announces && !replaces_ && piece_type(type_).announce(replica_, hlc_, replaces_, delta))
-      has_more_ = true;
+    if (announces && piece_type(type_).announce(replica_, hlc_, replaces_, delta)) has_more_ = true;
     Mutation out = delta.parts.empty() ? without_update() : with_update(std::move(delta));
     for (WantedItem& wanted : wanted_)
       if (wanted.lacks_its_number) out.values.push_back(std::move(wanted.name));

@@ -7,7 +7,11 @@
 
 namespace atolldb::crdt {
 
-// Returns what has gone wrong, or an empty string.
+// The seeds from 1 up to this number run the fixed histories of stream_stories.cc.
+inline constexpr uint64_t kStreamStories = 32;
+
+// These return what has gone wrong, or an empty string.
 std::string run_stream_history(uint64_t seed);
+std::string run_stream_story(uint64_t index);
 
 }  // namespace atolldb::crdt

@@ -1,10 +1,12 @@
 #include "crdt/types/streams/stream.h"
 
 #include <algorithm>
+#include <set>
 #include <tuple>
 
 #include "crdt/base/canary.h"
 #include "crdt/base/prng.h"
+#include "crdt/replica/replica.h"
 #include "crdt/types/registers/placed_items.h"
 
 namespace atolldb::crdt::streams {
@@ -19,42 +21,35 @@ std::vector<std::pair<Kind, const Live*>> decoded_siblings(const Row& row) {
   return out;
 }
 
+using TopSiblings = std::vector<std::pair<Top, const Live*>>;
+
 // A top has siblings only after a fork, a put-back, or an XSETID in a region that does not own the lane.
-std::optional<std::pair<Top, const Live*>> highest_top(const Row& row) {
-  const auto all = decoded_siblings<Top>(row);
-  if (all.empty()) return std::nullopt;
-  return std::ranges::max(all, {}, [](const auto& one) {
+// Requires: there is a sibling.
+TopSiblings::value_type& highest_top(TopSiblings& all) {
+  return *std::ranges::max_element(all, {}, [](const auto& one) {
     return std::tuple(one.first.last, one.first.owner.has_value(), one.second->hlc);
   });
 }
 
 // A region that has lost the end of its lane goes on from an older top. When another region returns the lost
-// writes, the top has two siblings with an owner. The result changes whenever either branch grows.
-uint64_t fork_in(const Row& row) {
-  if (row.live.size() < 2 || canary(Canary::stream_fork_ignored)) return 0;
+// writes, the top has two siblings with an owner.
+bool has_branches(const TopSiblings& all) {
+  return std::ranges::count_if(all, [](const auto& one) { return one.first.owner.has_value(); }) > 1;
+}
+
+// Returns 0 if runs tell all branches apart, which they cannot for additions from before format 14. Any other
+// result changes whenever a branch grows.
+uint64_t fork_in(const TopSiblings& all) {
+  if (!has_branches(all) || canary(Canary::stream_fork_ignored)) return 0;
   uint64_t hash = 0, branches = 0;
-  for (const auto& [top, l] : decoded_siblings<Top>(row)) {
+  std::map<Id, std::set<uint64_t>> series_from;
+  for (const auto& [top, l] : all) {
     if (!top.owner) continue;
     hash += Prng(Prng(top.last.ms).next() + top.last.seq).next();
     ++branches;
+    if (top.run) series_from[top.run->from].insert(top.run->series);
   }
-  return branches > 1 ? hash | 1U : 0;
-}
-
-std::map<Dot, Return> returns_in(const Row& row, const Top& highest) {
-  std::map<Dot, Return> returns;
-  if (row.live.size() > 1 || highest.returned)
-    for (const auto& [top, l] : decoded_siblings<Top>(row))
-      if (top.returned) returns.emplace(l->dot, *top.returned);
-  return returns;
-}
-
-Id appended_in(const Row& row, const Top& highest) {
-  if (highest.owner) return highest.last;
-  Id last;
-  for (const auto& [top, l] : decoded_siblings<Top>(row))
-    if (top.owner) last = std::max(last, top.last);
-  return last;
+  return !series_from.empty() && series_from.begin()->second.size() == branches ? 0 : hash | 1U;
 }
 
 // The merged cursor begins where the earliest one does, and ends before the first id that no sibling has
@@ -113,9 +108,9 @@ std::optional<Item> item_in(const Row& row) {
   std::optional<Item> item = decode_item(row.subject, register_of(row).winner->value);
   if (!item) return item;
   if (std::holds_alternative<Group>(*item)) return merge_groups(groups_in(row));
-  if (std::holds_alternative<Top>(*item))
-    if (const auto highest = highest_top(row)) return highest->first;
-  return item;
+  if (!std::holds_alternative<Top>(*item)) return item;
+  TopSiblings all = decoded_siblings<Top>(row);
+  return std::move(highest_top(all).first);
 }
 
 std::optional<Item> Stream::item_like(const Item& item) const {
@@ -130,17 +125,11 @@ void Stream::check_cursors(Group& sibling) {
   for (auto& [lane, cursor] : sibling.cursors) {
     if (!is_backed)
       for (const auto& [from, to] : cursor.borrowed) cursor.reopen(from, to);
-    const HeldTop* held = find_top(lane);
-    if (held == nullptr) continue;
-    if (sibling.relies_on && held->fork != 0 && held->fork != cursor.fork)
+    if (const uint64_t fork = fork_of(lane); sibling.relies_on && fork != 0 && fork != cursor.fork)
       cursor = {cursor.from, cursor.from};
     if (canary(Canary::stream_return_ignored)) continue;
-    for (const auto& [dot, one] : held->returns) {
-      cursor.reopen(std::max(one.from, sibling.returns[one.series]), one.to);
-      if (const auto seen = sibling.returns.find(additions_key(one)); seen != sibling.returns.end())
-        cursor.reopen(std::max(one.from, seen->second),
-                      std::min(held->appended, predecessor(one.to).value_or(Id{})));
-    }
+    for (const HeldRun& run : runs())
+      if (run.lane == lane) cursor.reopen(run.seen_up_to(sibling.seen), run.to);
   }
 }
 
@@ -164,7 +153,8 @@ void Stream::walk_named(const Item& like, size_t bytes, const std::function<bool
   const auto decode = [&](BytesView row_key, BytesView row) {
     return visit(decode_stored(name_in(row_key), row));
   };
-  if (exists()) key_.walk_items_between(RowTag::stream_state, first, last, false, std::cref(decode));
+  if (exists() || (key_.type() == Type::none && key_.has_item_rows()))
+    key_.walk_items_between(RowTag::stream_state, first, last, false, std::cref(decode));
 }
 
 // -- Lanes
@@ -172,13 +162,32 @@ void Stream::walk_named(const Item& like, size_t bytes, const std::function<bool
 std::vector<Stream::HeldTop>& Stream::tops() {
   if (tops_) return *tops_;
   std::vector<HeldTop>& all = tops_.emplace();
-  walk_named(Top{}, kKindBytes, [&all](const Row& row) {
-    if (const auto highest = highest_top(row))
-      all.push_back({highest->first, highest->second->dot, fork_in(row), returns_in(row, highest->first),
-                     appended_in(row, highest->first)});
+  const auto note_runs = [this](const TopSiblings& siblings) {
+    for (const auto& [top, l] : siblings)
+      if (top.run) runs_.push_back({*top.run, top.lane, l->dot, top.is_bare()});
+    return true;
+  };
+  walk_named(Top{}, kKindBytes, [&](const Row& row) {
+    TopSiblings siblings = decoded_siblings<Top>(row);
+    if (siblings.empty()) return true;
+    note_runs(siblings);
+    const bool is_forked = has_branches(siblings);
+    const uint64_t fork = fork_in(siblings);
+    auto& [top, l] = highest_top(siblings);
+    all.push_back({std::move(top), l->dot, is_forked, fork});
     return true;
   });
+  if (key_.replica().passed() == 0) return all;
+  // An entry can outlive its top, because each value has the TTL under which it was written.
+  runs_.clear();
+  const ReadTime::Rewound any_time(key_.replica().read_time());
+  walk_named(Top{}, kKindBytes, [&](const Row& row) { return note_runs(decoded_siblings<Top>(row)); });
   return all;
+}
+
+std::vector<Stream::HeldRun>& Stream::runs() {
+  tops();
+  return runs_;
 }
 
 Top Stream::sum_of_tops() {
@@ -195,11 +204,6 @@ const Stream::HeldTop* Stream::find_top(Lane lane) {
 uint64_t Stream::fork_of(Lane lane) {
   const HeldTop* held = find_top(lane);
   return held != nullptr ? held->fork : 0;
-}
-
-std::map<Dot, Return> Stream::returns_of(Lane lane) {
-  const HeldTop* held = find_top(lane);
-  return held != nullptr ? held->returns : std::map<Dot, Return>();
 }
 
 Top Stream::totals() {

@@ -4,8 +4,8 @@
 // tests/model/stream_model.py is the executable specification.
 //
 // Invariants:
-// - Every replica receives the entries of a lane in the order of their ids, so a group needs one cursor per
-//   lane. A put-back that breaks this order leaves a Return in the lane's top.
+// - Every stored entry of format 14 lies in a Run that a stored sibling of its lane's top describes. A group
+//   has one cursor per lane, which counts only for those parts of runs that its writer had received.
 // - A region that has no top begins a new lane, so no cursor applies to ids that are used again after a DEL.
 // - Any row can be missing, because a DEL or a TTL spares concurrent writes.
 
@@ -66,6 +66,7 @@ class Stream {
   void walk(const IdRange& range, bool descending, const EntryVisitor& visit);
   void walk_unread(const Group& group, const EntryVisitor& visit);
   uint64_t count_unread(const Group& group, uint64_t at_most);
+  bool has_entry(Lane lane, const Id& behind, const Id& up_to) const;
   // Returns the id of the first or last entry, or 0-0.
   Id end_id(bool of_last);
   // Returns the combination of all tops. Its `last` is at least the id of the last entry.
@@ -90,20 +91,21 @@ class Stream {
                        const PendingVisitor& visit) const;
   // Returns the number of pending entries of each consumer that has any.
   std::map<Bytes, uint64_t> count_pending(GroupNumber group) const;
-  // Whether the pending entry's entry has reached this replica. Only then does its absence mean a deletion.
-  bool has_arrived(const Pending& pending) const;
 
  protected:
   struct HeldTop {
     Top top;
-    Dot dot = {};       // of the sibling that `top` comes from; counter 0 for a new lane
-    uint64_t fork = 0;  // identifies the branches of a lane that went on after a loss of writes, or is 0
-    std::map<Dot, Return> returns = {};
-    Id appended = {};  // The additions of the lane's owner have arrived up to this id.
+    Dot dot = {};            // of the sibling that `top` comes from; counter 0 for a new lane
+    bool is_forked = false;  // The lane went on after a loss of writes, and the lost writes have returned.
+    uint64_t fork = 0;       // identifies the branches if their runs do not, or is 0
     bool is_changed = false;
   };
-  // Under this key, Group::returns holds HeldTop::appended while a return is ahead of the lane's additions.
-  static uint64_t additions_key(const Return& one) { return ~one.series; }
+  struct HeldRun : Run {
+    Lane lane = 0;
+    Dot dot = {};  // of the top's sibling
+    bool is_bare = false;
+  };
+  static constexpr size_t kKindBytes = 5;  // The ids of all tops share so many bytes, as do those of groups.
   // The counters from which Redis derives `entries-read` and `lag`.
   struct Progress {
     Top totals;
@@ -117,14 +119,16 @@ class Stream {
   Top sum_of_tops();
   const HeldTop* find_top(Lane lane);
   uint64_t fork_of(Lane lane);
-  std::map<Dot, Return> returns_of(Lane lane);
+  // Returns the runs of all lanes, including those of expired tops.
+  std::vector<HeldRun>& runs();
   // Returns the first id of each lane that has entries.
   const std::map<Lane, Id>& lanes();
   bool has_several_lanes() { return lanes().size() > 1 || tops().size() > 1; }
   Progress progress() { return {totals(), length(), end_id(false)}; }
   void walk_lane(Lane lane, const IdRange& range, bool descending, const EntryVisitor& visit) const;
   std::optional<Item> item_like(const Item& item) const;
-  bool has_entry(Lane lane, const Id& behind, const Id& up_to) const;
+  // Visits the rows whose ids share their first `bytes` bytes with the id of `like`.
+  void walk_named(const Item& like, size_t bytes, const std::function<bool(const Row&)>& visit) const;
   // Returns the siblings of a group, after check_cursors().
   std::vector<Group> checked_siblings(const Row& row);
 
@@ -138,14 +142,12 @@ class Stream {
     Id end;
   };
   using Heads = std::vector<Head>;
-  static constexpr size_t kKindBytes = 5;  // The ids of all tops share so many bytes, as do those of groups.
 
   void merge_lanes(Heads heads, bool descending, const EntryVisitor& visit) const;
   // Reopens the ids that a sibling may have passed without a delivery that this replica has.
   void check_cursors(Group& sibling);
-  // Visits the rows whose ids share their first `bytes` bytes with the id of `like`.
-  void walk_named(const Item& like, size_t bytes, const std::function<bool(const Row&)>& visit) const;
 
+  std::vector<HeldRun> runs_;  // tops() fills this list.
   std::optional<std::map<Lane, Id>> lanes_;
 };
 

@@ -162,14 +162,4 @@ std::map<Bytes, uint64_t> Stream::count_pending(GroupNumber group) const {
   return counts;
 }
 
-bool Stream::has_arrived(const Pending& pending) const {
-  if (canary(Canary::pending_dropped_early)) return true;
-  const Row row = key_.get(row_named(row_id_of(pending))).value_or(Row());
-  return std::ranges::all_of(row.live, [&](const Live& l) {
-    const std::optional<Dot> awaited =
-        item_as<Pending>(decode_item(row.subject, l.value)).value_or(Pending()).awaited;
-    return !awaited || key_.clock().contains(*awaited);
-  });
-}
-
 }  // namespace atolldb::crdt::streams

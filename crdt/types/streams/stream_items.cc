@@ -64,6 +64,7 @@ struct ValueWriter {
   void put(const Bytes& name) { out.bin(name); }
   void put(const Id& id) { (*this)(id.ms, id.seq); }
   void put(const Dot& dot) { write(out, dot); }
+  void put(const SmallVector<Dot, 1>& awaited) { awaited.empty() ? out.nil() : put(awaited.front()); }
   template <typename Value>
   void put(const std::optional<Value>& value) {
     value ? put(*value) : out.nil();
@@ -78,19 +79,27 @@ struct ValueWriter {
     for (const auto& [first, id] : pairs) (*this)(first, id);
   }
 
-  // Format 12 appends these members, unless they have their defaults.
+  // Formats 12 and 14 append these members, unless they have their defaults.
   void extension(const Top& top) {
-    if (top.returned) (*this)(top.returned->series, top.returned->from, top.returned->to);
+    if (!top.run) return;
+    (*this)(top.run->series, top.run->from, top.run->to);
+    if (!top.run->ancestors.empty()) put(top.run->ancestors.size());
+    for (const auto& [series, id] : top.run->ancestors) (*this)(series, id);
   }
   void extension(const Pending& pending) {
-    if (pending.acks_owed != 1) put(pending.acks_owed);
+    if (pending.acks_owed != 1 || !pending.lanes.empty()) put(pending.acks_owed);
+    if (pending.lanes.empty()) return;
+    put(pending.lanes.size());
+    for (const Lane lane : pending.lanes) put(lane);
+    (*this)(pending.claimed, std::max<size_t>(pending.awaited.size(), 1) - 1);
+    for (size_t i = 1; i < pending.awaited.size(); ++i) put(pending.awaited[i]);
   }
   void extension(const Group& group) {
     if (!group.relies_on) return;
     put(group.relies_on->size());
     for (const Dot& dot : *group.relies_on) put(dot);
     for (const auto& [lane, cursor] : group.cursors) (*this)(cursor.fork, cursor.holes, cursor.borrowed);
-    put(group.returns);
+    put(group.seen);
   }
 };
 
@@ -102,6 +111,9 @@ struct ValueReader {
   void take(Bytes& name) { name = in.bin(); }
   void take(Id& id) { (*this)(id.ms, id.seq); }
   void take(Dot& dot) { dot = read_dot(in); }
+  void take(SmallVector<Dot, 1>& awaited) {
+    if (!in.try_nil()) awaited.push_back(read_dot(in));
+  }
   template <typename Value>
   void take(std::optional<Value>& value) {
     if (!in.try_nil()) take(value.emplace());
@@ -123,18 +135,27 @@ struct ValueReader {
 
   void extension(Top& top) {
     if (in.done()) return;
-    Return& returned = top.returned.emplace();
-    (*this)(returned.series, returned.from, returned.to);
+    Run& run = top.run.emplace();
+    (*this)(run.series, run.from, run.to);
+    for (uint64_t left = in.done() ? 0 : in.uint(); left > 0 && in.ok(); --left) {
+      auto& [series, id] = run.ancestors.emplace_back();
+      (*this)(series, id);
+    }
   }
   void extension(Pending& pending) {
     if (!in.done()) take(pending.acks_owed);
+    if (in.done()) return;
+    for (uint64_t left = in.uint(); left > 0 && in.ok(); --left)
+      pending.lanes.push_back(static_cast<Lane>(in.uint(kLastLane)));
+    take(pending.claimed);
+    for (uint64_t left = in.uint(); left > 0 && in.ok(); --left) pending.awaited.push_back(read_dot(in));
   }
   void extension(Group& group) {
     if (in.done()) return;
     std::vector<Dot>& dots = group.relies_on.emplace();
     for (uint64_t left = in.uint(); left > 0 && in.ok(); --left) take(dots.emplace_back());
     for (auto& [lane, cursor] : group.cursors) (*this)(cursor.fork, cursor.holes, cursor.borrowed);
-    take(group.returns);
+    take(group.seen);
   }
 };
 
@@ -240,6 +261,23 @@ IdRanges Cursor::delivered() const {
   add_range(ranges, from, to);
   for (const auto& [low, high] : holes) remove_range(ranges, low, high);
   return ranges;
+}
+
+// -- Runs
+
+Id Run::seen_up_to(const SeenRuns& seen) const {
+  if (const auto own = seen.find(series); own != seen.end()) return own->second;
+  Id last = from;
+  for (const auto& [ancestor, end] : ancestors)
+    if (const auto at = seen.find(ancestor); at != seen.end())
+      last = std::max(last, std::min(end, at->second));
+  return last;
+}
+
+void Run::add_to(SeenRuns& seen) const {
+  const auto raise = [](Id& known, const Id& id) { known = std::max(known, id); };
+  raise(seen[series], to);
+  for (const auto& [ancestor, end] : ancestors) raise(seen[ancestor], end);
 }
 
 // -- Items

@@ -17,10 +17,12 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
 #include "crdt/base/result.h"
+#include "crdt/base/small_vector.h"
 #include "crdt/deltas/piece.h"
 #include "crdt/rows/row_key.h"
 
@@ -65,10 +67,20 @@ using IdRanges = std::map<Id, Id>;
 void add_range(IdRanges& ranges, Id from, Id to);
 void remove_range(IdRanges& ranges, Id from, Id to);
 
-// A series of put-backs has added entries behind `from`, up to `to`, where cursors may have passed already.
-struct Return {
-  uint64_t series = 0;
+// The id up to which the entries of each run have arrived, by the run's series.
+using SeenRuns = std::map<uint64_t, Id>;
+
+// A *run* is a series of additions or put-backs by one coordinator to one lane. Its ids rise, and its updates
+// arrive in order. The entries of the run and of the runs that it continues lie behind `from`, up to `to`.
+struct Run {
+  uint64_t series = 0;  // random
   Id from, to;
+  // Some of the runs that this run continues, from the oldest on. Each has the id at which it was taken over.
+  std::vector<std::pair<uint64_t, Id>> ancestors = {};
+
+  // Returns the id behind which the run may have entries that `seen` does not cover.
+  Id seen_up_to(const SeenRuns& seen) const;
+  void add_to(SeenRuns& seen) const;
 };
 
 // A top outlasts the entries of its lane. The stream has the maximum of each id, and the sum of `added`.
@@ -76,9 +88,11 @@ struct Top {
   Lane lane = kImportedLane;
   Id last = {}, max_deleted = {};
   uint64_t added = 0;
-  std::optional<RegionId> owner = {};   // local: the region that appends to the lane
-  std::optional<Return> returned = {};  // local: A sibling with a return holds nothing else.
+  std::optional<RegionId> owner = {};  // local: the region that appends to the lane
+  std::optional<Run> run = {};         // local: Before format 14, only a bare top has a run.
 
+  // A bare top holds nothing but the run of a put-back.
+  bool is_bare() const { return run && !owner && last == Id{} && added == 0; }
   void include(const Top& other) {
     last = std::max(last, other.last);
     max_deleted = std::max(max_deleted, other.max_deleted);
@@ -90,7 +104,7 @@ struct Top {
 struct Cursor {
   Id from, to;
   IdRanges holes = {};     // local: These ids are not delivered.
-  IdRanges borrowed = {};  // local: These ids are delivered only if Group::relies_on has arrived.
+  IdRanges borrowed = {};  // local: These ids count as delivered only if Group::relies_on has arrived.
   uint64_t fork = 0;       // local: the fork of the lane that the deliveries have seen, or 0
 
   IdRanges delivered() const;
@@ -105,10 +119,10 @@ struct Group {
   std::map<Lane, Cursor> cursors = {};
   uint64_t generation = 0;              // local: the timestamp of the latest CREATE or SETID
   std::optional<RegionId> writer = {};  // local
-  // local: the writes of other regions whose deliveries the cursors include. A value of format 11 has
-  // nothing here, no returns, and no local members in its cursors.
+  // local: the deliveries and XDELs of other regions that the cursors include. A value of format 11 has
+  // nothing here, has seen no runs, and has no local members in its cursors.
   std::optional<std::vector<Dot>> relies_on = {};
-  std::map<uint64_t, Id> returns = {};  // local: how far the cursors have seen each series of put-backs
+  SeenRuns seen = {};  // local: The cursors say nothing about other entries.
 
   Cursor cursor(Lane lane) const {
     const auto at = cursors.find(lane);
@@ -123,13 +137,18 @@ struct Consumer {
 };
 
 // A delivery that has not been acknowledged. Its consumer may lack a row, and so may its group.
+// Entries of several lanes can have the same id, and then share this row.
 struct Pending {
   GroupNumber group = 0;
   Id id;
   Bytes consumer = {};
   uint64_t delivered_ms = 0, deliveries = 0;
-  std::optional<Dot> awaited = {};  // local: the entry's update, if that can arrive after this row
-  uint64_t acks_owed = 1;           // local: Several entries can have this id, and each needs its own XACK.
+  SmallVector<Dot, 1> awaited = {};  // local: the updates of the entries that can arrive after this row
+  uint64_t acks_owed = 1;            // local: Each entry needs its own XACK.
+  // local: the lanes of the entries. Without lanes, as before format 14, the row stores only the first
+  // awaited dot, and not `claimed`.
+  SmallVector<Lane, 1> lanes = {};
+  uint64_t claimed = 0;  // local: a hash of the entries that a claim has returned while others were hidden
 };
 
 using Item = std::variant<Entry, Top, Group, Consumer, Pending>;

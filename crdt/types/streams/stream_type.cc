@@ -59,6 +59,7 @@ class EntryType final : public PlacedItems {
     StreamUpdate update(replica, request.key, request.dot, request.hlc);
     update.put(*entry);
     Mutation out = update.finish({});
+    if (replica.origin().records_runs) kPieces.announce(replica, request.hlc, false, out.update());
     finish_write_back(key, request, {}, out);
     if (key.type() == Type::none) out.until_ms = request.conflict.until_ms;
     return out;
@@ -79,6 +80,23 @@ class StateType final : public PlacedItems {
                   std::vector<Part>&) const override {
     return key.seen_item(name, row);
   }
+  // Groups find entries below their cursors through the runs in the lane's top. A value that a timer has
+  // ended early must go, because it would come back without that timer.
+  bool outlasts_expiry(const KeyState& key, const RowName& name) const override {
+    if (lane_or_group_in(name.id) != kLastLane + 1 || canary(Canary::stream_top_expires)) return false;
+    const Row row = key.stored(name);
+    bool is_needed = false;
+    for (const Live& l : row.live) {
+      const std::optional<Item> item = decode_item(subject_of(name), l.value);
+      const Top* top = item ? std::get_if<Top>(&*item) : nullptr;
+      if (top == nullptr) return false;
+      if (key.lifetimes().expiry_of(name.tag, row, l).until_ms > key.replica().time()) continue;
+      if (l.until_ms > key.replica().time()) return false;
+      is_needed |=
+          top->run && Stream(key.replica(), key.name()).has_entry(top->lane, top->run->from, top->run->to);
+    }
+    return is_needed;
+  }
   bool is_loss(const JournalRecord&, const std::vector<Live>&) const override { return false; }
   Result<Mutation> write_back(Replica&, const WriteBack&) const override { return conflict_gone(); }
   // An inspection shows each consumer group as a field.
@@ -97,10 +115,11 @@ class StateType final : public PlacedItems {
 Bytes value_for_piece(Item&& item) {
   if (auto* top = std::get_if<Top>(&item)) {
     top->owner.reset();
-    top->returned.reset();
+    top->run.reset();
   }
   if (auto* pending = std::get_if<Pending>(&item)) {
-    pending->awaited.reset();
+    pending->awaited.clear();
+    pending->lanes.clear();
     pending->acks_owed = 1;
   }
   if (auto* group = std::get_if<Group>(&item)) {
@@ -111,14 +130,14 @@ Bytes value_for_piece(Item&& item) {
   return value_of(item);
 }
 
-// An entry changes its lane on its way through Redis or a payload. Only lanes with a top are searched, and
-// tops are put back after all entries, so a new copy keeps even equal entries of two regions. The imported
-// lane is put back first, so its entries are also compared with lanes that have lost their top.
+// An entry changes its lane on its way through Redis or a payload. Only lanes with more than a bare top are
+// searched, and tops are put back after all entries, so a new copy keeps even equal entries of two regions.
+// The imported lane is put back first, so its entries are also compared with lanes that have lost their top.
 bool is_in_another_lane(const KeyState& key, const WantedItem& entry) {
   if (key.type() != Type::stream || canary(Canary::stream_put_back_doubles)) return false;
   std::vector<Lane> lanes;
   const auto note_lane = [&lanes](BytesView row_key, BytesView row) {
-    if (const auto top = item_in(decode_stored(name_in(row_key), row)))
+    if (const auto top = item_in(decode_stored(name_in(row_key), row)); top && !std::get<Top>(*top).is_bare())
       lanes.push_back(std::get<Top>(*top).lane);
     return true;
   };
@@ -174,21 +193,8 @@ class StreamPieces final : public PieceType {
     return 1;
   }
 
-  // A row takes one value from each update, so a return makes the piece's own top wait for a repetition.
-  bool announce(Replica& replica, Hlc hlc, bool, Delta& delta) const override {
-    std::map<Lane, IdRange> added;
-    for (const Part& part : delta.parts)
-      if (const RowId& row = part.name.id; part.name.tag == RowTag::entry)
-        added.try_emplace(lane_or_group_in(row), IdRange{id_in(row)}).first->second.last = id_in(row);
-    StreamUpdate stream(replica, delta.key, delta.dot(), hlc);
-    size_t postponed = 0;
-    for (const auto& [lane, range] : added)
-      if (std::optional<Part> top = stream.announce(lane, range, delta.after)) {
-        postponed += std::erase_if(delta.parts, [&top](const Part& part) { return part.name == top->name; });
-        delta.parts.push_back(std::move(*top));
-      }
-    sort_parts(delta.parts);
-    return postponed > 0;
+  bool announce(Replica& replica, Hlc hlc, bool replaces, Delta& delta) const override {
+    return StreamUpdate(replica, delta.key, delta.dot(), hlc).announce(delta, replaces);
   }
 
   void finish_dump(const Replica& replica, Piece& piece) const override {

@@ -42,9 +42,9 @@ class StreamUpdate : public Stream {
   uint64_t remove_entries(const Id& id);
   // Requires: no entry lies above `last`.
   void set_totals(const Id& last, std::optional<uint64_t> added, std::optional<Id> max_deleted);
-  // Tells the groups that a put-back adds the entries from `added.first` to `added.last` to a lane.
-  // Returns the part for the lane's top, if one is needed, and adds the updates to follow to `after`.
-  std::optional<Part> announce(Lane lane, const IdRange& added, DotSet& after);
+  // Adds runs for the entries that `put_back` writes, and lets the groups that it writes see all runs.
+  // Returns whether the put-back must be repeated. The object cannot be used afterwards.
+  bool announce(Delta& put_back, bool replaces);
 
   // -- Groups
 
@@ -53,12 +53,13 @@ class StreamUpdate : public Stream {
   Status start_group(BytesView name, std::optional<Id> id, std::optional<uint64_t> entries_read);
   // Delivers unread entries until the visitor returns false, after the last one that it wants.
   void deliver(Group group, BytesView consumer, bool stays_pending, const EntryVisitor& visit);
-  // Writes a pending entry. `entry` is the dot of its entry.
-  void put_pending(Pending pending, const Dot& entry);
+  enum class Found : uint8_t { entry, deleted, on_its_way };
+  // Returns whether a claim can return the entries with the pending id. If so, it prepares `pending` for
+  // put_pending().
+  Found prepare_claim(Pending& pending);
+  void put_pending(Pending pending);
   // Returns false if the id is not pending.
   bool acknowledge(GroupNumber group, const Id& id);
-  // Returns whether an entry with this id has expired, and another region can still extend its TTL.
-  bool may_return(const Id& id);
   void remove_pending(const Pending& pending);
   void put(const Item& item);
   // Returns false if this update has removed the row already.
@@ -70,19 +71,49 @@ class StreamUpdate : public Stream {
   Result<Id> choose_id(const WantedId& wanted, const Id& last) const;
   uint64_t round_to_blocks(uint64_t excess, uint64_t entries, uint64_t limit);
   bool remove_row(const RowName& name, const Row& row);
-  const std::set<Lane>& known_lanes();
-  bool is_stored(Lane lane, const Id& behind, const Id& up_to) const;
-  bool may_fill(const Id& gap_from, const FoundEntry& entry, const FoundEntry* previous);
-  void pass_entry(Cursor& cursor, const FoundEntry& entry, const FoundEntry* previous);
-  void follow_own_tops();
-  void put_group(Group&& group, bool is_delivery);
-  void note_borrowed(Group& group, const Row& row);
-  void put_top(const HeldTop& held);
+  // `row` is the item's present row.
+  void put(const Item& item, const RowName& name, const std::optional<Row>& row);
   // Makes the row's part replace only those siblings that are not `kept`.
   void keep_siblings(const RowName& name, const std::vector<Dot>& kept);
-  uint64_t acks_owed(GroupNumber group, const Id& id) const;
-  uint64_t limit_to_entries(uint64_t acks, const Id& id);
   void follow(const Dot& earlier);
+  void follow_own_tops();
+  // Works like has_entry(), but counts expired entries too.
+  bool is_stored(Lane lane, const Id& behind, const Id& up_to) const;
+
+  // -- stream_runs.cc
+  uint64_t new_series(Lane lane) const;
+  void begin_run(HeldTop& held);
+  void limit_ancestors(Lane lane, Run& run) const;
+  void put_top(HeldTop&& held);
+  void note_runs(Group& group);
+  bool can_follow(const Dot& dot) const { return dot.actor == dot_.actor && key_.clock().contains(dot); }
+  bool needs_no_run(Lane lane, const Id& first, DotSet& after);
+  const HeldRun* find_run_below(Lane lane, const std::optional<Id>& first);
+  bool announce_lane(Delta& put_back, Lane lane, const std::optional<IdRange>& added);
+
+  // -- stream_delivery.cc
+  bool has_deleted_behind(const HeldTop& held, const Id& id) const;
+  bool may_fill_without_run(const Id& gap_from, const FoundEntry& entry, const FoundEntry* previous);
+  void close_gap(Cursor& cursor, const Id& from, const Id& to);
+  void limit_holes(Lane lane, Cursor& cursor);
+  void pass_entry(Cursor& cursor, const FoundEntry& entry, const FoundEntry* previous);
+  void note_borrowed(Group& group, const Row& row);
+  std::vector<Dot> deletions_behind(const Group& group);
+  void put_group(Group&& group, bool is_delivery);
+
+  // -- stream_pending.cc
+  // The entries that have one id. A *hidden* entry has expired and may return, or has not arrived yet.
+  struct Twins {
+    uint64_t shown = 0, hidden = 0, hash_of_shown = 0;
+    SmallVector<Dot, 1> dots;    // The dots that have not arrived come first.
+    SmallVector<Lane, 1> lanes;  // of the stored entries
+  };
+  const std::set<Lane>& known_lanes();
+  Pending deliveries_of(GroupNumber group, const Id& id) const;
+  Twins find_twins(const Pending& deliveries);
+  void limit_to_entries(Pending& deliveries);
+  void add_pending(Pending&& pending, const FoundEntry& entry);
+  void put_pending(Pending&& pending, const RowName& name, const std::optional<Row>& row);
 
   Replica& replica_;
   const Dot dot_;

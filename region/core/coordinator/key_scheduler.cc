@@ -10,6 +10,7 @@
 #include "region/core/coordinator/watch_tokens.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/reads.h"
+#include "region/core/replica/origin.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/key_observer.h"
 #include "region/request/arguments.h"
@@ -289,9 +290,7 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   }
   term_.raise_to_seen(request);
   KeyDraft::Setting setting{term_.next_dot(), term_.next_stamp(), term_.node.compatibility.dot_sharing()};
-  setting.origin = {term_.node.region, term_.node.topology.regions.size(),
-                    term_.node.compatibility.allows(Feature::checked_deliveries),
-                    term_.node.compatibility.allows(Feature::marked_records)};
+  setting.origin = origin_of(term_.node);
   if (!is_batched(request.op)) setting.first_dot.counter += kProvisionalAhead;
   if (is_batched(request.op)) setting.direct = &term_.partition.data();
   if (KeyBatch* open = first.batch.get()) {

@@ -12,6 +12,7 @@
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
+#include "region/core/replica/origin.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 #include "region/request/request_backup.h"
@@ -369,7 +370,7 @@ Result<crdt::Mutation> add_items_of_piece(crdt::Replica& data, const Request& re
     return {Errc::invalid, "found other bytes, expected a piece of a hash or a stream"};
   piece->key = request.key;
   keep_shown_values(*piece, stamp.value);
-  return crdt::put_back(data, {.piece = std::move(*piece)}, dot, stamp);
+  return crdt::put_back(data, {.piece = std::move(*piece)}, dot, stamp, data.origin().records_runs);
 }
 
 Result<Response> dump_page(const NodeState& node, Partition& partition, const Request& request) {
@@ -386,6 +387,7 @@ Result<crdt::Mutation> put_back_piece(const NodeState& node, Partition& partitio
                                       const Dot& dot, crdt::Hlc stamp) {
   auto put = put_back_of(request);
   if (!put) return put.error();
+  partition.data().set_origin(origin_of(node));
   return crdt::put_back(partition.data(), std::move(*put), dot, stamp,
                         node.compatibility.allows(Feature::checked_deliveries));
 }

@@ -12,6 +12,7 @@
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
+#include "region/core/replica/origin.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 #include "region/request/arguments.h"
@@ -135,6 +136,7 @@ Result<crdt::Mutation> restore_conflict(const NodeState& node, Partition& partit
     // write_back() journals the winning value unless `shown` is its dot. The conflict's own dot never is, so
     // the winning value, which the user may not have seen, goes to the conflict journal.
     shown = conflict.dot;
+  partition.data().set_origin(origin_of(node));
   return crdt::write_back(partition.data(), request.key, conflict, shown, dot, stamp);
 }
 

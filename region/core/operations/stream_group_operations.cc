@@ -98,7 +98,7 @@ crdt::Mutation remove_consumer(StreamUpdate& stream, const Consumer& consumer) {
 
 // Gives pending entries to one consumer, and collects the reply.
 struct Claim {
-  enum class Found : uint8_t { entry, deleted, on_its_way };
+  using Found = StreamUpdate::Found;
 
   Claim(StreamUpdate& update, const Request& asked, BytesView group, BytesView name)
       : stream(update),
@@ -108,23 +108,18 @@ struct Claim {
 
   // Claims the pending entry if its entry exists, and if it has been idle for long enough.
   Found take(Pending& pending) {
-    if (!stream.has_arrived(pending)) return Found::on_its_way;
+    const Found found = stream.prepare_claim(pending);
     const bool is_due = static_cast<int64_t>(idle_ms(stream.now_ms(), pending.delivered_ms)) >= min_idle_ms;
-    std::optional<Dot> dot;
-    pending.acks_owed = 0;
+    if (found != Found::entry || !is_due) return found;
     stream.walk({pending.id, pending.id}, false, [&](const FoundEntry& entry) {
-      dot = entry.dot;
-      ++pending.acks_owed;
-      if (is_due) page.add(only_ids ? Reply(request).id(entry.id) : Reply(request).entry(entry));
+      page.add(only_ids ? Reply(request).id(entry.id) : Reply(request).entry(entry));
       return true;
     });
-    if (!dot) return stream.may_return(pending.id) ? Found::on_its_way : Found::deleted;
-    if (!is_due) return Found::entry;
     pending.consumer = consumer.name;
     pending.delivered_ms = time_ms;
     pending.deliveries =
         deliveries >= 0 ? static_cast<uint64_t>(deliveries) : pending.deliveries + (only_ids ? 0 : 1);
-    stream.put_pending(pending, *dot);
+    stream.put_pending(pending);
     if (!std::exchange(has_claimed, true)) stream.put(consumer);
     return Found::entry;
   }

@@ -1,0 +1,17 @@
+#pragma once
+// Tells the mutators of a replica for which region they write, and which formats they may use.
+
+#include "crdt/replica/replica.h"
+#include "region/core/state/node_state.h"
+
+namespace atolldb::region {
+
+inline crdt::Origin origin_of(const NodeState& node) {
+  return {.region = node.region,
+          .regions = node.topology.regions.size(),
+          .checks_deliveries = node.compatibility.allows(Feature::checked_deliveries),
+          .marks_records = node.compatibility.allows(Feature::marked_records),
+          .records_runs = node.compatibility.allows(Feature::stream_runs)};
+}
+
+}  // namespace atolldb::region
