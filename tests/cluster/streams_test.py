@@ -122,6 +122,22 @@ class OneRegion(SharedClusterTest):
         self.assertEqual([values(deliver(client, "gap")) for _ in range(2)], [list("bc12"), []])
         self.assertEqual(values(deliver(client, "copy")), list("bcd12"))
 
+    def test_a_group_keeps_its_position_in_a_stream_that_is_copied_in_several_pieces(self):
+        client = connect(self, self.cluster, "eu-1")
+        client.call("FLUSHALL")
+        client.call("XGROUP", "CREATE", "big", "g", 0, "MKSTREAM")
+        for _ in range(40):
+            client.call("XADD", "big", "*", "f", "x" * 100_000)
+        deliver(client, "big")
+        client.call("XADD", "big", "*", "f", "new")
+        with tempfile.NamedTemporaryFile("w") as file:
+            print(self.cluster.atoll("export"), file=file, flush=True)
+            client.call("RESTORE", "restored", 0, client.call("DUMP", "big"))
+            client.call("RENAME", "big", "renamed")
+            self.cluster.atoll("import", file.name)
+        for key in ("big", "restored", "renamed"):
+            self.assertEqual([value[:3] for value in values(deliver(client, key))], ["new"], key)
+
     def test_an_entry_wakes_all_plain_readers_and_one_consumer(self):
         client, *readers = (connect(self, self.cluster, "eu-1") for _ in range(5))
         client.call("XGROUP", "CREATE", "w", "g", "$", "MKSTREAM")

@@ -18,7 +18,7 @@ MUTATIONS = ["one cursor", "additions in any order", "deliveries in any order", 
              "runs ignored", "run continued", "put-back without a run", "expired tops ignored", "ancestors dropped",
              "all deliveries doubted", "no hole for expired entries", "expired taken for deleted",
              "deletion not repeated", "deletions trusted", "hidden twins ignored"]
-FIRST_SEEDS: dict[str, int] = {}  # Few seeds catch these.
+FIRST_SEEDS = {"additions in any order": 450, "deliveries in any order": 250}  # Few seeds catch these.
 
 Dot = tuple[int, int]
 Row = tuple[Any, ...]  # ("entry", id, lane), ("top", lane), ("group",) or ("pending", id)
@@ -405,7 +405,7 @@ def run_early_return(mutation: str) -> bool:
     for at in (0, 1, 4, 2, 3):
         us.merge(world.updates[at])
         us.work()
-    return len(world.processed) == 4
+    return len(world.processed) == 3
 
 
 def region_with_entries(mutation: str, *untils: int) -> Region:
@@ -502,8 +502,23 @@ def run_lost_deletion(mutation: str) -> bool:
     return sum(iter(us.read, False)) == len(us.names("entry"))
 
 
+def run_lost_trim(mutation: str) -> bool:
+    """A delivery overtakes its entries, and the trim before the delivery is lost."""
+    eu = region_with_entries(mutation, NEVER, NEVER, NEVER)
+    us, ap = Region(1, eu.world), Region(2, eu.world)
+    for update in eu.log:
+        us.merge(update)
+    us.trim()
+    us.read()
+    for updates in (us.log[-1:], eu.log):
+        for update in updates:
+            ap.merge(update)
+        ap.work()
+    return len(eu.world.processed) == 3
+
+
 STORIES = (run_cut_link, run_early_return, run_hidden_fork, run_idle_group, run_skipped_entry, run_reused_id,
-           run_late_extension, run_lost_deletion)
+           run_late_extension, run_lost_deletion, run_lost_trim)
 
 
 def main() -> int:
