@@ -29,4 +29,8 @@ TEST_CASE("stream: updates in any order and lost regions or writes, a group miss
   }
 }
 
+TEST_CASE("stream: entries that only put-backs have brought, none is doubled or stays pending", "[crdt]") {
+  for (const uint64_t seed : {973U, 1147U}) CHECK(run_stream_history(seed).empty());
+}
+
 }  // namespace atolldb::crdt

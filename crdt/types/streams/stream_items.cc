@@ -83,8 +83,9 @@ struct ValueWriter {
   void extension(const Top& top) {
     if (!top.run) return;
     (*this)(top.run->series, top.run->from, top.run->to);
-    if (!top.run->ancestors.empty()) put(top.run->ancestors.size());
+    if (!top.run->ancestors.empty() || top.run->restorer) put(top.run->ancestors.size());
     for (const auto& [series, id] : top.run->ancestors) (*this)(series, id);
+    if (top.run->restorer) put(top.run->restorer);
   }
   void extension(const Pending& pending) {
     if (pending.acks_owed != 1 || !pending.lanes.empty()) put(pending.acks_owed);
@@ -141,6 +142,7 @@ struct ValueReader {
       auto& [series, id] = run.ancestors.emplace_back();
       (*this)(series, id);
     }
+    if (!in.done()) take(run.restorer);
   }
   void extension(Pending& pending) {
     if (!in.done()) take(pending.acks_owed);

@@ -77,6 +77,8 @@ struct Run {
   Id from, to;
   // Some of the runs that this run continues, from the oldest on. Each has the id at which it was taken over.
   std::vector<std::pair<uint64_t, Id>> ancestors = {};
+  std::optional<RegionId> restorer =
+      {};  // the region whose put-back has written this value, from format 14 on
 
   // Returns the id behind which the run may have entries that `seen` does not cover.
   Id seen_up_to(const SeenRuns& seen) const;

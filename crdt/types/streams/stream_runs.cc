@@ -98,6 +98,7 @@ void StreamUpdate::put_top(HeldTop&& held) {
       top.run = Run{new_series(top.lane), std::min(own.from, other.from), std::max(own.to, other.to)};
     }
   }
+  if (top.run) top.run->restorer.reset();
   const Item item = std::move(top);
   put(item);
   keep_siblings(row_named(row_id_of(item)), kept);
@@ -153,6 +154,7 @@ bool StreamUpdate::announce_lane(Delta& put_back, Lane lane, const std::optional
   for (const HeldRun& other : runs())
     if (other.lane == lane && other.is_bare && !is_stored(lane, other.from, other.to))
       part->extra.insert(other.dot);
+  if (may_combine && replica_.origin().regions > 1) run.restorer = replica_.origin().region;
   runs().push_back({run, lane});
   std::optional<Top> top = written_by<Top>(*part);
   if (top && may_combine) {

@@ -136,14 +136,18 @@ Bytes value_for_piece(Item&& item) {
 bool is_in_another_lane(const KeyState& key, const WantedItem& entry) {
   if (key.type() != Type::stream || canary(Canary::stream_put_back_doubles)) return false;
   std::vector<Lane> lanes;
-  const auto note_lane = [&lanes](BytesView row_key, BytesView row) {
-    if (const auto top = item_in(decode_stored(name_in(row_key), row)); top && !std::get<Top>(*top).is_bare())
-      lanes.push_back(std::get<Top>(*top).lane);
+  bool has_other_lanes = false;
+  const auto note_lane = [&](BytesView row_key, BytesView row) {
+    const std::optional<Item> item = item_in(decode_stored(name_in(row_key), row));
+    if (!item) return true;
+    const Top& top = std::get<Top>(*item);
+    if (!top.is_bare()) lanes.push_back(top.lane);
+    has_other_lanes |= top.lane != kImportedLane;
     return true;
   };
   key.walk_items_between(RowTag::stream_state, row_id_of(Top{}), row_id_of(Top{kLastLane}), false,
                          std::cref(note_lane));
-  if (!lanes.empty() && lane_or_group_in(entry.row.id) == kImportedLane) {
+  if ((has_other_lanes || !lanes.empty()) && lane_or_group_in(entry.row.id) == kImportedLane) {
     const Id id = id_in(entry.row.id);
     lanes.clear();
     Stream(key.replica(), key.name()).walk({id, id}, false, [&lanes](const FoundEntry& found) {

@@ -86,12 +86,15 @@ bool StreamUpdate::is_stored(Lane lane, const Id& behind, const Id& up_to) const
   return has_entry(lane, behind, up_to);
 }
 
-// A delivery must not overtake this region's additions and XDELs, which could be lost with the region. A
-// pending entry would then wait for ever, or a cursor would hide an entry that is no longer deleted.
+// A delivery must not overtake this region's additions, put-backs and XDELs, which could be lost with the
+// region. A pending entry would then wait for ever, or a cursor would hide an entry that is no longer
+// deleted.
 void StreamUpdate::follow_own_tops() {
   for (const HeldTop& held : tops())
     if (held.top.owner == replica_.origin().region && !canary(Canary::pending_overtakes_top))
       follow(held.dot);
+  for (const HeldRun& run : runs())
+    if (run.restorer == replica_.origin().region) follow(run.dot);
 }
 
 // Returns the top of this region's lane, in order to change it. A top that a repair has brought ahead of its
