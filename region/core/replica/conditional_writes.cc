@@ -1,11 +1,21 @@
 #include "region/core/replica/conditional_writes.h"
 
 #include <algorithm>
+#include <compare>
 #include <iterator>
 
 #include "crdt/base/ensure.h"
 
 namespace atolldb::region {
+
+// Writes arrive and leave in the order of their dots, so most searches end at one end of the map. The writes
+// in between have usually left the processor's cache.
+ConditionalWrites::Place ConditionalWrites::find(const Dot& dot) const {
+  if (pending_.empty()) return end();
+  const auto last = std::prev(end());
+  if (const auto order = dot <=> last->first; std::is_gteq(order)) return std::is_eq(order) ? last : end();
+  return dot == pending_.begin()->first ? pending_.begin() : pending_.find(dot);
+}
 
 uint64_t ConditionalWrites::last_of(const Actor& actor) const {
   const auto behind = pending_.upper_bound({actor, UINT64_MAX});
@@ -72,8 +82,8 @@ void ConditionalWrites::uncount(const Pending& write) {
 
 void ConditionalWrites::add(const Dot& dot, Pending&& pending) {
   count(pending);
-  const auto at = pending_.lower_bound(dot);
-  if (at != pending_.end() && at->first == dot) uncount(at->second);
+  const auto at = find(dot);
+  if (at != end()) uncount(at->second);
   pending_.insert_or_assign(at, dot, std::move(pending));
 }
 

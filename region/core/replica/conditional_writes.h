@@ -51,7 +51,7 @@ class ConditionalWrites {
 
   const AllPending& pending() const { return pending_; }
   // Returns end() if the write is not pending.
-  Place find(const Dot& dot) const { return pending_.empty() ? pending_.end() : pending_.find(dot); }
+  Place find(const Dot& dot) const;
   Place end() const { return pending_.end(); }
   // Returns nullptr if the write is not pending.
   const Pending* find_pending(const Dot& dot) const {
