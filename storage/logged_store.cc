@@ -128,7 +128,7 @@ Result<std::vector<LogPosition>> LoggedStore::commit(Batch&& batch) {
                                                          : "both memtables are full, and so is the disk"};
   }
   std::vector<LogPosition> positions;
-  if (recovered()) positions = log_->append(batch.records);
+  if (recovered()) positions = log_->append(batch.records, batch.defers_sync);
   records_ += positions.size();
   const size_t bytes_before = active_.bytes();
   for (Batch::Range& range : batch.erased) {
@@ -283,6 +283,7 @@ bool LoggedStore::begin_checkpoint(std::vector<Batch::Change>&& meta) {
   frozen_ = std::make_shared<MemtablePair>(std::exchange(active_, {}));
   excess_bytes_ = 0;
   frozen_at_ = log_->end();
+  request_sync(frozen_at_);
   checkpointer_->freeze(frozen_, frozen_at_);
   return true;
 }
@@ -322,6 +323,10 @@ bool LoggedStore::disk_full(Room wanted) const {
 
 void LoggedStore::flush() {
   if (take_news()) wake(Job::log);
+}
+
+void LoggedStore::request_sync(LogPosition end) {
+  if (recovered()) log_->request_sync(end);
 }
 
 bool LoggedStore::take_news() {

@@ -63,6 +63,7 @@ class LoggedStore : public Store {
   bool secure_space(size_t record_bytes, IfNoSpace otherwise) override;
   bool disk_full(Room wanted = Room::plenty) const override;
   void flush() override;
+  void request_sync(LogPosition end) override;
   Events poll() override;
   int event_fd() const override { return -1; }
   Usage usage() const override;

@@ -83,6 +83,7 @@ void Node::take_frames(std::vector<std::pair<NodeNumber, Bytes>>& out) {
   state_.work.out.open_gates(state_.journal.durable);  // Releases messages whose log is already synced.
   if (state_.work.awaited.any_changed()) waiters_.wake();
   coordinators_.ask_for_confirmations();
+  state_.journal.store.request_sync(state_.work.out.wanted_sync());
   if (!state_.work.out.has_frames()) return;
   const size_t before = out.size();
   state_.work.out.take_frames(signs_.header(), out);
@@ -312,6 +313,7 @@ void Node::handle_tick(Now now) {
   checkpoint();
   partitions_.missed().ask_where_there_is_room();
   partitions_.missed().repeat();
+  state_.journal.store.request_sync(state_.store.log_end());  // No sync is deferred for more than a tick.
   signs_.beat();
   versions_.tell();
   if (quiet()) next_tick_ = now.monotonic + kIdleTickEvery;

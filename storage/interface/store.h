@@ -68,6 +68,9 @@ struct Batch {
   // It has further rows of a record that was committed before, and is taken however little room there is. The
   // caller begins no checkpoint before the last of these batches.
   bool continues = false;
+  // The records start no sync. They are synced with the next record that does, or after
+  // Store::request_sync().
+  bool defers_sync = false;
   bool empty() const { return records.empty() && rows.empty() && meta.empty() && erased.empty(); }
 };
 
@@ -213,6 +216,8 @@ class Store {
   // wait for: a turn's records share a sync, and the log's thread does not push it aside in between. poll()
   // does the same, and batches of many records begin by themselves.
   virtual void flush() = 0;
+  // Ends the deferral of the records below `end` (Batch::defers_sync), so that the next flush() syncs them.
+  virtual void request_sync(LogPosition end) = 0;
   // Whether the caller would better sync what was committed than have a thread woken for it, which wakes the
   // caller again: some records, and little altogether, on a disk that has been quick of late.
   virtual bool syncs_quickly() const { return false; }

@@ -32,6 +32,7 @@ LogWriter::LogWriter(const Options& options, std::deque<std::shared_ptr<Segment>
       written_(begin),
       end_(begin),
       told_(begin),
+      due_(begin),
       kept_(std::move(kept)),
       synced_(begin),
       durable_(begin) {
@@ -65,7 +66,7 @@ void LogWriter::release_unused() {
   if (secured_) pool_.give_back(*std::exchange(secured_, std::nullopt));
 }
 
-std::vector<LogPosition> LogWriter::append(const std::vector<Bytes>& records) {
+std::vector<LogPosition> LogWriter::append(const std::vector<Bytes>& records, bool defers_sync) {
   std::vector<LogPosition> positions;
   if (records.empty()) return positions;
   const bool many = records.size() >= kToldAtOnce;
@@ -75,6 +76,7 @@ std::vector<LogPosition> LogWriter::append(const std::vector<Bytes>& records) {
     const std::lock_guard lock(mutex_);
     for (const Bytes& record : records) positions.push_back(waiting_.add(record, options_.incarnation));
     end_ = waiting_.end();
+    if (!defers_sync) due_ = end_;
     if (secured_) {
       const auto largest =
           std::ranges::max_element(records, {}, [](const Bytes& record) { return record.size(); }) -
@@ -85,6 +87,13 @@ std::vector<LogPosition> LogWriter::append(const std::vector<Bytes>& records) {
   }
   if (many && take_news()) hooks_.wake();
   return positions;
+}
+
+void LogWriter::request_sync(LogPosition end) {
+  ensure(end.value <= end_, "only appended records can be synced");
+  if (end.value <= std::max(due_, durable().value)) return;
+  const std::lock_guard lock(mutex_);
+  due_ = end.value;
 }
 
 // The position at which the segment at work ends.
@@ -202,7 +211,7 @@ bool LogWriter::begin(Instant now) {
     const std::lock_guard lock(mutex_);
     if (failed_) return false;
     stopping = stopping_;
-    if (writing_.empty() && !waiting_.empty()) {
+    if (writing_.empty() && !waiting_.empty() && (waiting_.begin() < due_ || stopping)) {
       std::swap(waiting_, writing_);
       waiting_.start(writing_.end());
     }

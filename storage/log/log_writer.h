@@ -55,10 +55,12 @@ class LogWriter final : public Worker {
   // Returns a segment that secure() has allocated for a record that was not appended.
   void release_unused();
   // Queues any number of records, and returns their positions. The caller must check has_room() first.
-  std::vector<LogPosition> append(const std::vector<Bytes>& records);
-  // Returns whether there are records of which the worker has not been notified. The caller must then wake
+  std::vector<LogPosition> append(const std::vector<Bytes>& records, bool defers_sync);
+  // Makes the records below `end` due, even if their sync was deferred.
+  void request_sync(LogPosition end);
+  // Returns whether records are due of which the worker has not been notified. The caller must then wake
   // the worker, or do its work. A large append() notifies the worker by itself.
-  bool take_news() { return std::exchange(told_, end_) != end_; }
+  bool take_news() { return std::exchange(told_, due_) != due_; }
   // Returns the free bytes in the current and the spare segments.
   uint64_t space() const;
   LogPosition end() const { return {end_}; }
@@ -119,6 +121,8 @@ class LogWriter final : public Worker {
   mutable std::mutex mutex_;
   LogGroup waiting_, writing_;  // swapped and emptied under the lock; what is being written does not change
   std::map<uint64_t, SegmentFile> own_segments_;  // dedicated segments of unwritten records, by position
+  // The waiting group is written only if it begins below this position. Only the protocol thread changes it.
+  uint64_t due_;
   bool stopping_ = false;
   std::deque<std::shared_ptr<Segment>> kept_;
   uint64_t synced_;

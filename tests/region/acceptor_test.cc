@@ -17,9 +17,9 @@ struct VotingRig : CoordinatorRig {
   VotingRig() { node.own.standing = Standing::vote; }
 
   // As the coordinator of `by` would send the write of `key`.
-  region::Append append(const Epoch& by, const Dot& what, BytesView key) {
+  region::Append append(const Epoch& by, const Dot& what, BytesView key, BytesView value = "v") {
     const crdt::Hlc stamp{partition.stamp().value + 1};
-    deltas.push_back(crdt::encode(*crdt::strings::set(partition.data(), key, "v", what, stamp)->delta));
+    deltas.push_back(crdt::encode(*crdt::strings::set(partition.data(), key, value, what, stamp)->delta));
     return {partition.id, by, {{stamp, {}, deltas.back(), by, region::Verdict::none, by}}};
   }
   void sync() { node.work.out.open_gates(store.log_end()); }
@@ -222,6 +222,24 @@ TEST_CASE("acceptor: a conditional write that waits for its verdict, acknowledge
   CHECK(at.partition.data().clock().contains(at.update));
   at.sync();
   CHECK(at.told<region::Ack>() == std::vector{at.second});
+}
+
+TEST_CASE("acceptor: verdicts are applied, only those of many bytes ask for a sync", "[region]") {
+  const bool is_large = GENERATE(false, true);
+  VotingRig at;
+  region::Append append = at.append(at.first, at.update, "a", Bytes(is_large ? 16U << 10 : 1, 'v'));
+  append.entries.front().verdict = region::Verdict::absent;
+  at.acceptor.append(at.second, append);
+  const storage::LogPosition logged = at.store.log_end();
+  CHECK(at.node.work.out.wanted_sync() == logged);
+  at.sync();
+  at.sent<region::Ack>();
+  crdt::DotSet committed;
+  committed.insert(at.update);
+  at.acceptor.progress(at.second, {at.partition.id, at.first, committed, {}, true, 1, {}});
+  CHECK(at.node.work.out.wanted_sync() == (is_large ? at.store.log_end() : logged));
+  at.node.work.out.open_gates(logged);
+  CHECK(at.told<region::Ack>().empty());
 }
 
 TEST_CASE("acceptor: a disk that takes nothing, nothing is promised", "[region]") {

@@ -2,6 +2,7 @@
 // (docs/internals/replication.md, rule 12).
 
 #include <catch2/catch.hpp>
+#include <nlohmann/json.hpp>
 
 #include "region/core/formats/message.h"
 #include "tests/region/conditional.h"
@@ -31,6 +32,10 @@ void write_many(World& world, NodeNumber to, int count, size_t bytes) {
     (void)world.send(to, std::move(request));
     world.run_for(Duration::micros(1'000'000 / count));
   }
+}
+
+int log_syncs_of(World& world, NodeNumber node) {
+  return nlohmann::json::parse(world.report(node, Op::status))["syncs"].get<int>();
 }
 
 WorldOptions short_logs(uint32_t nodes) {
@@ -181,4 +186,32 @@ TEST_CASE("verdict: two replicas wait for each other's conditional writes, the t
   world.heal();
   atolldb::testing::require_converged(world);
   CHECK(world.set(one, "k", "now").outcome == Outcome::done);
+}
+
+TEST_CASE("verdict: one conditional write follows another, each costs its coordinator one sync", "[region]") {
+  constexpr int kWrites = 100;
+  World world(one_region(1));
+  start(world);
+  const NodeNumber here = coordinates(world, world.node(0, 0));
+  world.set_sync_time(Duration::micros(100));
+  const int before = log_syncs_of(world, here);
+  for (int i = 0; i < kWrites; ++i) {
+    (void)world.send(here, set_if(Condition::absent, std::to_string(i), "v"));
+    world.run_for(Duration::millis(2));
+  }
+  CHECK(log_syncs_of(world, here) - before >= kWrites);
+  CHECK(log_syncs_of(world, here) - before < kWrites * 5 / 4);
+}
+
+TEST_CASE("verdict: nothing follows an applied verdict, the next tick syncs its record", "[region]") {
+  WorldOptions options = one_region(1);
+  options.nodes = options.n = options.r = options.w = 1;
+  World world(options);
+  start(world);
+  const NodeNumber here = world.node(0, 0);
+  world.run_for(Duration::seconds(2));
+  const int before = log_syncs_of(world, here);
+  REQUIRE(world.call(here, set_if(Condition::absent, "k", "v")).outcome == Outcome::done);
+  world.run_for(Duration::millis(50));
+  CHECK(log_syncs_of(world, here) == before + 2);
 }

@@ -28,6 +28,7 @@ class ObservedStore final : public storage::Store {
   Result<std::vector<storage::LogPosition>> commit(storage::Batch&& batch) override;
   bool begin_checkpoint(std::vector<storage::Batch::Change>&& meta) override;
   void flush() override { inner_->flush(); }
+  void request_sync(storage::LogPosition end) override { inner_->request_sync(end); }
   storage::Events poll() override;
 
   storage::Found get(BytesView key, Bytes& value) override { return inner_->get(key, value); }

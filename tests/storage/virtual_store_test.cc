@@ -65,6 +65,23 @@ TEST_CASE("virtual store: what is committed while a group syncs, gathers in the 
   CHECK_FALSE(store->begin(Job::log, at(2)));
 }
 
+TEST_CASE("virtual store: a record defers its sync, it is synced when something needs it", "[storage]") {
+  VirtualDisk disk;
+  auto store = started(disk);
+  const LogPosition before = store->log_end();
+  REQUIRE(store->commit({.records = {"a"}, .defers_sync = true}));
+  store->request_sync(before);
+  store->flush();
+  store->run(at(1));
+  CHECK(store->poll().durable == before);
+  CHECK(*store->read_log(before) == "a");
+  SECTION("an ordinary record follows") { REQUIRE(store->commit({.records = {"b"}})); }
+  SECTION("a sync is requested") { store->request_sync(store->log_end()); }
+  SECTION("a checkpoint begins") { REQUIRE(store->begin_checkpoint({})); }
+  store->run(at(2));
+  CHECK(store->poll().durable == store->log_end());
+}
+
 TEST_CASE("virtual store: power is cut, what was synced is there and of the rest anything may be",
           "[storage]") {
   VirtualDisk disk;

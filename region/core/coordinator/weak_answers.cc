@@ -25,6 +25,7 @@ bool may_enter_any_time(const crdt::Delta& delta) {
 
 void WeakAnswers::add(Answer&& answer) {
   answer.after = canary(Canary::weak_reply_before_sync) ? storage::LogPosition{} : node_.store.log_end();
+  work_.out.want_sync(answer.after);
   ++work_.load.waiting;
   answer.to.trace.wait_for(slow::Cause::log_sync, node_.now.monotonic);
   syncing_.push_back(std::move(answer));

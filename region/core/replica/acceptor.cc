@@ -4,6 +4,7 @@
 
 #include "crdt/base/canary.h"
 #include "region/core/replica/predecessors.h"
+#include "storage/interface/delta_stream.h"
 
 namespace atolldb::region {
 
@@ -11,6 +12,8 @@ namespace {
 constexpr size_t kLateBytes = 512u << 10;   // per message
 constexpr size_t kLateBytesMax = 4u << 20;  // the limit for all messages that answer one Prepare
 constexpr size_t kLateEntries = 4096;       // per message
+// Applied writes occupy the window of the coordinator's stream until they are acknowledged.
+constexpr size_t kAppliedBytesWorthSync = storage::DeltaStream::kWindowBytesLeast / 4;
 constexpr Duration kLackingPatience = Duration::millis(500);
 }  // namespace
 
@@ -76,6 +79,7 @@ void Acceptor::append(NodeNumber from, const Append& m) {
   // A non-voting node sends no Ack, because a delayed Ack could be counted once it votes again (rule 16).
   if (standing_ == Standing::vote && partition_.promised() == m.epoch)
     acknowledge(from, m.epoch, std::move(dots));
+  out_.want_sync(store_.log_end());
 }
 
 // An Ack is cumulative: it names all of an actor's updates in the version vector, so a lost Ack need not be
@@ -99,6 +103,7 @@ void Acceptor::acknowledge_all() {
   if (!partition_.follows_another()) return;
   out_.ack_when(store_.log_end(), partition_.promised().node, partition_.id, partition_.promised(),
                 crdt::DotSet(partition_.data().clock()));
+  out_.want_sync(store_.log_end());
   if (std::exchange(has_skipped_, false))
     out_.send(partition_.promised().node, SendAgain{partition_.id, partition_.promised()});
 }
@@ -218,6 +223,7 @@ void Acceptor::progress(NodeNumber from, const Progress& m) {
 // verdict only if the sender of the Progress also gave the verdict.
 void Acceptor::carry_out(NodeNumber from, const Progress& m) {
   crdt::DotSet dots, late;
+  const size_t bytes_before = partition_.conditional.pending_bytes();
   partition_.conditional.judged_by(m.epoch, m.committed).each([&](const Dot& dot) {
     (partition_.carry_out(dot) ? dots : late).insert(dot);
     return true;
@@ -228,6 +234,10 @@ void Acceptor::carry_out(NodeNumber from, const Progress& m) {
     return true;
   });
   if (standing_ == Standing::vote) acknowledge(from, m.epoch, std::move(dots));
+  // No client waits for this second acknowledgement, so it usually shares the sync and the frame of a later
+  // one.
+  if (bytes_before - partition_.conditional.pending_bytes() >= kAppliedBytesWorthSync)
+    out_.want_sync(store_.log_end());
 }
 
 void Acceptor::raise(NodeNumber from, const Raise& m) {

@@ -257,6 +257,7 @@ bool Partition::carry_out(const Dot& dot_in) {
   storage::Batch batch;
   batch.from_reserve = true;
   if (!has_room_to_apply(node_)) return false;
+  batch.defers_sync = true;  // No reply waits for this record, because W logs have the write and its verdict.
   batch.records.push_back(to_bytes(VerdictRecord{id, at->first}));
   const storage::LogPosition logged = at->second.at;
   if (!take_effect(at, *delta, batch, encoded) || held_.damaged.contains(id)) return false;

@@ -153,6 +153,7 @@ bool Partition::carry_out_plain(ConditionalWrites::Place at) {
   std::optional<crdt::PlainRow> row = enter_committed(*this, held_, write);
   if (!row) return false;
   storage::Batch& batch = journal_.reused_batch();
+  batch.defers_sync = true;
   encode(VerdictRecord{id, dot}, batch.records.back());
   if (work_.key_observer != nullptr) work_.key_observer->before_plain(*this, write.key, dot, row->key);
   held_.rows.write(std::move(*row), batch);

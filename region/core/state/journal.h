@@ -38,6 +38,7 @@ struct Journal {
     reused_.rows.clear();
     reused_.meta.clear();
     reused_.erased.clear();
+    reused_.defers_sync = false;
     return at;
   }
   // Commits a batch that frees space, or is needed for that. The caller has checked has_reserve().

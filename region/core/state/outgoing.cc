@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <bit>
-#include <iterator>
 #include <utility>
 
 #include "crdt/base/canary.h"
@@ -66,15 +65,18 @@ void Outgoing::ack_when(storage::LogPosition after, NodeNumber to, PartitionId p
 }
 
 // Sends one acknowledgement for each coordinator and partition, of the latest epoch.
-void Outgoing::send_acks(std::vector<PendingAck>& ripe) {
+void Outgoing::send_acks(storage::LogPosition durable) {
   const auto channel = [](const PendingAck& pending) { return std::pair(pending.to, pending.partition); };
-  std::vector<PendingAck*> order(ripe.size());
-  std::ranges::transform(ripe, order.begin(), [](PendingAck& pending) { return &pending; });
-  std::ranges::sort(order, {},
-                    [&](const PendingAck* pending) { return std::pair(channel(*pending), pending); });
+  const auto unripe = std::ranges::find_if(acks_, [&](const PendingAck& ack) { return ack.after > durable; });
+  // Each number has a channel in its upper half, and an index of `acks_` in its lower half.
+  std::vector<uint64_t> order;
+  order.reserve(static_cast<size_t>(unripe - acks_.begin()));
+  for (auto at = acks_.begin(); at != unripe; ++at)
+    order.push_back(uint64_t{raw(at->to)} << 48U | uint64_t{raw(at->partition)} << 32U | order.size());
+  std::ranges::sort(order);
   for (size_t i = 0; i < order.size(); ++i) {
-    PendingAck& ack = *order[i];
-    PendingAck* const next = i + 1 < order.size() ? order[i + 1] : nullptr;
+    PendingAck& ack = acks_[static_cast<uint32_t>(order[i])];
+    PendingAck* const next = i + 1 < order.size() ? &acks_[static_cast<uint32_t>(order[i + 1])] : nullptr;
     if (next == nullptr || channel(*next) != channel(ack)) {
       send(ack.to, Ack{ack.partition, ack.epoch, std::move(ack.dots), std::move(ack.judged)});
     } else if (next->epoch == ack.epoch) {
@@ -82,13 +84,10 @@ void Outgoing::send_acks(std::vector<PendingAck>& ripe) {
       if (!ack.judged.empty()) next->judged.join(ack.judged);
     }
   }
+  acks_.erase(acks_.begin(), unripe);
 }
 
 void Outgoing::open_gates(storage::LogPosition durable) {
-  const auto unripe = std::ranges::find_if(acks_, [&](const PendingAck& ack) { return ack.after > durable; });
-  if (unripe == acks_.begin() && gates_.empty()) return;
-  std::vector<PendingAck> ripe(std::make_move_iterator(acks_.begin()), std::make_move_iterator(unripe));
-  acks_.erase(acks_.begin(), unripe);
   while (!gates_.empty() && gates_.front().after <= durable) {
     Gate gate = std::move(gates_.front());
     gates_.pop_front();
@@ -97,7 +96,7 @@ void Outgoing::open_gates(storage::LogPosition durable) {
     else
       send_encoded(gate.to, gate.message);
   }
-  if (!ripe.empty()) send_acks(ripe);
+  if (!acks_.empty() && acks_.front().after <= durable) send_acks(durable);
 }
 
 void Outgoing::note_written(const ReplyTo& to) {

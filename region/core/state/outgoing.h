@@ -3,6 +3,7 @@
 // taken at the end. What must not be said before it is durable is put behind a log position and joins when
 // the log is synced up to there; the rule stands in this one place.
 
+#include <algorithm>
 #include <deque>
 #include <functional>
 #include <utility>
@@ -46,13 +47,19 @@ class Outgoing {
     Bytes bytes;
     encode(message, bytes);
     gates_.push_back({after, to, std::move(bytes), {}});
+    want_sync(after);
   }
-  // Acknowledgements for one coordinator that become durable together leave as one.
+  // Acknowledgements for one coordinator that become durable together leave as one. An acknowledgement may
+  // wait for a deferred sync, unless the caller also calls want_sync().
   void ack_when(storage::LogPosition after, NodeNumber to, PartitionId partition, const Epoch& epoch,
                 crdt::DotSet&& dots, crdt::DotSet&& judged = {});
   void run_when(storage::LogPosition after, std::function<void()>&& action) {
     gates_.push_back({after, {}, {}, std::move(action)});
+    want_sync(after);
   }
+  // Asks the node to sync its log up to `end` now, even if the records there defer their sync.
+  void want_sync(storage::LogPosition end) { wanted_sync_ = std::max(wanted_sync_, end); }
+  storage::LogPosition wanted_sync() const { return wanted_sync_; }
   // The log is synced up to `durable`.
   void open_gates(storage::LogPosition durable);
 
@@ -121,12 +128,13 @@ class Outgoing {
   Bytes& frame_for(NodeNumber to);
   Bytes& frame_with_room(NodeNumber to, size_t bytes);
   void begin_next(Frames& frames);
-  void send_acks(std::vector<PendingAck>& ripe);
+  void send_acks(storage::LogPosition durable);
 
   std::vector<Frames> frames_;   // by node number; kept for their capacity
   std::vector<NodeNumber> to_;   // those that have any
   std::deque<Gate> gates_;       // in order of position: every gate is put behind the log's end of its time
   std::deque<PendingAck> acks_;  // likewise
+  storage::LogPosition wanted_sync_;
   std::vector<ClientReply> replies_;
   size_t reply_bytes_ = 0, full_frame_bytes_ = 0;
   size_t head_bytes_ = 0;  // The size of the last header, which the next one usually has, too.
