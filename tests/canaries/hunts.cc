@@ -330,7 +330,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::push_by_clock_alone, "lists", 1, 20},
       {Canary::stream_has_one_cursor, "stream model", 1, 50},
       {Canary::stream_in_any_order, "stream model", 1, 200},
-      {Canary::stream_reuses_lane, "streams", 1, 150},
+      {Canary::stream_reuses_lane, "stream model", 1, 32},
       {Canary::stream_cursors_span_gaps, "streams", 1, 60},
       {Canary::stream_cursor_trusted, "stream model", 1, 800},
       {Canary::stream_holes_forgotten, "stream model", 1, 200},
