@@ -54,7 +54,6 @@ enum class Feature : uint8_t {
   audit_trail = 13,
   invitations = 13,
   stream_runs = 14,  // Every entry of a stream belongs to a run that consumer groups track (rule 52).
-  shared_appends = 14,
   shared_reads = 14,
 };
 
