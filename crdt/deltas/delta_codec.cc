@@ -86,6 +86,8 @@ size_t pass_more_elements(Reader& reader, const Part& like, size_t count_max, Ro
 bool read_parts(Reader& reader, Delta& delta, size_t parts, bool is_outline, std::vector<Part>& out) {
   bool dated = false, adds_item = false;
   RowName last;
+  constexpr size_t kReservedPartsMax = 64;  // The number of parts has not been validated yet.
+  out.reserve(std::min(parts, kReservedPartsMax));
   for (size_t i = 0; i < parts && reader.ok(); ++i) {
     Part part = read_part(reader, delta.contexts.size());
     if (i > 0 && part.name <= last) reader.fail("parts out of order");

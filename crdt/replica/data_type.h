@@ -108,6 +108,9 @@ class CollectionType : public DataType {
   // Returns true only if the encoded item has no conflict, and a clear can remove it through the header row's
   // context alone. Walks over all items use this check to avoid decoding such items.
   virtual bool is_plain(BytesView /*row*/) const { return false; }
+  // May return the dot of an item that holds one value, and no total, baseline, context or expiry time. A
+  // merge that replaces this value then does not decode the item.
+  virtual std::optional<Dot> plain_dot(BytesView /*row*/) const { return std::nullopt; }
   // Returns the latest expiry time among the item's dots that contribute to what a read returns.
   virtual uint64_t deadline(const Row& item) const;
   virtual bool in_conflict(const Row& /*item*/) const { return false; }

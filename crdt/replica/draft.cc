@@ -9,6 +9,12 @@
 
 namespace atolldb::crdt {
 
+namespace {
+// Indexing this many members takes about a millisecond. Each member reads and writes about so many nodes.
+constexpr size_t kUnindexedMembersMax = 256, kNodesOfIndexedMember = 4;
+constexpr size_t kFirstStoredBytesMax = 1024;
+}  // namespace
+
 Draft::Draft(const Replica& replica, KeyView key, const Dot& dot, DotSharing sharing, Meter meter)
     : replica_(replica),
       key_(key),
@@ -24,6 +30,7 @@ Draft::Draft(const Replica& replica, KeyView key, const Dot& dot, DotSharing sha
 void Draft::begin() {
   ensure(!replica_.is_half_merged(key_), "a draft begins on a whole key");
   rows_.clear();
+  unindexed_.clear();
   erased_ = idle_ = {};
   seen_.clear();
   after_.clear();
@@ -41,25 +48,45 @@ void Draft::begin() {
 
 // Charges an access to the meter. A sorted-set index node costs as much as an absent row, or more if large.
 bool Draft::count(BytesView row_key, BytesView row, bool written) const {
+  if (is_indexing_) return true;
   if (!is_index_node(row_key)) return meter_(row, written);
   for (size_t large = row.size() / (4 * SortTree::kNodeBytes); large > 0; --large) meter_({}, false);
   return meter_({}, false);
 }
 
-bool Draft::get(BytesView row_key, Bytes& row) {
+bool Draft::read_unmetered(BytesView row_key, Bytes& row) const {
   const auto at = rows_.find(row_key);
-  bool found = false;
-  if (at == rows_.end()) {
-    found = replica_.rows_.get(row_key, row);
-  } else if (const auto& value = at->second.value; value && !value->empty()) {
-    row = *value;
-    found = true;
-  }
+  if (at == rows_.end()) return replica_.rows_.get(row_key, row);
+  const std::optional<Bytes>& value = at->second.value;
+  if (!value || value->empty()) return false;
+  row = *value;
+  return true;
+}
+
+// A write pays for its indexing in advance, because another request of the batch may be the one to need it.
+void Draft::postpone_indexing(BytesView row_key, bool is_new) {
+  if (!row_key.starts_with(stored_.prefix()) || name_in(row_key).tag != RowTag::scored) return;
+  if (unindexed_.size() == kUnindexedMembersMax) index_members();
+  const auto [at, is_first_change] = unindexed_.try_emplace(Bytes(row_key));
+  if (is_first_change && !is_new) read_unmetered(row_key, at->second);
+  for (size_t node = 0; node < kNodesOfIndexedMember; ++node) meter_({}, false);
+}
+
+void Draft::index_members() {
+  is_indexing_ = true;
+  update_index(*this, stored_.prefix(), RowTag::scored, std::exchange(unindexed_, {}));
+  is_indexing_ = false;
+}
+
+bool Draft::get(BytesView row_key, Bytes& row) {
+  if (!unindexed_.empty() && is_index_node(row_key)) index_members();
+  const bool found = read_unmetered(row_key, row);
   count(row_key, found ? BytesView(row) : BytesView(), false);
   return found;
 }
 
-void Draft::put(BytesView row_key, Bytes&& row, bool) {
+void Draft::put(BytesView row_key, Bytes&& row, bool is_new) {
+  postpone_indexing(row_key, is_new);
   count(row_key, row, true);
   erased_.fill(row_key);
   idle_.fill(row_key);
@@ -67,6 +94,7 @@ void Draft::put(BytesView row_key, Bytes&& row, bool) {
 }
 
 void Draft::erase(BytesView row_key) {
+  postpone_indexing(row_key, false);
   count(row_key, {}, true);
   rows_[Bytes(row_key)].value.emplace();
 }
@@ -100,8 +128,30 @@ void Draft::walk_over(BytesView from, BytesView to, const Visitor& visit, const 
     (kLive ? idle_ : erased_).walk(from, to, kBack, std::cref(step), std::cref(walk_rows));
 }
 
+void Draft::walk_beneath(BytesView from, BytesView to, const Visitor& visit) {
+  if (from != stored_.prefix() || to != key_end(from)) return replica_.rows_.walk(from, to, visit);
+  if (first_stored_) {
+    const auto& [rows, are_all] = *first_stored_;
+    for (const auto& [key, row] : rows)
+      if (!visit(key, row)) return;
+    if (!are_all) replica_.rows_.walk(rows.empty() ? Bytes(from) : rows.back().first + '\0', to, visit);
+    return;
+  }
+  FirstRows first;
+  size_t bytes = 0;
+  const auto keep_and_visit = [&](BytesView key, BytesView row) {
+    const bool fits = (bytes += key.size() + row.size()) <= kFirstStoredBytesMax;
+    if (fits) first.rows.emplace_back(key, row);
+    const bool goes_on = visit(key, row);
+    first.are_all = fits && goes_on;
+    return goes_on;
+  };
+  replica_.rows_.walk(from, to, std::cref(keep_and_visit));
+  first_stored_ = std::move(first);
+}
+
 void Draft::walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) {
-  walk_over<false, false>(from, to, visit, std::bind_front(&Rows::walk, &replica_.rows_));
+  walk_over<false, false>(from, to, visit, std::bind_front(&Draft::walk_beneath, this));
 }
 
 void Draft::walk_back(BytesView from, BytesView to, const Visitor& visit) {

@@ -15,6 +15,7 @@
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/changed_rows.h"
+#include "crdt/rows/index_changes.h"
 #include "crdt/rows/row_gaps.h"
 
 namespace atolldb::crdt {
@@ -64,6 +65,10 @@ class Draft final : private Rows {
   void walk_live_back(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) override;
   std::optional<SinceClear> since_clear(BytesView prefix, const Actor& actor) override;
 
+  void walk_beneath(BytesView from, BytesView to, const Visitor& visit);
+  bool read_unmetered(BytesView row_key, Bytes& row) const;
+  void postpone_indexing(BytesView row_key, bool is_new);
+  void index_members();
   bool count(BytesView row_key, BytesView row, bool written) const;
   bool is_idle(BytesView row_key, BytesView row) const;
   template <bool kBack, bool kLive, typename WalkStored>
@@ -79,9 +84,17 @@ class Draft final : private Rows {
   const Dot dot_;
   const DotSharing sharing_;
   const Meter meter_;
-  ChangedRows rows_;  // An erased row has an empty value, so that walks can count it.
-  RowGaps erased_;    // ranges without rows
-  RowGaps idle_;      // ranges without live items
+  // Each command begins with a walk over the first rows of the key, so the draft keeps what is stored there.
+  struct FirstRows {
+    std::vector<std::pair<Bytes, Bytes>> rows;
+    bool are_all = true;
+  };
+  std::optional<FirstRows> first_stored_;
+  ChangedRows rows_;         // An erased row has an empty value, so that walks can count it.
+  RowGaps erased_;           // ranges without rows
+  RowGaps idle_;             // ranges without live items
+  UnindexedRows unindexed_;  // the changed members that the index of a sorted set does not reflect yet
+  bool is_indexing_ = false;
   std::unique_ptr<Replica> data_;
   std::map<RowName, Part> seen_;  // for each row, the dots and baselines that the writes had seen
   std::vector<Part> prepared_;    // the parts that prepare_update() has built and taken out of `seen_`

@@ -5,6 +5,7 @@
 #include "crdt/encoding/wire.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/field_index.h"
+#include "crdt/rows/row_codec.h"
 
 namespace atolldb::crdt {
 
@@ -269,12 +270,14 @@ size_t ItemCounts::advance(const Replica& replica, BytesView collection, Count& 
   size_t work = 0;
   bool stopped = false;
   const auto visit = [&](BytesView key, BytesView bytes) {
-    if (sweep != nullptr || is_dated(bytes) || count.writes) {
+    const uint64_t until_ms = lone_deadline_of(bytes);
+    if (sweep != nullptr || until_ms == 0 || count.writes) {
       const Row row = stored_item(sweep, key, bytes);
       count.add(row);
       if (count.writes) count.writes->add(row);
     } else {
       count.items += holds_live(bytes) ? 1 : 0;
+      count.first_deadline = std::min(count.first_deadline, until_ms);
     }
     work += 1 + bytes.size() / kBytesOfRow;
     stopped = work >= rows_max;

@@ -6,6 +6,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/field_ttls.h"
+#include "crdt/rows/row_codec.h"
 
 namespace atolldb::crdt {
 
@@ -34,9 +35,10 @@ void KeyRows::walk_range(RowTag tag, BytesView after, BytesView up_to, const Row
   };
   const Sweep* sweep = replica_.sweeps().find(prefix_);
   if (sweep == nullptr && !dated) return walk_live(visit);
-  const bool plain = sweep == nullptr && !lifetimes().of_items();
+  // An item expires at its own time or at that of a timer. If none of these has passed, it needs no decoding.
+  const bool has_no_end = sweep == nullptr && lifetimes().items_ended_at() == 0;
   const auto visit_counting = [&](BytesView key, BytesView bytes) {
-    if (plain && !is_dated(bytes)) return visit(key, bytes);
+    if (has_no_end && lone_deadline_of(bytes) > replica_.time()) return visit(key, bytes);
     const RowName item = name_in(key);
     Row row = decode_stored(item, bytes);
     const bool has_own_ttl = any_field_ttl(row.live);

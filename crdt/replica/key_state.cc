@@ -7,6 +7,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/replica.h"
+#include "crdt/rows/row_codec.h"
 
 namespace atolldb::crdt {
 
@@ -20,6 +21,12 @@ void walk_waiting(Rows& rows, const WaitingRows& waiting, const Bytes& begin, co
   Bytes bytes;
   for (auto row = waiting.rows().lower_bound(begin); row != waiting.rows().end() && row->first < end; ++row)
     if (rows.get(row->first, bytes) && !visit(row->first, bytes)) return;
+}
+
+// Returns true only if the item's values have not expired. `string` is the stored string row of its key.
+bool is_surely_unexpired(BytesView item, const Row& string, uint64_t now_ms) {
+  return lone_deadline_of(item) > now_ms &&
+         std::ranges::all_of(string.timers, [now_ms](const Timer& timer) { return timer.until_ms > now_ms; });
 }
 
 }  // namespace
@@ -44,9 +51,10 @@ KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRo
       has_item_rows_ = true;
       if (sweeping) return false;
       first_item_tag = tag;
-      has_lasting_item_ =
-          holds_live(bytes) && (!replica.dated() || (string_.row.timers.empty() && !is_dated(bytes)));
-      if (has_lasting_item_) first_collection_ = find_collection(&Collection::tag, tag);
+      if (!holds_live(bytes)) return false;
+      has_lasting_item_ = !replica.dated() || (string_.row.timers.empty() && !is_dated(bytes));
+      if (has_lasting_item_ || is_surely_unexpired(bytes, string_.row, replica.time()))
+        first_collection_ = find_collection(&Collection::tag, tag);
       return false;
     }
     const bool may_skip_totals = purpose == to_find_conflicts && !stored_may_differ && !string_.present;

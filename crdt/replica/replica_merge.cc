@@ -10,11 +10,14 @@
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/field_index.h"
+#include "crdt/rows/row_codec.h"
 #include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
 
 namespace {
+
+constexpr size_t kPartsWorthSearch = 3;
 
 bool adds_nothing(const Part& part) {
   return part.context == Part::kNoContext && part.extra.empty() && part.live.empty() && !part.baseline &&
@@ -123,6 +126,32 @@ void note_stored_times(HeldRow& held) {
   if (const std::optional<FieldTimes> times = field_times(held.row)) held.first_field_ms = times->first_ms;
 }
 
+// Completes `held`, which has its name and row key, from the stored row.
+void decode_to_write(HeldRow& held, BytesView bytes) {
+  held.present = true;
+  held.row = decode_stored(held.name, bytes);
+  held.digest = digest_of_row(held.row_key, held.name.tag, bytes);
+  held.context_before = held.row.context;
+  if (is_dated(bytes)) note_stored_times(held);
+  held.old_baselines = old_baselines(held.row);
+}
+
+// If the part removes the only value of a stored item, holds the item as emptied and returns true.
+bool hold_as_emptied(HeldRow& held, BytesView bytes, const Part& part, const Seen& seen) {
+  if (!is_item(part.name.tag)) return false;
+  const std::optional<Dot> dot = collection_type(part.name.tag).plain_dot(bytes);
+  if (!dot || !seen.contains(*dot) || find(part.live, *dot) != nullptr) return false;
+  held.present = held.changed = true;
+  held.digest = hash_of(held.row_key, bytes.substr(0, bytes.size() - kPlainRowTail.size()));
+  return true;
+}
+
+bool has_rows_from_items_on(Rows& rows, BytesView prefix) {
+  bool found = false;
+  rows.walk(items_begin(prefix), key_end(prefix), [&found](BytesView, BytesView) { return !(found = true); });
+  return found;
+}
+
 // Only the field that is due first gives its hash an entry in the expiry index. A hash has an entry even if
 // all of its timers are those of HPERSIST, because a restarted replica learns from the index that it has
 // timers.
@@ -158,13 +187,12 @@ HeldRow held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, b
   HeldRow held;
   held.name = parts.name;
   held.present = true;
-  held.row = decode_stored(parts.name, bytes);
-  if (!to_write) return held;
-  held.row_key = row_key;
-  held.digest = digest_of_row(row_key, parts.name.tag, bytes);
-  held.context_before = held.row.context;
-  if (is_dated(bytes)) note_stored_times(held);
-  held.old_baselines = old_baselines(held.row);
+  if (to_write) {
+    held.row_key = row_key;
+    decode_to_write(held, bytes);
+  } else {
+    held.row = decode_stored(parts.name, bytes);
+  }
   return held;
 }
 
@@ -194,12 +222,7 @@ HeldRow Replica::hold(const At& at, const RowName& name) const {
   held.row_key = row_key(at.prefix, name);
   Bytes bytes;
   if (!rows_.get(held.row_key, bytes)) return held;
-  held.present = true;
-  held.row = decode_stored(name, bytes);
-  held.digest = digest_of_row(held.row_key, name.tag, bytes);
-  held.context_before = held.row.context;
-  if (is_dated(bytes)) note_stored_times(held);
-  held.old_baselines = old_baselines(held.row);
+  decode_to_write(held, bytes);
   held.changed = sweeps_.strip(at.prefix, name, held.row);
   return held;
 }
@@ -211,7 +234,8 @@ std::vector<HeldRow> Replica::hold_rows(const At& at, const std::vector<Part>& p
                                         const std::vector<DotSet>& contexts, const std::vector<DotSet>& rests,
                                         bool whole) {
   std::vector<HeldRow> out;
-  bool clears = !parts.empty() && parts.front().name.tag == RowTag::header && !adds_nothing(parts.front());
+  const bool clears =
+      !parts.empty() && parts.front().name.tag == RowTag::header && !adds_nothing(parts.front());
   bool knows_strings = false, knows_items = false;
   if (remembered_ && remembered_->prefix == at.prefix && !(clears && remembered_->item_rows)) {
     out = std::move(remembered_->rows);
@@ -226,26 +250,38 @@ std::vector<HeldRow> Replica::hold_rows(const At& at, const std::vector<Part>& p
       if (parts.front().context != Part::kNoContext) seen.join(contexts[parts.front().context]);
       sweeps_.begin(at.prefix, seen, whole && !ahead_.any(clock_) && seen.covers(clock_));
       counts_.note_clear(at.prefix);
-      clears = false;
     }
   }
   remembered_.reset();
   out.reserve(out.size() + parts.size() + 1);
   // New rows are appended in the order of the parts. The final sort merges them with the rows read above.
   const auto first_added = static_cast<ptrdiff_t>(out.size());
-  const auto add = [&](const RowName& name, bool to_stay) {
-    if (std::ranges::binary_search(out.begin(), out.begin() + first_added, name, {}, &HeldRow::name)) return;
-    if (!out.empty() && out.back().name == name) return;
-    const bool known = is_item(name.tag) ? knows_items : name.tag != RowTag::journal && knows_strings;
-    if (known && !to_stay) return;
-    HeldRow absent;
-    absent.name = name;
-    absent.row_key = row_key(at.prefix, name);
-    out.push_back(known ? std::move(absent) : hold(at, name));
+  const auto is_held = [&](const RowName& name) {
+    return std::ranges::binary_search(out.begin(), out.begin() + first_added, name, {}, &HeldRow::name) ||
+           (!out.empty() && out.back().name == name);
   };
-  if (!clears && std::ranges::any_of(parts, [](const Part& part) { return is_item(part.name.tag); }))
-    add(header_row(), true);
-  for (const Part& part : parts) add(part.name, !leaves_nothing(part, rests));
+  // A header holds only a context, so it is stored only while it is listed in `waiting_`.
+  if (!knows_strings && !waiting_.empty() &&
+      std::ranges::any_of(parts, [](const Part& part) { return is_item(part.name.tag); }))
+    out.push_back(hold(at, header_row()));
+  Bytes bytes;
+  for (const Part& part : parts) {
+    const RowTag tag = part.name.tag;
+    const bool known = is_item(tag) ? knows_items : tag != RowTag::journal && knows_strings;
+    if (is_held(part.name) || (known && leaves_nothing(part, rests))) continue;
+    HeldRow& held = out.emplace_back();
+    held.name = part.name;
+    held.row_key = row_key(at.prefix, part.name);
+    if (known) continue;
+    if (!rows_.get(held.row_key, bytes)) {
+      // The collection may be new. One search then shows that all further items are absent, too.
+      if (&part == parts.data() && parts.size() >= kPartsWorthSearch && !is_copy_)
+        knows_items = knows_items || !has_rows_from_items_on(rows_, at.prefix);
+    } else if (clears || !sweeps_.empty() || !hold_as_emptied(held, bytes, part, seen_of(part, contexts))) {
+      decode_to_write(held, bytes);
+      held.changed = sweeps_.strip(at.prefix, part.name, held.row);
+    }
+  }
   const auto by_name = [](const HeldRow& a, const HeldRow& b) { return a.name < b.name; };
   if (!std::ranges::is_sorted(out, by_name)) std::ranges::sort(out, by_name);
   return out;
@@ -356,7 +392,8 @@ void Replica::store(const At& at, HeldRow& held) {
     counts_.note_change(*this, {held.row_key, row, held.digest.has_value(), held.first_deadline});
   if (is_item_with_value(held.name.tag) && !(held.present && canary(Canary::changed_field_not_named)))
     named_.note_change(held.row_key, row, held.present);
-  if (is_sorted_item(held.name.tag) ||
+  const bool is_indexed_by_draft = is_copy_ && held.name.tag == RowTag::scored;
+  if ((is_sorted_item(held.name.tag) && !is_indexed_by_draft) ||
       (held.name.tag == RowTag::field && (held.first_field_ms != 0 || any_field_ttl(row.live))))
     sort_indexes_.note_change(rows_, held.row_key, row, held.present);
   digests_.account_idle(at.leaf, held.row_key, held.old_baselines, old_baselines(row));

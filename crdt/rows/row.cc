@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <tuple>
 
-#include "crdt/base/big_endian.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/sizes.h"
 #include "crdt/rows/row_codec.h"
@@ -17,6 +16,11 @@ namespace {
 constexpr uint64_t kRowVersionPlain = 1, kRowVersion = 2;
 constexpr size_t kRowFields = 5;  // version, deadlines, live, baseline, context
 constexpr char kEmptyArray = '\x90', kNil = '\xc0';
+
+[[gnu::flatten]] BytesView pass_deadlines(Reader& reader) {
+  const BytesView lone = reader.rest().substr(0, kLoneDeadlineBytes);
+  return lone_deadline_in(lone) != 0 && reader.try_raw(lone) ? lone : reader.value();
+}
 
 RowLayout layout_of(BytesView bytes) {
   Reader reader(bytes);
@@ -38,7 +42,7 @@ void skip_to_live(Reader& reader) {
   if (reader.uint() == kRowVersionPlain)
     reader.uint();
   else
-    reader.skip();
+    pass_deadlines(reader);
 }
 
 std::optional<Baseline> later(const std::optional<Baseline>& a, const std::optional<Baseline>& b) {
@@ -187,7 +191,7 @@ Result<Row> decode_row(const RowName& name, BytesView bytes) {
     if (reader.uint() != 0) reader.fail("a deadline in version 1");
     type.read_live(reader, name, row);
   } else {
-    const BytesView deadlines = reader.value();
+    const BytesView deadlines = pass_deadlines(reader);
     type.read_live(reader, name, row);
     read_deadlines(reader, deadlines, name.tag, row.live, row.timers);
   }
@@ -211,13 +215,7 @@ bool holds_live(BytesView bytes) {
 }
 
 uint64_t latest_deadline(BytesView bytes) {
-  // Most have one value with a deadline, and no timers. Walks pass many of them.
-  constexpr BytesView kOneDeadline("\x95\x02\x92\x91\xcf", 5);
-  constexpr size_t kTimersAt = kOneDeadline.size() + sizeof(uint64_t);
-  if (bytes.size() > kTimersAt && bytes.starts_with(kOneDeadline) && bytes[kTimersAt] == kEmptyArray) {
-    const uint64_t until_ms = read_big_endian({bytes.data() + kOneDeadline.size(), sizeof(uint64_t)});
-    return (until_ms & kTimedBit) != 0 ? 0 : until_ms;
-  }
+  if (const uint64_t lone_ms = lone_deadline_of(bytes); lone_ms != 0) return lone_ms;
   Reader reader(bytes);
   reader.array_of(kRowFields);
   reader.uint();

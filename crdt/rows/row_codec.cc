@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/big_endian.h"
 #include "crdt/rows/row_type.h"
 #include "crdt/rows/totals.h"
 
@@ -191,6 +192,19 @@ void Deadlines::write(Writer& writer) const {
   for (const Live& l : live_)
     if (of_value(l)) write_life(writer, l);
   for (const Timer& timer : timers_) write_scope(writer, timer.scope);
+}
+
+void append_lone_deadline(Bytes& out, uint64_t until_ms) {
+  append_big_endian(out.append(kLoneDeadlineHead), until_ms);
+  Writer(out).array(0);
+}
+
+[[gnu::flatten]] uint64_t lone_deadline_in(BytesView bytes) {
+  if (bytes.size() < kLoneDeadlineBytes || !bytes.starts_with(kLoneDeadlineHead) ||
+      bytes[kLoneDeadlineBytes - 1] != '\x90')
+    return 0;
+  const uint64_t until_ms = read_big_endian({bytes.data() + kLoneDeadlineHead.size(), sizeof(uint64_t)});
+  return fits_lone_deadline(until_ms) ? until_ms : 0;
 }
 
 void read_deadlines(Reader& reader, BytesView bytes, RowTag tag, std::vector<Live>& live,

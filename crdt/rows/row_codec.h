@@ -40,6 +40,25 @@ class Deadlines {
 void read_deadlines(Reader& reader, BytesView bytes, RowTag tag, std::vector<Live>& live,
                     std::vector<Timer>& timers);
 
+// A row without a baseline and a context ends with these bytes, which its digest does not cover.
+inline constexpr BytesView kPlainRowTail("\xc0\x90", 2);
+
+// Most dated rows and parts have one value with an expiry time, and nothing else in their deadlines. If that
+// time needs eight bytes, as all times since 1971 do, such a *lone deadline* has a fixed encoding.
+inline constexpr BytesView kLoneDeadlineHead("\x92\x91\xcf", 3);
+inline constexpr size_t kLoneDeadlineBytes = kLoneDeadlineHead.size() + sizeof(uint64_t) + 1;
+constexpr bool fits_lone_deadline(uint64_t until_ms) {
+  return until_ms > UINT32_MAX && until_ms <= kDeadlineMax;
+}
+// Requires: fits_lone_deadline(until_ms).
+void append_lone_deadline(Bytes& out, uint64_t until_ms);
+// Returns the lone deadline with which `bytes` begin, or 0.
+uint64_t lone_deadline_in(BytesView bytes);
+// Returns the lone deadline of an encoded row, kNever if the row is not dated, and otherwise 0.
+inline uint64_t lone_deadline_of(BytesView row) {
+  return is_dated(row) ? lone_deadline_in({row.data() + 2, row.size() - 2}) : kNever;
+}
+
 // Moves a reader from the beginning of an encoded row to the row's live dots.
 void skip_to_live(Reader& reader);
 

@@ -170,7 +170,7 @@ Bytes leaf_begin(const Placement& placement, PartitionId partition, uint32_t lea
   return out;
 }
 
-std::optional<RowKeyParts> parse_row_key(BytesView row_key) {
+[[gnu::flatten]] std::optional<RowKeyParts> parse_row_key(BytesView row_key) {
   std::optional<RowKeyParts> out;  // made in place: walks parse every row's key
   if (row_key.size() < kBeforeKey + kAfterKey) return out;
   const uint64_t database_and_size = read_big_endian(row_key.substr(10, 2));

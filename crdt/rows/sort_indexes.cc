@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/rows/field_index.h"
+#include "crdt/rows/index_changes.h"
 #include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
@@ -35,7 +36,32 @@ void index_rows(Rows& rows, BytesView from, BytesView to) {
   }
 }
 
+// Returns false if the tree is broken.
+bool replace_entries(SortTree& tree, const IndexEntries& before, const IndexEntries& after) {
+  return std::ranges::all_of(before,
+                             [&](const Bytes& entry) { return entry.empty() || tree.erase(entry); }) &&
+         std::ranges::all_of(after, [&](const Bytes& entry) { return entry.empty() || tree.insert(entry); });
+}
+
+void rebuild_tree(Rows& rows, BytesView prefix, RowTag tag) {
+  SortIndexes::tree_of(rows, prefix, tag).assign({});
+  index_rows(rows, tag_begin(prefix, tag), tag_end(prefix, tag));
+}
+
 }  // namespace
+
+void update_index(Rows& rows, BytesView prefix, RowTag tag, const UnindexedRows& changed) {
+  SortTree tree = SortIndexes::tree_of(rows, prefix, tag);
+  for (const auto& [key, indexed] : changed) {
+    const auto entries_of = [name = name_in(key)](BytesView row) {
+      return row.empty() ? IndexEntries() : index_entries(name, decode_stored(name, row));
+    };
+    Bytes present;
+    rows.get(key, present);
+    const IndexEntries before = entries_of(indexed), after = entries_of(present);
+    if (before != after && !replace_entries(tree, before, after)) return rebuild_tree(rows, prefix, tag);
+  }
+}
 
 SortTree SortIndexes::tree_of(Rows& rows, BytesView prefix, RowTag tag) {
   const RowId id = hashed_id(tag_begin(prefix, tag));
@@ -52,17 +78,10 @@ void SortIndexes::note_change(Rows& rows, BytesView row_key, const Row& row, boo
   if (before == after || (!before[0].empty() && !after[0].empty() && canary(Canary::index_keeps_old_score)))
     return;
   SortTree tree = tree_of(rows, prefix, name.tag);
-  const auto change = [&] {
-    return std::ranges::all_of(before,
-                               [&](const Bytes& entry) { return entry.empty() || tree.erase(entry); }) &&
-           std::ranges::all_of(after,
-                               [&](const Bytes& entry) { return entry.empty() || tree.insert(entry); });
-  };
   const bool is_broken = !broken_.empty() && broken_.erase(Bytes(prefix)) > 0;
-  if (!is_broken && change()) return;
-  tree.assign({});
-  index_rows(rows, tag_begin(prefix, name.tag), tag_end(prefix, name.tag));
-  change();
+  if (!is_broken && replace_entries(tree, before, after)) return;
+  rebuild_tree(rows, prefix, name.tag);
+  replace_entries(tree, before, after);
 }
 
 void SortIndexes::note_broken(BytesView prefix) {

@@ -52,6 +52,28 @@ void require_index_of_stored_rows(Site& site) {
   REQUIRE(strings_in(SortIndexes::tree_of(site.rows, key.prefix(), RowTag::scored)) == expected);
 }
 
+TEST_CASE("sorted set: a draft writes without reading ranks, its index is right at the first read",
+          "[crdt]") {
+  const int writes = GENERATE(20, 700);
+  Site site(1);
+  fill_sorted_set(site, 300);
+  const KeyRows key(site.replica, "k");
+  if (GENERATE(false, true)) SortIndexes::tree_of(site.rows, key.prefix(), RowTag::scored).assign({});
+  Draft draft(site.replica, "k", site.dot(), DotSharing::within_rows, [](BytesView, bool) { return true; });
+  Prng random(1);
+  for (int i = 0; i < writes; ++i) {
+    const Bytes member = "m" + std::to_string(random.below(400));
+    const auto write = i % 4 == 0 ? zsets::remove(draft.data(), "k", {member}, draft.next_dot(), site.hlc())
+                                  : zsets::set(draft.data(), "k", {{member, i / 2.0}}, {}, false,
+                                               draft.next_dot(), site.hlc());
+    if (write->delta) draft.apply(*write->delta);
+  }
+  const auto drafted = strings_in(SortIndexes::tree_of(draft.data().rows(), key.prefix(), RowTag::scored));
+  REQUIRE(site.replica.apply(*draft.update()));
+  require_index_of_stored_rows(site);
+  CHECK(drafted == strings_in(SortIndexes::tree_of(site.rows, key.prefix(), RowTag::scored)));
+}
+
 TEST_CASE("sort tree: random changes, as an ordered set has them, and no node is left", "[crdt]") {
   Prng random(1);
   MapRows rows;

@@ -131,17 +131,18 @@ void MapType::read_baselines(Reader& reader, Row& row) const {
   }
 }
 
-// A plain field holds one sibling, and no total, baseline, context or expiry time.
-bool MapType::is_plain(BytesView row) const {
-  if (is_dated(row)) return false;
+std::optional<Dot> MapType::plain_dot(BytesView row) const {
+  if (is_dated(row)) return std::nullopt;
   Reader reader(row);
   skip_to_live(reader);
-  if (reader.array() != 3) return false;  // no live dot
-  reader.skip();                          // the name
-  if (reader.array() != 3) return false;  // the dot, HLC and value of one sibling
-  for (int i = 0; i < 3; ++i) reader.skip();
+  if (reader.array() != 3) return std::nullopt;  // no live dot
+  reader.bin();                                  // the name
+  if (reader.array() != 3) return std::nullopt;  // the dot, HLC and value of one sibling
+  const Dot dot = read_dot(reader);
+  reader.skip();
+  reader.bin();
   constexpr BytesView kNothingElse("\x90\xc0\x90", 3);  // totals, idle baselines and context
-  return reader.rest() == kNothingElse;
+  return reader.rest() == kNothingElse ? std::optional(dot) : std::nullopt;
 }
 
 // After its context, a part has its live dots, the increments that it follows, and its baselines.

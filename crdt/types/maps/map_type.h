@@ -20,7 +20,8 @@ class MapType : public CollectionType {
   void read_live(Reader& reader, const RowName& name, Row& row) const override;
   void write_baselines(Writer& writer, const Row& row) const override;
   void read_baselines(Reader& reader, Row& row) const override;
-  bool is_plain(BytesView row) const override;
+  bool is_plain(BytesView row) const override { return plain_dot(row).has_value(); }
+  std::optional<Dot> plain_dot(BytesView row) const override;
   bool may_hold_old_baselines(BytesView row) const override { return !is_plain(row); }
   void write_part(Writer& writer, const Part& part) const override;
   void read_part(Reader& reader, size_t contexts, Part& part) const override;

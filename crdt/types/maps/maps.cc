@@ -141,8 +141,9 @@ Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValu
   delta.contexts.push_back(key.clock());
   int64_t added = 0;
   bool is_change = !is_sorted_item(tag) || named->size() != values.size();
+  delta.parts.reserve(named->size());
   for (const NamedField& item : *named) {
-    const Row row = key.get(item.name).value_or(Row{});
+    const Row row = key.has_item_rows() ? key.get(item.name).value_or(Row{}) : Row{};
     if (row.live.empty()) ++added;
     is_change = is_change || !has_score(row, item.value);
     Part part = remove_field(key, item.name, row, true, dot, delta.parts);

@@ -1,6 +1,7 @@
 #include "crdt/types/registers/plain_rows.h"
 
 #include "crdt/encoding/codec.h"
+#include "crdt/rows/row_codec.h"
 #include "crdt/types/registers/register.h"
 #include "crdt/types/registers/register_codec.h"
 
@@ -8,8 +9,8 @@ namespace atolldb::crdt {
 
 namespace {
 
-// A row of version 1 begins with the head. The tail says that the row has no baseline and no context.
-constexpr BytesView kPlainRowHead("\x95\x01\x00", 3), kPlainRowTail("\xc0\x90", 2);
+// A row of version 1 begins with the head.
+constexpr BytesView kPlainRowHead("\x95\x01\x00", 3);
 
 // Writes a dot set that holds only this dot.
 void write_alone(Writer& writer, const Dot& dot) {

@@ -27,7 +27,7 @@ void write_siblings(Writer& writer, const std::vector<Live>& live) {
   }
 }
 
-std::vector<Live> read_siblings(Reader& reader, bool standing_allowed, bool are_scores) {
+[[gnu::flatten]] std::vector<Live> read_siblings(Reader& reader, bool standing_allowed, bool are_scores) {
   std::vector<Live> live;
   const size_t fields = reader.array();
   if (fields % 3 != 0) reader.fail("a sibling has three fields");

@@ -86,11 +86,13 @@ Result<crdt::Mutation> mutate_expiry(crdt::Replica& data, const Request& request
     if (shown->type != crdt::Type::string) return {Errc::wrong_type, kWrongType};
     value = std::move(shown->value);
   }
-  const crdt::Life life = crdt::life_of(data, request.key);
   const bool persists = !request.expiry.gives_deadline();
   const uint64_t until_ms = persists ? crdt::kNever : deadline_of(request.expiry, stamp);
   Result<crdt::Mutation> out = crdt::Mutation{};
-  if (life.present && holds(arg::TtlConditions::of(request), life.until_ms, until_ms))
+  // Both mutators leave an absent key alone, so only a condition needs the key's present TTL.
+  const int64_t conditions = arg::TtlConditions::of(request);
+  if (crdt::check_key(request.key) &&
+      (conditions == 0 || holds(conditions, crdt::life_of(data, request.key).until_ms, until_ms)))
     out = until_ms > stamp.wall_ms() ? crdt::set_deadline(data, request.key, until_ms, dot, stamp)
                                      : data.del(request.key, dot, stamp);
   if (!out || !value) return out;

@@ -131,6 +131,7 @@ Response response_with_page(Result<zsets::Page>&& page) {
 Result<crdt::Mutation> remove_listed(crdt::Replica& data, const Request& request,
                                      const std::vector<zsets::Member>& members, const Dot& dot,
                                      crdt::Hlc stamp) {
+  if (members.empty()) return crdt::Mutation{};
   std::vector<BytesView> names;
   names.reserve(members.size());
   for (const zsets::Member& member : members) names.emplace_back(member.name);
