@@ -72,6 +72,7 @@ void Acceptor::append(NodeNumber from, const Append& m) {
     }
     if (merged == Merged::merged) missed_.note_taken();
     dots.insert(delta->dot());
+    if (merged == Merged::merged && entry.pending()) partition_.conditional.keep_decoded(std::move(*delta));
   }
   if (damaged_.contains(partition_.id)) return;
   partition_.epochs.hear(m.epoch);

@@ -87,6 +87,14 @@ void ConditionalWrites::add(const Dot& dot, Pending&& pending) {
   pending_.insert_or_assign(at, dot, std::move(pending));
 }
 
+// A decoded update takes up to twenty times the memory of its bytes.
+void ConditionalWrites::keep_decoded(crdt::Delta&& delta) {
+  constexpr size_t kPendingBytesMax = 8U << 10;
+  if (pending_bytes_ > kPendingBytesMax || delta.omitted > 0) return;
+  if (const auto at = pending_.find(delta.dot()); at != pending_.end())
+    at->second.decoded = std::make_shared<const crdt::Delta>(std::move(delta));
+}
+
 void ConditionalWrites::remove(Place place) {
   ensure(place != end(), "only a write that waits can be removed");
   uncount(place->second);

@@ -6,6 +6,7 @@
 
 #include <deque>
 #include <map>
+#include <memory>
 #include <optional>
 #include <unordered_map>
 #include <utility>
@@ -38,6 +39,7 @@ class ConditionalWrites {
     std::vector<Key> more_keys = {};  // the keys of the update's further sections
     // The fast path of SET need not read this row again. The log does not keep the field.
     std::optional<crdt::strings::FoundRow> found = {};
+    std::shared_ptr<const crdt::Delta> decoded = {};  // This is null unless keep_decoded() has kept it.
     // Returns whether an election has found the write, and has let it take effect.
     bool is_inherited() const { return epoch != judged && verdict != Verdict::superseded; }
     size_t bytes() const { return delta.size() + receipts.size(); }
@@ -74,6 +76,8 @@ class ConditionalWrites {
 
   // Adds a pending write, or replaces the write's entry when a later epoch has decided it again.
   void add(const Dot& dot, Pending&& pending);
+  // If the update is pending, may keep it so that it need not be decoded when it is applied.
+  void keep_decoded(crdt::Delta&& delta);
   // Removes a pending write whose outcome is known.
   void remove(Place place);
   // Removes the pending writes that the version vector has, because a sync has brought their outcomes.

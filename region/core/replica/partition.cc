@@ -22,14 +22,16 @@ bool is_blocking(const NodeState& node, const Partition& partition, const Entry&
          (write.stamp.wall_ms() + kAgeMinMs < node.now.wall_ms && needs_full_disk(node, partition.members()));
 }
 
-// Returns whether a guarded write of items has seen every update of its keys that is here, so that it cannot
-// cause a conflict. Its context may lack only its actor's earlier conditional writes. Those were pending when
-// the write was made, so they have changed other keys.
+// Returns whether a guarded write of items or TTLs has seen every update of its keys that is here, so that it
+// cannot cause a conflict. Its context may lack only its actor's earlier conditional writes. Those were
+// pending when the write was made, so they have changed other keys.
 bool is_still_fresh(const Partition& partition, const ConditionalWrites::Pending& write,
                     const crdt::Delta& delta) {
-  const auto is_no_item = [](const crdt::Part& part) { return !crdt::is_item(part.name.tag); };
+  const auto is_other = [](const crdt::Part& part) {
+    return !crdt::is_item(part.name.tag) && (part.timers.empty() || !part.live.empty());
+  };
   if (write.receipts.empty() || write.epoch != partition.epochs.entered() || delta.contexts.size() != 1 ||
-      delta.omitted > 0 || delta.any_part(is_no_item) || !partition.data().is_quiet())
+      delta.omitted > 0 || delta.any_part(is_other) || !partition.data().is_quiet())
     return false;
   if (canary(Canary::pending_write_stays_fresh)) return true;
   const crdt::DotSet unseen = crdt::minus(partition.data().clock(), delta.contexts.front());
@@ -246,9 +248,12 @@ bool Partition::carry_out(const Dot& dot_in) {
     return false;
   if (carry_out_plain(at)) return true;
   const BytesView encoded = at->second.delta;
-  const auto delta =
-      at->second.verdict == Verdict::superseded ? crdt::decode_update(encoded) : decode(encoded);
-  ensure(delta.has_value(), "what waits for its verdict was decoded before");
+  std::shared_ptr<const crdt::Delta> delta = at->second.decoded;
+  if (!delta) {
+    auto read = at->second.verdict == Verdict::superseded ? crdt::decode_update(encoded) : decode(encoded);
+    ensure(read.has_value(), "what waits for its verdict was decoded before");
+    delta = std::make_shared<const crdt::Delta>(std::move(*read));
+  }
   const auto is_logged_later = [&](const Dot& before) {
     return at->second.logged_early || backlog.newest(before, at->second.at) > at->second.at;
   };
