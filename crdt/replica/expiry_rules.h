@@ -36,4 +36,7 @@ void release_anchors(Delta& delta);
 
 void remove_expired_with(const KeyState& key, Delta& delta);
 
+// This is false only under a canary, which both the general path and the short path of SET obey.
+bool deadlines_are_indexed();
+
 }  // namespace atolldb::crdt

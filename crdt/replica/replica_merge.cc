@@ -173,7 +173,7 @@ void note_late_items(Rows& rows, BytesView prefix, const std::vector<HeldRow>& m
 // Adds the key to the expiry index if the row's earliest expiry time has become earlier. The time 1 requests
 // an immediate check of a row that has too many timers, or timers without values.
 void index_deadline(Rows& rows, BytesView prefix, const HeldRow& held) {
-  if (canary(Canary::deadline_not_indexed)) return;
+  if (!deadlines_are_indexed()) return;
   if (held.name.tag == RowTag::field) index_field_deadline(rows, prefix, held);
   const uint64_t first = held.row.first_deadline();
   if (first < held.first_deadline) rows.note_deadline(prefix, first);
@@ -182,6 +182,8 @@ void index_deadline(Rows& rows, BytesView prefix, const HeldRow& held) {
 }
 
 }  // namespace
+
+bool deadlines_are_indexed() { return !canary(Canary::deadline_not_indexed); }
 
 HeldRow held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, bool to_write) {
   HeldRow held;

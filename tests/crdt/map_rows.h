@@ -2,6 +2,7 @@
 // Rows over std::map: what the data types are tested on.
 
 #include <map>
+#include <set>
 
 #include "crdt/base/ensure.h"
 #include "crdt/replica/indexed_rows.h"
@@ -46,7 +47,9 @@ class MapRows : public IndexedRows {
       if (!visit(it->first, it->second)) return;
     }
   }
+  void note_deadline(BytesView prefix, uint64_t at_ms) override { deadlines.emplace(prefix, at_ms); }
 
+  std::set<std::pair<Bytes, uint64_t>> deadlines;
   std::map<Bytes, Bytes, std::less<>> rows;
   uint64_t puts = 0, visited = 0, found = 0;
 };

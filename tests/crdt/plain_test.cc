@@ -16,11 +16,13 @@ using namespace atolldb::crdt;
 
 namespace {
 
+constexpr uint64_t kPlainNowMs = 1'800'000'000'000;
+
 Bytes set_plain(Replica& replica, strings::PlainPlace&& at, KeyView key, BytesView value, const Dot& dot,
-                Hlc hlc, DotForm form, PlainRow& row) {
+                Hlc hlc, DotForm form, PlainRow& row, uint64_t until_ms = kNever) {
   Bytes delta;
-  const BytesView live = strings::encode_plain(replica, {key, dot}, value, hlc, form, delta);
-  row = strings::enter_plain(replica, std::move(at), live, dot);
+  const BytesView live = strings::encode_plain(replica, {key, dot}, {value, until_ms}, hlc, form, delta);
+  row = strings::enter_plain(replica, std::move(at), live, dot, until_ms);
   return delta;
 }
 
@@ -35,11 +37,12 @@ struct Ways {
     how(shorter);
     if (mutation.delta) follower.take(mutation);
   }
-  void set(KeyView key, BytesView value, DotForm form = DotForm::plain) {
+  void set(KeyView key, BytesView value, DotForm form = DotForm::plain, uint64_t until_ms = kNever) {
     const Dot dot = longer.dot();
     const Hlc stamp = longer.hlc();
-    const auto mutation = strings::set(longer.replica, key, value, dot, stamp);
+    auto mutation = strings::set(longer.replica, key, value, dot, stamp);
     REQUIRE(mutation);
+    date(longer.replica, *mutation->delta, until_ms, false);
     REQUIRE(longer.replica.apply(*mutation->delta));
     const Bytes expected = encode(*mutation->delta, form);
     REQUIRE(shorter.dot() == dot);
@@ -52,7 +55,8 @@ struct Ways {
     ++plain;
     const std::optional<Digest> before = at->before;
     PlainRow row;
-    const Bytes delta = set_plain(shorter.replica, std::move(*at), key, value, dot, stamp, form, row);
+    const Bytes delta =
+        set_plain(shorter.replica, std::move(*at), key, value, dot, stamp, form, row, until_ms);
     shorter.rows.put(row.key, std::move(row.row), false);
     REQUIRE(to_hex_of(delta) == to_hex_of(expected));
     const auto read = strings::read_plain(delta);
@@ -65,7 +69,7 @@ struct Ways {
       return;
     }
     ++followed;
-    row = strings::enter_plain(follower.replica, std::move(*there), read->live, read->dot);
+    row = strings::enter_plain(follower.replica, std::move(*there), read->live, read->dot, read->until_ms);
     follower.rows.put(row.key, std::move(row.row), false);
   }
   void add(KeyView key, int64_t amount) {
@@ -114,6 +118,8 @@ struct Ways {
   void require_same() {
     for (Site* site : {&shorter, &follower}) {
       REQUIRE(site->rows.rows == longer.rows.rows);
+      REQUIRE(site->rows.deadlines == longer.rows.deadlines);
+      REQUIRE(site->replica.dated() == longer.replica.dated());
       REQUIRE(site->replica.clock() == longer.replica.clock());
       REQUIRE(site->replica.digest() == longer.replica.digest());
       for (uint32_t leaf = 0; leaf < kTreeLeaves; ++leaf)
@@ -180,6 +186,40 @@ TEST_CASE("plain set: another key of the partition has a deadline, the short way
   ways.require_same();
 }
 
+TEST_CASE("plain set: TTLs are set, changed and passed, rows and expiry index equal those of the long path",
+          "[crdt]") {
+  Ways ways;
+  Prng dice(1);
+  for (uint64_t now_ms = kPlainNowMs; now_ms < kPlainNowMs + 1'000; ++now_ms) {
+    for (Site* site : {&ways.shorter, &ways.follower, &ways.longer}) site->replica.set_time(now_ms);
+    const Bytes key = "k" + std::to_string(dice.below(8));
+    const uint64_t until_ms = dice.chance(1, 4) ? kNever : now_ms + 1 + dice.below(80);
+    if (dice.chance(1, 10))
+      ways.write([&](Site& site) { return now_ms % 2 == 0 ? site.del(key) : site.expire(key, until_ms); });
+    else
+      ways.set(KeyView(key, dice.chance(1, 4) ? 3 : 0), "v", DotForm::packed, until_ms);
+    if (const auto place = strings::plain_place(ways.shorter.replica, "k0"))
+      REQUIRE(place->before.has_value() == (ways.longer.replica.type("k0") != Type::none));
+    if (now_ms % 50 == 0) ways.require_same();
+  }
+  CHECK(ways.followed > 600);
+}
+
+TEST_CASE("plain item: its own or its key's expiry time comes, reads agree with the decoded row", "[crdt]") {
+  const uint64_t own_ms = GENERATE(kPlainNowMs + 2, kNever), timer_after = GENERATE(0U, 1U, 3U);
+  Site site(1);
+  site.replica.set_time(kPlainNowMs);
+  site.dated(maps::set(site.replica, "k", {{"f", "v"}}, site.dot(), {1}), own_ms);
+  if (timer_after != 0) site.expire("k", kPlainNowMs + timer_after);
+  for (uint64_t now_ms = kPlainNowMs; now_ms < kPlainNowMs + 5; ++now_ms) {
+    site.replica.set_time(now_ms);
+    const bool is_live = maps::get(site.replica, "k", "f")->has_value();
+    CHECK(is_live == (now_ms < (timer_after != 0 ? kPlainNowMs + timer_after : own_ms)));
+    CHECK((site.replica.type("k") == Type::map) == is_live);
+    CHECK(*maps::count(site.replica, "k") == (is_live ? 1U : 0U));
+  }
+}
+
 TEST_CASE("plain set: its follower has seen something else, it looks for itself", "[crdt]") {
   Site one(1), other(1), third(3);
   REQUIRE(other.take(third.set("elsewhere", "v")));
@@ -233,7 +273,7 @@ TEST_CASE("plain set: other updates enter while it is pending, the result equals
       strings::place_of_committed(shorter.replica, read, names_row ? std::optional(found) : std::nullopt);
   REQUIRE(at.has_value() == (meanwhile != "a value"));
   if (!at) return;
-  PlainRow row = strings::enter_plain(shorter.replica, std::move(*at), read.live, read.dot);
+  PlainRow row = strings::enter_plain(shorter.replica, std::move(*at), read.live, read.dot, read.until_ms);
   shorter.rows.put(row.key, std::move(row.row), false);
   REQUIRE(longer.take(pending));
   CHECK(shorter.rows.rows == longer.rows.rows);
@@ -242,7 +282,8 @@ TEST_CASE("plain set: other updates enter while it is pending, the result equals
 
 TEST_CASE("plain set: deltas of other updates, cut short and foreign bytes, are none", "[crdt]") {
   Site one(1);
-  const Bytes whole = encode(*one.set("k", "v").delta);
+  const uint64_t until_ms = GENERATE(kNever, kPlainNowMs);
+  const Bytes whole = encode(*one.dated(strings::set(one.replica, "k", "v", one.dot(), {1}), until_ms).delta);
   REQUIRE(strings::read_plain(whole));
   for (size_t size = 0; size < whole.size(); ++size)
     CHECK_FALSE(strings::read_plain(BytesView(whole).substr(0, size)));

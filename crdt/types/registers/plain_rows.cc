@@ -9,8 +9,8 @@ namespace atolldb::crdt {
 
 namespace {
 
-// A row of version 1 begins with the head.
-constexpr BytesView kPlainRowHead("\x95\x01\x00", 3);
+// A row begins with one of these heads. The deadlines of a dated row follow its head.
+constexpr BytesView kPlainRowHead("\x95\x01\x00", 3), kDatedRowHead("\x95\x02", 2);
 
 // Writes a dot set that holds only this dot.
 void write_alone(Writer& writer, const Dot& dot) {
@@ -44,10 +44,15 @@ Dot read_alone(Reader& reader) {
   return reader.ok() && reader.rest() == kPlainRowTail ? std::optional(value) : std::nullopt;
 }
 
-Dot dot_of_plain_string(BytesView row) {
-  Reader reader(row.substr(kPlainRowHead.size()));
-  reader.array();
-  return read_dot(reader);
+[[gnu::flatten]] std::optional<LoneString> read_lone_string(BytesView row) {
+  const uint64_t until_ms = lone_deadline_of(row);
+  if (until_ms == 0) return std::nullopt;
+  Reader reader(row.substr(is_dated(row) ? kDatedRowHead.size() + kLoneDeadlineBytes : kPlainRowHead.size()));
+  if (reader.array() != 3) return std::nullopt;
+  const LoneString found{read_dot(reader), until_ms};
+  reader.uint();  // the timestamp
+  reader.bin();   // the value
+  return reader.rest() == kPlainRowTail ? std::optional(found) : std::nullopt;
 }
 
 std::optional<PlainTotal> read_plain_total(Reader& reader) {
@@ -76,26 +81,31 @@ Digest digest_of_plain(BytesView row_key, BytesView row) {
 }
 
 PlainRow enter_plain(Replica& replica, const KeyPlace& place, Bytes&& row_key,
-                     const std::optional<Digest>& before, BytesView live, const Dot& dot) {
+                     const std::optional<Digest>& before, BytesView live, const Dot& dot, uint64_t until_ms) {
   PlainRow out{std::move(row_key), {}};
-  out.row.reserve(kPlainRowHead.size() + live.size() + kPlainRowTail.size());
-  out.row.append(kPlainRowHead).append(live).append(kPlainRowTail);
+  out.row.reserve(kDatedRowHead.size() + kLoneDeadlineBytes + live.size() + kPlainRowTail.size());
+  if (until_ms == kNever)
+    out.row.append(kPlainRowHead);
+  else
+    append_lone_deadline(out.row.append(kDatedRowHead), until_ms);
+  out.row.append(live).append(kPlainRowTail);
   replica.apply_row(place, out.key, before, digest_of_plain(out.key, out.row), dot);
   return out;
 }
 
-[[gnu::flatten]] void write(Writer& writer, const PlainHead& head) {
-  const bool names_database = head.key.database() != 0;
+[[gnu::flatten]] void write(Writer& writer, const PlainHead& head, bool has_deadline) {
+  const bool names_database = has_deadline || head.key.database() != 0;
   writer.array(names_database ? 6 : 5);
-  writer.uint(names_database ? 2 : 1);
+  writer.uint(has_deadline ? 3 : names_database ? 2 : 1);
   writer.bin(head.key.bytes());
   if (names_database) writer.uint(head.key.database());
   write_alone(writer, head.dot);
 }
 
-[[gnu::flatten]] std::optional<PlainHead> read_plain_head(Reader& reader) {
+[[gnu::flatten]] std::optional<PlainHead> read_plain_head(Reader& reader, bool has_deadline) {
   const size_t fields = reader.array();
-  if ((fields != 5 && fields != 6) || reader.uint() != fields - 4) return std::nullopt;
+  if ((fields != 6 && (fields != 5 || has_deadline)) || reader.uint() != (has_deadline ? 3 : fields - 4))
+    return std::nullopt;
   const BytesView key = reader.bin(kShortKeyBytesMax);  // A long key also needs its name entry.
   const auto database = static_cast<uint8_t>(fields == 6 ? reader.uint(kDatabases - 1) : 0);
   const Dot dot = read_alone(reader);

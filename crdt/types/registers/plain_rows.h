@@ -31,8 +31,12 @@ struct TotalRow {
 
 // Returns nothing if the stored row is not plain.
 std::optional<BytesView> read_plain_string(BytesView row);
-// Requires: read_plain_string() accepts the row.
-Dot dot_of_plain_string(BytesView row);
+// The only value of a string row that is plain, except that it may have a lone deadline (row_codec.h).
+struct LoneString {
+  Dot dot;
+  uint64_t until_ms = kNever;
+};
+std::optional<LoneString> read_lone_string(BytesView row);
 // Returns nothing if the stored row has an expiry time or a decimal total.
 std::optional<TotalRow> read_total_row(BytesView row);
 // Reads a total as rows and updates encode it. Returns nothing if the total is decimal or invalid.
@@ -43,15 +47,16 @@ Digest digest_of_plain(BytesView row_key, BytesView row);
 // Merges the update `dot`, which replaces the row with the digest `before`, except for storing the new row.
 // `live` is the encoding of the new row's live dot. Requires: replica.is_quiet().
 PlainRow enter_plain(Replica& replica, const KeyPlace& place, Bytes&& row_key,
-                     const std::optional<Digest>& before, BytesView live, const Dot& dot);
+                     const std::optional<Digest>& before, BytesView live, const Dot& dot,
+                     uint64_t until_ms = kNever);
 
 // The fields of an update before its contexts. The key borrows from the encoded update.
 struct PlainHead {
   KeyView key;
   Dot dot;
 };
-void write(Writer& writer, const PlainHead& head);
-// Returns nothing if the update has expiry times, several dots or predecessors.
-std::optional<PlainHead> read_plain_head(Reader& reader);
+void write(Writer& writer, const PlainHead& head, bool has_deadline = false);
+// Returns nothing if the update has several dots or predecessors, or if `has_deadline` is wrong.
+std::optional<PlainHead> read_plain_head(Reader& reader, bool has_deadline = false);
 
 }  // namespace atolldb::crdt

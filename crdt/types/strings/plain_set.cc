@@ -5,13 +5,16 @@
 #include "crdt/base/canary.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/packed_dots.h"
+#include "crdt/replica/expiry_rules.h"
+#include "crdt/rows/row_codec.h"
 
 namespace atolldb::crdt::strings {
 
 namespace {
 
 // These constant bytes encode the delta's two parts (header row and string row), up to the string's value.
-constexpr BytesView kParts("\x92\x93\x01\x01\x90\x94\x02\x01\x90", 9);
+constexpr BytesView kParts("\x92\x93\x01\x01\x90\x94\x02\x01\x90", 9),
+    kDatedParts("\x92\x93\x01\x01\x90\x95\x02\x01\x90", 9);
 
 // Returns whether `encoded` is this version vector, in the plain or the packed encoding.
 bool is_encoding_of(const DotSet& clock, BytesView encoded) {
@@ -29,10 +32,12 @@ std::optional<PlainPlace> read_place(const Replica& replica, KeyView key, const 
   out.prefix = key_prefix(out.key, key);
   bool plain = true;
   const auto visit = [&](BytesView row_key, BytesView row) {
-    plain = row_key[out.prefix.size()] == static_cast<char>(RowTag::string) && read_plain_string(row) &&
-            (seen == nullptr || seen->contains(dot_of_plain_string(row)));
-    if (plain) out.before = digest_of_plain(row_key, row);
-    return plain;
+    const bool is_string = row_key[out.prefix.size()] == static_cast<char>(RowTag::string);
+    const std::optional<LoneString> old = is_string ? read_lone_string(row) : std::nullopt;
+    if (!old || (seen != nullptr && !seen->contains(old->dot))) return plain = false;
+    out.before = digest_of_plain(row_key, row);
+    out.until_ms = old->until_ms;
+    return true;
   };
   replica.rows().walk(out.prefix, key_end(out.prefix), std::cref(visit));
   return plain ? std::optional(std::move(out)) : std::nullopt;
@@ -42,37 +47,54 @@ bool has_empty_leaf(const Replica& replica, const KeyPlace& key) {
   return replica.digests().leaf(replica.placement().leaf_of(key.hash)) == Digest();
 }
 
+// A SET with a TTL needs the old expiry time, or each renewal would add an entry to the expiry index.
+bool may_skip_read(const Replica& replica, const KeyPlace& key, const PlainDelta& delta,
+                   const FoundRow& found) {
+  return found.digest ? delta.until_ms == kNever : found.is_own || has_empty_leaf(replica, key);
+}
+
 }  // namespace
 
 std::optional<PlainPlace> plain_place(const Replica& replica, KeyView key) {
-  return read_place(replica, key, nullptr);
+  std::optional<PlainPlace> place = read_place(replica, key, nullptr);
+  if (place && place->until_ms <= replica.time()) place.reset();
+  return place;
 }
 
-BytesView encode_plain(const Replica& replica, const PlainHead& head, BytesView value, Hlc hlc, DotForm form,
-                       Bytes& delta) {
+BytesView encode_plain(const Replica& replica, const PlainHead& head, const PlainValue& value, Hlc hlc,
+                       DotForm form, Bytes& delta) {
   const DotSet& clock = replica.clock();
-  delta.reserve(96 + head.key.size() + value.size() + 24 * clock.entries().size());
+  delta.reserve(96 + head.key.size() + value.bytes.size() + 24 * clock.entries().size());
   Writer writer(delta);
-  write(writer, head);
+  const bool has_deadline = value.until_ms != kNever;
+  write(writer, head, has_deadline);
   writer.array(1);
   form == DotForm::packed ? write_packed(writer, clock) : write(writer, clock);
-  writer.raw(kParts);
+  writer.raw(has_deadline ? kDatedParts : kParts);
   const size_t live = delta.size();
   writer.array(3);
   write(writer, head.dot);
   writer.uint(hlc.value);
-  writer.bin(value);
-  return BytesView(delta).substr(live);
+  writer.bin(value.bytes);
+  const size_t live_bytes = delta.size() - live;
+  if (has_deadline) append_lone_deadline(delta, value.until_ms);
+  return BytesView(delta).substr(live, live_bytes);
 }
 
 std::optional<PlainDelta> read_plain(BytesView delta) {
   Reader reader(delta);
-  const std::optional<PlainHead> head = read_plain_head(reader);
+  const bool has_deadline = delta.starts_with("\x96\x03");  // These are the six fields of version 3.
+  const std::optional<PlainHead> head = read_plain_head(reader, has_deadline);
   if (!head || reader.array() != 1) return std::nullopt;
   PlainDelta out{.key = head->key, .dot = head->dot};
   out.context = reader.value();
-  if (!reader.ok() || !reader.rest().starts_with(kParts)) return std::nullopt;
-  out.live = reader.rest().substr(kParts.size());
+  if (!reader.try_raw(has_deadline ? kDatedParts : kParts)) return std::nullopt;
+  out.live = reader.rest();
+  if (has_deadline) {
+    out.live.remove_suffix(std::min(out.live.size(), kLoneDeadlineBytes));
+    out.until_ms = lone_deadline_in(reader.rest().substr(out.live.size()));
+    if (out.until_ms == 0) return std::nullopt;
+  }
   Reader value(out.live);
   if (value.array() != 3 || read_dot(value) != out.dot) return std::nullopt;
   value.uint();
@@ -90,7 +112,7 @@ std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& 
     return std::nullopt;
   const KeyPlace key = replica.placement().place(delta.key);
   if (key.partition != replica.partition()) return std::nullopt;
-  if (!before && !has_empty_leaf(replica, key)) return plain_place(replica, delta.key);
+  if (!may_skip_read(replica, key, delta, {before})) return read_place(replica, delta.key, nullptr);
   return PlainPlace{key, key_prefix(key, delta.key), before};
 }
 
@@ -118,15 +140,17 @@ std::optional<PlainPlace> place_of_committed(const Replica& replica, const Plain
   };
   const bool is_unchanged = std::ranges::all_of(replica.clock().entries(), spares_key) ||
                             canary(Canary::pending_set_misses_arrival);
-  if (found && is_unchanged && (found->digest || found->is_own || has_empty_leaf(replica, key)))
+  if (found && is_unchanged && may_skip_read(replica, key, delta, *found))
     return PlainPlace{key, key_prefix(key, delta.key), found->digest};
   return read_place(replica, delta.key, &seen);
 }
 
-PlainRow enter_plain(Replica& replica, PlainPlace&& at, BytesView live, const Dot& dot) {
+PlainRow enter_plain(Replica& replica, PlainPlace&& at, BytesView live, const Dot& dot, uint64_t until_ms) {
+  if (until_ms != kNever) replica.read_time().note_dated();
+  if (until_ms < at.until_ms && deadlines_are_indexed()) replica.rows().note_deadline(at.prefix, until_ms);
   at.prefix.push_back(static_cast<char>(RowTag::string));
   at.prefix.append(sizeof(RowId), '\0');
-  return crdt::enter_plain(replica, at.key, std::move(at.prefix), at.before, live, dot);
+  return crdt::enter_plain(replica, at.key, std::move(at.prefix), at.before, live, dot, until_ms);
 }
 
 }  // namespace atolldb::crdt::strings

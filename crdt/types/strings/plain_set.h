@@ -1,5 +1,5 @@
 #pragma once
-// The fast path of a SET whose key is absent, or holds one value without an expiry time. Such a plain SET
+// The fast path of a SET whose key is absent, or holds one value and no timer. Such a plain SET
 // always yields the new value's row, and a two-part delta whose causal context is the replica's version
 // vector. These functions write the row and the delta directly as bytes. The bytes equal those of the general
 // path, set() and Replica::apply() (tests/crdt/plain_test.cc).
@@ -15,6 +15,13 @@ struct PlainPlace {
   KeyPlace key;
   Bytes prefix;                  // the prefix that all row keys of the key share
   std::optional<Digest> before;  // the digest of the row that the SET replaces, if there is one
+  uint64_t until_ms = kNever;    // the expiry time of that row, if the row has been read
+};
+
+// The value that a plain SET writes. Its expiry time is kNever, or a lone deadline (row_codec.h).
+struct PlainValue {
+  BytesView bytes;
+  uint64_t until_ms = kNever;
 };
 
 // The update of a plain SET that another replica has made. The views borrow from the encoded delta.
@@ -22,15 +29,17 @@ struct PlainDelta {
   KeyView key;
   Dot dot;
   BytesView context, live;
+  uint64_t until_ms = kNever;
 };
 
 // -- At the coordinator
 
-// Returns where a SET of the key writes, or nothing if the SET must take the general path.
+// Returns where a SET of the key writes, or nothing if the SET must take the general path. That
+// includes a key whose value has expired.
 std::optional<PlainPlace> plain_place(const Replica& replica, KeyView key);
 // Encodes the update into `delta`. Returns the new value's part of it, which enter_plain() takes as `live`.
-BytesView encode_plain(const Replica& replica, const PlainHead& head, BytesView value, Hlc hlc, DotForm form,
-                       Bytes& delta);
+BytesView encode_plain(const Replica& replica, const PlainHead& head, const PlainValue& value, Hlc hlc,
+                       DotForm form, Bytes& delta);
 
 // -- At the other replicas
 
@@ -58,6 +67,6 @@ std::optional<PlainPlace> place_of_committed(const Replica& replica, const Plain
                                              const std::optional<FoundRow>& found);
 
 // Merges the update, and returns its row unstored. Requires: the replica is unchanged since plain_place().
-PlainRow enter_plain(Replica& replica, PlainPlace&& at, BytesView live, const Dot& dot);
+PlainRow enter_plain(Replica& replica, PlainPlace&& at, BytesView live, const Dot& dot, uint64_t until_ms);
 
 }  // namespace atolldb::crdt::strings

@@ -10,6 +10,7 @@
 #include "crdt/replica/expiry.h"
 #include "crdt/replica/journal.h"
 #include "crdt/rows/field_ttls.h"
+#include "crdt/rows/row_codec.h"
 #include "crdt/types/zsets/zsets.h"
 #include "region/core/coordinator/retries.h"
 #include "region/core/operations/conditions.h"
@@ -62,19 +63,34 @@ void add_clock(crdt::Delta& delta, const crdt::DotSet& clock) {
 }
 
 // Returns whether the Append to the node that forwarded this SET should omit the value, which that node has.
+// The value has to be the end of the update, where a TTL would follow it.
 bool sender_has_value(const NodeState& node, const Request& request, const ReplyTo& to) {
   constexpr size_t kOmittedBytesMin = 512;
-  if (to.token == 0 || request.value.size() < kOmittedBytesMin ||
-      !node.compatibility.allows(Feature::omitted_values))
+  if (to.token == 0 || request.expiry.gives_deadline() || has_condition(request) ||
+      request.value.size() < kOmittedBytesMin || !node.compatibility.allows(Feature::omitted_values))
     return false;
   const Peer* sender = node.peers.find(to.via);
   return sender != nullptr && sender->random == to.process;
 }
 
-// An older replica would merge a guarded SET at once if its Append named the replaced row.
+bool has_options(const Request& write) {
+  return write.expiry.kind != Expiry::Kind::none || has_condition(write);
+}
+
+// An older replica would merge a pending SET at once if its Append named the replaced row.
 bool may_be_plain(const NodeState& node, const Request& request) {
-  return request.expiry.kind == Expiry::Kind::none && !has_condition(request) &&
-         (!is_guarded(request) || node.compatibility.allows(Feature::fast_guard));
+  return (!is_guarded(request) && !has_options(request)) || node.compatibility.allows(Feature::fast_guard);
+}
+
+// Returns nothing if the options of the SET need the general path.
+std::optional<crdt::strings::PlainValue> plain_value_of(const NodeState& node, const Request& set,
+                                                        crdt::Hlc stamp) {
+  if (set.want_old) return std::nullopt;
+  if (set.expiry.kind == Expiry::Kind::none) return {{set.value}};
+  if (!set.expiry.gives_deadline() || !node.compatibility.has_agreed()) return std::nullopt;
+  const uint64_t until_ms = expiry_time_of(set.expiry, stamp);
+  if (until_ms <= stamp.wall_ms() || !crdt::fits_lone_deadline(until_ms)) return std::nullopt;
+  return {{set.value, until_ms}};
 }
 
 Entry with_verdict(Entry entry, const Request& request, const Epoch& epoch) {
@@ -202,10 +218,15 @@ bool WritePath::try_plain_set(Write& write) {
   if (request.op != Op::set || !may_be_plain(term_.node, request) || write.acked == Acked::by_stand_ins ||
       write.is_lone || request.value.size() > value_share(term_.node))
     return false;
+  const auto value = plain_value_of(term_.node, request, write.stamp);
+  if (!value) return false;
   Bytes delta;
-  auto set =
-      term_.partition.prepare_set(term_.epoch, {request.key, write.dot}, request.value, write.stamp, delta);
+  auto set = term_.partition.prepare_set(term_.epoch, {request.key, write.dot}, *value, write.stamp, delta);
   if (!set) return false;
+  if (!is_met(request.condition, set->place.before.has_value())) {
+    reads_.answer(request, write.to, write.deadline, {});
+    return true;
+  }
   const SetHints hints{.over = set->place.before ? Append::Over::string : Append::Over::nothing,
                        .replaced = set->place.before.value_or(crdt::Digest()),
                        .forward = sender_has_value(term_.node, request, write.to) ? &write.to : nullptr,
@@ -223,7 +244,7 @@ bool WritePath::try_plain_set(Write& write) {
 // The fast path of INCR. Returns false, and changes nothing, if the write needs the general path.
 bool WritePath::try_plain_add(Write& write) {
   const Request& request = write.request;
-  if (request.op != Op::add || write.to.weak || !may_be_plain(term_.node, request) ||
+  if (request.op != Op::add || write.to.weak || has_options(request) || !may_be_plain(term_.node, request) ||
       !has_right_arguments(request))
     return false;
   int64_t sum = 0;
@@ -287,6 +308,9 @@ bool WritePath::write_delta(Write& write) {
   ensure(merged == Merged::merged || merged == Merged::no_room, "a new delta merges");
   if (KeyObserver* observer = term_.work.key_observer)
     observer->after_writes(partition, write.dot, std::array{&request});
+  // Without a guard, such a write would have been merged from this object, too.
+  if (entry.pending() && !has_condition(request) && !has_trait(request.op, op_table::kReadsFirst))
+    partition.conditional.keep_decoded(std::move(delta));
   return merged == Merged::merged;
 }
 

@@ -62,7 +62,8 @@ enum class Merged : uint8_t {
 struct PlainSet {
   crdt::PlainHead head;
   crdt::strings::PlainPlace place;
-  BytesView live;            // The new value's encoding, which is a part of the encoded update.
+  BytesView live;  // The new value's encoding, which is a part of the encoded update.
+  uint64_t until_ms = crdt::kNever;
   bool may_name_row = true;  // The coordinator can vouch for the row that it has found (FoundRow).
 };
 
@@ -165,8 +166,8 @@ class Partition {
   // Each prepare function returns nothing if the update has to take the general path.
 
   // The coordinator prepares its own writes with these two functions. The first one encodes into `delta`.
-  std::optional<PlainSet> prepare_set(const Epoch& epoch, const crdt::PlainHead& head, BytesView value,
-                                      crdt::Hlc stamp, Bytes& delta);
+  std::optional<PlainSet> prepare_set(const Epoch& epoch, const crdt::PlainHead& head,
+                                      const crdt::strings::PlainValue& value, crdt::Hlc stamp, Bytes& delta);
   std::optional<crdt::counters::PlainAdd> prepare_add(const Epoch& epoch, const crdt::PlainHead& head,
                                                       int64_t amount, crdt::Hlc stamp, int64_t& sum);
   // These two prepare the updates of other nodes. `before` is the digest of the row that the SET replaced.

@@ -7,13 +7,20 @@
 namespace atolldb::region {
 
 namespace {
+// Keyspace notifications about TTLs need the decoded update.
+bool is_observed_ttl(const Work& work, const crdt::strings::PlainPlace& place, uint64_t until_ms) {
+  return work.key_observer != nullptr && std::min(place.until_ms, until_ms) != crdt::kNever;
+}
+
 // Merges a committed SET or increment that can cause no conflict, and returns its row unstored.
-std::optional<crdt::PlainRow> enter_committed(Partition& partition, const HeldRows& held,
+std::optional<crdt::PlainRow> enter_committed(Partition& partition, const HeldRows& held, const Work& work,
                                               const ConditionalWrites::Pending& write) {
   if (const auto set = crdt::strings::read_plain(write.delta)) {
     auto place = crdt::strings::place_of_committed(partition.data(), *set, write.found);
-    if (!place || held.damaged.contains(partition.id)) return std::nullopt;
-    return crdt::strings::enter_plain(partition.data(), std::move(*place), set->live, set->dot);
+    if (!place || is_observed_ttl(work, *place, set->until_ms) || held.damaged.contains(partition.id))
+      return std::nullopt;
+    return crdt::strings::enter_plain(partition.data(), std::move(*place), set->live, set->dot,
+                                      set->until_ms);
   }
   auto add = crdt::counters::prepare_plain(partition.data(), write.delta);
   if (!add || partition.backlog.newest({add->head.dot.actor, add->after_add}, write.at) > write.at)
@@ -94,18 +101,21 @@ std::optional<Dot> Partition::keep_plain(const Epoch& epoch, const Entry& entry,
 }
 
 std::optional<PlainSet> Partition::prepare_set(const Epoch& epoch, const crdt::PlainHead& head,
-                                               BytesView value, crdt::Hlc stamp, Bytes& delta) {
+                                               const crdt::strings::PlainValue& value, crdt::Hlc stamp,
+                                               Bytes& delta) {
   if (!takes_plain(epoch, head.key) || !is_fresh(head.dot, epoch, stamp) ||
-      backlog.prune_journalled(head.key) != nullptr || !secure_space(value.size()))
+      backlog.prune_journalled(head.key) != nullptr || !secure_space(value.bytes.size()))
     return std::nullopt;
   auto place = crdt::strings::plain_place(data_, head.key);
-  if (!place || held_.damaged.contains(id)) return std::nullopt;
+  if (!place || is_observed_ttl(work_, *place, value.until_ms) || held_.damaged.contains(id))
+    return std::nullopt;
   const BytesView live =
       crdt::strings::encode_plain(data_, head, value, stamp, node_.compatibility.dot_form(), delta);
   // An update that this process has lost in a reset may still return, and change any key.
   const uint64_t forgotten = last_forgotten_.front().counter;
   const crdt::DotSet::Entry* own = forgotten != 0 ? data_.clock().find(head.dot.actor) : nullptr;
-  return PlainSet{head, std::move(*place), live, forgotten <= (own != nullptr ? own->base : 0)};
+  return PlainSet{head, std::move(*place), live, value.until_ms,
+                  forgotten <= (own != nullptr ? own->base : 0)};
 }
 
 std::optional<PlainSet> Partition::prepare_set(const Epoch& epoch, const Entry& entry,
@@ -115,8 +125,9 @@ std::optional<PlainSet> Partition::prepare_set(const Epoch& epoch, const Entry& 
       !secure_space(entry.delta.size()))
     return std::nullopt;
   auto place = crdt::strings::plain_place(data_, *delta, before);
-  if (!place || held_.damaged.contains(id)) return std::nullopt;
-  return PlainSet{{delta->key, delta->dot}, std::move(*place), delta->live};
+  if (!place || is_observed_ttl(work_, *place, delta->until_ms) || held_.damaged.contains(id))
+    return std::nullopt;
+  return PlainSet{{delta->key, delta->dot}, std::move(*place), delta->live, delta->until_ms};
 }
 
 std::optional<crdt::counters::PlainAdd> Partition::prepare_add(const Epoch& epoch,
@@ -150,7 +161,7 @@ bool Partition::carry_out_plain(ConditionalWrites::Place at) {
   if (write.verdict == Verdict::superseded || write.judged != epochs.entered() || write.logged_early ||
       conflicts.is_watched(write.key) || !node_.store.has_room() || !backlog.dots().contains(dot))
     return false;
-  std::optional<crdt::PlainRow> row = enter_committed(*this, held_, write);
+  std::optional<crdt::PlainRow> row = enter_committed(*this, held_, work_, write);
   if (!row) return false;
   storage::Batch& batch = journal_.reused_batch();
   batch.defers_sync = true;
@@ -172,7 +183,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, PlainSet& set) {
     log_pending(set.head, entry, 0, set.may_name_row ? std::optional(found) : std::nullopt);
   else
     log_plain(epoch, set.head, entry,
-              crdt::strings::enter_plain(data_, std::move(set.place), set.live, set.head.dot));
+              crdt::strings::enter_plain(data_, std::move(set.place), set.live, set.head.dot, set.until_ms));
   return Merged::merged;
 }
 

@@ -68,6 +68,7 @@ void StoreRows::walk_back(BytesView from, BytesView to, const Visitor& visit) {
 void StoreRows::write(crdt::PlainRow&& row, storage::Batch& batch) {
   ensure(pending_.empty(), "a row that is written alone has nothing before it");
   snapshots_.before_change(row.key);
+  deadlines_.drain(batch);
   batch.rows.push_back({std::move(row.key), std::move(row.row), false});
 }
 
