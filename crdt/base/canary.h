@@ -382,7 +382,10 @@ namespace atolldb {
   X(feed_extension_as_items, "the feed omits the items that a longer TTL brings back")                      \
   X(feed_resets_on_folds, "the feed takes the fillers of a fold for a gap")                                 \
   X(any_rows_win, "a replica takes different rows from any other, whatever the vote says")                  \
-  X(late_by_present_clock, "what came while an exchange was asked for does not count as late")
+  X(late_by_present_clock, "what came while an exchange was asked for does not count as late")              \
+  X(shared_read_unconfirmed, "a read of several keys is answered without asking whether the epochs stand")  \
+  X(shared_read_uncommitted, "a read of several keys shows an uncommitted update")                          \
+  X(read_ahead_overtakes, "a pipelined read shows an older state of its group than an earlier read")
 
 enum class Canary : uint16_t {
   none,

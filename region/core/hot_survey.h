@@ -23,7 +23,7 @@ class HotSurvey {
       : node_(node), work_(work), partitions_(partitions), keys_(node.topology.placement, seed) {}
 
   // Counts a request of one of this node's clients.
-  void count(const Request& request) { keys_.count(request); }
+  HotKeys& keys() { return keys_; }
   void begin(const ReplyTo& to);
   void on_asked(NodeNumber from, const AskHotKeys& asked);
   void on_answer(NodeNumber from, const HotAnswer& answer);

@@ -137,6 +137,7 @@ void Inbox::on(const Stands& m) {
     Coordinator* coordinator = parts_.coordinators.wake(id);
     if (coordinator != nullptr && coordinator->epoch() == epoch) coordinator->on_stands(from_, m.round);
   }
+  parts_.router.shared_reads().on_confirmations();
 }
 
 void Inbox::on(const ProgressLost& m) {
@@ -230,6 +231,12 @@ void Inbox::on(const Forward& m) {
   parts_.router.on_forward(from_, process_, m);
 }
 void Inbox::on(const ForwardReply& m) { parts_.router.on_forward_reply(from_, m); }
+
+void Inbox::on(const ReadKeys& m) {
+  if (node_.region_of(from_) != node_.region) return;
+  parts_.router.shared_reads().on_asked(from_, process_, m, parts_.router.room());
+}
+void Inbox::on(const KeysRead& m) { parts_.router.shared_reads().on_answer(from_, m); }
 
 void Inbox::on(const Refuse& m) {
   if (node_.own.joining || m.start < node_.own.start) return;

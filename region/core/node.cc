@@ -210,6 +210,9 @@ struct Node::Handlers {
   void collect_slow_logs(const ReplyTo& to, const Request& request) const {
     self.reports_.collect_slow_logs(to, arg::LatestEntries::of(request));
   }
+  void read_many(const ReplyTo& to, Request&& request) const {
+    self.router_.shared_reads().begin(to, std::move(request), self.router_.room(), self.hot_.keys());
+  }
   void run_script_alone(const ReplyTo& to, Request&& request) const {
     self.scripts_.add_alone(to, std::move(request));
   }
@@ -230,7 +233,7 @@ void Node::handle_request(Now now, const ReplyTo& to, Request&& request) {
   hurry();
   if (const Op op = request.op; info_of(op).site == OpSite::node)
     return call_member_handler<OpSite::node>(op, Handlers{*this}, to, std::move(request));
-  hot_.count(request);
+  hot_.keys().count(request);
   router_.handle(to, std::move(request));
 }
 

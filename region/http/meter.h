@@ -28,7 +28,7 @@ inline constexpr std::array<double, 15> kLatencyBounds{
     0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5};
 
 struct Latencies {
-  void add(Duration time);
+  void add(Duration time, uint64_t count = 1);
 
   std::array<uint64_t, kLatencyBounds.size() + 1> counts{};
   double seconds = 0;

@@ -37,6 +37,7 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.takes_transactions = [&daemon] { return daemon.engine->takes_transactions(); };
   out.keeps_drafts_open = [&daemon] { return daemon.engine->keeps_drafts_open(); };
   out.copies_keys = [&daemon] { return daemon.engine->copies_keys(); };
+  out.shares_reads = [&daemon] { return daemon.engine->shares_reads(); };
   out.refusal_of_regions = [&daemon](auto... write) { return daemon.engine->refusal_of_regions(write...); };
   out.refusal_of_long_key = [&daemon](size_t bytes) { return daemon.engine->refusal_of_long_key(bytes); };
   out.subscriptions = daemon.subscriptions;

@@ -42,7 +42,7 @@ class PortShare {
  public:
   // Counts a request that is about to begin.
   void note(const Request& request) {
-    weight_ += 1 + request.args.size();
+    weight_ += request.op == Op::get_many ? kWeightUnwatched : 1 + request.args.size();
     if (weight_ >= kWeightUnwatched && !end_) end_ = monotonic_time() + kPortFor;
   }
   bool has_time_left() {

@@ -480,6 +480,9 @@ void Engine::handle_stranger_refused(NodeNumber by) {
 std::string Engine::status() const { return impl_->status(); }
 bool Engine::takes_transactions() const { return impl_->node.state().takes_transactions(); }
 bool Engine::copies_keys() const { return impl_->node.state().compatibility.allows(region::Feature::copies); }
+bool Engine::shares_reads() const {
+  return impl_->node.state().compatibility.allows(region::Feature::shared_reads);
+}
 bool Engine::keeps_drafts_open() const { return impl_->node.state().keeps_drafts_open(); }
 std::optional<Error> Engine::refusal_of_long_key(size_t bytes) const {
   const region::NodeState& state = impl_->node.state();

@@ -148,6 +148,8 @@ class Engine {
   bool keeps_drafts_open() const;
   // Returns whether all nodes know RENAME, COPY and SORT.
   bool copies_keys() const;
+  // Returns whether all nodes know the messages of Op::get_many.
+  bool shares_reads() const;
   // Returns an error if the cluster has agreed on a format without long keys.
   std::optional<Error> refusal_of_long_key(size_t bytes) const;
   // Returns an error if a write that requires so many regions must not begin (copy_waits.h).

@@ -87,7 +87,8 @@ bool Connection::is_unread() const {
 bool Connection::blocked() const {
   return wrong_password_ || barrier_ != nullptr || is_in_transaction() || (awaits_all_ && !slots_.empty()) ||
          slots_.size() >= pipeline_max() || items_in_work_ >= limits_.pipeline_items_max || is_unread() ||
-         postponed_.any() || slowed_until_ || (!held_.empty() && (held_.is_full() || session_.subscriber)) ||
+         postponed_.any() || read_ahead_.is_waiting() || slowed_until_ ||
+         (!held_.empty() && (held_.is_full() || session_.subscriber)) ||
          (is_muted_ == (session_.replies == Replies::on) && !slots_.empty());
 }
 
@@ -118,7 +119,8 @@ void Connection::receive(BytesView bytes, std::vector<Asked>& asked) {
 }
 
 void Connection::go_on(std::vector<Asked>& asked) {
-  if (postponed_.any()) repeat_read(asked);
+  if (const auto* read = postponed_.any() && !is_backed_up() ? postponed_.take_due(first_slot_) : nullptr)
+    asked.emplace_back(first_slot_, 0, region::Request(read->request), read->who);
   if (is_in_transaction()) run_transaction(asked);
   if (awaiting_turn_ > 0) take_turn(asked);
   if (session_.subscriber && !holds_messages()) release_messages();
@@ -143,7 +145,8 @@ void Connection::begin_buffered(std::vector<Asked>& asked) {
 
 size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
   size_t begun = 0;
-  while (!closing() && !blocked()) {
+  const uint64_t first_at = received_ - bytes.size();
+  while ((!closing() || read_ahead_.covers(first_at + begun)) && !blocked()) {
     if (!node_.access->is_open()) parser_.set_limits(is_known() ? limits_.parser : kBeforeSignIn);
     const Parsed parsed = parser_.parse(bytes.substr(begun));
     if (parsed == Parsed::incomplete) {
@@ -163,13 +166,15 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
     } else if (const std::vector<BytesView>& words = parser_.words(); !words.empty()) {
       const Command* command = find_command(words.front());
       awaits_all_ = !slots_.empty() && follows_all(command, words);
-      if (awaits_all_ || (!node_.access->is_open() && !admit(command, words))) {
+      const uint64_t at = first_at + begun;
+      read_ahead_.note_command(at, parser_, session_.database);
+      if (awaits_all_ || (slots_.empty() && try_read_ahead(command, bytes.substr(begun), asked)) ||
+          (!node_.access->is_open() && !admit(command, words))) {
         parser_.next();  // The command is parsed again when it may begin.
         break;
       }
       apply_reply_mode(command, words);
       is_last_input_ = begun + parser_.size() == bytes.size();
-      const uint64_t at = received_ - (bytes.size() - begun);
       failed_.note_command_at(at);
       if (redirects_) redirects_->note_command(at, parser_.size(), first_slot_, next_slot());
       begin_command(command, words, asked);
@@ -216,14 +221,9 @@ Output& Connection::output_for_new_slot(Slot& slot) {
 // Records a finished command, whose reply has already been written to output_for_new_slot().
 void Connection::push_done(Slot&& slot) {
   slot.reply_bytes = slot.reply.size();
-  note_done(slot);
+  ahead_bytes_ += slot.finish();
   if (!slots_.empty() || execution_ || held_.is_active()) slots_.push_back(std::move(slot));
   finish_slots();
-}
-
-void Connection::note_done(Slot& slot) {
-  slot.done = true;
-  ahead_bytes_ += slot.reply_bytes;
 }
 
 // Rejects a command that can be neither run nor queued. Inside MULTI, this also makes EXEC fail.
@@ -289,6 +289,7 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
 // Runs a command that has passed all checks. Its requests are made with the rights of `who`.
 void Connection::run_command(const Command& command, const std::vector<BytesView>& words, region::Who who,
                              std::vector<Asked>& asked) {
+  if (read_ahead_.has_reply()) return reply_from_read_ahead(command, words);
   if (command.routine != nullptr || comes_in_portions(words) || !session_.write_checks.empty())
     return begin_routine(command, words, who, asked);
   node_.statistics->begin(command.number);
@@ -319,8 +320,8 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
   slot.read = region::reads_key(call.request->op);
   slot.writes = (command.flags & Command::kWrite) != 0;
   slot.command = command.number;
-  slot.begun = node_.statistics->now();
-  slot.ticket = timer_.begin(command, words, session_);
+  slot.begun = read_ahead_.start_time();
+  slot.ticket = timer_.begin(command, words, session_, slot.begun);
   slot.render = call.render;
   slot.option = call.option;
   slot.protocol = session_.protocol;
@@ -351,7 +352,7 @@ void Connection::tick(Instant now, std::vector<Asked>& asked) {
   writer(direct ? replies() : slot.reply, slot.protocol)
       .error("WRONGPASS invalid username-password pair or user is disabled.");
   slot.reply_bytes = direct ? output_.size() - before : slot.reply.size();
-  note_done(slot);
+  ahead_bytes_ += slot.finish();
   finish_slots();
   go_on(asked);
 }
@@ -410,8 +411,8 @@ Connection::Slot Connection::slot_for_routine(const Command& command, const std:
   slot.conversation->session = &session_;
   slot.conversation->database = session_.database;
   slot.command = command.number;
-  slot.begun = node_.statistics->now();
-  slot.ticket = timer_.begin(command, words, session_);
+  slot.begun = read_ahead_.start_time();
+  slot.ticket = timer_.begin(command, words, session_, slot.begun);
   slot.protocol = session_.protocol;
   return slot;
 }
@@ -522,7 +523,7 @@ void Connection::deliver(uint32_t number, uint32_t part, region::Response&& resp
     slot.reply_bytes = slot.reply.size();
   node_.statistics->end(slot.command, slot.begun);
   timer_.end(slot.ticket, session_);
-  note_done(slot);
+  ahead_bytes_ += slot.finish();
   finish_slots();
 }
 
@@ -535,41 +536,6 @@ std::vector<Bytes> Connection::take_output() {
   }
   output_bytes_ = 0;
   return output_.take();
-}
-
-void Connection::end(BytesView why) {
-  if (closing()) return;
-  if (is_in_transaction())
-    last_error_ = why;
-  else
-    reply_error(why);
-  stop();
-}
-
-void Connection::end_input() {
-  ended_ = true;
-  if (barrier_ != nullptr && !execution_) barrier_->blocking.is_abandoned = true;
-}
-
-// Cancels an abandoned wait of a blocking pop. The response to this request is dropped, and the pop continues
-// when the response to its own wait arrives.
-void Connection::end_abandoned_wait(std::vector<Asked>& asked) {
-  if (!barrier_->blocking.is_abandoned) return;
-  barrier_->blocking.is_waiting = false;
-  region::Request request = request_to_end_wait(session_.id, region::WaitEnd::abandoned);
-  prepare(request, false);
-  asked.emplace_back(first_slot_ - 1, 0, std::move(request), region::kNodeItself);
-}
-
-void Connection::stop() {
-  if (barrier_ != nullptr && !execution_) barrier_->blocking.is_abandoned = true;
-  if (region::Allowance* limits = session_.seat.limits(); limits != nullptr && paid_bytes_)
-    limits->refund(node_.statistics->now(), *paid_bytes_);
-  paid_bytes_.reset();
-  slowed_until_.reset();
-  session_.closing = true;
-  Bytes().swap(input_);
-  read_ = 0;
 }
 
 void Connection::set_unwritten(size_t bytes, bool pressed, std::vector<Asked>& asked) {

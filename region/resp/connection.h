@@ -28,6 +28,7 @@
 #include "region/resp/protocol/output.h"
 #include "region/resp/protocol/parser.h"
 #include "region/resp/protocol/postponed_reads.h"
+#include "region/resp/reads/read_ahead.h"
 #include "region/resp/request_order.h"
 #include "region/resp/waits/command_timer.h"
 #include "region/resp/waits/held_replies.h"
@@ -110,10 +111,10 @@ class Connection {
     return !has_work() && output_.empty() && (closing() || (ended_ && !(has_input() && blocked())));
   }
   bool idle() const { return !has_work() && !has_input() && !session_.subscriber; }
-  // A transaction, or a write of several steps, has begun and has more to ask, or a write has yet to reach
-  // other regions.
+  // A transaction, a write of several steps or a read-ahead has begun and may have more to ask, or a write
+  // has yet to reach other regions.
   bool is_half_done() const {
-    return is_in_transaction() || (barrier_ != nullptr && barrier_writes_) ||
+    return is_in_transaction() || read_ahead_.is_waiting() || (barrier_ != nullptr && barrier_writes_) ||
            (held_.is_active() && (!held_.empty() || (!slots_.empty() && barrier_ == nullptr)));
   }
   // The beginning of a command waits for its end.
@@ -142,11 +143,19 @@ class Connection {
     Hold held;               // by the request, until it is answered
     Output reply;            // rendered before its turn
     size_t reply_bytes = 0;
+
+    // Marks the command as answered, and returns the bytes that now wait for their turn.
+    size_t finish() {
+      done = true;
+      return reply_bytes;
+    }
   };
 
   bool has_input() const { return input_.size() != read_ || parser_.passes_over(); }
   bool is_in_transaction() const { return execution_ != nullptr || lone_ != nullptr; }
-  bool has_work() const { return !slots_.empty() || is_in_transaction() || !held_.empty(); }
+  bool has_work() const {
+    return !slots_.empty() || is_in_transaction() || !held_.empty() || read_ahead_.is_waiting();
+  }
   size_t input_wanted() const;
   size_t output_bytes_max() const {
     return pressed_ ? limits_.output_bytes_pressed : limits_.output_bytes_max;
@@ -183,6 +192,8 @@ class Connection {
   bool escapes_order(const Command& command, const std::vector<BytesView>& words) const;
   bool refuse_after_failure(const Command& command);
   void refuse_for_memory(const Command& command);
+  bool try_read_ahead(const Command* command, BytesView input, std::vector<Asked>& asked);
+  void reply_from_read_ahead(const Command& command, const std::vector<BytesView>& words);
   // connection_transactions.cc
   void begin_execution(const Command& exec, std::vector<Asked>& asked);
   void run_transaction(std::vector<Asked>& asked);
@@ -203,7 +214,6 @@ class Connection {
   void prepare(region::Request& request, bool names_database) const;
   bool fits(const Slot& slot, const region::Response& response) const;
   bool postpones(uint32_t number, const region::Response& response);
-  void repeat_read(std::vector<Asked>& asked);
   void heard(Slot& slot, const region::Response& response);
   void hang_up_if_due(const Slot& slot, const region::Response& response);
   void refuse(BytesView text);
@@ -212,7 +222,6 @@ class Connection {
   Output& replies() { return is_muted_ ? dropped_ : held_.is_active() ? held_.open_reply() : output_; }
   Output& output_for_new_slot(Slot& slot);
   void push_done(Slot&& slot);
-  void note_done(Slot& slot);
   void finish_slots();
   void go_on(std::vector<Asked>& asked);
 
@@ -232,6 +241,7 @@ class Connection {
   Bytes last_error_;                      // from end(); it follows the execution's reply
   PostponedReads postponed_;
   RequestOrder order_;
+  ReadAhead read_ahead_{node_};
   FailedWrites failed_;
   std::unique_ptr<Redirects> redirects_;  // This is set at the cluster port.
   HeldReplies held_;

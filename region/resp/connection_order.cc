@@ -55,6 +55,13 @@ void Connection::run_alone(const region::Request& options, const std::vector<Byt
 // All answers are delivered before further commands begin, so that these commands can share a bundle.
 void Connection::answer(uint32_t slot, uint32_t number, region::Response&& response,
                         std::vector<Asked>& asked) {
+  if (number == ReadAhead::kNumber) {
+    if (!read_ahead_.is_waiting()) return;
+    if (!session_.has_lost_history) region::join(session_.seen, {node_.region_id, response.seen});
+    read_ahead_.begin_delivery(response);
+    go_on(asked);
+    return read_ahead_.end_delivery();
+  }
   if (HeldReplies::is_wait(number)) {
     if (!held_.answer(number, response, !ended_ && !session_.closing, node_, output_)) stop();
     output_bytes_ = output_.size();
@@ -66,6 +73,29 @@ void Connection::answer(uint32_t slot, uint32_t number, region::Response&& respo
   for (RequestOrder::Answer& other : others)
     deliver(other.slot, other.number, std::move(other.response), asked);
   go_on(asked);
+}
+
+// The request is the node's own, because it may name any keys. ReadAhead has checked the user's rights.
+bool Connection::try_read_ahead(const Command* command, BytesView input, std::vector<Asked>& asked) {
+  if (command == nullptr || !read_ahead_.may_begin_with(*command)) return false;
+  auto request = read_ahead_.try_begin({input, received_ - input.size(), parser_}, pipeline_max(), session_);
+  if (!request) return false;
+  prepare(*request, false);
+  asked.emplace_back(first_slot_, ReadAhead::kNumber, std::move(*request), region::kNodeItself);
+  return true;
+}
+
+void Connection::reply_from_read_ahead(const Command& command, const std::vector<BytesView>& words) {
+  Slot slot;
+  Output& output = output_for_new_slot(slot);
+  const size_t before = output.size();
+  node_.statistics->begin(command.number);
+  read_ahead_.write_reply(command, words.size() - 1, writer(output, session_.protocol));
+  node_.statistics->end(command.number, read_ahead_.start_time());
+  timer_.end(timer_.begin(command, words, session_, read_ahead_.start_time()), session_);
+  session_.behind.reset();
+  note_reply(output.size() - before);
+  push_done(std::move(slot));
 }
 
 // Passes on the finished replies in the order of their commands.
@@ -169,12 +199,6 @@ bool Connection::postpones(uint32_t number, const region::Response& response) {
   Reply reply = region::is_refused_for_large_replies(response) ? Reply::refused : Reply::fits;
   if (can_wait && !fits(slots_[number - first_slot_], response)) reply = Reply::too_large;
   return postponed_.postpones(number, reply);
-}
-
-void Connection::repeat_read(std::vector<Asked>& asked) {
-  if (is_backed_up()) return;
-  if (const auto* read = postponed_.take_due(first_slot_))
-    asked.emplace_back(first_slot_, 0, region::Request(read->request), read->who);
 }
 
 }  // namespace atolldb::resp

@@ -36,6 +36,7 @@ resp_lib = static_library('resp',
   'commands/set_move.cc',
   'commands/zset_words.cc',
   'connection.cc',
+  'connection_endings.cc',
   'connection_messages.cc',
   'connection_order.cc',
   'connection_transactions.cc',
@@ -84,6 +85,7 @@ resp_lib = static_library('resp',
   dependencies: [request_dep, audit_dep, pubsub_dep, rdb_dep, slow_dep, users_dep, json_dep, openssl_dep])
 # These hold canaries: tests/canaries compiles all of them once more, and takes none from here.
 resp_with_canaries = files(
+  'reads/read_ahead.cc',
   'request_order.cc',
 )
 resp_with_canaries_lib = static_library('resp_with_canaries', resp_with_canaries,

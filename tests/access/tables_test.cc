@@ -238,6 +238,7 @@ Does what(Op op) {
       {Op::events, Does::ask_node},  {Op::report_event, Does::ask},
       {Op::command, Does::ask},      {Op::changes, Does::all},
       {Op::event_flags, Does::ask},  {Op::set_event_flags, Does::operate}};
+  if (op == Op::get_many) return Does::all;
   if (op == Op::slow_log) return Does::ask_node;
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;
   if (op == Op::join) return Does::greet;

@@ -23,6 +23,7 @@
 #include "tests/sim/ring_runs.h"
 #include "tests/sim/run.h"
 #include "tests/sim/schedule_runs.h"
+#include "tests/sim/shared_read_runs.h"
 #include "tests/sim/swarm.h"
 #include "tests/sim/trail_runs.h"
 #include "tests/sim/user_runs.h"
@@ -271,6 +272,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("commit: ")) {
     const auto wrong = sim::run_commit(where, seed);
     return wrong ? Catch{"commits", *wrong} : Catch{};
+  }
+  if (where.starts_with("shared reads: ")) {
+    const auto wrong = sim::run_shared_reads(where, seed);
+    return wrong ? Catch{"shared reads", *wrong} : Catch{};
   }
   if (where.starts_with("pipeline: ")) {
     const auto wrong = sim::run_pipeline(where, seed);

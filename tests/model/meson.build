@@ -37,6 +37,7 @@ test('model forms', python, args: [files('forms_model.py')], suite: specificatio
 test('model transactions', python, args: [files('transaction_model.py')], suite: specifications, timeout: 120)
 test('model reply records', python, args: [files('reply_record_model.py')], suite: specifications)
 test('model pipelines', python, args: [files('pipeline_model.py')], suite: specifications)
+test('model read-ahead', python, args: [files('read_ahead_model.py')], suite: specifications)
 test('model receipts', python, args: [files('receipt_model.py')], suite: specifications, timeout: 120)
 foreach name : ['group', 'order', 'scheduler', 'entry', 'delegation', 'wait', 'staged_sync', 'feed', 'notification', 'users', 'events']
   test('model ' + name, python, args: [files(name + '_model.py')], suite: specifications, timeout: 120)

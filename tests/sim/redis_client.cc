@@ -61,7 +61,7 @@ struct RedisClient::Call : std::enable_shared_from_this<Call> {
 
 RedisClient::RedisClient(World& world) : port_(std::make_shared<Port>(world)) {
   port_->node.placement = world.topology().placement;
-  port_->node.takes_transactions = [] { return true; };
+  port_->node.takes_transactions = port_->node.shares_reads = [] { return true; };
   port_->node.wall_us = [&world] { return static_cast<uint64_t>(world.now().ns / 1'000); };
 }
 

@@ -8,6 +8,7 @@
 #include "tests/sim/pipeline_runs.h"
 #include "tests/sim/ring_runs.h"
 #include "tests/sim/schedule_runs.h"
+#include "tests/sim/shared_read_runs.h"
 
 namespace atolldb::sim {
 
@@ -37,6 +38,13 @@ TEST_CASE("pipelines: an earlier write is delayed or lost, no dependent command 
   const uint64_t seed = GENERATE(1, 2, 3);
   INFO(name << ", seed " << seed);
   CHECK(run_pipeline(name, seed).value_or("") == "");
+}
+
+TEST_CASE("shared reads: keys are busy or nodes fail, replies are linearizable and in order", "[sim]") {
+  const std::string name = GENERATE(from_range(shared_read_runs()));
+  const uint64_t seed = GENERATE(1, 2, 3, 4);
+  INFO(name << ", seed " << seed);
+  CHECK(run_shared_reads(name, seed).value_or("") == "");
 }
 
 TEST_CASE("ring changes: each condition holds in the situation that needs it (hazard 14, G1, G4)", "[sim]") {

@@ -65,6 +65,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   // crdt::kNever. Requires: active().
   uint64_t remove_expired(KeyView key, uint64_t covered_ms);
   KeyScheduler& scheduler() { return scheduler_; }
+  const ReadPath& reads() const { return reads_; }
   IncomingUpdates& incoming() { return incoming_; }
   const IncomingUpdates& incoming() const { return incoming_; }
   PendingAnswers& answers() { return answers_; }

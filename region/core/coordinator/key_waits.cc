@@ -127,6 +127,11 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   return true;
 }
 
+bool KeyWaits::admit_shared_read(const Request& read) {
+  return !locks_.blocks_key({read, last_ticket_ + 1}, read.key) && !waiting_.contains(read.key) &&
+         !is_held_back(read) && try_open();
+}
+
 // Accounts for a request that is about to wait. Returns false if the request was refused.
 bool KeyWaits::admit(const Request& request, const ReplyTo& to) {
   if (!has_room_for(request)) {

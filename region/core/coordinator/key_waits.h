@@ -76,6 +76,8 @@ class KeyWaits {
   // Returns true if the request was queued, or refused because too many requests wait. `stale` marks a read
   // that asks for fewer than R replicas. It may pass queued requests, but not an undecided conditional write.
   bool hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale);
+  // Returns whether a plain read may run now. Unlike hold(), this never queues the read.
+  bool admit_shared_read(const Request& read);
   // A conditional write of this key is committed, so the key's requests may go on.
   void note_committed(const Key& key) {
     locks_.forget_applied();

@@ -99,9 +99,11 @@ class PendingAnswers {
 
   // Records the timestamp of a committed update.
   void note_committed(crdt::Hlc stamp) { committed_ = std::max(committed_, stamp); }
+  crdt::Hlc committed() const { return committed_; }
 
   // Records that W logs have this timestamp, so that the partition's time cannot fall below it any more.
   void note_raised(crdt::Hlc stamp) { raised_ = std::max(raised_, stamp); }
+  crdt::Hlc raised() const { return raised_; }
 
   // Assigns this round of confirmations to the answers that have no round yet.
   void assign_round(uint64_t round);

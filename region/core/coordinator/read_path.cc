@@ -1,6 +1,7 @@
 #include "region/core/coordinator/read_path.h"
 
 #include "crdt/base/canary.h"
+#include "region/core/operations/reads.h"
 
 namespace atolldb::region {
 
@@ -18,7 +19,6 @@ void ReadPath::mark_if_behind(const Request& request, Response& response) const 
   if (response.behind) response.stale = true;
 }
 
-// Returns whether the forwarding replica has confirmed the epoch by attaching its promise (rule 37).
 bool ReadPath::is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const {
   const bool is_promised = to.promised_epoch == term_.epoch.number ||
                            (to.token != 0 && canary(Canary::promise_of_any_epoch_confirms));
@@ -60,6 +60,22 @@ void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadlin
       (canary(Canary::delete_not_waited_for) && !answer.response.found))
     answer.of_key.reset();
   answers_.add(std::move(answer));
+}
+
+Response ReadPath::read_committed(const Request& request) const {
+  Partition& partition = term_.partition;
+  const auto uncommitted = partition.commits.uncommitted_of(request.key);
+  const bool is_settled = (!uncommitted || uncommitted->empty() || canary(Canary::shared_read_uncommitted)) &&
+                          partition.commits.bulk().empty() && !partition.staging.is_merging() &&
+                          !partition.data().is_half_merged() &&
+                          partition.epochs.has_logged_entered(term_.epoch) &&
+                          partition.epochs.entered_at() <= term_.node.journal.durable;
+  Response response = is_settled ? execute_read(term_.node, partition, request) : declined();
+  const crdt::Hlc expired_until = crdt::Hlc::from_wall(partition.data().passed());
+  if (expired_until > answers_.raised()) response.outcome = Outcome::rejected;
+  if (response.outcome == Outcome::done)
+    term_.replies.note_session(response, std::max(answers_.committed(), expired_until));
+  return response;
 }
 
 }  // namespace atolldb::region

@@ -32,10 +32,13 @@ class ReadPath {
   // With `of_all_keys`, the response waits for the present updates of all keys.
   void answer(const Request& request, const ReplyTo& to, Instant deadline, Response&& response,
               bool of_all_keys = false);
-
- private:
+  // Reads one key of a shared read (rule 66). Returns declined() if answer() would wait for anything but the
+  // confirmation of the epoch, which is left to the caller.
+  Response read_committed(const Request& request) const;
+  // Returns whether the forwarding replica has confirmed the epoch by attaching its promise (rule 37).
   bool is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const;
 
+ private:
   Term& term_;
   PendingAnswers& answers_;
   WeakWrites& weak_;

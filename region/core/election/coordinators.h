@@ -64,6 +64,7 @@ class Coordinators {
   void count_own_log(PartitionId id);
   // One message a peer for all partitions whose reads wait.
   void ask_for_confirmations();
+  uint64_t next_round() const { return round_ + 1; }
 
   // -- once a second
   // Tells who should take the partition over that nobody serves it.

@@ -82,6 +82,8 @@ inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
   X(241, ask_slow_log, AskSlowLog)    \
   X(185, item_wait, ItemWait)         \
   X(200, leads, Leads)                \
+  X(210, read_keys, ReadKeys)         \
+  X(211, keys_read, KeysRead)         \
   X(130, ask_scripts, AskScripts)     \
   X(131, scripts, Scripts)            \
   X(156, ask_survey, AskSurvey)       \
@@ -320,6 +322,17 @@ struct Forward {
 struct ForwardReply {
   uint64_t token = 0;
   BytesView response;
+};
+struct ReadKeys {  // Asks for the strings of several keys that the receiver coordinates (rule 66).
+  uint64_t token = 0;
+  uint64_t mark = 0;  // Request::correlation
+  uint32_t database = 0;
+  BytesView keys;  // PartReader::append_key()
+};
+struct KeysRead {
+  uint64_t token = 0;
+  uint64_t seen = 0;   // Response::seen
+  BytesView findings;  // reads/findings.h
 };
 struct Hint {  // Asks a stand-in to keep this update for the partition's replicas (rule 36).
   PartitionId partition{};

@@ -265,6 +265,14 @@ void fields(Io& io, Waited& m) {
   io(m.explanations);
 }
 template <typename Io>
+void fields(Io& io, ReadKeys& m) {
+  io(m.token, m.mark, m.database, m.keys);
+}
+template <typename Io>
+void fields(Io& io, KeysRead& m) {
+  io(m.token, m.seen, m.findings);
+}
+template <typename Io>
 void fields(Io& io, AskHotKeys& m) {
   io(m.token);
 }

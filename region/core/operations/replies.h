@@ -14,6 +14,9 @@
 
 namespace atolldb::region {
 
+// Says that a shared read leaves a key to an ordinary read (rule 66). No client gets this response.
+inline Response declined() { return {.outcome = Outcome::rejected}; }
+
 class Replies {
  public:
   Replies(const NodeState& node, Work& work, const Partition& partition, const Epoch& epoch)

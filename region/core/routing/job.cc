@@ -30,9 +30,8 @@ uint64_t line_of(const Job& job) {
   return (std::hash<BytesView>()(connection) + of_key) | 1;
 }
 
-bool prefetch_rows(const NodeState& node, const Job& job) {
-  if (job.key_hash == 0) return false;
-  const auto head = crdt::key_head({job.partition, job.key_hash});
+bool prefetch_rows(const NodeState& node, const KeyPlace& key) {
+  const auto head = crdt::key_head(key);
   static_assert(head.size() == storage::kKeyHeadBytes);
   return node.store.prefetch({head.data(), head.size()});
 }

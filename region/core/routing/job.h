@@ -49,7 +49,10 @@ bool is_ordered(const Job& job);
 
 // Begins to fetch the rows of the request's key if reading them might block the loop on the disk. Returns
 // true if the request is to wait for that.
-bool prefetch_rows(const NodeState& node, const Job& job);
+bool prefetch_rows(const NodeState& node, const KeyPlace& key);
+inline bool prefetch_rows(const NodeState& node, const Job& job) {
+  return job.key_hash != 0 && prefetch_rows(node, KeyPlace{job.partition, job.key_hash});
+}
 
 // Returns whether the requests of this node's own clients have to wait for the security check (protection.h).
 // A starting node accepts requests before its peers have told it which protections the cluster requires.

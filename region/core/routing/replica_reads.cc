@@ -94,6 +94,16 @@ std::optional<ReplicaReads::Refusal> ReplicaReads::read_here(const Job& job, boo
   return std::nullopt;
 }
 
+Response ReplicaReads::read_at_once(const KeyPlace& place, const Request& request) {
+  Partition* partition = partitions_.wake(place.partition);
+  const bool is_readable = !why_unreadable(partition, request) && !better_source(*partition, request.key) &&
+                           !prefetch_rows(node_, place);
+  Response response = is_readable ? execute_read(node_, *partition, request) : declined();
+  if (response.outcome == Outcome::done)
+    Replies(node_, work_, *partition, Epoch{}).note_session(response, partition->stamp());
+  return response;
+}
+
 void ReplicaReads::answer_local(const Job& job) {
   if (job.request.forwarded && has_many_replies(job))
     return reject(node_, work_, job.to, Errc::busy, kTooManyLargeReplies);

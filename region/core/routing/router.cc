@@ -508,6 +508,7 @@ void Router::on_peer_down(NodeNumber node) {
 }
 
 void Router::on_connection_lost(NodeNumber node) {
+  shared_reads_.on_connection_lost(node);
   give_up([node](const Job& job) { return job.sent_to == node; },
           "the connection to node " + node_.name_of(node) +
               " was lost while the write was in flight; it may have happened");
@@ -551,6 +552,7 @@ void Router::tick() {
     agreement_due_ = std::min(agreement_due_, node_.now.monotonic + kFirstAgreementWithin);
   unsure_.expire();
   replica_reads_.tick();
+  shared_reads_.tick();
   key_order_.expire();
   retry_parked();
   parked_.expire();

@@ -18,6 +18,7 @@
 #include "region/core/routing/parked_requests.h"
 #include "region/core/routing/replica_reads.h"
 #include "region/core/routing/seen_tokens.h"
+#include "region/core/routing/shared_reads.h"
 #include "region/core/routing/unsure_writes.h"
 #include "region/core/state/node_state.h"
 
@@ -70,8 +71,10 @@ class Router {
 
   size_t in_work() const {
     return parked_.size() + forwarded_.size() + unsure_.size() + replica_reads_.size() +
-           key_order_.waiting() + work_.load.waiting;
+           key_order_.waiting() + shared_reads_.keys_in_flight() + work_.load.waiting;
   }
+  size_t room() const { return kInWorkMax - std::min(kInWorkMax, in_work()); }
+  SharedReads& shared_reads() { return shared_reads_; }
 
  private:
   bool refuse_if_unacceptable(const ReplyTo& to, const Request& request) const;
@@ -126,6 +129,7 @@ class Router {
   uint64_t next_token_;      // Starts at random, so that replies to an earlier process match no request.
   ReplicaReads replica_reads_;
   KeyOrder key_order_;
+  SharedReads shared_reads_{node_, work_, partitions_, coordinators_, known_, replica_reads_, next_token_};
 };
 
 }  // namespace atolldb::region

@@ -35,11 +35,12 @@ class HotKeys {
 
   HotKeys(const Placement& placement, uint64_t seed) : placement_(placement), random_(seed) {}
 
-  // Counts a request of a client. Most calls cost one step of a linear congruential generator (Knuth's MMIX),
-  // of which only the high bits matter.
+  // Counts a request of a client.
   void count(const Request& request) {
-    random_ = random_ * 6364136223846793005U + 1442695040888963407U;
-    if (random_ <= sampled_up_to_) sample(request);
+    if (draw()) sample(request);
+  }
+  void count_read(KeyView key) {
+    if (draw()) sample({.op = Op::get, .key = Key(key)});
   }
   // Begins the next summary when a second has passed. To be called several times a second.
   void tick(Instant now);
@@ -64,6 +65,12 @@ class HotKeys {
     std::vector<Counts> partitions;  // by PartitionId
   };
 
+  // Decides whether to take a sample. That costs one step of a linear congruential generator (Knuth's MMIX),
+  // of which only the high bits matter.
+  bool draw() {
+    random_ = random_ * 6364136223846793005U + 1442695040888963407U;
+    return random_ <= sampled_up_to_;
+  }
   void sample(const Request& request);
   static Entry& admit(Second& second, KeyView key, uint64_t hash);
   void add_keys(std::vector<const Entry*>& entries, HotReport& report) const;

@@ -115,6 +115,8 @@ struct Node {
   std::function<bool()> keeps_drafts_open = [] { return true; };
   // Returns false while some node may be too old for RENAME, COPY and SORT.
   std::function<bool()> copies_keys = [] { return true; };
+  // Returns whether several keys can be read with one request.
+  std::function<bool()> shares_reads = [] { return false; };
   // Returns an error while the cluster uses a format without long keys.
   std::function<std::optional<Error>(size_t bytes)> refusal_of_long_key = [](size_t) { return std::nullopt; };
   std::function<std::optional<Error>(uint32_t regions, bool pops)> refusal_of_regions = [](uint32_t, bool) {

@@ -24,10 +24,12 @@ BytesView key_to_log(const Transaction* transaction) {
 }  // namespace
 
 slow::Ticket CommandTimer::begin(const Command& command, std::span<const BytesView> words,
-                                 const Session& session) const {
+                                 const Session& session, Instant began) const {
   if (node_.slow_log == nullptr || transaction_ || (command.flags & Command::kOnCopies) != 0) return nullptr;
   const BytesView key = words.empty() ? key_to_log(session.queued.get()) : key_to_log(command, words);
-  return node_.slow_log->begin(command.name, {key, session.database}, node_.statistics->now());
+  slow::Ticket ticket = node_.slow_log->begin(command.name, {key, session.database}, began);
+  if (began < node_.statistics->now()) node_.slow_log->charge(*ticket);
+  return ticket;
 }
 
 void CommandTimer::note_reply(const slow::Ticket& ticket) const {

@@ -14,14 +14,16 @@ class CommandTimer {
   explicit CommandTimer(const Node& node) : node_(node) {}
 
   // Without `words`, the command is an EXEC, and is logged with the first key of the queued commands.
-  slow::Ticket begin(const Command& command, std::span<const BytesView> words, const Session& session) const;
+  // If `began` is in the past, the command has waited for the reply that is being delivered.
+  slow::Ticket begin(const Command& command, std::span<const BytesView> words, const Session& session,
+                     Instant began) const;
   // A command of several requests has got the reply to one of them.
   void note_reply(const slow::Ticket& ticket) const;
   // The command has got its last reply.
   void end(const slow::Ticket& ticket, const Session& session) const;
 
   void begin_transaction(const Command& command, std::span<const BytesView> words, const Session& session) {
-    transaction_ = begin(command, words, session);
+    transaction_ = begin(command, words, session, node_.statistics->now());
   }
   // A command that has restarted as a transaction keeps its clock, and stays one entry.
   void hand_to_transaction(slow::Ticket& ticket) {

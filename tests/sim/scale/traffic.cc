@@ -40,6 +40,8 @@ Cause cause_of_region(region::MessageType type) {
       return Cause::exchange;
     case Type::forward:
     case Type::forward_reply:
+    case Type::read_keys:
+    case Type::keys_read:
       return Cause::forward;
     case Type::relay:
       return Cause::relay;
