@@ -11,6 +11,7 @@
 #include "crdt/types/maps/field.h"
 #include "crdt/types/maps/map_type.h"
 #include "crdt/types/registers/folded_totals.h"
+#include "crdt/types/registers/plain_rows.h"
 
 namespace atolldb::crdt {
 
@@ -97,6 +98,8 @@ Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t li
   const KeyState key(replica, name, KeyState::to_read);
   if (key.is_other_than(type_of(tag))) return wrong_type();
   Fields out;
+  constexpr size_t kUsualFields = 8;
+  out.fields.reserve(kUsualFields);
   Bytes last;
   size_t size = 0, expired = 0;
   std::optional<Error> failed;
@@ -111,6 +114,11 @@ Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t li
     }
     last.assign(item.id.data(), item.id.size());
     if (!is_live) return true;
+    if (const auto plain = read_plain_field(bytes)) {
+      size += plain->first.size() + plain->second.size();
+      out.fields.emplace_back(plain->first, plain->second);
+      return true;
+    }
     Row row = decode_stored(item, bytes);
     Result<Bytes> value = register_of(row).value();
     if (!value) {

@@ -55,6 +55,19 @@ Dot read_alone(Reader& reader) {
   return reader.rest() == kPlainRowTail ? std::optional(found) : std::nullopt;
 }
 
+std::optional<std::pair<BytesView, BytesView>> read_plain_field(BytesView row) {
+  Reader reader(row);
+  if (!reader.try_raw(kPlainRowHead) || reader.array() != 3) return std::nullopt;
+  const BytesView name = reader.bin();
+  if (reader.array() != 3) return std::nullopt;
+  reader.bin();   // the dot
+  reader.uint();  // the timestamp
+  const BytesView value = reader.bin();
+  const bool has_totals = reader.array() != 0;
+  if (has_totals || !reader.ok() || reader.rest() != kPlainRowTail) return std::nullopt;
+  return std::pair(name, value);
+}
+
 std::optional<PlainTotal> read_plain_total(Reader& reader) {
   if (reader.array() != 3) return std::nullopt;
   const Live total = read_total(reader, {});

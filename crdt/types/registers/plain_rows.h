@@ -37,6 +37,8 @@ struct LoneString {
   uint64_t until_ms = kNever;
 };
 std::optional<LoneString> read_lone_string(BytesView row);
+// Returns the name and the value of a field that has one value and nothing else, and otherwise nothing.
+std::optional<std::pair<BytesView, BytesView>> read_plain_field(BytesView row);
 // Returns nothing if the stored row has an expiry time or a decimal total.
 std::optional<TotalRow> read_total_row(BytesView row);
 // Reads a total as rows and updates encode it. Returns nothing if the total is decimal or invalid.

@@ -68,6 +68,7 @@ Response get_page_of_fields(crdt::Replica& data, const Request& request) {
       crdt::maps::fields(data, request.key, first_arg(request), fields_of_page(data, request), kPageBytes);
   if (!page) return rejected(page.error());
   Response response;
+  response.values.reserve(2 * page->fields.size());
   for (auto& [field, value] : page->fields) {
     response.values.push_back(std::move(field));
     response.values.push_back(std::move(value));
