@@ -83,6 +83,8 @@ test('cluster contexts', python, args: [files('contexts_test.py')], env: cluster
 test('cluster contexts and removals, full size', python, args: [files('contexts_test.py')], env: full_size_environment,
   depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 900)
 
+test('cluster shared reads', python, args: [files('shared_reads_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster order of entries', python, args: [files('entry_order_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster any command', python, args: [files('any_command_test.py')], env: cluster_environment,
