@@ -113,7 +113,9 @@ void unsettled_keys_are_declined(uint64_t seed) {
   expect(s.declines(s.y, "brief"), "an expiry is shown before W logs have its time");
   reader.check("GET brief\n", 1, "$-1 ");
   reader.check("MGET brief key\n", 1, "*2 $-1 $3 old ");
-  s.withhold("unsafe");
+  s.world.network().loses = [](uint32_t, uint32_t, BytesView frame) {
+    return !ReplicaMessages(frame).appends.empty();
+  };
   s.world.use_old_clients();
   s.start(s.x, s.request(region::Op::set, "key", "unsafe"));
   expect(s.declines(s.y, "key"), "an uncommitted update is shown");
