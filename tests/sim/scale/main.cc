@@ -19,7 +19,7 @@ constexpr const char* kExamples =
     "A size is 9, 27, 60, 150, 300 or 600 (3x3, 3x9, 4x15, 10x15, 10x30 and 20x30), or REGIONSxNODES.\n"
     "Examples:\n"
     "  atoll-scale --sizes 9,27,60                                a table of three sizes\n"
-    "  atoll-scale --sizes 9,27,60,150,300,600 --svg scale.svg    all sizes, and docs/internals/scale.svg\n"
+    "  atoll-scale --sizes 9,27,60,150,300,600 --svg scale.svg    all sizes, and a chart\n"
     "  atoll-scale --sizes 2x5,4x5,8x5 --partitions 256 --json    regions only\n"
     "Exit status: 0 measured, 1 a cluster did not serve or converge, 2 the call was wrong.";
 
