@@ -124,9 +124,9 @@ def summary(times: Sequence[float]) -> str:
     return "median {:.2f} ms, p99 {:.1f} ms".format(percentile(ordered, 0.5), percentile(ordered, 0.99))
 
 
-def describe(tails: Sequence[Tail]) -> str:
+def describe(tails: Sequence[Tail]) -> dict[str, str]:
     """Says where the slowest requests of all runs have waited, and how fast the disk was meanwhile."""
-    disk = "A bare sync on the same disk meanwhile: {}.".format(summary([ms for tail in tails for ms in tail.syncs]))
+    disk = {"A plain disk sync at the same time": summary([ms for tail in tails for ms in tail.syncs])}
     waits = sorted((one for tail in tails for one in tail.waits), key=lambda one: -sum(one.values()))
     if not waits:
         return disk
@@ -136,8 +136,8 @@ def describe(tails: Sequence[Tail]) -> str:
             totals[cause] += ms
     shares = ("{} {:.0%}".format(cause.replace("_", " "), ms / sum(totals.values()))
               for cause, ms in sorted(totals.items(), key=lambda total: -total[1]))
-    return "Inside the nodes: {}. The slowest {:.0%} waited for: {}. {}".format(
-        summary([sum(one.values()) for one in waits]), TAIL_SHARE, ", ".join(shares), disk)
+    return {"Time inside the nodes": summary([sum(one.values()) for one in waits]),
+            "What the slowest {:.0%} waited for".format(TAIL_SHARE): ", ".join(shares), **disk}
 
 
 def main() -> None:
@@ -160,7 +160,9 @@ def main() -> None:
         run_paced(system.port, keys, 1, lambda key: ("", Client.encode("SET", key, value)))
         os.sync()
         tails = [explain_tail([system.port], options.rate, 5, next_request) for _ in range(options.rounds)]
-    print("At the client: {}. {}".format(summary([ms for tail in tails for ms in tail.latencies]), describe(tails)))
+    print("Latency at the client:", summary([ms for tail in tails for ms in tail.latencies]))
+    for name, finding in describe(tails).items():
+        print("{}: {}".format(name, finding))
 
 
 if __name__ == "__main__":

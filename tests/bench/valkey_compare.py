@@ -6,7 +6,7 @@ with another system, and the median round counts. A turn lasts one second, becau
 Two starts of the same program differ, too, so the rounds are spread over several fresh starts of all systems.
 
 Prints a table in Markdown: the requests per second, the processor time for each request over all processes of a system
-and the load generator, and the ratio of Atoll's throughput to Valkey's. The last rows give the latency at a fixed rate.
+and the load generator, and the ratio of Atoll's throughput to Valkey's. A second table gives the latency at a fixed rate.
 
 At the cluster port, valkey-benchmark gives all keys of a pipeline the same hash tag. Atoll therefore runs such a
 pipeline of writes as one update. Valkey is always loaded through its primary.
@@ -44,7 +44,6 @@ redis.call('PEXPIRE', KEYS[1], 60000)
 return 1"""
 LIMIT = ("EVALSHA", hashlib.sha1(LIMITER.encode()).hexdigest(), "1", "window:__rand_int__", "__rand_int__")
 WAIT = (";", "WAITAOF", "1", "1", "0")
-TAIL = "Latency at 1,000 requests a second, values of 10 KB, half of them reads, {:,} MB of data"
 TAIL_VALUE_BYTES, TAIL_RATE, TAIL_STARTS_MAX = 10_000, 1_000, 2
 SLOTS, COLLECTION_KEYS = 16_384, 10_000
 Result = TypeVar("Result")
@@ -189,18 +188,18 @@ def measure_rows(options: argparse.Namespace, setup: Setup, rows: list[Row]) -> 
     return rounds
 
 
-def compare(row: Row, rounds: list[list[Figure]]) -> str:
+def compare(row: Row, rounds: list[list[Figure]]) -> list[str]:
     def cell(i: int) -> str:
         return "{:,.0f}/s, {:.1f} µs".format(statistics.median(one[i].per_second for one in rounds),
                                              statistics.median(one[i].cpu_us for one in rounds))
 
     def ratio(i: int) -> float:
         return statistics.median(one[1].per_second / one[i].per_second for one in rounds)
-    to_baseline = " {:.2f} |".format(ratio(2)) if len(rounds[0]) > 2 else ""
-    return "| {} | {} | {} | **{:.2f}** |{}".format(row.name, cell(0), cell(1), ratio(0), to_baseline)
+    to_baseline = ["{:.2f}".format(ratio(2))] if len(rounds[0]) > 2 else []
+    return [row.name, cell(0), cell(1), "**{:.2f}**".format(ratio(0)), *to_baseline]
 
 
-def compare_tails(options: argparse.Namespace, megabytes: int) -> str:
+def compare_tails(options: argparse.Namespace, megabytes: int) -> dict[str, str]:
     """The percentiles are those of all rounds together. Valkey's writes wait for no replica here."""
     setup = Setup(value_bytes=TAIL_VALUE_BYTES, keys=megabytes * 1_000_000 // TAIL_VALUE_BYTES)
     draw = random.Random(1)
@@ -220,10 +219,26 @@ def compare_tails(options: argparse.Namespace, megabytes: int) -> str:
             systems = start(options, stack, setup, number, None if options.quick else options.baseline)
             rounds += take_turns(max(1, options.rounds // starts), systems, measure)
     valkey, own, *baseline = (sorted(ms for tail in tails for ms in tail.latencies) for tails in zip(*rounds))
-    remark = "p99 is **{:.1f}** times the median. {}".format(percentile(own, 0.99) / percentile(own, 0.5),
-                                                             describe([one[1] for one in rounds]))
-    return "| {} |".format(" | ".join([TAIL.format(megabytes), summary(valkey), summary(own), remark,
-                                       *("The baseline has " + summary(times) for times in baseline)]))
+    return {"Valkey": summary(valkey), **{"The baseline": summary(times) for times in baseline}, "Atoll": summary(own),
+            "Atoll's p99 divided by its median": "**{:.1f}**".format(percentile(own, 0.99) / percentile(own, 0.5)),
+            **describe([one[1] for one in rounds])}
+
+
+def latency_table(options: argparse.Namespace) -> list[list[str]]:
+    sizes = options.tail_megabytes if re.search(options.only, "Latency") else []
+    columns = [compare_tails(options, megabytes) for megabytes in sizes]
+    head = ["Latency", *("{:,} MB of data".format(megabytes) for megabytes in sizes)]
+    return [head, *([name, *(column[name] for column in columns)] for name in (columns[0] if columns else ()))]
+
+
+def throughput_table(options: argparse.Namespace) -> list[list[str]]:
+    table = [["Load", "Valkey", "Atoll", "Atoll's throughput relative to Valkey's"]]
+    if options.baseline:
+        table[0].append("Atoll's throughput relative to the baseline's")
+    for setup in [Setup()] if options.quick else ROWS:
+        wanted = [row for row in ROWS[setup] if re.search(options.only, row.name)]
+        table += [compare(row, rounds) for row, rounds in measure_rows(options, setup, wanted).items()]
+    return table
 
 
 def parse() -> argparse.Namespace:
@@ -231,15 +246,15 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--build", default="build")
     parser.add_argument("--baseline", metavar="BUILD", help="the programs of Atoll 0.4 or later, which take part too")
     parser.add_argument("--quick", action="store_true", help="about five minutes: one start, three rounds, only the "
-                        "throughput of three nodes with small values, and shorter latency rows without the baseline")
+                        "throughput of three nodes with small values, and shorter latency runs without the baseline")
     parser.add_argument("--valkey", metavar="DIR", help="the folder of Valkey's programs (default: PATH)")
     parser.add_argument("--rounds", type=int, default=18)
-    parser.add_argument("--starts", type=int, default=6, help="of each system; the latency rows have at most two")
-    parser.add_argument("--only", metavar="PATTERN", default="", help="a regular expression for the names of the rows")
-    parser.add_argument("--tail-megabytes", type=int, nargs="*", default=[100, 1000], help="one for each latency row")
+    parser.add_argument("--starts", type=int, default=6, help="of each system; the latency runs have at most two")
+    parser.add_argument("--only", metavar="PATTERN", default="", help="a regular expression for the rows, or Latency")
+    parser.add_argument("--tail-megabytes", type=int, nargs="*", default=[100, 1000], help="one for each latency run")
     parser.add_argument("--tail-seconds", type=float, default=30, help="for each system, over all rounds")
     parser.add_argument("--base-port", type=int, default=21000)
-    parser.add_argument("--write", metavar="FILE", help="a document whose table is replaced")
+    parser.add_argument("--write", metavar="FILE", help="a document whose tables are replaced")
     if parser.parse_args().quick:
         parser.set_defaults(rounds=3, starts=1, tail_seconds=9)
     return parser.parse_args()
@@ -247,23 +262,14 @@ def parse() -> argparse.Namespace:
 
 def main() -> None:
     options = parse()
-    columns = ["Load", "Valkey", "Atoll", "Atoll's throughput relative to Valkey's"]
-    if options.baseline:
-        columns.append("Atoll's throughput relative to the baseline's")
-    lines = ["| {} |".format(" | ".join(columns)), "| --- " * len(columns) + "|"]
-    for setup, rows in ROWS.items():
-        if options.quick and setup != Setup():
+    for mark, measure in (("valkey_compare", throughput_table), ("valkey_latency", latency_table)):
+        head, *rows = measure(options)
+        if not rows:
             continue
-        wanted = [row for row in rows if re.search(options.only, row.name)]
-        for row, rounds in measure_rows(options, setup, wanted).items():
-            lines.append(compare(row, rounds))
-            say(lines[-1])
-    for megabytes in options.tail_megabytes if re.search(options.only, TAIL) else ():
-        lines.append(compare_tails(options, megabytes))
-        say(lines[-1])
-    print("\n".join(lines))
-    if options.write:
-        write_into(options.write, "valkey_compare", lines)
+        lines = ["| {} |".format(" | ".join(cells)) for cells in (head, ["---"] * len(head), *rows)]
+        print("\n".join(lines), end="\n\n", flush=True)
+        if options.write:
+            write_into(options.write, mark, lines)
 
 
 if __name__ == "__main__":
