@@ -78,6 +78,7 @@ class TableWriter {
       MDB_val held{data.mv_size, nullptr};
       rc = mdb_cursor_put(cursor_, &k, &held, MDB_RESERVE | MDB_NOOVERWRITE);
       if (rc == MDB_KEYEXIST) {
+        if (is_stored(key, to_view(held), row)) return 0;
         unsigned where = MDB_CURRENT;  // the refused put has left the cursor there
         if (row.kind != RowKind::more && chunks_of(to_view(held)) > chunks) {
           if ((rc = erase_chunks(key, chunks)) != 0) return rc;
@@ -90,6 +91,15 @@ class TableWriter {
     }
     if (rc == 0) encode_row(static_cast<char*>(data.mv_data), key.view(), row);
     return rc;
+  }
+
+  // A merge begins again after a restart, and need not rewrite the pages that it has already written.
+  static bool is_stored(const StoredKey& key, BytesView held, const StoredRow& row) {
+    // Larger rows have pages of their own, which a comparison might have to read from the disk.
+    if (row.kind != RowKind::whole || held.size() > kRunPartBytes || !held.ends_with(row.payload))
+      return false;
+    const std::optional<StoredRow> intact = decode_row(key.view(), held);
+    return intact && intact->kind == row.kind && intact->payload.size() == row.payload.size();
   }
 
   // By what its first chunk says; a damaged one is taken for the longest, so that nothing of it stays.

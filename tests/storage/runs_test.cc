@@ -212,3 +212,27 @@ TEST_CASE("lmdb table: runs are merged step by step, every row is there througho
     CHECK(expected == model.end());
   }
 }
+
+TEST_CASE("lmdb table: a merge begins again after a restart, it rewrites no row that it has stored",
+          "[storage]") {
+  const TemporaryDirectory directory;
+  LmdbTable::Options options;
+  options.runs_bytes = 1;
+  auto table = LmdbTable::open(directory.path(), options);
+  REQUIRE(table);
+  MemtablePair changes;
+  for (uint64_t n = 0; n < 10'000; ++n) changes.rows.change(number_key(n), Bytes(100, 'v'));
+  std::optional<Error> error;
+  REQUIRE((*table)->write(changes, {1}, error) == Table::Written::done);
+  const auto growth_by_step = [&] {
+    const uint64_t before = (*table)->used_bytes();
+    REQUIRE((*table)->merge(error) == Table::Written::done);
+    return (*table)->used_bytes() - before;
+  };
+  const uint64_t first = growth_by_step();
+  table->reset();
+  table = LmdbTable::open(directory.path(), options);
+  REQUIRE(table);
+  CHECK(growth_by_step() < first / 10);
+  CHECK((*table)->wants_merge());
+}
