@@ -268,6 +268,21 @@ void LoggedStore::plan_checkpoint() {
   checkpoint_due_log_bytes_ = std::min(options_.log_bytes_max / 2, kReplayBytesMax) * percent / 100;
 }
 
+// A merge into a large tree takes longer than a request may wait. While a checkpoint waits for a merge, the
+// memtable's room is therefore handed out in portions, one for each merge step.
+void LoggedStore::follow_merge() {
+  constexpr size_t kPortions = 64, kPortionsAtFirst = 4;
+  const size_t portion = std::max<size_t>(1, options_.memtable_bytes / kPortions);
+  const uint64_t before = std::exchange(steps_waited_, checkpointer_->steps_waited());
+  if (steps_waited_ == 0 || disk_full_)
+    throttled_from_bytes_ = SIZE_MAX;
+  else if (throttled_from_bytes_ == SIZE_MAX)
+    throttled_from_bytes_ = active_.bytes() + kPortionsAtFirst * portion;
+  else if (steps_waited_ > before)
+    throttled_from_bytes_ =
+        std::max(throttled_from_bytes_, active_.bytes()) + (steps_waited_ - before) * portion;
+}
+
 bool LoggedStore::wants_checkpoint() const {
   const uint64_t log_bytes = log_->end().value - checkpoint_.value;
   if (frozen_) return false;
@@ -358,6 +373,9 @@ Events LoggedStore::poll() {
   }
   disk_full_ = !pool_->has_room() || !checkpointer_->has_reserve();
   if (!pool_->has_room()) drop_log();
+  const bool has_throttled = throttles();
+  follow_merge();
+  events.unthrottled = has_throttled && !throttles();
   events.failed = failed();
   if (!events.failed) durable_ = log_->durable();
   events.durable = durable_;

@@ -60,6 +60,7 @@ class LoggedStore : public Store {
   bool wants_checkpoint() const override;
   bool begin_checkpoint(std::vector<Batch::Change>&& meta) override;
   Room room() const override;
+  bool throttles() const override { return active_.bytes() >= throttled_from_bytes_; }
   bool secure_space(size_t record_bytes, IfNoSpace otherwise) override;
   bool disk_full(Room wanted = Room::plenty) const override;
   void flush() override;
@@ -107,6 +108,7 @@ class LoggedStore : public Store {
   bool may_be_damaged(BytesView from, BytesView to) const;
   bool filled(size_t part, size_t parts) const;
   void plan_checkpoint();
+  void follow_merge();
   bool log_nearly_full(uint64_t parts) const;  // whether less than 1/parts of a segment is free
 
   const LoggedStoreOptions options_;
@@ -121,8 +123,10 @@ class LoggedStore : public Store {
   // Bytes of `active_` that its limit does not count: those that a start has replayed, which may have filled
   // both memtables, and those of batches that continue an update.
   size_t excess_bytes_ = 0;
-  size_t checkpoint_due_bytes_ = 0;        // the size of `active_` that triggers a checkpoint
-  uint64_t checkpoint_due_log_bytes_ = 0;  // the growth of the log that triggers a checkpoint
+  size_t checkpoint_due_bytes_ = 0;         // the size of `active_` that triggers a checkpoint
+  uint64_t checkpoint_due_log_bytes_ = 0;   // the growth of the log that triggers a checkpoint
+  size_t throttled_from_bytes_ = SIZE_MAX;  // the size of `active_` at which new writes wait
+  uint64_t steps_waited_ = 0;               // the checkpointer's count as of the last poll()
   std::shared_ptr<const MemtablePair> frozen_;
   mutable uint64_t log_space_until_ = 0;  // the position up to which there is space, as far as is known
   LogPosition frozen_at_, checkpoint_, released_, durable_;

@@ -253,7 +253,7 @@ void Node::handle_storage(Now now) {
     router_.retry_parked();
   }
   had_room_ = room;
-  if (events.prefetched) router_.retry_parked();
+  if (events.prefetched || events.unthrottled) router_.retry_parked();
   partitions_.missed().ask_where_there_is_room();
   if (events.durable <= state_.journal.durable) return;
   state_.journal.durable = events.durable;

@@ -423,8 +423,7 @@ void add_node(Families& families, const json& status) {
   families.counter("atoll_prefetched_keys_total",
                    "Keys whose rows a thread fetched from the disk before their request ran.",
                    number(status, "prefetches"));
-  families.counter("atoll_slowed_writes_total",
-                   "Writes that waited for a checkpoint because the memtables were full.",
+  families.counter("atoll_slowed_writes_total", "Writes that waited because checkpoints did not keep up.",
                    number(status, "slowed"));
   gauge("conflicts_open", "atoll_conflicts_open",
         "Keys and fields with unresolved siblings, in partitions that this node coordinates.");

@@ -110,6 +110,7 @@ struct Events {
   LogPosition durable;           // everything below is synced
   bool checkpoint_done = false;  // since the last poll()
   bool prefetched = false;       // Some rows for which prefetch() has returned true are in memory now.
+  bool unthrottled = false;      // throttles() has been true, and is false now.
   std::optional<Error>
       failed;  // an fsync or checkpoint failed in a way that cannot be answered for: stop the node
 };
@@ -204,6 +205,9 @@ class Store {
   virtual Room room() const = 0;
   bool has_room() const { return room() == Room::plenty; }
   bool has_reserve() const { return room() != Room::none; }
+  // Returns true if new writes should wait although there is room, because they outpace a long merge. Work
+  // that has begun, such as the replication of a write, should continue.
+  virtual bool throttles() const = 0;
   // room() speaks for small records. Before a commit whose records may be large, this secures their place in
   // the log, or returns false if the disk has none. A record that was accepted without a place would block
   // all behind it, deletes included. The place is kept for the next commit, until the next flush().

@@ -154,6 +154,27 @@ TEST_CASE("streams: a region's memtables are full for moments, it is behind no l
   }
 }
 
+TEST_CASE("streams: a merge lasts longer than a request may wait, no write fails and the store keeps room",
+          "[region]") {
+  WorldOptions options = with_little_room();
+  options.memtable_bytes = 1U << 20;
+  World world(options);
+  start(world);
+  world.run_for(Duration::seconds(2));
+  const NodeNumber slow = world.node(1, 0), writer = world.node(GENERATE(0U, 1U), 0);
+  world.set_sync_time(slow, Duration::millis(15));  // A merge step takes 20 times as long.
+  world.disk(slow).merge_steps = 35;
+  for (int i = 0; i < 300; ++i) {
+    const Instant began = world.now();
+    REQUIRE(world.set(writer, "k" + std::to_string(i), Bytes(8'000, 'v')).outcome == Outcome::done);
+    REQUIRE(world.now() - began < Duration::seconds(1));
+    if (world.disk(slow).merge_steps > 0) REQUIRE(status_of(world, slow)["has_room"].get<bool>());
+    if (writer != slow) world.run_for(Duration::millis(15));
+  }
+  if (writer == slow) CHECK(status_of(world, slow)["slowed"].get<int>() > 0);
+  require_converged(world);
+}
+
 TEST_CASE("streams: a region's disk is full for long, gets everything as soon as there is space, and once",
           "[region]") {
   World world(with_little_room());

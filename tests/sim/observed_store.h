@@ -52,6 +52,7 @@ class ObservedStore final : public storage::Store {
   void release_log(storage::LogPosition keep_from) override { inner_->release_log(keep_from); }
   bool wants_checkpoint() const override { return inner_->wants_checkpoint(); }
   storage::Room room() const override { return inner_->room(); }
+  bool throttles() const override { return inner_->throttles(); }
   bool secure_space(size_t record_bytes, storage::IfNoSpace otherwise) override {
     return inner_->secure_space(record_bytes, otherwise);
   }

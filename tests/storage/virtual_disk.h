@@ -40,6 +40,7 @@ class VirtualDisk {
   // At any time: so many of the next writes and syncs of files, and of the next checkpoints, fail with
   // Errc::io.
   uint32_t failing_writes = 0, failing_syncs = 0, failing_checkpoints = 0;
+  uint32_t merge_steps = 0;  // The next checkpoint has to wait for a merge of this many steps.
 
   // A bit of a file, or of a record of the log wherever it lies. False: there is none.
   bool flip_bit(const std::string& path, uint64_t bit);
@@ -150,6 +151,12 @@ class VirtualTable final : public Table {
   std::unique_ptr<Cursor> cursor(Part part, BytesView key_head) override;
   bool reserve(uint64_t largest) override;
   Written write(const MemtablePair& changes, LogPosition position, std::optional<Error>& error) override;
+  bool wants_merge() const override { return disk_.merge_steps > 0; }
+  bool is_full() const override { return wants_merge(); }
+  Written merge(std::optional<Error>&) override {
+    --disk_.merge_steps;
+    return Written::done;
+  }
 
  private:
   VirtualDisk& disk_;

@@ -25,7 +25,8 @@ class IncomingUpdates {
   // Returns whether updates of other regions may be offered now. This region's own updates are exempt from
   // the limit, because the updates that have already arrived may need them in order to commit.
   bool takes_arrivals() const {
-    return term_.work.load.arriving_bytes < Arrivals::kBytesMax && term_.may_enter();
+    return term_.work.load.arriving_bytes < Arrivals::kBytesMax && term_.may_enter() &&
+           !term_.node.store.throttles();
   }
   // Returns whether the last enter() found its key locked or partly merged, so that a retry will soon work.
   bool has_deferred() const { return has_deferred_; }

@@ -279,7 +279,8 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
     return Placed::nobody;
   // Writes that outpace the checkpoints are slowed down. Writes that meet a full disk get an error.
   const auto wanted = removes(job.request) ? storage::Room::reserve : storage::Room::plenty;
-  if (!reads && node_.store.room() < wanted && !node_.store.disk_full(wanted)) return Placed::no_room;
+  if (!reads && (node_.store.room() < wanted || node_.store.throttles()) && !node_.store.disk_full(wanted))
+    return Placed::no_room;
   if (reads && work_.answers.are_many(node_.now.monotonic, job.to.via, work_.out.bytes())) {
     reads_wait_ = true;
     return Placed::answers;
