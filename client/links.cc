@@ -99,10 +99,10 @@ Error Links::meaning(int event) const {
     case ZMQ_EVENT_CONNECT_RETRIED:
       if (keyed)
         return {Errc::unavailable,
-                "no connection " + std::to_string(topology::kKeyedClientOffset) +
-                    " above this port, where clients with a key belong; is the node running, "
-                    "and does it have users? A node without users takes no key (`key_file` of the library's "
-                    "options, --key or ATOLL_KEY of atoll)"};
+                "no connection; is the node running? Clients with a key use this port plus " +
+                    std::to_string(topology::kKeyedClientOffset) +
+                    ". A node without users takes no key (`key_file` of the library's options, --key or "
+                    "ATOLL_KEY of atoll)"};
       return {Errc::unavailable, "no connection; is the node running?"};
     case ZMQ_EVENT_HANDSHAKE_FAILED_AUTH:
       return {Errc::forbidden,

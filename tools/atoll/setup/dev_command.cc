@@ -94,7 +94,7 @@ Status wait_with_progress(DevCluster& cluster, const NodeList& nodes) {
       nodes, kServeLimit, [&](size_t ready, size_t all, const std::string& waiting_for) {
         const std::string tail = waiting_for.empty() ? "" : ": waiting for " + waiting_for;
         progress.update(ready, all, std::to_string(ready) + " of " + counted(all, "node") + " serve" + tail);
-        if (ready == all) progress.show(ready, all, counted(all, "node") + " serve");
+        if (ready == all) progress.show(ready, all, counted(all, "node") + (all == 1 ? " serves" : " serve"));
       });
 }
 
