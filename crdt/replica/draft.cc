@@ -31,6 +31,7 @@ void Draft::begin() {
   ensure(!replica_.is_half_merged(key_), "a draft begins on a whole key");
   rows_.clear();
   unindexed_.clear();
+  first_stored_.reset();  // A background clear may have erased these rows, and no longer hides them.
   erased_ = idle_ = {};
   seen_.clear();
   after_.clear();

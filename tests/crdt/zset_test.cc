@@ -74,6 +74,18 @@ TEST_CASE("sorted set: a draft writes without reading ranks, its index is right 
   CHECK(drafted == strings_in(SortIndexes::tree_of(site.rows, key.prefix(), RowTag::scored)));
 }
 
+TEST_CASE("sorted set: its clear ends while a draft pauses, the draft finds no erased row", "[crdt]") {
+  Site site(1, 3);
+  fill_sorted_set(site, 10);
+  site.del("k");
+  Draft draft(site.replica, "k", site.dot(), DotSharing::within_rows, [](BytesView, bool) { return true; });
+  draft.apply(*zsets::set(draft.data(), "k", {{"new", 1.0}}, {}, false, draft.next_dot(), site.hlc())->delta);
+  while (site.replica.sweeping()) site.replica.sweep(100);
+  draft.replace(*draft.data().del("k", draft.next_dot(), site.hlc())->delta);
+  CHECK(draft.data().type("k") == Type::none);
+  CHECK_FALSE(draft.update().has_value());
+}
+
 TEST_CASE("sort tree: random changes, as an ordered set has them, and no node is left", "[crdt]") {
   Prng random(1);
   MapRows rows;
