@@ -137,6 +137,22 @@ void shared_read_needs_confirmation(uint64_t seed) {
   expect(s.declines(s.x, "key"), "a deposed coordinator answers");
 }
 
+// Each answer has 4 MiB, and all requests arrive before the first confirmation.
+void waiting_findings_are_bounded(uint64_t seed) {
+  SharedReadStage s(seed);
+  s.set(s.x, "key", Bytes(region::kSharedValueBytesMax, 'v'));
+  region::Request many{.op = region::Op::get_many};
+  for (size_t i = 0; i < region::kSharedKeysMax; ++i) crdt::Writer(many.value).bin("key");
+  int served = 0;
+  for (int i = 0; i < 10; ++i)
+    s.world.request(s.x, region::Request(many), [&served](const region::Response* response) {
+      if (response != nullptr && response->number > 0) ++served;
+    });
+  s.world.run_for(Duration::millis(50));
+  expect(served == 8, std::to_string(served) + " large answers have waited together");
+  expect(!s.declines(s.x, "key"), "answers that have left still count as waiting");
+}
+
 // Transactions increment both counters of a group, while clients read all groups, and nodes fail. No read may
 // show less than a reply before its start has shown, or than an earlier read of its pipeline.
 class SharedReadStory : Stage {
@@ -227,6 +243,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_shared_rea
       {"shared reads: order", fallback_keeps_order},
       {"shared reads: unsettled", unsettled_keys_are_declined},
       {"shared reads: deposed", shared_read_needs_confirmation},
+      {"shared reads: large answers", waiting_findings_are_bounded},
       {"shared reads: faults", [](uint64_t seed) { SharedReadStory(seed).run(); }}};
   return runs;
 }

@@ -45,6 +45,7 @@ void PartReader::read(ReplyTo&& from, const ReadKeys& asked, bool is_weak) {
   if (answer.unconfirmed.empty()) return send(answer, findings_);
   answer.findings = findings_;
   answer.to.trace.cause = slow::Cause::replica;
+  answer.period = work_.answers.add(now, findings_.size());
   waiting_keys_ += answer.keys;
   waiting_.push_back(std::move(answer));
 }
@@ -94,7 +95,9 @@ bool PartReader::settle(Answer& answer) const {
 void PartReader::serve() {
   for (auto at = waiting_.begin(); at != waiting_.end();) {
     const auto answer = at++;
+    const size_t bytes = answer->findings.size();
     if (!settle(*answer)) continue;
+    work_.answers.remove(answer->period, bytes);
     send(*answer, answer->findings);
     waiting_keys_ -= answer->keys;
     waiting_.erase(answer);

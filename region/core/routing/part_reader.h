@@ -49,6 +49,7 @@ class PartReader {
     Bytes findings = {};
     size_t keys = 0;
     uint64_t seen = 0;
+    uint64_t period = 0;  // LargeAnswers has counted the findings in this period.
   };
 
   Response read_key(KeyView key, bool is_weak, Answer& answer);
