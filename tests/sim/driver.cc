@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "region/core/replica/request_ids.h"
+#include "region/request/reads/findings.h"
 #include "region/request/request_conflict.h"
 #include "region/request/request_transaction.h"
 #include "tests/resp/encode.h"
@@ -52,6 +53,17 @@ void make_step_of_watch(region::Request& request, const BankWatch& watch, size_t
     request.value = watch.reads;
     widen_to_group(request);
   }
+}
+
+// Turns the first attempt of every fourth ordinary GET into a shared read, and returns whether it did.
+bool try_share(const Operation& operation, region::Request& get) {
+  if (operation.op != Op::get || get.op != Op::get || operation.id % 4 != 0 || operation.attempts > 1 ||
+      get.local || get.r != 0 || !get.seen.empty())
+    return false;
+  get.op = Op::get_many;
+  get.value.clear();
+  crdt::Writer(get.value).bin(get.key.bytes());
+  return true;
 }
 }  // namespace
 
@@ -201,9 +213,12 @@ void Driver::send(uint32_t index) {
     response.code = Errc::unavailable;
     return end(index, &response);
   }
-  world_.request(operation.machine, request_of(client, operation),
-                 [this, index, attempt](const region::Response* response) {
-                   if (clients_[index].attempt == attempt) answered(index, response);
+  region::Request request = request_of(client, operation);
+  const bool is_shared = try_share(operation, request);
+  world_.request(operation.machine, std::move(request),
+                 [this, index, attempt, is_shared](const region::Response* response) {
+                   if (clients_[index].attempt != attempt) return;
+                   is_shared ? answered_shared(index, response) : answered(index, response);
                  });
   world_.at(world_.now() + kPatience, [this, index, attempt] {
     if (clients_[index].attempt == attempt) answered(index, nullptr);
@@ -237,6 +252,19 @@ void Driver::answered(uint32_t index, const region::Response* response) {
   if (const auto reply = region::reply_from_inquiry(region::Response(*response))) return end(index, &*reply);
   client.routed = client.may_have_happened = false;
   again(index, Duration::millis(1));
+}
+
+void Driver::answered_shared(uint32_t index, const region::Response* response) {
+  if (response == nullptr) return end(index, response);
+  crdt::Reader findings(response->value);
+  const region::Finding finding = region::Finding::read(findings);
+  if (finding.is_declined()) return send(index);
+  world_.probes().hit(Probe::shared_read);
+  region::Response single = *response;
+  single.found = finding.kind == region::Finding::Kind::value;
+  single.value = finding.value;
+  single.number = 0;
+  end(index, &single);
 }
 
 void Driver::answered_conflicts(uint32_t index, const region::Response* response) {

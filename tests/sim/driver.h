@@ -2,7 +2,7 @@
 // The clients of a run: each has one operation under way at a time, sends it to a node of its region, and
 // writes down what it was told. An increment is sent again under its request id until somebody knows whether
 // it was counted; everything else is sent once. A restore is asked in two steps: which conflicts the key has,
-// and to write one of them back.
+// and to write one of them back. Some GETs are first tried as shared reads, as the Redis port does (rule 66).
 
 #include <deque>
 #include <map>
@@ -49,6 +49,7 @@ class Driver {
   void begin(uint32_t client, const PlannedOperation& planned);
   void send(uint32_t client);
   void answered(uint32_t client, const region::Response* response);
+  void answered_shared(uint32_t client, const region::Response* response);
   void answered_route(uint32_t client, const region::Response* response);
   void answered_conflicts(uint32_t client, const region::Response* response);
   void answered_watch(uint32_t client, const region::Response* response);

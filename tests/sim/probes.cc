@@ -54,6 +54,8 @@ std::string_view Probes::name(Probe probe) {
       return "journal row written";
     case Probe::sibling_kept:
       return "sibling behind the winner";
+    case Probe::shared_read:
+      return "GET answered by a shared read";
     case Probe::writes_batched:
       return "guarded writes in one update";
     case Probe::retry_found:

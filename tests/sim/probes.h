@@ -33,6 +33,7 @@ enum class Probe : uint8_t {
   removed_from_reserve,
   journal_row_written,
   sibling_kept,
+  shared_read,        // a shared read answered a GET
   writes_batched,     // several guarded writes shared an update
   retry_found,        // an increment was found by its request id
   request_id_behind,  // a first attempt named another epoch
