@@ -166,12 +166,12 @@ void remove_old_files(const Arguments& arguments, const Cluster& cluster, Folder
   constexpr uint64_t kAheadMsMax = 60'000;
   const region::Response pong = cluster.client().call({.op = region::Op::ping});
   if (pong.outcome != region::Outcome::done)
-    return arguments.warn("removed no old backups, because no node has told its time: " + pong.message);
+    return arguments.warn("removed no old backups, because no node has reported its time: " + pong.message);
   const uint64_t now_ms = wall_now_ms();
   uint64_t trusted_ms = now_ms;
   if (pong.stamp_ms != 0 && now_ms > pong.stamp_ms + kAheadMsMax) {  // Older nodes report no time.
     arguments.warn("this machine's clock is " + span_text(now_ms - pong.stamp_ms) +
-                   " ahead of the cluster's, so --keep goes by the cluster's clock; run NTP on all machines");
+                   " ahead of the cluster's, so --keep uses the cluster's clock; run NTP on all machines");
     trusted_ms = pong.stamp_ms;
   }
   const auto keep_from_ms = remove_pages_before(
