@@ -241,6 +241,30 @@ class Failures(ClusterTest):
             self.assertEqual(values(eu.call("XRANGE", "hidden", "-", "+")), ["behind"])
 
     @long_only
+    def test_entries_that_two_regions_restore_under_one_id_are_conflicts(self):
+        with Cluster(regions="eu,us", nodes=1, partitions=8) as cluster:
+            eu, us = (connect(self, cluster, region + "-1") for region in ("eu", "us"))
+            cluster.cut("eu", "us")
+            for name, client in (("eu", eu), ("us", us)):
+                for ms, value in enumerate((name + "1", name + "2", "same"), 1):
+                    client.call("XADD", name, ms, "f", value)
+                client.call("RESTORE", "both", 0, client.call("DUMP", name))
+            cluster.heal()
+            cluster.atoll("digest", "--wait", "100")
+            eu.call("XGROUP", "CREATE", "both", "g", 0)
+            delivered = values(deliver(eu, "both"))
+            self.assertEqual(cluster.atoll("export").count('"hidden"'), 2)
+            self.assertEqual(eu.call("XDEL", "both", 1), 1)
+            for line in cluster.atoll("conflicts", "--json", "--region", "eu").splitlines():
+                found = json.loads(line)
+                resolve = ["conflicts", "resolve", "both", "--field", found["field"], "-t", cluster.topology]
+                self.assertIn("atoll conflicts restore", cluster.run(*resolve, check=False).stderr)
+                self.assertEqual(eu.call("ATOLL.CONFLICTS", "RESTORE", found["id"]), 1)
+            self.assertCountEqual(delivered + values(deliver(eu, "both")), ["eu1", "us1", "eu2", "us2", "same"])
+            cluster.atoll("digest", "--wait", "100")
+            self.assertEqual((us.call("XLEN", "both"), cluster.atoll("conflicts", "--json")), (4, ""))
+
+    @long_only
     def test_each_entry_is_added_and_delivered_once_while_coordinators_die(self):
         keys = [f"jobs{number}" for number in range(6)]
         with Cluster(regions="eu", nodes=3, partitions=8) as cluster, ThreadPoolExecutor(2 * len(keys)) as pool:

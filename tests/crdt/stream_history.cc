@@ -31,6 +31,7 @@ class StreamHistory : public StreamRegions {
                               [&](const Region& one) { return one.replica.clock().covers(update.dots); }))
         for (Region& region : regions_) merge(region, update);
     if (first.replica.digest() != regions_.back().replica.digest()) return "the regions differ";
+    for (const Conflict& conflict : conflicts(first)) restore_conflict(first, conflict);
     if (!survives_backup(first)) return "a put-back has changed the stream";
     if (has_twins_) acknowledge_one_of_each_id(first);
     if (!has_twins_ && dice_.chance(1, 2)) trim_and_restore(first);

@@ -4,6 +4,7 @@
 #include <deque>
 #include <set>
 
+#include "crdt/replica/conflicts.h"
 #include "crdt/replica/expiry.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
@@ -164,6 +165,18 @@ class StreamRegions {
 
   void restore_entry(Region& region, const streams::Entry& entry) {
     restore(region, {.key = key_, .kind = Piece::Kind::stream, .items = {streams::piece_item(entry)}});
+  }
+
+  std::vector<Conflict> conflicts(const Region& region) const {
+    std::vector<Conflict> all;
+    for (const auto& [key, place] : find_conflicts(region.replica, {}, {}, SIZE_MAX).places)
+      std::ranges::move(conflicts_at(region.replica, key, place), std::back_inserter(all));
+    return all;
+  }
+
+  void restore_conflict(Region& region, const Conflict& conflict) {
+    auto restored = write_back(region.replica, key_, conflict, {}, region.next_dot(), Hlc{++time_});
+    merge(region, updates_.emplace_back(*decode_update(encode(restored->update()))));
   }
 
   uint64_t count_unread(const Region& region) const {

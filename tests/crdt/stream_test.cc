@@ -4,8 +4,56 @@
 
 #include "crdt/base/prng.h"
 #include "tests/crdt/stream_history.h"
+#include "tests/crdt/stream_regions.h"
 
 namespace atolldb::crdt {
+
+namespace {
+
+// A region loses the entry 2-0, uses that id again, and gets the lost entry back.
+class ReusedStreamId : public StreamRegions {
+ public:
+  ReusedStreamId() : StreamRegions(true) {
+    rewind(eu_);
+    add_at(eu_, 1);
+    updates_.push_back(update_of(eu_, addition(2)).value_or(Delta()));
+    eu_.fail_over();
+    write(eu_, [](auto& stream) { stream.add({2, 0}, fields_of(0)).value(); });
+    work(eu_);
+    for (Region& region : regions_) hear_all(region);
+  }
+
+ protected:
+  void restore_lost_entry(Region& region, bool is_journalled) {
+    const std::vector<Conflict> all = conflicts(region);
+    REQUIRE(all.size() == 1);
+    CHECK(all[0].value == fields_of(2));
+    CHECK(all[0].lost == is_journalled);
+    restore_conflict(region, all[0]);
+  }
+
+  Region &eu_ = regions_[0], &us_ = regions_[1];
+};
+
+}  // namespace
+
+TEST_CASE_METHOD(ReusedStreamId, "stream: a hidden entry is restored twice, both entries stay once",
+                 "[crdt]") {
+  CHECK(dump_key(eu_.replica, key_, {})->pieces.back().state == Piece::State::hidden);
+  restore_lost_entry(eu_, false);
+  restore_lost_entry(us_, false);
+  hear_all(eu_);
+  CHECK(conflicts(eu_).empty());
+  CHECK(finish_with(eu_, 3).empty());
+}
+
+TEST_CASE_METHOD(ReusedStreamId, "stream: a hidden entry is removed, the journal keeps it", "[crdt]") {
+  write(eu_, [](auto& stream) { stream.trim({.max_length = 0}); });
+  restore_lost_entry(eu_, true);
+  CHECK(finish_with(eu_, 1).empty());
+  merge(us_, us_.replica.del(key_, us_.next_dot(), Hlc{++time_})->update());
+  restore_lost_entry(us_, true);
+}
 
 TEST_CASE("stream: ids of any size, their rows keep their order", "[crdt]") {
   Prng dice(1);

@@ -1,8 +1,11 @@
-// Implements the interfaces of crdt/replica/data_type.h and piece_type.h for streams. No row of a stream is
-// ever in conflict. An entry is lost, and journalled, if its stream is removed while another type hides it.
+// Implements the interfaces of crdt/replica/data_type.h and piece_type.h for streams. Only entries can be in
+// conflict: two different entries share a row after concurrent put-backs, or if a region has lost an entry
+// and has used its id again. An entry is journalled if it is removed while a sibling or another type hides
+// it.
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "crdt/base/prng.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/types/registers/placed_items.h"
@@ -13,6 +16,26 @@ namespace atolldb::crdt::streams {
 
 namespace {
 
+// Returns the siblings of an entry that differ from the winning one. Equal siblings are copies of one entry.
+std::vector<const Live*> losing_entries(const Row& row) {
+  std::vector<const Live*> losers;
+  if (row.live.size() < 2) return losers;
+  const Bytes& shown = register_of(row).winner->value;
+  for (const Live& l : row.live)
+    if (l.value != shown && std::ranges::count(losers, l.value, &Live::value) == 0) losers.push_back(&l);
+  return losers;
+}
+
+// Returns the entry's lane, or another lane if a different entry has its place. All regions choose the same
+// lane for the entries of one actor, so concurrent restores do not double an entry.
+Lane free_lane_for(const KeyState& key, const Entry& entry, const Actor& writer) {
+  Prng random(Prng(rank_of(writer)).next() + raw(writer.node));
+  for (Lane lane = entry.lane;; lane = static_cast<Lane>(random.next()) & kLastLane) {
+    const Row row = key.get(row_named(positioned(lane, entry.id))).value_or(Row());
+    if (row.live.empty() || register_of(row).winner->value == entry.fields) return lane;
+  }
+}
+
 class EntryType final : public PlacedItems {
  public:
   constexpr EntryType() : PlacedItems(RowTag::entry) {}
@@ -21,7 +44,17 @@ class EntryType final : public PlacedItems {
                   std::vector<Part>& journal) const override {
     if (key.type() != Type::stream)
       for (const Live& l : row.live) journal.push_back(journal_part(dot, record(row, l)));
+    else
+      for (const Live* l : losing_entries(row)) journal.push_back(journal_part(dot, record(row, *l)));
     return key.seen_item(name, row);
+  }
+
+  bool in_conflict(const Row& item) const override { return !losing_entries(item).empty(); }
+
+  std::vector<Conflict> list_conflicts(const Row& item) const override {
+    std::vector<Conflict> out;
+    for (const Live* l : losing_entries(item)) add_open_conflict(register_of(item), record(item, *l), out);
+    return out;
   }
 
   // An entry is late if the stream has had a higher id before. The tops are read as they are stored.
@@ -50,16 +83,26 @@ class EntryType final : public PlacedItems {
     out.elements.emplace_back(std::move(text), std::vector{winner.dot});
   }
 
+  // A restored entry replaces no other entry, because a group owes both.
   Result<Mutation> write_back(Replica& replica, const WriteBack& request) const override {
     const KeyState key(replica, request.key, KeyState::to_read);
     if (key.is_other_than(Type::stream)) return wrong_type();
     const RowName name = row_of(request.conflict);
-    const std::optional<Item> entry = decode_item(subject_of(name), request.conflict.value);
-    if (!entry) return conflict_gone();
+    std::optional<Item> item = decode_item(subject_of(name), request.conflict.value);
+    if (!item) return conflict_gone();
+    auto& entry = std::get<Entry>(*item);
+    entry.lane = free_lane_for(key, entry, request.conflict.dot.actor);
     StreamUpdate update(replica, request.key, request.dot, request.hlc);
-    update.put(*entry);
+    update.put(*item);
     Mutation out = update.finish({});
     if (replica.origin().records_runs) kPieces.announce(replica, request.hlc, false, out.update());
+    Part moved{.name = name};
+    for (const Row row = key.get(name).value_or(Row()); const Live& l : row.live)
+      if (l.value == entry.fields && entry.lane != lane_or_group_in(name.id)) moved.extra.insert(l.dot);
+    if (!moved.extra.empty()) {
+      out.update().parts.push_back(std::move(moved));
+      sort_parts(out.update().parts);
+    }
     finish_write_back(key, request, {}, out);
     if (key.type() == Type::none) out.until_ms = request.conflict.until_ms;
     return out;
@@ -181,6 +224,8 @@ class StreamPieces final : public PieceType {
     std::optional<Item> item = is_entry(row_of(row.subject).id) ? std::nullopt : item_in(row);
     ItemContent out{{.name = row.subject}, {}};
     out.item.values.push_back({item ? value_for_piece(std::move(*item)) : winner.value, winner.hlc.value});
+    if (!item)
+      for (const Live* l : losing_entries(row)) out.hidden.push_back({l->value, l->hlc.value});
     return out;
   }
 

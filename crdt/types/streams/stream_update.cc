@@ -50,7 +50,10 @@ void StreamUpdate::keep_siblings(const RowName& name, const std::vector<Dot>& ke
 }
 
 bool StreamUpdate::remove_row(const RowName& name, const Row& row) {
-  return parts_.insert_or_assign(name, key_.seen_item(name, row)).second;
+  std::vector<Part> journal;
+  Part removal = data_type(name.tag).remove_row(key_, name, row, dot_, journal);
+  for (const Part& record : journal) parts_[record.name] = record;
+  return parts_.insert_or_assign(name, std::move(removal)).second;
 }
 
 bool StreamUpdate::remove(const Item& item) {

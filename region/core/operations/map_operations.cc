@@ -111,6 +111,11 @@ Response get_siblings(crdt::Replica& data, const Request& request) {
   auto all = request.args.empty()
                  ? crdt::strings::siblings(data, request.key)
                  : crdt::fields::siblings(data, request.key, request.args[0], tag_of_field(data, request));
+  if (!all && all.error().code == Errc::wrong_type && !request.args.empty() &&
+      data.type(request.key) == crdt::Type::stream)
+    return rejected(Errc::wrong_type,
+                    "the key is a stream, whose entries cannot be overwritten; atoll conflicts restore keeps "
+                    "both entries of a conflict, and XDEL removes both");
   if (!all) return rejected(all.error());
   Response response;
   response.found = !all->values.empty() || all->added;

@@ -161,7 +161,8 @@ std::string plan_of(const ConflictEntry& entry, const std::string& as) {
   const std::string what = value_text(entry);
   if (!as.empty()) return "writes " + what + " to " + shell_word(as);
   const std::string at = place_text(entry);
-  if (entry.what == Hidden::element || (entry.lost && entry.what == Hidden::added))
+  if (entry.what == Hidden::element || entry.item_of == crdt::Type::stream ||
+      (entry.lost && entry.what == Hidden::added))
     return "adds " + what + " to " + at;
   const bool known = entry.shown_dot.counter > 0 || entry.shown_bytes > 0;
   const std::string over = known ? ", over " + shown_text(entry) : "";
