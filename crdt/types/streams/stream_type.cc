@@ -8,6 +8,7 @@
 #include "crdt/base/prng.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/piece_type.h"
+#include "crdt/replica/replica.h"
 #include "crdt/types/registers/placed_items.h"
 #include "crdt/types/registers/register_conflicts.h"
 #include "crdt/types/streams/stream_update.h"
