@@ -5,7 +5,7 @@
 #include "crdt/types/lists/lists.h"
 #include "crdt/types/maps/maps.h"
 
-namespace atolldb::crdt::fields {
+namespace atolldb::crdt::any_field {
 
 inline RowName row_of(BytesView field, RowTag tag) {
   return tag == RowTag::item ? lists::row_of_field(field).value_or(RowName{tag, {}}) : field_row(field, tag);
@@ -22,4 +22,4 @@ inline Result<Mutation> set_with_context(Replica& replica, KeyView name, const m
   return lists::set_with_context(replica, {name, dot, hlc}, value.first, value.second, named);
 }
 
-}  // namespace atolldb::crdt::fields
+}  // namespace atolldb::crdt::any_field

@@ -110,7 +110,7 @@ Result<crdt::Mutation> add_decimal_to_field(crdt::Replica& data, const Request& 
 Response get_siblings(crdt::Replica& data, const Request& request) {
   auto all = request.args.empty()
                  ? crdt::strings::siblings(data, request.key)
-                 : crdt::fields::siblings(data, request.key, request.args[0], tag_of_field(data, request));
+                 : crdt::any_field::siblings(data, request.key, request.args[0], tag_of_field(data, request));
   if (!all && all.error().code == Errc::wrong_type && !request.args.empty() &&
       data.type(request.key) == crdt::Type::stream)
     return rejected(Errc::wrong_type,
@@ -141,8 +141,8 @@ Result<crdt::Mutation> set_with_context(crdt::Replica& data, const Request& requ
   auto context = crdt::decode_context(request.args[0], request.key);
   if (!context) return context.error();
   if (request.args.size() == 2)
-    return crdt::fields::set_with_context(data, request.key, {request.args[1], request.value}, *context, dot,
-                                          stamp, tag_of_field(data, request));
+    return crdt::any_field::set_with_context(data, request.key, {request.args[1], request.value}, *context,
+                                             dot, stamp, tag_of_field(data, request));
   return crdt::strings::set_with_context(data, request.key, request.value, *context, dot, stamp);
 }
 

@@ -49,9 +49,9 @@ class LaterValues {
   LaterValues(Partition& partition, KeyView key, const std::optional<Bytes>& field, crdt::RowTag tag) {
     crdt::Replica& data = partition.data();
     if (auto all =
-            field ? crdt::fields::siblings(data, key, *field, tag) : crdt::strings::siblings(data, key))
+            field ? crdt::any_field::siblings(data, key, *field, tag) : crdt::strings::siblings(data, key))
       now_ = std::move(*all);
-    const crdt::RowName place = field ? crdt::fields::row_of(*field, tag) : crdt::string_row();
+    const crdt::RowName place = field ? crdt::any_field::row_of(*field, tag) : crdt::string_row();
     first_read_ = partition.conflicts.first_read(key, place).value_or(now_.context);
   }
 
@@ -108,8 +108,8 @@ Result<crdt::Mutation> resolve_without_context(Partition& partition, const Reque
       .mark(*replaced, request.value, arg::JournalWinner::of(request));
   crdt::Replica& data = partition.data();
   if (field)
-    return crdt::fields::set_with_context(data, request.key, {*field, request.value}, *replaced, dot, stamp,
-                                          tag);
+    return crdt::any_field::set_with_context(data, request.key, {*field, request.value}, *replaced, dot,
+                                             stamp, tag);
   return crdt::strings::set_with_context(data, request.key, request.value, *replaced, dot, stamp);
 }
 

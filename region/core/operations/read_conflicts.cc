@@ -43,7 +43,7 @@ AtPlace conflicts_at(crdt::Replica& data, const Key& key, const crdt::RowName& p
   if (out.conflicts.empty() || out.conflicts.front().lost) return out;
   if (out.conflicts.back().what >= crdt::Hidden::zset) out.shown_type = data.type(key);
   const std::optional<Bytes>& field = out.conflicts.front().field;
-  if (const auto all = field ? crdt::fields::siblings(data, key, *field, out.conflicts.front().row)
+  if (const auto all = field ? crdt::any_field::siblings(data, key, *field, out.conflicts.front().row)
                              : crdt::strings::siblings(data, key))
     out.context = crdt::encode_context(all->context, key);
   if (out.context.size() > ConflictEntry::kContextBytesMax) out.context.clear();

@@ -103,7 +103,7 @@ Bytes ConflictIndex::value_of(KeyView key, const crdt::RowName& place) const {
                                                : crdt::conflicts_at(data_, key, place);
   const std::optional<Bytes> field = open.empty() ? std::nullopt : open.front().field;
   const auto all =
-      field ? crdt::fields::siblings(data_, key, *field, place.tag) : crdt::strings::siblings(data_, key);
+      field ? crdt::any_field::siblings(data_, key, *field, place.tag) : crdt::strings::siblings(data_, key);
   if (!all || all->context.dots.size() > kNamesMax) return {};
   return count_of_reads() + crdt::encode_context(all->context, key);
 }
