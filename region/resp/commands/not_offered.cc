@@ -24,7 +24,7 @@ constexpr NotOffered kNotOffered[] = {
     {"latency ", "use SLOWLOG, or the latency statistics at /metrics on the HTTP port"},
     // These are unsupported subcommands of supported commands.
     {"acl|load ", "nodes read no ACL file; use atoll access import"},
-    {"acl|log ", "refused commands and passwords are in the log of each node"},
+    {"acl|log ", "each node logs refused commands and failed authentications"},
     {"client|caching client|getredir client|tracking client|trackinginfo ",
      "client-side caching is not implemented"},
     {"client|pause client|unpause ", "a failover does not need clients to pause"},
