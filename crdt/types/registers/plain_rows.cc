@@ -96,7 +96,9 @@ Digest digest_of_plain(BytesView row_key, BytesView row) {
 PlainRow enter_plain(Replica& replica, const KeyPlace& place, Bytes&& row_key,
                      const std::optional<Digest>& before, BytesView live, const Dot& dot, uint64_t until_ms) {
   PlainRow out{std::move(row_key), {}};
-  out.row.reserve(kDatedRowHead.size() + kLoneDeadlineBytes + live.size() + kPlainRowTail.size());
+  const size_t head_bytes =
+      until_ms == kNever ? kPlainRowHead.size() : kDatedRowHead.size() + kLoneDeadlineBytes;
+  out.row.reserve(head_bytes + live.size() + kPlainRowTail.size());
   if (until_ms == kNever)
     out.row.append(kPlainRowHead);
   else
