@@ -6,7 +6,7 @@ with another system, and the median round counts. A turn lasts one second, becau
 Two starts of the same program differ, too, so the rounds are spread over several fresh starts of all systems.
 
 Prints a table in Markdown: the requests per second, the processor time for each request over all processes of a system
-and the load generator, and the ratio of Atoll's throughput to Valkey's. A second table gives the latency at a fixed rate.
+and the load generator, and the ratio of Atoll's throughput to Valkey's. A second table gives the latency.
 
 At the cluster port, valkey-benchmark gives all keys of a pipeline the same hash tag. Atoll therefore runs such a
 pipeline of writes as one update. Valkey is always loaded through its primary.

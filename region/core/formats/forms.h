@@ -53,7 +53,7 @@ enum class Feature : uint8_t {
   change_feed = 13,
   audit_trail = 13,
   invitations = 13,
-  stream_runs = 14,  // Every entry of a stream belongs to a run that consumer groups track (rule 52).
+  stream_runs = 14,   // Every entry of a stream belongs to a run that consumer groups track (rule 52).
   shared_reads = 14,  // Reads of several keys travel as one message for each node (rule 66).
 };
 
