@@ -87,9 +87,11 @@ void update_meets_busy_key(uint64_t seed) {
   WorldOptions options = ReplicaStage::options(seed, 2);
   options.clears.at_once_max = 1;
   ReplicaStage s(options);
+  s.set(s.x, "key", "old" + Bytes(2'000, '.'));  // A draft would keep a copy of a smaller value.
+  s.converge();
   const auto script = s.start(s.x, s.request(region::Op::script, "key",
                                              "local first = redis.call('GET',KEYS[1]) for i=1,1000000 do end "
-                                             "return first .. redis.call('GET',KEYS[1])"));
+                                             "return first:sub(1,3) .. redis.call('GET',KEYS[1])"));
   for (const char* key : {"key", "other"}) s.set(s.world.machine(1, 0), key, "new");
   s.world.run_until([&] { return s.held(s.x, "other") == "new"; }, Duration::seconds(10),
                     Duration::millis(20));
