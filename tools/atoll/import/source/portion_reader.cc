@@ -5,6 +5,7 @@
 #include <unordered_set>
 #include <utility>
 
+#include "crdt/base/printable.h"
 #include "region/rdb/output.h"
 
 namespace atolldb::tools::migration {
