@@ -2,6 +2,8 @@
 
 #include <array>
 
+#include "crdt/base/base64.h"
+
 namespace atolldb::tools::backup {
 namespace {
 
