@@ -175,11 +175,15 @@ void give_up_with_lost_frames(Script& script) {
   script.fault(7'000 + script.some_ms(1'500), 500, sim::FaultKind::give_up_region, 1, 0, 1);
 }
 
+// The regions are apart while the first counters get their TTLs and their SETs, and meet before the TTLs end.
+void renew_apart(Script& script) { script.fault(3'000, 9'000, sim::FaultKind::isolate_region, 0); }
+
 using Faults = void (*)(Script&);
 const std::map<std::string, Faults>& scripts() {
   static const std::map<std::string, Faults> kScripts{{"promises", forget_a_promise},
                                                       {"votes", regain_from_one},
                                                       {"alone", start_alone},
+                                                      {"renewed_apart", renew_apart},
                                                       {"hasty_scripts", lose_frames_and_nodes},
                                                       {"hasty_transactions", lose_frames_and_nodes},
                                                       {"unsent", give_up_with_lost_frames},

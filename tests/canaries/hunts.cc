@@ -61,18 +61,18 @@ const std::vector<Hunt>& hunts() {
       {Canary::request_ids_not_exchanged, "gaps", 1, 800},               // hazard 8
       {Canary::retry_runs_early, "retries", 1, 150},                     // hazard 8
       {Canary::forwarded_twice, "lossy", 1, 150},                        // hazard 7
-      {Canary::old_disk_votes, "everything", 1, 300},                    // hazard 1
+      {Canary::old_disk_votes, "memory", 1, 100},                        // hazard 1
       {Canary::actor_kept, "restarts", 1, 200},                          // hazard 1, hazard 41
-      {Canary::dot_forgotten, "everything", 1, 100},
+      {Canary::dot_forgotten, "restarts", 1, 40},
       {Canary::damaged_row_absent, "damage", 1, 100},   // hazard 17, hazard 30, hazard 38
       {Canary::outbox_dropped, "everything", 1, 20},    // hazard 21, hazard 25
       {Canary::sibling_dropped, "everything", 1, 100},  // hazard 39
       {Canary::wall_clock_first, "apart", 1, 60},
-      {Canary::clock_before_rows, "everything", 1, 20},       // hazard 37
-      {Canary::clock_before_range, "everything", 1, 20},      // hazard 48
-      {Canary::exchange_ends_early, "model", 1, 4000},        // hazard 37
-      {Canary::absent_not_spoken_for, "everything", 1, 100},  // hazard 48
-      {Canary::scan_strips_all, "model", 284'000, 330'000},   // hazard 48
+      {Canary::clock_before_rows, "everything", 1, 20},            // hazard 37
+      {Canary::clock_before_range, "everything", 1, 20},           // hazard 48
+      {Canary::exchange_ends_early, "model", 1, 4000},             // hazard 37
+      {Canary::absent_not_spoken_for, "backlog: sessions", 1, 3},  // hazard 48
+      {Canary::scan_strips_all, "model", 284'000, 330'000},        // hazard 48
       {Canary::remove_without_dot, "everything", 1, 20},
       {Canary::context_not_kept, "everything", 1, 100},  // hazard 44
       {Canary::clear_by_element, "churn", 1, 100},
@@ -141,13 +141,13 @@ const std::vector<Hunt>& hunts() {
       {Canary::dropped_outcomes_ignored, "dropped", 1, 100},
       {Canary::token_ignored, "sessions", 1, 40},
       {Canary::marker_joined_before_rows, "sessions", 1, 80},
-      {Canary::silent_region_forgotten, "lost_regions", 1, 500},  // hazard 22
+      {Canary::silent_region_forgotten, "backlog: silent region", 1, 3},  // hazard 22
       {Canary::conflict_not_listed, "everything", 1, 100},
       {Canary::expired_shown, "prolonged", 1, 40},
-      {Canary::expiry_forgets_values, "expiring", 1, 200},
+      {Canary::expiry_forgets_values, "expired_totals", 1, 100},
       {Canary::exchange_without_timers, "expiring", 1, 100},
       {Canary::deadline_not_indexed, "expiring", 1, 40},
-      {Canary::timer_outlives_write, "renewed", 1, 100},
+      {Canary::timer_outlives_write, "renewed_apart", 1, 10},
       {Canary::write_removes_expired, "expiry: paused coordinator", 1, 3},  // hazard 111
       {Canary::timer_takes_unseen, "expiry: late EXPIRE", 1, 3},            // hazard 112
       {Canary::anchor_not_kept, "expiry: anchor written again", 1, 3},
@@ -167,9 +167,9 @@ const std::vector<Hunt>& hunts() {
       {Canary::stamps_above_lost_ids, "new_disks", 1, 20},       // hazard 99
       {Canary::removal_waits_for_nobody, "expiry: extended across a cut", 1, 3},
       {Canary::baseline_dropped_early, "old_totals", 1, 100},
-      {Canary::baselines_stay, "prolonged", 1, 40},
-      {Canary::horizon_by_some, "deposed_totals", 400, 2000},
-      {Canary::horizon_not_awaited, "old_totals", 1, 500},
+      {Canary::baselines_stay, "expired_totals", 1, 10},
+      {Canary::horizon_by_some, "commit: horizon, deposed coordinator", 1, 3},
+      {Canary::horizon_not_awaited, "commit: horizon, remote increment", 1, 3},
       {Canary::dead_connection_kept, "detour: dead connections", 1, 1},  // hazard 93
       {Canary::slow_link_is_silent, "slow_links", 1, 10},
       {Canary::detour_without_answer, "detour: old end", 1, 1},
@@ -267,7 +267,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::deposed_write_unexpected, "commit: deposed writer", 1, 3},
       {Canary::lost_disk_after_an_undo, "ring: lost disk after an undo", 1, 5},
       {Canary::old_disk_of_leaver_stays, "ring: leaver's old disk", 1, 3},
-      {Canary::lost_disk_of_a_newcomer, "newcomers", 1, 1000},
+      {Canary::lost_disk_of_a_newcomer, "ring: lost disk after an undo", 1, 5},
       {Canary::old_ring_forgets_out, "healing: undo", 1, 1},
       {Canary::minority_counts_silence, "healing: outage", 1, 1},
       {Canary::one_witness_takes_out, "healing: one link", 1, 1},
@@ -286,8 +286,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::steward_overwrites_edited_file, "healing: edited file", 1, 1},
       {Canary::newcomers_vote, "ring: waiting change", 1, 3},
       {Canary::learners_get_all, "ring: waiting change", 1, 3},  // hazard 98
-      {Canary::steps_ignored, "gone", 1, 100},
-      {Canary::late_dots_stay, "differences", 1, 400},  // hazard 102
+      {Canary::steps_ignored, "long_walks", 1, 10},
+      {Canary::late_dots_stay, "backlog: late value", 1, 5},  // hazard 102
       {Canary::pending_set_misses_arrival, "failover: crossing sets", 1, 3},
       {Canary::plain_set_on_another_clock, "commit: order of values", 1, 3},
       {Canary::script_on_unsettled_rows, "commit: script", 1, 3},
@@ -391,7 +391,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::feed_extension_as_items, "feed_apart", 1, 200},
       {Canary::feed_resets_on_folds, "feed", 1, 100},
       {Canary::any_rows_win, "planted: replica's rows", 1, 3},
-      {Canary::late_by_present_clock, "differences", 1, 400},
+      {Canary::late_by_present_clock, "backlog: late value", 1, 5},
   };
   return kHunts;
 }

@@ -1,8 +1,11 @@
 #include "tests/sim/backlog_runs.h"
 
 #include <map>
+#include <utility>
 
+#include "region/core/formats/message.h"
 #include "region/request/request_backup.h"
+#include "tests/region/frames.h"
 #include "tests/sim/stage.h"
 #include "wan/core/port.h"
 
@@ -185,6 +188,52 @@ void stream_when_the_sync_is_lost(uint64_t seed) {
   s.overwrite(0, 2, 400);
   s.loses_pulls = true;
   expect(s.heal(Duration::seconds(20)) > 80'000 && s.syncs() == 0, "the sync has not been lost");
+}
+
+// A delayed SET arrives just after the second region has asked for the sync. The first region has deleted the
+// key, so the key's leaf looks equal, and the sync skips that leaf (hazard 102).
+void delete_a_value_that_arrives_late(uint64_t seed) {
+  CutRegions s(seed, 1);
+  s.set(s.far, "other", "value");  // An empty replica would ask for all leaves.
+  s.world.run_for(Duration::seconds(1));
+  Bytes delayed;
+  s.world.network().loses = [&](uint32_t, uint32_t, BytesView frame) {
+    if (frame.find("delayed") == BytesView::npos) return false;
+    delayed = Bytes(frame);
+    return true;
+  };
+  s.set(0, "deleted", "delayed");
+  s.world.run_for(Duration::seconds(1));
+  s.cut();
+  s.overwrite(0, 2, 400);
+  s.read(0, region::Op::del, "deleted");
+  s.world.network().loses = [&](uint32_t, uint32_t, BytesView frame) {
+    if (!delayed.empty() && testing::has(frame, region::MessageType::pull))
+      s.send(0, s.far, std::exchange(delayed, {}));
+    return false;
+  };
+  s.world.join(0, s.far);
+  const auto has_value = [&] { return s.holders("deleted", "delayed") > 0; };
+  expect(s.world.run_until(has_value, Duration::seconds(8), Duration::millis(1)) && delayed.empty(),
+         "the SET does not arrive during the sync");
+  expect(s.wait([&] { return s.syncs() == 1; }), "the backlog has not travelled as a sync");
+  expect(!has_value(), "a deleted value has outlived the sync");
+}
+
+// Only the second region has received the last write of the first region, which never returns (rule 19).
+void pass_on_the_backlog_of_a_silent_region(uint64_t seed) {
+  Stage s(seed, 3, 1);
+  s.world.network().loses = [](uint32_t, uint32_t to, BytesView frame) {
+    return to == 2 && frame.find("last write") != BytesView::npos;
+  };
+  s.set(0, "key", "last write");
+  s.world.run_for(Duration::seconds(1));
+  s.world.kill(0, true);
+  s.world.run_for(Duration::seconds(1));
+  s.world.network().loses = {};
+  const auto has_arrived = [&] { return s.call(2, CutRegions::request_of(region::Op::get, "key")).found; };
+  expect(!has_arrived(), "the third region has not missed the write");
+  expect(s.wait(has_arrived), "the third region never gets the write of the silent region");
 }
 
 // Database 0 is whole. Each key takes a chunk of its own, so merging a few hundred keys takes seconds.
@@ -403,6 +452,8 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& backlog_scripts() 
       {"backlog: sessions", serve_sessions_after_a_sync},
       {"backlog: distinct keys", stream_distinct_keys},
       {"backlog: large leaves", stream_beside_large_leaves},
+      {"backlog: late value", delete_a_value_that_arrives_late},
+      {"backlog: silent region", pass_on_the_backlog_of_a_silent_region},
       {"large: sync", serve_during_a_long_sync},
       {"large: followers cut off", sync_without_the_followers},
       {"large: replica down", postpone_until_a_replica_returns},

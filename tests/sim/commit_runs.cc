@@ -409,6 +409,43 @@ void two_disks_are_lost(uint64_t seed) {
   expect(s.get(s.x, "key") == "old", "the write on the third disk is lost");
 }
 
+// Machine x has incremented the counter twice, and `deleter` has seen only the first increment. The second
+// increment carries the total of both, so the baseline of the delete must stay until that increment arrives.
+void delete_before_second_increment(ReplicaStage& s, uint32_t deleter) {
+  expect(s.held(s.x, "counter") == "2" && s.get(deleter, "counter") == "1", "no increment is delayed");
+  s.call(deleter, s.request(region::Op::del, "counter"));
+  s.world.run_for(Duration::seconds(8));  // Coordinators ask for a horizon every two seconds.
+}
+
+void expect_only_second_increment(ReplicaStage& s) {
+  expect(s.wait([&] { return s.holders("counter", "") == 0; }), "the delayed increment does not arrive");
+  s.world.run_for(Duration::seconds(3));
+  expect(s.holders("counter", "1") == s.world.machines(), "a deleted increment counts again");
+}
+
+void horizon_awaits_deposed_coordinator(uint64_t seed) {
+  ReplicaStage s(ReplicaStage::options(seed));
+  s.world.use_old_clients();  // A guarded write never appears late.
+  s.call(s.x, s.request(region::Op::add, "counter"));
+  for (const uint32_t other : {s.y, s.z}) s.world.cut(s.x, other);
+  s.start(s.x, s.request(region::Op::add, "counter"), Duration::seconds(5));
+  delete_before_second_increment(s, s.y);
+  for (const uint32_t other : {s.y, s.z}) s.world.join(s.x, other);
+  expect_only_second_increment(s);
+}
+
+void horizon_awaits_remote_increment(uint64_t seed) {
+  ReplicaStage s(ReplicaStage::options(seed, 2));
+  s.start(s.x, s.request(region::Op::add, "counter"), Duration::seconds(1));
+  s.world.network().loses = [&s](uint32_t from, uint32_t to, BytesView frame) {
+    return from == s.x && s.world.region_of(to) == 1 && frame.find("counter") != BytesView::npos;
+  };
+  s.start(s.x, s.request(region::Op::add, "counter"));
+  delete_before_second_increment(s, s.world.machine(1, 0));
+  s.world.network().loses = {};
+  expect_only_second_increment(s);
+}
+
 using CommitRun = void (*)(uint64_t);
 const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
   static const std::map<std::string, CommitRun, std::less<>> kRuns{
@@ -431,6 +468,8 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: deposed restorer", deposed_coordinator_restores},
       {"commit: lost put-back", [](uint64_t seed) { restoring_coordinator_dies(seed, false); }},
       {"commit: inherited put-back", [](uint64_t seed) { restoring_coordinator_dies(seed, true); }},
+      {"commit: horizon, deposed coordinator", horizon_awaits_deposed_coordinator},
+      {"commit: horizon, remote increment", horizon_awaits_remote_increment},
       {"commit: two lost disks", two_disks_are_lost},
       {"commit: order of increments", [](uint64_t seed) { second_write_overtakes(seed, region::Op::add); }},
       {"commit: order of values", [](uint64_t seed) { second_write_overtakes(seed, region::Op::set); }},
