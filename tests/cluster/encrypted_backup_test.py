@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 from backups import every_kind, ordered_kinds, write
-from cluster import main
+from cluster import main, wait_until
 from continuous_backup_test import CHANGES, STREAM, FollowerTest, now_ms, text_of
 
 NAME, VALUE = "patient:lovelace", "a private diagnosis"
@@ -65,9 +65,9 @@ class Chains(EncryptedTest):
         restored = self.result(self.cluster, "restore", "-", *ada, feed=piped)
         self.assertEqual(restored["read_back"]["equal"], len(expected))
         self.atoll(self.cluster, "import", "-", feed=b'{"key": "imported", "value": 1}')
-        events = Path(self.cluster.node_dir("eu-1"), "log.txt").read_text()
+        log = Path(self.cluster.node_dir("eu-1"), "log.txt")
         for deed in ("full backup of", "incremental backup of", "export of", "restore of", "import of 1 key"):
-            self.assertIn(deed, events)
+            wait_until("the log has the event " + deed, lambda: deed in log.read_text())
 
 
 class Continuous(EncryptedTest):

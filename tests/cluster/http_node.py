@@ -3,8 +3,11 @@
 import http.client
 import json
 import socket
+import time
 
 from cluster import WAIT_SECONDS_MAX, wait_until
+
+VERDICT_WAIT_SECONDS = 0.5  # A local read waits this long for its replica to apply a logged write (rule 34).
 
 
 class Answer:
@@ -46,6 +49,19 @@ class Node:
 
     def get(self, target, **headers):
         return self.call("GET", target, headers=headers)
+
+    def get_local(self, target):
+        """Repeats a local read only if it took so long that the node may have stopped waiting for a write."""
+        answer = None
+
+        def in_time():
+            nonlocal answer
+            began = time.monotonic()
+            answer = self.get(target)
+            return time.monotonic() - began < VERDICT_WAIT_SECONDS
+
+        wait_until(target + " is answered in time", in_time)
+        return answer
 
     def put(self, target, body=b"", headers=None):
         return self.call("PUT", target, body, headers)

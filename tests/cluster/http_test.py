@@ -174,11 +174,11 @@ class HttpTest(ConflictCalls, ConsolePaths, MetricsPage, OrderedPaths, SharedClu
         self.assertEqual(self.eu.put("/v1/kv/quorum?w=3", b"x").status, 204)
         answer = self.eu.get("/v1/kv/quorum?r=3")
         self.assertEqual((answer.body, answer.headers["Atoll-Stale"]), (b"x", None))
-        answer = self.eu.get("/v1/kv/quorum?local=true&deadline_ms=60000")
+        answer = self.eu.get_local("/v1/kv/quorum?local=true&deadline_ms=60000")
         self.assertEqual((answer.body, answer.headers["Atoll-Stale"]), (b"x", "true"))
         for path in ("/v1/kv/everywhere:{}".format(number) for number in range(20)):
             self.assertEqual(self.eu.put(path + "?w=3", b"x").status, 204)
-            self.assertEqual(self.eu.get(path + "?local=true").body, b"x")
+            self.assertEqual(self.eu.get_local(path + "?local=true").body, b"x")
         self.assert_error(self.eu.put("/v1/kv/quorum?local=true", b"y"), 400, "invalid")
         self.assert_error(self.eu.get("/v1/kv/quorum?r=4"), 400, "invalid")
 

@@ -137,11 +137,13 @@ class TwoRegions(PubsubTest):
                    lambda: sum(node["expired"] for node in cluster.statuses().values()) >= len(keys))
         insist(far, "SET", "far", 1, "PX", 200)
         self.assert_receives(subscriber, "far")
+        for one in sharded:  # A published message could overtake the event of another node.
+            self.assertCountEqual([one.read()[-1] for _ in range(len(keys) + 1)], keys + [b"far"])
         far.call("PUBLISH", channel, "end")
         self.assert_receives(elsewhere, "end")
         client.call("PUBLISH", channel, "end")
         for one in sharded:
-            self.assertCountEqual(iter(lambda: one.read()[-1], b"end"), keys + [b"far"])
+            self.assert_receives(one, "end")
 
 
 class WithUsers(PubsubTest):

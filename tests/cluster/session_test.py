@@ -180,6 +180,7 @@ class OwnRegion(ClusterTest):
         client = self.continuing(cluster, self.write(cluster, "old"))
         self.assertEqual(client.call("ATOLL.QUORUM", 1, 1), "OK")
         wait_until("small quorums work", lambda: client.call("SET", "k", "old") == "OK")
+        cluster.atoll("digest", "--wait", "60")  # A write that eu-1 has not applied yet would block weak writes.
         cluster.kill("eu-2")
         cluster.kill("eu-3")
         wait_until("one replica takes a write", lambda: client.call("SET", "k", "new") == "OK")

@@ -191,7 +191,9 @@ class SignedIn(unittest.TestCase):
             self.set_users(self.public["shop"])
             hears("shop:2", "forbidden.*belongs to no user any more")
             shell.stdin.close()
-        wait_until("each node has read the file", lambda: self.atoll("get", "shop:2", key="fresh").returncode != 0)
+        for node in self.nodes:
+            wait_until(node + " has read the file",
+                       lambda: "forbidden" in self.atoll("get", "shop:2", "--node", node, key="fresh").stderr)
         self.refused("forbidden.*(no user has the public key|belongs to no user)", "get", "shop:2", key="fresh")
 
     def test_z_a_node_that_was_removed_is_told(self):
