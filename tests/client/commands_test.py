@@ -244,6 +244,13 @@ class Commands(WithToyCluster):
         self.assertRegex(out, r"v +1\.7\.99:4 +77 +2026-09-21T\d\d:\d\d:\d\d\.123Z")
         self.assertEqual(len(json.loads(self.atoll("inspect", "shown", "--json")[1])["replicas"]), 9)
 
+    def test_inspect_waits_for_a_replica_that_lags(self):
+        self.atoll("set", "shown", "v")
+        self.tell("lag us-1")
+        status, out, _ = self.atoll("inspect", "shown")
+        self.assertEqual(status, 0)
+        self.assertNotIn("something else", out)
+
     def test_inspect_marks_what_differs(self):
         self.atoll("set", "shown", "v")
         self.tell("differ us-1")

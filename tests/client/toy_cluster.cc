@@ -5,6 +5,7 @@
 //   mute NODE | unmute NODE      the node takes requests and answers none | answers what comes from now on
 //   differ NODE | agree NODE     the node's digest and its view of every key are its own | the same as all
 //   others'
+//   lag NODE                     the node's next inspection of a key differs from the others'
 //
 // It answers each line with "ok" and ends with its standard input.
 
@@ -125,6 +126,7 @@ class ToyStore {
         break;
       case Op::inspect:
         out.value = inspect(node, place_of(request.key)).dump();
+        if (lagging_.erase(node.name) > 0) different_.erase(node.name);
         break;
       default:
         break;
@@ -138,6 +140,11 @@ class ToyStore {
       different_.insert(node);
     else
       different_.erase(node);
+  }
+  void set_lagging(const std::string& node) {
+    const std::lock_guard lock(mutex_);
+    different_.insert(node);
+    lagging_.insert(node);
   }
 
  private:
@@ -231,7 +238,7 @@ class ToyStore {
   std::map<Bytes, std::set<Bytes>> sets_;
   std::map<Bytes, std::map<Bytes, Bytes>> maps_;
   std::set<region::RequestId> counted_;  // A client repeats an increment whose reply is late.
-  std::set<std::string> different_;
+  std::set<std::string> different_, lagging_;
 };
 
 topology::Topology make_topology() {
@@ -280,6 +287,7 @@ class ToyCluster {
     if (verb == "mute" || verb == "unmute") mute_[index] = verb == "mute";
     if (verb == "start") nodes_[index]->start();
     if (verb == "differ" || verb == "agree") store_.set_different(name, verb == "differ");
+    if (verb == "lag") store_.set_lagging(name);
     return true;
   }
 

@@ -2,11 +2,13 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <chrono>
 #include <ctime>
 #include <iostream>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "crdt/base/utf8.h"
@@ -30,6 +32,9 @@ using Json = nlohmann::ordered_json;
 
 constexpr size_t kShownBytesMax = 200;  // The table cuts longer values short.
 constexpr size_t kShownElementsMax = 20;
+// Followers apply an acknowledged write only when they learn of its commit (rule 12 of
+// docs/internals/replication.md), and other regions get it later still. Such a difference is no fault.
+constexpr std::chrono::milliseconds kAgreementAwaitedFor{2000}, kFirstInspectionPause{20};
 
 struct Replica {
   const topology::Node* node = nullptr;
@@ -258,15 +263,23 @@ int run_inspect(const Globals& globals, KeyView key) {
   if (!topology) return report("inspect", topology.error());
   const auto client = connect_to_nodes(*topology);
   if (!client) return report("inspect", client.error());
+  const auto deadline = std::chrono::steady_clock::now() + kAgreementAwaitedFor;
   std::vector<Replica> replicas = ask_replicas(**client, *topology, key);
   // A node that is out of the ring has been replaced by another replica.
-  Topology rings;
+  Topology rings = *topology;
   if (std::ranges::any_of(replicas, [](const Replica& one) { return !one.answer.value("replica", false); }))
     if (const auto now = ask_revision(*topology); now && !now->out.empty()) {
       rings = without_out(*topology, now->out);
       replicas = ask_replicas(**client, rings, key);
     }
-  const std::vector<Group> groups = group(replicas);
+  std::vector<Group> groups = group(replicas);
+  // The pauses grow, because inspecting a large key is expensive for the nodes.
+  for (auto pause = kFirstInspectionPause;
+       groups.size() > 1 && std::chrono::steady_clock::now() + pause < deadline; pause *= 3) {
+    std::this_thread::sleep_for(pause);
+    replicas = ask_replicas(**client, rings, key);
+    groups = group(replicas);
+  }
   if (globals.json) {
     std::cout << json_of(*topology, key, replicas, groups).dump() << "\n";
   } else {
