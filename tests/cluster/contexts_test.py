@@ -82,7 +82,7 @@ class OperatorTest(ClusterTest):
     def interrupt(self, *args: str) -> None:
         process = self.begin(*args)
         assert process.stdout
-        self.assertTrue(any("they tell the others" in line for line in process.stdout))
+        self.assertTrue(any(" has reached " in line for line in process.stdout))
         process.send_signal(signal.SIGINT)
         self.assertIn("Repeat this command", process.communicate()[0])
 

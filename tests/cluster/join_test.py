@@ -233,7 +233,7 @@ class Faults(JoinTest):
         self.found()
         second = self.machine("eu-2")
         command = self.join("eu-2", *self.invite("eu-2"))
-        wait_until("the change has begun", lambda: "they tell the others" in command.err)
+        wait_until("the change has begun", lambda: " has reached " in command.err)
         command.kill()
         self.grow("eu-3")
         wait_until("the file is current", lambda: '"eu-3"' in (second.etc / "topology.toml").read_text())

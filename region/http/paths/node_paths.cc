@@ -23,7 +23,7 @@ Answer ready(const json& status) {
   json out{{"ready", true}};
   if (!names.empty())
     out["refused"] =
-        "deadlines and databases other than 0, until these nodes have said that they know them: " + names;
+        "TTLs and databases other than 0, until these nodes report that they support both: " + names;
   return json_answer(out);
 }
 

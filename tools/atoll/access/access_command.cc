@@ -74,7 +74,7 @@ CLI::App* add_access_verb(CLI::App& access, Globals& globals, const std::shared_
   verb.add_option("--node", options->whom.node, "Ask this node")->excludes("--region");
   if (!takes_both) cluster->excludes(file);
   verb.add_flag("--force", options->force,
-                "Go on even if the users file seems outdated, or the nodes' users differ");
+                "Skip the checks that the users file is current, and that all nodes have the same users");
   verb.callback([&verb, &globals, options, name, run, file] {
     options->verb = "access " + name;
     options->only_reads = name == "list" || name == "check";

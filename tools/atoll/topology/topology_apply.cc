@@ -288,9 +288,10 @@ class Applying {
   Status agree(const Revision& next) {
     if (Status agreed = agree_on(now_, next, dead_.regions); !agreed) return agreed;
     const Topology before = now_.with_leaving();
-    const size_t told = hand_over(next, before);
-    say("topology file number " + std::to_string(next.number) + " is with " + std::to_string(told) + " of " +
-        std::to_string(next.with_leaving().nodes.size()) + " nodes; they tell the others");
+    const size_t told = hand_over(next, before), nodes = next.with_leaving().nodes.size();
+    say("topology file number " + std::to_string(next.number) + " has reached " + std::to_string(told) +
+        " of " + std::to_string(nodes) + " nodes" +
+        (told < nodes ? ", which will pass it on to the others" : ""));
     adopt(next);
     return ok();
   }

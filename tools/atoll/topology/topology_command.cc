@@ -31,6 +31,7 @@
 #include "topology/copies/stamped_file.h"
 #include "topology/format.h"
 #include "topology/ring.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -134,9 +135,9 @@ Json topology_json(const Topology& topology) {
 }
 
 void print_topology(const Topology& topology) {
-  std::cout << "cluster " << topology.cluster << ": " << topology.regions.size() << " regions, "
-            << topology.nodes.size() << " nodes, " << topology::describe_placement(topology.placement)
-            << ", durability "
+  std::cout << "cluster " << topology.cluster << ": " << counted(topology.regions.size(), "region") << ", "
+            << counted(topology.nodes.size(), "node") << ", "
+            << topology::describe_placement(topology.placement) << ", durability "
             << (topology.durability == topology::Durability::strict ? "strict" : "periodic") << "\n"
             << "digest " << topology.file_digest() << "\n\n";
   std::vector<Table::Column> columns;
