@@ -178,7 +178,7 @@ bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, St
   std::optional<RowCache::Cursor> cached = uses_cache ? cache_.find(from, to, checkpoints_) : std::nullopt;
   Above all;
   const auto memtables = above(part, all);
-  const std::unique_ptr<Table::Cursor> base = cached ? nullptr : table_->cursor(part, head);
+  std::unique_ptr<Table::Cursor> base = cached ? nullptr : table_->cursor(part, head);
   RowCache::Rows checkpointed;
   // A walk within a walk must not replace the entry that the outer walk is reading.
   const bool fills_cache = uses_cache && !cached && walks_ == 0;
@@ -196,13 +196,14 @@ bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, St
   if (!intact && table_->failed()) notify();
   if (intact && fills_cache && findings.is_whole) cache_.insert(checkpointed, checkpoints_);
   if (intact) close(findings.widest, part);
+  if (base) table_->recycle(part, std::move(base));
   return intact && !(part == Table::Part::rows && may_be_damaged(from, to));
 }
 
 bool LoggedStore::walk_back(BytesView from, BytesView to, const RowVisitor& visit) {
   Above all;
   const auto memtables = above(Table::Part::rows, all);
-  const std::unique_ptr<Table::Cursor> base = table_->cursor(Table::Part::rows, common_key_head(from, to));
+  std::unique_ptr<Table::Cursor> base = table_->cursor(Table::Part::rows, common_key_head(from, to));
   BackwardWalk backward(memtables, *base, from, to);
   ++walks_;
   const bool intact = backward.run(visit);
@@ -210,6 +211,7 @@ bool LoggedStore::walk_back(BytesView from, BytesView to, const RowVisitor& visi
   passed_ += backward.passed();
   if (!intact && table_->failed()) notify();
   if (intact) close(backward.widest(), Table::Part::rows);
+  table_->recycle(Table::Part::rows, std::move(base));
   return intact && !may_be_damaged(from, to);
 }
 

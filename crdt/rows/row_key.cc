@@ -15,6 +15,16 @@ namespace {
 
 constexpr size_t kBeforeKey = 2 + 8 + 2;
 constexpr size_t kAfterKey = 1 + sizeof(RowId);
+constexpr char kBehindAllTags = '\xff';
+
+// The database and the key's size share the last two bytes.
+std::array<char, kBeforeKey> before_key(const KeyPlace& place, size_t database, size_t key_size) {
+  std::array<char, kBeforeKey> out;
+  std::ranges::copy(key_head(place), out.begin());
+  out[kBeforeKey - 2] = static_cast<char>(database << 4 | key_size >> 8);
+  out[kBeforeKey - 1] = static_cast<char>(key_size);
+  return out;
+}
 
 [[gnu::flatten]] Bytes with_behind(BytesView prefix, char last) {
   Bytes out;
@@ -84,10 +94,19 @@ KeyView key_in(BytesView prefix) {
 }
 
 Bytes long_key_prefix(const KeyPlace& place, KeyView fingerprint) {
-  const auto head = key_head(place);
-  Bytes out(head.data(), head.size());
-  append_big_endian(out, uint64_t{fingerprint.database()} << 12 | kLongKeyMark, 2);
+  Bytes out(before_key(place, fingerprint.database(), kLongKeyMark).data(), kBeforeKey);
   return out.append(fingerprint.bytes());
+}
+
+KeyBounds::KeyBounds(const KeyPlace& place, KeyView key) {
+  static_assert(kBeforeKey + kShortKeyBytesMax < sizeof bytes_);
+  if (is_long(key)) {
+    size_ = key_prefix(place, key).copy(bytes_.data(), bytes_.size() - 1);
+  } else {
+    std::ranges::copy(before_key(place, key.database(), key.size()), bytes_.begin());
+    size_ = kBeforeKey + key.bytes().copy(&bytes_[kBeforeKey], key.size());
+  }
+  bytes_[size_] = kBehindAllTags;
 }
 
 [[gnu::flatten]] Bytes key_prefix(const KeyPlace& place, KeyView key) {
@@ -97,14 +116,12 @@ Bytes long_key_prefix(const KeyPlace& place, KeyView fingerprint) {
     return out;
   }
   out.reserve(kBeforeKey + key.size() + kAfterKey + 2);  // a row key and the store's chunk number fit as well
-  const auto head = key_head(place);
-  out.append(head.data(), head.size());
-  append_big_endian(out, uint64_t{key.database()} << 12 | key.size(), 2);
+  out.append(before_key(place, key.database(), key.size()).data(), kBeforeKey);
   out.append(key.bytes());
   return out;
 }
 
-Bytes key_end(BytesView prefix) { return with_behind(prefix, '\xff'); }
+Bytes key_end(BytesView prefix) { return with_behind(prefix, kBehindAllTags); }
 
 Bytes tag_begin(BytesView prefix, RowTag tag) { return with_behind(prefix, static_cast<char>(tag)); }
 

@@ -90,6 +90,17 @@ Actor actor_of(const RowName& total);
 std::array<char, 10> key_head(const KeyPlace& place);
 Bytes key_prefix(const KeyPlace& place, KeyView key);
 Bytes key_end(BytesView prefix);
+// Holds both key_prefix() and key_end(). For a short key, it needs no allocation.
+class KeyBounds {
+ public:
+  KeyBounds(const KeyPlace& place, KeyView key);
+  BytesView prefix() const { return {bytes_.data(), size_}; }
+  BytesView end() const { return {bytes_.data(), size_ + 1}; }
+
+ private:
+  std::array<char, 512> bytes_;
+  size_t size_ = 0;
+};
 // Where the rows of one tag begin and end.
 Bytes tag_begin(BytesView prefix, RowTag tag);
 Bytes tag_end(BytesView prefix, RowTag tag);

@@ -77,6 +77,7 @@ struct LmdbTable::Impl {
     if (env) mdb_env_close(env);
   }
   void close_reader() {
+    spare_cursors = {};
     for (Probe& probe : probes)
       if (probe.cursor) mdb_cursor_close(std::exchange(probe.cursor, nullptr));
     if (read_txn) mdb_txn_abort(std::exchange(read_txn, nullptr));
@@ -97,6 +98,7 @@ struct LmdbTable::Impl {
     uint64_t reader = 0;
   };
   Probe probes[2];
+  std::array<std::unique_ptr<Cursor>, 2> spare_cursors;  // for the next walk over each part
   uint64_t readers = 0;
   std::optional<Error> failed;
 
@@ -430,14 +432,25 @@ Table::Written LmdbTable::merge(std::optional<Error>& error) {
 
 class LmdbTable::LmdbCursor final : public Table::Cursor {
  public:
-  LmdbCursor(Impl& table, MDB_dbi dbi, BytesView key_head) : table_(table), dbi_(dbi), checks_(key_head) {
-    if (mdb_cursor_open(table.reader(), dbi, &cursor_) != 0) sound_ = table.disordered();
-  }
+  LmdbCursor(Impl& table, MDB_dbi dbi) : table_(table), dbi_(dbi) {}
   ~LmdbCursor() override {
     if (cursor_) mdb_cursor_close(cursor_);
   }
   LmdbCursor(const LmdbCursor&) = delete;
   LmdbCursor& operator=(const LmdbCursor&) = delete;
+
+  // Begins a walk in the current read transaction, and forgets the previous walk.
+  void open(BytesView key_head) {
+    checks_ = RowChecks(key_head);
+    valid_ = false;
+    key_ = {};
+    stored_key_ = data_ = {};
+    steps_ = 0;
+    MDB_txn* txn = table_.reader();
+    const int rc = cursor_ ? mdb_cursor_renew(txn, cursor_) : mdb_cursor_open(txn, dbi_, &cursor_);
+    sound_ = rc == 0 || table_.disordered();
+  }
+  bool holds_large_value() const { return !assembled_.empty(); }
 
   void seek(BytesView from) override {
     if (!cursor_) return;
@@ -534,7 +547,7 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
 
   Impl& table_;
   MDB_dbi dbi_;
-  RowChecks checks_;
+  RowChecks checks_{BytesView()};
   MDB_cursor* cursor_ = nullptr;
   MDB_val stored_key_{}, data_{};
   Bytes assembled_;
@@ -543,7 +556,15 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
 };
 
 std::unique_ptr<Table::Cursor> LmdbTable::cursor(Part part, BytesView key_head) {
-  return std::make_unique<LmdbCursor>(*impl_, impl_->dbi(part), key_head);
+  std::unique_ptr<Cursor> cursor = std::move(impl_->spare_cursors[static_cast<size_t>(part)]);
+  if (!cursor) cursor = std::make_unique<LmdbCursor>(*impl_, impl_->dbi(part));
+  static_cast<LmdbCursor&>(*cursor).open(key_head);
+  return cursor;
+}
+
+void LmdbTable::recycle(Part part, std::unique_ptr<Cursor> cursor) {
+  if (!static_cast<LmdbCursor&>(*cursor).holds_large_value())
+    impl_->spare_cursors[static_cast<size_t>(part)] = std::move(cursor);
 }
 
 }  // namespace atolldb::storage

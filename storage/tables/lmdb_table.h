@@ -33,6 +33,7 @@ class LmdbTable final : public Table {
   std::vector<Batch::Range> rows_damaged() const override;
   std::optional<Error> failed() const override;
   std::unique_ptr<Cursor> cursor(Part part, BytesView key_head) override;
+  void recycle(Part part, std::unique_ptr<Cursor> cursor) override;
   // Brings the pages into memory that a read of the key's first rows needs. Any thread may call this.
   void touch(BytesView key_head);
   void touch(const ScanStep& step);

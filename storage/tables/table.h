@@ -71,6 +71,8 @@ class Table {
   };
   // `key_head`: with which all rows begin that the cursor is to find, or empty (store.h).
   virtual std::unique_ptr<Cursor> cursor(Part part, BytesView key_head) = 0;
+  // Takes back a cursor of `part`, so that the next call of cursor() needs no allocation.
+  virtual void recycle(Part part, std::unique_ptr<Cursor> cursor) = 0;
 
   // -- the checkpointer; before it begins, whoever makes it
   // Sees to it that two writes of `largest` bytes find space on a disk that is full by then: what is free in

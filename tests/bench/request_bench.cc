@@ -3,7 +3,7 @@
 // the last value: each replica's ordered map takes the same keys and values. Threads, system calls and LMDB
 // come on top (docs/reference/performance.md).
 //
-//   request_bench [--mix set|get|incr|hset] [--requests N] [--in-flight N] [--nodes 3] [--regions 1] [--full]
+//   request_bench [--mix set|get|mget|incr|hset] [--requests N] [--in-flight N] [--nodes 3] [--regions 1]
 //   request_bench --allocations FILE    fails where a request makes more allocations than the file says
 //
 // tests/bench/instructions.py counts the instructions of these runs.
@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "crdt/base/prng.h"
+#include "crdt/encoding/wire.h"
 #include "tests/command_line.h"
 #include "tests/sim/world.h"
 
@@ -41,7 +42,7 @@ void operator delete(void* memory, size_t) noexcept { std::free(memory); }
 
 namespace {
 
-constexpr size_t kValueBytes = 100;
+constexpr size_t kValueBytes = 100, kKeysOfMget = 100;
 
 struct Options {
   std::string mix = "set";
@@ -112,16 +113,21 @@ class Load {
     request.by_user = true;
     request.key = key_of(prng_.below(options_.keys));
     request.op = options_.mix == "get"    ? region::Op::get
+                 : options_.mix == "mget" ? region::Op::get_many
                  : options_.mix == "incr" ? region::Op::add
                  : options_.mix == "hset" ? region::Op::hset
                                           : region::Op::set;
     if (request.op == region::Op::set) request.value = Bytes(kValueBytes, 'v');
+    for (size_t i = 0; request.op == region::Op::get_many && i < kKeysOfMget; ++i)
+      crdt::Writer(request.value).bin(key_of(prng_.below(options_.keys)));
     if (request.op == region::Op::hset) request.args = {"field", Bytes(kValueBytes, 'v')};
     if (options_.dated && sent_ % 100 == 0) request.expiry = {region::Expiry::Kind::in, 1'000'000'000};
     request.amount = request.op == region::Op::add ? 1 : 0;
     world_.request(0, std::move(request), [this](const region::Response* response) {
       ++answered_;
-      if (response == nullptr || response->outcome != region::Outcome::done) ++failed_;
+      if (response == nullptr || response->outcome != region::Outcome::done ||
+          (options_.mix == "mget" && response->number == 0))
+        ++failed_;
       next();
     });
   }
@@ -148,6 +154,14 @@ void start(sim::World& world) {
   ensure(world.run_until([&] { return world.serving(); }, Duration::seconds(30)), "the region serves");
 }
 
+// Writes as many keys as there are, most of them once.
+void fill(Options options, sim::World& world) {
+  if (options.mix.ends_with("get")) options.mix = "set";
+  options.requests = 2 * options.keys;
+  options.counted = 0;
+  Load(options, world).run();
+}
+
 // Of all engines for one request, the work between requests included.
 double allocations_of(const Options& options) {
   sim::World world(region_of(options));
@@ -157,6 +171,7 @@ double allocations_of(const Options& options) {
     for (uint32_t i = 0; i < world.machines(); ++i) sum += world.effort(i).allocations;
     return sum;
   };
+  if (options.mix == "mget") fill(options, world);
   Load(options, world).run();  // tables and buffers have grown then
   const uint64_t before = made();
   Load(options, world).run();
@@ -185,14 +200,6 @@ int compare_allocations(const std::string& path) {
   }
   if (compared == 0) std::fprintf(stderr, "%s: found no line such as \"set 3 157\"\n", path.c_str());
   return compared == 0 ? 1 : status;
-}
-
-// Writes as many keys as there are, most of them once.
-void fill(Options options, sim::World& world) {
-  if (options.mix == "get") options.mix = "set";
-  options.requests = 2 * options.keys;
-  options.counted = 0;
-  Load(options, world).run();
 }
 
 void measure(const Options& options) {
@@ -225,7 +232,7 @@ void measure(const Options& options) {
 int main(int argc, char** argv) {
   CommandLine app("What the engines of a region do for a request");
   Options options;
-  app.add("--mix", options.mix).one_of({"set", "get", "incr", "hset"});
+  app.add("--mix", options.mix).one_of({"set", "get", "mget", "incr", "hset"});
   app.add("--requests", options.requests);
   app.add("--counted", options.counted, "callgrind instruments only this many requests, the last ones");
   app.add("--in-flight", options.in_flight);

@@ -258,6 +258,16 @@ TEST_CASE("context: flipped, cut, of another key or version, refused or another 
   }));
 }
 
+TEST_CASE("row key: the bounds of a short or long key equal its prefix and its end", "[crdt]") {
+  const KeyPlace place{PartitionId{300}, 0x0102030405060708};
+  for (const size_t size : {size_t{0}, size_t{256}, kShortKeyBytesMax, kShortKeyBytesMax + 1}) {
+    const Key key(Bytes(size, 'k'), kDatabases - 1);
+    const KeyBounds bounds(place, key);
+    CHECK(Bytes(bounds.prefix()) == key_prefix(place, key));
+    CHECK(Bytes(bounds.end()) == key_end(bounds.prefix()));
+  }
+}
+
 TEST_CASE("row key: parsed as it was made, and nothing else parses", "[crdt]") {
   REQUIRE(rc::check([](uint16_t partition, uint64_t hash, const std::string& text, uint8_t database) {
     const Key key(text.substr(0, kShortKeyBytesMax), database % kDatabases);

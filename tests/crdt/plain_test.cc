@@ -409,3 +409,27 @@ TEST_CASE("plain read: any key, the reply equals that of the long path", "[crdt]
             std::tie(expected->type, expected->value, expected->hidden, expected->until_ms));
   }
 }
+
+TEST_CASE("plain read: a string with a TTL, reuses the buffer until the TTL ends or changes", "[crdt]") {
+  constexpr uint64_t kUntilMs = 1'800'000'000'000;
+  Site site(1);
+  site.replica.set_time(kUntilMs - 1);
+  for (const BytesView key : {"lone", "extended"})
+    site.dated(strings::set(site.replica, key, "v", site.dot(), site.hlc()), kUntilMs);
+  site.expire("extended", kUntilMs + 5);
+  const auto read = [&](BytesView key, Bytes* memory = nullptr) {
+    site.replica.read_time().plain_reads = {};
+    return strings::read(site.replica, key, memory).value();
+  };
+  Bytes memory(100, 'x');
+  const strings::Shown shown = read("lone", &memory);
+  CHECK(shown.value == "v");
+  CHECK(shown.value.capacity() >= 100);
+  CHECK(shown.until_ms == kUntilMs);
+  CHECK(read("extended").until_ms == kUntilMs + 5);
+
+  site.replica.set_time(kUntilMs);
+  CHECK(read("lone").type == Type::none);
+  CHECK(site.replica.passed() == kUntilMs);
+  CHECK(read("extended").value == "v");
+}

@@ -403,7 +403,12 @@ Found VirtualTable::get(Part part, BytesView key, Bytes& value) {
 }
 
 std::unique_ptr<Table::Cursor> VirtualTable::cursor(Part part, BytesView) {
+  if (part == Part::rows && spare_cursor_) return std::move(spare_cursor_);
   return std::make_unique<VirtualCursor>(part == Part::rows ? disk_.rows_ : disk_.meta_);
+}
+
+void VirtualTable::recycle(Part part, std::unique_ptr<Cursor> cursor) {
+  if (part == Part::rows) spare_cursor_ = std::move(cursor);
 }
 
 Status VirtualTable::remap() {

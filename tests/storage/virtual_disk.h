@@ -149,6 +149,7 @@ class VirtualTable final : public Table {
   uint64_t used_bytes() const override { return disk_.table_bytes_; }
   std::vector<Batch::Range> rows_damaged() const override { return disk_.rows_damaged_; }
   std::unique_ptr<Cursor> cursor(Part part, BytesView key_head) override;
+  void recycle(Part part, std::unique_ptr<Cursor> cursor) override;
   bool reserve(uint64_t largest) override;
   Written write(const MemtablePair& changes, LogPosition position, std::optional<Error>& error) override;
   bool wants_merge() const override { return disk_.merge_steps > 0; }
@@ -161,6 +162,7 @@ class VirtualTable final : public Table {
  private:
   VirtualDisk& disk_;
   uint64_t map_bytes_;
+  std::unique_ptr<Cursor> spare_cursor_;  // over the rows
 };
 
 }  // namespace atolldb::storage

@@ -49,9 +49,9 @@ Dot read_alone(Reader& reader) {
   if (until_ms == 0) return std::nullopt;
   Reader reader(row.substr(is_dated(row) ? kDatedRowHead.size() + kLoneDeadlineBytes : kPlainRowHead.size()));
   if (reader.array() != 3) return std::nullopt;
-  const LoneString found{read_dot(reader), until_ms};
+  LoneString found{read_dot(reader), until_ms};
   reader.uint();  // the timestamp
-  reader.bin();   // the value
+  found.value = reader.bin();
   return reader.rest() == kPlainRowTail ? std::optional(found) : std::nullopt;
 }
 

@@ -35,6 +35,7 @@ std::optional<BytesView> read_plain_string(BytesView row);
 struct LoneString {
   Dot dot;
   uint64_t until_ms = kNever;
+  BytesView value = {};  // borrows from the row
 };
 std::optional<LoneString> read_lone_string(BytesView row);
 // Returns the name and the value of a field that has one value and nothing else, and otherwise nothing.

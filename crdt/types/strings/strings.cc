@@ -14,19 +14,31 @@ namespace atolldb::crdt::strings {
 
 namespace {
 
-// The fast path of a read, for a key that is absent, one plain string, or an integer counter. Returns nothing
-// for other keys. Plain rows have neither expiry times nor timers, so the time does not matter.
-std::optional<Shown> show_plain(const Replica& replica, KeyView name) {
+// Returns the value of a row that is plain, or that has only an unexpired TTL besides, and notes that TTL.
+std::optional<BytesView> read_unexpired(const Replica& replica, BytesView row, uint64_t& until_ms) {
+  if (const auto value = read_plain_string(row); value || !replica.dated()) return value;
+  const std::optional<LoneString> lone = read_lone_string(row);
+  if (!lone || lone->until_ms <= replica.time()) return std::nullopt;
+  until_ms = lone->until_ms;
+  return lone->value;
+}
+
+// The fast path of a read, for a key that is absent, one unexpired string without timers, or an integer
+// counter without a TTL. Returns nothing for other keys.
+std::optional<Shown> show_plain(const Replica& replica, KeyView name, Bytes* memory) {
   FastPathBackoff& backoff = replica.read_time().plain_reads;
   if (!replica.is_quiet() || (replica.dated() && !backoff.take_turn())) return std::nullopt;
-  const Bytes prefix = key_prefix(replica.placement().place_in(replica.partition(), name), name);
+  const KeyBounds bounds(replica.placement().place_in(replica.partition(), name), name);
+  const BytesView prefix = bounds.prefix();
   Shown out;
   std::optional<Int128> sum;
   bool plain = true;
   const auto visit = [&](BytesView row_key, BytesView row) {
     const auto tag = static_cast<RowTag>(row_key[prefix.size()]);
-    if (const auto value = tag == RowTag::string ? read_plain_string(row) : std::nullopt) {
+    if (const auto value =
+            tag == RowTag::string ? read_unexpired(replica, row, out.until_ms) : std::nullopt) {
       out.type = Type::string;
+      if (memory != nullptr) out.value.swap(*memory);
       out.value = *value;
       return true;
     }
@@ -34,7 +46,7 @@ std::optional<Shown> show_plain(const Replica& replica, KeyView name) {
     if (total && total->live) sum = sum.value_or(0) + total->contribution;
     return plain = total.has_value();
   };
-  replica.rows().walk(prefix, key_end(prefix), std::cref(visit));
+  replica.rows().walk(prefix, bounds.end(), std::cref(visit));
   backoff.note_outcome(plain);
   if (!plain || (sum && !fits_64_bits(*sum))) return std::nullopt;
   if (sum) {
@@ -82,9 +94,9 @@ bool view_plain(const Replica& replica, KeyView name, const std::function<void(B
   return is_plain;
 }
 
-Result<Shown> read(Replica& replica, KeyView name) {
+Result<Shown> read(Replica& replica, KeyView name, Bytes* memory) {
   if (Status checked = check_key(name); !checked) return checked.error();
-  if (std::optional<Shown> plain = show_plain(replica, name)) return std::move(*plain);
+  if (std::optional<Shown> plain = show_plain(replica, name, memory)) return std::move(*plain);
   KeyState key(replica, name, KeyState::to_read);
   Shown out;
   out.type = key.type();

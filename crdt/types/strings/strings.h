@@ -27,8 +27,9 @@ struct Shown {
   uint32_t hidden = 0;
   uint64_t until_ms = kNever;  // of a string
 };
-// Of a collection, this returns only the type. Errc::overflow if the sum exceeds 64 bits.
-Result<Shown> read(Replica& replica, KeyView name);
+// Of a collection, this returns only the type. Errc::overflow if the sum exceeds 64 bits. The value
+// may take over the buffer of `memory`, which saves an allocation.
+Result<Shown> read(Replica& replica, KeyView name, Bytes* memory = nullptr);
 // Passes the stored value to `visit` without copying it. If this returns false, the key is not just one
 // string without a TTL: the caller must discard what `visit` has computed, and use read().
 bool view_plain(const Replica& replica, KeyView name, const std::function<void(BytesView)>& visit);

@@ -62,7 +62,7 @@ void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadlin
   answers_.add(std::move(answer));
 }
 
-Response ReadPath::read_committed(const Request& request) const {
+Response ReadPath::read_committed(const Request& request, Bytes& memory) const {
   Partition& partition = term_.partition;
   const auto uncommitted = partition.commits.uncommitted_of(request.key);
   const bool is_settled = (!uncommitted || uncommitted->empty() || canary(Canary::shared_read_uncommitted)) &&
@@ -70,7 +70,7 @@ Response ReadPath::read_committed(const Request& request) const {
                           !partition.data().is_half_merged() &&
                           partition.epochs.has_logged_entered(term_.epoch) &&
                           partition.epochs.entered_at() <= term_.node.journal.durable;
-  Response response = is_settled ? execute_read(term_.node, partition, request) : declined();
+  Response response = is_settled ? execute_read(term_.node, partition, request, &memory) : declined();
   const crdt::Hlc expired_until = crdt::Hlc::from_wall(partition.data().passed());
   if (expired_until > answers_.raised()) response.outcome = Outcome::rejected;
   if (response.outcome == Outcome::done)

@@ -34,7 +34,7 @@ class ReadPath {
               bool of_all_keys = false);
   // Reads one key of a shared read (rule 66). Returns declined() if answer() would wait for anything but the
   // confirmation of the epoch, which is left to the caller.
-  Response read_committed(const Request& request) const;
+  Response read_committed(const Request& request, Bytes& memory) const;
   // Returns whether the forwarding replica has confirmed the epoch by attaching its promise (rule 37).
   bool is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const;
 

@@ -45,13 +45,15 @@ Response read_value(crdt::Replica& data, const Request& request) {
   return call_handler<OpSite::value, OpEffect::read>(request.op, otherwise, data, request);
 }
 
-Response execute_read(const NodeState& node, Partition& partition, const Request& request) {
+Response execute_read(const NodeState& node, Partition& partition, const Request& request, Bytes* memory) {
   if (partition.awaits_merge(request)) partition.finish_merge();
   if (partition.data().dated() || has_trait(request.op, op_table::kReadsTime)) partition.tell_time();
   if (canary(Canary::expired_shown)) partition.data().set_time(0);
   if (has_trait(request.op, op_table::kShowsSiblings)) partition.conflicts.note_read();
-  Response response = info_of(request.op).site == OpSite::partition ? read_partition(node, partition, request)
-                                                                    : read_value(partition.data(), request);
+  Response response = memory != nullptr ? read_string(partition.data(), request.key, memory)
+                      : info_of(request.op).site == OpSite::partition
+                          ? read_partition(node, partition, request)
+                          : read_value(partition.data(), request);
   if (node.held.damaged.contains(partition.id)) response = rejected(Errc::unavailable, kBeingRepaired);
   return response;
 }

@@ -17,8 +17,10 @@ inline constexpr const char* kBeingRepaired = "a damaged row was found; this rep
 inline constexpr const char* kWrongType = "Operation against a key holding the wrong kind of value";
 
 // Executes a read on this replica's rows; the caller sees to quorums. Refuses if the partition has a damaged
-// row, which may have been found by this very read.
-Response execute_read(const NodeState& node, Partition& partition, const Request& request);
+// row, which may have been found by this very read. Only a GET may come with `memory`, whose buffer the
+// response's value may take over.
+Response execute_read(const NodeState& node, Partition& partition, const Request& request,
+                      Bytes* memory = nullptr);
 
 // Dumps and the change feed check that the rows hold every acknowledged write, and that they show exactly the
 // updates of the version vector. Both checks fail with Errc::unavailable.
@@ -27,6 +29,7 @@ Status check_is_not_merging(const Partition& partition);
 
 // Answers a read of one key's value, whatever holds its rows.
 Response read_value(crdt::Replica& data, const Request& request);
+Response read_string(crdt::Replica& data, KeyView key, Bytes* memory);
 
 // These build the responses of handlers, or the refusal if the read has failed.
 Response response_with_count(const Result<uint64_t>& count);

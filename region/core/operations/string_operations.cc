@@ -66,7 +66,11 @@ Result<Mutation> set_if(crdt::Replica& data, const Request& request, const Dot& 
 }  // namespace
 
 Response get_string(crdt::Replica& data, const Request& request) {
-  auto shown = crdt::strings::read(data, request.key);
+  return read_string(data, request.key, nullptr);
+}
+
+Response read_string(crdt::Replica& data, KeyView key, Bytes* memory) {
+  auto shown = crdt::strings::read(data, key, memory);
   if (!shown) return rejected(shown.error());
   if (shown->type != crdt::Type::none && shown->type != crdt::Type::string) return rejected(wrong_type());
   return {.found = shown->type == crdt::Type::string,

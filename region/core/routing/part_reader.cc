@@ -36,11 +36,12 @@ void PartReader::read(ReplyTo&& from, const ReadKeys& asked, bool is_weak) {
     const uint64_t promised = keys.uint();
     answer.to.promised_epoch = keys.uint() == node_.own.start ? promised : 0;
     if (!keys.ok()) break;
-    const Response response = read_key(key, is_weak, answer);
+    Response response = read_key(key, is_weak, answer);
     // The remaining keys are declined, too, so that at most one large value is read in vain.
     if (response.value.size() > kSharedValueBytesMax) break;
     finding_of(response).append_to(findings_);
     answer.seen = std::max(answer.seen, response.seen);
+    if (response.value.capacity() > value_.capacity()) value_.swap(response.value);
   }
   if (answer.unconfirmed.empty()) return send(answer, findings_);
   answer.findings = findings_;
@@ -56,13 +57,13 @@ Response PartReader::read_key(KeyView key, bool is_weak, Answer& answer) {
   Bytes memory = std::move(get_.key).bytes();
   get_.key = Key(std::move(memory.assign(key.bytes())), key.database());
   const KeyPlace place = node_.topology.placement.place(key);
-  if (is_weak) return replica_.read_at_once(place, get_);
+  if (is_weak) return replica_.read_at_once(place, get_, value_);
   Coordinator* coordinator = coordinators_.wake(place.partition);
   if (coordinator == nullptr || !coordinator->active() || coordinator->handing_over() ||
       !coordinator->scheduler().waits().admit_shared_read(get_) || prefetch_rows(node_, place) ||
       !confirm(*coordinator, answer))
     return declined();
-  return coordinator->reads().read_committed(get_);
+  return coordinator->reads().read_committed(get_, value_);
 }
 
 // Asks for a round of confirmations if the read needs one. Returns false if that round would be in vain.

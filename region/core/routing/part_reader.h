@@ -64,9 +64,9 @@ class PartReader {
   const Deliver deliver_own_;
   std::list<Answer> waiting_;
   size_t waiting_keys_ = 0;
-  // These two keep their memory from one read to the next.
+  // These members keep their memory from one read to the next.
   Request get_{.op = Op::get, .session = true, .by_user = true};
-  Bytes findings_;
+  Bytes value_, findings_;
 };
 
 }  // namespace atolldb::region

@@ -94,11 +94,11 @@ std::optional<ReplicaReads::Refusal> ReplicaReads::read_here(const Job& job, boo
   return std::nullopt;
 }
 
-Response ReplicaReads::read_at_once(const KeyPlace& place, const Request& request) {
+Response ReplicaReads::read_at_once(const KeyPlace& place, const Request& request, Bytes& memory) {
   Partition* partition = partitions_.wake(place.partition);
   const bool is_readable = !why_unreadable(partition, request) && !better_source(*partition, request.key) &&
                            !prefetch_rows(node_, place);
-  Response response = is_readable ? execute_read(node_, *partition, request) : declined();
+  Response response = is_readable ? execute_read(node_, *partition, request, &memory) : declined();
   if (response.outcome == Outcome::done)
     Replies(node_, work_, *partition, Epoch{}).note_session(response, partition->stamp());
   return response;

@@ -31,7 +31,7 @@ class ReplicaReads {
     return !has_many_replies(job) && !begin_prefetch(job) && !read_here(job, false);
   }
   // Reads one key of a shared read with R = 1. Returns declined() unless this node's replica can do so now.
-  Response read_at_once(const KeyPlace& place, const Request& request);
+  Response read_at_once(const KeyPlace& place, const Request& request, Bytes& memory);
   // Finds a replica for a read with R = 1. `first` is asked first, unless it is 0.
   void begin(Job&& job, NodeNumber first);
   // Replies to other requests are ignored.
