@@ -270,19 +270,19 @@ void LoggedStore::plan_checkpoint() {
   checkpoint_due_log_bytes_ = std::min(options_.log_bytes_max / 2, kReplayBytesMax) * percent / 100;
 }
 
-// A merge into a large tree takes longer than a request may wait. While a checkpoint waits for a merge, the
+// A merge into a large tree takes longer than a request may wait. While writes outpace a merge, the
 // memtable's room is therefore handed out in portions, one for each merge step.
 void LoggedStore::follow_merge() {
   constexpr size_t kPortions = 64, kPortionsAtFirst = 4;
   const size_t portion = std::max<size_t>(1, options_.memtable_bytes / kPortions);
-  const uint64_t before = std::exchange(steps_waited_, checkpointer_->steps_waited());
-  if (steps_waited_ == 0 || disk_full_)
+  const uint64_t before = std::exchange(steps_behind_, checkpointer_->steps_behind());
+  if (steps_behind_ == 0 || disk_full_)
     throttled_from_bytes_ = SIZE_MAX;
   else if (throttled_from_bytes_ == SIZE_MAX)
     throttled_from_bytes_ = active_.bytes() + kPortionsAtFirst * portion;
-  else if (steps_waited_ > before)
-    throttled_from_bytes_ =
-        std::max(throttled_from_bytes_, active_.bytes()) + (steps_waited_ - before) * portion;
+  else if (steps_behind_ != before)  // The count may have begun again since the last poll.
+    throttled_from_bytes_ = std::max(throttled_from_bytes_, active_.bytes()) +
+                            (steps_behind_ > before ? steps_behind_ - before : steps_behind_) * portion;
 }
 
 bool LoggedStore::wants_checkpoint() const {
@@ -297,6 +297,9 @@ bool LoggedStore::wants_checkpoint() const {
 bool LoggedStore::begin_checkpoint(std::vector<Batch::Change>&& meta) {
   if (frozen_ || failed()) return false;
   for (Batch::Change& change : meta) active_.meta.change(change.key, std::move(change.value));
+  // The new memtable inherits the unused part of the portion.
+  if (throttled_from_bytes_ != SIZE_MAX)
+    throttled_from_bytes_ -= std::min(throttled_from_bytes_, active_.bytes());
   frozen_ = std::make_shared<MemtablePair>(std::exchange(active_, {}));
   excess_bytes_ = 0;
   frozen_at_ = log_->end();

@@ -126,7 +126,7 @@ class LoggedStore : public Store {
   size_t checkpoint_due_bytes_ = 0;         // the size of `active_` that triggers a checkpoint
   uint64_t checkpoint_due_log_bytes_ = 0;   // the growth of the log that triggers a checkpoint
   size_t throttled_from_bytes_ = SIZE_MAX;  // the size of `active_` at which new writes wait
-  uint64_t steps_waited_ = 0;               // the checkpointer's count as of the last poll()
+  uint64_t steps_behind_ = 0;               // the checkpointer's count as of the last poll()
   std::shared_ptr<const MemtablePair> frozen_;
   mutable uint64_t log_space_until_ = 0;  // the position up to which there is space, as far as is known
   LogPosition frozen_at_, checkpoint_, released_, durable_;

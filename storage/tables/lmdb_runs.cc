@@ -123,6 +123,13 @@ int LmdbRuns::write(const MemtablePair& changes, LogPosition position) {
   return 0;
 }
 
+// The newer generation may fill its first half at any time, and its second half in step with the merge.
+bool LmdbRuns::is_merge_behind() const {
+  if (!layers_.older) return false;
+  const size_t half = bytes_max_ / 2;
+  return fills(half + half * merged_rows_ / std::max<size_t>(layers_.older->size(), 1));
+}
+
 int LmdbRuns::merge() {
   if (!layers_.older) {
     if (!layers_.newer) return 0;
@@ -149,9 +156,10 @@ int LmdbRuns::merge() {
   state_ = std::move(next);
   observer_({Table::Part::rows, erasure.ranges, *merged_, at});
   erases_from_ = erasure.next;
-  merged_ = at;
+  for (; *merged_ != at; ++*merged_) ++merged_rows_;
   if (state_.merging > 0) return 0;
   merged_.reset();
+  merged_rows_ = 0;
   erases_from_ = Bytes();
   publish(layers_.newer, nullptr);
   return 0;

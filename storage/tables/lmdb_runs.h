@@ -41,6 +41,7 @@ class LmdbRuns {
   int write(const MemtablePair& changes, LogPosition position);
   // No run can be added before a generation is being merged, and the one before it has been.
   bool is_full() const { return fills(bytes_max_); }
+  bool is_merge_behind() const;
   // Whether merge() has something to do; `all`: though it would bring more later.
   bool wants_merge(bool all) const { return layers_.older || fills(all ? 1 : bytes_max_); }
   int merge();
@@ -68,6 +69,7 @@ class LmdbRuns {
   uint64_t writes_ = 0, writes_before_older_ = 0, writes_before_newer_ = 0;
   std::optional<Bytes> erases_from_ = Bytes();  // Below this key, the older generation's ranges are erased.
   std::optional<Memtable::Iterator> merged_;    // up to here the older generation is in the tree
+  size_t merged_rows_ = 0;                      // the number of rows before `merged_`
   Load step_ = kMergeStep;
 
   mutable std::mutex mutex_;  // for those who read layers_ elsewhere

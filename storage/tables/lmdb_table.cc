@@ -415,6 +415,7 @@ Table::Written LmdbTable::write(const MemtablePair& changes, LogPosition positio
 
 bool LmdbTable::wants_merge() const { return impl_->wants_merge() || impl_->wants_compaction_step(); }
 bool LmdbTable::is_full() const { return impl_->runs->is_full(); }
+bool LmdbTable::is_merge_behind() const { return impl_->runs->is_merge_behind(); }
 
 Table::Written LmdbTable::merge(std::optional<Error>& error) {
   if (impl_->faults && impl_->faults->no_checkpoints) return Written::disk_full;

@@ -42,6 +42,7 @@ class LmdbTable final : public Table {
   Written write(const MemtablePair& changes, LogPosition position, std::optional<Error>& error) override;
   bool wants_merge() const override;
   bool is_full() const override;
+  bool is_merge_behind() const override;
   Written merge(std::optional<Error>& error) override;
 
   // -- any thread

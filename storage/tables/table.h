@@ -85,6 +85,8 @@ class Table {
   // What is above goes into the tree step by step, between writes. No write() while it is full of it.
   virtual bool wants_merge() const { return false; }
   virtual bool is_full() const { return false; }
+  // Returns whether writes outpace the running merge, so that the table would be full before the merge ends.
+  virtual bool is_merge_behind() const { return false; }
   virtual Written merge(std::optional<Error>&) { return Written::done; }
 };
 

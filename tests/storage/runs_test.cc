@@ -236,3 +236,26 @@ TEST_CASE("lmdb table: a merge begins again after a restart, it rewrites no row 
   CHECK(growth_by_step() < first / 10);
   CHECK((*table)->wants_merge());
 }
+
+TEST_CASE("lmdb table: writes outpace a merge, it is behind before the table is full, and catches up",
+          "[storage]") {
+  MemtablePair first, second;
+  for (uint64_t n = 0; n < 40'000; ++n) first.rows.change(number_key(n), Bytes(20, 'a'));
+  for (uint64_t n = 0; n < 28'000; ++n) second.rows.change(number_key(n), Bytes(20, 'b'));
+  const TemporaryDirectory directory;
+  LmdbTable::Options options;
+  options.runs_bytes = Memtable::merged({}, first.rows).bytes();
+  auto opened = LmdbTable::open(directory.path(), options);
+  REQUIRE(opened);
+  LmdbTable& table = **opened;
+  std::optional<Error> error;
+  REQUIRE(table.write(first, {1}, error) == Table::Written::done);
+  REQUIRE(table.merge(error) == Table::Written::done);
+  CHECK_FALSE(table.is_merge_behind());
+  REQUIRE(table.write(second, {2}, error) == Table::Written::done);
+  CHECK(table.is_merge_behind());
+  CHECK_FALSE(table.is_full());
+  for (int step = 0; step < 3; ++step) REQUIRE(table.merge(error) == Table::Written::done);
+  CHECK(table.wants_merge());
+  CHECK_FALSE(table.is_merge_behind());
+}

@@ -40,7 +40,8 @@ class VirtualDisk {
   // At any time: so many of the next writes and syncs of files, and of the next checkpoints, fail with
   // Errc::io.
   uint32_t failing_writes = 0, failing_syncs = 0, failing_checkpoints = 0;
-  uint32_t merge_steps = 0;  // The next checkpoint has to wait for a merge of this many steps.
+  uint32_t merge_steps = 0;  // A merge with this many remaining steps is behind the writes.
+  bool merge_blocks_checkpoints = true;
 
   // A bit of a file, or of a record of the log wherever it lies. False: there is none.
   bool flip_bit(const std::string& path, uint64_t bit);
@@ -153,7 +154,8 @@ class VirtualTable final : public Table {
   bool reserve(uint64_t largest) override;
   Written write(const MemtablePair& changes, LogPosition position, std::optional<Error>& error) override;
   bool wants_merge() const override { return disk_.merge_steps > 0; }
-  bool is_full() const override { return wants_merge(); }
+  bool is_full() const override { return wants_merge() && disk_.merge_blocks_checkpoints; }
+  bool is_merge_behind() const override { return wants_merge(); }
   Written merge(std::optional<Error>&) override {
     --disk_.merge_steps;
     return Written::done;
