@@ -81,7 +81,7 @@ class Short(BrowserTest):
         browser = self.browser
         with Cluster(regions="eu,us", nodes=1) as self.cluster, Proxy(self.http().port) as proxy:
             self.make_conflict(MARKUP, "hello", MARKUP)
-            self.cluster.atoll("digest", "--wait", "60")  # The console inspects a key only once.
+            self.cluster.atoll("digest", "--wait", "60")  # The console does not poll a key.
             browser.requested()
             browser.open(proxy.address + Proxy.PREFIX + "/console/")
             browser.wait_for("The cluster is healthy")

@@ -1,5 +1,6 @@
 // Searches keys by their prefix, lists the hot keys, and shows one key on every replica.
 
+const INSPECT_AGAIN_MS = 500;
 const HOT_POLL_MS = 5000;
 const HOT_KEY_BYTES_MAX = 1024;
 
@@ -36,7 +37,13 @@ function inspect() {
   inspected.load(async () => {
     // The node would answer a user without a password with 401, which looks like a revoked password.
     if (!session.authorization && !may("read", unescaped(key))) throw new CallError(403, "");
-    return call("v1/inspect", { key: parseEscaped(key), database });
+    /** @returns {Promise<Inspection>} */
+    const ask = () => call("v1/inspect", { key: parseEscaped(key), database });
+    const first = await ask();
+    if (first.versions.length < 2) return first;
+    // A write of a moment ago, such as a saved edit, may not have reached every replica yet.
+    await new Promise((resolve) => setTimeout(resolve, INSPECT_AGAIN_MS));
+    return ask();
   });
 }
 
