@@ -296,8 +296,14 @@ bool Faults::trouble(const PlannedFault& fault) {
       harm(machine, true);
       half_broken_.insert(machine);
       world_.set_sync_time(machine, Duration::millis(1 + static_cast<int64_t>(dice.below(1'500))));
+      if (dice.chance(1, 4)) {  // Instead of the syncs, a merge is slow, so the store throttles writes.
+        world_.set_sync_time(machine, Duration::millis(5));
+        world_.disk(machine).merge_steps = UINT32_MAX;
+        world_.disk(machine).merge_blocks_checkpoints = dice.chance(1, 2);
+      }
       lasting(fault, [this, machine] {
         half_broken_.extract(machine);
+        world_.disk(machine).merge_steps = 0;
         world_.set_sync_time(machine, world_.options().sync_time);
         harm(machine, false);
       });
