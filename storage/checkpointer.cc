@@ -116,6 +116,8 @@ void Checkpointer::complete(Instant now) {
       frozen_.reset();
       done_ = true;
     }
+    const bool waits = done && piece_ == Piece::merge && frozen_ && table_.is_full();
+    steps_waited_ = waits ? steps_waited_ + 1 : 0;
     if (!done || !table_.is_merge_behind())
       steps_behind_ = 0;
     else if (piece_ == Piece::merge)

@@ -36,6 +36,8 @@ class Checkpointer final : public Worker {
   bool has_reserve() const;
   // Returns the number of merge steps since the merge has fallen behind the writes, or 0 if it keeps up.
   uint64_t steps_behind() const { return steps_behind_; }
+  // Returns the number of merge steps for which the frozen memtable has waited, or 0 if it does not wait.
+  uint64_t steps_waited() const { return steps_waited_; }
   std::optional<Error> failed() const;
   void handle_synced();  // the log is synced further than before
   void stop() override;  // This gives up a checkpoint that is not being written yet.
@@ -63,7 +65,7 @@ class Checkpointer final : public Worker {
   bool waits_for_log_ = false, needs_remap_ = false, done_ = false, full_ = false, stopped_ = false;
   bool reserved_;
   std::optional<Error> failed_;
-  std::atomic<uint64_t> steps_behind_{0};
+  std::atomic<uint64_t> steps_behind_{0}, steps_waited_{0};
   std::atomic<bool> broken_{false};  // lets every write check for failed_ without the lock
 };
 

@@ -24,6 +24,8 @@ constexpr uint64_t kManyRecords = 12, kFewRecords = 4;
 constexpr uint64_t kLittleBytes = 256u << 10;
 // Passing so many erased entries takes about twice as long as jumping over an erased range.
 constexpr size_t kGapEntriesMin = 16;
+// These size the portions of throttled writes. A portion has at most half the rows of a merge step.
+constexpr size_t kPortionsOfMemtable = 64, kPortionRowsMax = 4096, kSmallRowBytes = 128;
 
 LoggedStoreOptions sensible(LoggedStoreOptions options) {
   options.log_segment_bytes = std::max(options.log_segment_bytes, kSegmentBytesMin);
@@ -44,6 +46,9 @@ LoggedStore::LoggedStore(const LoggedStoreOptions& options, Parts&& parts)
       log_directory_(std::move(parts.log_directory)),
       incarnation_(parts.incarnation),
       table_(std::move(parts.table)),
+      row_throttle_(
+          std::min(kPortionRowsMax, options_.memtable_bytes / kPortionsOfMemtable / kSmallRowBytes)),
+      byte_throttle_(options_.memtable_bytes / kPortionsOfMemtable),
       checkpoint_(table_->checkpoint()),
       rows_damaged_(table_->rows_damaged()) {
   plan_checkpoint();
@@ -270,21 +275,6 @@ void LoggedStore::plan_checkpoint() {
   checkpoint_due_log_bytes_ = std::min(options_.log_bytes_max / 2, kReplayBytesMax) * percent / 100;
 }
 
-// A merge into a large tree takes longer than a request may wait. While writes outpace a merge, the
-// memtable's room is therefore handed out in portions, one for each merge step.
-void LoggedStore::follow_merge() {
-  constexpr size_t kPortions = 64, kPortionsAtFirst = 4;
-  const size_t portion = std::max<size_t>(1, options_.memtable_bytes / kPortions);
-  const uint64_t before = std::exchange(steps_behind_, checkpointer_->steps_behind());
-  if (steps_behind_ == 0 || disk_full_)
-    throttled_from_bytes_ = SIZE_MAX;
-  else if (throttled_from_bytes_ == SIZE_MAX)
-    throttled_from_bytes_ = active_.bytes() + kPortionsAtFirst * portion;
-  else if (steps_behind_ != before)  // The count may have begun again since the last poll.
-    throttled_from_bytes_ = std::max(throttled_from_bytes_, active_.bytes()) +
-                            (steps_behind_ > before ? steps_behind_ - before : steps_behind_) * portion;
-}
-
 bool LoggedStore::wants_checkpoint() const {
   const uint64_t log_bytes = log_->end().value - checkpoint_.value;
   if (frozen_) return false;
@@ -297,9 +287,7 @@ bool LoggedStore::wants_checkpoint() const {
 bool LoggedStore::begin_checkpoint(std::vector<Batch::Change>&& meta) {
   if (frozen_ || failed()) return false;
   for (Batch::Change& change : meta) active_.meta.change(change.key, std::move(change.value));
-  // The new memtable inherits the unused part of the portion.
-  if (throttled_from_bytes_ != SIZE_MAX)
-    throttled_from_bytes_ -= std::min(throttled_from_bytes_, active_.bytes());
+  frozen_rows_ += active_.rows.size();
   frozen_ = std::make_shared<MemtablePair>(std::exchange(active_, {}));
   excess_bytes_ = 0;
   frozen_at_ = log_->end();
@@ -379,7 +367,8 @@ Events LoggedStore::poll() {
   disk_full_ = !pool_->has_room() || !checkpointer_->has_reserve();
   if (!pool_->has_room()) drop_log();
   const bool has_throttled = throttles();
-  follow_merge();
+  row_throttle_.follow(disk_full_ ? 0 : checkpointer_->steps_behind(), written_rows());
+  byte_throttle_.follow(disk_full_ ? 0 : checkpointer_->steps_waited(), active_.bytes());
   events.unthrottled = has_throttled && !throttles();
   events.failed = failed();
   if (!events.failed) durable_ = log_->durable();

@@ -14,6 +14,7 @@
 #include "storage/interface/store.h"
 #include "storage/tables/row_cache.h"
 #include "storage/tables/table.h"
+#include "storage/write_throttle.h"
 
 namespace atolldb::storage {
 
@@ -60,7 +61,9 @@ class LoggedStore : public Store {
   bool wants_checkpoint() const override;
   bool begin_checkpoint(std::vector<Batch::Change>&& meta) override;
   Room room() const override;
-  bool throttles() const override { return active_.bytes() >= throttled_from_bytes_; }
+  bool throttles() const override {
+    return row_throttle_.holds_back(written_rows()) || byte_throttle_.holds_back(active_.bytes());
+  }
   bool secure_space(size_t record_bytes, IfNoSpace otherwise) override;
   bool disk_full(Room wanted = Room::plenty) const override;
   void flush() override;
@@ -108,7 +111,7 @@ class LoggedStore : public Store {
   bool may_be_damaged(BytesView from, BytesView to) const;
   bool filled(size_t part, size_t parts) const;
   void plan_checkpoint();
-  void follow_merge();
+  uint64_t written_rows() const { return frozen_rows_ + active_.rows.size(); }
   bool log_nearly_full(uint64_t parts) const;  // whether less than 1/parts of a segment is free
 
   const LoggedStoreOptions options_;
@@ -123,10 +126,12 @@ class LoggedStore : public Store {
   // Bytes of `active_` that its limit does not count: those that a start has replayed, which may have filled
   // both memtables, and those of batches that continue an update.
   size_t excess_bytes_ = 0;
-  size_t checkpoint_due_bytes_ = 0;         // the size of `active_` that triggers a checkpoint
-  uint64_t checkpoint_due_log_bytes_ = 0;   // the growth of the log that triggers a checkpoint
-  size_t throttled_from_bytes_ = SIZE_MAX;  // the size of `active_` at which new writes wait
-  uint64_t steps_behind_ = 0;               // the checkpointer's count as of the last poll()
+  size_t checkpoint_due_bytes_ = 0;        // the size of `active_` that triggers a checkpoint
+  uint64_t checkpoint_due_log_bytes_ = 0;  // the growth of the log that triggers a checkpoint
+  uint64_t frozen_rows_ = 0;               // the rows of all earlier memtables
+  // A merge costs time for each row, so rows are throttled as soon as the merge is behind. Bytes are
+  // throttled only while a checkpoint waits for the merge, because the memtable could then fill.
+  WriteThrottle row_throttle_, byte_throttle_;
   std::shared_ptr<const MemtablePair> frozen_;
   mutable uint64_t log_space_until_ = 0;  // the position up to which there is space, as far as is known
   LogPosition frozen_at_, checkpoint_, released_, durable_;

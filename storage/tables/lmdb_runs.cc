@@ -123,7 +123,7 @@ int LmdbRuns::write(const MemtablePair& changes, LogPosition position) {
   return 0;
 }
 
-// The newer generation may fill its first half at any time, and its second half in step with the merge.
+// The merge is behind if the newer generation has filled a larger share of its second half than is merged.
 bool LmdbRuns::is_merge_behind() const {
   if (!layers_.older) return false;
   const size_t half = bytes_max_ / 2;

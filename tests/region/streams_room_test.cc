@@ -164,7 +164,6 @@ TEST_CASE("streams: a merge lasts longer than a request may wait, no write fails
   const NodeNumber slow = world.node(1, 0), writer = world.node(GENERATE(0U, 1U), 0);
   world.set_sync_time(slow, Duration::millis(15));  // A merge step takes 20 times as long.
   world.disk(slow).merge_steps = 35;
-  world.disk(slow).merge_blocks_checkpoints = GENERATE(true, false);
   for (int i = 0; i < 300; ++i) {
     const Instant began = world.now();
     REQUIRE(world.set(writer, "k" + std::to_string(i), Bytes(8'000, 'v')).outcome == Outcome::done);

@@ -157,7 +157,7 @@ class VirtualTable final : public Table {
   bool is_full() const override { return wants_merge() && disk_.merge_blocks_checkpoints; }
   bool is_merge_behind() const override { return wants_merge(); }
   Written merge(std::optional<Error>&) override {
-    --disk_.merge_steps;
+    if (disk_.merge_steps > 0) --disk_.merge_steps;  // A test may have ended the merge during this step.
     return Written::done;
   }
 
