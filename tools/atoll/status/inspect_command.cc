@@ -263,7 +263,6 @@ int run_inspect(const Globals& globals, KeyView key) {
   if (!topology) return report("inspect", topology.error());
   const auto client = connect_to_nodes(*topology);
   if (!client) return report("inspect", client.error());
-  const auto deadline = std::chrono::steady_clock::now() + kAgreementAwaitedFor;
   std::vector<Replica> replicas = ask_replicas(**client, *topology, key);
   // A node that is out of the ring has been replaced by another replica.
   Topology rings = *topology;
@@ -273,6 +272,7 @@ int run_inspect(const Globals& globals, KeyView key) {
       replicas = ask_replicas(**client, rings, key);
     }
   std::vector<Group> groups = group(replicas);
+  const auto deadline = std::chrono::steady_clock::now() + kAgreementAwaitedFor;
   // The pauses grow, because inspecting a large key is expensive for the nodes.
   for (auto pause = kFirstInspectionPause;
        groups.size() > 1 && std::chrono::steady_clock::now() + pause < deadline; pause *= 3) {
