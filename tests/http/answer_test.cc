@@ -455,7 +455,7 @@ TEST_CASE("http answer: readiness, is what the status says") {
   older.responses = {done(R"({"ready":true,"awaits_upgrade_of":["eu-3","us-1"]})")};
   const auto upgrading = older.call("GET", "/readyz");  // an upgrade takes no node out of service
   CHECK(upgrading.status == 200);
-  CHECK_THAT(upgrading.body, Catch::Contains(R"("refused":"deadlines)") && Catch::Contains("eu-3, us-1"));
+  CHECK_THAT(upgrading.body, Catch::Contains(R"("refused":"TTLs)") && Catch::Contains("eu-3, us-1"));
   Node unserved;
   unserved.responses = {
       done(R"({"ready":false,"standing":"vote","unserved":3,"why_unserved":{"7":"eu-2 is down"}})")};
