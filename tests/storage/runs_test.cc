@@ -9,6 +9,7 @@
 #include "storage/tables/merged_walk.h"
 #include "storage/tables/run_format.h"
 #include "tests/storage/store_harness.h"
+#include "tests/storage/virtual_store.h"
 
 using namespace atolldb;
 using namespace atolldb::storage;
@@ -258,4 +259,40 @@ TEST_CASE("lmdb table: writes outpace a merge, it is behind before the table is 
   for (int step = 0; step < 3; ++step) REQUIRE(table.merge(error) == Table::Written::done);
   CHECK(table.wants_merge());
   CHECK_FALSE(table.is_merge_behind());
+}
+
+TEST_CASE("virtual store: a merge is behind, many rows are throttled but a few large ones are not",
+          "[storage]") {
+  constexpr uint64_t kPortionRows = 1024;  // with memtables of 8 MiB
+  VirtualDisk disk;
+  VirtualStoreOptions options;
+  options.log_segment_bytes = 64U << 10;
+  const auto store = std::make_unique<VirtualStore>(disk, options, 1);
+  const auto ignore = [](LogPosition, BytesView) { return true; };
+  REQUIRE(store->recover(ignore, ignore));
+  store->run(Instant{0});
+  store->poll();
+  disk.merge_steps = 3;
+  disk.merge_blocks_checkpoints = false;
+  const auto run_task = [&] {
+    REQUIRE(store->begin(Job::checkpoint, Instant{0}));
+    store->complete(Job::checkpoint, Instant{0});
+    return store->poll();
+  };
+  uint64_t rows = 0;
+  const auto write_until = [&](uint64_t rows_max, size_t value_bytes) {
+    while (rows < rows_max && !store->throttles())
+      REQUIRE(store->commit({{}, {put(number_key(rows++), Bytes(value_bytes, 'v'))}, {}}));
+    return rows;
+  };
+  run_task();
+  CHECK(write_until(4, 1U << 20) == 4);
+  CHECK(write_until(10'000, 1) == 4 * kPortionRows);
+  REQUIRE(store->begin_checkpoint({}));
+  REQUIRE(run_task().checkpoint_done);
+  CHECK(store->throttles());
+  CHECK(run_task().unthrottled);
+  CHECK(write_until(10'000, 1) == 5 * kPortionRows);
+  CHECK(run_task().unthrottled);
+  CHECK(write_until(10'000, 1) == 10'000);
 }

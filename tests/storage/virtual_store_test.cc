@@ -143,36 +143,6 @@ TEST_CASE("virtual store: a checkpoint, waits for the records that its rows come
   CHECK(all_rows(*store) == std::vector<std::pair<Bytes, Bytes>>{{"a", "1"}});
 }
 
-TEST_CASE("virtual store: a merge is behind, many rows are throttled but a few large ones are not",
-          "[storage]") {
-  constexpr uint64_t kPortionRows = 1024;  // with memtables of 8 MiB
-  VirtualDisk disk;
-  auto store = started(disk);
-  disk.merge_steps = 3;
-  disk.merge_blocks_checkpoints = false;
-  const auto run_task = [&] {
-    REQUIRE(store->begin(Job::checkpoint, at(1)));
-    store->complete(Job::checkpoint, at(1));
-    return store->poll();
-  };
-  uint64_t rows = 0;
-  const auto write_until = [&](uint64_t rows_max, size_t value_bytes) {
-    while (rows < rows_max && !store->throttles())
-      REQUIRE(store->commit({{}, {put(number_key(rows++), Bytes(value_bytes, 'v'))}, {}}));
-    return rows;
-  };
-  run_task();
-  CHECK(write_until(4, 1U << 20) == 4);
-  CHECK(write_until(10'000, 1) == 4 * kPortionRows);
-  REQUIRE(store->begin_checkpoint({}));
-  REQUIRE(run_task().checkpoint_done);
-  CHECK(store->throttles());
-  CHECK(run_task().unthrottled);
-  CHECK(write_until(10'000, 1) == 5 * kPortionRows);
-  CHECK(run_task().unthrottled);
-  CHECK(write_until(10'000, 1) == 10'000);
-}
-
 TEST_CASE("virtual store: a sync fails, nothing is durable afterwards and a restart may lose it",
           "[storage]") {
   VirtualDisk disk;
