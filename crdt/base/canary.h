@@ -182,6 +182,9 @@ namespace atolldb {
   X(relayed_for_anybody, "a forwarder relays frames that are not its sender's own")                         \
   X(any_origin_is_vouched_for, "a forwarder may speak for nodes of the receiver's region")                  \
   X(heartbeats_suffice, "a node that sends heartbeats counts as well, whatever it says")                    \
+  X(returned_node_is_current, "a node that returns is a candidate before it has caught up")                 \
+  X(catch_up_floods_link, "each partition fills its own window for a node that is catching up")             \
+  X(catch_up_ends_early, "a returned node gets a partition back while it lags in others")                   \
   X(withdraws_unheard, "a stopping node redirects clients before the others know that it stops")            \
   X(timeout_stays_longest, "a node with a steady rhythm is waited for as long as any")                      \
   X(rhythm_not_learned, "a node that often stalls gets no longer timeout")                                  \

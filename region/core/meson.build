@@ -28,6 +28,7 @@ region_core_with_canaries = files(
   'coordinator/weak_answers.cc',
   'coordinator/weak_writes.cc',
   'coordinator/write_path.cc',
+  'election/catch_up_watch.cc',
   'election/fitness.cc',
   'feed/change_entries.cc',
   'folding/folding.cc',

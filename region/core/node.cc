@@ -29,6 +29,7 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
       disk_watch_(state_, state_.full),
       partitions_(state_, state_.work, state_.journal, state_.held, [this] { hurry(); }),
       coordinators_(state_, state_.work, fitness_, partitions_, [this] { router_.take_returned(); }),
+      catch_up_(state_, coordinators_, state_.peers),
       exchanges_(
           state_, state_.work, state_.journal, state_.held, [this](PartitionId id) { return wake(id); },
           [this](PartitionId id, const Entry& entry) { return coordinators_.enter(id, entry); },
@@ -157,8 +158,11 @@ bool Node::hear(NodeNumber from, const FrameHeader& header) {
   // Lost disks and damaged rows must be handled before any vote in this frame is counted.
   check_news();
   if (heard == Peers::Heard::came_up) {
-    if (before.local) fitness_.note_return(from, before.heard_of() && before.random == header.random);
-    if (before.local) state_.work.out.send(from, fitness_.report());
+    if (before.local) {
+      fitness_.note_return(from, before.heard_of() && before.random == header.random);
+      catch_up_.note_return(from);
+      state_.work.out.send(from, fitness_.report());
+    }
     router_.on_peer_down(from);  // The requests in flight at the peer's earlier process are lost.
     state_.note(LogLevel::info,
                 "peer is up peer=" + state_.name_of(from) + " start=" + std::to_string(header.start));
@@ -374,6 +378,7 @@ void Node::tick_second() {
   steward_.tick();
   folding_.tick_second();
   upkeep_.comparisons().gaps().tick_second(exchanges_);
+  catch_up_.tick_second();
   signs_.tell_hearing(true);
   coordinators_.tell_if_unserved();
   versions_.tell_if_some_wait();

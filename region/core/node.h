@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "region/core/cluster_reports.h"
+#include "region/core/election/catch_up_watch.h"
 #include "region/core/election/coordinators.h"
 #include "region/core/election/disk_watch.h"
 #include "region/core/election/fitness.h"
@@ -122,6 +123,7 @@ class Node {
   Exchanges& exchanges() { return exchanges_; }
   const HintStore& hints() const { return hints_.store(); }
   const Folding& folding() const { return folding_; }
+  const Fitness& fitness() const { return fitness_; }
   Status forget_earlier_disk() { return memory_.forget_earlier_disk(); }
   size_t in_work() const { return router_.in_work(); }
   // The latest frame came from a process beside which another one of that node is at work.
@@ -153,6 +155,7 @@ class Node {
   ClusterReports reports_{state_, state_.work};
   HeldPartitions partitions_;
   Coordinators coordinators_;
+  CatchUpWatch catch_up_;
   Exchanges exchanges_;
   Hints hints_;
   Folding folding_{state_, state_.work, partitions_, hints_.store()};

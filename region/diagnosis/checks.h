@@ -62,6 +62,8 @@ Lines find_lasting_differences(const Reports& nodes);
 Lines find_fold_obstacles(const Reports& nodes);
 // Names the nodes at which writes have lately failed to get the regions that they require.
 Lines find_failed_waits(const Reports& nodes);
+// Names the nodes that have returned, and still lack writes of their region.
+Lines find_catching_up(const Reports& nodes);
 // Names the nodes that have lately dropped or missed published messages.
 Lines find_lost_messages(const Reports& nodes);
 // Names the nodes that hold acknowledged writes which the other replicas lack, and the nodes that keep hints.

@@ -72,6 +72,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   add(Severity::warning, find_regions_without_spare(topology, nodes));
 
   add(Severity::warning, find_healing(topology, nodes));
+  add(Severity::note, find_catching_up(nodes));
   add(Severity::note, find_orders(nodes));
   add(Severity::note, find_compactions(nodes));
   add(Severity::note, find_fold_obstacles(nodes));

@@ -149,6 +149,16 @@ Lines find_remarks(const Reports& nodes) {
   return lines;
 }
 
+Lines find_catching_up(const Reports& nodes) {
+  Lines lines;
+  for (const Json& node : nodes)
+    if (node.value("catching_up", false))
+      lines.push_back(node.value("node", "") +
+                      " is catching up with the writes that it has missed, and gets its partitions back "
+                      "afterwards; do not stop another node of its region yet");
+  return lines;
+}
+
 Lines find_failed_waits(const Reports& nodes) {
   Lines lines;
   for (const Json& node : nodes)

@@ -317,6 +317,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"ready", unserved == 0 && !state.own.joining && !is_leaving && state.region_serves() &&
                     state.own.standing == region::Standing::vote && !protection.refuses_clients()},
       {"leaving", is_leaving},
+      {"catching_up", node.fitness().is_catching_up(state.self)},
       {"cluster_port", state.host.slot_map ? state.host.slot_map->members.front().address.text() : ""},
       {"epochs_held", coordinated},
       {"partitions", held},

@@ -185,6 +185,9 @@ const std::vector<Hunt>& hunts() {
       {Canary::relayed_for_anybody, "detour: forged", 1, 1},
       {Canary::any_origin_is_vouched_for, "detour: forged", 1, 1},
       {Canary::heartbeats_suffice, "half_broken", 1, 60},  // hazard 92
+      {Canary::returned_node_is_current, "failover: far behind", 1, 1},
+      {Canary::catch_up_floods_link, "failover: client of returned node", 1, 1},
+      {Canary::catch_up_ends_early, "failover: far behind", 1, 1},
       {Canary::withdraws_unheard, "failover: slot map", 1, 2},
       {Canary::timeout_stays_longest, "failover: frozen", 1, 1},
       {Canary::rhythm_not_learned, "failover: regular stalls", 1, 1},

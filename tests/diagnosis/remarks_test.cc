@@ -9,6 +9,14 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
+TEST_CASE("remarks: a node is catching up, one line names it", "[diagnosis]") {
+  const Lines lines =
+      find_catching_up({Json{{"node", "eu-1"}, {"catching_up", false}},
+                        Json{{"node", "eu-2"}, {"catching_up", true}}, Json{{"node", "eu-3"}}});
+  REQUIRE(lines.size() == 1);
+  CHECK(lines[0].starts_with("eu-2 is catching up"));
+}
+
 TEST_CASE("remarks: a partition approaches a limit of its size, one line names it", "[diagnosis]") {
   const Placement placement{.by_slots = true, .whole_databases = kUsualWholeDatabases};
   const auto found = [&](uint64_t gib, uint64_t leaf_mib, uint64_t free_gib) {

@@ -6,6 +6,10 @@ A state of the region says of each ordered pair whether frames get through. For 
 that may coordinate when it begins, the replicas judge and take over in turns, until nothing changes. Checked: that this
 ends, and that replicas which work with each other are served. Epochs and promises are those of coordinator_model.py,
 where safety is checked with takeovers by anybody at any moment: a judgement that is wrong costs time, and nothing else.
+
+A replica that has returned may be catching up, which only the coordinator can see and reports. Checked: that the above
+holds meanwhile, that such a replica does not take over in a region whose links all work, although its disk says that it
+was the last coordinator, and that it gets its partition back afterwards.
 """
 import argparse
 import itertools
@@ -27,6 +31,7 @@ class Region:
         self.promised: list[tuple[int, int]] = [(0, 0)] * self.n  # number, node
         self.role: list[Optional[tuple[int, int]]] = [None] * self.n  # the epoch under which a replica coordinates
         self.takeovers = 0
+        self.catching_up: dict[int, int] = {}  # Maps each such replica to the node that reports it.
 
     def works(self, a: int, b: int) -> bool:
         return self.hears[a][b] and self.hears[b][a]
@@ -50,10 +55,16 @@ class Region:
             return 0
         return sum(self.linked(me, node, other) for other in self.all if other != node)
 
+    def is_current(self, me: int, node: int) -> bool:
+        """Whether `me` has heard no report that `node` is catching up."""
+        if node not in self.catching_up or (node == me and "a returned node ignores reports" in self.off):
+            return True
+        return self.catching_up[node] != me and not self.works(me, self.catching_up[node])
+
     # --- who is to coordinate
     def first(self, me: int) -> int:
         up = [node for node in self.all if node == me or self.works(me, node)]
-        return max(up, key=lambda node: (self.links(me, node), -node))
+        return max(up, key=lambda node: (self.links(me, node), self.is_current(me, node), -node))
 
     def holds(self, me: int, holder: int) -> bool:
         if "who is not heard does not serve" in self.off:
@@ -67,8 +78,8 @@ class Region:
 
     def better(self, me: int) -> Optional[int]:
         best = self.first(me)
-        more = (self.links(me, best), -best) > (self.links(me, me), -me)
-        return best if more else None
+        is_due = best < me and self.is_current(me, best)
+        return best if (self.links(me, best), is_due) > (self.links(me, me), False) else None
 
     # --- epochs
     def promise(self, node: int, epoch: tuple[int, int]) -> None:
@@ -91,6 +102,9 @@ class Region:
         for node in self.all:  # it is fenced, and hears of higher epochs from coordinators
             if self.works(me, node):
                 self.promise(me, self.promised[node])
+        self.act(me)
+
+    def act(self, me: int) -> None:
         if self.role[me]:
             to = self.better(me)
             if to is not None:
@@ -132,6 +146,23 @@ def judge(region: Region, begins: int, dice: random.Random) -> Optional[str]:
     return None
 
 
+def judge_return(n: int, w: int, dice: random.Random, off: frozenset[str]) -> Optional[str]:
+    """Replica 0 restarts after replica 1 has succeeded it, and acts before it has heard of the successor's epoch."""
+    region = Region(tuple(tuple(a != b for b in range(n)) for a in range(n)), w, off)
+    region.take_over(0)
+    stored = region.promised[0]
+    region.take_over(1)
+    region.promised[0], region.catching_up, region.takeovers = stored, {0: 1}, 0
+    region.act(0)
+    for node in dice.choices(region.all, k=ROUNDS):
+        region.turn(node)
+    if region.takeovers > 0:
+        return "a replica takes over while it is catching up"
+    region.catching_up = {}
+    region.turn(1)
+    return None if region.role[0] else "a replica that has caught up does not get its partition back"
+
+
 def states(n: int, count: int, dice: random.Random) -> Iterator[Hears]:
     """All of them where there are no more than that, or so many drawn ones."""
     pairs = [(a, b) for a in range(n) for b in range(n) if a != b]
@@ -142,11 +173,16 @@ def states(n: int, count: int, dice: random.Random) -> Iterator[Hears]:
 
 
 def explore(n: int, w: int, count: int, off: frozenset[str]) -> tuple[int, Optional[str]]:
-    dice, runs = random.Random(n * 100 + w), 0
+    dice, runs = random.Random(n * 100 + w), 1
+    if wrong := judge_return(n, w, dice, off):
+        return runs, wrong
     for hears in states(n, count, dice):
         for begins in range(n):
             runs += 1
-            wrong = judge(Region(hears, w, off), begins, dice)
+            region = Region(hears, w, off)
+            if dice.random() < 0.5:
+                region.catching_up = {(begins + dice.randrange(1, n)) % n: begins}
+            wrong = judge(region, begins, dice)
             if wrong:
                 lost = ["%d->%d" % (b, a) for a in range(n) for b in range(n) if a != b and not hears[a][b]]
                 return runs, "%s; lost: %s; %d coordinated" % (wrong, " ".join(lost), begins)
@@ -163,7 +199,8 @@ def main() -> int:
         print("N%d W%d %8d runs  %s" % (n, w, runs, wrong or "ends well"))
         bad += wrong is not None
     print("\nRules switched off, one at a time")
-    for n, w, rule in ((3, 2, "all that are heard are equal"), (5, 3, "who is not heard does not serve")):
+    for n, w, rule in ((3, 2, "all that are heard are equal"), (5, 3, "who is not heard does not serve"),
+                       (3, 2, "a returned node ignores reports")):
         runs, wrong = explore(n, w, count, frozenset([rule]))
         print("%-34s %8d runs  %s" % (rule, runs, wrong or "MISSED"))
         bad += wrong is None

@@ -139,6 +139,36 @@ TEST_CASE("fitness: a node falls silent again and again, it gets its partitions 
   CHECK(until_preferred() == first);
 }
 
+TEST_CASE("fitness: a node is catching up with any coordinator, it gets no partition", "[region]") {
+  Judge at;
+  const auto is_passed_over = [&] {
+    at.pass(Duration::millis(100));
+    const bool passed_over = at.fitness.first(at.members()) == at.replicas[1];
+    CHECK(at.fitness.better(at.members()).has_value() != passed_over);
+    return passed_over;
+  };
+  at.state.peers.find(at.replicas[0])->lagging_partitions = 1;
+  CHECK(is_passed_over());
+  CHECK(at.fitness.report().catching_up == std::vector{at.replicas[0]});
+  CHECK(at.holds(0));  // A coordinator that serves is not deposed for it.
+  at.state.peers.find(at.replicas[0])->lagging_partitions = 0;
+  CHECK_FALSE(is_passed_over());
+  at.fitness.note_report(at.replicas[2], Hearing{.catching_up = {at.replicas[0]}});
+  CHECK(is_passed_over());
+  at.silent = {at.replicas[2]};
+  at.pass(Duration::seconds(2));
+  CHECK_FALSE(at.fitness.is_catching_up(at.replicas[0]));
+}
+
+TEST_CASE("fitness: only a node that is catching up can coordinate, it takes over", "[region]") {
+  Judge at;
+  at.state.peers.find(at.replicas[0])->lagging_partitions = 1;
+  at.state.peers.find(at.replicas[2])->lagging_partitions = 1;
+  at.state.leaving = true;
+  at.pass(Duration::millis(100));
+  CHECK(at.fitness.first(at.members()) == at.replicas[0]);
+}
+
 TEST_CASE("fitness: one node does not hear this one well, all are shown large frames", "[region]") {
   Judge at;
   const auto is_padded = [&](uint32_t to) {

@@ -4,6 +4,7 @@
 
 #include "tests/sim/checked_write_runs.h"
 #include "tests/sim/receipt_runs.h"
+#include "tests/sim/return_runs.h"
 #include "tests/sim/slot_runs.h"
 #include "tests/sim/stage.h"
 
@@ -289,6 +290,9 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: regular stalls", node_stalls_regularly},
       {"failover: all stall", all_nodes_stall},
       {"failover: cut off", minority_is_cut_off},
+      {"failover: far behind", node_returns_far_behind},
+      {"failover: client of returned node", returned_node_has_clients},
+      {"failover: during return", coordinator_fails_during_return},
       {"failover: slot map", slot_maps_follow},
       {"failover: pipelines", pipelines_survive_failovers},
       {"failover: missed write", missed_write_returns},

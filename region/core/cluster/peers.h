@@ -50,9 +50,12 @@ struct Peer {
   // Of a process that has joined: its random, and when it was last heard. A second one is refused.
   std::optional<std::pair<uint32_t, Instant>> twin;
   int64_t wall_offset_ms = 0;  // its wall clock less our monotonic one, when it was last heard
+  // While the peer catches up, it lags in this many of the partitions that this node coordinates (rule 20).
+  uint32_t lagging_partitions = 0;
   LinkDelay delay;
   Suspicion suspicion;
 
+  bool is_catching_up() const { return lagging_partitions > 0; }
   bool heard_of() const { return heard.ns > INT64_MIN / 2; }  // by this process
   // Beside a process with this random one runs that has joined: it was heard of just now, and its connection
   // stands.

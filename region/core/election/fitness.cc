@@ -30,7 +30,7 @@ bool Fitness::is_settled() const { return began_ && node_.now.monotonic - *began
 bool Fitness::note_report(NodeNumber from, const Hearing& report) {
   Peer* peer = peers_.find(from);
   if (peer == nullptr || !peer->local || canary(Canary::heartbeats_suffice)) return false;
-  const Hearing said{report.troubles};
+  const Hearing said{report.troubles, {}, report.catching_up};
   const bool news = std::exchange(reports_[from], said) != said;
   peer->deaf = is_settled() && said_of(node_.self, report) == Trouble::silent;
   return news;
@@ -51,6 +51,15 @@ void Fitness::note_return(NodeNumber peer, bool same) {
   record.shaky_until = node_.now.monotonic + record.shaky_for;
 }
 
+bool Fitness::is_catching_up(NodeNumber node) const {
+  const Peer* peer = peers_.find(node);
+  if (peer != nullptr && peer->is_catching_up()) return true;
+  return std::ranges::any_of(reports_, [&](const auto& report) {
+    const auto& [from, hearing] = report;
+    return std::ranges::count(hearing.catching_up, node) > 0 && peers_.up(from);
+  });
+}
+
 bool Fitness::is_shaky(NodeNumber peer) const {
   const auto at = records_.find(peer);
   return at != records_.end() && node_.now.monotonic < at->second.shaky_until;
@@ -64,9 +73,11 @@ std::optional<Trouble> Fitness::trouble(const Peer& peer) const {
 
 Hearing Fitness::report() const {
   Hearing out;
-  for (const auto& [node, peer] : peers_.all())
-    if (const auto trouble = peer.local ? this->trouble(peer) : std::nullopt)
-      out.troubles.emplace_back(node, *trouble);
+  for (const auto& [node, peer] : peers_.all()) {
+    if (!peer.local) continue;
+    if (const auto trouble = this->trouble(peer)) out.troubles.emplace_back(node, *trouble);
+    if (peer.is_catching_up()) out.catching_up.push_back(node);
+  }
   return out;
 }
 
@@ -97,10 +108,11 @@ void Fitness::refresh() {
 bool Fitness::is_well() const {
   if (node_.full) return false;
   const bool troubled = std::ranges::any_of(peers_.all(), [this](const auto& item) {
-    return item.second.local && (item.second.full || !item.second.up || is_shaky(item.first));
+    const auto& [node, peer] = item;
+    return peer.local && (peer.full || !peer.up || peer.is_catching_up() || is_shaky(node));
   });
   return !troubled &&
-         std::ranges::all_of(reports_, [](const auto& report) { return report.second.troubles.empty(); });
+         std::ranges::all_of(reports_, [](const auto& report) { return report.second == Hearing{}; });
 }
 
 // -- who works with whom
@@ -151,11 +163,12 @@ bool Fitness::has_room(NodeNumber node) const {
 std::optional<NodeNumber> Fitness::first(const Members& members) const {
   const std::vector<NodeNumber>& replicas = members.all();
   std::optional<NodeNumber> best;
-  std::tuple<uint32_t, bool, uint32_t> most;
+  std::tuple<uint32_t, bool, bool, uint32_t> most;
   for (const NodeNumber node : replicas) {
     if (!fit(node)) continue;
     if (all_well_) return node;
-    const std::tuple rank{links(node, replicas), has_room(node), links(node, replicas, Trouble::shaky)};
+    const std::tuple rank{links(node, replicas), has_room(node), !is_catching_up(node),
+                          links(node, replicas, Trouble::shaky)};
     if (best && rank <= most) continue;
     best = node;
     most = rank;
@@ -220,7 +233,7 @@ std::optional<NodeNumber> Fitness::better(const Members& members) const {
       continue;
     if (all_well_) return node;
     const uint32_t theirs = links(node, replicas, least);
-    const bool steady = !is_shaky(node) &&
+    const bool steady = !is_shaky(node) && !is_catching_up(node) &&
                         links(node, replicas, Trouble::shaky) >= links(node_.self, replicas, Trouble::shaky);
     if (theirs > own || (theirs == own && (node_.full || (earlier && steady)))) return node;
   }

@@ -308,6 +308,8 @@ enum class Trouble : uint8_t {
 struct Hearing {  // Names the nodes that the sender has trouble with. All other links work (rule 20).
   std::vector<std::pair<NodeNumber, Trouble>> troubles;
   BytesView padding = {};  // The padding tests whether large frames reach a shaky node, too.
+  // These nodes have returned, and still lack old updates of partitions that the sender coordinates.
+  std::vector<NodeNumber> catching_up = {};
   friend bool operator==(const Hearing&, const Hearing&) = default;
 };
 struct Forward {

@@ -166,7 +166,8 @@ void fields(Io& io, Raised& m) {
 template <typename Io>
 void fields(Io& io, Hearing& m) {
   io(m.troubles);
-  io.behind(!m.padding.empty(), m.padding);
+  io.behind(!m.padding.empty() || !m.catching_up.empty(), m.padding);
+  io.behind(!m.catching_up.empty(), m.catching_up);
 }
 template <typename Io>
 void fields(Io& io, AskFold& m) {

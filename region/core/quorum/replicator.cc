@@ -12,6 +12,9 @@ namespace {
 constexpr uint64_t kHandoverEntriesMax = 4096, kHandoverBytesMax = 4U << 20;
 constexpr Duration kStreamPatience = Duration::seconds(2), kAskForSyncEvery = Duration::seconds(1);
 constexpr size_t kPumpBytes = 512U << 10;
+// The partitions in which a returned node lags share this window. Each of them could otherwise fill its own
+// window, and the replies to that node's clients would queue behind seconds of old updates.
+constexpr uint64_t kCatchUpWindowBytes = 1U << 20, kCatchUpShareBytesMin = 4U << 10;
 constexpr size_t kAppendFixedBytes = 80;  // an Append's size without its request id and its delta
 constexpr size_t kSharedAppendBytesMax = 1024;
 }  // namespace
@@ -54,7 +57,11 @@ void Replicator::send(NodeNumber to, Newest& newest) {
 
 void Replicator::pump(Follower& follower, Newest* newest) {
   ensure(term_.active, "only an active coordinator sends updates");
-  if (!term_.node.peers.up(follower.node)) return;
+  const Peer* peer = term_.node.peers.find(follower.node);
+  if (peer == nullptr || !peer->up) return;
+  if (peer->is_catching_up() && !peer->full && !canary(Canary::catch_up_floods_link))
+    follower.stream.limit_window(
+        std::max(kCatchUpWindowBytes / peer->lagging_partitions, kCatchUpShareBytesMin));
   Backlog& backlog = term_.partition.backlog;
   sequences_.clear();
   const bool gets_all = follower.rings != 0 || canary(Canary::learners_get_all);

@@ -1,0 +1,44 @@
+#include "region/core/election/catch_up_watch.h"
+
+#include <utility>
+
+#include "crdt/base/canary.h"
+
+namespace atolldb::region {
+
+namespace {
+// Counts the active coordinators of which `peer` is a replica, and for which `lags` holds.
+template <typename Lags>
+uint32_t count_partitions(const Coordinators& coordinators, NodeNumber peer, const Lags& lags) {
+  uint32_t count = 0;
+  coordinators.each([&](const Coordinator& coordinator) {
+    if (!coordinator.active() || coordinator.deposed()) return;
+    const Follower* follower = coordinator.term().quorum.find(peer);
+    if (follower != nullptr && follower->rings != 0 && lags(coordinator, *follower)) ++count;
+  });
+  return count;
+}
+}  // namespace
+
+void CatchUpWatch::note_return(NodeNumber peer) {
+  const auto lags = [](const Coordinator&, const Follower&) {
+    return !canary(Canary::returned_node_is_current);
+  };
+  peers_.find(peer)->lagging_partitions = count_partitions(coordinators_, peer, lags);
+}
+
+void CatchUpWatch::tick_second() {
+  const storage::LogPosition second_ago = std::exchange(log_end_, node_.store.log_end());
+  const auto lags = [&](const Coordinator& coordinator, const Follower& follower) {
+    if (canary(Canary::catch_up_ends_early)) return false;
+    const Backlog& backlog = coordinator.term().partition.backlog;
+    const uint64_t behind = follower.stream.behind(backlog);
+    return (behind > 0 && backlog.at(backlog.end() - behind).at < second_ago) ||
+           !coordinator.nearly_has_all(follower.node);
+  };
+  for (auto& [number, peer] : peers_.all())
+    if (peer.is_catching_up())
+      peer.lagging_partitions = peer.up ? count_partitions(coordinators_, number, lags) : 0;
+}
+
+}  // namespace atolldb::region
