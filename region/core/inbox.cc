@@ -149,7 +149,13 @@ void Inbox::on(const Raised& m) {
   if (Coordinator* coordinator = parts_.coordinators.wake(m.partition)) coordinator->on_raised(from_, m);
 }
 
-void Inbox::on(const Hello& m) { parts_.memory.on_hello(from_, m); }
+// A starting node joins when it has the answer. It must know by then whether it is catching up (rule 20), and
+// an earlier report may have been sent before the connection was open.
+void Inbox::on(const Hello& m) {
+  if (node_.peers.find(from_)->is_catching_up()) work_.out.send(from_, parts_.fitness.report());
+  parts_.memory.on_hello(from_, m);
+}
+
 void Inbox::on(const Position& m) { parts_.memory.on_position(from_, m); }
 
 void Inbox::on(const NeedExchange& m) {

@@ -29,7 +29,7 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
       disk_watch_(state_, state_.full),
       partitions_(state_, state_.work, state_.journal, state_.held, [this] { hurry(); }),
       coordinators_(state_, state_.work, fitness_, partitions_, [this] { router_.take_returned(); }),
-      catch_up_(state_, coordinators_, state_.peers),
+      catch_up_(state_, coordinators_, fitness_, state_.peers),
       exchanges_(
           state_, state_.work, state_.journal, state_.held, [this](PartitionId id) { return wake(id); },
           [this](PartitionId id, const Entry& entry) { return coordinators_.enter(id, entry); },

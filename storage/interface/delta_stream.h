@@ -77,7 +77,7 @@ class DeltaStream {
   }
   // And that too much does.
   void slow_down() { window_bytes_ = std::max(kWindowBytesLeast, window_bytes_ / 2); }
-  // Keeps the window from growing beyond `bytes` until the next acknowledgement.
+  // Shrinks the window to at most `bytes`. Acknowledgements let it grow again.
   void limit_window(uint64_t bytes) { window_bytes_ = std::min(window_bytes_, bytes); }
   // The destination refuses the oldest entries, but may take others behind them.
   void open_window() { window_bytes_ = kWindowBytes; }

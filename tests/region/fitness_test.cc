@@ -157,6 +157,8 @@ TEST_CASE("fitness: a node is catching up with any coordinator, it gets no parti
   CHECK(is_passed_over());
   at.silent = {at.replicas[2]};
   at.pass(Duration::seconds(2));
+  CHECK(at.fitness.is_catching_up(at.replicas[0]));  // The reporter's successors cannot judge yet.
+  at.pass(Duration::seconds(3));
   CHECK_FALSE(at.fitness.is_catching_up(at.replicas[0]));
 }
 

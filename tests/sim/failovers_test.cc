@@ -20,6 +20,12 @@ TEST_CASE("failovers: a region of five nodes, nodes without a replica follow as 
   CHECK(run_failover("failover: cut off", 2).value_or("") == "");
 }
 
+TEST_CASE("failovers: a node returns far behind with other timings, it deposes nobody", "[sim]") {
+  const uint64_t seed = GENERATE(range(uint64_t{20}, uint64_t{26}));
+  INFO("seed " << seed);
+  CHECK(run_failover("failover: far behind", seed).value_or("") == "");
+}
+
 TEST_CASE("failovers: pipelines under random faults, each request gets its true reply once (G7)", "[sim]") {
   const uint64_t seed = GENERATE(range(uint64_t{2}, uint64_t{16}));
   INFO("seed " << seed);

@@ -12,7 +12,7 @@ struct Missed {
   size_t value_bytes = 0;
   uint64_t link_bytes_per_second = 0;  // from each other node to the returned node
 };
-// Each of these backlogs needs about ten seconds.
+// Each of these backlogs needs at least ten seconds.
 constexpr Missed kSmallBacklog{400, 20'000, 400'000}, kLargeBacklog{4'000, 20'000, 4'000'000};
 
 // A region in which one node has just been started again, behind slow links and with a large backlog.
@@ -78,15 +78,20 @@ void returned_node_has_clients(uint64_t seed) {
   expect(at.write_for(at.returned, Duration::seconds(6)) < Duration::seconds(1),
          "a reply waits behind old updates");
   expect(at.is_catching_up(), "the backlog was too small");
-  expect(at.wait([&] { return !at.is_catching_up(); }, Duration::seconds(10)),
+  // One link may have to carry the whole backlog, which takes 20 seconds at the link's full rate.
+  expect(at.wait([&] { return !at.is_catching_up(); }, Duration::seconds(20)),
          "the node catches up too slowly");
 }
 
 void coordinator_fails_during_return(uint64_t seed) {
   Return at(many_partitions(seed), kSmallBacklog);
-  at.world.run_for(Duration::seconds(2));
+  at.world.run_for(Duration::millis(2'500));
   expect(at.is_catching_up(), "the node is not catching up");
   at.world.kill(at.other, false);
+  at.world.run_for(Duration::seconds(5));
+  expect(at.is_catching_up() && at.coordinated_by_returned() == 0,
+         "a failover makes the node count as current");
+  expect(at.wait([&] { return at.world.serving() && at.world.equal(); }), "the replicas differ");
   expect(at.wait([&] { return !at.is_catching_up() && at.coordinated_by_returned() >= at.share; }),
          "a node stays without partitions after one of its coordinators has failed");
   at.set(at.returned, "key", "value");

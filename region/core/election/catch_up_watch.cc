@@ -21,6 +21,7 @@ uint32_t count_partitions(const Coordinators& coordinators, NodeNumber peer, con
 }  // namespace
 
 void CatchUpWatch::note_return(NodeNumber peer) {
+  log_end_ = node_.store.log_end();  // The peer needs all updates that it has missed, even the recent ones.
   const auto lags = [](const Coordinator&, const Follower&) {
     return !canary(Canary::returned_node_is_current);
   };
@@ -28,16 +29,16 @@ void CatchUpWatch::note_return(NodeNumber peer) {
 }
 
 void CatchUpWatch::tick_second() {
-  const storage::LogPosition second_ago = std::exchange(log_end_, node_.store.log_end());
+  const storage::LogPosition due = std::exchange(log_end_, node_.store.log_end());
   const auto lags = [&](const Coordinator& coordinator, const Follower& follower) {
     if (canary(Canary::catch_up_ends_early)) return false;
     const Backlog& backlog = coordinator.term().partition.backlog;
     const uint64_t behind = follower.stream.behind(backlog);
-    return (behind > 0 && backlog.at(backlog.end() - behind).at < second_ago) ||
+    return (behind > 0 && backlog.at(backlog.end() - behind).at < due) ||
            !coordinator.nearly_has_all(follower.node);
   };
   for (auto& [number, peer] : peers_.all())
-    if (peer.is_catching_up())
+    if (peer.local && fitness_.is_catching_up(number))
       peer.lagging_partitions = peer.up ? count_partitions(coordinators_, number, lags) : 0;
 }
 

@@ -11,24 +11,27 @@
 // - The lag is measured in time, because the normal number of updates in flight depends on the load.
 
 #include "region/core/election/coordinators.h"
+#include "region/core/election/fitness.h"
 
 namespace atolldb::region {
 
 class CatchUpWatch {
  public:
-  CatchUpWatch(const NodeState& node, const Coordinators& coordinators, Peers& peers)
-      : node_(node), coordinators_(coordinators), peers_(peers) {}
+  CatchUpWatch(const NodeState& node, const Coordinators& coordinators, const Fitness& fitness, Peers& peers)
+      : node_(node), coordinators_(coordinators), fitness_(fitness), peers_(peers) {}
 
   // Records that the peer is up again. It lags in every partition that it follows at this node.
   void note_return(NodeNumber peer);
   // Counts the partitions in which each such peer still lacks updates from before the previous call.
+  // That includes the peers which only another node reports, because this node may succeed that node.
   void tick_second();
 
  private:
   const NodeState& node_;
   const Coordinators& coordinators_;
+  const Fitness& fitness_;
   Peers& peers_;
-  storage::LogPosition log_end_;  // the end of this node's log at the previous tick_second()
+  storage::LogPosition log_end_;  // the end of this node's log at the previous tick_second() or return
 };
 
 }  // namespace atolldb::region

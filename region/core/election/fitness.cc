@@ -14,6 +14,8 @@ constexpr Duration kHeardWithin = Duration::seconds(3);
 // A coordinator leaves for a replica that works with more others after so long: by then a second process
 // under the number of one of them, which takes its frames away, has stopped (Memory).
 constexpr Duration kLeaveAfter = Duration::seconds(6);
+// A failed node's report on who is catching up counts for this long, until its successors can judge.
+constexpr Duration kReportOutlives = Duration::seconds(3);
 
 // The worst that a report says of a node.
 std::optional<Trouble> said_of(NodeNumber node, const Hearing& report) {
@@ -56,7 +58,9 @@ bool Fitness::is_catching_up(NodeNumber node) const {
   if (peer != nullptr && peer->is_catching_up()) return true;
   return std::ranges::any_of(reports_, [&](const auto& report) {
     const auto& [from, hearing] = report;
-    return std::ranges::count(hearing.catching_up, node) > 0 && peers_.up(from);
+    const Peer* reporter = peers_.find(from);
+    return std::ranges::count(hearing.catching_up, node) > 0 && reporter != nullptr &&
+           (reporter->up || node_.now.monotonic - reporter->down_since < kReportOutlives);
   });
 }
 

@@ -31,7 +31,7 @@ class Fitness {
   bool note_report(NodeNumber from, const Hearing& report);
   // It is up again. `same`: the process that had been down.
   void note_return(NodeNumber peer, bool same);
-  // Returns whether the node, which may be this node, is catching up with any node that is up.
+  // Returns whether the node, which may be this node, is catching up by any current report.
   bool is_catching_up(NodeNumber node) const;
   // The report for the other nodes, and its form for one of them: padded if that node has been silent of
   // late, or if another one does not work well with one of the two. Heartbeats would pass where values do

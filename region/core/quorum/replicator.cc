@@ -12,8 +12,8 @@ namespace {
 constexpr uint64_t kHandoverEntriesMax = 4096, kHandoverBytesMax = 4U << 20;
 constexpr Duration kStreamPatience = Duration::seconds(2), kAskForSyncEvery = Duration::seconds(1);
 constexpr size_t kPumpBytes = 512U << 10;
-// The partitions in which a returned node lags share this window. Each of them could otherwise fill its own
-// window, and the replies to that node's clients would queue behind seconds of old updates.
+// This window is divided by the number of partitions in which a returned node lags. With full windows,
+// the replies to that node's clients would queue behind seconds of old updates.
 constexpr uint64_t kCatchUpWindowBytes = 1U << 20, kCatchUpShareBytesMin = 4U << 10;
 constexpr size_t kAppendFixedBytes = 80;  // an Append's size without its request id and its delta
 constexpr size_t kSharedAppendBytesMax = 1024;
@@ -55,13 +55,24 @@ void Replicator::send(NodeNumber to, Newest& newest) {
   out.send_encoded(to, newest.append);
 }
 
+// The window stays as it is if commits wait for this follower, or if tick() may have opened it.
+void Replicator::limit_catch_up(Follower& follower, const Peer& peer) const {
+  const auto can_commit = [this](const Follower& one) {
+    const Peer* other = term_.node.peers.find(one.node);
+    return one.rings != 0 && other != nullptr && other->up && other->vote && !other->is_catching_up();
+  };
+  const bool is_needed =
+      1 + std::ranges::count_if(term_.quorum.followers(), can_commit) < int64_t{term_.quorum.members().w()};
+  if (is_needed || peer.full || canary(Canary::catch_up_floods_link)) return;
+  follower.stream.limit_window(
+      std::max(kCatchUpWindowBytes / peer.lagging_partitions, kCatchUpShareBytesMin));
+}
+
 void Replicator::pump(Follower& follower, Newest* newest) {
   ensure(term_.active, "only an active coordinator sends updates");
   const Peer* peer = term_.node.peers.find(follower.node);
   if (peer == nullptr || !peer->up) return;
-  if (peer->is_catching_up() && !peer->full && !canary(Canary::catch_up_floods_link))
-    follower.stream.limit_window(
-        std::max(kCatchUpWindowBytes / peer->lagging_partitions, kCatchUpShareBytesMin));
+  if (peer->is_catching_up()) limit_catch_up(follower, *peer);
   Backlog& backlog = term_.partition.backlog;
   sequences_.clear();
   const bool gets_all = follower.rings != 0 || canary(Canary::learners_get_all);

@@ -45,6 +45,7 @@ class Replicator {
   };
 
   void pump(Follower& follower, Newest* newest);
+  void limit_catch_up(Follower& follower, const Peer& peer) const;
   void send(NodeNumber to, Newest& newest);
   void ask_for_sync(Follower& follower);
   crdt::DotSet recount_arrivals();
