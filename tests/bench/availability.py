@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures what a rolling restart, a killed node, a frozen node and a lost zone cost the clients of one region. Three
-clients increment 100 counters each at a fixed rate: ioredis through HAProxy and the plain port, ioredis through the
-cluster port, and the C++ library. docs/operations/availability.md explains the columns of the table that is printed.
+clients increment 100 counters each at a fixed rate: ioredis through HAProxy and the standalone port, ioredis through
+the cluster port, and the C++ library. docs/operations/availability.md explains the columns of the printed table.
 Needs npm and Debian's haproxy. One round takes about two minutes. Of several rounds, the worst figures count.
 
     tests/bench/availability.py --write docs/operations/availability.md"""
@@ -162,7 +162,7 @@ def measure(region: Region, commands: dict[str, list], event: Callable) -> Itera
 
 def clients(options: argparse.Namespace, region: Region, folder: str) -> dict[str, list]:
     return {
-        "Plain port": ["node", folder + "/standalone.mjs", "incr", "plain", options.rate, region.start_balancer()],
+        "Standalone port": ["node", folder + "/standalone.mjs", "incr", "plain", options.rate, region.start_balancer()],
         "Cluster port": ["node", folder + "/ioredis.mjs", "incr", "cluster", options.rate,
                          *map(region.cluster.cluster_port, region.names)],
         "C++ library": [options.build + "/tests/bench/availability_load", "-t", region.cluster.topology, "--rate",
