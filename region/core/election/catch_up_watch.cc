@@ -22,8 +22,9 @@ uint32_t count_partitions(const Coordinators& coordinators, NodeNumber peer, con
 
 void CatchUpWatch::note_return(NodeNumber peer) {
   log_end_ = node_.store.log_end();  // The peer needs all updates that it has missed, even the recent ones.
-  const auto lags = [](const Coordinator&, const Follower&) {
-    return !canary(Canary::returned_node_is_current);
+  const auto lags = [](const Coordinator& coordinator, const Follower& follower) {
+    return !follower.stream.acked().covers(coordinator.term().partition.data().clock()) &&
+           !canary(Canary::returned_node_is_current);
   };
   peers_.find(peer)->lagging_partitions = count_partitions(coordinators_, peer, lags);
 }

@@ -20,7 +20,7 @@ class CatchUpWatch {
   CatchUpWatch(const NodeState& node, const Coordinators& coordinators, const Fitness& fitness, Peers& peers)
       : node_(node), coordinators_(coordinators), fitness_(fitness), peers_(peers) {}
 
-  // Records that the peer is up again. It lags in every partition that it follows at this node.
+  // Records that the peer is up again. It lags wherever it has not acknowledged every update.
   void note_return(NodeNumber peer);
   // Counts the partitions in which each such peer still lacks updates from before the previous call.
   // That includes the peers which only another node reports, because this node may succeed that node.
