@@ -17,8 +17,12 @@ inline Writers find_writers(const Evidence& evidence) {
   std::set<std::pair<Bytes, Bytes>> sent;
   for (const Operation& o : evidence.history)
     if (o.op == region::Op::set && !sent.emplace(o.key, o.value).second) writers[{o.key, o.value}] = nullptr;
-  for (const Update& update : evidence.facts.updates())
-    if (update.kind == UpdateKind::set) writers.emplace(std::pair(update.key, update.value), &update);
+  for (const Update& update : evidence.facts.updates()) {
+    if (update.kind != UpdateKind::set) continue;
+    const Update*& writer = writers.emplace(std::pair(update.key, update.value), &update).first->second;
+    // A failover can cancel an attempt that was logged. The operation then belongs to its later attempt.
+    if (writer != nullptr && writer->op < 0 && update.op >= 0) writer = &update;
+  }
   return writers;
 }
 
