@@ -143,10 +143,12 @@ TEST_CASE("verdicts: with W = N a takeover finds the writes of two coordinators,
   world.run_for(Duration::seconds(1));
   at.append_unanswered(second, "k", "y");
   world.kill(second, false);
+  // The third node would be the better candidate, because the first node has not caught up.
+  world.kill(other_than(world, {at.first, second}), false);
   // The first node gives no verdict without the second, which may have served reads.
   world.run_for(Duration::seconds(3));
   // The last takeover has the other promises before its own is synced.
-  for (const NodeNumber node : world.all()) world.kill(node, false);
+  world.kill(at.first, false);
   world.loses = {};
   world.set_sync_time(at.first, Duration::millis(50));
   world.start_all();

@@ -7,6 +7,9 @@
 namespace atolldb::region {
 
 namespace {
+// A lag of at most this size keeps no node busy, however old it is.
+constexpr uint64_t kHarmlessBytes = 4U << 10;
+
 // Counts the active coordinators of which `peer` is a replica, and for which `lags` holds.
 template <typename Lags>
 uint32_t count_partitions(const Coordinators& coordinators, NodeNumber peer, const Lags& lags) {
@@ -34,9 +37,10 @@ void CatchUpWatch::tick_second() {
   const auto lags = [&](const Coordinator& coordinator, const Follower& follower) {
     if (canary(Canary::catch_up_ends_early)) return false;
     const Backlog& backlog = coordinator.term().partition.backlog;
-    const uint64_t behind = follower.stream.behind(backlog);
-    return (behind > 0 && backlog.at(backlog.end() - behind).at < due) ||
-           !coordinator.nearly_has_all(follower.node);
+    const uint64_t oldest = backlog.end() - follower.stream.behind(backlog);
+    const bool lacks_much =
+        oldest < backlog.end() && backlog.bytes_between(oldest, backlog.end()) > kHarmlessBytes;
+    return (lacks_much && backlog.at(oldest).at < due) || !coordinator.nearly_has_all(follower.node);
   };
   for (auto& [number, peer] : peers_.all())
     if (peer.local && fitness_.is_catching_up(number))
