@@ -9,6 +9,7 @@ import json
 import os
 import subprocess
 import sys
+import time
 import unittest
 
 import npm
@@ -17,6 +18,7 @@ from redis_server import RedisServer
 from resp_client import Client
 
 FOLDER = ""  # This folder holds the programs and the libraries from npm.
+HANDOVER_SECONDS = 5  # A node that has joined a moment after its peers gets its partitions after 3 seconds.
 INTERPRETERS = {"mjs": "node", "php": "php", "py": sys.executable, "rb": "ruby"}
 DEBIAN_FILES = {"laravel_queue.php": "/usr/share/php/Illuminate/Queue",
                 "symfony_cache.php": "/usr/share/php/Symfony/Component/Cache",
@@ -142,6 +144,7 @@ class BullLosesItsCoordinator(unittest.TestCase):
     def run_jobs(self, has_worker):
         """`has_worker` connects one worker to the coordinator itself, which then restarts."""
         with Cluster(regions="eu") as cluster:
+            time.sleep(HANDOVER_SECONDS)
             victim = coordinator_of_database(cluster)
             nodes = [node for node in cluster.names() if node != victim] + [victim] * has_worker
             command = ["timeout", "600", "node", self.program, "1", "bull", *(str(cluster.port(n)) for n in nodes)]
