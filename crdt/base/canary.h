@@ -155,6 +155,9 @@ namespace atolldb {
   X(kept_ttl_not_extended, "a write that keeps a TTL cancels a concurrent extension")                       \
   X(kept_anchor_extended, "a deleted item that stays as an anchor comes back with an extended TTL")         \
   X(heard_life_removed, "a life whose TTL a region may have extended is removed as surplus")                \
+  X(timer_forgets_overwritten, "an EXPIRE that overtakes an overwrite ends the old value's TTL")            \
+  X(timer_removal_overtakes, "the removal of a field's timer overtakes the field's overwrite")              \
+  X(twin_with_older_revision, "a clone gets no answer while the original has an older revision")            \
   X(timer_takes_unseen, "a TTL removes what was written after a delete that it had not seen")               \
   X(expiry_not_journalled, "a TTL removes a concurrent write without a record")                             \
   X(removal_stops_waiting, "a key is removed after a day, although a silent region has extended its TTL")   \

@@ -11,6 +11,7 @@
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/journal.h"
 #include "crdt/rows/field_ttls.h"
+#include "crdt/rows/overwritten_names.h"
 #include "crdt/rows/totals.h"
 
 namespace atolldb::crdt {
@@ -376,7 +377,7 @@ void add_timer(const Replica& replica, Delta& delta, uint64_t until_ms, Hlc hlc)
 }
 
 // The update changes only the string row, and keeps all visible values. The new timer replaces the unexpired
-// timers of the same values. It inherits their earliest `since`, and the siblings in flight that they name.
+// timers of the same values. It inherits their earliest `since`, and the other siblings that they name.
 Result<Mutation> set_deadline(const Replica& replica, KeyView name, uint64_t until_ms, const Dot& dot,
                               Hlc hlc) {
   if (Status checked = check_key(name); !checked) return checked.error();
@@ -396,7 +397,7 @@ Result<Mutation> set_deadline(const Replica& replica, KeyView name, uint64_t unt
   for (const Live& l : siblings)
     if (l.timed) timer.since = std::min(timer.since, l.hlc);
   if (siblings.empty()) key.leave_timers(part);
-  std::vector<Dot> replaced;
+  std::vector<Dot> replaced, overwritten;
   std::vector<const Timer*> predecessors;
   for (const Timer& before : string.timers) {
     const auto is_seen = [&](const Dot& named) { return !is_awaited(key, string, named); };
@@ -408,10 +409,15 @@ Result<Mutation> set_deadline(const Replica& replica, KeyView name, uint64_t unt
     part.extra.insert(before.dot);
     timer.since = std::min(timer.since, before.since);
     if (siblings.empty()) continue;
-    std::ranges::copy_if(before.names, std::back_inserter(timer.names), [&](const Dot& named) {
-      return !key.clock().contains(named) && !key.replica().is_retired(named.actor.node);
-    });
+    for (const Dot& named : before.names) {
+      if (!key.clock().contains(named)) {
+        if (!key.replica().is_retired(named.actor.node)) timer.names.push_back(named);
+      } else if (string.find(named) == nullptr) {
+        overwritten.push_back(named);
+      }
+    }
   }
+  inherit_overwritten(std::move(overwritten), timer.names);
   std::ranges::sort(timer.names);
   timer.names.erase(std::unique(timer.names.begin(), timer.names.end()), timer.names.end());
   const bool keeps = replica.read_time().keeps_expired();

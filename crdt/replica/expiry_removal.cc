@@ -4,7 +4,6 @@
 #include <tuple>
 
 #include "crdt/base/canary.h"
-#include "crdt/bits/sketch.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/rows/field_index.h"
@@ -214,8 +213,14 @@ class Removal {
     std::erase_if(rest.live, [&](const Live& l) { return !l.is_total() && part.extra.contains(l.dot); });
     row_type(RowTag::field).merge(part, rest);
     const auto may_arrive = [&](const Dot& named) { return is_awaited(key_, stored, named); };
+    // A third region needs the timer of an overwritten value until that region has the overwrite.
+    const bool is_recent =
+        !canary(Canary::timer_removal_overtakes) && std::ranges::any_of(rest.live, [this](const Live& l) {
+          return !l.is_field_timer && !l.is_total() && l.hlc.wall_ms() > to_ms_;
+        });
     for (const Live& timer : take_idle_timers(rest))
-      if (std::ranges::none_of(names_in(timer), may_arrive)) part.extra.insert(timer.dot);
+      if (std::ranges::none_of(names_in(timer), may_arrive) && !(is_recent && timer.field_until_ms > to_ms_))
+        part.extra.insert(timer.dot);
   }
 
   void take_rows(RowTag tag, size_t rows_max) {
@@ -287,25 +292,25 @@ class Removal {
     delta_ = std::move(whole);
   }
 
-  // Removes obsolete timers. A timer stays while a value to which it applies may still arrive.
+  // Removes obsolete timers. A timer stays while a value to which it applies may still arrive. A timer in
+  // force stays even if its values are overwritten, because a third region may still lack the overwrite.
   void take_timers() {
     if (find_part(delta_, string_row()) == nullptr) delta_.parts.push_back({.name = string_row()});
     DotSet& removed = find_part(delta_, string_row())->extra;
     const auto is_void = [&](const Dot& dot) {
       return string_.find(dot) != nullptr ? removed.contains(dot) : !is_awaited(key_, string_, dot);
     };
-    const bool has_sketch = std::ranges::any_of(key_.string().live, is_sketch, &Live::value);
     for (const Timer& timer : string_.timers) {
-      if (has_sketch && !timer.names.empty() && key_.lifetimes().is_in_force(timer)) continue;
       const auto may_extend = [&](const Live& l) {
         return l.keeps_ttl() && !removed.contains(l.dot) &&
                (key_.lifetimes().is_in_force(timer) ||
                 (l.until_ms < timer.until_ms && key_.string().find(l.dot) != nullptr));
       };
       if (!timer.of_items && std::ranges::any_of(string_.live, may_extend)) continue;
-      const bool goes = timer.names.empty()
-                            ? is_due(timer.until_ms) && (from_ms_ != 0 || string_.context.empty())
-                            : std::ranges::all_of(timer.names, is_void);
+      const bool goes =
+          timer.names.empty()
+              ? is_due(timer.until_ms) && (from_ms_ != 0 || string_.context.empty())
+              : !key_.lifetimes().is_in_force(timer) && std::ranges::all_of(timer.names, is_void);
       if (goes) removed.insert(timer.dot);
     }
     if (removed.empty()) std::erase_if(delta_.parts, [](const Part& p) { return p.name == string_row(); });

@@ -6,6 +6,7 @@
 #include "crdt/replica/conflicts.h"
 #include "crdt/replica/draft.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/rows/overwritten_names.h"
 #include "crdt/types/lists/lists.h"
 #include "tests/crdt/key_writer.h"
 
@@ -289,4 +290,25 @@ TEST_CASE("lives: older nodes remain, updates have the old format and an expired
     CHECK(is_old(eu.expire((life + 1) * kFirstEnd)) == !all_are_upgraded);
     CHECK((is_set ? eu.members() == 1 : eu.value() == "1"));
   }
+}
+
+TEST_CASE("lives: each EXPIRE is concurrent with a SET, the timer keeps few names of overwritten values",
+          "[crdt][G4]") {
+  KeyWriter writer(1), extender(2), lagging(3);
+  const auto set = [&](int value) {
+    return writer.write(
+        strings::set(writer.replica, "k", std::to_string(value), writer.next(), writer.stamp()), kFirstEnd);
+  };
+  // The lagging region holds either the first value or a recent one.
+  const int last_received = GENERATE(0, 90);
+  for (int value = 0; value <= 100; ++value) {
+    const Delta overwrite = set(value);
+    if (value <= last_received) lagging.replica.apply(overwrite);
+    extender.replica.apply(overwrite);
+    const Delta extension = extender.expire(kExtendedEnd);
+    CHECK(extension.parts.front().timers.front().names.size() <= 1 + kOverwrittenNamesMax);
+    lagging.replica.apply(extension);
+  }
+  CHECK(crdt::life_of(lagging.replica, "k").until_ms == kExtendedEnd);
+  CHECK(lagging.value() == std::to_string(last_received));
 }

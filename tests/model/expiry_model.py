@@ -87,6 +87,10 @@ class Explorer:
             [("exchange", i, j), expire, self.write(i, k), ("write", i, *expire[2:5], 3), ("exchange", j, i)],
             [("exchange", i, j), expire, self.write(i, k), self.write(i, k), tick, *news, ("remove", i, k)],
         ]
+        if self.writes is WRITES["string"]:  # An EXPIRE or a removal overtakes the overwrite that it has seen.
+            stories.append([("exchange", i, j), ("exchange", third, j), expire, self.write(third, k),
+                            ("exchange", i, j), ("exchange", i, third),
+                            rng.choice((("write", i, *expire[2:5], 15), ("remove", i, k))), ("deliver", j, -1)])
         if self.writes is WRITES["map"] or self.writes is WRITES["counter"]:
             stories += [self.story_of_anchor(i, j, k)] * 3
         if self.writes is WRITES["map"] or self.writes is WRITES["set"]:
@@ -231,7 +235,7 @@ MUTATIONS = [
     "EXPIRE applies to a SET at the same time", "a repeated deadline overrules PERSIST",
     "EXPIRE replaces no earlier one", "of concurrent deadlines the earlier stands",
     "EXPIRE sends the value again", "EXPIRE forgets how long the key has lived", "EXPIRE forgets a value under way",
-    "SET drops the deadline of a value under way",
+    "EXPIRE forgets an overwritten value", "SET drops the deadline of a value under way",
     "SET leaves a counter's deadline while the clock has gaps", "a new counter gets the deadline of a value under way",
     "a counter's EXPIRE takes what is added to a concurrent SET",
     "an add repeats no deadline", "EXPIRE leaves out what was added to a string",
@@ -252,7 +256,7 @@ MUTATIONS = [
     "a timer extends a superseded anchor",
     # removal
     "removal waits for no marker", "a marker counts before its updates are here", "a marker raises no stamp",
-    "removal deletes the key whole", "baselines stay",
+    "a removal takes the timer of an overwritten value", "removal deletes the key whole", "baselines stay",
 ]
 
 

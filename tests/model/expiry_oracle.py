@@ -403,6 +403,8 @@ class Oracle:
         kills = ended if names else self.all_but_pending(s, self.of(s.past, "expire", *SETS) - left) | ended
         if names and not bug("EXPIRE forgets a value under way"):
             names = names.union(*[self.ops[d].names - s.past for d in ended])
+        if names and not bug("EXPIRE forgets an overwritten value"):
+            names = names.union(*[self.ops[d].names & s.past - s.live for d in ended])
         since = [op.time]
         if not bug("EXPIRE forgets how long the key has lived"):
             since += [self.ops[d].since for d in ended]
@@ -422,7 +424,8 @@ class Oracle:
             return kills if kills & s.live else NONE
         void = s.past - self.of(s.fresh, *SETS)
         timers = {e.dot for e in map(self.ops.__getitem__, self.of(s.live, "expire"))
-                  if (e.names <= void if e.names else e.until <= time and not s.missing)}
+                  if (e.until <= time or e.names and bug("a removal takes the timer of an overwritten value"))
+                  and (e.names <= void if e.names else not s.missing)}
         adds = self.of(expired, *ADDS)
         return expired | timers | {d for d in self.of(s.past, *ADDS)
                                    if any(self.total(d) == self.total(e) and d < e for e in adds)}
@@ -474,6 +477,15 @@ class Oracle:
         for op in map(self.ops.__getitem__, self.of(known, "srem", "hdel")):
             if op.time <= s.time and self.same_member(s.fresh.intersection(op.deadlines), op):
                 raise Failure("what %s%d had deleted is there again" % op.dot)
+
+    def audit_names(self, known: Dots, s: State) -> None:
+        """A sibling never falls back to its own deadline because an EXPIRE or a removal has ended its timer in force."""
+        timers = [self.ops[e] for e in self.of(known, "expire")]
+        enders = [e for e in timers if e.names] + [self.ops[e] for e in self.of(known, "remove")]
+        named = NONE.union(*[e.names for e in timers if e.dot in s.live])
+        for d in self.of(s.live, *SETS) - named:
+            if any(d in old.names and old.dot in new.kills and old.until > new.time for old in timers for new in enders):
+                raise Failure("%s%d has lost its timer" % d)
 
     def audit_removal(self, removal: Op) -> None:
         """A member or field that was written without a deadline expires only by a timer that had seen it, or else goes

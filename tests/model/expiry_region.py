@@ -465,11 +465,13 @@ class Region(Replica):
                          and (siblings or t.names <= self.seen(("s", k))))
 
     def set_timer(self, view: "Region", k: str, time: int, until: int, replaced: Dots) -> Parts:
-        """EXPIRE and PERSIST.  They take over the names of siblings under way, and leave everything else standing."""
+        """EXPIRE and PERSIST.  They take over the names of the timers that they replace, and leave everything else standing."""
         before = [self.timers(k)[d] for d in replaced]
         names, since = frozenset(view.siblings(k)), [hlc(time, self.n)]
         if names and not bug("EXPIRE forgets a value under way"):
             names = names.union(*[t.names - self.clock for t in before])
+        if names and not bug("EXPIRE forgets an overwritten value"):
+            names = names.union(*[t.names & self.clock - self.siblings(k).keys() for t in before])
         if not bug("EXPIRE forgets how long the key has lived"):
             since += [t.since for t in before]
         timer = Timer("timer", min(since), until, view.read(k)[0] == "string", names,
@@ -529,14 +531,15 @@ class Region(Replica):
         return parts or None
 
     def partial_removal(self, view: "Region", k: str, time: int) -> Parts:
-        """Names nothing but expired dots and sums, and timers that are about nothing that may still arrive."""
+        """Names nothing but expired dots and sums, and passed timers that are about nothing that may still arrive."""
         parts: Parts = {}
         for rid in self.rows_of(k):
             gone = {d for d, v in self.live(rid).items() if d not in view.live(rid) and v[0] not in ("t", "timer")}
             if rid[0] == "s":
                 void = self.seen(rid) - view.live(rid).keys()
                 gone |= {d for d, t in self.timers(k).items()
-                         if (t.names <= void if t.names else t.until <= time and not self.row(rid).ctx)}
+                         if (t.until <= time or t.names and bug("a removal takes the timer of an overwritten value"))
+                         and (t.names <= void if t.names else not self.row(rid).ctx)}
             base = view.row(rid).base
             if rid[0] == "f" and base:
                 base = base - (self.row(rid).base or NOTHING)

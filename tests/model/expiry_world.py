@@ -318,6 +318,7 @@ class World:
             if got != expected:
                 raise Failure("region %s at %d shows %s, expected %s" % (region.node, time, got, expected))
             self.oracle.audit_deletes(self.known[i], want)
+            self.oracle.audit_names(self.known[i], want)
             records = frozenset(rid[2] for rid in region.rows_of(k, "j") if view.live(rid))
             if records != self.oracle.records(self.known[i], k, time):
                 raise Failure("region %s has other journal records than expected: %s" % (region.node, sorted(records)))

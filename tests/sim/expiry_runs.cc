@@ -21,7 +21,8 @@ constexpr std::array<const char*, 3> kTtlKeys{"d1", "d2", "d3"};
 // Performs the same step on each of the three keys, and keeps the history.
 class TtlStage : public Stage {
  public:
-  TtlStage(uint64_t seed, uint32_t regions, uint32_t nodes) : Stage(one_partition(seed, regions, nodes)) {}
+  TtlStage(uint64_t seed, uint32_t regions, uint32_t nodes, bool by_slots = false)
+      : Stage(one_partition(seed, regions, nodes, by_slots)) {}
 
   void write(uint32_t machine, const Bytes& item) {
     for (const char* key : kTtlKeys) perform(machine, write_of(key, item));
@@ -88,9 +89,10 @@ class TtlStage : public Stage {
   }
 
  private:
-  static WorldOptions one_partition(uint64_t seed, uint32_t regions, uint32_t nodes) {
+  static WorldOptions one_partition(uint64_t seed, uint32_t regions, uint32_t nodes, bool by_slots) {
     WorldOptions out = options(seed, regions, nodes);
     out.partitions = 1;
+    out.by_slots = by_slots;
     return out;
   }
 
@@ -236,6 +238,39 @@ void kept_ttl(uint64_t seed) {
     expect(stage.call(machine, TtlStage::request_of(Op::get, "d1")).hidden == 1 &&
                stage.call(machine, TtlStage::request_of(Op::get, "d2")).value == "ab",
            "G4: a string has expired at the old time");
+}
+
+// Region 0 overwrites a string and two fields, while region 1 gives them TTLs. Region 2 receives both
+// updates, and its own updates reach region 1 before the overwrites do.
+void overtaken_overwrite(uint64_t seed) {
+  TtlStage stage(seed, 3, 1, true);
+  const auto write = [&](const char* value) {
+    stage.set(0, "string", value);
+    stage.call(0, TtlStage::request_of(Op::hset, "hash", {"idle", value, "replaced", value}));
+  };
+  const auto expire = [&](uint32_t machine, Duration ttl, std::vector<Bytes> fields) {
+    stage.call(machine, TtlStage::expire_of("string", ttl));
+    region::Request request = TtlStage::expire_of("hash", ttl);
+    request.op = Op::hexpire;
+    request.args = std::move(fields);
+    stage.call(machine, std::move(request));
+    stage.world.run_for(Duration::millis(500));
+  };
+  const auto fields = [&] {
+    return stage.call(1, TtlStage::request_of(Op::hmget, "hash", {"idle", "replaced"})).values;
+  };
+  write("old");
+  stage.settle();
+  stage.world.cut(0, 1);  // The cut ends before the regions find a detour.
+  write("new");
+  expire(1, Duration::millis(1'500), {"idle", "replaced"});
+  expire(2, Duration::seconds(1), {"replaced"});
+  stage.world.run_for(Duration::seconds(1));
+  expect(!stage.call(1, TtlStage::request_of(Op::get, "string")).found, "G4: a string has lost its TTL");
+  expect(fields() == std::vector<Bytes>{"", ""}, "G4: a field has lost its TTL");
+  stage.world.join(0, 1);
+  stage.settle();
+  expect(fields() == std::vector<Bytes>{"=new", ""}, "a field has expired at the wrong time");
 }
 
 void late_expire(uint64_t seed) {
@@ -444,6 +479,7 @@ constexpr std::array kExpiryRuns{
     ExpiryRun{"expiry: extended across a cut", extension_across_cut},
     ExpiryRun{"expiry: paused coordinator", extension_behind_paused_coordinator},
     ExpiryRun{"expiry: kept TTL", kept_ttl},
+    ExpiryRun{"expiry: overtaken overwrite", overtaken_overwrite},
     ExpiryRun{"expiry: late EXPIRE", late_expire},
     ExpiryRun{"expiry: TTL of a deleted key", ttl_of_deleted_key},
     ExpiryRun{"expiry: concurrent TTL", concurrent_ttl},

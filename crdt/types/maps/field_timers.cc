@@ -3,6 +3,7 @@
 
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/rows/field_ttls.h"
+#include "crdt/rows/overwritten_names.h"
 #include "crdt/types/maps/field.h"
 #include "crdt/types/maps/maps.h"
 
@@ -17,6 +18,13 @@ bool holds_value_or_sum(const Row& row, const Dot& dot) {
   });
 }
 
+// A timer extends a total without naming it, so the total's earlier increments need no names.
+bool is_continued_by_total(const Row& row, const Dot& dot) {
+  return std::ranges::any_of(row.live, [&](const Live& l) {
+    return l.is_total() && l.dot.actor == dot.actor && l.started <= dot.counter;
+  });
+}
+
 // The new timer names the values that a read shows. It replaces the timers in force, and inherits their
 // earliest timestamp and those of their names that still matter. A passed timer stays only if it keeps a
 // value expired.
@@ -24,7 +32,7 @@ Part field_timer_part(const KeyState& key, const RowName& name, const Row& shown
   Row stored = key.stored(name);
   key.replica().sweeps().strip(key.prefix(), name, stored);
   Part part{.name = name};
-  std::vector<Dot> names;
+  std::vector<Dot> names, overwritten;
   names.reserve(shown.live.size());
   for (const Live& l : shown.live) names.push_back(l.dot);
   const auto may_arrive = [&](const Dot& named) { return is_awaited(key, stored, named); };
@@ -35,14 +43,19 @@ Part field_timer_part(const KeyState& key, const RowName& name, const Row& shown
     };
     if (before.field_until_ms > key.replica().time()) {
       timer.hlc = std::min(timer.hlc, before.hlc);
-      for (const Dot& named : names_in(before))
-        if (holds_value_or_sum(stored, named) || may_arrive(named)) names.push_back(named);
+      for (const Dot& named : names_in(before)) {
+        if (holds_value_or_sum(stored, named) || may_arrive(named))
+          names.push_back(named);
+        else if (!is_continued_by_total(stored, named))
+          overwritten.push_back(named);
+      }
     } else if (std::ranges::any_of(stored.live, keeps_expired) ||
                std::ranges::any_of(names_in(before), may_arrive)) {
       continue;
     }
     part.extra.insert(before.dot);
   }
+  inherit_overwritten(std::move(overwritten), names);
   set_names(timer, std::move(names));
   part.live.push_back(std::move(timer));
   part.subject = shown.subject;
