@@ -13,7 +13,7 @@ constexpr uint32_t kHealingKeys = 40;
 struct WardSize {
   uint32_t regions = 1, nodes = 5, zones = 5, partitions = 32;
   int64_t out_after_s = 5;
-  bool strict_disks = false;
+  bool strict_disks = false, clones = false;
 };
 
 // Machine 0 has the lowest number, so it is the steward of region 0.
@@ -81,6 +81,7 @@ class Ward : public Stage {
     out.nodes = size.nodes;
     out.zones = size.zones;
     out.strict_disks = size.strict_disks;
+    out.clones = size.clones;
     out.partitions = size.partitions;
     out.out_after = Duration::seconds(size.out_after_s);
     return out;
@@ -166,6 +167,15 @@ void node_is_out_by_hand(uint64_t seed) {
   ward.write_all("second");  // The node that is out forwards these.
   expect(ward.status(0)["partitions"] == 0 && ward.status(0)["ready"],
          "a node that is out does not only forward");
+}
+
+// All frames for a node reach its clone, so the node goes out of the ring without learning of it.
+void clone_takes_the_address(uint64_t seed) {
+  Ward ward(seed, {.out_after_s = 1, .clones = true});
+  ward.world.start_clone(1, UINT64_MAX);
+  ward.await([&] { return ward.is_out(1); }, 6, "the node has not gone out of the ring");
+  ward.await([&] { return !ward.world.running(ward.world.clone_of(1)); }, 10, "G12: the clone keeps running");
+  ward.await_in(1, 90);
 }
 
 void node_returns_briefly(uint64_t seed) {
@@ -317,6 +327,7 @@ const std::map<std::string, HealingRun, std::less<>>& all_healing_runs() {
       {"healing: one link", steward_alone_misses_a_node},
       {"healing: outage", network_returns_unevenly},
       {"healing: hold", node_is_held},
+      {"healing: clone", clone_takes_the_address},
       {"healing: by hand", node_is_out_by_hand},
       {"healing: brief return", node_returns_briefly},
       {"healing: crash loop", node_crashes_in_a_loop},

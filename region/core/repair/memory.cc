@@ -48,16 +48,18 @@ bool Memory::regions_answered() const {
 
 void Memory::on_hello(NodeNumber from, const Hello& hello) {
   const Peer& peer = *peers_.find(from);
-  // A peer with an older topology revision is sent the later revision, and then asks again.
-  if (peer.revision < node_.revision.number) return;
   Position answer;
+  answer.running = peer.runs_beside(hello.random, node_.now.monotonic);
+  // A peer with an older topology revision is sent the later revision, and then asks again. A second process
+  // is always answered, because `peer` has the revision of the first process.
+  if (peer.revision < node_.revision.number && (!answer.running || canary(Canary::twin_with_older_revision)))
+    return;
   answer.start = hello.start;
   answer.random = hello.random;
   answer.known_start = peer.start;
   answer.known_position = peer.synced;
   answer.highest_start = std::max({peer.start, peer.forgot, highest_start_in_clocks(from)});
   answer.vouches = own_.vouches;
-  answer.running = peer.runs_beside(hello.random, node_.now.monotonic);
   if (!peer.local) {
     answer.marked = highest_marker(peer.region);
     answer.has_data =
