@@ -23,6 +23,7 @@ using nlohmann::json;
 namespace {
 constexpr size_t kExpiredCountedMax = 10'000;
 constexpr size_t kUnservedMax = 16;
+constexpr Duration kUnreadyWhileCatchingUp = Duration::seconds(60);
 constexpr Duration kSaysItsVersionWithin = Duration::seconds(5);  // Older versions never report a version.
 
 // Limits how much of a key an inspection shows. `item_bytes` limits members, fields and their values.
@@ -266,6 +267,12 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
   const uint64_t alone_since_ms = alone.oldest ? alone.oldest->wall_ms() : state.now.wall_ms;
   const bool is_leaving =
       state.leaving || state.unneeded || state.host.stopping || state.revision.is_leaving(state.region);
+  // A rolling restart must not stop the next node while this one catches up. The wait has a limit, because
+  // the node does serve its clients.
+  const bool is_catching_up = node.fitness().is_catching_up(state.self);
+  const bool delays_readiness =
+      is_catching_up &&
+      (state.joined_at.ns == INT64_MIN || state.now.monotonic - state.joined_at < kUnreadyWhileCatchingUp);
   json regions = json::object();
   for (const topology::Region& region : state.topology.regions) {
     if (region.id == state.region || topology::is_gone(region)) continue;
@@ -315,9 +322,10 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       // These fields say whether the node serves requests. `atoll dev up` waits until the node does.
       {"standing", state.own.joining ? "joining" : region::to_string(state.own.standing)},
       {"ready", unserved == 0 && !state.own.joining && !is_leaving && state.region_serves() &&
-                    state.own.standing == region::Standing::vote && !protection.refuses_clients()},
+                    state.own.standing == region::Standing::vote && !protection.refuses_clients() &&
+                    !delays_readiness},
       {"leaving", is_leaving},
-      {"catching_up", node.fitness().is_catching_up(state.self)},
+      {"catching_up", is_catching_up},
       {"cluster_port", state.host.slot_map ? state.host.slot_map->members.front().address.text() : ""},
       {"epochs_held", coordinated},
       {"partitions", held},

@@ -461,6 +461,9 @@ TEST_CASE("http answer: readiness, is what the status says") {
       done(R"({"ready":false,"standing":"vote","unserved":3,"why_unserved":{"7":"eu-2 is down"}})")};
   const std::string why = unserved.call("GET", "/readyz").body;
   CHECK_THAT(why, Catch::Contains("3 partitions") && Catch::Contains("partition 7: eu-2 is down"));
+  Node returned;
+  returned.responses = {done(R"({"ready":false,"standing":"vote","catching_up":true})")};
+  CHECK_THAT(returned.call("GET", "/readyz").body, Catch::Contains("catching up"));
   Node node;
   CHECK(node.call("GET", "/healthz").status == 200);
   CHECK(node.call("GET", "/metrics").body == "metrics");

@@ -35,6 +35,7 @@ class Return : public Stage {
   }
 
   size_t coordinated_by_returned() { return status(returned)["epochs_held"].get<size_t>(); }
+  bool is_ready() { return status(returned)["ready"].get<bool>(); }
   bool is_catching_up() { return status(returned)["catching_up"].get<bool>(); }
 
   // Writes a few keys of all partitions through the machine, and returns the longest latency.
@@ -67,9 +68,11 @@ void node_returns_far_behind(uint64_t seed) {
   expect(at.write_for(at.other, Duration::seconds(6)) < kLatencyMax,
          "a write waits for a node that is catching up");
   expect(at.is_catching_up() && at.coordinated_by_returned() == 0, "a node that is catching up coordinates");
+  expect(!at.is_ready(), "a node is ready while it is catching up");
   expect(at.write_for(at.other, Duration::seconds(30)) < kLatencyMax, "a write waits for a handover");
   expect(!at.is_catching_up() && at.coordinated_by_returned() == at.share,
          "a node that has caught up does not get its partitions back");
+  expect(at.is_ready(), "a node that has caught up is not ready");
 }
 
 void returned_node_has_clients(uint64_t seed) {

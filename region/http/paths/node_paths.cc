@@ -40,6 +40,8 @@ Answer readyz(const Exchange& exchange) {
   if (const std::string refusing = status.value("why_refusing", ""); !refusing.empty())
     return failure(503, "unavailable", refusing);
   const json why = status.value("why_unserved", json::object());
+  if (why.empty() && status.value("catching_up", false))
+    return failure(503, "unavailable", "this node is catching up with the writes that it has missed");
   if (why.empty())
     return failure(503, "unavailable",
                    "this node is not ready: standing " + status.value("standing", "unknown"));

@@ -32,7 +32,7 @@ std::string state_of_service(const std::string& status, bool& serves, bool& know
     if (known) return "waits: " + joining->get<std::string>();
   }
   const auto why = report.value("why_unserved", nlohmann::json::object());
-  if (why.empty()) return "starting";
+  if (why.empty()) return report.value("catching_up", false) ? "catching up on missed writes" : "starting";
   known = true;
   return "waits: partition " + why.items().begin().key() +
          " is not served: " + why.begin()->get<std::string>();

@@ -32,6 +32,8 @@ NodeState state_of(const NodeAnswer& answer) {
   const auto standing = status.value("standing", nlohmann::json());
   if (state.ready) return state;
   state.detail = "its node state is " + standing.dump();
+  if (status.value("catching_up", false))
+    state.detail = "it is catching up with the writes that it has missed";
   if (const std::string refusing = status.value("why_refusing", ""); !refusing.empty())
     state.detail = refusing;
   const auto why = status.value("why_unserved", nlohmann::json::object());
