@@ -51,7 +51,10 @@ std::optional<Delta> remove_portion_of_totals(const KeyState& key, RowTag tag, c
 uint64_t next_look(const KeyState& key, const Timer& timer, uint64_t now_ms) {
   const bool is_alone = key.type() == Type::none;
   if (!key.lifetimes().is_in_force(timer) || (is_alone && !timer.names.empty())) return now_ms + kLookAgainMs;
-  return timer.until_ms;
+  // The timer of an overwritten value goes with the key's last item, whose removal adds no index entry.
+  const auto is_held = [&](const Dot& named) { return key.string().find(named) != nullptr; };
+  if (timer.names.empty() || std::ranges::any_of(timer.names, is_held)) return timer.until_ms;
+  return std::min(timer.until_ms, (now_ms / kLookAtFieldsMs + 2) * kLookAtFieldsMs);
 }
 
 // Whether the key has timers from both before and after an expiry. The later timer has seen items that an
@@ -213,13 +216,16 @@ class Removal {
     std::erase_if(rest.live, [&](const Live& l) { return !l.is_total() && part.extra.contains(l.dot); });
     row_type(RowTag::field).merge(part, rest);
     const auto may_arrive = [&](const Dot& named) { return is_awaited(key_, stored, named); };
-    // A third region needs the timer of an overwritten value until that region has the overwrite.
-    const bool is_recent =
-        !canary(Canary::timer_removal_overtakes) && std::ranges::any_of(rest.live, [this](const Live& l) {
-          return !l.is_field_timer && !l.is_total() && l.hlc.wall_ms() > to_ms_;
-        });
+    // A third region needs the timer of an overwritten or deleted value until that region has that update.
+    // A delete leaves no timestamp, so the caller waits between the look at time 1 and its next look.
+    const auto is_recent = [this](const Live& l) {
+      return !l.is_field_timer && !l.is_total() && l.hlc.wall_ms() > to_ms_;
+    };
+    const bool may_overtake = (to_ms_ == 1 || std::ranges::any_of(rest.live, is_recent)) &&
+                              !canary(Canary::timer_removal_overtakes);
     for (const Live& timer : take_idle_timers(rest))
-      if (std::ranges::none_of(names_in(timer), may_arrive) && !(is_recent && timer.field_until_ms > to_ms_))
+      if (std::ranges::none_of(names_in(timer), may_arrive) &&
+          !(may_overtake && timer.field_until_ms > to_ms_))
         part.extra.insert(timer.dot);
   }
 

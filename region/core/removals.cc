@@ -28,6 +28,14 @@ uint64_t look_at_expired(Partition& partition, KeyView key, uint64_t now_ms) {
   // The time is rounded, so that several entries of one key in the expiry index collapse into one.
   return found.delta ? (now_ms / kPostponedExpiryMs + 2) * kPostponedExpiryMs : found.next_ms;
 }
+
+// Removes what has expired by `up_to_ms`, and returns when to check the key again. An index entry at time 1
+// has waited for no other region. Its key is therefore checked again when all regions have the present
+// updates.
+uint64_t remove_expired(Coordinator& coordinator, KeyView key, uint64_t up_to_ms, uint64_t now_ms) {
+  const uint64_t next_ms = coordinator.remove_expired(key, up_to_ms);
+  return up_to_ms == 1 && next_ms != 1 && next_ms != crdt::kNever ? now_ms : next_ms;
+}
 }  // namespace
 
 bool Removals::step() {
@@ -126,7 +134,7 @@ bool Removals::step(Partition& partition, uint64_t now_ms) {
   for (const DeadlineIndex::Due& one : due) {
     uint64_t next = crdt::kNever;
     if (const std::optional<Key> key = crdt::find_key(partition.rows(), one.prefix))
-      next = coordinator != nullptr ? coordinator->remove_expired(*key, up_to)
+      next = coordinator != nullptr ? remove_expired(*coordinator, *key, one.at_ms <= 1 ? 1 : up_to, now_ms)
                                     : look_at_expired(partition, *key, now_ms);
     else if (crdt::has_lost_name(partition.rows(), one.prefix))
       next = now_ms + kFollowsAfterMs;

@@ -240,34 +240,42 @@ void kept_ttl(uint64_t seed) {
            "G4: a string has expired at the old time");
 }
 
-// Region 0 overwrites a string and two fields, while region 1 gives them TTLs. Region 2 receives both
-// updates, and its own updates reach region 1 before the overwrites do.
+// Region 0 overwrites a string and two fields and deletes a third field, while region 1 gives them TTLs.
+// Region 2 receives both updates, and its own updates reach region 1 before the overwrites do.
 void overtaken_overwrite(uint64_t seed) {
   TtlStage stage(seed, 3, 1, true);
   const auto write = [&](const char* value) {
     stage.set(0, "string", value);
     stage.call(0, TtlStage::request_of(Op::hset, "hash", {"idle", value, "replaced", value}));
   };
-  const auto expire = [&](uint32_t machine, Duration ttl, std::vector<Bytes> fields) {
-    stage.call(machine, TtlStage::expire_of("string", ttl));
-    region::Request request = TtlStage::expire_of("hash", ttl);
+  const auto expire_fields = [&](uint32_t machine, const char* key, Duration ttl, std::vector<Bytes> fields) {
+    region::Request request = TtlStage::expire_of(key, ttl);
     request.op = Op::hexpire;
     request.args = std::move(fields);
     stage.call(machine, std::move(request));
+  };
+  const auto expire = [&](uint32_t machine, Duration ttl, std::vector<Bytes> fields) {
+    stage.call(machine, TtlStage::expire_of("string", ttl));
+    expire_fields(machine, "hash", ttl, std::move(fields));
     stage.world.run_for(Duration::millis(500));
   };
   const auto fields = [&] {
     return stage.call(1, TtlStage::request_of(Op::hmget, "hash", {"idle", "replaced"})).values;
   };
   write("old");
+  stage.call(0, TtlStage::request_of(Op::hset, "deleted", {"field", "old"}));
   stage.settle();
   stage.world.cut(0, 1);  // The cut ends before the regions find a detour.
   write("new");
+  stage.call(0, TtlStage::request_of(Op::hdel, "deleted", {"field"}));
+  expire_fields(1, "deleted", Duration::millis(1'500), {"field"});
   expire(1, Duration::millis(1'500), {"idle", "replaced"});
   expire(2, Duration::seconds(1), {"replaced"});
   stage.world.run_for(Duration::seconds(1));
   expect(!stage.call(1, TtlStage::request_of(Op::get, "string")).found, "G4: a string has lost its TTL");
   expect(fields() == std::vector<Bytes>{"", ""}, "G4: a field has lost its TTL");
+  expect(!stage.call(1, TtlStage::request_of(Op::type, "deleted")).found,
+         "G4: a deleted field has lost its TTL");
   stage.world.join(0, 1);
   stage.settle();
   expect(fields() == std::vector<Bytes>{"=new", ""}, "a field has expired at the wrong time");

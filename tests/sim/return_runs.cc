@@ -14,6 +14,7 @@ struct Missed {
 };
 // Each of these backlogs needs at least ten seconds.
 constexpr Missed kSmallBacklog{400, 20'000, 400'000}, kLargeBacklog{4'000, 20'000, 4'000'000};
+constexpr Missed kEndlessBacklog{1'000, 20'000, 100'000};  // This backlog needs at least 100 seconds.
 
 // A region in which one node has just been started again, behind slow links and with a large backlog.
 class Return : public Stage {
@@ -73,6 +74,10 @@ void node_returns_far_behind(uint64_t seed) {
   expect(!at.is_catching_up() && at.coordinated_by_returned() == at.share,
          "a node that has caught up does not get its partitions back");
   expect(at.is_ready(), "a node that has caught up is not ready");
+
+  Return slow(many_partitions(seed), kEndlessBacklog);
+  slow.world.run_for(Duration::seconds(80));
+  expect(slow.is_catching_up() && slow.is_ready(), "catching up delays readiness for more than a minute");
 }
 
 void returned_node_has_clients(uint64_t seed) {
