@@ -1,14 +1,18 @@
 #!/usr/bin/env python3
-"""Measures the disk space and the traffic that the sizing page cites. Other load on the machine does not change them.
+"""Measures the disk space, the traffic and the balance of partitions that the sizing page cites. Other load on the
+machine does not change them.
 
     tests/bench/sizes.py [--build build]"""
 
 from __future__ import annotations
 
 import argparse
+import json
 import random
 import re
+import statistics
 import subprocess
+import tempfile
 import urllib.request
 from pathlib import Path
 
@@ -16,6 +20,7 @@ from servers import Client, System, atoll, seconds_to_converge
 
 HTTP_PORT_OFFSET, PIPELINE, NODES = 1000, 100, 3
 SMALL_VALUE_BYTES, SMALL_WRITES, LARGE_DATA_BYTES = 100, 20_000, 500_000_000
+RINGS = 40
 
 
 def metric(port: int, name: str, label: str = "") -> float:
@@ -60,11 +65,32 @@ def measure_replication(build: str, system: System) -> None:
     print("A backlog of 1 GiB holds {:.1f} million such updates.".format(2**30 / grown * writes / 1e6))
 
 
+def imbalance(build: str, partitions: int, nodes: int) -> tuple[float, float]:
+    """Creates a ring. Returns the most partitions that a node leads, and that a node stores, relative to the mean."""
+    command = [Path(build, "atoll"), "topology"]
+    with tempfile.TemporaryDirectory() as folder:
+        subprocess.run([*command, "init", folder, "--regions", "eu", "--nodes", str(nodes), "--partitions",
+                        str(partitions)], check=True, capture_output=True)
+        report = json.loads(subprocess.check_output([*command, "check", "--json", Path(folder, "topology.toml")]))
+    members = report["regions"][0]["nodes"]
+    return (max(node["first_of_partitions"] for node in members) * nodes / partitions,
+            max(node["replica_of_partitions"] for node in members) * nodes / (NODES * partitions))
+
+
+def measure_balance(build: str) -> None:
+    print("| Partitions | 3 nodes | 10 nodes | 30 nodes |\n| --- | --- | --- | --- |")
+    for partitions in (16, 64, 256, 1024):
+        samples = [[imbalance(build, partitions, nodes) for _ in range(RINGS)] for nodes in (3, 10, 30)]
+        cells = ["{:.1f} ({:.1f})".format(*map(statistics.mean, zip(*rings))) for rings in samples]
+        print("| {} | {} |".format(partitions, " | ".join(cells)))
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--build", default="build")
     parser.add_argument("--base-port", type=int, default=21000)
     options = parser.parse_args()
+    measure_balance(options.build)
     with atoll(options.build, ["eu", "us"], NODES, options.base_port) as system:
         measure_replication(options.build, system)
     for value_bytes in (2_100, 10_000, 100_000):
