@@ -188,7 +188,7 @@ Routine dbsize(Conversation& c, const Node& node) {
   if (lists_share(c, node) && may_lack_new_owner(*c.session, node))
     co_return c.reply.error(
         "NOTOFFERED slots have moved, so the sum of DBSIZE may lack a node; send CLUSTER SLOTS on this "
-        "connection first, or send DBSIZE to the plain Redis port");
+        "connection first, or send DBSIZE to the standalone port");
   WholeWalk walk(listed_partitions(c, node));
   do {
     std::vector<Response> pages = co_await c.ask_all(walk.ask());
