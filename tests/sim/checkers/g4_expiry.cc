@@ -88,7 +88,8 @@ class WritesWithTtl {
     };
     return std::ranges::all_of(operations_, [&](const Operation* o) {
       if (o == &removal || o->rejected() || o->invoked >= read.returned) return true;
-      if (adds(*o)) return o->invoked > removal.returned || is_removed(*o);
+      // Another region may not have received the delete. Its write then survives, and passes the old TTL on.
+      if (adds(*o)) return (o->region == removal.region && o->invoked > removal.returned) || is_removed(*o);
       if (removes(*o)) return false;
       return o->op != Op::expire || !may_have_passed(*o, read) ||
              (o->done() && o->returned < removal.invoked);
