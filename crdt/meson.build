@@ -13,7 +13,6 @@ crdt_with_canaries = files(
   'replica/replica_sync.cc',
   'rows/field_ttls.cc',
   'rows/lifetimes.cc',
-  'rows/overwritten_names.cc',
   'rows/sort_indexes.cc',
   'rows/sweeps.cc',
   'types/counters/counter_type.cc',

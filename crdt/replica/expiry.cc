@@ -11,7 +11,6 @@
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/journal.h"
 #include "crdt/rows/field_ttls.h"
-#include "crdt/rows/overwritten_names.h"
 #include "crdt/rows/totals.h"
 
 namespace atolldb::crdt {
@@ -230,6 +229,20 @@ Life life_of(const Replica& replica, KeyView name) {
 bool is_awaited(const KeyRows& key, const Row& string, const Dot& named) {
   return !key.clock().contains(named) && !string.context.contains(named) && string.find(named) == nullptr &&
          !key.replica().is_retired(named.actor.node);
+}
+
+void inherit_overwritten(std::vector<Dot> overwritten, std::vector<Dot>& names) {
+  if (canary(Canary::timer_forgets_overwritten)) return;
+  std::ranges::sort(overwritten);
+  overwritten.erase(std::unique(overwritten.begin(), overwritten.end()), overwritten.end());
+  const auto count_of_actor = [&](const Dot& dot) {
+    return std::ranges::count(overwritten, dot.actor, &Dot::actor);
+  };
+  while (overwritten.size() > kOverwrittenNamesMax) {
+    const auto first_of_busiest = std::ranges::max_element(overwritten, {}, count_of_actor);
+    overwritten.erase(first_of_busiest + (count_of_actor(*first_of_busiest) > 1 ? 1 : 0));
+  }
+  names.insert(names.end(), overwritten.begin(), overwritten.end());
 }
 
 void keep_timers(const KeyRows& key, const Row& string, const std::vector<Dot>& replaced, bool ends,

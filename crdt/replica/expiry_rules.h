@@ -12,6 +12,11 @@ namespace atolldb::crdt {
 
 // Whether the sibling `named`, to which a timer applies, may still arrive and has not been overwritten here.
 bool is_awaited(const KeyRows& key, const Row& string, const Dot& named);
+// A timer inherits the names of overwritten values from the timers that it replaces, because a third region
+// may receive the timer before the overwrite. This function appends at most kOverwrittenNamesMax such names.
+// It prefers each actor's first value, which may depend most on the timer, and then the latest values.
+inline constexpr size_t kOverwrittenNamesMax = 16;
+void inherit_overwritten(std::vector<Dot> overwritten, std::vector<Dot>& names);
 // Makes the delta keep each timer whose values may still be in flight. A timer that names siblings stays
 // until they are all superseded. A timer without names stays while its row retains a context. Such a timer
 // would also expire later writes, so a write that `ends` the key's life (SET, DEL) removes it (G5).

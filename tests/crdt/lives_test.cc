@@ -6,7 +6,7 @@
 #include "crdt/replica/conflicts.h"
 #include "crdt/replica/draft.h"
 #include "crdt/replica/expiry.h"
-#include "crdt/rows/overwritten_names.h"
+#include "crdt/replica/expiry_rules.h"
 #include "crdt/types/lists/lists.h"
 #include "tests/crdt/key_writer.h"
 

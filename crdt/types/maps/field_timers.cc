@@ -3,7 +3,6 @@
 
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/rows/field_ttls.h"
-#include "crdt/rows/overwritten_names.h"
 #include "crdt/types/maps/field.h"
 #include "crdt/types/maps/maps.h"
 
