@@ -95,6 +95,8 @@ class Explorer:
             stories += [self.story_of_anchor(i, j, k)] * 3
         if self.writes is WRITES["map"] or self.writes is WRITES["set"]:
             stories += [self.story_of_deleted_anchor(i, j, k)] * 3
+            add, other_add = [("write", at, kind, k, arg, ttl) for at, (kind, arg, ttl) in zip((j, i), self.writes)]
+            stories.append([add, ("exchange", i, j), expire, ("write", i, "delete", k, None, None), other_add])
         if self.days:
             stories.append([expire, ("day", j), ("remove", i, k), expire, ("read", i, k), *news, ("read", i, k)])
         return rng.choice(stories)

@@ -479,12 +479,13 @@ class Oracle:
                 raise Failure("what %s%d had deleted is there again" % op.dot)
 
     def audit_names(self, known: Dots, s: State) -> None:
-        """A sibling never falls back to its own deadline because an EXPIRE or a removal has ended its timer in force."""
+        """No EXPIRE and no removal makes a sibling fall back from a timer in force to its own deadline."""
         timers = [self.ops[e] for e in self.of(known, "expire")]
         enders = [e for e in timers if e.names] + [self.ops[e] for e in self.of(known, "remove")]
         named = NONE.union(*[e.names for e in timers if e.dot in s.live])
         for d in self.of(s.live, *SETS) - named:
-            if any(d in old.names and old.dot in new.kills and old.until > new.time for old in timers for new in enders):
+            if any(d in old.names and old.dot in new.kills and old.until > new.time
+                   for old in timers for new in enders):
                 raise Failure("%s%d has lost its timer" % d)
 
     def audit_removal(self, removal: Op) -> None:

@@ -465,7 +465,7 @@ class Region(Replica):
                          and (siblings or t.names <= self.seen(("s", k))))
 
     def set_timer(self, view: "Region", k: str, time: int, until: int, replaced: Dots) -> Parts:
-        """EXPIRE and PERSIST.  They take over the names of the timers that they replace, and leave everything else standing."""
+        """EXPIRE and PERSIST.  They take over the names of the replaced timers, and leave everything else standing."""
         before = [self.timers(k)[d] for d in replaced]
         names, since = frozenset(view.siblings(k)), [hlc(time, self.n)]
         if names and not bug("EXPIRE forgets a value under way"):
