@@ -484,7 +484,7 @@ class Oracle:
         enders = [e for e in timers if e.names] + [self.ops[e] for e in self.of(known, "remove")]
         named = NONE.union(*[e.names for e in timers if e.dot in s.live])
         for d in self.of(s.live, *SETS) - named:
-            if any(d in old.names and old.dot in new.kills and old.until > new.time
+            if any(d in old.names and old.dot in new.kills and old.until > new.time and d not in new.names
                    for old in timers for new in enders):
                 raise Failure("%s%d has lost its timer" % d)
 
