@@ -21,6 +21,7 @@ region::RegionReport region_report(const region::Node& node, const wan::Streams&
       continue;
     }
     const bool busy = partition->staging.complete() || streams.holds_departed(id) ||
+                      partition->conditional.has_inherited() ||
                       (is_closed && !partition->conditional.pending().empty());
     out.replicas.push_back({id,
                             leads,

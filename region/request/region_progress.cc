@@ -167,10 +167,12 @@ bool RegionProgress::covers(const View& view, RegionId region, PartitionId parti
               " lacks updates of other regions; `atoll status` shows whether they are connected");
 }
 
-// Returns what the other regions had committed when all their coordinators first reported this revision.
+// Returns what the other regions had when all their coordinators first reported this revision.
 const RegionProgress::Snapshot* RegionProgress::snapshot_of_leaders(const View& view, RegionId region,
                                                                     PartitionId partition) {
   if (const auto at = snapshots_.find(partition); at != snapshots_.end()) return &at->second;
+  // A coordinator that was just elected holds acknowledged writes that it has not committed again.
+  const bool is_arriving = view.now.step_of(region) == RegionStep::arriving;
   Snapshot snapshot;
   for (const RegionId other : view.present) {
     if (other == region) continue;
@@ -179,7 +181,11 @@ const RegionProgress::Snapshot* RegionProgress::snapshot_of_leaders(const View& 
       wait(view.trouble(other));
       return nullptr;
     }
-    snapshot.dots.join(leader->committed);
+    if (is_arriving && leader->busy) {
+      wait(view.name(other) + " is still merging updates");
+      return nullptr;
+    }
+    snapshot.dots.join(is_arriving ? leader->clock : leader->committed);
     for (const auto& [of, stamp] : leader->covered)
       if (of == region) snapshot.covered = std::max(snapshot.covered, stamp);
   }
