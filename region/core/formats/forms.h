@@ -55,11 +55,12 @@ enum class Feature : uint8_t {
   invitations = 13,
   stream_runs = 14,   // Every entry of a stream belongs to a run that consumer groups track (rule 52).
   shared_reads = 14,  // Reads of several keys travel as one message for each node (rule 66).
+  // Version 0.6
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }
 
-inline constexpr uint32_t kForms = 14;  // This is the newest format that this program reads.
+inline constexpr uint32_t kForms = 15;  // This is the newest format that this program reads.
 // Nodes ignore peers that read only older formats. Such peers know neither TTLs nor databases.
 inline constexpr uint32_t kFormsOfOldestPeer = 2;
 // An agreement on this format or a later one is final. The data directory gets the format's number, so that
