@@ -7,6 +7,8 @@ foreach name : ['built', 'includes', 'folders', 'classes', 'text', 'format', 'sc
 endforeach
 test('house javascript', python3, args: [files('javascript_test.py'), meson.project_source_root()],
      suite: ['check', 'house'], timeout: 300)
+test('house site', python3, args: [files('site_test.py'), meson.project_source_root()],
+     suite: ['check', 'house'], timeout: 300)
 test('house headers', yielding, args: yield_args + [python3.full_path(), files('headers_test.py'), meson.project_source_root()],
      suite: ['check', 'house'], timeout: 600, priority: 101)
 # Sanitizers change nothing about the findings of clang-tidy.

@@ -17,6 +17,7 @@ import headers_test
 import includes_test
 import python_test
 import scripts_test
+import site_test
 import text_test
 import tidy_test
 import tree
@@ -208,6 +209,17 @@ class Includes(HouseTest):
     def test_paths_are_full_and_rooms_known(self):
         self.refused(includes_test.check, {"crdt/a.cc": '#include "b.h"\n', "crdt/b.h": HEADER}, "from the root")
         self.refused(includes_test.check, {"misc/a.cc": "\n"}, "outside the layers")
+
+
+class Site(HouseTest):
+    def test_broken_links_and_unlisted_pages_are_refused(self):
+        root = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
+        files = {path: "\n".join(tree.read_lines(root, path))
+                 for path in tree.files(root, tree.TEXT) if path.startswith("tools/manual/")}
+        files.update({"README.md": "# a\n[b](b.md) [c](docs/README.md#c)\n", "docs/README.md": "", "docs/d.md": ""})
+        finding, = self.findings(site_test.check, files)
+        for part in ("expected a file", "expected a heading", "no link to docs/d.md"):
+            self.assertIn(part, finding)
 
 
 class Text(HouseTest):
