@@ -1,5 +1,6 @@
 #pragma once
-// Keeps the latest slow commands of a node's own clients, from all ports (docs/operations/slow-requests.md).
+// Keeps the latest slow commands of a node's own clients, from all ports
+// (docs/operations/troubleshooting.md#requests-are-slow).
 // The daemon owns it, and only the event loop uses it.
 //
 // A port takes a ticket when a command begins. The loop announces each reply with note_reply() before the

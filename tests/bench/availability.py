@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Measures what a rolling restart, a killed node, a frozen node and a lost zone cost the clients of one region. Three
 clients increment 100 counters each at a fixed rate: ioredis through HAProxy and the standalone port, ioredis through
-the cluster port, and the C++ library. docs/operations/availability.md explains the columns of the printed table.
+the cluster port, and the C++ library. docs/reference/performance.md explains the columns of the printed table.
 Needs npm and Debian's haproxy. One round takes about two minutes. Of several rounds, the worst figures count.
 
-    tests/bench/availability.py --write docs/operations/availability.md"""
+    tests/bench/availability.py --write docs/reference/performance.md"""
 
 from __future__ import annotations
 

@@ -213,7 +213,7 @@ def main() -> None:
     parser.add_argument("--requests", type=int, default=120_000, help="in a round; pipelines send twice as many")
     parser.add_argument("--rounds", type=int, default=4, help="of the rates, the latency and the restart")
     parser.add_argument("--seconds", type=float, default=3, help="of each round of the phase `latency`")
-    parser.add_argument("--write", metavar="PAGE", help="put the table into this page, such as sizing.md")
+    parser.add_argument("--write", metavar="PAGE", help="put the table into this page, such as performance.md")
     parser.add_argument("--base-port", type=int, default=21000)
     options = parser.parse_args()
     options.phases = [phase for phase in options.phases.split(",") if phase != "load"]

@@ -1,5 +1,5 @@
 #pragma once
-// Decides which cluster a command means (docs/operations/contexts.md#which-cluster-a-command-uses). Options
+// Decides which cluster a command means (docs/reference/cli.md#which-cluster-a-command-uses). Options
 // come before environment variables, and those come before the defaults. If two sources of the same rank
 // disagree, the command fails instead of guessing.
 

@@ -1,6 +1,6 @@
 #pragma once
 // A context is what a user of this machine keeps about one cluster: a key, an address, and the topology that
-// was last seen (docs/operations/contexts.md). Each context is a directory that only its owner can read.
+// was last seen (docs/reference/cli.md#contexts). Each context is a directory that only its owner can read.
 
 #include <optional>
 #include <string>

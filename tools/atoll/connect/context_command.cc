@@ -1,4 +1,4 @@
-// `atoll context add`, `list`, `use` and `remove` (docs/operations/contexts.md).
+// `atoll context add`, `list`, `use` and `remove` (docs/reference/cli.md#contexts).
 
 #include <CLI/CLI.hpp>
 #include <iostream>
