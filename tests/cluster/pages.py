@@ -80,6 +80,7 @@ class PageTest(unittest.TestCase):
         self.addCleanup(shutil.rmtree, self.dir)
         self.addCleanup(subprocess.run, ["build/atoll", "dev", "down"], cwd=self.dir, capture_output=True)
         os.symlink(BUILD, os.path.join(self.dir, "build"))
+        os.symlink(os.path.join(SOURCE, "docs"), os.path.join(self.dir, "docs"))
         os.mkdir(os.path.join(self.dir, "bin"))
         # The pages show what redis-cli prints on a terminal.
         self.add_program("redis-cli", 'exec {} --no-raw "$@"'.format(shutil.which("redis-cli")))
