@@ -18,11 +18,6 @@ from pages import SOURCE, PageTest
 from redis_server import RedisServer
 
 
-def read(path):
-    with open(os.path.join(SOURCE, path)) as file:
-        return file.read()
-
-
 @unittest.skipIf(shutil.which("redis-cli") is None, "needs redis-cli")
 class ExamplesTest(PageTest):
     MUST_SUCCEED = True
@@ -79,14 +74,6 @@ class MigrationTest(unittest.TestCase):
             self.assertEqual(*(server.zrange("zset", 0, -1, withscores=True) for server in (target, source)))
             for key in ("string", "counter", "set", "hash"):
                 self.assertEqual(*(server.execute_command("PEXPIRETIME", key) for server in (target, source)), key)
-
-
-class AlertsTest(unittest.TestCase):
-    def test_each_alert_has_a_section_with_its_severity(self):
-        rules = re.findall(r"- alert: (\w+)\n(?:.*\n)*?.*severity: (\w+)", read("tools/alerts.yml"))
-        sections = re.findall(r"### (Atoll\w+)\n\n(\w+)\. ", read("docs/operations/monitoring.md"))
-        self.assertTrue(rules)
-        self.assertCountEqual(rules, [(name, severity.lower()) for name, severity in sections])
 
 
 if __name__ == "__main__":

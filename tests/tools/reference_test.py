@@ -26,7 +26,7 @@ class Reference(unittest.TestCase):
     def setUpClass(cls):
         cls.helps = {page.command: page for program in ("atoll", "atolld")
                      for page in manual.read_help(PROGRAMS, program).tree()}
-        cls.page = (SOURCE / "docs/reference/cli.md").read_text()
+        cls.page = (SOURCE / "docs/reference/commands.md").read_text()
 
     def command_of(self, words):
         """Returns the help of the longest command with which `words` begin."""

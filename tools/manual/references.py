@@ -1,0 +1,113 @@
+#!/usr/bin/env python3
+"""Updates the references of the manual from their sources: the programs' help, the descriptions of the metrics,
+docs/openapi.json and tools/alerts.yml.
+
+The list of commands is generated as a whole. Metrics, HTTP paths and alerts are entries within written pages. Such an
+entry keeps its place, and keeps the note that follows its <br>. A new entry is put behind the most similar name."""
+
+import argparse
+import json
+import os
+import re
+import sys
+from pathlib import Path
+from typing import Any
+
+import yaml  # type: ignore
+
+from commands_page import commands_page
+
+ROOT = Path(__file__).resolve().parents[2]
+NOTE = "\0"  # Marks the place of the note in a generated entry.
+METRIC_SOURCES = ["region/http/metrics.cc", "tools/atoll/backup/saving/metrics_file.cc"]
+LITERAL = r'"(?:[^"\\]|\\.)*"'
+
+# Each pattern matches a whole entry of a page, and captures its name.
+METRIC = r"^\| `((?:atoll|process)_\w+)` \|.*\n"
+ENDPOINT = r"^\| `([A-Z]+ /[^`]*)` \|.*\n"
+ALERT = r"^\n### (Atoll\w+)\n\n.*\n"
+
+
+def metrics() -> dict[str, str]:
+    """Finds each name that a description follows. tests/cluster/http_metrics.py compares the result with a node."""
+    source = "".join((ROOT / path).read_text() for path in METRIC_SOURCES)
+    entries = {}
+    for histogram, name, texts in re.findall(rf'(Histogram,\s*)?"((?:atoll|process)_\w+)",((?:\s*{LITERAL})+)', source):
+        kind = "histogram" if histogram else "counter" if name.endswith("_total") else "gauge"
+        text = "".join(map(json.loads, re.findall(LITERAL, texts)))
+        entries[name] = f"| `{name}` | {kind} | {text}{NOTE} |\n"
+    return entries
+
+
+def success(responses: dict[str, Any]) -> str:
+    """Names the successful statuses, with the fields of a response that is always JSON."""
+    found = []
+    for status, response in responses.items():
+        content = response.get("content", {})
+        fields = content["application/json"]["schema"].get("properties") if [*content] == ["application/json"] else None
+        if status.startswith("2"):
+            found.append(status + (" `{" + ", ".join(map(json.dumps, fields)) + "}`" if fields else ""))
+    return " or ".join(found) + (", or 404" if "404" in responses else "")
+
+
+def endpoints() -> dict[str, str]:
+    entries = {}
+    for path, operations in json.loads((ROOT / "docs/openapi.json").read_text())["paths"].items():
+        for method, operation in operations.items():
+            if method != "parameters":
+                name = f"{method.upper()} {path}"
+                entries[name] = f"| `{name}` | {operation['summary']}{NOTE} | {success(operation['responses'])} |\n"
+    return entries
+
+
+def alerts() -> dict[str, str]:
+    entries = {}
+    for group in yaml.safe_load((ROOT / "tools/alerts.yml").read_text())["groups"]:
+        for rule in group["rules"]:
+            text = re.sub(r" See docs/\S+$", "", "{summary}. {action}".format(**rule["annotations"]))
+            text = re.sub(r"\{\{ \$(?:labels\.)?(\w+).*?\}\}", lambda found: f"*{found[1].upper()}*", text)
+            condition = f"`{rule['expr']}`" + (f" for {rule['for']}" if "for" in rule else "")
+            severity = rule["labels"]["severity"].capitalize()
+            entries[rule["alert"]] = f"\n### {rule['alert']}\n\n{severity}: {condition}. {text}{NOTE}\n"
+    return entries
+
+
+def with_entries(page: str, pattern: str, entries: dict[str, str]) -> str:
+    """Returns the page with exactly these entries."""
+    present = re.findall(pattern, page, re.M)
+    added = dict.fromkeys(present, "")
+    for name in sorted(entries.keys() - added.keys()):
+        similar = max(present, key=lambda other: len(os.path.commonprefix([other.split()[-1], name.split()[-1]])))
+        added[similar] += entries[name].replace(NOTE, "")
+
+    def update(entry: re.Match[str]) -> str:
+        note = re.search(r"<br>.*?(?= \||\n)", entry[0])
+        return entries.get(entry[1], "").replace(NOTE, note[0] if note else "") + added[entry[1]]
+
+    return re.sub(pattern, update, page, flags=re.M)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("programs", type=Path, help="the folder with atoll and atolld, such as build")
+    parser.add_argument("--check", action="store_true", help="change nothing, and fail if a page is out of date")
+    arguments = parser.parse_args()
+    if not all((arguments.programs / name).is_file() for name in ("atoll", "atolld")):
+        parser.error(f"expected atoll and atolld in {arguments.programs}; build them first")
+    pages = {"docs/reference/commands.md": commands_page(arguments.programs.resolve())}
+    for path, pattern, entries in [("docs/reference/metrics.md", METRIC, metrics()),
+                                   ("docs/reference/http.md", ENDPOINT, endpoints()),
+                                   ("docs/operations/troubleshooting.md", ALERT, alerts())]:
+        pages[path] = with_entries((ROOT / path).read_text(), pattern, entries)
+    outdated = [path for path, text in pages.items() if (ROOT / path).read_text() != text]
+    for path in outdated:
+        if arguments.check:
+            print(f"{path}: the page differs from its source; run tools/manual/references.py {arguments.programs}")
+        else:
+            (ROOT / path).write_text(pages[path])
+            print(f"updated {path}")
+    return 1 if outdated and arguments.check else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
