@@ -63,15 +63,16 @@ def commands_page(programs: Path) -> str:
         title = KEY_COMMANDS if any("--session" in entry.flags() for entry in family.options()) else family.command
         sections.setdefault(title, []).extend(page for page in family.tree() if not page.usage.endswith(" SUBCOMMAND"))
     uses = Counter(item(entry) for pages in sections.values() for page in pages for entry in page.options())
-    frequent = [text for text, count in uses.items() if count >= COMMON_TO]
-    general = [text for text in frequent if uses[text] > sum(map(len, sections.values())) / 2]
+    general = [text for text, count in uses.items() if count > sum(map(len, sections.values())) / 2]
     blocks = [INTRODUCTION, "## Options of most commands", "\n".join(general)]
     explained: dict[str, str] = {}
     for title, pages in sections.items():
         blocks.append("## " + title)
-        if title == KEY_COMMANDS:
-            blocks += ["These commands share the following options, as far as they read or write:",
-                       "\n".join(text for text in frequent if text not in general)]
+        counts = Counter(item(entry) for page in pages for entry in page.options())
+        shared = [text for text, count in counts.items()
+                  if text not in general and (count >= COMMON_TO or count == len(pages) > 2)]
+        if shared:
+            blocks += ["These commands share the following options, where they apply:", "\n".join(shared)]
         for page in pages:
-            blocks += describe(page, frequent if title == KEY_COMMANDS else general, explained)
+            blocks += describe(page, general + shared, explained)
     return "\n\n".join(filter(None, blocks)) + "\n"
