@@ -24,7 +24,9 @@ test('tools', tools_tests, suite: ['fast', 'tools'])
 test('tools access', python3, args: [files('access_command_test.py'), atoll_exe], suite: ['fast', 'tools'])
 test('tools backup', python3, args: [files('backup_files_test.py'), atoll_exe], suite: ['fast', 'tools'])
 test('tools node', python3, args: [files('node_command_test.py'), atoll_exe], suite: ['fast', 'tools'])
-test('tools generated references', python3, depends: [atoll_exe, atolld_exe], suite: ['check', 'tools'], timeout: 120,
+# Debian's Python has the module yaml.
+test('tools generated references', find_program('/usr/bin/python3', 'python3'),
+  depends: [atoll_exe, atolld_exe], suite: ['check', 'tools'], timeout: 120,
   args: [files('../../tools/manual/references.py'), '--check', meson.project_build_root()])
 test('tools reference', python3, depends: [atoll_exe, atolld_exe], suite: ['fast', 'tools'],
   args: [files('reference_test.py'), meson.project_source_root(), meson.project_build_root()])

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Updates the references of the manual from their sources: the programs' help, the descriptions of the metrics,
 docs/openapi.json and tools/alerts.yml.
 
