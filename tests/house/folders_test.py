@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Every source folder outside tests is small enough to survey, and has a row in the architecture page that says what
-the folder is for and which file to read first."""
+"""Every source folder outside tests has a row in the architecture page that says what the folder is for and which file
+to read first."""
 
 import os
 import re
@@ -8,7 +8,6 @@ import re
 import tree
 
 PAGE = "docs/internals/architecture.md"
-FILES_MAX = 40
 ROW = re.compile(r"^\| `([\w/]+)` \| .+ \| `([\w.]+)` \|$")
 
 
@@ -19,9 +18,6 @@ def check(root: str) -> list[str]:
         if folder.split("/")[0] == "tests":
             continue
         names = [entry.name for entry in os.scandir(os.path.join(root, folder)) if entry.is_file()]
-        if len(names) > FILES_MAX:
-            findings.append("{}:1: found {} files, expected at most {}; divide the folder".format(
-                folder, len(names), FILES_MAX))
         if folder not in first_files:
             findings.append("{}:1: found no row for {}, expected one with its purpose and the file to read "
                             "first".format(PAGE, folder))

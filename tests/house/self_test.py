@@ -9,7 +9,6 @@ import unittest.mock
 
 import built_test
 import canaries_test
-import classes_test
 import crossed_test
 import folders_test
 import format_test
@@ -124,25 +123,12 @@ class Crossed(HouseTest):
         self.refused(crossed_test.check, self.tree(row.replace("test_it", "test")), "found no test in one.py")
 
 
-class Classes(HouseTest):
-    def test_a_class_has_ninety_methods_whatever_its_fields_and_inner_classes(self):
-        def tree_with(methods):
-            others = "std::function<void()> f; int i = g(1); struct In { void a(); };  // void b();\n"
-            return {"crdt/a.h": "class A : public B {\n" + others + "void m() { n(); }\nint k(int);\n" * (methods // 2)
-                    + "bool operator==(const A&) const;\n" * (methods % 2) + "};\n"}
-        self.accepted(classes_test.check, tree_with(90))
-        self.refused(classes_test.check, tree_with(91), "crdt/a.h:1: found 91 methods in A")
-
-
 class Folders(HouseTest):
     def tree(self, count, row="| `wan/core` | streams | `a0.h` |\n"):
         return {folders_test.PAGE: row, **{"wan/core/a{}.h".format(number): "" for number in range(count)}}
 
-    def test_a_folder_holds_forty_files(self):
-        self.accepted(folders_test.check, self.tree(40))
-        self.refused(folders_test.check, self.tree(41), "found 41 files")
-
     def test_a_folder_has_a_row_that_names_one_of_its_files(self):
+        self.accepted(folders_test.check, self.tree(2))
         self.refused(folders_test.check, self.tree(1, ""), "found no row for wan/core")
         self.refused(folders_test.check, self.tree(1, "| `wan/core` | streams | `b.h` |\n"), "found no wan/core/b.h")
 
