@@ -97,8 +97,15 @@ std::string take_commands(AclRules& rules, std::string_view word, std::string_vi
   constexpr std::array<std::string_view, 4> kSubscribing{"@pubsub", "subscribe", "psubscribe", "ssubscribe"};
   constexpr std::array<std::string_view, 4> kBesideSubscribing{"unsubscribe", "punsubscribe", "sunsubscribe",
                                                                "pubsub"};
+  // These commands have no subcommands. A word behind one of them confines the user to one first argument.
+  constexpr std::array<std::string_view, 3> kConfinable{"select", "eval", "evalsha"};
   const bool allows = rule.starts_with('+');
-  if (names_one_of(rule, kPublishing) || names_one_of(rule, kSubscribing)) {
+  const bool is_pubsub = names_one_of(rule, kPublishing) || names_one_of(rule, kSubscribing);
+  if (rule.find('|') != std::string_view::npos &&
+      (is_pubsub || rule[1] == '@' || (names_one_of(rule, kConfinable) && !rules.all)))
+    return "a rule without a first argument: Atoll cannot confine a command to one database, script or "
+           "channel, so use patterns of keys (~) and channels (&)";
+  if (is_pubsub) {
     if (names_one_of(rule, kPublishing)) rules.publish = allows;
     if (names_one_of(rule, kSubscribing)) rules.subscribe = allows;
   } else if (rule.substr(1) == "@read" || rule.substr(1) == "@write") {

@@ -117,6 +117,8 @@ TEST_CASE("redis users: rules without counterpart are refused by line, and passw
   refuses("user b on ~b:* +@all -del", "\"-del\", expected +@all, +@read or +@write");
   refuses("user app:web on", "the name \"app:web\", expected one without a colon");
   refuses("user b on ~b:* +get", "\"+get\"");
+  for (const std::string rule : {"+select|1", "+evalsha|abc", "+publish|news", "+subscribe|news"})
+    refuses("user b on ~* &* +@read " + rule, "\"" + rule + "\", expected a rule without a first argument");
   refuses("user b on ~a:*:b +@all", "\"~a:*:b\"");
   refuses("user b on ~a? +@all", "\"~a?\"");
   refuses("user b on %X~a +@all", "\"%X~a\"");
