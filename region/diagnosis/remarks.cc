@@ -117,6 +117,9 @@ Lines find_remarks(const Reports& nodes) {
     lines.push_back(
         "TTLs and databases other than 0 are refused until these nodes run a version that supports them: " +
         awaited);
+  else if (const std::string older = find_names(nodes, "older_nodes"); !older.empty())
+    lines.push_back("the features of the newest version stay off until these nodes run that version: " +
+                    older);
   if (const std::string too_old = find_names(nodes, "too_old"); !too_old.empty())
     lines.push_back(
         "these nodes are refused because they were started with a version that cannot read the "

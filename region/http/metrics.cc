@@ -371,8 +371,8 @@ void add_node(Families& families, const json& status) {
                  size(status, "other_version"));
   families.gauge(
       "atoll_awaits_upgrade_of",
-      "Other nodes that must be started or upgraded before TTLs and databases other than 0 can be used.",
-      size(status, "awaits_upgrade_of"));
+      "Other nodes that must be started or upgraded before all features of this version can be used.",
+      size(status, "older_nodes"));
   gauge("unsettled", "atoll_unsettled_entries",
         "Updates that this node has logged and that are not yet committed.");
   gauge("expired_waiting", "atoll_expired_waiting",

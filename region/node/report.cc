@@ -122,7 +122,18 @@ Differing differing_of(const region::NodeState& state) {
   return out;
 }
 
-// Returns the nodes that keep new data formats from being written (region/core/formats/forms.h).
+// Returns the nodes that keep the cluster from agreeing on this program's data format.
+json older_nodes_of(const region::NodeState& state) {
+  json out = json::array();
+  if (state.compatibility.agreed >= region::kForms) return out;
+  for (const auto& [number, peer] : state.peers.all()) {
+    const auto* reported = state.configurations.find(number);
+    if (reported == nullptr || reported->forms < region::kForms) out.push_back(state.name_of(number));
+  }
+  return out;
+}
+
+// Returns the nodes that keep the cluster from agreeing on its first data format.
 json awaited_of(const region::NodeState& state) {
   json out = json::array();
   for (const NodeNumber node : state.compatibility.awaited) out.push_back(state.name_of(node));
@@ -312,6 +323,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"other_topology", differing.topology},
       {"other_version", differing.version},
       {"awaits_upgrade_of", awaited_of(state)},
+      {"older_nodes", older_nodes_of(state)},
       {"too_old", too_old_of(state)},
       {"data_format", state.compatibility.logged},
       {"data_format_max", region::kForms},

@@ -32,8 +32,9 @@ def hurried(rules):
 class Prometheus:
     """Scrapes all nodes of a cluster once a second. Their names are the instances."""
 
-    def __init__(self, cluster):
-        self.cluster, self.process = cluster, None
+    def __init__(self, cluster, **more_ports):
+        """`more_ports` has the ports of further instances."""
+        self.cluster, self.more_ports, self.process = cluster, more_ports, None
         self.address = "127.0.0.1:{}".format(cluster.base_port + PORT_OFFSET)
 
     def __enter__(self):
@@ -41,8 +42,9 @@ class Prometheus:
         os.mkdir(folder)
         with open(RULES) as rules, open(os.path.join(folder, "alerts.yml"), "w") as file:
             file.write(hurried(rules.read()))
-        nodes = [{"targets": ["127.0.0.1:{}".format(node["http"])], "labels": {"instance": name}}
-                 for name, node in self.cluster.processes().items()]
+        ports = {name: node["http"] for name, node in self.cluster.processes().items()} | self.more_ports
+        nodes = [{"targets": ["127.0.0.1:{}".format(port)], "labels": {"instance": name}}
+                 for name, port in ports.items()]
         config = os.path.join(folder, "prometheus.yml")
         with open(config, "w") as file:  # JSON is YAML, too
             json.dump({"global": {"scrape_interval": "1s", "scrape_timeout": "1s", "evaluation_interval": "1s"},
