@@ -105,8 +105,18 @@ Refusal read_users(const DaemonOptions& options, EventLog& log, Daemon& daemon) 
   const auto pin_file = [&options](const std::string& digest) {
     return pin_users_file(options.data_directory, digest);
   };
+  const std::string &file = daemon.settings.access_file, &cluster = daemon.topology.digest;
+  const bool is_outdated = !file.empty() && !daemon.kept_users.is_founded() && is_adopted(file, cluster);
+  if (is_outdated)
+    log.write(LogLevel::warn,
+              "the users file is ignored, because the cluster has adopted it node=" + daemon.self->name +
+                  log_field("remedy",
+                            "wait until the node gets the users from a peer; if all nodes have lost them, "
+                            "restore them, or delete " +
+                                file + kAdoptionSuffix + " and restart the node"));
   auto access = AccessSource::open(
-      {daemon.settings.access_file, daemon.settings.cluster_users, &daemon.kept_users, pin_file},
+      {is_outdated ? "" : file, daemon.settings.cluster_users || is_outdated, &daemon.kept_users, pin_file,
+       [file, cluster] { return note_adoption(file, cluster); }},
       daemon.self->name, log);
   if (!access) return {{ExitCode::usage, access.error().message}};
   daemon.access = std::move(*access);

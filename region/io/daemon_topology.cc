@@ -23,6 +23,13 @@ Refusal find_departure(const topology::Node* self, const std::optional<KeptTopol
   return {{ExitCode::left, why_it_ends(kept->revision)}};
 }
 
+// With such a file and an empty disk, the node would run as a new cluster, and no peer could correct it.
+bool hides_all_peers(const std::string& path, const topology::Revision& now) {
+  if (now.number == 0 || now.file.nodes.size() < 2) return false;
+  const auto file = topology::load(path);
+  return file && file->nodes.size() == 1;
+}
+
 }  // namespace
 
 Refusal find_self(const DaemonOptions& options, Daemon& daemon) {
@@ -47,8 +54,10 @@ Refusal find_self(const DaemonOptions& options, Daemon& daemon) {
 }
 
 void refresh_own_file(const DaemonOptions& options, EventLog& log, const Daemon& daemon) {
+  if (options.refreshed_file.empty()) return;
   // The operators of a cluster that has invited no node distribute its files themselves.
-  if (options.refreshed_file.empty() || daemon.kept.revision.invitations.empty()) return;
+  const topology::Revision& now = daemon.kept.revision;
+  if (now.invitations.empty() && !hides_all_peers(options.refreshed_file, now)) return;
   const auto refreshed = refresh_start_file(options.refreshed_file, options.node, daemon.kept);
   if (refreshed) return;
   log.write(LogLevel::warn, "the node cannot update its topology file node=" + daemon.self->name +

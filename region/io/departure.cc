@@ -37,7 +37,7 @@ Result<topology::Revision> file_in(BytesView frame) {
   if (responses->size() != 1) return {Errc::corrupt, "expected one answer"};
   const Response& response = responses->front();
   if (response.outcome != Outcome::done) return {response.code, response.message};
-  return decode_revision(response.value);
+  return decode_possibly_redacted(response.value);
 }
 
 }  // namespace

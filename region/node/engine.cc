@@ -351,6 +351,14 @@ class Engine::Impl {
   }
 
   void take_file(const region::Request& request, region::Response& response) {
+    if (region::arg::Redacted::of(request)) {
+      response.value = region::encode_revision(region::redacted(node.state().revision));
+      return;
+    }
+    if (region::is_redacted(node.state().revision)) {  // An older client would adopt the empty addresses.
+      response = region::rejected(Errc::unavailable, kHasLeft);
+      return;
+    }
     if (!request.args.empty()) {
       region::FileVoter& voter = node.steward().voter();
       if (const Status voted = voter.answer(request.args.front()); !voted)

@@ -123,5 +123,6 @@ using PartsBefore = Field<uint32_t, ~int64_t{UINT32_MAX}, Op::transaction, Op::t
 
 using LinkOnly = Flag<1, Op::cut>;           // Only the direct links are cut. Version 0.3 ignores this flag.
 using WithRegionReport = Flag<1, Op::file>;  // The reply has a RegionReport as its last value.
+using Redacted = Flag<2, Op::file>;          // The node sets this flag if the client has a former node's key.
 
 }  // namespace atolldb::region::arg

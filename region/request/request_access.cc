@@ -227,6 +227,7 @@ Result<Admitted> Access::admit(Who who, Request& request) const {
     if (is_node_key(who) && !knows(who)) who = kOtherNode;
     if (who == kOtherNode && !asks_for_file)
       return {Errc::forbidden, "this key is a former node's, which may only ask for the topology file"};
+    if (who == kOtherNode) arg::Redacted::set(request, true);
     const KeyView key = *need == Need::prefix_read ? KeyView(request.value) : KeyView(request.key);
     if (who != kOtherNode && !may(who, *need, key))
       return {Errc::forbidden, why_not(knows(who) ? *need : Need::user)};

@@ -13,6 +13,7 @@ namespace {
 // for keys in the wrong partitions, and refuse version 4.
 constexpr uint8_t kRevisionVersion = 1, kRevisionWithRegions = 2, kRevisionWithOut = 3,
                   kRevisionWithSlots = 4;
+constexpr const char* kRedactedKey = "redacted";
 }  // namespace
 
 Bytes encode_revision(const topology::Revision& revision) {
@@ -22,6 +23,34 @@ Bytes encode_revision(const topology::Revision& revision) {
 }
 
 Result<topology::Revision> decode_revision(BytesView bytes) {
+  auto revision = decode_possibly_redacted(bytes);
+  if (revision && is_redacted(*revision))
+    return {Errc::forbidden,
+            "this key belongs to a node that has left the cluster: use a member's key or a credential"};
+  return revision;
+}
+
+topology::Revision redacted(topology::Revision revision) {
+  const auto redact = [](std::vector<topology::Node>& nodes) {
+    for (topology::Node& node : nodes) {
+      for (topology::Address* address : {&node.resp, &node.http, &node.peer, &node.client, &node.ring})
+        address->host.clear();
+      node.public_key = kRedactedKey;
+    }
+  };
+  redact(revision.file.nodes);
+  redact(revision.other.nodes);
+  for (topology::RegionState& region : revision.regions) redact(region.nodes);
+  revision.left_identities.clear();
+  revision.invitations.clear();
+  return revision;
+}
+
+bool is_redacted(const topology::Revision& revision) {
+  return !revision.file.nodes.empty() && revision.file.nodes.front().public_key == kRedactedKey;
+}
+
+Result<topology::Revision> decode_possibly_redacted(BytesView bytes) {
   crdt::Reader head(bytes);
   head.array();
   const auto version =

@@ -112,6 +112,60 @@ class Verbs(AccessTest):
         self.assertIn("keeps its own users", self.refused("access remove shop"))
 
 
+class OutdatedFiles(AccessTest):
+    def test_an_empty_disk_does_not_bring_an_adopted_file_back(self):
+        self.begin("eu-1", "us-1", with_file=True)
+        password = self.done("access add shop --write shop:*")
+        wait_until("the nodes have read the file",
+                   lambda: all(self.admits("shop", password, node) for node in self.site.processes))
+        self.environment["ATOLL_KEY"] = "eu-1/node.key"
+        self.done("access adopt")
+        self.done("access remove shop --cluster")
+        current = self.done("access add cart --write cart:* --cluster")
+        for node in self.site.processes:
+            wait_until("the node ignores the file", Path(self.site.path(node, "users.imported")).exists)
+        self.site.kill("eu-1", "us-1")
+        self.site.wipe("eu-1")
+        self.site.start("eu-1", "cluster.toml", "--config", "users.toml")
+        self.assertFalse(self.admits("shop", password))
+        self.site.start("us-1", "cluster.toml", "--config", "users.toml")
+        wait_until("eu-1 has the users again", lambda: self.admits("cart", current))
+
+    def test_status_reports_an_adopted_file_that_the_node_cannot_mark(self):
+        self.begin("eu-1", with_file=True)
+        os.mkdir(self.site.path("access.toml.adopted"))
+        self.done("access adopt --key eu-1/node.key")
+        wait_until("the status warns", lambda: "outdated" in self.run_atoll("status").stdout)
+        os.remove(self.site.path("access.toml"))
+        wait_until("the warning ends", lambda: "outdated" not in self.run_atoll("status").stdout)
+
+    def test_a_removed_machine_learns_only_that_it_has_left(self):
+        self.begin("eu-1", "eu-2", with_file=True)
+        self.done("node remove eu-2 --yes")
+        left = self.site.processes["eu-2"].wait(120)
+        self.assertIn("has left the cluster", self.refused("topology show --key eu-2/node.key"))
+        self.site.wipe("eu-2")
+        self.site.topology("old.toml", "eu-1", "eu-2")
+        again = subprocess.run([ATOLL + "d", *"--topology old.toml --node eu-2 --data eu-2".split()],
+                               cwd=self.site.root, capture_output=True, timeout=120)
+        self.assertEqual(again.returncode, left)
+        self.assertIn(b"has left the cluster", again.stderr)
+        self.assertNotIn(self.site.keys["eu-1"].encode(), Path(self.site.path("eu-2", "topology")).read_bytes())
+
+    def test_the_first_node_finds_its_peers_after_the_loss_of_its_disk(self):
+        self.begin("eu-1")
+        self.site.replicas = 3
+        for node in ("eu-2", "eu-3"):
+            self.site.start(node, self.site.topology("next.toml", "eu-1", "eu-2", "eu-3"), "--join")
+        self.done("topology apply next.toml")
+        self.done("set kept 1")
+        self.site.kill("eu-1")
+        self.site.wipe("eu-1")
+        self.site.start("eu-1", "cluster.toml")
+        self.site.wait_until_ready("eu-1")
+        self.assertEqual(self.site.call("eu-1", "GET", "kept"), b"1")
+
+
 class Faults(AccessTest):
     def test_a_revocation_names_the_region_that_lacks_it(self):
         self.begin("eu-1", "us-1")

@@ -10,6 +10,7 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/encoding/digest.h"
 #include "region/core/formats/forms.h"
+#include "region/request/request_revision.h"
 #include "region/request/versioned.h"
 #include "storage/files/directory.h"
 #include "storage/files/posix_files.h"
@@ -112,6 +113,7 @@ Status keep_topology(const std::string& data_directory, const KeptTopology& kept
 
 // The copy is not synced, because every start writes it again.
 void publish_topology(const std::string& data_directory, const topology::Revision& revision) {
+  if (is_redacted(revision)) return;
   const std::string path = data_directory + "/" + topology::kCurrentTopologyFile;
   const std::string fresh = data_directory + "/.topology.copy";
   const std::string text = topology::format_stamped(

@@ -1,10 +1,13 @@
 #include "region/io/config/kept_users.h"
 
+#include <fcntl.h>
+
 #include <filesystem>
 #include <fstream>
 #include <iterator>
 
 #include "region/io/config/kept_topology.h"
+#include "storage/files/posix_files.h"
 
 namespace atolldb::region {
 
@@ -45,6 +48,22 @@ std::string pin_users_file(const std::string& data_directory, const std::string&
   if (const auto pinned = read_whole(path, ""); pinned && *pinned) return **pinned;
   (void)write_whole(data_directory, path, present);
   return present;
+}
+
+bool is_adopted(const std::string& users_file, const std::string& cluster_digest) {
+  std::ifstream note(users_file + kAdoptionSuffix);
+  for (std::string digest; note >> digest;)
+    if (digest == cluster_digest) return true;
+  return false;
+}
+
+Status note_adoption(const std::string& users_file, const std::string& cluster_digest) {
+  if (is_adopted(users_file, cluster_digest)) return ok();
+  // Several nodes may share the users file. With O_APPEND, Linux ignores the offset of a write.
+  const auto note = storage::PosixFile::open(users_file + kAdoptionSuffix, O_WRONLY | O_CREAT | O_APPEND);
+  if (!note) return note.error();
+  if (Status written = (*note)->write_at("\n" + cluster_digest + "\n", 0); !written) return written;
+  return (*note)->sync_all();
 }
 
 }  // namespace atolldb::region

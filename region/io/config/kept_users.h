@@ -22,4 +22,10 @@ Result<UserSet> kept_users(const std::string& data_directory);
 // `present`.
 std::string pin_users_file(const std::string& data_directory, const std::string& present);
 
+// A file with this suffix lies beside a users file, and lists the digests of the clusters that have stopped
+// using it. That note outlives the data directory, so a node with an empty disk admits no revoked password.
+inline constexpr const char* kAdoptionSuffix = ".adopted";
+bool is_adopted(const std::string& users_file, const std::string& cluster_digest);
+Status note_adoption(const std::string& users_file, const std::string& cluster_digest);
+
 }  // namespace atolldb::region

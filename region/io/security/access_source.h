@@ -28,6 +28,8 @@ struct AccessOptions {
   const UserSet* kept = nullptr;
   // Gets the present digest of an ignored file, and returns the digest that it had when it was first ignored.
   std::function<std::string(const std::string&)> pin_file = [](const std::string& digest) { return digest; };
+  // Records outside the data directory that the file is ignored.
+  std::function<Status()> note_adoption = [] { return ok(); };
 };
 
 class AccessSource {
@@ -53,6 +55,7 @@ class AccessSource {
       : path_(options.file),
         node_(std::move(node)),
         pin_file_(options.pin_file),
+        note_adoption_(options.note_adoption),
         log_(log),
         watch_({path_}) {}
   Result<std::string> read_text(bool is_first) const;
@@ -67,6 +70,7 @@ class AccessSource {
 
   const std::string path_, node_;
   const std::function<std::string(const std::string&)> pin_file_;
+  const std::function<Status()> note_adoption_;
   EventLog& log_;
   // Only the thread of `watch_` uses these.
   bool is_unread_ = false;  // The last attempt to read the file failed.

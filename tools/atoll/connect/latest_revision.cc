@@ -53,6 +53,7 @@ class RevisionSurvey {
       const Error error = results[i] ? Error{results[i]->code, results[i]->message} : results[i].error();
       if (results[i] && results[i]->outcome == region::Outcome::done) {
         const auto revision = region::decode_revision(results[i]->value);
+        if (!revision && revision.error().code == Errc::forbidden) failure_ = revision.error();
         if (revision && revision->file.digest != copy_.topology.digest)
           strangers_[contacts[i].address.text()] = revision->file.cluster;
         continue;

@@ -68,6 +68,7 @@ Result<topology::Revision> ask_revision(const topology::Topology& known,
     if (answer.response->code == Errc::forbidden)
       return {Errc::forbidden, known.find(answer.node)->name + ": " + answer.response->message};
     const auto revision = region::decode_revision(answer.response->value);
+    if (!revision && revision.error().code == Errc::forbidden) return revision.error();
     if (answer.response->outcome != region::Outcome::done || !revision) {
       older = known.find(answer.node)->name;
       continue;
