@@ -106,6 +106,19 @@ TEST_CASE("dev files: wiped, the directory goes; a stranger's file stays and is 
   CHECK_FALSE(fs::exists(scratch.paths().dir()));
 }
 
+TEST_CASE("dev files: settings that another version generated are wiped, and edited settings stay",
+          "[tools]") {
+  const bool is_edited = GENERATE(false, true);
+  const Scratch scratch;
+  REQUIRE(write_cluster_files(scratch.paths(), small_spec()));
+  const auto topology = topology::load(scratch.paths().topology());
+  REQUIRE(topology);
+  std::ofstream(scratch.paths().settings(), std::ios::trunc)
+      << "[healing]\n# Another version wrote this comment.\nout_after_s = " << (is_edited ? 60 : 600) << "\n";
+  CHECK(!wipe_cluster_files(scratch.paths(), *topology) == is_edited);
+  CHECK(fs::exists(scratch.paths().settings()) == is_edited);
+}
+
 TEST_CASE("dev files: cuts, written and read; none without a file", "[tools]") {
   const Scratch scratch;
   REQUIRE(write_cluster_files(scratch.paths(), small_spec()));

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
@@ -15,9 +16,11 @@
 #include <iostream>
 #include <iterator>
 #include <nlohmann/json.hpp>
+#include <sstream>
 #include <tuple>
 
 #include "crdt/base/retry.h"
+#include "region/io/config/kept_users.h"
 #include "region/io/security/access_rules.h"
 #include "tools/atoll/base/new_certificate.h"
 #include "tools/atoll/base/new_secret.h"
@@ -46,6 +49,23 @@ std::string cluster_port_section(uint16_t offset) {
   return "[cluster_port]\n# This section opens the port for Redis Cluster clients, " + above +
          " above the Redis port\n# (docs/reference/cluster-port.md).\n" +
          (offset == topology::kClusterPortOffset ? "" : "offset = " + above + "\n");
+}
+
+// Returns the lines that have an effect. The comments of generated settings differ between versions.
+std::string without_comments(const std::string& settings) {
+  std::istringstream lines(settings);
+  std::string kept;
+  for (std::string line; std::getline(lines >> std::ws, line);)
+    if (!line.starts_with('#')) kept += line.substr(0, line.find_last_not_of(" \t\r") + 1) + "\n";
+  return kept;
+}
+
+bool are_generated_settings(const std::string& settings) {
+  const std::array port_sections{std::string(), cluster_port_section(kDevClusterPortOffset),
+                                 cluster_port_section(topology::kClusterPortOffset)};
+  return std::ranges::any_of(port_sections, [&](const std::string& section) {
+    return without_comments(section + kHealingSection) == without_comments(settings);
+  });
 }
 
 Error cannot(const std::string& what, const std::string& path) {
@@ -244,16 +264,15 @@ Status wipe_cluster_files(const DevPaths& paths, const topology::Topology& topol
     fs::remove_all(paths.node_dir(node.name), error);
     if (error) return {Errc::io, "cannot remove " + paths.node_dir(node.name) + ": " + error.message()};
   }
-  std::vector<std::string> files = {paths.topology(), paths.next_topology(), paths.token_secret(),
-                                    paths.cuts(),     paths.manifest(),      paths.lock()};
+  std::vector<std::string> files = {paths.topology(),      paths.topology() + ".previous",
+                                    paths.next_topology(), paths.token_secret(),
+                                    paths.cuts(),          paths.manifest(),
+                                    paths.lock()};
   if (const auto spec = read_json(paths.manifest()); spec && spec->value("secure", false))
-    files.insert(files.begin(), {paths.certificate(), paths.certificate_key(), paths.user_key(),
-                                 paths.password(), paths.users(), paths.settings()});
-  const std::string settings = read_whole(paths.settings());
-  if (settings == kHealingSection ||
-      settings == cluster_port_section(kDevClusterPortOffset) + "\n" + kHealingSection ||
-      settings == cluster_port_section(topology::kClusterPortOffset) + "\n" + kHealingSection)
-    files.insert(files.begin(), paths.settings());
+    files.insert(files.begin(),
+                 {paths.certificate(), paths.certificate_key(), paths.user_key(), paths.password(),
+                  paths.users(), paths.users() + region::kAdoptionSuffix, paths.settings()});
+  if (are_generated_settings(read_whole(paths.settings()))) files.insert(files.begin(), paths.settings());
   for (const std::string& file : files) {
     fs::remove(file, error);
     if (error) return {Errc::io, "cannot remove " + file + ": " + error.message()};
