@@ -65,7 +65,7 @@ test('cluster region kill, 50 rounds', python,
   timeout: 3600)
 
 # These tests first build their releases from the project's history.
-foreach release, name : {'0.3.0': 'From03', '0.4.0': 'From04'}
+foreach release, name : {'0.3.0': 'From03', '0.4.0': 'From04', '0.5.0': 'From05'}
   test('cluster upgrade from ' + release, python,
     args: [files('upgrade_test.py'), name],
     env: {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
@@ -78,6 +78,8 @@ endforeach
 test('cluster upgrade from files to commands', python, args: [files('upgrade_commands_test.py')],
   env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
+test('cluster causes of all alerts', python, args: [files('alert_causes_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
 test('cluster contexts', python, args: [files('contexts_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster contexts and removals, full size', python, args: [files('contexts_test.py')], env: full_size_environment,
@@ -280,7 +282,7 @@ foreach name, suite : {'Chains': 'cluster', 'Continuous': 'long'}
   test('cluster encrypted backup ' + name, python, args: [files('encrypted_backup_test.py'), name],
     env: backup_environment, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 300)
 endforeach
-foreach name, suite : {'Verbs': 'cluster', 'Faults': 'long'}
+foreach name, suite : {'Verbs': 'cluster', 'OutdatedFiles': 'cluster', 'Faults': 'long'}
   test('cluster access command ' + name, python, args: [files('access_command_test.py'), name],
     env: backup_environment, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 300)
 endforeach

@@ -106,6 +106,31 @@ class Queueing(Program):
         test.assertLessEqual(len(pushed) - len(acknowledged), self.unsure_pops, self.key + " has lost items")
 
 
+class Streaming(Program):
+    """Adds an entry to a stream, and reads and acknowledges entries as a member of the group `workers`."""
+
+    def __init__(self, ports, key):
+        self.added, self.delivered = set(), []
+        with Client(ports[0]) as client:
+            assert client.call("XGROUP", "CREATE", key, "workers", 0, "MKSTREAM") == "OK"
+        super().__init__(ports, key)
+
+    def step(self, client):
+        self.added.update(self.send(client, ("XADD", self.key, "*", "turn", self.turn)) or [])
+        replies = self.send(client, ("XREADGROUP", "GROUP", "workers", "one", "STREAMS", self.key, ">"))
+        if replies and replies[0]:
+            ids = [entry[0] for entry in replies[0][0][1]]
+            self.delivered += ids
+            self.send(client, ("XACK", self.key, "workers", *ids))
+
+    def check(self, test, client):
+        stored = {entry[0] for entry in client.call("XRANGE", self.key, "-", "+")}
+        pending = {entry[0] for entry in client.call("XPENDING", self.key, "workers", "-", "+", len(stored))}
+        test.assertEqual(self.added - stored, set(), self.key + " has lost entries")
+        test.assertEqual(len(self.delivered), len(set(self.delivered)), self.key + " has delivered an entry twice")
+        test.assertEqual(stored - pending - set(self.delivered), set(), self.key + " has skipped entries")
+
+
 class Ranking(Program):
     """Adds a member to a sorted set, and counts it in the member `total` within the same transaction."""
 

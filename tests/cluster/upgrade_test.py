@@ -1,18 +1,20 @@
 #!/usr/bin/env python3
-"""Loaded clusters of the releases 0.3.0 and 0.4.0 are upgraded node by node, and no acknowledged write is lost (G14).
+"""Loaded clusters of the releases 0.3.0 to 0.5.0 are upgraded node by node, and no acknowledged write is lost (G14).
 
 A release is built from the project's history, which takes minutes, and is kept in the folder ATOLL_RELEASE_DIR.
-ATOLL_RELEASE (0.3.0) and ATOLL_RELEASE_0_4 name the `atoll` of a build that exists already."""
+ATOLL_RELEASE (0.3.0), ATOLL_RELEASE_0_4 and ATOLL_RELEASE_0_5 name the `atoll` of a build that exists already."""
 
 import os
 import shutil
 import subprocess
+from pathlib import Path
 
 from cluster import ATOLL, Cluster, ClusterTest, main, wait_until
+from continuous_backup_test import FollowerTest, now_ms
 from resp_client import Client, Error
-from upgrade_programs import Counting, Expiring, Queueing, Ranking, await_progress
+from upgrade_programs import Counting, Expiring, Queueing, Ranking, Streaming, await_progress
 
-RELEASE, RELEASE_0_4 = "4c28141", "6e10b7d8"
+RELEASE, RELEASE_0_4, RELEASE_0_5 = "4c28141", "6e10b7d8", "223cec8c"
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 COUNT_IN_SCRIPT = "return redis.call('hincrby', KEYS[1], 'n', 1)"
 STORED = [(("SET", "string", "value", "EX", 100_000), ("GET", "string"), b"value"),
@@ -48,9 +50,13 @@ def build_release(commit, *options):
 class Upgrade:
     """The upgrade from one release. A subclass names the release, its data format, and what to store beforehand."""
 
+    cluster_options = []
+
     def test_release_is_upgraded_node_by_node_under_load_g14(self):
         old = self.release()
-        with Cluster(regions="eu,us", program=old) as self.cluster:
+        self.cluster = Cluster(regions="eu,us", program=old)
+        self.cluster.placement += self.cluster_options
+        with self.cluster:
             self.store()
             programs = [program for region in self.cluster.regions
                         for program in self.programs_in(region, self.ports_of(region))]
@@ -96,9 +102,13 @@ class Upgrade:
         for node in ("us-1", "eu-1", "eu-2", "us-2", "us-3"):
             restart(node, ATOLL)
         self.assertEqual(self.formats(), {self.format})
+        self.await_last_node("eu-3")
         restart("eu-3", ATOLL)
         wait_until("all nodes have a newer format", lambda: min(self.formats()) > self.format)
         restart("us-1", ATOLL)
+
+    def await_last_node(self, node):
+        wait_until("the status names the older node", lambda: self.cluster.status("us-1")["older_nodes"] == [node])
 
     def formats(self):
         found = set()
@@ -145,6 +155,15 @@ class Upgrade:
         self.cluster.atoll("digest", "--wait", "60")
 
 
+def programs_of_0_4(region, ports):
+    return [Queueing(ports, region + ":queue"),
+            Ranking(ports, region + ":board"),
+            Expiring(ports, region + ":session", ttl=5, in_transaction=True),
+            Expiring(ports, region + ":plain session", ttl=2, in_transaction=False),
+            Expiring(ports, region + ":window", ttl=0.3, in_transaction=True, rests_after=10),
+            Expiring(ports, region + ":plain window", ttl=0.3, in_transaction=False, rests_after=10)]
+
+
 class From03(Upgrade, ClusterTest):
     format, stored = 3, STORED
 
@@ -165,13 +184,7 @@ class From04(Upgrade, ClusterTest):
         self.assertIn("version 0.4.0 reads formats up to 7: install version", process.communicate(timeout=60)[1])
 
     def programs_in(self, region, ports):
-        return super().programs_in(region, ports) + [
-            Queueing(ports, region + ":queue"),
-            Ranking(ports, region + ":board"),
-            Expiring(ports, region + ":session", ttl=5, in_transaction=True),
-            Expiring(ports, region + ":plain session", ttl=2, in_transaction=False),
-            Expiring(ports, region + ":window", ttl=0.3, in_transaction=True, rests_after=10),
-            Expiring(ports, region + ":plain window", ttl=0.3, in_transaction=False, rests_after=10)]
+        return super().programs_in(region, ports) + programs_of_0_4(region, ports)
 
     def test_transaction_that_combines_keys_in_a_mixed_region_is_never_torn_g14(self):
         with Cluster(regions="eu", program=self.release()) as cluster:
@@ -196,6 +209,58 @@ class From04(Upgrade, ClusterTest):
         is_refused = may_refuse and isinstance(reply, Error) and "finish the upgrade" in str(reply)
         found = [client.call("EXISTS", first), client.call("SCARD", source), client.call("SINTERCARD", 2, source, copy)]
         self.assertEqual(found, [0, 20, 1] if is_refused else [1, 15, 15], reply)
+
+
+class From05(Upgrade, FollowerTest):
+    """The cluster keeps users, and the release's own command takes a continuous backup throughout the upgrade."""
+
+    format, stored = 14, STORED + STORED_0_4
+    cluster_options = ["--feed-hours", "1", "--partitions", "32"]
+
+    def release(self):
+        return os.environ.get("ATOLL_RELEASE_0_5") or build_release(RELEASE_0_5)
+
+    def command(self, cluster, *words):
+        return [cluster.program, *super().command(cluster, *words)[1:]]
+
+    def check_refused(self, process):
+        self.assertIn("version 0.5.0 reads formats up to 14: install version", process.communicate(timeout=60)[1])
+
+    def programs_in(self, region, ports):
+        return [*super().programs_in(region, ports), *programs_of_0_4(region, ports),
+                Streaming(ports, region + ":events")]
+
+    def store(self):
+        super().store()
+        self.cluster.run("access", "init", "--cluster", "--open", "-t", self.cluster.topology)
+        self.cluster.run("access", "add", "default", "--may", "users", "--no-secret", "-t", self.cluster.topology,
+                         "--as", os.path.join(self.cluster.node_dir("eu-1"), "node.key"))
+        self.set_user("eu-1", "on >kept >first >second ~shop:* +@all")
+        self.folder, self.metrics = Path(self.cluster.root, "backups"), Path(self.cluster.root, "backup.prom")
+        self.follower = self.follow("--region", "eu")
+        self.began_ms = self.restorable_after(now_ms())
+        self.at_the_beginning = self.export_at(self.began_ms)
+
+    def set_user(self, node, rules):
+        with Client(self.cluster.port(node)) as client:
+            self.assertEqual(client.call("ACL", "SETUSER", "shop", *rules.split()), "OK")
+
+    def await_last_node(self, node):
+        super().await_last_node(node)
+        self.set_user(node, "<first")
+        self.set_user("us-1", "<second >added")
+
+    def check(self, programs):
+        super().check(programs)
+        for node in self.cluster.names():
+            with Client(self.cluster.port(node)) as client:
+                self.assertEqual([word for word in ("kept", "first", "second", "added")
+                                  if client.call("AUTH", "shop", word) == "OK"], ["kept", "added"], node)
+                self.assertIn("NOPERM", str(client.call("GET", "string")))
+        self.assertIsNone(self.follower.poll())
+        self.assert_follows()
+        self.assert_same(self.export_at(self.began_ms), self.at_the_beginning)
+        self.cluster.run("backup", "verify", str(self.folder))
 
 
 if __name__ == "__main__":
