@@ -31,6 +31,7 @@ test('model sorted sets', python, args: [files('zset_model.py')], suite: specifi
 test('model kept TTLs', python, args: [files('kept_ttl_model.py')], suite: specifications, timeout: 120)
 test('model sketches', python, args: [files('sketch_model.py')], suite: specifications, timeout: 120)
 test('model arrivals', python, args: [files('arrival_model.py')], suite: specifications, timeout: 120)
+test('model list versions', python, args: [files('list_versions_model.py')], suite: specifications, timeout: 120)
 test('model lists', python, args: [files('list_model.py')], suite: specifications, timeout: 120)
 test('model streams', python, args: [files('stream_model.py')], suite: specifications, timeout: 120)
 test('model forms', python, args: [files('forms_model.py')], suite: specifications, timeout: 120)
