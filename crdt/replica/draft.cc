@@ -206,19 +206,21 @@ void Draft::replace(const Delta& delta) {
   const Live* value = nullptr;
   for (const Part& part : delta.parts)
     if (part.name.tag == RowTag::string) value = find(part.live, delta.dot());
+  // The caller has applied spare_expired() to a `delta` without a header, so `again` needs the same. But an
+  // earlier SET or DEL of this draft has already discarded the expired values.
+  const bool spares = delta.parts.front().name.tag != RowTag::header && !seen_.contains(header_row());
   passed_ = passed();
   begin();
   // With these lists, neither this clear nor the next one reads all fields of a large map.
   data_->named_ = replica_.named_.of_key(stored_.prefix());
   KeyState key(*data_, key_, KeyState::to_write);
-  if (value == nullptr && key.type() == Type::none) return;
+  if (value == nullptr && !key.holds_any_value()) return;
   Delta again = key.remove_all(dot_);
   if (value != nullptr)
     insert_sorted(find_part(again, string_row())->live,
                   {.dot = dot_, .hlc = value->hlc, .value = value->value, .since_ms = value->since_ms});
   data_->remember(std::move(key));
-  // The caller has applied spare_expired() to a `delta` without a header, so `again` needs the same.
-  if (delta.parts.front().name.tag != RowTag::header) spare_expired(*data_, again);
+  if (spares) spare_expired(*data_, again);
   date(*data_, again, value != nullptr ? value->until_ms : kNever, false);
   unmark_beside_longer_timer(*data_, again);
   apply(again);

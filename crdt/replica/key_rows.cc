@@ -168,6 +168,12 @@ bool KeyRows::has_items_at_any_time(RowTag tag) const {
   return has_items(tag);
 }
 
+bool KeyRows::has_item_at_any_time(const RowName& row_name) const {
+  Row row = stored(row_name);
+  replica_.sweeps().strip(prefix_, row_name, row);
+  return std::ranges::any_of(row.live, [](const Live& l) { return !l.superseded && !l.is_field_timer; });
+}
+
 const Lifetimes& KeyRows::lifetimes() const { return replica_.read_time().lifetimes(replica_, prefix_); }
 
 // -- Building deltas

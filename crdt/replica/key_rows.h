@@ -71,6 +71,8 @@ class KeyRows {
   bool strip(const RowName& row_name, Row& row) const;
   // Like has_items(), but expired items count, too.
   bool has_items_at_any_time(RowTag tag) const;
+  // Whether the item has a value that no write has replaced, even if that value has expired.
+  bool has_item_at_any_time(const RowName& row_name) const;
   // Returns the key's timers. The reference is valid until the replica reads another key or changes.
   const Lifetimes& lifetimes() const;
 

@@ -104,6 +104,12 @@ std::vector<Type> KeyState::hidden_types() const {
   return types;
 }
 
+bool KeyState::holds_any_value() const {
+  if (type() != Type::none || expired_) return true;
+  const auto is_held = [this](const Collection& one) { return has_items_at_any_time(one.tag); };
+  return has_item_rows_ && replica_.dated() && std::ranges::any_of(kCollections, is_held);
+}
+
 // A collection expires with its last item.
 uint64_t KeyState::deadline() const {
   if (!replica_.dated()) return kNever;

@@ -62,6 +62,9 @@ class KeyState : public KeyRows {
   bool altered() const { return altered_; }
   // Whether a live dot of the rows before the items has expired.
   bool expired() const { return expired_; }
+  // Whether a DEL has anything to remove. Expired values count, because another region may have extended
+  // their TTL.
+  bool holds_any_value() const;
 
   // -- Building deltas
 

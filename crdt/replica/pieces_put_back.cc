@@ -96,7 +96,7 @@ class PutBackUpdate {
       : replica_(replica),
         key_(replica, put.piece.key, KeyState::to_write),
         type_(static_cast<Type>(put.piece.kind)),
-        replaces_(put.mode == PutBackMode::replace && key_.type() != Type::none),
+        replaces_(put.mode == PutBackMode::replace && key_.holds_any_value()),
         needs_same_list_(put.mode == PutBackMode::same_list && key_.type() == Type::list),
         wanted_(std::move(wanted)),
         dot_(wanted_.front().values.front().dot),
@@ -202,6 +202,7 @@ class PutBackUpdate {
     else if (!key_.string().live.empty())
       until_ms = find(find_part(delta, string_row())->live, dot_)->until_ms;
     if (!replica_.dated() && until_ms_ == kNever && until_ms.value_or(kNever) == kNever) return;
+    if (!replaces_) spare_expired(replica_, delta);
     date(replica_, delta, until_ms, type_ == Type::string && !begins);
     // A new collection also gets a timer, as if by EXPIRE. Otherwise each later write would have to read all
     // items to find the collection's expiry time.

@@ -213,8 +213,9 @@ void Replica::remember(KeyState&& key) {
 Result<Mutation> Replica::del(KeyView key, const Dot& dot, Hlc) {
   if (Status checked = check_key(key); !checked) return checked.error();
   KeyState state(*this, key, KeyState::to_write);
-  if (state.type() == Type::none) return Mutation{};
-  Mutation out{state.remove_all(dot), 1, {}};
+  if (!state.holds_any_value()) return Mutation{};
+  const bool exists = state.type() != Type::none;
+  Mutation out{.delta = state.remove_all(dot), .count = exists ? 1 : 0, .is_change = exists};
   release_anchors(out.update());
   remember(std::move(state));
   return out;

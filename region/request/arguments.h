@@ -74,6 +74,10 @@ using Descending = Flag<kDescending, Op::zrange, Op::zrank>;
 // The page has up to kWholeRangeBytes, and a larger range is refused. Older nodes ignore this flag.
 using InOnePage = Flag<2, Op::zrange>;
 using OntoSource = Flag<kOntoSource, Op::sreplace, Op::zreplace>;
+// The write depends on what its command has found in the key, so it leaves expired values in place, as SET NX
+// does. Nodes before version 0.6 ignore this flag and the next.
+using SparesExpired = Flag<0x100, Op::set, Op::del, Op::hset>;
+using WithExpired = Flag<1, Op::keys>;  // The page also lists the expired keys that are still stored.
 using RangeInBits = Flag<1, Op::bitcount, Op::bitpos>;
 using FindsOne = Flag<2, Op::bitpos>;
 using OnlyIfListExists = Flag<1, Op::lpush, Op::rpush>;

@@ -251,7 +251,7 @@ MUTATIONS = [
     "SET NX removes what has expired", "INCR restarts an expired total", "a new life is not marked",
     "a new life's timer revives the old life", "a timer outlives a delete that it had not seen",
     "a concurrent timer leaves no record", "removal stops waiting after a day",
-    "a new life's deadline brings back what expired",
+    "a new life's deadline brings back what expired", "a delete leaves what has expired",
     # anchors
     "without its anchor the later of two timers loses", "a new life overwrites an expired anchor",
     "a baseline keeps no anchor", "a baseline goes before its anchor's timer", "a delete passes kept anchors on",

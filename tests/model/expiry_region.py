@@ -295,6 +295,8 @@ class Region(Replica):
             wanted = self._add(dot, 0, k, arg, None)
         else:
             wanted = getattr(view, "_" + kind)(dot, hlc(time, self.n), k, arg, named)
+        if wanted is None and not bug("a delete leaves what has expired"):
+            wanted = self.delete_expired(view, kind, k, arg)
         if wanted is None:
             return None
         parts: Parts = {rid: part if rid[0] == "j" else self.under(part, until) for rid, part in wanted.items()}
@@ -319,6 +321,20 @@ class Region(Replica):
         elif not bug("a delete passes kept anchors on"):
             parts = {rid: changed(rid, part, lambda _, base: base[:2]) for rid, part in parts.items()}
         return self.commit(k, parts)
+
+    def delete_expired(self, view: "Region", kind: str, k: str, item: Any) -> Any:
+        """A delete removes expired values, too, because another region may have extended their TTL."""
+        def is_stored(tag: str) -> bool:
+            return any(not getattr(v, "superseded", False) for v in self.live((tag, k, item)).values())
+
+        dot = (self.actor, self.n + 1)
+        if kind == "delete" and self.expired(k, NEVER):
+            return view._plain(dot, k, {})
+        if kind == "srem" and not view.other(k, "set") and is_stored("e"):
+            return {("e", k, item): Part({}, view.seen(("e", k, item)), None)}
+        if kind == "hdel" and not view.other(k, "map") and is_stored("f"):
+            return view._over_field(dot, k, item, {})
+        return None
 
     def keep_anchors(self, view: "Region", parts: Parts, k: str, time: int) -> None:
         """An expired anchor stays, so that the values which depend on it stay expired."""

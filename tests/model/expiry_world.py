@@ -73,6 +73,8 @@ class World:
             return False
         delta = region.command(kind, k, arg, time, mine if repeats else given, named)
         if delta is None:
+            if kind == "delete" and before.live - self.oracle.of(before.live, "expire"):
+                raise Failure("DEL leaves a value that an extension of its TTL would bring back")
             return False
         region.stamp = max(region.stamp, time)
         self.tell(self.told[i], i, k, time)

@@ -233,15 +233,16 @@ Result<Mutation> remove(Replica& replica, KeyView name, const std::vector<BytesV
   int64_t removed = 0;
   for (const NamedField& item : in_row_order(std::move(named))) {
     const std::optional<Row> row = key.get(item.name);
-    if (!row || row->live.empty()) continue;
-    ++removed;
+    // An expired field is removed, too, because another region may have extended its TTL.
+    if (!row || (row->live.empty() && !key.has_item_at_any_time(item.name))) continue;
+    removed += row->live.empty() ? 0 : 1;
     delta.parts.push_back(remove_field(key, item.name, *row, true, dot, delta.parts));
   }
-  if (removed == 0) return Mutation{};
+  if (delta.parts.empty()) return Mutation{};
   delta.contexts.push_back(key.clock());
   sort_parts(delta.parts);
   replica.remember(std::move(key));
-  return Mutation{std::move(delta), removed, {}};
+  return Mutation{.delta = std::move(delta), .count = removed, .is_change = removed > 0};
 }
 
 // An increment says nothing about the field's siblings, so it has no context.

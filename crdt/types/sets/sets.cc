@@ -133,14 +133,18 @@ Result<Mutation> remove(Replica& replica, KeyView name, const std::vector<BytesV
   KeyState key(replica, name, KeyState::to_write);
   if (key.is_other_than(Type::set)) return wrong_type();
   Delta delta = key.begin_delta(dot);
-  for (const Element& element : in_row_order(elements))
-    if (const std::optional<Row> row = key.get(element.name); row && !row->live.empty())
-      delta.parts.push_back(key.seen_item(element.name, *row));
+  int64_t removed = 0;
+  for (const Element& element : in_row_order(elements)) {
+    // An expired member is removed, too, because another region may have extended its TTL.
+    const std::optional<Row> row = key.get(element.name);
+    if (!row || (row->live.empty() && !key.has_item_at_any_time(element.name))) continue;
+    removed += row->live.empty() ? 0 : 1;
+    delta.parts.push_back(key.seen_item(element.name, *row));
+  }
   if (delta.parts.empty()) return Mutation{};
   delta.contexts.push_back(key.clock());
-  const auto removed = static_cast<int64_t>(delta.parts.size());
   replica.remember(std::move(key));
-  return Mutation{std::move(delta), removed, {}};
+  return Mutation{.delta = std::move(delta), .count = removed, .is_change = removed > 0};
 }
 
 Result<Mutation> replace(Replica& replica, KeyView name, const std::vector<BytesView>& elements,

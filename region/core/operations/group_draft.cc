@@ -184,7 +184,7 @@ Response GroupDraft::list(const Request& keys) {
     Used& used = *at->second;
     if (!used.draft->has_any_writes() || is_reply_record(used.key)) continue;
     const crdt::Type type = enter(used).data().type(used.key);
-    if (type == crdt::Type::none) continue;
+    if (type == crdt::Type::none && !arg::WithExpired::of(keys)) continue;
     page->values.emplace_back(used.key.bytes());
     page->values.emplace_back(name_of(type));
   }

@@ -23,6 +23,8 @@ constexpr size_t kBytesOfBufferRow = 256;
 // Returns whether the update sets or deletes the whole key. EXPIRE deletes the key if the time has passed.
 bool replaces_key(const Request& request, const crdt::Delta& delta) {
   if (has_trait(request.op, op_table::kAddsItems)) return false;
+  // A DEL that spares expired values removes the other values one by one.
+  if (request.op == Op::del) return delta.parts.front().name.tag == crdt::RowTag::header;
   if (!has_trait(request.op, op_table::kChangesTtl)) return has_trait(request.op, op_table::kReplacesKey);
   return std::ranges::all_of(delta.parts, [](const crdt::Part& part) { return part.timers.empty(); });
 }

@@ -5,9 +5,11 @@
 
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/rows/field_index.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
@@ -30,6 +32,9 @@ bool holds(int64_t conditions, uint64_t before, uint64_t after) {
   return (conditions & kIfEarlier) == 0 || after < before;
 }
 
+// Returns whether an EXPIRE into the past deletes a value whatever TTL another region has given that value.
+bool holds_for_any_ttl(int64_t conditions) { return (conditions & (kIfNone | kIfAny | kIfLater)) == 0; }
+
 bool replaces_all(const Request& request) {
   return has_trait(request.op, op_table::kResetsTtl) ||
          (request.op == Op::set_context && request.args.size() == 1);
@@ -46,8 +51,11 @@ void remove_only_unexpired(const crdt::Replica& data, crdt::Delta& delta) {
     if (crdt::holds_live(bytes)) items.emplace_back(name, crdt::decode_stored(name, bytes));
     return items.size() <= kElementsMax;
   };
+  // Unlike walk_items(), this walk includes the hidden versions of a list, which the update has journalled.
+  crdt::RowId last;
+  last.fill('\xff');
   for (const crdt::Collection& collection : crdt::kCollections)
-    if (key.holds(collection)) key.walk_items(collection.tag, {}, std::cref(collect));
+    if (key.holds(collection)) key.walk_items_between(collection.tag, {}, last, false, std::cref(collect));
   if (items.size() > kElementsMax || delta.omitted > 0) return;
 
   std::erase_if(delta.parts, [](const crdt::Part& part) {
@@ -58,9 +66,9 @@ void remove_only_unexpired(const crdt::Replica& data, crdt::Delta& delta) {
     if (!std::ranges::binary_search(delta.parts, name, {}, &crdt::Part::name))
       removals.push_back(
           crdt::data_type(name.tag).remove_row(key, name, row, delta.dot(), journalled_already));
-  crdt::spare_expired(data, delta);
   std::ranges::move(removals, std::back_inserter(delta.parts));
   crdt::sort_parts(delta.parts);
+  crdt::spare_expired(data, delta);
 }
 
 constexpr BytesView kNoSuchField = "-2", kFieldHasNoTtl = "-1";
@@ -78,23 +86,27 @@ BytesView change_life(crdt::maps::FieldLife& life, int64_t conditions, uint64_t 
 
 Result<crdt::Mutation> mutate_expiry(crdt::Replica& data, const Request& request, const Dot& dot,
                                      crdt::Hlc stamp) {
+  const bool persists = !request.expiry.gives_deadline();
+  const uint64_t until_ms = persists ? crdt::kNever : deadline_of(request.expiry, stamp);
+  const bool deletes = until_ms <= stamp.wall_ms();
   std::optional<Bytes> value;
   if (request.op == Op::getex) {
     auto shown = crdt::strings::read(data, request.key);
     if (!shown) return shown.error();
-    if (shown->type == crdt::Type::none) return crdt::Mutation{};
+    if (shown->type == crdt::Type::none)
+      return deletes ? delete_expired(data, request.key, crdt::Type::string, dot, stamp) : crdt::Mutation{};
     if (shown->type != crdt::Type::string) return {Errc::wrong_type, kWrongType};
     value = std::move(shown->value);
   }
-  const bool persists = !request.expiry.gives_deadline();
-  const uint64_t until_ms = persists ? crdt::kNever : deadline_of(request.expiry, stamp);
   Result<crdt::Mutation> out = crdt::Mutation{};
-  // Both mutators leave an absent key alone, so only a condition needs the key's present TTL.
   const int64_t conditions = arg::TtlConditions::of(request);
-  if (crdt::check_key(request.key) &&
-      (conditions == 0 || holds(conditions, crdt::life_of(data, request.key).until_ms, until_ms)))
-    out = until_ms > stamp.wall_ms() ? crdt::set_deadline(data, request.key, until_ms, dot, stamp)
-                                     : data.del(request.key, dot, stamp);
+  const auto is_allowed = [&] {
+    const crdt::Life life = crdt::life_of(data, request.key);
+    return life.present ? holds(conditions, life.until_ms, until_ms) : holds_for_any_ttl(conditions);
+  };
+  if (crdt::check_key(request.key) && (conditions == 0 || is_allowed()))
+    out = deletes ? data.del(request.key, dot, stamp)
+                  : crdt::set_deadline(data, request.key, until_ms, dot, stamp);
   if (!out || !value) return out;
   out->found = true;
   out->value = std::move(*value);
@@ -120,6 +132,8 @@ Result<crdt::Mutation> expire_fields(crdt::Replica& data, const Request& request
   if (!lives) return lives.error();
   uint64_t until_ms = request.expiry.gives_deadline() ? deadline_of(request.expiry, stamp) : crdt::kNever;
   if (removes(request)) until_ms = 0;
+  const bool deletes_expired =
+      until_ms <= stamp.wall_ms() && holds_for_any_ttl(arg::TtlConditions::of(request));
   std::map<BytesView, crdt::maps::FieldLife> current;
   std::vector<BytesView> changed;
   std::vector<Bytes> replies;
@@ -127,7 +141,7 @@ Result<crdt::Mutation> expire_fields(crdt::Replica& data, const Request& request
     const auto [field, is_first] = current.try_emplace(request.args[i], (*lives)[i]);
     const Bytes& reply = replies.emplace_back(
         change_life(field->second, arg::TtlConditions::of(request), until_ms, stamp.wall_ms()));
-    if (is_first && (reply == "1" || reply == "2")) changed.push_back(field->first);
+    if (is_first && (reply == "1" || reply == "2" || deletes_expired)) changed.push_back(field->first);
   }
   Result<crdt::Mutation> out = crdt::maps::expire(data, request.key, changed, until_ms, dot, stamp);
   if (out) out->values = std::move(replies);
@@ -173,9 +187,14 @@ bool may_change_ttl(const Request& request, uint64_t before, uint64_t after) {
 }
 
 bool stores_beside_expired(const crdt::Replica& data, const Request& request) {
-  if (!arg::OntoSource::of(request) || !data.dated()) return false;
+  const bool has_read_key =
+      request.op == Op::del ? arg::SparesExpired::of(request) : arg::OntoSource::of(request);
+  if (!has_read_key || !data.dated()) return false;
   const crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
   const auto has_passed = [&key](const crdt::Timer& timer) { return !key.lifetimes().is_in_force(timer); };
+  if (key.type() == crdt::Type::map &&
+      crdt::FieldIndex(data.rows(), key.prefix()).next_after(0).value_or(0) <= data.time())
+    return true;
   return key.expired() || (key.type() == crdt::Type::none && key.has_item_rows()) ||
          std::ranges::any_of(key.lifetimes().timers(), has_passed);
 }
@@ -190,7 +209,9 @@ void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp,
   const bool reads_first = has_trait(request.op, op_table::kReadsFirst) &&
                            !crdt::only_removes(*mutation.delta) &&
                            (request.op != Op::hsetex || arg::IfNoField::of(request));
-  if (reads_first || request.condition == Condition::absent) crdt::spare_expired(data, *mutation.delta);
+  if (reads_first || request.condition == Condition::absent ||
+      (arg::SparesExpired::of(request) && request.op != Op::del))
+    crdt::spare_expired(data, *mutation.delta);
   if (stores_beside_expired(data, request)) remove_only_unexpired(data, *mutation.delta);
   crdt::date(data, *mutation.delta, until_ms, request.op == Op::set_context && request.args.size() == 1);
   // A batch of bit operations has an expiry time if an EXPIRE was among them.

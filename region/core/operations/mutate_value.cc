@@ -26,12 +26,22 @@ constexpr std::pair<Op, crdt::Type> kCountsOfTypes[] = {{Op::scard, crdt::Type::
                                                         {Op::llen, crdt::Type::list}};
 }  // namespace
 
+Result<crdt::Mutation> delete_expired(crdt::Replica& data, KeyView key, crdt::Type type, const Dot& dot,
+                                      crdt::Hlc stamp) {
+  if (const crdt::ReadTime::Rewound any(data.read_time()); !data.dated() || data.type(key) != type)
+    return crdt::Mutation{};
+  return data.del(key, dot, stamp);
+}
+
 Result<crdt::Mutation> delete_key(crdt::Replica& data, const Request& request, const Dot& dot,
                                   crdt::Hlc stamp) {
-  for (const auto& [count, type] : kCountsOfTypes)
-    if (arg::OnlyTypeOf::of(request) == count &&
-        crdt::KeyState(data, request.key, crdt::KeyState::to_read).is_other_than(type))
-      return crdt::wrong_type();
+  if (Status checked = crdt::check_key(request.key); !checked) return checked.error();
+  if (arg::SparesExpired::of(request) && data.type(request.key) == crdt::Type::none) return crdt::Mutation{};
+  for (const auto& [count, type] : kCountsOfTypes) {
+    if (arg::OnlyTypeOf::of(request) != count || data.type(request.key) == type) continue;
+    if (data.type(request.key) != crdt::Type::none) return crdt::wrong_type();
+    return delete_expired(data, request.key, type, dot, stamp);
+  }
   return data.del(request.key, dot, stamp);
 }
 
@@ -83,7 +93,10 @@ bool needs_ordered_types(const crdt::Delta& delta) {
 
 bool ends_watches(const Request& request, const crdt::Mutation& mutation) {
   const bool may_write_more = info_of(request.op).site != OpSite::value || request.expiry.gives_deadline();
-  return mutation.is_change && !may_write_more ? *mutation.is_change : mutation.delta.has_value();
+  // An EXPIRE into the past may remove values that had expired already.
+  const bool may_delete = request.op == Op::expire || request.op == Op::getex;
+  return mutation.is_change && (!may_write_more || may_delete) ? *mutation.is_change
+                                                               : mutation.delta.has_value();
 }
 
 Response response_of(const Request& request, crdt::Mutation& mutation) {

@@ -20,6 +20,11 @@ Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition
 // Builds the response to a write. The returned values are moved out of `mutation`.
 Response response_of(const Request& request, crdt::Mutation& mutation);
 
+// Deletes an absent key if its expired values have this type, because another region may have extended their
+// TTL.
+Result<crdt::Mutation> delete_expired(crdt::Replica& data, KeyView key, crdt::Type type, const Dot& dot,
+                                      crdt::Hlc stamp);
+
 // Returns the amount of a decimal increment, or Errc::invalid.
 Result<Decimal> decimal_amount(const Request& request);
 

@@ -12,6 +12,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
+#include "region/request/arguments.h"
 #include "region/request/request_backup.h"
 #include "region/request/request_own_keys.h"
 
@@ -260,6 +261,8 @@ Result<uint64_t> place_of(const Request& request) {
 Result<Response> read_keys(const NodeState& node, Partition& partition, const Request& request) {
   const auto from = place_of(request);
   if (!from) return from.error();
+  std::optional<crdt::ReadTime::Rewound> any_time;
+  if (arg::WithExpired::of(request)) any_time.emplace(partition.data().read_time());
   return page_of(node, partition, *from, request.key.database());
 }
 

@@ -120,7 +120,7 @@ Result<Mutation> get_and_delete(crdt::Replica& data, const Request& request, con
                                 crdt::Hlc stamp) {
   auto found = string_at(data, request.key);
   if (!found) return found.error();
-  if (!*found) return Mutation{};
+  if (!*found) return delete_expired(data, request.key, crdt::Type::string, dot, stamp);
   auto mutation = data.del(request.key, dot, stamp);
   if (!mutation) return mutation;
   mutation->found = true;

@@ -6,6 +6,7 @@
 #include "crdt/base/base64.h"
 #include "region/http/protocol/encoding.h"
 #include "region/http/protocol/exchange.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::http {
 namespace {
@@ -139,7 +140,9 @@ Answer append(const Exchange& exchange) {
 Answer del(const Exchange& exchange) {
   const auto condition = condition_of(exchange);
   if (!condition) return invalid(condition.error().message);
-  const Response response = exchange.ask(Op::del);
+  region::Request deletion = exchange.request(Op::del);
+  region::arg::SparesExpired::set(deletion, *condition == Condition::present);
+  const Response response = exchange.door.ask(std::move(deletion));
   if (failed(response)) return failure(response);
   if (response.number > 0) return no_content();
   return *condition == Condition::present ? not_met(*condition, "key") : not_found("key");

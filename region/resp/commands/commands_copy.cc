@@ -5,6 +5,7 @@
 
 #include "region/request/request_backup.h"
 #include "region/resp/commands/item_pages.h"
+#include "region/resp/commands/whole_writes.h"
 #include "region/resp/dispatch/commands.h"
 
 namespace atolldb::resp {
@@ -77,6 +78,10 @@ region::Expiry expiry_of(const Response& type) {
   return {region::Expiry::Kind::at, static_cast<uint64_t>(parse_number(type.values.front()).value_or(1))};
 }
 
+Request write_of_copy(const Copying& how, Request&& write) {
+  return how.replaces ? std::move(write) : sparing_expired(std::move(write));
+}
+
 void reply_after_copy(Conversation& c, const Copying& how, bool is_copied) {
   how.renames&& how.replaces ? c.reply.ok() : c.reply.integer(is_copied ? 1 : 0);
 }
@@ -102,20 +107,24 @@ Routine copy_key(Conversation& c, const Copying how) {
     if (c.failed(value)) co_return;
     last.value = std::move(value.value);
   } else {
-    bool must_delete = types[1].found;
+    // Even an absent key is deleted, because the pushes after a delete write a whole list (rule 68).
+    bool must_delete = true;
     for (ItemPages pages(c, type->read, source); !pages.has_ended();) {
       Response page = co_await c.ask(pages.next());
       if (c.failed(page)) co_return;
       pages.advance(page);
       if (std::exchange(must_delete, false))
-        if (const Response gone = co_await c.ask(request_on(Op::del, destination)); c.failed(gone)) co_return;
+        if (const Response gone = co_await c.ask(write_of_copy(how, request_on(Op::del, destination)));
+            c.failed(gone))
+          co_return;
       if (page.values.empty()) continue;
-      Request add = request_to_copy(type->add, destination, std::move(page.values));
+      Request add = write_of_copy(how, request_to_copy(type->add, destination, std::move(page.values)));
       if (const Response added = co_await c.ask(std::move(add)); c.failed(added)) co_return;
     }
   }
-  if (last.op == Op::set || last.expiry.gives_deadline()) requests.push_back(std::move(last));
-  if (how.renames) requests.push_back(request_on(Op::del, source));
+  if (last.op == Op::set || last.expiry.gives_deadline())
+    requests.push_back(write_of_copy(how, std::move(last)));
+  if (how.renames) requests.push_back(sparing_expired(request_on(Op::del, source)));
   for (Request& request : requests)
     if (const Response done = co_await c.ask(std::move(request)); c.failed(done)) co_return;
   reply_after_copy(c, how, true);

@@ -7,6 +7,7 @@
 #include "region/rdb/payload_reader.h"
 #include "region/rdb/payload_writer.h"
 #include "region/request/request_backup.h"
+#include "region/resp/commands/whole_writes.h"
 #include "region/resp/dispatch/commands.h"
 
 namespace atolldb::resp {
@@ -89,9 +90,12 @@ std::string payload_fault(const Error& error) {
 }
 
 // Surrounds the writes of the key's content with the removal of its old content, and with its TTL.
-void frame_writes(std::deque<Request>& writes, bool exists, const region::Expiry& expiry) {
+void frame_writes(std::deque<Request>& writes, bool replaces, const region::Expiry& expiry) {
   const bool is_string = writes.front().op == Op::set;
-  if (exists && !is_string) writes.push_front({.op = Op::del});
+  // Even an absent key is deleted, because the pushes after a delete write a whole list (rule 68).
+  if (!is_string) writes.push_front({.op = Op::del});
+  if (!replaces)
+    for (Request& write : writes) write = sparing_expired(std::move(write));
   if (expiry.ms == 0) return;
   if (!is_string) writes.push_back({.op = Op::expire});
   writes.back().expiry = expiry;
@@ -117,7 +121,7 @@ Routine restore_payload(Conversation& c, const Node&) {
     co_await c.ask(read_between_slices(c));
   if (!status) co_return c.reply.error(payload_fault(status.error()));
 
-  frame_writes(writes, type.found, {options.ttl_kind, std::min<uint64_t>(*ttl, region::kExpiryMsMax)});
+  frame_writes(writes, options.replaces, {options.ttl_kind, std::min<uint64_t>(*ttl, region::kExpiryMsMax)});
   for (; !writes.empty(); writes.pop_front()) {
     writes.front().key = Key(c.words[1]);
     if (const Response done = co_await c.ask(std::move(writes.front())); c.failed(done)) co_return;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "region/request/arguments.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/key_walk.h"
 #include "region/resp/dispatch/repeated_reads.h"
@@ -203,6 +204,12 @@ std::vector<Request> in_database(std::vector<Request>&& requests, uint8_t databa
   return std::move(requests);
 }
 
+// A flush also deletes the expired keys, because another region may have extended their TTL.
+std::vector<Request> with_expired(std::vector<Request> listings) {
+  for (Request& listing : listings) region::arg::WithExpired::set(listing, true);
+  return listings;
+}
+
 // Deletes every key that a scan finds, so updates that no local replica has seen survive. FLUSHALL continues
 // with the other databases that the scan of the first database has encountered.
 Routine flush(Conversation& c, const Node& node) {
@@ -221,7 +228,7 @@ Routine flush(Conversation& c, const Node& node) {
     WholeWalk others({node.placement, database});
     WholeWalk& walk = database == 0 ? first : others;
     do {
-      std::vector<Response> pages = co_await c.ask_all(in_database(walk.ask(), database));
+      std::vector<Response> pages = co_await c.ask_all(in_database(with_expired(walk.ask()), database));
       for (Response& page : pages) {
         if (!some_gone || page.outcome != region::Outcome::rejected) continue;
         page.outcome = region::Outcome::unknown;

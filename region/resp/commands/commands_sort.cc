@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <set>
 
+#include "region/request/arguments.h"
 #include "region/resp/commands/item_pages.h"
 #include "region/resp/dispatch/commands.h"
 
@@ -185,7 +186,9 @@ Routine sort_elements(Conversation& c, const Node& node) {
     co_return;
   }
   const BytesView destination = *options.destination;
-  Response written = co_await c.ask(request_of(Op::del, destination));
+  Request deletion = request_of(Op::del, destination);
+  region::arg::SparesExpired::set(deletion, destination == c.words[1]);
+  Response written = co_await c.ask(std::move(deletion));
   for (size_t at = 0; at < result.size() && written.outcome == region::Outcome::done;)
     written = co_await c.ask(push_of_portion(destination, result, at, portion_size(c)));
   if (!c.failed(written)) c.reply.integer(std::ssize(result));

@@ -168,6 +168,7 @@ Routine bitop(Conversation& c, const Node&) {
   const int64_t size = std::ssize(result);
   Request store = request_of(size > 0 ? Op::set : Op::del, c.words[2]);
   store.value = std::move(result);
+  region::arg::SparesExpired::set(store, std::count(c.words.begin() + 3, c.words.end(), c.words[2]) > 0);
   const Response done = co_await c.ask(std::move(store));
   if (!c.failed(done)) c.reply.integer(size);
 }
