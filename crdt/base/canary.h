@@ -319,6 +319,9 @@ namespace atolldb {
   X(batch_without_verdict, "a push or pop that comes to light late takes effect")                           \
   X(batch_on_stored_rows, "the pops of a batch do not see each other")                                      \
   X(push_by_clock_alone, "a push ignores an item whose region's clock is ahead")                            \
+  X(list_version_without_region, "lists that two regions replace in one millisecond are mixed")             \
+  X(losing_list_not_journalled, "a write drops a hidden version of its list without a record")              \
+  X(pop_uncovers_losing_list, "a pop leaves the hidden versions of its list in place")                      \
   X(stream_has_one_cursor, "a consumer group reads all lanes from its last delivered id")                   \
   X(stream_in_any_order, "a region's additions and deliveries overtake each other")                         \
   X(stream_reuses_lane, "a region has the same lane again after a DEL")                                     \

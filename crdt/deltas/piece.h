@@ -90,7 +90,7 @@ enum class PutBackResult : uint8_t {
   again = 2,
   differs = 3,     // nothing was written, because the key has other content, which stays
   expired = 4,     // nothing was written, because the piece has expired
-  other_list = 5,  // nothing was written in the mode `same_list`, and no further piece of the key may be sent
+  other_list = 5,  // nothing was written to another list, and no further piece of the key may be sent
 };
 
 struct PutBack {

@@ -27,6 +27,7 @@ Dot any_item(const KeyRows& key, RowTag tag) {
 
 std::vector<Conflict> conflicts_of_key(const KeyState& key) {
   std::vector<Conflict> out = value_type().list_conflicts(key);
+  if (key.type() == Type::list) out = collection_type(RowTag::item).version_conflicts(key);
   for (const Collection& collection : kCollections) {
     if (!key.hides(collection) || (!out.empty() && out.back().what == collection.hidden)) continue;
     Conflict whole{.row = collection.tag, .what = collection.hidden, .dot = any_item(key, collection.tag)};
@@ -41,7 +42,8 @@ std::vector<Conflict> conflicts_of_key(const KeyState& key) {
 
 bool hides_anything(const KeyState& key) {
   return std::ranges::any_of(kCollections, [&](const Collection& one) { return key.hides(one); }) ||
-         (key.has_value() && value_type().in_conflict(key));
+         (key.has_value() && value_type().in_conflict(key)) ||
+         (key.type() == Type::list && collection_type(RowTag::item).may_have_version_conflicts(key));
 }
 
 // Returns the latest time at which the key's string or counter was written after an expiry, or 0.
@@ -130,7 +132,8 @@ Result<Mutation> write_back(Replica& replica, KeyView key, const Conflict& confl
                             const Dot& dot, Hlc hlc) {
   if (Status checked = check_key(key); !checked) return checked.error();
   const WriteBack request{key, conflict, shown, dot, hlc};
-  if (const Collection* hidden = find_collection(&Collection::hidden, conflict.what))
+  if (const Collection* hidden = find_collection(&Collection::hidden, conflict.what);
+      hidden != nullptr && !conflict.field)
     return uncover(KeyState(replica, key, KeyState::to_read), *hidden, request);
   return data_type(conflict.row).write_back(replica, request);
 }

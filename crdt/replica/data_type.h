@@ -121,6 +121,12 @@ class CollectionType : public DataType {
   virtual size_t count_late(Rows& /*rows*/, BytesView /*prefix*/, std::span<const HeldRow> /*merged*/) const {
     return 0;
   }
+  // The next three functions concern the versions of a list that a later version hides (list_versions.h), and
+  // require that the key has this type. The first does bounded work, and returns true if it cannot tell.
+  virtual bool may_have_version_conflicts(const KeyState& /*key*/) const { return false; }
+  virtual std::vector<Conflict> version_conflicts(const KeyState& /*key*/) const { return {}; }
+  virtual void journal_version_conflicts(const KeyState& /*key*/, const Dot& /*dot*/,
+                                         std::vector<Part>& /*journal*/) const {}
 
  protected:
   using DataType::DataType;

@@ -4,6 +4,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
+#include "crdt/replica/list_versions.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/field_ttls.h"
 #include "crdt/rows/row_codec.h"
@@ -75,12 +76,32 @@ void KeyRows::walk_range(RowTag tag, BytesView after, BytesView up_to, const Row
   walk_live(std::cref(visit_counting));
 }
 
+// The walk looks the shown version up only when it meets an item of any version, which a queue never has.
+template <bool kBack>
+void KeyRows::walk_list(BytesView after, const Rows::Visitor& visit) const {
+  std::optional<RowId> met;
+  std::vector<ListVersion> versions;
+  const auto visit_shown = [&](BytesView key, BytesView bytes) {
+    const RowName item = name_in(key);
+    const std::optional<ListVersion> version = versions.size() == 1 ? std::nullopt : ListVersion::of(item);
+    if (!version) return visit(key, bytes);
+    if (met) return versions.empty() || *version != versions.front() || visit(key, bytes);
+    met = item.id;
+    return false;
+  };
+  walk_range<kBack>(RowTag::item, after, {}, std::cref(visit_shown));
+  if (!met) return;
+  versions = versions_of(*this);
+  walk_range<kBack>(RowTag::item, kBack ? Bytes() : id_before(*met),
+                    kBack ? BytesView(met->data(), met->size()) : BytesView(), std::cref(visit_shown));
+}
+
 void KeyRows::walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit) const {
-  walk_range<false>(tag, after, {}, visit);
+  tag == RowTag::item ? walk_list<false>(after, visit) : walk_range<false>(tag, after, {}, visit);
 }
 
 void KeyRows::walk_items_back(RowTag tag, const Rows::Visitor& visit) const {
-  walk_range<true>(tag, {}, {}, visit);
+  tag == RowTag::item ? walk_list<true>({}, visit) : walk_range<true>(tag, {}, {}, visit);
 }
 
 void KeyRows::walk_items_between(RowTag tag, const RowId& first, const RowId& last, bool descending,
@@ -96,7 +117,7 @@ bool KeyRows::has_items(RowTag tag) const {
   const auto visit = [&](BytesView, BytesView bytes) {
     return bytes == kExpiredField ? ++expired != kExpiredFieldsSearched : !(found = holds_live(bytes));
   };
-  walk_items(tag, {}, std::cref(visit));
+  walk_range<false>(tag, {}, {}, std::cref(visit));
   if (expired < kExpiredFieldsSearched) return found;
   if (const std::optional<uint64_t> known = replica_.counts().count(replica_, prefix_, tag))
     return *known > 0;
@@ -105,14 +126,20 @@ bool KeyRows::has_items(RowTag tag) const {
 }
 
 uint64_t KeyRows::count_items(RowTag tag) const {
-  if (const std::optional<uint64_t> known = replica_.counts().count(replica_, prefix_, tag)) return *known;
+  const std::optional<uint64_t> known = replica_.counts().count(replica_, prefix_, tag);
+  if (known && (tag != RowTag::item || *known < 2)) return *known;
   uint64_t count = 0;
   const auto visit = [&](BytesView, BytesView bytes) {
     if (holds_live(bytes)) ++count;
     return true;
   };
-  walk_items(tag, {}, std::cref(visit));
-  return count;
+  if (!known) {
+    walk_items(tag, {}, std::cref(visit));
+    return count;
+  }
+  const std::vector<ListVersion> versions = versions_of(*this);
+  for (size_t i = 1; i < versions.size(); ++i) walk_version(*this, versions[i], std::cref(visit));
+  return *known - count;
 }
 
 // The item count is maintained independently of the index, so a mismatch reveals lost rows or index nodes.

@@ -3,6 +3,7 @@
 //
 // Unless a function says otherwise, it returns the *visible* form of rows: without timers (EXPIRE records),
 // values that have expired at the replica's time, and values that a background clear has yet to erase.
+// walk_items(), walk_items_back() and count_items() also skip the hidden versions of a list.
 
 #include <memory>
 #include <optional>
@@ -98,6 +99,8 @@ class KeyRows {
  private:
   template <bool kBack>
   void walk_range(RowTag tag, BytesView after, BytesView up_to, const Rows::Visitor& visit) const;
+  template <bool kBack>
+  void walk_list(BytesView after, const Rows::Visitor& visit) const;
 };
 
 // Returns Errc::invalid unless a client's cursor `after` is valid for walk_items().

@@ -174,6 +174,7 @@ Delta KeyState::remove_all(const Dot& dot) const {
 void KeyState::clear_items(const Dot& dot, Delta& delta) const {
   Part header = seen_part(header_row(), header_.row);
   if (has_item_rows_) clear_item_rows(dot, header, delta);
+  if (type() == Type::list) collection_type(RowTag::item).journal_version_conflicts(*this, dot, delta.parts);
   delta.parts.push_back(std::move(header));
 }
 

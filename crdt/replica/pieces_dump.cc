@@ -2,6 +2,7 @@
 #include <utility>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/replica/data_type.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
@@ -16,7 +17,8 @@ constexpr size_t kBytesOfExpiredField = 64;
 
 // A key is dumped in stages: first its string and collections, numbered by their Type, and then its journal.
 // The collections of one type share a stage, so their row ids must ascend from one collection to the next.
-constexpr uint8_t kJournalStage = UINT8_MAX;
+// The hidden versions of a list come just before the journal.
+constexpr uint8_t kJournalStage = UINT8_MAX, kVersionsStage = kJournalStage - 1;
 
 struct DumpPosition {
   static constexpr size_t kSkipBytes = 4, kBytes = 1 + sizeof(RowId) + kSkipBytes;
@@ -57,6 +59,7 @@ class KeyDump {
       add_row(Type::string, {}, piece_type(Type::string).held(key_, string_row()));
     for (const Collection& collection : kCollections)
       if (is_due(static_cast<uint8_t>(collection.type)) && key_.holds(collection)) read_items(collection);
+    if (key_.type() == Type::list && is_due(kVersionsStage)) read_hidden_versions();
     if (is_due(kJournalStage)) read_journal();
     for (Piece& piece : out_.pieces)
       if (piece.state == Piece::State::shown) piece_type(key_.type()).finish_dump(key_.replica(), piece);
@@ -127,6 +130,19 @@ class KeyDump {
     };
     const Bytes after = id_before(first_row_of(static_cast<uint8_t>(collection.type)));
     key_.walk_items(collection.tag, after, std::cref(visit));
+  }
+
+  // The text of a large version is split into several values.
+  void read_hidden_versions() {
+    DumpPosition position{kVersionsStage};
+    for (const Conflict& hidden : collection_type(RowTag::item).version_conflicts(key_))
+      for (size_t at = 0; at < hidden.value.size(); at += kValueBytesMax, ++position.skip) {
+        if (from_.stage == kVersionsStage && position.skip < from_.skip) continue;
+        if (!make_room(position)) return;
+        PieceItem item{.name = Bytes(sizeof(RowId), '\0')};
+        item.values.push_back({hidden.value.substr(at, kValueBytesMax), hidden.hlc.value});
+        add(begin_piece(Type::list, Piece::State::hidden, to_piece_time(hidden.until_ms)), std::move(item));
+      }
   }
 
   void add_lost(Conflict&& lost) {

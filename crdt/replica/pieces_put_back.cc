@@ -7,6 +7,7 @@
 #include "crdt/deltas/context_codec.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/replica/list_versions.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
 #include "crdt/rows/list_ids.h"
@@ -107,6 +108,7 @@ class PutBackUpdate {
     if (replaces_ && is_equal()) return with_result(PutBackResult::equal);
     if (!replaces_ && key_.is_other_than(type_)) return with_result(PutBackResult::differs);
     if (needs_same_list_ && !is_same_list()) return with_result(PutBackResult::other_list);
+    if (!replaces_ && shows_other_version()) return with_result(PutBackResult::other_list);
     Delta delta = replaces_ ? replace() : add_missing();
     if (announces && piece_type(type_).announce(replica_, hlc_, replaces_, delta)) has_more_ = true;
     Mutation out = delta.parts.empty() ? without_update() : with_update(std::move(delta));
@@ -148,6 +150,13 @@ class PutBackUpdate {
     for (size_t i = 1; i < values.size() && type_ == Type::string; ++i)
       if (from_piece_time(values[i].until_ms) != wanted.values[i].until_ms) return false;
     return true;
+  }
+
+  // A list that has been replaced since the backup keeps its content, as a string does.
+  bool shows_other_version() const {
+    const auto has_version = [](const WantedItem& wanted) { return ListVersion::of(wanted.row).has_value(); };
+    const auto first = std::ranges::find_if(wanted_, has_version);
+    return first != wanted_.end() && is_of_other_version(key_, first->row);
   }
 
   bool is_same_list() const {

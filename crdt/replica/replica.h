@@ -58,6 +58,7 @@ struct Origin {
   bool checks_deliveries = false;  // All nodes can read the longer values of consumer groups.
   bool marks_records = false;      // All nodes look for marked reply records.
   bool records_runs = false;       // All nodes can read the runs of streams, and shared pending entries.
+  bool versions_lists = false;     // All nodes show only one version of a list.
 };
 
 class Replica {

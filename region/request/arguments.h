@@ -85,6 +85,10 @@ using StreamResp3 = Flag<1, Op::xreadgroup, Op::xpending, Op::xinfo>;
 using BehindPivot = Flag<1, Op::linsert>;
 using FromRight = Flag<1, Op::lmove>;
 using ToRight = Flag<2, Op::lmove>;
+// The coordinator sets this flag if the same script or transaction has deleted the key (rule 68).
+using WholeList = Flag<4, Op::lpush, Op::rpush, Op::linsert, Op::lmove>;
+// The key has been renamed, so the pushes that follow replace nothing.
+using OfRenamedKey = Flag<0x200, Op::del>;
 
 // -- Resolutions of conflicts (request_resolve.h)
 

@@ -156,6 +156,9 @@ class TransactionCommands {
   virtual std::vector<Bytes> take_replies() = 0;
   // Ends an uncommitted transaction request, and returns the replies to the encoded requests in it.
   virtual std::vector<Bytes> end_part() = 0;
+  // Returns whether the request from next() is a member of a pipeline's bundle, and of no client's
+  // transaction.
+  virtual bool is_independent() const { return false; }
 };
 
 }  // namespace atolldb::region

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
+#include "region/request/list_clearing.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_move.h"
@@ -29,6 +30,38 @@ size_t replies_to(const Request& request) {
   for (BytesView rest = request.value; parser.parse(rest) == Parsed::command; parser.next(), ++count)
     rest.remove_prefix(parser.size());
   return count;
+}
+
+bool may_clear_list(const Command& command, const std::vector<BytesView>& words) {
+  if (is_named(command, {"ltrim"}))
+    return region::is_always_empty(parse_number(words[2]), parse_number(words[3]));
+  if (is_named(command, {"expire", "pexpire"})) return parse_number(words[2]).value_or(1) <= 0;
+  return (command.flags & (Command::kScript | Command::kIsolated)) != 0 ||
+         is_named(command, {"del", "unlink", "expireat", "pexpireat", "flushdb", "flushall"});
+}
+
+bool may_add_to_list(const Command& command, const std::vector<BytesView>&) {
+  return (command.flags & Command::kScript) != 0 ||
+         is_named(command, {"lpush", "rpush", "lpushx", "rpushx", "linsert", "lmove", "blmove", "rpoplpush",
+                            "brpoplpush"});
+}
+
+// Returns the keys of a transaction if one of its commands passes the test, and otherwise none.
+template <typename Test>
+std::vector<KeyView> keys_if_any_command(const Request& request, const Test& test) {
+  std::vector<KeyView> keys;
+  if (request.op != Op::transaction) return keys;
+  CommandParser parser;
+  for (BytesView rest = request.value; keys.empty() && parser.parse(rest) == Parsed::command; parser.next()) {
+    rest.remove_prefix(parser.size());
+    const std::vector<BytesView>& words = parser.words();
+    const Command* command = find_command(words.front());
+    if (command == nullptr || !takes(command->arity, words.size()) || !test(*command, words)) continue;
+    keys.emplace_back(request.key);
+    for (const region::DeclaredKey& declared : region::declared_keys_of(request))
+      keys.push_back(declared.key);
+  }
+  return keys;
 }
 
 Response unreadable_reply() {
@@ -74,6 +107,11 @@ bool Bundle::fits_beside_others(const Asked& asked) const {
   const Request &request = asked.request, &first = members_.front()->request;
   const bool takes_items = region::arg::Count::belongs_to(request.op) || request.op == Op::del;
   if (takes_items && pushed_.contains(request.key)) return false;
+  // The coordinator cannot tell two transactions apart, and would take a delete in one and a push in the
+  // other for the replacement of a list (rule 68).
+  const auto is_deleted = [this](KeyView key) { return deleted_.contains(key); };
+  if (!deleted_.empty() && std::ranges::any_of(keys_if_any_command(request, may_add_to_list), is_deleted))
+    return false;
   if (transaction_ != nullptr && region::is_transaction(request.op) &&
       (request.amount != transaction_->request.amount ||
        !std::ranges::equal(texts_of(request), texts_of(transaction_->request))))
@@ -92,6 +130,7 @@ bool Bundle::try_add(const Asked& asked) {
   if (transaction_ == nullptr && region::is_transaction(request.op)) transaction_ = &asked;
   if (region::has_trait(request.op, region::op_table::kAddsItems) || request.op == Op::xadd)
     pushed_.insert(request.key);
+  for (const KeyView key : keys_if_any_command(request, may_clear_list)) deleted_.insert(key);
   if (members_.empty()) rights_ = rights_of(asked);
   members_.push_back(&asked);
   return true;

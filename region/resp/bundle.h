@@ -46,6 +46,7 @@ class Bundle {
   std::vector<const Asked*> members_;
   const Asked* transaction_ = nullptr;  // The first transaction gives the bundle its flags and arguments.
   std::unordered_set<KeyView, KeyHash, KeyEqual> pushed_;
+  std::unordered_set<KeyView, KeyHash, KeyEqual> deleted_;  // The transactions may delete these keys.
   size_t bytes_ = 0, items_ = 0;
 };
 

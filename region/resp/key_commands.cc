@@ -205,6 +205,10 @@ void KeyCommands::end_encoded(region::Response&& response) {
       (is_uncommitted_ ? replies_of_part_ : replies_).emplace_back(region::encode_responses(one)).size();
 }
 
+bool KeyCommands::is_independent() const {
+  return region::arg::IsBundle::of(*transaction_) && !conversation_ && render_ == nullptr;
+}
+
 std::vector<Bytes> KeyCommands::end_part() {
   read_ = 0;
   knows_texts_ = false;

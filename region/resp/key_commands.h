@@ -37,6 +37,7 @@ class KeyCommands final : public region::TransactionCommands {
   uint64_t take_steps() override { return std::exchange(steps_, 0); }
   std::vector<Bytes> take_replies() override { return std::move(replies_); }
   std::vector<Bytes> end_part() override;
+  bool is_independent() const override;
 
  private:
   Status adopt(const region::Request& transaction, region::Request& request) const;

@@ -4,6 +4,7 @@
 #include <map>
 #include <stdexcept>
 
+#include "tests/crdt/list_history.h"
 #include "tests/crdt/random_history.h"
 #include "tests/crdt/stream_history.h"
 #include "tests/sim/absence_runs.h"
@@ -249,8 +250,9 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
     const auto wrong = crdt::random_history(seed);
     return wrong ? Catch{"model", wrong->substr(0, wrong->find('\n'))} : Catch{};
   }
-  if (where == "stream model") {
-    const std::string wrong = crdt::run_stream_history(seed);
+  if (where == "stream model" || where == "list model") {
+    const std::string wrong =
+        where == "list model" ? crdt::run_list_history(seed) : crdt::run_stream_history(seed);
     return wrong.empty() ? Catch{} : Catch{"model", wrong};
   }
   if (where.starts_with("weak: ")) {

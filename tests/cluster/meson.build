@@ -28,7 +28,7 @@ full_size_environment.set('ATOLL_CLUSTER_LONG', '1')
 priority = 100
 foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'region_kill', 'damage', 'members', 'node_kill', 'alerts', 'disk', 'library_session',
                 'slow_disk', 'events', 'slowlog', 'weak', 'library', 'guide', 'http', 'http_retries', 'dev', 'session', 'redis_clients', 'resp', 'conflicts', 'overload', 'signed_in', 'encrypted', 'drill',
-                'compaction', 'resp_strange', 'locks', 'expiry', 'outdated_ttl', 'by_hand', 'manual', 'databases', 'pause', 'increments', 'link_bytes', 'redis_table', 'users', 'kept_users', 'protection', 'operators', 'user_limits', 'supervised', 'scripts', 'transactions', 'resp_bounds']
+                'compaction', 'resp_strange', 'locks', 'expiry', 'outdated_ttl', 'whole_keys', 'by_hand', 'manual', 'databases', 'pause', 'increments', 'link_bytes', 'redis_table', 'users', 'kept_users', 'protection', 'operators', 'user_limits', 'supervised', 'scripts', 'transactions', 'resp_bounds']
   test('cluster ' + name.replace('_', ' '), python,
     args: [files(name + '_test.py')],
     env: cluster_environment,

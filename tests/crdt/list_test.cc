@@ -11,6 +11,7 @@
 #include "crdt/replica/pieces.h"
 #include "crdt/rows/list_ids.h"
 #include "crdt/types/lists/lists.h"
+#include "tests/crdt/list_history.h"
 #include "tests/crdt/site.h"
 
 namespace atolldb::crdt::list_tests {
@@ -407,6 +408,13 @@ TEST_CASE("lists: items are imported by their indexes, later pushes and insertio
   site.push(End::right, {"last"});
   site.insert(End::right, "0", "between");
   CHECK(site.items() == Items{"first", "0", "between", "1", "last"});
+}
+
+TEST_CASE("lists: regions replace a list concurrently, reads show one version and nothing is lost") {
+  for (uint64_t seed = 1; seed <= 300; ++seed) {
+    CAPTURE(seed);
+    REQUIRE_THAT(run_list_history(seed), Catch::Equals(""));
+  }
 }
 
 }  // namespace atolldb::crdt::list_tests

@@ -1,7 +1,7 @@
 rapidcheck_dep = meson.get_compiler('cpp').find_library('rapidcheck')
 
 # Histories of replicas against an oracle; tests/canaries runs them too.
-crdt_model_lib = static_library('crdt_model', 'oracle.cc', 'random_history.cc', 'stream_history.cc',
+crdt_model_lib = static_library('crdt_model', 'list_history.cc', 'oracle.cc', 'random_history.cc', 'stream_history.cc',
   'stream_stories.cc', 'world.cc',
   dependencies: crdt_dep, cpp_args: '-DATOLL_SLOW_CHECKS', override_options: batch_options)
 crdt_model_dep = declare_dependency(link_with: crdt_model_lib, dependencies: crdt_dep)

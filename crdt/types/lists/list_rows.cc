@@ -55,6 +55,13 @@ Span span_of(const Range& range, uint64_t length) {
 
 std::optional<RowName> row_of_field(BytesView field) { return placed_row_of(RowTag::item, field); }
 
+Part new_item(const RowName& name, const Writing& by, BytesView value) {
+  Part part{.name = name};
+  part.live.push_back(sibling(by.dot, by.hlc, value));
+  part.subject = subject_of(name);
+  return part;
+}
+
 Part remove_item(const KeyState& key, const RowName& name, const Row& row, const Dot& dot,
                  std::vector<Part>& journal) {
   const Live* shown = key.type() == Type::list ? register_of(row).winner : nullptr;

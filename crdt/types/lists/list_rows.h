@@ -34,6 +34,8 @@ struct Span {
 };
 Span span_of(const Range& range, uint64_t length);
 
+// Returns the part that adds an item. No other update has written the row, so the part needs no context.
+Part new_item(const RowName& name, const Writing& by, BytesView value);
 // Returns the part that removes the item, and journals the values that a read does not show (rule 6).
 Part remove_item(const KeyState& key, const RowName& name, const Row& row, const Dot& dot,
                  std::vector<Part>& journal);

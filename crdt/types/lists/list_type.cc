@@ -6,7 +6,9 @@
 #include <algorithm>
 
 #include "crdt/replica/journal.h"
+#include "crdt/replica/list_versions.h"
 #include "crdt/replica/replica.h"
+#include "crdt/types/lists/hidden_versions.h"
 #include "crdt/types/lists/list_rows.h"
 #include "crdt/types/registers/register_conflicts.h"
 #include "crdt/types/registers/register_pieces.h"
@@ -49,11 +51,27 @@ class ListType final : public PlacedItems {
     return out;
   }
 
-  // An item that has been removed comes back at its old place.
+  bool may_have_version_conflicts(const KeyState& key) const override { return may_have_losing_version(key); }
+  std::vector<Conflict> version_conflicts(const KeyState& key) const override { return losing_versions(key); }
+  void journal_version_conflicts(const KeyState& key, const Dot& dot,
+                                 std::vector<Part>& journal) const override {
+    journal_losing_versions(key, dot, journal);
+  }
+
+  void describe_lost(JournalRecord&& record, Conflict& conflict) const override {
+    PlacedItems::describe_lost(std::move(record), conflict);
+    if (names_version(conflict.field)) conflict.what = Hidden::list;
+  }
+
+  // An item that has been removed comes back at its old place. It leaves a version that is not shown, because
+  // it would otherwise be hidden, or hide the list.
   Result<Mutation> write_back(Replica& replica, const WriteBack& request) const override {
     const KeyState key(replica, request.key, KeyState::to_read);
     if (key.is_other_than(Type::list)) return wrong_type();
-    const RowName name = row_of(request.conflict);
+    if (names_version(request.conflict.field)) return write_back_version(key, request);
+    RowName name = row_of(request.conflict);
+    if (request.conflict.lost && is_of_other_version(key, name))
+      name.id = list_id(list_position(name.id), NodeNumber{});
     const Row row = key.get(name).value_or(Row());
     std::vector<Part> unseen;
     if (const Register shown = register_of(row); !shown.empty() && !has_seen_winner(request, shown))
@@ -80,12 +98,16 @@ class ListPieces final : public PieceType {
     return name;
   }
 
+  Row held(const KeyState& key, const RowName& name) const override {
+    return is_of_other_version(key, name) ? Row() : PieceType::held(key, name);
+  }
+
   ItemContent content_of(Row&& row, KeyView key) const override {
     return register_content(std::move(row), key, false);
   }
 
   size_t add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const override {
-    const Row row = held(key, wanted.row);
+    const Row row = PieceType::held(key, wanted.row);
     const MissingValues missing = missing_values(row, key.clock(), wanted);
     if (missing.count == 0) return 0;
     Part& part = parts.emplace_back(key.seen_item(wanted.row, row));

@@ -2,7 +2,9 @@
 #include <string>
 
 #include "crdt/replica/journal.h"
+#include "crdt/replica/list_versions.h"
 #include "crdt/replica/replica.h"
+#include "crdt/types/lists/hidden_versions.h"
 #include "crdt/types/lists/list_rows.h"
 #include "crdt/types/lists/positions.h"
 
@@ -18,26 +20,38 @@ class ListUpdate {
       : replica_(replica),
         by_(by),
         key_(replica, by.key, KeyState::to_write),
-        delta_(key_.begin_delta(by.dot)) {}
+        delta_(key_.begin_delta(by.dot)) {
+    if (!by.is_whole || !replica.origin().versions_lists) return;
+    if (const std::optional<RowName> first = row_at(key_, 0))
+      version_ = ListVersion::of(*first);
+    else
+      version_ = ListVersion::next(key_, by.hlc, replica.origin().region);
+  }
 
   const KeyState& key() const { return key_; }
   bool exists() const { return key_.type() == Type::list; }
   uint64_t length() const { return exists() ? key_.count_items(RowTag::item) : 0; }
 
-  // No other update has written the row, so the part needs no context.
   void add(ListPosition position, BytesView value) {
-    Part& part = delta_.parts.emplace_back();
-    part.name = {RowTag::item, list_id(position, by_.dot.actor.node)};
-    part.live.push_back(sibling(by_.dot, by_.hlc, value));
-    part.subject = subject_of(part.name);
+    const RowName name = version_ && version_->contains(position)
+                             ? version_->row_at(position)
+                             : RowName{RowTag::item, list_id(position, by_.dot.actor.node)};
+    delta_.parts.push_back(new_item(name, by_, value));
+  }
+
+  // Returns the position of the first of `items` items that are added at this end.
+  Result<ListPosition> position_at(End end, size_t items) const {
+    return version_ ? position_in_version(key_, *version_, end, items)
+                    : position_to_push(key_, by_, end, items);
   }
 
   Status push(End end, const std::vector<BytesView>& values) {
-    Result<ListPosition> position = position_to_push(key_, by_, end, values.size());
+    Result<ListPosition> position = position_at(end, values.size());
     if (!position) return position.error();
+    const ListPosition gap = version_ ? kVersionGap : kListGap;
     for (const BytesView value : values) {
       add(*position, value);
-      *position = end == End::right ? *position + kListGap : *position - kListGap;
+      *position = end == End::right ? *position + gap : *position - gap;
     }
     return ok();
   }
@@ -67,6 +81,7 @@ class ListUpdate {
   Mutation finish(Mutation&& result) {
     if (delta_.parts.empty()) return std::move(result);
     delta_.contexts.push_back(key_.clock());
+    if (!version_) remove_hidden_versions(key_, delta_);
     sort_parts(delta_.parts);
     result.delta = std::move(delta_);
     replica_.remember(std::move(key_));
@@ -78,6 +93,7 @@ class ListUpdate {
   const Writing& by_;
   KeyState key_;
   Delta delta_;
+  std::optional<ListVersion> version_;  // The new items belong to this version.
 };
 
 // Calls `write` with an empty update of a key that is a list or does not exist.
@@ -171,7 +187,10 @@ Result<Mutation> set(Replica& replica, const Writing& by, int64_t index, BytesVi
   if (key.type() == Type::none) return {Errc::not_found, "no such key"};
   const std::optional<RowName> item = row_at(key, index);
   if (!item) return {Errc::not_found, "index out of range"};
-  return Mutation{overwrite_item(key, by, *item, value), 1};
+  Delta delta = overwrite_item(key, by, *item, value);
+  remove_hidden_versions(key, delta);
+  sort_parts(delta.parts);
+  return Mutation{std::move(delta), 1};
 }
 
 // As in a map, the part names no context. That tells the index of conflicts that siblings may remain.
@@ -205,7 +224,7 @@ Result<Mutation> insert(Replica& replica, const Writing& by, End side, BytesView
     const ListPlace place = place_beside(update.key(), side, pivot);
     if (!place.found) return Mutation{.count = update.exists() ? -1 : 0};
     const Result<ListPosition> position = place.left.empty() || place.right.empty()
-                                              ? position_to_push(update.key(), by, side, 1)
+                                              ? update.position_at(side, 1)
                                               : position_between(place.left, place.right, by);
     if (!position) return position.error();
     update.add(*position, value);

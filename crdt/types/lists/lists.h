@@ -67,6 +67,8 @@ struct Writing {
   KeyView key;
   Dot dot;
   Hlc hlc;
+  // The same update has deleted the key, so the new items form a version (crdt/replica/list_versions.h).
+  bool is_whole = false;
 };
 
 // Mutation::count is the new length.

@@ -47,6 +47,17 @@ Result<ListPosition> position_to_push(const KeyRows& key, const Writing& by, End
   return {Errc::too_large, "no position is left at this end of the list; remove the item at this end"};
 }
 
+Result<ListPosition> position_in_version(const KeyRows& key, const ListVersion& version, End end,
+                                         size_t items) {
+  const std::optional<RowName> outermost = row_at(key, end == End::right ? -1 : 0);
+  const ListPosition from = outermost ? list_position(outermost->id) : version.middle();
+  const auto beyond = [&](size_t gaps) {
+    return end == End::right ? from + gaps * kVersionGap : from - gaps * kVersionGap;
+  };
+  if (version.contains(beyond(items))) return beyond(1);
+  return {Errc::too_large, "one update has pushed too many items to a new list; push them in several steps"};
+}
+
 bool may_be_pushed(ListPosition position, Hlc hlc) {
   return (std::max(position, kListEnd - 1 - position) - kListMiddle) >> kBitsBelowStamp >= hlc.value;
 }

@@ -4,6 +4,7 @@
 
 #include <vector>
 
+#include "crdt/replica/list_versions.h"
 #include "crdt/types/lists/list_rows.h"
 
 namespace atolldb::crdt::lists {
@@ -11,6 +12,9 @@ namespace atolldb::crdt::lists {
 // Returns the position of the first of `items` pushed items. Each further item lies kListGap further out.
 // Errc::too_large: an imported item lies too near the end of all positions.
 Result<ListPosition> position_to_push(const KeyRows& key, const Writing& by, End end, size_t items);
+// Does the same for a list that consists of one version, whose items lie kVersionGap apart.
+Result<ListPosition> position_in_version(const KeyRows& key, const ListVersion& version, End end,
+                                         size_t items);
 
 // An item near the place of an insertion.
 struct Neighbour {

@@ -5,6 +5,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/encoding/fields.h"
 #include "crdt/replica/key_state.h"
+#include "crdt/replica/list_versions.h"
 
 namespace atolldb::region {
 
@@ -34,6 +35,7 @@ uint64_t reaches_other_items_from(const crdt::Part& part, const std::vector<crdt
 
 uint64_t whole_from_ms(const crdt::Replica& data, const crdt::SectionView& section, uint64_t now_ms) {
   if (std::ranges::any_of(section.parts, changes_whole_key) && !canary(Canary::feed_clear_as_items)) return 0;
+  if (crdt::may_switch_versions(data, section)) return 0;
   if (canary(Canary::feed_extension_as_items)) return crdt::kNever;
   const auto has_timer = [](const crdt::Part& part) { return !part.timers.empty(); };
   if (!data.dated()) return std::ranges::any_of(section.parts, has_timer) ? 0 : crdt::kNever;

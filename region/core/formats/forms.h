@@ -56,6 +56,7 @@ enum class Feature : uint8_t {
   stream_runs = 14,   // Every entry of a stream belongs to a run that consumer groups track (rule 52).
   shared_reads = 14,  // Reads of several keys travel as one message for each node (rule 66).
   // Version 0.6
+  list_versions = 15,  // Reads show one of the lists that regions have written whole (rule 68).
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

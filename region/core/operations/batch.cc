@@ -58,6 +58,7 @@ bool Batch::is_full() const {
 
 Result<Batch::Ran> Batch::run(const Request& request, uint64_t seed, uint64_t& steps_left) {
   draft_.unblock();
+  if (!script_ && !is_under_way_) draft_.begin_program();
   if (is_transaction(request.op)) return run_transaction(request, seed, steps_left);
   if (runs_script(request.op)) return run_script(request, seed, steps_left);
   ++ended_;
@@ -183,7 +184,10 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (*next == nullptr) return Progress::ended;
     if (steps_left == 0) return Progress::paused;
     const size_t bytes_before = reply_bytes();
+    const bool is_independent = commands_->is_independent();
+    if (is_independent && !script_) draft_.begin_program();
     if (const Status performed = perform(**next, steps_left); !performed) return performed.error();
+    if (is_independent && !script_) draft_.begin_program();
     if (draft_.is_blocked()) return Progress::blocked;
     if (script_) return Progress::paused;
     if (draft_.further_keys() >= kDraftKeysMax) return too_many_keys();

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "crdt/replica/list_versions.h"
 #include "crdt/replica/mutation.h"
 #include "crdt/replica/piece_type.h"
 #include "region/core/feed/change_entries.h"
@@ -164,6 +165,8 @@ class ChangeWalk {
         std::ranges::any_of(rows, is_of_other_type) || cursor_.interrupted.contains(dot))
       return true;
     // The entry's time says nothing about states of the key that only another replica has passed through.
+    const auto has_version = [](const crdt::RowName& row) { return crdt::ListVersion::of(row).has_value(); };
+    if (cursor_.reordered.contains(dot) && std::ranges::any_of(rows, has_version)) return true;
     return cursor_.reordered.contains(dot) && !has_only_known_timer(key) &&
            (changed.whole_from_ms != crdt::kNever || key.altered() || key.deadline() != crdt::kNever);
   }

@@ -6,8 +6,12 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/types/registers/register.h"
+#include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
+#include "region/request/arguments.h"
+#include "region/request/list_clearing.h"
 
 namespace atolldb::region {
 
@@ -22,6 +26,15 @@ constexpr size_t kRowsOfKeyDraft = 3;
 // A page of keys looks at about this many keys of the draft. A listing indexes at most kUnindexedKeysMax
 // keys.
 constexpr size_t kListedDraftKeysMax = 512, kUnindexedKeysMax = 4'096;
+
+// Returns whether the write removes all items of a list, however many there are.
+bool clears_any_list(const Request& write, crdt::Hlc stamp) {
+  if (write.op == Op::ltrim && write.args.size() == 2)
+    return is_always_empty(crdt::parse_integer(write.args[0]), crdt::parse_integer(write.args[1]));
+  if (write.op == Op::expire && write.expiry.gives_deadline() && arg::TtlConditions::of(write) == 0)
+    return expiry_time_of(write.expiry, stamp) <= stamp.wall_ms();
+  return write.op == Op::del;
+}
 }  // namespace
 
 GroupDraft::GroupDraft(const crdt::Replica& stored, KeyView first_key, const KeyDraft::Setting& setting,
@@ -86,11 +99,19 @@ KeyDraft* GroupDraft::use(KeyView key) {
   return &draft;
 }
 
+std::optional<Request> GroupDraft::as_whole_list(const Request& write) const {
+  if (latest_->deleted_by != program_ || !arg::WholeList::belongs_to(write.op)) return std::nullopt;
+  Request whole = write;
+  arg::WholeList::set(whole, true);
+  return whole;
+}
+
 Response GroupDraft::perform(const Request& request) {
   if (request.op == Op::keys) return list(request);
   KeyDraft* draft = use(request.key);
   if (draft == nullptr) return rejected(Errc::busy, {});
-  Response response = draft->perform(request);
+  const std::optional<Request> whole = as_whole_list(request);
+  Response response = draft->perform(whole ? *whole : request);
   reads_key(request.op) ? account(*latest_) : note_write(request);
   return response;
 }
@@ -102,6 +123,8 @@ void GroupDraft::apply(const Request& write, crdt::Mutation& mutation) {
 
 void GroupDraft::note_write(const Request& write) {
   account(*latest_);
+  if (clears_any_list(write, latest_->draft->stamp()))
+    latest_->deleted_by = arg::OfRenamedKey::of(write) ? 0 : program_;
   if (!latest_->draft->has_writes()) return;
   (savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes) = true;
   // The value of a SET does not depend on the life of the value that it replaces.
@@ -220,6 +243,7 @@ void GroupDraft::pop_savepoint(bool keeps) {
 void GroupDraft::end_savepoint(bool keeps) {
   for (Used* used : savepoints_.back().keys) {
     keeps ? enter(*used).release() : enter(*used).roll_back();
+    if (!keeps) used->deleted_by = 0;
     account(*used);
   }
   pop_savepoint(keeps);
@@ -239,6 +263,7 @@ bool GroupDraft::end_savepoint(bool keeps, size_t& rows_left, std::list<Request>
       return false;
     }
     is_free ? draft.release() : draft.roll_back();
+    if (!keeps) used.deleted_by = 0;
     account(used);
   }
   pop_savepoint(keeps);

@@ -46,6 +46,13 @@ class GroupDraft {
   // Returns the previous meter, or nullptr.
   KeyDraft::Meter* set_meter(KeyDraft::Meter* meter) { return std::exchange(meter_, meter); }
 
+  // Begins a script, a transaction or an independent request, which the earlier deletes do not concern.
+  void begin_program() { ++program_; }
+  // Returns the write with the flag WholeList if it adds items to a list that the running program has
+  // deleted. The flag is part of the request, so it lasts when a KeyDraft repeats the write. Requires: the
+  // write is on the key of the latest use().
+  std::optional<Request> as_whole_list(const Request& write) const;
+
   // The response is meaningless if is_blocked().
   Response perform(const Request& request);
   // Returns the key's draft for one request, or nullptr if the key is busy. Writes go through apply().
@@ -97,6 +104,7 @@ class GroupDraft {
     std::unique_ptr<KeyDraft> draft;  // prepare_update() frees the drafts of further keys.
     uint64_t time_ms = 0;
     size_t requests = 0;
+    uint64_t deleted_by = 0;  // This program was the last to delete the key, even if the key was absent.
     // These four repeat what the draft has said after its latest request.
     size_t rows = 0, bytes = 0;
     bool needs_several = false, has_changes = false;
@@ -136,6 +144,7 @@ class GroupDraft {
   std::vector<crdt::Delta> sections_;       // These updates of further keys still have provisional dots.
   size_t rows_ = 0, bytes_ = 0, needing_several_ = 0;
   uint64_t passed_ = 0, first_field_expiry_ = crdt::kNever;
+  uint64_t program_ = 1;
   std::optional<uint64_t> expires_ms_;
   bool has_writes_ = false, is_blocked_ = false, shares_rows_ = false, has_advanced_ = false;
 };

@@ -20,6 +20,10 @@ Error index_is_no_number() { return {Errc::invalid, "value is not an integer or 
 
 End right_if(bool condition) { return condition ? End::right : End::left; }
 
+crdt::lists::Writing adding_by(const Request& request, const Dot& dot, crdt::Hlc stamp) {
+  return {request.key, dot, stamp, arg::WholeList::of(request)};
+}
+
 uint64_t magnitude_of(int64_t number) {
   return number < 0 ? 0 - static_cast<uint64_t>(number) : static_cast<uint64_t>(number);
 }
@@ -86,7 +90,7 @@ Response find_items(crdt::Replica& data, const Request& request) {
 
 Result<crdt::Mutation> push_items(crdt::Replica& data, const Request& request, const Dot& dot,
                                   crdt::Hlc stamp) {
-  return crdt::lists::push(data, {request.key, dot, stamp}, right_if(request.op == Op::rpush),
+  return crdt::lists::push(data, adding_by(request, dot, stamp), right_if(request.op == Op::rpush),
                            {request.args.begin(), request.args.end()}, arg::OnlyIfListExists::of(request));
 }
 
@@ -100,7 +104,7 @@ Result<crdt::Mutation> pop_items(crdt::Replica& data, const Request& request, co
 
 Result<crdt::Mutation> move_item(crdt::Replica& data, const Request& request, const Dot& dot,
                                  crdt::Hlc stamp) {
-  return crdt::lists::move(data, {request.key, dot, stamp}, right_if(arg::FromRight::of(request)),
+  return crdt::lists::move(data, adding_by(request, dot, stamp), right_if(arg::FromRight::of(request)),
                            right_if(arg::ToRight::of(request)));
 }
 
@@ -113,7 +117,7 @@ Result<crdt::Mutation> set_item(crdt::Replica& data, const Request& request, con
 
 Result<crdt::Mutation> insert_item(crdt::Replica& data, const Request& request, const Dot& dot,
                                    crdt::Hlc stamp) {
-  return crdt::lists::insert(data, {request.key, dot, stamp}, right_if(arg::BehindPivot::of(request)),
+  return crdt::lists::insert(data, adding_by(request, dot, stamp), right_if(arg::BehindPivot::of(request)),
                              request.args[0], request.value);
 }
 

@@ -42,6 +42,7 @@ AtPlace conflicts_at(crdt::Replica& data, const Key& key, const crdt::RowName& p
   AtPlace out{crdt::conflicts_at(data, key, place), {}};
   if (out.conflicts.empty() || out.conflicts.front().lost) return out;
   if (out.conflicts.back().what >= crdt::Hidden::zset) out.shown_type = data.type(key);
+  if (out.conflicts.front().what == crdt::Hidden::list && out.shown_type == crdt::Type::list) return out;
   const std::optional<Bytes>& field = out.conflicts.front().field;
   if (const auto all = field ? crdt::any_field::siblings(data, key, *field, out.conflicts.front().row)
                              : crdt::strings::siblings(data, key))
@@ -57,8 +58,8 @@ ConflictEntry entry_of(uint64_t hash, const Key& key, crdt::Conflict&& conflict,
   out.key = key;
   out.lost = conflict.lost;
   out.what = conflict.what;
-  out.in_field = conflict.field.has_value();
-  if (conflict.field) out.field = std::move(*conflict.field);
+  out.in_field = conflict.field && !crdt::is_collection(conflict.what);
+  if (conflict.field && out.in_field) out.field = std::move(*conflict.field);
   out.value_bytes = conflict.value.size();
   out.value = shortened(std::move(conflict.value), bytes_max);
   out.dot = conflict.dot;

@@ -70,10 +70,12 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
         budget.require_memory(draft_.further_bytes());
       return response;
     }
-    auto mutation = key->prepare(request);
+    const std::optional<Request> whole = draft_.as_whole_list(request);
+    const Request& write = whole ? *whole : request;
+    auto mutation = key->prepare(write);
     if (!mutation) return rejected(mutation.error());
     const size_t rows_before = draft_.rows_changed();
-    if (!budget.is_spent()) draft_.apply(request, *mutation);
+    if (!budget.is_spent()) draft_.apply(write, *mutation);
     if (draft_.rows_changed() > rows_before || key->records_writes())
       budget.take_memory(bytes_of(request));
     else

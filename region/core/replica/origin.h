@@ -11,7 +11,8 @@ inline crdt::Origin origin_of(const NodeState& node) {
           .regions = node.topology.regions.size(),
           .checks_deliveries = node.compatibility.allows(Feature::checked_deliveries),
           .marks_records = node.compatibility.allows(Feature::marked_records),
-          .records_runs = node.compatibility.allows(Feature::stream_runs)};
+          .records_runs = node.compatibility.allows(Feature::stream_runs),
+          .versions_lists = node.compatibility.allows(Feature::list_versions)};
 }
 
 }  // namespace atolldb::region

@@ -73,7 +73,7 @@ function placeView({ key, type, field: name }) {
 
 /** @param {Conflict} conflict */
 function losingView({ type, value, value_bytes }) {
-  return ["set", "map", "zset", "list", "stream"].includes(type)
+  return ["set", "map", "zset", "list", "stream"].includes(type) && value_bytes === 0
     ? h("p.muted", null, `A whole ${typeText(type)}. Open the key to see it.`)
     : valueView(value, value_bytes);
 }

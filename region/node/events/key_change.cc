@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/replica/list_versions.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/lists/positions.h"
 #include "crdt/types/streams/stream_items.h"
@@ -120,6 +121,8 @@ void KeyChange::note_list_write(const crdt::KeyState& before, const crdt::RowNam
   const bool is_inside = !clears_ && first_ && last_ && *first_ <= name && name <= *last_;
   const crdt::ListPosition position = crdt::list_position(name.id);
   if (is_inside && read_item(before, name)) return written_.add(Event::lset);
+  if (const auto version = crdt::ListVersion::of(name))
+    return written_.add(position < version->middle() ? Event::lpush : Event::rpush);
   if (is_inside && !(is_concurrent_ && crdt::lists::may_be_pushed(position, hlc)))
     return written_.add(Event::linsert);
   written_.add(position < crdt::kListMiddle ? Event::lpush : Event::rpush);

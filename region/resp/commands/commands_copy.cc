@@ -124,7 +124,8 @@ Routine copy_key(Conversation& c, const Copying how) {
   }
   if (last.op == Op::set || last.expiry.gives_deadline())
     requests.push_back(write_of_copy(how, std::move(last)));
-  if (how.renames) requests.push_back(sparing_expired(request_on(Op::del, source)));
+  if (how.renames)
+    region::arg::OfRenamedKey::set(requests.emplace_back(sparing_expired(request_on(Op::del, source))), true);
   for (Request& request : requests)
     if (const Response done = co_await c.ask(std::move(request)); c.failed(done)) co_return;
   reply_after_copy(c, how, true);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "crdt/base/decimal.h"
 #include "crdt/base/utf8.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/base/words.h"
@@ -53,7 +54,19 @@ std::string shown_stands(const Revision& cluster, const ConflictEntry& entry) {
 const char* why_shown(const ConflictEntry& entry) {
   if (entry.what == Hidden::value) return "Every region shows the value with the later time";
   if (entry.what == Hidden::added) return "Increments apply only to numbers, so a text value wins over them";
+  if (entry.what == Hidden::list && shown_collection(entry) == crdt::Type::list)
+    return "Both replaced the whole list, and every region shows the later list";
   return "A key shows the first of its types in the order string, set, map, zset, list";
+}
+
+// A copy of a counter is a plain number, so the conflict does not tell whether its values are such copies.
+const char* note_on_copied_counters(const ConflictEntry& entry) {
+  if (entry.what != Hidden::value || entry.item_of >= crdt::Type::list || !Decimal::parse(entry.value))
+    return "";
+  return "\nIf RENAME, COPY, MOVE or a STORE command copied these numbers from a counter, each number has "
+         "only\n"
+         "the increments that its region had received. The others are missing from the shown number, even\n"
+         "if both numbers are equal. To count all increments, rename a counter in only one region.\n";
 }
 
 std::string story_of_open(const Revision& cluster, const ConflictEntry& entry) {
@@ -111,7 +124,8 @@ std::string place_text(const ConflictEntry& entry) {
 std::string story_of(const Revision& cluster, const ConflictEntry& entry) {
   return entry.id + ": " + (entry.lost ? "lost" : "open") + ", key " + place_text(entry) + "\n\n" +
          loser_wrote(cluster, entry) + ".\n" +
-         (entry.lost ? story_of_lost(cluster, entry) : story_of_open(cluster, entry));
+         (entry.lost ? story_of_lost(cluster, entry) : story_of_open(cluster, entry)) +
+         note_on_copied_counters(entry);
 }
 
 }  // namespace atolldb::tools

@@ -1,0 +1,168 @@
+#include "crdt/types/lists/hidden_versions.h"
+
+#include <algorithm>
+#include <span>
+#include <string>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/base/canary.h"
+#include "crdt/base/printable.h"
+#include "crdt/replica/journal.h"
+#include "crdt/replica/list_versions.h"
+#include "crdt/replica/replica.h"
+#include "crdt/types/registers/register_conflicts.h"
+
+namespace atolldb::crdt::lists {
+
+namespace {
+
+// No push or insertion chooses a position that begins with these hexadecimal digits.
+constexpr BytesView kFieldOfVersion = "000000006c697374";
+// Each concurrent update of a list has its versions compared, so that comparison reads only this much.
+constexpr size_t kComparedBytesMax = 64U << 10, kComparedBytesOfItem = 32;
+
+// Returns the items as netstrings, or nothing if they weigh more than `bytes_max`.
+std::optional<Bytes> text_of_version(const KeyRows& key, const ListVersion& version, size_t bytes_max) {
+  Bytes text;
+  size_t bytes = 0;
+  walk_version(key, version, [&](BytesView, BytesView row) {
+    const BytesView value = winner_in(row).value_or(Winner()).value;
+    bytes += kComparedBytesOfItem + value.size();
+    if (bytes > bytes_max) return false;
+    text.append(std::to_string(value.size())).append(":").append(value).append(",");
+    return true;
+  });
+  return bytes <= bytes_max ? std::optional(std::move(text)) : std::nullopt;
+}
+
+// Returns no items if the text is malformed.
+std::vector<BytesView> items_in_text(BytesView text) {
+  std::vector<BytesView> items;
+  while (!text.empty()) {
+    const size_t colon = text.find(':');
+    const auto size = static_cast<size_t>(parse_integer(text.substr(0, colon)).value_or(-1));
+    if (colon == BytesView::npos || size >= text.size() - colon - 1) return {};
+    items.push_back(text.substr(colon + 1, size));
+    text.remove_prefix(colon + size + 2);
+  }
+  return items;
+}
+
+// Unlike a walk, get() always applies the key's timers to the item's expiry time.
+JournalRecord record_of_item(const KeyRows& key, BytesView at, BytesView bytes) {
+  const Row row = key.get(name_in(at)).value_or(decode_stored(name_in(at), bytes));
+  return kType.record(row, *register_of(row).winner);
+}
+
+// The record has the dot, the timestamp and the expiry time of the version's first item.
+JournalRecord record_of_version(const KeyRows& key, const ListVersion& version) {
+  JournalRecord record;
+  walk_version(key, version, [&](BytesView at, BytesView row) {
+    record = record_of_item(key, at, row);
+    return false;
+  });
+  record.value = text_of_version(key, version, SIZE_MAX).value_or(Bytes());
+  Bytes hash;
+  atolldb::append_big_endian(hash, hash_of(kFieldOfVersion, record.value).low);
+  record.field = Bytes(kFieldOfVersion) + hex_digits_of(hash);
+  return record;
+}
+
+// Journals those of the versions whose items differ from `kept`.
+void journal_versions(const KeyRows& key, std::span<const ListVersion> versions, BytesView kept,
+                      const Dot& dot, std::vector<Part>& journal) {
+  for (const ListVersion& version : versions) {
+    const JournalRecord record = record_of_version(key, version);
+    if (record.value == kept || canary(Canary::losing_list_not_journalled)) continue;
+    if (record.value.size() <= kValueBytesMax) {
+      journal.push_back(journal_part(dot, record));
+      continue;
+    }
+    walk_version(key, version, [&](BytesView at, BytesView row) {
+      journal.push_back(journal_part(dot, record_of_item(key, at, row)));
+      return true;
+    });
+  }
+}
+
+void remove_versions(const KeyState& key, std::span<const ListVersion> versions, Delta& delta) {
+  const Dot dot = delta.dot();
+  for (const ListVersion& version : versions)
+    walk_version(key, version, [&](BytesView at, BytesView row) {
+      Part part = remove_item(key, name_in(at), decode_stored(name_in(at), row), dot, delta.parts);
+      delta.parts.push_back(std::move(part));
+      return true;
+    });
+}
+
+}  // namespace
+
+bool names_version(const std::optional<Bytes>& field) { return field && field->starts_with(kFieldOfVersion); }
+
+bool may_have_losing_version(const KeyState& key) {
+  const std::vector<ListVersion> versions = versions_of(key);
+  if (versions.size() < 2) return false;
+  const std::optional<Bytes> shown = text_of_version(key, versions.front(), kComparedBytesMax);
+  return !shown || std::any_of(versions.begin() + 1, versions.end(), [&](const ListVersion& hidden) {
+    return text_of_version(key, hidden, kComparedBytesMax) != shown;
+  });
+}
+
+// Equal hidden versions are one conflict.
+std::vector<Conflict> losing_versions(const KeyState& key) {
+  std::vector<Conflict> out;
+  const std::vector<ListVersion> versions = versions_of(key);
+  if (versions.size() < 2) return out;
+  const JournalRecord shown = record_of_version(key, versions.front());
+  for (const ListVersion& hidden : std::span(versions).subspan(1)) {
+    JournalRecord record = record_of_version(key, hidden);
+    if (record.value == shown.value || std::ranges::count(out, record.value, &Conflict::value) > 0) continue;
+    Conflict& conflict = out.emplace_back(conflict_of(record));
+    conflict.what = Hidden::list;
+    conflict.value = std::move(record.value);
+    conflict.shown = shown.value;
+    conflict.shown_dot = shown.loser;
+    conflict.shown_hlc = shown.hlc;
+  }
+  return out;
+}
+
+void journal_losing_versions(const KeyState& key, const Dot& dot, std::vector<Part>& journal) {
+  if (const std::vector<ListVersion> versions = versions_of(key); versions.size() > 1)
+    journal_versions(key, std::span(versions).subspan(1), record_of_version(key, versions.front()).value, dot,
+                     journal);
+}
+
+void remove_hidden_versions(const KeyState& key, Delta& delta) {
+  const auto has_version = [](const Part& part) { return ListVersion::of(part.name).has_value(); };
+  if (!delta.any_part(has_version) || find_part(delta, header_row()) != nullptr) return;
+  const std::vector<ListVersion> versions = versions_of(key);
+  if (versions.size() < 2 || canary(Canary::pop_uncovers_losing_list)) return;
+  journal_losing_versions(key, delta.dot(), delta.parts);
+  remove_versions(key, std::span(versions).subspan(1), delta);
+}
+
+// The old rows of the version cannot stay, because a concurrent pop in another region removes them.
+Result<Mutation> write_back_version(const KeyState& key, const WriteBack& request) {
+  const std::vector<BytesView> items = items_in_text(request.conflict.value);
+  if (items.empty())
+    return {Errc::corrupt, "found other bytes, expected the items of a list in the conflict"};
+  Delta delta = key.begin_delta(request.dot);
+  delta.contexts.push_back(key.clock());
+  const std::vector<ListVersion> versions = versions_of(key);
+  const bool has_seen_shown = !request.conflict.lost && !versions.empty() &&
+                              (request.shown.counter == 0 || request.shown == request.conflict.shown_dot);
+  journal_versions(key, std::span(versions).subspan(has_seen_shown ? 1 : 0), request.conflict.value,
+                   request.dot, delta.parts);
+  remove_versions(key, versions, delta);
+  const ListVersion version = ListVersion::next(key, request.hlc, key.replica().origin().region);
+  for (size_t i = 0; i < items.size(); ++i)
+    delta.parts.push_back(new_item(version.row_at(version.middle() + i * kVersionGap),
+                                   {request.key, request.dot, request.hlc}, items[i]));
+  Mutation out{std::move(delta)};
+  finish_write_back(key, request, {}, out);
+  if (key.type() == Type::none) out.until_ms = request.conflict.until_ms;
+  return out;
+}
+
+}  // namespace atolldb::crdt::lists
