@@ -7,6 +7,7 @@
 #include "region/io/daemon_state.h"
 #include "region/io/log/log_line.h"
 #include "region/io/os/clock.h"
+#include "region/request/request_revision.h"
 #include "wan/io/zap_handler.h"
 
 namespace atolldb::region {
@@ -54,7 +55,7 @@ Refusal find_self(const DaemonOptions& options, Daemon& daemon) {
 }
 
 void refresh_own_file(const DaemonOptions& options, EventLog& log, const Daemon& daemon) {
-  if (options.refreshed_file.empty()) return;
+  if (options.refreshed_file.empty() || is_redacted(daemon.kept.revision)) return;
   // The operators of a cluster that has invited no node distribute its files themselves.
   const topology::Revision& now = daemon.kept.revision;
   if (now.invitations.empty() && !hides_all_peers(options.refreshed_file, now)) return;

@@ -69,7 +69,7 @@ std::string take_secret(AclRules& rules, std::string_view rule, const PasswordHa
 
 void set_commands(AclRules& rules, bool read, bool write, bool all) {
   rules.read = read, rules.write = write, rules.all = all;
-  rules.publish = rules.subscribe = all;
+  rules.publish = rules.subscribe = rules.selects = all;
   rules.narrow = {};
   rules.withheld.clear();
 }
@@ -101,8 +101,11 @@ std::string take_commands(AclRules& rules, std::string_view word, std::string_vi
   constexpr std::array<std::string_view, 3> kConfinable{"select", "eval", "evalsha"};
   const bool allows = rule.starts_with('+');
   const bool is_pubsub = names_one_of(rule, kPublishing) || names_one_of(rule, kSubscribing);
-  if (rule.find('|') != std::string_view::npos &&
-      (is_pubsub || rule[1] == '@' || (names_one_of(rule, kConfinable) && !rules.all)))
+  const bool is_granted = is_pubsub ? (names_one_of(rule, kPublishing) ? rules.publish : rules.subscribe)
+                                    : rules.all || (rules.selects && rule.starts_with("+select"));
+  if (rule == "+select" || rule == "+@connection") rules.selects = true;
+  if (rule.find('|') != std::string_view::npos && !(allows && is_granted) &&
+      (is_pubsub || rule[1] == '@' || names_one_of(rule, kConfinable)))
     return "a rule without a first argument: Atoll cannot confine a command to one database, script or "
            "channel, so use patterns of keys (~) and channels (&)";
   if (is_pubsub) {

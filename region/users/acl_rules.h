@@ -31,6 +31,7 @@ struct AclRules {
   // The first rule that allows single data commands. It is an error unless the user has +@read and +@write.
   std::string_view narrow = {};
   std::string withheld = {};  // the rules that forbid commands which Atoll cannot forbid individually
+  bool selects = false;       // Without SELECT, Redis confines the user to database 0.
 };
 
 // Returns the secret that stands for a password.

@@ -131,13 +131,12 @@ class OutdatedFiles(AccessTest):
         self.site.start("us-1", "cluster.toml", "--config", "users.toml")
         wait_until("eu-1 has the users again", lambda: self.admits("cart", current))
 
-    def test_status_reports_an_adopted_file_that_the_node_cannot_mark(self):
+    def test_status_reports_an_adopted_file_until_it_is_deleted(self):
         self.begin("eu-1", with_file=True)
-        os.mkdir(self.site.path("access.toml.adopted"))
         self.done("access adopt --key eu-1/node.key")
-        wait_until("the status warns", lambda: "outdated" in self.run_atoll("status").stdout)
+        wait_until("the status warns", lambda: "revoked" in self.run_atoll("status").stdout)
         os.remove(self.site.path("access.toml"))
-        wait_until("the warning ends", lambda: "outdated" not in self.run_atoll("status").stdout)
+        wait_until("the warning ends", lambda: "revoked" not in self.run_atoll("status").stdout)
 
     def test_a_removed_machine_learns_only_that_it_has_left(self):
         self.begin("eu-1", "eu-2", with_file=True)

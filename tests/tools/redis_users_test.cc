@@ -44,7 +44,7 @@ TEST_CASE("redis users: names, passwords and prefixes, as ACL SAVE writes them",
       CHECK(everybody.secrets == Texts{"none"});
       CHECK(values_of(everybody, "read") == Texts{"*"});
       CHECK(everybody.write.empty());
-      REQUIRE(redis.remarks.size() == 1);
+      REQUIRE(redis.remarks.size() == 2);
       CHECK(redis.remarks[0].starts_with("alice: +@all allows everything with their keys, and nothing else"));
     }
 }
@@ -82,8 +82,8 @@ TEST_CASE("redis users: what differs from Redis is said", "[tools]") {
       "user a off nopass ~* +@all\nuser b >secret ~* +@all\nuser c on >secret\nuser d on >s %W~log:* +@all\n"
       "user e on >s ~log:* +@write\nuser f on ~x +@read");
   REQUIRE(redis.users.size() == 4);  // a and b are off
-  REQUIRE(redis.remarks.size() == 7);
-  CHECK(Texts(redis.remarks.begin(), redis.remarks.end() - 1) ==
+  REQUIRE(redis.remarks.size() == 8);
+  CHECK(Texts(redis.remarks.begin(), redis.remarks.end() - 2) ==
         Texts{"a: is off, and was left out", "b: is off, and was left out",
               "c: may authenticate, but has permission for no key",
               "d: may read what it may write, unlike in Redis",
@@ -94,13 +94,14 @@ TEST_CASE("redis users: what differs from Redis is said", "[tools]") {
 
 TEST_CASE("redis users: rules that grant no more than Atoll does are accepted", "[tools]") {
   const RedisUsers redis = users_from(
-      "user a on >s ~a:* +@read +@connection +ping +client|setname -@admin\n"
+      "user a on >s ~a:* +@read +@connection +select|1 +ping +client|setname -@admin\n"
       "user b on >s ~* +@read +@write +get -@dangerous\nuser c on >s ~c:* +@all -@write -flushall");
   REQUIRE(redis.users.size() == 3);
   CHECK(values_of(redis.users[0], "read") == Texts{"a:*"});
   CHECK(values_of(redis.users[1], "write") == Texts{"*"});
   CHECK(redis.users[2].write.empty());
-  REQUIRE(redis.remarks.size() == 2);
+  REQUIRE(redis.remarks.size() == 3);
+  CHECK_THAT(redis.remarks[2], Catch::StartsWith("b: may use their keys in all databases"));
   CHECK_THAT(redis.remarks[0],
              Catch::StartsWith("b: -@dangerous has no effect") && Catch::Contains("and FLUSHALL"));
   CHECK_THAT(redis.remarks[1], Catch::Contains("but not FLUSHALL"));

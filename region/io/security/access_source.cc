@@ -210,13 +210,14 @@ void AccessSource::read_again(bool changed) {
 // An operator who edits the users file after its import may believe that a password is revoked.
 void AccessSource::check_ignored_file() {
   const auto text = read_text(false);
-  const bool may_be_used_again = text && !note_adoption_();
+  // The note may be unwritable, or get lost with the machine, so the file is reported in any case.
+  if (text) (void)note_adoption_();
   const std::string digest = digest_of_users_in(text ? *text : "");
   if (pinned_digest_.empty()) pinned_digest_ = pin_file_(file_digest_.empty() ? digest : file_digest_);
   const std::lock_guard lock(mutex_);
   file_fault_.clear();
-  if (may_be_used_again)
-    file_fault_ = "after the loss of its disk, the node would accept the outdated passwords in " + path_ +
+  if (text)
+    file_fault_ = "on a new disk or machine, the node could accept revoked passwords from " + path_ +
                   ": delete the file, and replace `file` under [access] with users = \"cluster\"";
   has_news_ = true;
   if (!text || digest == pinned_digest_) return;

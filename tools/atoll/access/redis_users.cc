@@ -32,7 +32,7 @@ Result<RedisUsers> read_redis_users(std::string_view text, const std::string& fi
   text = without_mark(text);
   RedisUsers out;
   std::set<std::string> names;
-  std::string with_all;
+  std::string with_all, without_select;
   for (size_t number = 1; !text.empty(); ++number) {
     const size_t end = std::min(text.find('\n'), text.size());
     const std::vector<std::string_view> words = words_of(text.substr(0, end));
@@ -65,6 +65,8 @@ Result<RedisUsers> read_redis_users(std::string_view text, const std::string& fi
     if (rules.no_password && rules.name != region::kDefaultUser)
       return wrong("\"nopass\"", "a password: only the user \"default\" may be without");
     out.users.push_back(user_of_acl(rules, out.remarks));
+    if (!rules.selects && (rules.read || rules.write))
+      without_select += (without_select.empty() ? "" : ", ") + rules.name;
     if (rules.all) with_all += (with_all.empty() ? "" : ", ") + rules.name;
   }
   if (names.empty()) return {Errc::invalid, file + ": found no user, expected a Redis ACL file"};
@@ -72,6 +74,9 @@ Result<RedisUsers> read_redis_users(std::string_view text, const std::string& fi
     out.remarks.push_back(with_all +
                           ": +@all allows everything with their keys, and nothing else; `atoll access add "
                           "NAME --may operate` lets a user change the cluster");
+  if (!without_select.empty())
+    out.remarks.push_back(without_select +
+                          ": may use their keys in all databases, although Redis allowed only database 0");
   return out;
 }
 
