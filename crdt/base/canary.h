@@ -102,6 +102,12 @@ namespace atolldb {
   X(request_id_of_elsewhere, "a request id of another region is taken")                                     \
   X(random_not_of_the_seed, "something random does not come from the seed")                                 \
   X(memory_from_one, "a node that lost its memory votes again after one exchange")                          \
+  X(clocks_up_are_majority, "the clocks of the nodes that are up count as a majority")                      \
+  X(restart_forgets_time, "a restarted node does not know the time that was agreed")                        \
+  X(latest_clock_guessed, "after a reboot, the latest of the clocks that disagree is believed")             \
+  X(data_time_stands_still, "TTLs stand still after most clocks were set back")                             \
+  X(lead_never_shrinks, "clocks that go back and forward again expire keys")                                \
+  X(future_stamp_spreads, "one node's timestamp in the future becomes the time of all regions")             \
   X(wall_clock_unbounded, "a node far ahead of the others stamps with its own clock")                       \
   X(remove_by_name, "an element that was removed stays out, whoever adds it anew")                          \
   X(stamps_alone, "of two values with equal stamps the first in the row wins")                              \

@@ -140,6 +140,8 @@ bool Node::hear(NodeNumber from, const FrameHeader& header) {
     state_.work.out.send(from, Refuse{accepted.start, accepted.random});
     return false;
   }
+  // This frame may let the node join, and its first timestamps must take the sender's clock into account.
+  if (state_.own.joining && heard == Peers::Heard::came_up) refresh_time();
   if (header.revision < state_.revision.number) {
     moves_.tell_revision(from);
     // This region is closed for removal. A peer that does not know that yet must commit nothing (rule 28).
@@ -153,7 +155,7 @@ bool Node::hear(NodeNumber from, const FrameHeader& header) {
   if (before.local && header.sessions != crdt::Hlc{}) {
     state_.work.effects.for_streams().sessions = true;
     // This node's watermarks must reach the timestamps that the peer has given to sessions (rule 18).
-    state_.work.hlc.observe(header.sessions, state_.peers.clamped_wall(now));
+    state_.work.hlc.observe(header.sessions, state_.data_time_ms());
   }
   // Lost disks and damaged rows must be handled before any vote in this frame is counted.
   check_news();
@@ -285,7 +287,7 @@ void Node::handle_tick(Now now) {
   if (now.monotonic < next_tick_) return;
   next_tick_ = now.monotonic + kTickEvery;
   for (const NodeNumber node : state_.peers.expire(now)) peer_down(node);
-  state_.peers.refresh_median(now);
+  refresh_time();
   fitness_.refresh();
   if (disk_watch_.look()) partitions_.wake_all();
   memory_.tick();
@@ -325,6 +327,35 @@ void Node::handle_tick(Now now) {
   versions_.tell();
   if (quiet()) next_tick_ = now.monotonic + kIdleTickEvery;
   next_tick_ = std::min(next_tick_, state_.peers.next_timeout());
+}
+
+void Node::refresh_time() {
+  state_.peers.refresh_time(state_.now,
+                            {.stamp_ms = state_.work.hlc.highest().wall_ms(),
+                             .is_joining = !memory_.joined(),
+                             .may_lead = state_.compatibility.has_agreed_on(Feature::agreed_time)},
+                            state_.host.suspended_time());
+  disk_.log_time();
+}
+
+uint64_t Node::expiry_stalled_ms() const {
+  crdt::Hlc highest = state_.work.hlc.highest();
+  for (const auto& [id, partition] : partitions_.all()) highest = std::max(highest, partition->stamp());
+  return state_.own.joining ? 0 : state_.peers.time().stall_ms(state_.now, highest.wall_ms());
+}
+
+Result<uint64_t> Node::repair_time() {
+  if (state_.own.joining)
+    return {Errc::unavailable, "this node is still joining its cluster; try again soon"};
+  if (!state_.compatibility.has_agreed_on(Feature::agreed_time))
+    return {Errc::refused, state_.why_not_agreed("the time can be repaired")};
+  refresh_time();
+  if (!state_.peers.time().is_repairable())
+    return {Errc::refused, "the clocks of the running nodes disagree; correct the clocks, and try again"};
+  const uint64_t before_ms = state_.data_time_ms();
+  state_.peers.time().repair(state_.now, before_ms + expiry_stalled_ms());
+  disk_.log_time();
+  return std::max(before_ms, state_.data_time_ms()) - before_ms;
 }
 
 // Merges one step of a large update. After the last step, the work that waited for the key continues.

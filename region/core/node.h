@@ -125,6 +125,10 @@ class Node {
   const Folding& folding() const { return folding_; }
   const Fitness& fitness() const { return fitness_; }
   Status forget_earlier_disk() { return memory_.forget_earlier_disk(); }
+  // Returns how long TTLs will stand still here because of timestamps in the future, or 0 (rule 67).
+  uint64_t expiry_stalled_ms() const;
+  // Carries out `atoll node repair-time`. Returns how many milliseconds the data time has moved forward.
+  Result<uint64_t> repair_time();
   size_t in_work() const { return router_.in_work(); }
   // The latest frame came from a process beside which another one of that node is at work.
   bool runs_beside_another(NodeNumber from) const {
@@ -145,6 +149,7 @@ class Node {
   void recover_from_damage();
   void merge_on();
   void tick_second();
+  void refresh_time();
   void checkpoint();
 
   NodeState state_;

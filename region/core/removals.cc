@@ -40,7 +40,7 @@ uint64_t remove_expired(Coordinator& coordinator, KeyView key, uint64_t up_to_ms
 
 bool Removals::step() {
   if (held_.deadlines.empty()) return false;
-  const uint64_t now_ms = node_.peers.clamped_wall(node_.now);
+  const uint64_t now_ms = node_.data_time_ms();
   auto at = partitions_.upper_bound(last_);
   for (size_t i = 0; i < partitions_.size(); ++i, ++at) {
     if (at == partitions_.end()) at = partitions_.begin();

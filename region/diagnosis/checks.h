@@ -50,6 +50,10 @@ Lines find_differing(const Reports& nodes);
 Lines find_compactions(const Reports& nodes);
 // Reports disks that fill up, clocks that are off, and nodes that need an upgrade.
 Lines find_remarks(const Reports& nodes);
+// Names a node whose timestamps are so far in the future that TTLs stand still, and the remedy.
+Lines find_stalled_expiry(const Reports& nodes);
+// Names a node that cannot tell which clocks are right, and the remedy.
+Lines find_disputed_time(const Reports& nodes);
 // Names the partitions that approach a limit of their size (docs/reference/limits.md, Large partitions).
 Lines find_large_partitions(const Placement& placement, const Reports& nodes);
 // Reports the long syncs that coordinators have postponed, or have to merge themselves.

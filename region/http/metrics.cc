@@ -389,7 +389,7 @@ void add_node(Families& families, const json& status) {
                      ? number(status, "backup_age_ms") / 1000
                      : std::numeric_limits<double>::infinity());
   families.gauge("atoll_clock_ahead_seconds",
-                 "How far this node's wall clock is ahead of the median clock of all running nodes.",
+                 "How far this node's wall clock is ahead of the time on which the cluster has agreed.",
                  number(status, "clock_ahead_ms") / 1000);
   gauge("outbox_entries", "atoll_outbox_entries",
         "Updates in the replication backlog: some replica or region has not acknowledged them.");

@@ -2,12 +2,26 @@
 
 #include <sys/random.h>
 
+#include <fstream>
+#include <sstream>
+
+#include "crdt/encoding/digest.h"
 #include "region/core/formats/forms.h"
 #include "region/io/config/kept_users.h"
 #include "region/io/daemon_state.h"
 #include "region/io/os/clock.h"
 
 namespace atolldb::region {
+
+namespace {
+// A container's time namespace may shift the monotonic clock, so its offsets are part of the id.
+uint64_t read_boot_id() {
+  std::ostringstream boot, offsets;
+  boot << std::ifstream("/proc/sys/kernel/random/boot_id").rdbuf();
+  offsets << std::ifstream("/proc/self/timens_offsets").rdbuf();
+  return boot.str().empty() ? 0 : crdt::hash_of(boot.str(), offsets.str()).low;
+}
+}  // namespace
 
 uint64_t entropy() {
   uint64_t value = 0;
@@ -18,6 +32,11 @@ uint64_t entropy() {
 Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
   node::EngineConfig config{daemon.self->number, entropy(), {}, options.version};
   config.host.awaits_file = options.joins;
+  config.host.boot_id = read_boot_id();
+  config.host.suspended_time = [] {
+    const Duration since_boot = read_clock(CLOCK_BOOTTIME);  // A pause between the readings must not count.
+    return since_boot - monotonic_time();
+  };
   config.host.gives_notice = true;
   config.host.guards_plain_sets = daemon.settings.guard_plain_sets;
   config.out_after = Duration::seconds(static_cast<int64_t>(daemon.settings.out_after_s));

@@ -252,7 +252,7 @@ class Engine::Impl {
   // The C++ library cannot tell which writes loose quorums make weak, so it guards none in such a region.
   void answer_ping(const region::Request& /*request*/, region::Response& response) {
     const region::NodeState& state = node.state();
-    response.stamp_ms = state.peers.clamped_wall(state.now);
+    response.stamp_ms = state.data_time_ms();
     if (state.revision.has_left(state.self) || region::has_loose_quorums(state.home())) return;
     response.number = static_cast<int64_t>(region::guarding_of(state));
   }
@@ -311,11 +311,15 @@ class Engine::Impl {
     if (const Status forgotten = node.forget_earlier_disk(); !forgotten)
       response = region::rejected(forgotten.error());
   }
+  void repair_time(const region::Request& /*request*/, region::Response& response) {
+    const Result<uint64_t> ms = node.repair_time();
+    response = ms ? region::Response{.number = static_cast<int64_t>(*ms)} : region::rejected(ms.error());
+  }
   void answer_join(const region::Request& request, region::Response& response) {
     const region::NodeState& state = node.state();
     if (const auto chosen = node.steward().announce_chosen()) (void)node.handle_revision(state.now, *chosen);
     const auto propose = std::bind_front(&region::Steward::propose_claim, &node.steward());
-    auto reply = join_desk ? join_desk(request.value, state.revision, state.now.wall_ms, propose)
+    auto reply = join_desk ? join_desk(request.value, state.revision, state.agreed_time_ms(), propose)
                            : Result<Bytes>(Errc::invalid, "this node admits no machines");
     response = reply ? region::Response{.value = *std::move(reply)} : region::rejected(reply.error());
   }
@@ -442,6 +446,7 @@ void Engine::handle_peer_portion(Now now, NodeNumber from, BytesView frame, size
 std::function<Bytes(uint64_t)> Engine::heartbeat() const {
   return [header = impl_->node.header()](uint64_t wall_ms) mutable {
     header.wall_ms = wall_ms;
+    header.time = {.is_present = true};  // This thread cannot tell whether the clock has jumped.
     return region::encode_header(header);
   };
 }

@@ -23,15 +23,7 @@ int disk_shortage(const DiskSpace& disk) {
   return halvings;
 }
 
-int64_t Health::clock_ahead_ms() const {
-  const int64_t own = static_cast<int64_t>(state_.now.wall_ms) - state_.now.monotonic.ns / 1'000'000;
-  std::vector<int64_t> clocks{own};
-  for (const auto& [number, peer] : state_.peers.all())
-    if (peer.up) clocks.push_back(peer.wall_offset_ms);
-  const auto median = clocks.begin() + static_cast<ptrdiff_t>((clocks.size() - 1) / 2);
-  std::ranges::nth_element(clocks, median);
-  return own - *median;
-}
+int64_t Health::clock_ahead_ms() const { return state_.peers.time().clock_ahead_ms(state_.now); }
 
 Health::Lasting::News Health::Lasting::look(bool is_so, Instant now) {
   if (!is_so) {

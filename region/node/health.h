@@ -32,7 +32,7 @@ class Health {
   void tick();
 
   DiskSpace disk_space() const { return disk_space_(); }
-  // How far this node's wall clock is ahead of the median of all that are up, itself included.
+  // How far this node's wall clock is ahead of the agreed time.
   int64_t clock_ahead_ms() const;
   // For how long nothing has arrived at a peer; zero where it is reached.
   Duration unreached_for(NodeNumber peer) const;

@@ -63,6 +63,15 @@ json sibling_json(const crdt::Sibling& sibling, size_t bytes_max) {
   return out;
 }
 
+// Translates the stored times in the report of a key (rule 67).
+void show_real_times(json& report, crdt::Lead lead) {
+  if (lead.ms == 0 || !report.is_structured()) return;
+  for (const char* name : {"wall_ms", "expires_ms"})
+    if (const auto at = report.find(name); at != report.end() && at->is_number())
+      *at = lead.to_real(at->get<uint64_t>());
+  for (json& part : report) show_real_times(part, lead);
+}
+
 json total_json(const crdt::RunningTotal& total) {
   return {{"dot", to_string(total.dot)},
           {"started", total.started},
@@ -221,7 +230,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
                         const Cuts& cuts, const pubsub::Broker& broker, const UsersPort& users,
                         const std::string& wait_fault, uint64_t last_backup_ms) {
   const region::NodeState& state = node.state();
-  const uint64_t now_ms = state.peers.clamped_wall(state.now);
+  const uint64_t now_ms = state.agreed_time_ms();
   uint64_t held = 0, coordinated = 0, expired_waiting = 0, conflicts_open = 0, uncommitted = 0,
            outbox_entries = 0, outbox_bytes = 0, unserved = 0;
   json why_unserved = json::object(), unserved_partitions = json::array();
@@ -238,7 +247,8 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
         (coordinator->ring_change().has_arrived() ? arrived : moving).push_back(raw(id));
       conflicts_open += partition->conflicts.open();
       if (expired_waiting < kExpiredCountedMax)
-        expired_waiting += state.held.deadlines.count_due(id, now_ms, kExpiredCountedMax - expired_waiting);
+        expired_waiting +=
+            state.held.deadlines.count_due(id, state.data_time_ms(), kExpiredCountedMax - expired_waiting);
     }
     uncommitted += partition->commits.uncommitted().size() + (partition->commits.bulk().empty() ? 0 : 1);
     outbox_entries += partition->backlog.end() - partition->backlog.begin();
@@ -407,6 +417,10 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"disk_free_bytes", disk.free_bytes},
       {"disk_low", disk_shortage(disk) > 0},
       {"clock_ahead_ms", health.clock_ahead_ms()},
+      {"time_confirmed", state.peers.time().is_confirmed()},
+      {"time_disputed", state.peers.time().is_disputed() && !state.own.joining},
+      {"time_lead_ms", state.peers.time().lead_ms()},
+      {"expiry_stalled_ms", node.expiry_stalled_ms()},
       {"peers_silent", peers_silent},
       {"peers", peers},
       {"peers_unreached", unreached},
@@ -516,6 +530,7 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
         {{"dot", to_string(dot)}, {"expires_ms", until_ms == crdt::kNever ? json() : json(until_ms)}});
   const crdt::Life life = crdt::life_of(partition->data(), key);
   out["expires_ms"] = life.until_ms == crdt::kNever ? json() : json(life.until_ms);
+  show_real_times(out, partition->data().lead());
   const region::ConflictIndex& index = partition->conflicts;
   out["conflicts"] = index.whole() ? json(index.places_of(key).size()) : json();
   out["context"] = clock_json(found.context);

@@ -73,7 +73,7 @@ nlohmann::json nodes_out_json(const region::NodeState& state) {
 
 nlohmann::json nodes_held_json(const region::NodeState& state) {
   nlohmann::json out = nlohmann::json::object();
-  const uint64_t wall_ms = state.peers.clamped_wall(state.now);
+  const uint64_t wall_ms = state.agreed_time_ms();
   for (const topology::Hold& hold : state.revision.holds)
     if (wall_ms < hold.until_ms) out[state.name_of(hold.node)] = (hold.until_ms - wall_ms + 999) / 1000;
   return out;
@@ -93,7 +93,7 @@ nlohmann::json healing_json(const region::NodeState& state, const region::Stewar
 
 nlohmann::json weak_json(const region::Node& node) {
   const region::NodeState& state = node.state();
-  const uint64_t now_ms = state.now.wall_ms;
+  const uint64_t now_ms = state.data_time_ms();
   uint64_t writes = 0, oldest_write_ms = now_ms, hints = 0, oldest_hint_ms = now_ms;
   for (const auto& [id, partition] : node.partitions()) {
     const region::Partition::WeakWrites weak = partition->weak_writes();

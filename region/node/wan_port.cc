@@ -56,17 +56,21 @@ void WanPort::cover(PartitionId id, RegionId region, crdt::Hlc stamp) {
 
 crdt::Hlc WanPort::stamp() {
   const region::NodeState& state = node_.state();
-  return node_.work().hlc.issue(state.peers.clamped_wall(state.now));
+  return node_.work().hlc.issue(state.data_time_ms());
 }
 
+// This function and the next return real times, which are reported to operators.
 std::optional<crdt::Hlc> WanPort::first_stamp(PartitionId id, const crdt::DotSet& dots) const {
   const auto ms = node_.peek(id)->backlog.oldest_ms(dots);
-  return ms ? std::optional(crdt::Hlc::from_wall(*ms)) : std::nullopt;
+  return ms ? std::optional(crdt::Hlc::from_wall(node_.peek(id)->data().lead().to_real(*ms))) : std::nullopt;
 }
 
 std::optional<crdt::Hlc> WanPort::read_stamp(PartitionId partition,
                                              const storage::Outbox::Entry& entry) const {
-  return node_.peek(partition)->backlog.read_stamp(entry);
+  const region::Partition& held = *node_.peek(partition);
+  const auto logged = held.backlog.read_stamp(entry);
+  if (!logged) return std::nullopt;
+  return crdt::Hlc::from_wall(held.data().lead().to_real(logged->wall_ms()));
 }
 
 bool WanPort::read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) {

@@ -222,22 +222,37 @@ TEST_CASE("access: every Redis command, those who may are served, the others cha
 
 Does what(Op op) {
   if (op >= Op::users && op <= Op::merge_users) return Does::manage_users;
-  static const std::map<Op, Does> kWithoutKey{
-      {Op::ping, Does::greet},       {Op::keys, Does::ask},
-      {Op::status, Does::ask_node},  {Op::digest, Does::ask_node},
-      {Op::scan, Does::all},         {Op::dump, Does::all},
-      {Op::cut, Does::operate},      {Op::heal, Does::operate},
-      {Op::file, Does::operate},     {Op::script_alone, Does::ask},
-      {Op::find_scripts, Does::ask}, {Op::forget_scripts, Does::write_any},
-      {Op::hot, Does::ask},          {Op::cluster, Does::ask_node},
-      {Op::await_copies, Does::ask}, {Op::frontier, Does::ask_node},
-      {Op::await_items, Does::ask},  {Op::end_wait, Does::ask},
-      {Op::announce, Does::ask},     {Op::channels, Does::all},
-      {Op::subscribers, Does::all},  {Op::forget_disk, Does::operate},
-      {Op::compact, Does::operate},  {Op::cancel_compaction, Does::operate},
-      {Op::events, Does::ask_node},  {Op::report_event, Does::ask},
-      {Op::command, Does::ask},      {Op::changes, Does::all},
-      {Op::event_flags, Does::ask},  {Op::set_event_flags, Does::operate}};
+  static const std::map<Op, Does> kWithoutKey{{Op::ping, Does::greet},
+                                              {Op::keys, Does::ask},
+                                              {Op::status, Does::ask_node},
+                                              {Op::digest, Does::ask_node},
+                                              {Op::scan, Does::all},
+                                              {Op::dump, Does::all},
+                                              {Op::cut, Does::operate},
+                                              {Op::heal, Does::operate},
+                                              {Op::file, Does::operate},
+                                              {Op::script_alone, Does::ask},
+                                              {Op::find_scripts, Does::ask},
+                                              {Op::forget_scripts, Does::write_any},
+                                              {Op::hot, Does::ask},
+                                              {Op::cluster, Does::ask_node},
+                                              {Op::await_copies, Does::ask},
+                                              {Op::frontier, Does::ask_node},
+                                              {Op::await_items, Does::ask},
+                                              {Op::end_wait, Does::ask},
+                                              {Op::announce, Does::ask},
+                                              {Op::channels, Does::all},
+                                              {Op::subscribers, Does::all},
+                                              {Op::forget_disk, Does::operate},
+                                              {Op::compact, Does::operate},
+                                              {Op::cancel_compaction, Does::operate},
+                                              {Op::repair_time, Does::operate},
+                                              {Op::events, Does::ask_node},
+                                              {Op::report_event, Does::ask},
+                                              {Op::command, Does::ask},
+                                              {Op::changes, Does::all},
+                                              {Op::event_flags, Does::ask},
+                                              {Op::set_event_flags, Does::operate}};
   if (op == Op::get_many) return Does::all;
   if (op == Op::slow_log) return Does::ask_node;
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;

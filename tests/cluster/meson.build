@@ -22,6 +22,10 @@ cluster_environment.set('LIBRARY_CONFLICTS', library_conflicts.full_path())
 # Loaded before the sanitizers' own library, which it must not need.
 slow_disk = shared_module('slow_disk', 'slow_disk.cc', override_options: ['b_sanitize=none'])
 cluster_environment.set('SLOW_DISK', slow_disk.full_path())
+shifted_clock = shared_module('shifted_clock', 'shifted_clock.cc', override_options: ['b_sanitize=none'])
+cluster_environment.set('SHIFTED_CLOCK', shifted_clock.full_path())
+test('cluster clocks', python, args: [files('clocks_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe, shifted_clock], suite: 'cluster', timeout: 600)
 full_size_environment = cluster_environment
 full_size_environment.set('ATOLL_CLUSTER_LONG', '1')
 # The longest tests start first.

@@ -33,8 +33,9 @@ struct Watching {
       state.now.wall_ms = kWallMs + static_cast<uint64_t>(state.now.monotonic.ns / 1'000'000 + ahead_ms);
       for (auto& [number, peer] : state.peers.all()) {
         peer.up = !(number == silent);
-        peer.wall_offset_ms = kWallMs;
+        peer.time.clock = kWallMs;
       }
+      state.peers.refresh_time(state.now);
       health.tick();
     }
   }

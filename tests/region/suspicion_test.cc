@@ -87,7 +87,7 @@ TEST_CASE("peers: frames have queued during a long pause, they do not set the no
   const auto hear_all = [&at](uint64_t wall_ms) {
     at.header.wall_ms = wall_ms;
     for (const auto& [node, peer] : at.peers.all()) at.peers.hear(at.now, node, at.header);
-    at.peers.refresh_median(at.now);
+    at.peers.refresh_time(at.now);
   };
   constexpr uint64_t kBefore = 1'800'000'000'000, kAfter = kBefore + 600'000;
   at.now.wall_ms = kBefore;
@@ -95,11 +95,32 @@ TEST_CASE("peers: frames have queued during a long pause, they do not set the no
   at.now.monotonic = at.now.monotonic + Duration::seconds(600);
   at.now.wall_ms = kAfter;
   hear_all(kBefore);
-  CHECK(at.peers.clamped_wall(at.now) == kAfter);
+  CHECK(at.peers.time().agreed_ms(at.now) == kAfter);
 
   at.pass(Duration::seconds(11));
   hear_all(kBefore);  // The other clocks really are behind.
-  CHECK(at.peers.clamped_wall(at.now) == kBefore + 60'000);
+  CHECK(at.peers.time().agreed_ms(at.now) == kBefore);
+}
+
+TEST_CASE("peers: all wall clocks are right, nothing else moves the time (rule 67)", "[region]") {
+  Listener at(kForms);
+  const auto hear_all = [&at](uint64_t delay_ms) {
+    at.header.wall_ms = at.now.wall_ms - delay_ms;
+    for (const auto& [node, peer] : at.peers.all()) at.peers.hear(at.now, node, at.header);
+    at.peers.refresh_time(at.now);
+  };
+  at.now.wall_ms = 1'800'000'000'000;
+  hear_all(0);
+  SECTION("frames are delayed") { hear_all(35'000); }
+  SECTION("the monotonic clock runs fast") {
+    at.pass(Duration::seconds(300));
+    hear_all(0);
+  }
+  SECTION("the machine is suspended") {
+    at.now.wall_ms += 3'600'000;
+    at.peers.refresh_time(at.now, {}, Duration::seconds(3'600));
+  }
+  CHECK(at.peers.time().data_ms(at.now) == at.now.wall_ms);
 }
 
 }  // namespace atolldb::region

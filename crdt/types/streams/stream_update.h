@@ -28,7 +28,7 @@ class StreamUpdate : public Stream {
   StreamUpdate(Replica& replica, KeyView name, const Dot& dot, Hlc hlc)
       : Stream(replica, name, KeyState::to_write), replica_(replica), dot_(dot), hlc_(hlc) {}
 
-  uint64_t now_ms() const { return hlc_.wall_ms(); }
+  uint64_t now_ms() const { return replica_.lead().to_real(hlc_.wall_ms()); }
   // Adds the update to `result`, unless it changes nothing. The object cannot be used afterwards.
   Mutation finish(Mutation&& result);
 

@@ -16,7 +16,7 @@ namespace {
 // This caps a frame's measured queueing delay. No real delay is longer, and the cap fits into a Duration.
 constexpr int64_t kBehindMaxMs = 86'400'000;
 constexpr Duration kRemoteTimeoutMin = Duration::seconds(3), kRemoteTimeoutMax = Duration::seconds(10);
-// Frames that queue during a long pause of this node carry stale times, so the median clock ignores them.
+// Frames that queue during a long pause of this node carry stale times, so the agreed time ignores them.
 constexpr Duration kLongPause = Duration::seconds(10), kQueuesEmptyWithin = Duration::seconds(10);
 // A tick that is late by more than this time shows that this process was paused.
 constexpr Duration kTimerSlack = Duration::millis(50);
@@ -25,8 +25,20 @@ constexpr Duration kGoneAfter = Duration::seconds(1), kUnheardIsGoneAfter = Dura
 
 bool sees_slow_links() { return !canary(Canary::slow_link_is_silent); }
 
-int64_t wall_offset(uint64_t wall_ms, Now now) {
-  return static_cast<int64_t>(wall_ms - static_cast<uint64_t>(now.monotonic.ns / 1'000'000));
+// A peer's times are bounded, so that no sum of them overflows.
+uint64_t bounded_time(uint64_t ms) { return std::min(ms, crdt::kDeadlineMax); }
+
+void note_clocks(Peer& peer, Now now, const FrameHeader& header) {
+  const int64_t clock = offset_of(bounded_time(header.wall_ms), now);
+  const Duration behind = Duration::millis(std::clamp<int64_t>(peer.time.clock - clock, 0, kBehindMaxMs));
+  if (!peer.delay.note_frame(now.monotonic, behind)) peer.time.clock = clock;
+  const int64_t delay_ms = peer.time.clock - clock;
+  const uint64_t agreed_ms = header.time.is_present ? header.time.agreed_ms : header.wall_ms;
+  peer.time.agreed.reset();
+  if (agreed_ms != 0 && header.forms >= format_of(Feature::agreed_time))
+    peer.time.agreed = offset_of(bounded_time(agreed_ms), now) + delay_ms;
+  peer.time.lead_ms = bounded_time(header.time.lead_ms);
+  peer.time.stalled_at_ms = header.time.stalled_at_ms;
 }
 }  // namespace
 
@@ -64,7 +76,7 @@ Duration Peers::pause_until(Instant now) const {
 // Records that this node is running. Returns listening_time(), the time without this node's own pauses.
 Instant Peers::note_running(Instant now) {
   const Duration pause = pause_until(now);
-  if (pause >= kLongPause) median_held_until_ = now + kQueuesEmptyWithin;
+  if (pause >= kLongPause) time_held_until_ = now + kQueuesEmptyWithin;
   paused_ = paused_ + pause;
   ran_ = now;
   if (!began_) began_ = now;
@@ -99,11 +111,7 @@ Peers::Heard Peers::hear(Now now, NodeNumber from, const FrameHeader& header) {
   if (news || (peer.full && !header.full)) peer.up_since = now.monotonic;
   if (news) peer.told_configuration = Instant{INT64_MIN / 2};
   peer.up = peer.up || !peer.deaf;
-  const int64_t offset_ms = wall_offset(header.wall_ms, now);
-  const auto behind_ms =
-      static_cast<int64_t>(static_cast<uint64_t>(peer.wall_offset_ms) - static_cast<uint64_t>(offset_ms));
-  const Duration behind = Duration::millis(std::clamp<int64_t>(behind_ms, 0, kBehindMaxMs));
-  if (!peer.delay.note_frame(now.monotonic, behind)) peer.wall_offset_ms = offset_ms;
+  note_clocks(peer, now, header);
   peer.linked = true;
   peer.silent = false;
   peer.heard = now.monotonic;
@@ -217,24 +225,14 @@ bool Peers::note_forgot(NodeNumber node, uint32_t start) {
   return true;
 }
 
-void Peers::refresh_median(Now now) {
-  if (median_offset_ms_ && now.monotonic < median_held_until_) return;
-  std::vector<int64_t> offsets{wall_offset(now.wall_ms, now)};
-  offsets.reserve(peers_.size() + 1);
+void Peers::refresh_time(Now now, AgreedTime::Survey survey, Duration suspended) {
+  if (time_.note_suspended(suspended)) time_held_until_ = now.monotonic + kQueuesEmptyWithin;
+  survey.nodes = peers_.size() + 1;
+  survey.peers.reserve(peers_.size());
   for (const auto& [node, peer] : peers_)
-    if (peer.up) offsets.push_back(peer.wall_offset_ms);
-  const auto median = offsets.begin() + static_cast<ptrdiff_t>((offsets.size() - 1) / 2);
-  std::nth_element(offsets.begin(), median, offsets.end());
-  median_offset_ms_ = *median;
-}
-
-uint64_t Peers::clamped_wall(Now now) const {
-  if (canary(Canary::wall_clock_unbounded)) return now.wall_ms;
-  if (!median_offset_ms_) return now.wall_ms;
-  const auto wall = static_cast<int64_t>(now.wall_ms);
-  const int64_t median = now.monotonic.ns / 1'000'000 + *median_offset_ms_;
-  const auto bound = static_cast<int64_t>(crdt::HybridClock::kDriftMaxMs);
-  return static_cast<uint64_t>(std::max<int64_t>(0, std::clamp(wall, median - bound, median + bound)));
+    if (peer.up && (survey.is_joining || now.monotonic >= time_held_until_))
+      survey.peers.push_back(peer.time);
+  time_.refresh(now, survey);
 }
 
 }  // namespace atolldb::region

@@ -10,6 +10,7 @@
 
 #include "crdt/base/ids.h"
 #include "crdt/base/time.h"
+#include "region/core/cluster/agreed_time.h"
 #include "region/core/cluster/large_updates.h"
 #include "region/core/cluster/link_delay.h"
 #include "region/core/cluster/suspicion.h"
@@ -49,7 +50,7 @@ struct Peer {
   uint32_t logged_forgot = 0;  // and what this node's log says of that
   // Of a process that has joined: its random, and when it was last heard. A second one is refused.
   std::optional<std::pair<uint32_t, Instant>> twin;
-  int64_t wall_offset_ms = 0;  // its wall clock less our monotonic one, when it was last heard
+  AgreedTime::Reading time;  // from its latest frame
   // While the peer catches up, it lags in this many of the partitions that this node coordinates (rule 20).
   uint32_t lagging_partitions = 0;
   LinkDelay delay;
@@ -129,12 +130,10 @@ class Peers {
   bool note_forgot(NodeNumber node, uint32_t start);
   // Of this node's region: nobody else counts their votes.
   const std::map<NodeNumber, uint32_t>& forgot() const { return forgot_; }
-  // The wall clock that this node may issue stamps from: its own, but no further than kDriftMaxMs beyond the
-  // median of the nodes that are up. That is carried on by the monotonic clock: a wall clock that jumps is
-  // held back at once, whoever has been heard of since.
-  uint64_t clamped_wall(Now now) const;
-  // Takes what has been heard of other clocks into account; called in every tick.
-  void refresh_median(Now now);
+  const AgreedTime& time() const { return time_; }
+  AgreedTime& time() { return time_; }
+  // Completes the survey with the clocks of the peers that are up, and passes it to time().
+  void refresh_time(Now now, AgreedTime::Survey survey = {}, Duration suspended = {});
 
   // In the order of their numbers.
   using All = std::vector<std::pair<NodeNumber, Peer>>;
@@ -159,8 +158,8 @@ class Peers {
   uint64_t suspicions_ = 0;
   bool is_any_gone_ = false, has_heard_of_full_disk_ = false;
   LargeUpdates large_updates_;
-  std::optional<int64_t> median_offset_ms_;  // of all wall clocks, from this node's monotonic one
-  Instant median_held_until_{INT64_MIN};
+  AgreedTime time_;
+  Instant time_held_until_{INT64_MIN};
 };
 
 }  // namespace atolldb::region

@@ -57,6 +57,7 @@ enum class Feature : uint8_t {
   shared_reads = 14,  // Reads of several keys travel as one message for each node (rule 66).
   // Version 0.6
   list_versions = 15,  // Reads show one of the lists that regions have written whole (rule 68).
+  agreed_time = 15,    // Nodes report and log the agreed time and its lead (rule 67).
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

@@ -19,6 +19,7 @@
 #include "crdt/causality/hlc.h"
 #include "crdt/encoding/digest.h"
 #include "crdt/encoding/wire.h"
+#include "region/core/formats/clock_report.h"
 #include "region/core/formats/entry.h"
 #include "region/core/formats/history_gap.h"
 #include "region/core/formats/protections.h"
@@ -124,6 +125,7 @@ struct FrameHeader {
   // The sender holds an update of this many rows, whose merge may silence nodes for a while (LargeUpdates).
   uint64_t large_update_rows = 0;
   uint64_t hint_bytes = 0;  // the size of the hints that the sender keeps as a stand-in (rule 36)
+  ClockReport time = {};
 };
 
 // A coordinator begins no sloppy write that needs a stand-in whose `hint_bytes` have reached this limit.

@@ -12,12 +12,14 @@ template <typename Io>
   io.behind(h.sessions != crdt::Hlc{} || h.revision > 0 || h.forms > 0, h.sessions);
   io.behind(h.revision > 0 || h.forms > 0, h.revision);
   io.behind(h.forms > 0, h.forms);
-  const bool hints = h.forms > 0 && (h.hint_bytes > 0 || h.disk_full),
+  const bool hints = h.forms > 0 && (h.hint_bytes > 0 || h.disk_full || h.time.is_present),
              rows = hints || (h.forms > 0 && h.large_update_rows > 0);
   io.behind(rows || (h.forms > 0 && h.gives_notice), h.gives_notice);
   io.behind(rows, h.large_update_rows);
   io.behind(hints, h.hint_bytes);
-  io.behind(hints && h.disk_full, h.disk_full);
+  io.behind(hints && (h.disk_full || h.time.is_present), h.disk_full);
+  io.behind(hints && h.time.is_present, h.time.is_present, h.time.agreed_ms, h.time.lead_ms,
+            h.time.stalled_at_ms);
 }
 template <typename Io>
 [[gnu::flatten]] void fields(Io& io, Append& m) {

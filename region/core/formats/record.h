@@ -13,6 +13,7 @@
 #include "crdt/base/result.h"
 #include "crdt/causality/dot_set.h"
 #include "crdt/causality/hlc.h"
+#include "region/core/formats/clock_report.h"
 #include "region/core/formats/entry.h"
 #include "region/core/formats/history_gap.h"
 #include "topology/region_placement.h"
@@ -38,7 +39,8 @@ namespace atolldb::region {
   X(16, DifferenceBeginRecord) \
   X(17, HintRecord)            \
   X(18, WeakRecord)            \
-  X(19, EventFlagsRecord)
+  X(19, EventFlagsRecord)      \
+  X(20, ClockRecord)
 
 struct StartRecord {  // A process began. This is the first record of that process.
   uint32_t start = 0, random = 0;
@@ -154,7 +156,7 @@ ATOLL_LOG_RECORDS(X)
 using Record = std::variant<StartRecord, DeltaRecord, PromiseRecord, KnownRecord, ForgotRecord,
                             StandingRecord, PullBeginRecord, PullChunkRecord, PullAbandonRecord,
                             PullAppliedRecord, RegainedRecord, ResetRecord, VerdictRecord, StampRecord,
-                            DifferenceBeginRecord, HintRecord, WeakRecord, EventFlagsRecord>;
+                            DifferenceBeginRecord, HintRecord, WeakRecord, EventFlagsRecord, ClockRecord>;
 
 template <typename R>
 Bytes to_bytes(const R& record) {

@@ -88,6 +88,10 @@ template <typename Io>
 void fields(Io& io, EventFlagsRecord& r) {
   io(r.version, r.flags);
 }
+template <typename Io>
+void fields(Io& io, ClockRecord& r) {
+  io(r.boot, r.monotonic_ms, r.wall_ms, r.agreed_ms, r.lead_ms);
+}
 
 namespace {
 

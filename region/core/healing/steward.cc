@@ -152,7 +152,7 @@ bool Steward::has_arrived() const {
 Findings Steward::gather() const {
   Findings found;
   found.region = node_.region;
-  found.wall_ms = node_.peers.clamped_wall(node_.now);
+  found.wall_ms = node_.agreed_time_ms();
   std::map<NodeNumber, size_t> missed_by;
   std::map<NodeNumber, size_t> heard_by;
   for (const auto& [node, said] : surveys_) {

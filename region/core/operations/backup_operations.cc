@@ -10,6 +10,7 @@
 #include "crdt/types/registers/register.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/piece_times.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/core/replica/origin.h"
@@ -238,6 +239,7 @@ class DumpWalk {
 
   void add(crdt::Piece&& piece) {
     piece.hash = hash_;
+    to_real_times(data_, piece);
     has_long_key_ = has_long_key_ || is_long(piece.key);
     if (query_.shows_counters) show_counters(piece);
     work_ += kWorkOfItem * piece.items.size();
@@ -355,6 +357,7 @@ Response get_page_of_pieces(crdt::Replica& data, const Request& request) {
     if (piece.state != crdt::Piece::State::shown) continue;
     piece.key = Key();
     keep_shown_values(piece, 0);
+    to_real_times(data, piece);
     page.values.push_back(encode(piece));
   }
   return page;
@@ -370,6 +373,7 @@ Result<crdt::Mutation> add_items_of_piece(crdt::Replica& data, const Request& re
     return {Errc::invalid, "found other bytes, expected a piece of a hash or a stream"};
   piece->key = request.key;
   keep_shown_values(*piece, stamp.value);
+  to_data_times(data, *piece);
   return crdt::put_back(data, {.piece = std::move(*piece)}, dot, stamp, data.origin().records_runs);
 }
 
@@ -387,6 +391,7 @@ Result<crdt::Mutation> put_back_piece(const NodeState& node, Partition& partitio
                                       const Dot& dot, crdt::Hlc stamp) {
   auto put = put_back_of(request);
   if (!put) return put.error();
+  to_data_times(partition.data(), put->piece);
   partition.data().set_origin(origin_of(node));
   return crdt::put_back(partition.data(), std::move(*put), dot, stamp,
                         node.compatibility.allows(Feature::checked_deliveries));

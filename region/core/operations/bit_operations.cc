@@ -110,7 +110,8 @@ Result<StringBuffer> StringBuffer::load(crdt::Replica& data, KeyView key) {
   auto shown = crdt::strings::read(data, key);
   if (!shown) return shown.error();
   if (shown->type != crdt::Type::none && shown->type != crdt::Type::string) return crdt::wrong_type();
-  return StringBuffer{std::move(shown->value), shown->type == crdt::Type::string, shown->until_ms};
+  return StringBuffer{std::move(shown->value), shown->type == crdt::Type::string, shown->until_ms,
+                      data.lead()};
 }
 
 Response StringBuffer::perform(const Request& request) {
@@ -125,11 +126,11 @@ Response StringBuffer::perform(const Request& request) {
 
 bool StringBuffer::takes_expire(const Request& request, crdt::Hlc stamp) const {
   return request.op == Op::expire && exists && !has_condition(request) && request.expiry.gives_deadline() &&
-         expiry_time_of(request.expiry, stamp) > stamp.wall_ms();
+         expiry_time_of(request.expiry, stamp, lead) > stamp.wall_ms();
 }
 
 Response StringBuffer::expire(const Request& request, crdt::Hlc stamp) {
-  const uint64_t wanted_ms = expiry_time_of(request.expiry, stamp);
+  const uint64_t wanted_ms = expiry_time_of(request.expiry, stamp, lead);
   if (!may_change_ttl(request, until_ms, wanted_ms)) return {};
   until_ms = wanted_ms;
   ++ttl_changes;

@@ -12,6 +12,7 @@ struct StringBuffer {
   Bytes value;
   bool exists = false;
   uint64_t until_ms = crdt::kNever;
+  crdt::Lead lead = {};
   uint64_t changes = 0,
            ttl_changes = 0;  // These count the requests that have changed the value, and the TTL.
 

@@ -13,6 +13,7 @@
 #include "region/core/feed/partial_expiry.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/piece_times.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/feed/changes.h"
@@ -457,11 +458,13 @@ Result<Response> page_of_changes(const NodeState& node, Partition& partition, co
   if (const Status still = check_is_not_merging(partition); !still) return still.error();
   query->page_size = grown_page_size(query->page_size, *cursor, partition.data().clock());
   partition.tell_time();  // Readers need the present time even if no key of the partition expires.
-  const Result<ChangePage> page = read_changes(node, partition, *query, std::move(*cursor));
+  Result<ChangePage> page = read_changes(node, partition, *query, std::move(*cursor));
   if (!page) return page.error();
   ++partition.changes.served.pages;
   if (page->reset > ResetCause::start) ++partition.changes.served.resets;
   if (page->reset == ResetCause::trimmed) partition.changes.served.too_late_ms = node.now.wall_ms;
+  page->time_ms = partition.data().lead().to_real(page->time_ms);
+  for (Change& change : page->changes) to_real_times(partition.data(), change.piece);
   Response response = response_of(*page);
   if (node.host.on_changes) node.host.on_changes(partition.data(), response);
   return response;

@@ -156,7 +156,7 @@ void KeyDraft::flush_buffer() {
   crdt::Replica& shown = data();
   const Dot dot = &shown == &stored_ ? setting_.first_dot : rows().next_dot();
   Request write{.op = buffer->changes > 0 ? Op::bitfield : Op::expire, .key = key_};
-  if (buffer->ttl_changes > 0) write.expiry = {Expiry::Kind::at, buffer->until_ms};
+  if (buffer->ttl_changes > 0) write.expiry = {Expiry::Kind::at, shown.lead().to_real(buffer->until_ms)};
   auto mutation = buffer->changes > 0 ? crdt::strings::set(shown, key_, buffer->value, dot, stamp())
                                       : mutate_value(shown, write, dot, stamp());
   if (mutation->delta) enter_delta(write, *mutation);

@@ -19,11 +19,6 @@ namespace atolldb::region {
 
 namespace {
 
-uint64_t deadline_of(const Expiry& expiry, crdt::Hlc stamp) {
-  const uint64_t until_ms = expiry.kind == Expiry::Kind::in ? stamp.wall_ms() + expiry.ms : expiry.ms;
-  return std::min(until_ms, crdt::kDeadlineMax);
-}
-
 // Returns whether the conditions of EXPIRE (NX, XX, GT, LT) are met. No TTL counts as an infinite TTL.
 bool holds(int64_t conditions, uint64_t before, uint64_t after) {
   if ((conditions & kIfNone) != 0 && before != crdt::kNever) return false;
@@ -87,7 +82,7 @@ BytesView change_life(crdt::maps::FieldLife& life, int64_t conditions, uint64_t 
 Result<crdt::Mutation> mutate_expiry(crdt::Replica& data, const Request& request, const Dot& dot,
                                      crdt::Hlc stamp) {
   const bool persists = !request.expiry.gives_deadline();
-  const uint64_t until_ms = persists ? crdt::kNever : deadline_of(request.expiry, stamp);
+  const uint64_t until_ms = persists ? crdt::kNever : expiry_time_of(request.expiry, stamp, data.lead());
   const bool deletes = until_ms <= stamp.wall_ms();
   std::optional<Bytes> value;
   if (request.op == Op::getex) {
@@ -117,10 +112,10 @@ Response get_field_ttls(crdt::Replica& data, const Request& request) {
   const auto lives = crdt::maps::lives(data, request.key, {request.args.begin(), request.args.end()});
   if (!lives) return rejected(lives.error());
   Response response;
-  response.number = static_cast<int64_t>(data.time());
+  response.number = static_cast<int64_t>(data.real_time());
   for (const crdt::maps::FieldLife& life : *lives)
     response.values.push_back(life.until_ms != crdt::kNever
-                                  ? std::to_string(life.until_ms)
+                                  ? std::to_string(data.lead().to_real(life.until_ms))
                                   : Bytes(life.present ? kFieldHasNoTtl : kNoSuchField));
   return response;
 }
@@ -130,7 +125,8 @@ Result<crdt::Mutation> expire_fields(crdt::Replica& data, const Request& request
                                      crdt::Hlc stamp) {
   const auto lives = crdt::maps::lives(data, request.key, {request.args.begin(), request.args.end()});
   if (!lives) return lives.error();
-  uint64_t until_ms = request.expiry.gives_deadline() ? deadline_of(request.expiry, stamp) : crdt::kNever;
+  uint64_t until_ms =
+      request.expiry.gives_deadline() ? expiry_time_of(request.expiry, stamp, data.lead()) : crdt::kNever;
   if (removes(request)) until_ms = 0;
   const bool deletes_expired =
       until_ms <= stamp.wall_ms() && holds_for_any_ttl(arg::TtlConditions::of(request));
@@ -170,7 +166,7 @@ Result<crdt::Mutation> set_expiring_fields(crdt::Replica& data, const Request& r
     if (std::ranges::count(*lives, !must_exist, &crdt::maps::FieldLife::present) > 0) return crdt::Mutation{};
   }
   const uint64_t until_ms =
-      request.expiry.gives_deadline() ? deadline_of(request.expiry, stamp) : crdt::kNever;
+      request.expiry.gives_deadline() ? expiry_time_of(request.expiry, stamp, data.lead()) : crdt::kNever;
   const auto given = request.expiry.kind == Expiry::Kind::keep ? std::nullopt : std::optional(until_ms);
   Result<crdt::Mutation> out =
       until_ms > stamp.wall_ms()
@@ -180,7 +176,11 @@ Result<crdt::Mutation> set_expiring_fields(crdt::Replica& data, const Request& r
   return out;
 }
 
-uint64_t expiry_time_of(const Expiry& expiry, crdt::Hlc stamp) { return deadline_of(expiry, stamp); }
+uint64_t expiry_time_of(const Expiry& expiry, crdt::Hlc stamp, crdt::Lead lead) {
+  const uint64_t until_ms =
+      expiry.kind == Expiry::Kind::in ? stamp.wall_ms() + expiry.ms : lead.to_data(expiry.ms);
+  return std::min(until_ms, crdt::kDeadlineMax);
+}
 
 bool may_change_ttl(const Request& request, uint64_t before, uint64_t after) {
   return holds(arg::TtlConditions::of(request), before, after);
@@ -203,7 +203,7 @@ void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp,
   if (has_trait(request.op, op_table::kChangesTtl)) return;
   std::optional<uint64_t> until_ms = mutation.until_ms;
   if (request.expiry.gives_deadline() && !has_trait(request.op, op_table::kExpiresFields))
-    until_ms = deadline_of(request.expiry, stamp);
+    until_ms = expiry_time_of(request.expiry, stamp, data.lead());
   else if (replaces_all(request) && request.expiry.kind == Expiry::Kind::none)
     until_ms = crdt::kNever;
   const bool reads_first = has_trait(request.op, op_table::kReadsFirst) &&

@@ -12,8 +12,8 @@ bool stores_beside_expired(const crdt::Replica& data, const Request& request);
 // Completes the delta of a write with the key's expiry time. Requires: there is a delta.
 void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp, crdt::Mutation& mutation);
 
-// Requires: `expiry` gives a deadline.
-uint64_t expiry_time_of(const Expiry& expiry, crdt::Hlc stamp);
+// Returns the expiry time as rows store it. Requires: `expiry` gives a deadline.
+uint64_t expiry_time_of(const Expiry& expiry, crdt::Hlc stamp, crdt::Lead lead);
 // Returns whether the conditions of an `expire` allow it to replace the expiry time `before` by `after`.
 bool may_change_ttl(const Request& request, uint64_t before, uint64_t after);
 

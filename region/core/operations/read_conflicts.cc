@@ -35,11 +35,12 @@ Bytes shortened(Bytes&& value, size_t bytes_max) {
 struct AtPlace {
   std::vector<crdt::Conflict> conflicts;
   Bytes context;
+  crdt::Lead lead;
   crdt::Type shown_type = crdt::Type::none;  // the key's type, if it hides a sorted set or list
 };
 
 AtPlace conflicts_at(crdt::Replica& data, const Key& key, const crdt::RowName& place) {
-  AtPlace out{crdt::conflicts_at(data, key, place), {}};
+  AtPlace out{crdt::conflicts_at(data, key, place), {}, data.lead()};
   if (out.conflicts.empty() || out.conflicts.front().lost) return out;
   if (out.conflicts.back().what >= crdt::Hidden::zset) out.shown_type = data.type(key);
   if (out.conflicts.front().what == crdt::Hidden::list && out.shown_type == crdt::Type::list) return out;
@@ -63,13 +64,13 @@ ConflictEntry entry_of(uint64_t hash, const Key& key, crdt::Conflict&& conflict,
   out.value_bytes = conflict.value.size();
   out.value = shortened(std::move(conflict.value), bytes_max);
   out.dot = conflict.dot;
-  out.wall_ms = conflict.hlc.wall_ms();
+  out.wall_ms = place.lead.to_real(conflict.hlc.wall_ms());
   out.by = std::move(conflict.by);
   out.shown_bytes = conflict.shown.size();
   out.shown = shortened(std::move(conflict.shown), ConflictEntry::kValueBytesMax);
   out.shown_dot = conflict.shown_dot;
-  out.shown_ms = conflict.shown_hlc.wall_ms();
-  out.until_ms = conflict.until_ms == crdt::kNever ? 0 : conflict.until_ms;
+  out.shown_ms = place.lead.to_real(conflict.shown_hlc.wall_ms());
+  out.until_ms = conflict.until_ms == crdt::kNever ? 0 : place.lead.to_real(conflict.until_ms);
   out.context = place.context;
   if (conflict.row >= crdt::RowTag::scored) {
     out.item_of = out.in_field ? crdt::type_of(conflict.row) : crdt::Type::none;

@@ -126,7 +126,7 @@ ScriptRun::ScriptRun(GroupDraft& draft, Interpreter& interpreter, const Request&
         draft.savepoint();
         return std::make_unique<MeteredKey>(draft);
       }()),
-      running_(interpreter.begin_script(script, {key_.get(), draft.stamp().wall_ms(), seed})) {}
+      running_(interpreter.begin_script(script, {key_.get(), draft.real_time(), seed})) {}
 
 ScriptRun::~ScriptRun() = default;
 

@@ -67,7 +67,7 @@ Response list_pending(const Stream& stream, const Request& request, GroupNumber 
       response.value = page.cursor_at(one.id);
       return false;
     }
-    const uint64_t idle = idle_ms(stream.key().replica().time(), one.delivered_ms);
+    const uint64_t idle = idle_ms(stream.key().replica().real_time(), one.delivered_ms);
     if (static_cast<int64_t>(idle) >= query.min_idle_ms)
       page.add(Reply(request).array(4).id(one.id).text(one.consumer).number(idle).number(one.deliveries));
     return true;
@@ -90,7 +90,7 @@ class StreamReport {
     out_.array(consumers.size());
     for (const Consumer& one : consumers) {
       out_.map(3).text("name").text(one.name).text("pending").number(counts[one.name]);
-      out_.text("idle").number(idle_ms(stream_.key().replica().time(), one.seen_ms));
+      out_.text("idle").number(idle_ms(stream_.key().replica().real_time(), one.seen_ms));
     }
   }
 

@@ -8,15 +8,12 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kRaiseEvery = Duration::millis(300);
-// Wall clocks differ from their median by at most kDriftMaxMs, so two of them differ by at most this much.
-constexpr uint64_t kAheadMaxMs = 2 * crdt::HybridClock::kDriftMaxMs;
 }  // namespace
 
 bool Watermarks::want(crdt::Hlc at_least, bool entered) {
   // A timestamp that this node's clock has reached is always accepted, as the next write would reach it too.
   const bool issued = at_least <= term_.work.hlc.highest();
-  if (!issued && at_least.wall_ms() > term_.node.peers.clamped_wall(term_.node.now) + kAheadMaxMs)
-    return false;
+  if (!issued && at_least.wall_ms() > term_.node.peer_time_ms_max()) return false;
   wanted_ = std::max({wanted_, at_least, entered ? term_.partition.stamp() : crdt::Hlc{}});
   if (wanted_ <= latest_)
     term_.work.effects.for_streams().marked.insert(term_.partition.id);

@@ -177,7 +177,7 @@ void Exchanges::give_up(PartitionId id) {
 void Exchanges::drop(Partition& partition, storage::Batch& batch) {
   batch.records.push_back(to_bytes(PullAbandonRecord{partition.id}));
   partition.staging.drop(batch);
-  if (partition.data().pulling()) partition.changes.note_repair(node_.now.wall_ms);
+  if (partition.data().pulling()) partition.changes.note_repair(node_.data_time_ms());
   partition.data().abandon_pull();
   held_.rows.drain(batch);
 }
@@ -234,7 +234,7 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
       chunk.ids_forgotten_ms, chunk.request_ids, chunk.entries, chunk.entered, chunk.stamp, chunk.journalled};
   if (!is_near(from) && brings_own(partition, chunk))
     record.ids_forgotten_ms =
-        std::max(work_.hlc.highest().wall_ms(), node_.now.wall_ms) + crdt::HybridClock::kDriftMaxMs;
+        std::max(work_.hlc.highest().wall_ms(), node_.data_time_ms()) + crdt::HybridClock::kDriftMaxMs;
   const Bytes bytes = to_bytes(record);
   running.dropped =
       !may_stage(partition) || !journal_.store.secure_space(bytes.size(), storage::IfNoSpace::wait);
@@ -482,7 +482,7 @@ Status Exchanges::apply_rows(Partition& partition, const PullChunkRecord& record
   held_.rows.drain(batch);
   partition.conflicts.begin_again(~staging.difference().equal, batch);
   if (!brings_updates && partition.data().digest() != before)
-    partition.changes.note_repair(node_.now.wall_ms);
+    partition.changes.note_repair(node_.data_time_ms());
   if (*received) partition.recount();
   return ok();
 }
@@ -576,7 +576,7 @@ Status Exchanges::replay(Partition& partition, const PullAppliedRecord& /*record
 Status Exchanges::replay(Partition& partition, const PullAbandonRecord& /*record*/) {
   storage::Batch batch;
   partition.staging.drop(batch);
-  if (partition.data().pulling()) partition.changes.note_repair(node_.now.wall_ms);
+  if (partition.data().pulling()) partition.changes.note_repair(node_.data_time_ms());
   partition.data().abandon_pull();
   partition.note_changed();
   held_.rows.drain(batch);

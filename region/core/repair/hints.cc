@@ -32,7 +32,7 @@ void Hints::on_hint(NodeNumber from, const Hint& m) {
   const bool fits = store_.bytes() + m.delta.size() + HintStore::kBytesOfIndex <=
                         HintStore::kBytesMax + HintStore::kBytesOnTheirWay ||
                     store_.contains(m.partition, dot);
-  const Entry entry{crdt::Hlc::from_wall(node_.now.wall_ms), {}, m.delta, kLoneEpoch};
+  const Entry entry{crdt::Hlc::from_wall(node_.data_time_ms()), {}, m.delta, kLoneEpoch};
   const bool kept = fits && node_.compatibility.allows(Feature::weak_quorums) && may_enter_any_time(*delta) &&
                     store_.keep(HintRecord{m.partition, entry, m.copies}, dot);
   work_.hint_bytes = store_.bytes();
@@ -68,7 +68,7 @@ bool Hints::keep_leaving(const Partition& partition, const DeltaRecord& record, 
   if (!keeps_effect && !is_own) return true;
   // Before format 7, increments made without a quorum lacked their previous sums, so they cannot be hints.
   if (!keeps_effect && !record.weak() && record.epoch == kLoneEpoch) note_dropped(partition.id, 1);
-  Entry entry{crdt::Hlc::from_wall(node_.now.wall_ms), {}, record.delta, kLoneEpoch};
+  Entry entry{crdt::Hlc::from_wall(node_.data_time_ms()), {}, record.delta, kLoneEpoch};
   if (record.weak()) entry.request_id = record.request_id;
   if (keeps_effect) entry.sum_before = record.sum_before;
   Bytes changed;
@@ -89,7 +89,7 @@ bool Hints::keep_leaving(const Partition& partition, const DeltaRecord& record, 
 // (rules 35 and 36) add to the backlog, so the node refuses them before the backlog overflows.
 void Hints::watch_weak_writes(const Partitions& partitions) {
   const auto has_waiting_writes = [this](const auto& one) {
-    return one.second->weak_writes().oldest_ms < node_.now.wall_ms - kCommittedWithinMs;
+    return one.second->weak_writes().oldest_ms < node_.data_time_ms() - kCommittedWithinMs;
   };
   const uint64_t end = node_.store.log_end().value;
   if (!all_committed_at_ || std::ranges::none_of(partitions, has_waiting_writes)) all_committed_at_ = end;

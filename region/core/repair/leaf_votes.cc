@@ -183,7 +183,7 @@ void LeafVotes::copy(const Leaf& m, NodeNumber from, Partition& partition) {
   held_.rows.drain(batch);
   if (!copied) return;
   partition.note_changed();
-  partition.changes.note_repair(node_.now.wall_ms);
+  partition.changes.note_repair(node_.data_time_ms());
   partition.conflicts.begin_again(crdt::Leaves().set(m.leaf), batch);
   if (!batch.empty()) journal_.commit(std::move(batch));
   ++work_.counted.leaves_mended;

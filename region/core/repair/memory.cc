@@ -184,7 +184,7 @@ void Memory::set_gap(const HistoryGap& gap) {
 }
 
 crdt::Hlc Memory::lowest_next_stamp() const {
-  return std::max(work_.hlc.highest(), crdt::Hlc::from_wall(peers_.clamped_wall(node_.now)));
+  return std::max(work_.hlc.highest(), crdt::Hlc::from_wall(node_.data_time_ms()));
 }
 
 // Returns whether a peer whose topology file places partitions differently keeps this node from joining. Any
@@ -295,6 +295,9 @@ void Memory::try_join() {
   // the node's earlier incarnations.
   if (canary(Canary::start_waits_for_regions) && !regions_answered()) return;
   if (disk_start_ == 0 && !regions_answered() && age < kRegionsWithin) return;
+  // The clocks of other regions may yet show that the clocks of this region are wrong (rule 67).
+  constexpr Duration kClocksWithin = Duration::seconds(10);
+  if (peers_.time().is_doubtful(node_.now) && age < kClocksWithin) return;
   if (awaits_word_of_history() && age < kRegionsWithin) return;
   if (may_be_of_new_region()) {
     if (awaits_word_of_data() && age < kFarAnswersWithin) return;
@@ -480,7 +483,7 @@ void Memory::regain() {
     const bool last_resort = too_few_kept_theirs(*partition);
     if (last_resort || is_alone(*partition))  // The request ids of increments may be lost.
       ids_forgotten_ms =
-          std::max(work_.hlc.highest().wall_ms(), node_.now.wall_ms) + crdt::HybridClock::kDriftMaxMs;
+          std::max(work_.hlc.highest().wall_ms(), node_.data_time_ms()) + crdt::HybridClock::kDriftMaxMs;
     const bool is_new = is_of_new_region_ || node_.step == topology::RegionStep::arriving;
     const bool needs_far = last_resort && !hold_all_committed(*partition, voting_replicas(*partition));
     if (needs_far && !is_new && !std::exchange(told_too_few_, true))

@@ -10,7 +10,8 @@ namespace atolldb::region {
 
 namespace {
 constexpr uint8_t kNodeStateVersion = 1;
-constexpr const char *kNodeKey = "n", *kFormsKey = "f", *kWeakStartKey = "w", *kEventFlagsKey = "k";
+constexpr const char *kNodeKey = "n", *kFormsKey = "f", *kWeakStartKey = "w", *kEventFlagsKey = "k",
+                     *kClocksKey = "t";
 
 struct KnownPeer {
   NodeNumber node{};
@@ -157,6 +158,8 @@ Status NodeDisk::recover() {
     partition->recount();
     work_.hlc.restore(std::max(work_.hlc.highest(), partition->stamp()));
   }
+  peers_.time().restore(node_.host.boot_id, clocks_);
+  peers_.time().note_suspended(node_.host.suspended_time());
   journal_.durable = journal_.told_end = node_.store.log_end();
   // Partitions that the replay found corrupt are reset once this incarnation has joined (Node::check_news).
   const bool lost = standing_ == Standing::lost || node_.store.log_damaged() || !held_.damaged.empty();
@@ -181,8 +184,9 @@ Status NodeDisk::restore_meta() {
   if (Bytes start; journal_.store.get_meta(kWeakStartKey, start) == storage::Found::yes &&
                    start.size() == sizeof(uint64_t))
     work_.weak_start = static_cast<uint32_t>(read_big_endian(start));
-  if (Bytes record; journal_.store.get_meta(kEventFlagsKey, record) == storage::Found::yes)
-    if (Status replayed = replay({}, record); !replayed) return replayed;
+  for (const char* key : {kEventFlagsKey, kClocksKey})
+    if (Bytes record; journal_.store.get_meta(key, record) == storage::Found::yes)
+      if (Status replayed = replay({}, record); !replayed) return replayed;
   if (node_.revision.number > 0) hold_kept();
   const std::vector<storage::Batch::Range> lost = node_.store.rows_damaged();
   for (auto& [id, partition] : partitions_.all()) {
@@ -337,6 +341,11 @@ struct NodeDisk::Replay {
     return ok();
   }
 
+  Status apply(const ClockRecord& r) const {
+    disk.clocks_ = r;
+    return ok();
+  }
+
   NodeDisk& disk;
   const storage::LogPosition at;
 };
@@ -351,6 +360,14 @@ void NodeDisk::store(const EventFlagsRecord& record) {
   journal_.commit_from_reserve({.records = {to_bytes(record)}});
 }
 
+void NodeDisk::log_time() {
+  if (own_.joining || !compatibility_.allows(Feature::agreed_time) || !node_.store.has_room()) return;
+  const auto next = peers_.time().next_record(node_.now, node_.host.boot_id, clocks_);
+  if (!next) return;
+  clocks_ = *next;
+  journal_.commit_hearsay({.records = {to_bytes(clocks_)}});
+}
+
 bool NodeDisk::checkpoint() {
   if (checkpoint_runs_ || !node_.store.wants_checkpoint()) return false;
   // The checkpoint waits while a large update is partly merged, because a restart must replay that update.
@@ -360,6 +377,7 @@ bool NodeDisk::checkpoint() {
   if (compatibility_.agreed > 0)
     meta.push_back({kFormsKey, Bytes(1, static_cast<char>(compatibility_.agreed))});
   if (event_flags_.version > 0) meta.push_back({kEventFlagsKey, to_bytes(event_flags_)});
+  if (clocks_.agreed_ms > 0) meta.push_back({kClocksKey, to_bytes(clocks_)});
   if (work_.weak_start > 0) {
     Bytes start;
     append_big_endian(start, uint64_t{work_.weak_start});

@@ -43,6 +43,8 @@ class NodeDisk {
   const EventFlagsRecord& event_flags() const { return event_flags_; }
   // Logs the record, and keeps it in all later checkpoints. Requires: the store has a reserve.
   void store(const EventFlagsRecord& record);
+  // Logs the agreed time if it has changed, so that the next process can go on from there (rule 67).
+  void log_time();
 
  private:
   struct Replay;
@@ -74,6 +76,7 @@ class NodeDisk {
   uint32_t start_ = 0;  // `start_` and `standing_` are the values read from the disk.
   Standing standing_ = Standing::unsure;
   EventFlagsRecord event_flags_;
+  ClockRecord clocks_;
   bool checkpoint_runs_ = false;
 };
 

@@ -149,7 +149,7 @@ void Scrub::end_search(const LeafName& leaf, Partition& partition) {
   storage::Batch batch;
   held_.rows.drain(batch);
   partition.note_changed();
-  partition.changes.note_repair(node_.now.wall_ms);
+  partition.changes.note_repair(node_.data_time_ms());
   partition.conflicts.begin_again(crdt::Leaves().set(leaf.second), batch);
   if (!batch.empty()) journal_.commit(std::move(batch));
   held_.missing.erase(leaf);

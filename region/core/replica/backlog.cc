@@ -79,7 +79,7 @@ bool Backlog::note_ages() {
       data_.clock(), [this](const Actor& actor) { return node_.region_of(actor.node) == node_.region; });
   waiting.subtract(confirmed_);
   // Updates replayed from the log are older than this process, so the first call looks up their time.
-  const uint64_t now_ms = node_.now.wall_ms;
+  const uint64_t now_ms = node_.data_time_ms();
   return ages.note(waiting, is_first ? oldest_ms(waiting).value_or(now_ms) : now_ms);
 }
 

@@ -19,7 +19,8 @@ bool is_blocking(const NodeState& node, const Partition& partition, const Entry&
   constexpr uint64_t kAgeMinMs = 1'000;
   if (canary(Canary::full_disk_refuses_pending)) return false;
   return (write.epoch != Epoch{} && write.epoch != write.judged) ||
-         (write.stamp.wall_ms() + kAgeMinMs < node.now.wall_ms && needs_full_disk(node, partition.members()));
+         (write.stamp.wall_ms() + kAgeMinMs < node.data_time_ms() &&
+          needs_full_disk(node, partition.members()));
 }
 
 // Returns whether a guarded write of items or TTLs has seen every update of its keys that is here, so that it
@@ -65,6 +66,7 @@ Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRo
       changes(journal.store, data_),
       staging(journal.store, id_in) {
   data_.read_time().keep_expired_if([&node] { return node.compatibility.allows(Feature::safe_expiry); });
+  data_.read_time().follow_lead(node.peers.time().lead_ms());
   changes.configure(node.topology);
 }
 
@@ -368,7 +370,7 @@ void Partition::reset(storage::Batch& batch) {
                      Dot{node_.hinting_actor(), last_of(node_.hinting_actor())}};
   ++resets_;
   const auto is_own_leaf = [this](const auto& leaf) { return leaf.first.first == id; };
-  if (std::ranges::any_of(held_.missing, is_own_leaf)) changes.note_repair(node_.now.wall_ms);
+  if (std::ranges::any_of(held_.missing, is_own_leaf)) changes.note_repair(node_.data_time_ms());
   batch.records.push_back(to_bytes(ResetRecord{id}));
   erase_all(batch);
 }

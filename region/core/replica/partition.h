@@ -225,7 +225,7 @@ class Partition {
   // Raises the timestamp and logs it, so that it survives a restart. Returns false if there is no room.
   bool log_stamp(crdt::Hlc to);
   // Sets the time by which the next reads and writes judge whether a key has expired.
-  void tell_time() { data_.set_time(std::max(stamp_.wall_ms(), node_.peers.clamped_wall(node_.now))); }
+  void tell_time() { data_.set_time(std::max(stamp_.wall_ms(), node_.data_time_ms())); }
   // Returns the time for new request ids, which is later than all forgotten ids. After a loss of disks, that
   // time is a minute ahead of the wall clock, so it must not be used to expire keys.
   uint64_t present_ms() const {

@@ -82,7 +82,7 @@ uint64_t KnownCoordinators::time_at_coordinator(PartitionId partition) const {
   if (const Duration age = node_.now.monotonic - told.stamp_heard; age < kStampCountsFor)
     return told.stamp_ms + static_cast<uint64_t>(age.as_millis());
   const Partition* mine = partition_(partition);
-  return std::max(node_.peers.clamped_wall(node_.now), mine != nullptr ? mine->present_ms() : 0);
+  return std::max(node_.data_time_ms(), mine != nullptr ? mine->present_ms() : 0);
 }
 
 RequestId KnownCoordinators::make_id(PartitionId partition, bool told_only) {

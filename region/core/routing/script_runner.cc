@@ -58,8 +58,8 @@ bool ScriptRunner::advance(const Job& job, std::unique_ptr<Interpreter::Running>
   } else {
     const uint64_t steps = ScriptTurns::steps_of_turn(node_.clears.at_once_max, running == nullptr);
     if (!running)
-      running =
-          node_.host.interpreter->begin_script(job.request, {nullptr, node_.now.wall_ms, work_.prng.next()});
+      running = node_.host.interpreter->begin_script(job.request,
+                                                     {nullptr, node_.agreed_time_ms(), work_.prng.next()});
     uint64_t steps_left = steps;
     std::optional<Interpreter::Ran> ran = running->resume(steps_left);
     work_.scripts.spend(steps - steps_left);

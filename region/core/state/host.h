@@ -32,6 +32,10 @@ struct Host {
   std::function<void(const crdt::Replica& data, const Response& page)> on_changes;
   // The node joins a running cluster, and does nothing until a topology file that lists it is applied.
   bool awaits_file = false;
+  // Processes with the same id read the same monotonic clock. The id is 0 if the system does not tell it.
+  uint64_t boot_id = 0;
+  // Returns how long the machine has been suspended since it booted. The monotonic clock omits that time.
+  std::function<Duration()> suspended_time = [] { return Duration{}; };
   // Stores a topology file durably. If this fails, the node keeps its file until peers send the new one
   // again.
   std::function<Status(const topology::Revision&)> keep_file = [](const topology::Revision&) { return ok(); };

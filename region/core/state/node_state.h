@@ -164,6 +164,14 @@ struct NodeState {
   Journal journal;
   HeldRows held;
 
+  // Timestamps and stored expiry times are compared with the data time, and other times with the agreed time.
+  uint64_t data_time_ms() const { return peers.time().data_ms(now); }
+  uint64_t agreed_time_ms() const { return peers.time().agreed_ms(now); }
+  // Returns the latest time that another node can have. Before format 15, each of two could be a minute off.
+  uint64_t peer_time_ms_max() const {
+    return data_time_ms() +
+           crdt::HybridClock::kDriftMaxMs * (compatibility.has_agreed_on(Feature::agreed_time) ? 1 : 2);
+  }
   bool has_other_regions() const { return present.size() > 1; }
   bool is_present(RegionId id) const { return topology::has_region(topology, id); }
   bool region_serves() const {

@@ -37,7 +37,7 @@ Status EventSetting::check(const region::Request& request) const {
 }
 
 void EventSetting::set(pubsub::Caller&& caller, const region::Request& request) {
-  const uint64_t wall_ms = node_.state().peers.clamped_wall(node_.state().now);
+  const uint64_t wall_ms = node_.state().agreed_time_ms();
   store({std::max(value().first + 1, wall_ms), pubsub::EventFlags::parse(request.value)->bits});
   waiting_.push_back({std::move(caller), value(), now() + Duration::millis(region::kDeadlineDefaultMs)});
 }

@@ -90,7 +90,7 @@ class Notifier final : public region::KeyObserver {
 
   pubsub::EventFlags flags() const { return {node_.disk().event_flags().flags}; }
   bool is_observing() const { return next_step_ != Instant::never(); }
-  uint64_t now_ms() const { return node_.state().peers.clamped_wall(node_.state().now); }
+  uint64_t now_ms() const { return node_.state().data_time_ms(); }
   static Update update_of(const region::Partition& partition, const Dot& dot);
   void flush_now();
   void start();

@@ -38,6 +38,7 @@ void register_node_orders(CLI::App& node, Globals& globals);   // node out | in 
 void register_node_joining(CLI::App& node, Globals& globals);  // node invite | join
 void register_compact(CLI::App& node, Globals& globals);       // node compact
 void register_forget_disk(CLI::App& node, Globals& globals);   // node forget-disk
+void register_repair_time(CLI::App& node, Globals& globals);   // node repair-time
 void register_dev(CLI::App& app, Globals& globals);   // dev up | status | kill | start | cut | heal | down
 void register_keys(CLI::App& app, Globals& globals);  // get set del incr decr sadd srem smembers
 void register_key_list(CLI::App& app, Globals& globals);  // keys

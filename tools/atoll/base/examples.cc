@@ -122,6 +122,7 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll node hold", "eu-3 --for 2h"},
     {"atoll node compact", "eu-3"},
     {"atoll node forget-disk", "eu-3"},
+    {"atoll node repair-time", "eu-3"},
     {"atoll node remove", "eu-4"},
     {"atoll node remove", "eu-3 --dead --yes"},
     {"atoll region", "remove ap"},

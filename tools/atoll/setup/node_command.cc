@@ -296,6 +296,7 @@ void register_node(CLI::App& app, Globals& globals) {
   register_node_orders(*node, globals);
   register_compact(*node, globals);
   register_forget_disk(*node, globals);
+  register_repair_time(*node, globals);
 }
 
 }  // namespace atolldb::tools

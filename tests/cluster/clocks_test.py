@@ -1,0 +1,139 @@
+#!/usr/bin/env python3
+"""The wall clocks of real nodes jump, and TTLs follow the real time (rule 67)."""
+
+import os
+import signal
+import struct
+import time
+import unittest
+from unittest import mock
+
+from cluster import insist, main, wait_until
+from installation import Installation
+from resp_client import Client
+
+HOUR = 3600
+SESSIONS = [f"session:{i}" for i in range(40)]
+
+
+class Site(Installation):
+    def shift(self, name, seconds):
+        with open(os.open(self.path(name + ".shift"), os.O_WRONLY | os.O_CREAT), "wb") as file:
+            file.write(struct.pack("q", seconds))
+
+    def run(self, *names):
+        for name in names:
+            open(self.path(name + ".shift"), "ab").close()
+            with mock.patch.dict(os.environ, LD_PRELOAD=os.path.abspath(os.environ["SHIFTED_CLOCK"]),
+                                 ATOLL_CLOCK_SHIFT=self.path(name + ".shift"),
+                                 ASAN_OPTIONS="verify_asan_link_order=0"):
+                self.start(name, "t.toml")
+        self.wait_until_ready(*names)
+
+    def do(self, name, *words):
+        with Client(self.port(name)) as client:
+            return insist(client, *words)
+
+    def write_sessions(self, name):
+        for key in SESSIONS:
+            self.do(name, "SET", key, 1, "EX", HOUR)
+
+    def await_time(self, name, ahead):
+        wait_until(name + " follows its clock", lambda: abs(
+            self.statuses("-t", "t.toml")[name].get("wall_ms", 0) / 1000 - time.time() - ahead) < 600)
+
+
+class ClocksTest(unittest.TestCase):
+    def assert_now(self, seconds):
+        self.assertAlmostEqual(seconds, time.time(), delta=600)
+
+    def assert_ttls_run(self, site, name):
+        site.do(name, "SET", "token", 1, "EXAT", int(time.time()) + HOUR)
+        self.assertAlmostEqual(site.do(name, "TTL", "token"), HOUR, delta=600)
+        site.do(name, "SET", "lock", 1, "PX", 200)
+        wait_until("the lock expires", lambda: site.do(name, "EXISTS", "lock") == 0)
+
+    def test_one_wrong_clock_of_three_changes_no_expiry(self):
+        with Site(replicas=3, first_format=14) as site:
+            names = ["eu-1", "eu-2", "eu-3"]
+            site.topology("t.toml", *names)
+            site.run(*names)
+            site.write_sessions("eu-1")
+            site.shift("eu-1", 2 * HOUR)
+            downs = site.log("eu-1").count("peer is down")
+            for name in names[1:]:
+                site.processes[name].send_signal(signal.SIGSTOP)
+            wait_until("eu-1 is alone", lambda: site.log("eu-1").count("peer is down") >= downs + 2)
+            with Client(site.port("eu-1")) as client:
+                client.call("ATOLL.QUORUM", 1, 1)
+                for i in range(20):
+                    insist(client, "SET", f"other:{i}", 1)
+            site.kill("eu-3")
+            for shift in (2 * HOUR, -2 * HOUR, 0):
+                site.shift("eu-1", shift)
+                site.kill("eu-1", "eu-2")
+                site.run("eu-1", "eu-2")
+                for key in SESSIONS:
+                    self.assertAlmostEqual(site.do("eu-1", "TTL", key), HOUR, delta=600)
+                self.assert_ttls_run(site, "eu-1")
+
+    def test_the_only_clock_is_corrected_and_all_times_are_real(self):
+        with Site(first_format=14) as site:
+            site.topology("t.toml", "eu-1")
+            site.run("eu-1")
+            for shift in (2 * HOUR, 0):
+                site.shift("eu-1", shift)
+                site.await_time("eu-1", shift)
+                site.write_sessions("eu-1")
+            self.assert_ttls_run(site, "eu-1")
+            site.run("eu-1")
+            self.assert_ttls_run(site, "eu-1")
+            site.atoll("status", "-t", "t.toml")
+
+            call, end = self.enterContext(Client(site.port("eu-1"))).call, (int(time.time()) + HOUR) * 1000
+            self.assert_now(int(call("XADD", "stream", "*", "f", 1).split(b"-")[0]) / 1000)
+            self.assert_now(int(call("EVAL", "return redis.call('TIME')[1]", 1, "k")))
+            script = "redis.call('SETBIT', KEYS[1], 1, 1) redis.call('PEXPIREAT', KEYS[1], ARGV[1])"
+            call("EVAL", script, 1, "bits", end)
+            self.assertEqual(call("PEXPIRETIME", "bits"), end)
+            call("HSET", "hash", "f", 1)
+            call("HPEXPIREAT", "hash", end - 1, "FIELDS", 1, "f")
+            call("PEXPIREAT", "hash", end)
+            self.assertIn(str(end - 1), site.atoll("inspect", "hash", "--json", "-t", "t.toml").stdout)
+            call("COPY", "hash", "copy")
+            payload = call("DUMP", "hash")
+            self.assertIn(struct.pack("<q", end - 1), payload)
+            call("RESTORE", "restored", end, payload, "ABSTTL")
+            site.atoll("backup", "--to", "backups", "-t", "t.toml")
+            call("DEL", "hash")
+            site.atoll("restore", "backups", "--yes", "-t", "t.toml")
+            for key in ("hash", "copy", "restored"):
+                self.assertEqual(call("PEXPIRETIME", key), end)
+                self.assertEqual(call("HPEXPIRETIME", key, "FIELDS", 1, "f"), [end - 1])
+                self.assertAlmostEqual(call("HTTL", key, "FIELDS", 1, "f")[0], HOUR, delta=600)
+
+    def test_status_names_the_repair_for_timestamps_in_the_future(self):
+        with Site(first_format=14) as site:
+            site.topology("t.toml", "eu-1", "us-1", "ap-1")
+            site.shift("eu-1", 2 * HOUR)
+            site.run("eu-1")
+            site.do("eu-1", "SET", "other", 1)
+            site.kill("eu-1")
+            site.shift("eu-1", 0)
+            site.run("us-1", "ap-1")
+            site.write_sessions("us-1")
+            site.run("eu-1")
+            wait_until("status names the repair", lambda: "wait that long, or run `atoll node repair-time eu-1`" in
+                       " ".join(site.atoll("status", "-t", "t.toml", check=False).stdout.split()))
+            self.assertEqual(site.atoll("status", "-t", "t.toml", check=False).returncode, 1)
+            self.assertEqual(site.do("us-1", "EXISTS", *SESSIONS), len(SESSIONS))
+            site.atoll("node", "repair-time", "eu-1", "-t", "t.toml")
+            wait_until("all nodes have the lead",
+                       lambda: all(one.get("time_lead_ms") for one in site.statuses("-t", "t.toml").values()))
+            for name in ("eu-1", "us-1"):
+                self.assert_ttls_run(site, name)
+            site.atoll("status", "-t", "t.toml")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,21 @@
+// A process that preloads this library (LD_PRELOAD) has a wall clock that a test can set. The file that
+// ATOLL_CLOCK_SHIFT names holds the seconds to add, as one 64-bit integer.
+
+#include <fcntl.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <cstdint>
+#include <cstdlib>
+#include <ctime>
+
+// NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name)
+extern "C" int clock_gettime(clockid_t clock, timespec* time) noexcept {
+  const auto status = static_cast<int>(syscall(SYS_clock_gettime, clock, time));
+  const char* path = clock == CLOCK_REALTIME ? std::getenv("ATOLL_CLOCK_SHIFT") : nullptr;
+  if (status != 0 || path == nullptr) return status;
+  static const int kFile = open(path, O_RDONLY | O_CLOEXEC);
+  int64_t seconds = 0;
+  if (pread(kFile, &seconds, sizeof seconds, 0) > 0) time->tv_sec += seconds;
+  return 0;
+}
