@@ -9,6 +9,7 @@
 #include "tests/crdt/stream_history.h"
 #include "tests/sim/absence_runs.h"
 #include "tests/sim/backlog_runs.h"
+#include "tests/sim/clock_runs.h"
 #include "tests/sim/commit_runs.h"
 #include "tests/sim/detour_runs.h"
 #include "tests/sim/expiry_runs.h"
@@ -258,6 +259,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("weak: ")) {
     const auto wrong = sim::run_weak(where, seed);
     return wrong ? Catch{"weak", *wrong} : Catch{};
+  }
+  if (where.starts_with("clocks: ")) {
+    const auto wrong = sim::run_clocks(where, seed);
+    return wrong ? Catch{"clocks", *wrong} : Catch{};
   }
   if (where.starts_with("expiry: ")) {
     const auto wrong = sim::run_expiry(where, seed);

@@ -163,6 +163,12 @@ const std::vector<Hunt>& hunts() {
       {Canary::heard_life_removed, "expiry: one-way cut", 1, 3},
       {Canary::expiry_not_journalled, "expiry: concurrent TTL", 1, 3},
       {Canary::removal_stops_waiting, "expiry: silent region", 1, 3},
+      {Canary::clocks_up_are_majority, "clocks: lone region", 1, 2},
+      {Canary::restart_forgets_time, "clocks: lone region", 1, 2},
+      {Canary::latest_clock_guessed, "clocks: one against one", 1, 2},
+      {Canary::data_time_stands_still, "clocks: all corrected", 1, 2},
+      {Canary::lead_never_shrinks, "clocks: back and forward", 1, 2},
+      {Canary::future_stamp_spreads, "clocks: future timestamps", 1, 2},
       {Canary::expired_not_raised, "expired_reads", 1, 700},
       {Canary::session_raises_no_stamp, "expired_clocks", 1, 100},
       {Canary::removal_by_deposed, "deposed_removals", 1, 200},  // hazard 100

@@ -1,5 +1,6 @@
 // When keys have to be there, and when they have to be gone: the checkers of deadlines and of availability.
 
+#include "tests/sim/clock_runs.h"
 #include "tests/sim/expiry_runs.h"
 #include "tests/sim/notification_runs.h"
 #include "tests/sim/story.h"
@@ -181,6 +182,12 @@ TEST_CASE("expiry: a coordinator acts on an outdated TTL, nothing is lost (G4, h
   const std::string name = GENERATE(from_range(expiry_runs()));
   INFO(name);
   CHECK(run_expiry(name, 1).value_or("") == "");
+}
+
+TEST_CASE("clocks: some or all are wrong, TTLs follow the real time (rule 67)", "[sim]") {
+  const std::string name = GENERATE(from_range(clock_runs()));
+  INFO(name);
+  CHECK(run_clocks(name, 1).value_or("") == "");
 }
 
 TEST_CASE("notifications: failovers and cuts, no event is false or repeated (rule 60)", "[sim]") {

@@ -112,6 +112,7 @@ std::string_view name_of(Feature feature) {
                                                                   "cuts",
                                                                   "bad links",
                                                                   "wrong clocks",
+                                                                  "jumping clocks",
                                                                   "bad disks",
                                                                   "lost disks",
                                                                   "lost regions"};
@@ -138,6 +139,7 @@ Features features_of(const RunResult& result) {
   note(Feature::backlog_syncs, result.probes.count(Probe::backlog_sync) > 0);
   note(Feature::detours, result.probes.count(Probe::detour) > 0);
   note(Feature::stewards, result.probes.count(Probe::automatic_change) > 0);
+  note(Feature::jumping_clocks, result.clock_jumps > 0);
   for (size_t kind = 0; kind < kFaultKinds; ++kind)
     note(group_of(static_cast<FaultKind>(kind)), result.faults.done[kind] > 0);
   return out;

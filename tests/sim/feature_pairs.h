@@ -42,6 +42,7 @@ enum class Feature : uint8_t {
   cuts,
   bad_links,
   wrong_clocks,
+  jumping_clocks,
   bad_disks,
   lost_disks,
   lost_regions,  // for good, whether an operator gives them up or not

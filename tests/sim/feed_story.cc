@@ -192,6 +192,7 @@ class FeedStory {
 
   void note_page(const crdt::Replica& data, const region::Response& response) {
     const auto page = region::change_page_of(response);
+    has_seen_lead_ = has_seen_lead_ || data.lead().ms > 0;
     if (!page || !page->complete) return;
     if (data.is_half_merged()) return verdict_.fail("a complete page is read while an update is half merged");
     truths_[page->cursor] = read_true_keys(data, latest_time_ms(*page));
@@ -252,6 +253,8 @@ class FeedStory {
 
   // Returns whether the copy is equal without any exception.
   bool judge_copy(Reader& reader, const region::ChangePage& page) {
+    // When most clocks are set back, the expiry times that readers already have become wrong (rule 67).
+    if (has_seen_lead_) return true;
     TrueKeys& truths = truths_.at(page.cursor);
     const uint64_t time_ms = latest_time_ms(page);
     for (const Key& key : std::exchange(reader.named, {})) reader.copy[key] = truths[key].present;
@@ -282,6 +285,7 @@ class FeedStory {
   const std::vector<Key> routing_keys_ = region::routing_keys(world_.topology().placement);
   std::deque<Reader> readers_;
   std::map<Bytes, TrueKeys> truths_;  // The keys of this map are the cursors of complete pages.
+  bool has_seen_lead_ = false;
   RedisClient client_{world_};
   std::map<uint32_t, uint64_t> acknowledged_;  // This counts each region's increments of its tally.
   std::map<std::string, uint64_t> counts_;

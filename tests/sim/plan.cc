@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "tests/sim/clock_jumps.h"
 #include "tests/sim/dated_load.h"
 #include "tests/sim/digits.h"
 #include "tests/sim/feed_story.h"
@@ -530,6 +531,7 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   if (scenario.weak_percent > 0) draw_weak_clients(scenario, plan);
   draw_deadlines(plan);
   draw_faults(scenario, plan, faults);
+  plan.clock_jumps = draw_clock_jumps(scenario, plan);
   if (plan.streams) plan_stream_story(plan);
   if (scenario.feed) plan_feed_story(plan);
   return plan;
@@ -556,7 +558,8 @@ std::string describe(const Plan& plan) {
          (w.strict_disks ? ", strict disks" : "") + (w.clears.at_once_max < 10 ? ", clears in steps" : "") +
          (w.network.datagrams ? ", datagrams" : "") + (plan.backup ? ", backup" : "") +
          (plan.old_clients_percent > 0 ? ", " + number(plan.old_clients_percent) + " % old clients" : "") +
-         (w.spares > 0 ? ", spare nodes" : "") + (w.spare_regions > 0 ? ", spare regions" : "") +
+         (plan.clock_jumps ? ", jumping clocks" : "") + (w.spares > 0 ? ", spare nodes" : "") +
+         (w.spare_regions > 0 ? ", spare regions" : "") +
          (w.backlog_sync_bytes < wan::kBacklogSyncBytes ? ", small backlogs sync" : "") +
          (w.out_after > Duration{}
               ? ", out after " + number(static_cast<uint64_t>(w.out_after.as_millis())) + " ms"

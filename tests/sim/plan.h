@@ -87,6 +87,7 @@ struct Plan {
   WorldOptions world;
   Instant ends;  // of operations and faults; then everything heals
   uint32_t clients = 0;
+  bool clock_jumps = false;      // see ClockJumps
   uint64_t clocks_off_s = 0;     // what a jump of a wall clock is at most
   bool backup = false;           // see Scenario::backup
   bool streams = false;          // see Scenario::streams
@@ -105,7 +106,7 @@ Plan make_plan(const Scenario& scenario, uint64_t seed);
 bool is_old_client(const Plan& plan, uint32_t client);
 bool has_fault(const Plan& plan, FaultKind kind);
 inline bool has_right_clocks(const Plan& plan) {
-  return !has_fault(plan, FaultKind::wall_clock) && !has_fault(plan, FaultKind::drift);
+  return !plan.clock_jumps && !has_fault(plan, FaultKind::wall_clock) && !has_fault(plan, FaultKind::drift);
 }
 
 // What is drawn for the cluster and the loads, for people.

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "tests/sim/backup_story.h"
+#include "tests/sim/clock_jumps.h"
 #include "tests/sim/driver.h"
 #include "tests/sim/feed_story.h"
 #include "tests/sim/field_key.h"
@@ -409,6 +410,8 @@ class Runner {
     evidence.clocks_in_bounds =
         has_right_clocks(plan_) || plan_.clocks_off_s * 1000 <= crdt::HybridClock::kDriftMaxMs;
     if (most_clocks_are_right()) evidence.clocks_ahead_max = Duration::seconds(1);
+    if (plan_.clock_jumps) add_verdict(clock_jumps_.judge(evidence));
+    result_.clock_jumps = clock_jumps_.jumps();
     for (const Check check : all_checks()) add_verdict(check(evidence));
     for (uint32_t i = 0; i < world_.machines(); ++i)
       if (!result_.violation && world_.fatal(i) && world_.belongs(i) && !faults_.lost(world_.region_of(i)))
@@ -497,6 +500,7 @@ class Runner {
   World world_;
   Faults faults_;
   Driver driver_;
+  ClockJumps clock_jumps_{world_, plan_};
   std::optional<BackupStory> backup_;
   std::vector<std::string> unequal_, left_behind_;
   std::vector<Operation> expiring_;

@@ -25,6 +25,7 @@ struct RunResult {
   uint64_t passed_at_once = 0;  // entries of its store that a node's walks passed for one event, at most
   NetworkCounts network;
   FaultCounts faults;
+  uint64_t clock_jumps = 0;
   Probes probes;
   // -- for a trace
   History history;

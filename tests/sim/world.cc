@@ -178,6 +178,7 @@ void World::end(uint32_t i, bool power, bool noticed) {
   machine.process.reset();
   ++machine.generation;
   if (power) machine.disk->cut_power(prng_);
+  if (power) ++machine.boots;
   network_.down(now_, i, noticed);
   std::vector<OnResponse> broken;
   for (auto at = waiting_.begin(); at != waiting_.end();) {

@@ -159,6 +159,8 @@ class World {
   audit::Trail& trail(uint32_t machine);  // The process must run. It keeps its trail only in memory.
   bool running(uint32_t machine) const { return machines_[machine].process != nullptr; }
   bool paused(uint32_t machine) const { return machines_[machine].paused; }
+  // This number changes whenever a process of the machine starts or ends.
+  uint64_t generation(uint32_t machine) const { return machines_[machine].generation; }
   bool draining(uint32_t machine) const;
   bool serves(uint32_t machine) const { return running(machine) && !paused(machine); }
   // Why a process stopped by itself since it was last started.
@@ -281,6 +283,7 @@ class World {
     std::deque<Request> requests;  // likewise
     std::vector<storage::Job> disk_done;
     uint64_t generation = 0;  // of its process; events of earlier ones are void
+    uint32_t boots = 1;
     Effort effort;
   };
   struct Waiting {

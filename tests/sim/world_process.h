@@ -37,6 +37,7 @@ struct World::Process final : EventLog {
     };
     // Events take no virtual time, so the seed decides whether a process counts as idle or as busy.
     if (seed % 2 == 0) config.host.idle_time = [&world] { return Duration{world.now_.ns}; };
+    config.host.boot_id = uint64_t{machine} << 32 | world.machines_[machine].boots;
     config.host.awaits_file = world.machines_[machine].joins;
     if (world.options_.has_cluster_ports)
       config.host.slot_map = world.machines_[machine].slot_map = std::make_shared<topology::SlotMap>(

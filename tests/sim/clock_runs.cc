@@ -1,0 +1,200 @@
+#include "tests/sim/clock_runs.h"
+
+#include <algorithm>
+#include <array>
+
+#include "tests/sim/stage.h"
+
+namespace atolldb::sim {
+namespace {
+
+constexpr int64_t kClockHourMs = 3'600'000;
+
+// A cluster that holds a key with an hour to live. The key's partition is the only one.
+class ClockStage : public Stage {
+ public:
+  ClockStage(uint64_t seed, uint32_t regions, uint32_t nodes) : Stage(single(seed, regions, nodes)) {
+    put(0, "session", region::Expiry::Kind::in, kClockHourMs);
+    session_ends_ms_ = real_ms() + kClockHourMs;
+    settle();
+  }
+
+  void settle() { world.run_for(Duration::seconds(4)); }
+  void set_clock(uint32_t machine, int64_t hours) {
+    world.clock(machine).set_wall_offset(hours * kClockHourMs);
+  }
+  void set_all_clocks(int64_t hours) {
+    for (uint32_t i = 0; i < world.machines(); ++i) set_clock(i, hours);
+    settle();
+  }
+  void restart(std::initializer_list<uint32_t> machines, bool reboots) {
+    for (const uint32_t machine : machines) world.kill(machine, reboots);
+    for (const uint32_t machine : machines) world.start(machine);
+    settle();
+  }
+  void isolate(uint32_t machine, bool is_cut) {
+    for (uint32_t other = 0; other < world.machines(); ++other)
+      if (other != machine) is_cut ? world.cut(machine, other) : world.join(machine, other);
+    settle();
+  }
+
+  void expect_session(uint32_t machine) {
+    set(machine, "other", "value");
+    const region::Response found = get(machine, "session");
+    expect(found.found && std::abs(real_ms() + found.number - session_ends_ms_) <= 60'000,
+           "a key's expiry has moved by more than a minute at " + world.name(machine));
+  }
+  void expect_real_speed(uint32_t writer, uint32_t reader) {
+    put(writer, "lock", region::Expiry::Kind::in, 3'000);
+    put(writer, "token", region::Expiry::Kind::at, real_ms() + 3'000);
+    world.run_for(Duration::seconds(2));
+    expect(get(reader, "lock").found && get(reader, "token").found, "a new key expires early");
+    world.run_for(Duration::seconds(2));
+    expect(!get(reader, "lock").found && !get(reader, "token").found, "a new key outlives its TTL");
+  }
+  void expect_session_moves(uint32_t from, uint32_t to) {
+    region::Request write{.op = region::Op::set, .key = Bytes("moved")},
+        read{.op = region::Op::get, .key = Bytes("moved")};
+    write.value = std::to_string(real_ms());
+    const Bytes value = write.value;
+    write.session = read.session = true;
+    read.seen = {{RegionId{static_cast<uint16_t>(world.region_of(from))}, call(from, std::move(write)).seen}};
+    expect(call(to, std::move(read)).value == value, "a session does not find its write");
+  }
+
+ private:
+  static WorldOptions single(uint64_t seed, uint32_t regions, uint32_t nodes) {
+    WorldOptions out = options(seed, regions, nodes);
+    out.partitions = 1;
+    return out;
+  }
+  int64_t real_ms() const { return MachineClock::kWallBaseMs + world.now().ns / 1'000'000; }
+  region::Response get(uint32_t machine, const Bytes& key) {
+    return call(machine, {.op = region::Op::get, .key = key});
+  }
+  void put(uint32_t machine, const Bytes& key, region::Expiry::Kind kind, int64_t ms) {
+    region::Request request{.op = region::Op::set, .key = key};
+    request.expiry = {kind, static_cast<uint64_t>(ms)};
+    call(machine, std::move(request));
+  }
+
+  int64_t session_ends_ms_ = 0;
+};
+
+void wrong_clock_of_lone_region(uint64_t seed) {
+  for (const int64_t hours : {2, -2}) {
+    ClockStage stage(seed, 3, 1);
+    stage.isolate(0, true);
+    stage.set_clock(0, hours);
+    stage.settle();
+    stage.expect_session(0);
+    for (const bool reboots : {false, true}) {
+      stage.restart({0}, reboots);
+      stage.expect_session(0);
+    }
+    stage.isolate(0, false);
+    stage.expect_session_moves(0, 1);
+    stage.expect_session(1);
+    stage.expect_real_speed(0, 1);
+  }
+}
+
+void one_clock_against_one(uint64_t seed) {
+  for (const int64_t hours : {2, -2})
+    for (const bool reboots : {false, true}) {
+      ClockStage stage(seed, 1, 3);
+      stage.world.kill(2, true);
+      stage.set_clock(seed % 2, hours);
+      stage.restart({0, 1}, reboots);
+      stage.expect_session(0);
+      stage.expect_real_speed(0, 1);
+      expect(stage.status(0)["time_disputed"] == true, "the status hides that the clocks disagree");
+    }
+}
+
+void all_clocks_corrected(uint64_t seed) {
+  for (const uint32_t regions : {1U, 3U}) {
+    ClockStage stage(seed, regions, 1);
+    const uint32_t last = regions - 1;
+    stage.set_all_clocks(2);
+    stage.set(0, "other", "value");
+    stage.set_all_clocks(0);
+    stage.expect_real_speed(0, last);
+    for (const bool reboots : {false, true}) {
+      stage.restart({last}, reboots);
+      stage.expect_real_speed(last, 0);
+      stage.expect_session_moves(0, last);
+    }
+    expect(stage.wait([&] { return stage.total("expired") > 0 && stage.total("expired_waiting") == 0; }),
+           "expired keys are not removed");
+  }
+}
+
+void all_clocks_back_and_forward(uint64_t seed) {
+  ClockStage stage(seed, 1, 3);
+  for (const int64_t hours : {-2, 0}) {
+    stage.set_all_clocks(hours);
+    stage.expect_session(0);
+  }
+  expect(stage.total("time_lead_ms") == 0, "a lead remains");
+}
+
+// A machine that boots alone with a fast clock cannot tell that from a long outage.
+void future_stamps_of_one_region(uint64_t seed) {
+  ClockStage stage(seed, 3, 1);
+  stage.isolate(0, true);
+  stage.set_clock(0, 2);
+  stage.restart({0}, true);
+  stage.world.run_for(Duration::seconds(10));
+  stage.set(0, "other", "value");
+  stage.set_clock(0, 0);
+  stage.isolate(0, false);
+  stage.expect_session_moves(0, 1);
+  stage.settle();
+  stage.expect_session(1);
+  expect(stage.total("expiry_stalled_ms") > uint64_t{kClockHourMs}, "the status hides that TTLs stand still");
+  stage.call(0, {.op = region::Op::repair_time});
+  stage.settle();
+  expect(stage.total("expiry_stalled_ms") == 0, "the repair has no effect");
+  stage.expect_real_speed(0, 1);
+  stage.expect_real_speed(2, 0);
+}
+
+// The region's own nodes answer first, and their clocks agree with each other.
+void region_boots_with_wrong_clocks(uint64_t seed) {
+  ClockStage stage(seed, 2, 3);
+  for (const uint32_t machine : {0U, 1U, 2U}) stage.set_clock(machine, 2);
+  stage.restart({0, 1, 2}, true);
+  stage.expect_session(0);
+  stage.expect_real_speed(0, 3);
+}
+
+struct ClockRun {
+  std::string_view name;
+  void (*run)(uint64_t seed);
+};
+constexpr std::array kClockRuns{
+    ClockRun{"clocks: lone region", wrong_clock_of_lone_region},
+    ClockRun{"clocks: one against one", one_clock_against_one},
+    ClockRun{"clocks: all corrected", all_clocks_corrected},
+    ClockRun{"clocks: back and forward", all_clocks_back_and_forward},
+    ClockRun{"clocks: future timestamps", future_stamps_of_one_region},
+    ClockRun{"clocks: region boots", region_boots_with_wrong_clocks},
+};
+
+}  // namespace
+
+std::vector<std::string> clock_runs() {
+  std::vector<std::string> names;
+  names.reserve(kClockRuns.size());
+  for (const ClockRun& one : kClockRuns) names.emplace_back(one.name);
+  return names;
+}
+
+std::optional<std::string> run_clocks(std::string_view name, uint64_t seed) {
+  const auto* found = std::ranges::find(kClockRuns, name, &ClockRun::name);
+  if (found == kClockRuns.end()) return "there is no run named " + std::string(name);
+  return what_fails([&] { found->run(seed); });
+}
+
+}  // namespace atolldb::sim
