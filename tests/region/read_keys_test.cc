@@ -1,7 +1,8 @@
-// How many keys a region has, as one of its nodes guesses from those that it holds.
+// The pages in which a node lists its keys, and its estimate of the region's keys.
 
 #include <catch2/catch.hpp>
 
+#include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
@@ -40,4 +41,27 @@ TEST_CASE("keys: a node holds partitions that it has left, they do not make its 
   const uint64_t guessed = region::estimate_keys(node, all)[0];
   CHECK(guessed > kKeys * 3 / 4);
   CHECK(guessed < kKeys * 5 / 4);
+}
+
+TEST_CASE("keys: a page runs out of steps within a key, the key is listed once", "[region]") {
+  atolldb::testing::CoordinatorRig at;
+  at.node.host.walked_max = GENERATE(range(size_t{1}, size_t{24}));
+  std::vector<Bytes> keys, listed;
+  const std::vector<BytesView> members{"a", "b", "c", "d", "e", "f"};
+  for (uint64_t i = 1; i <= 9; ++i) {
+    const Bytes& key = keys.emplace_back(std::to_string(i));
+    at.partition.data().apply(
+        *crdt::sets::add(at.partition.data(), key, members, {at.dot.actor, i}, {})->delta);
+    storage::Batch batch;
+    at.node.held.rows.drain(batch);
+    at.commit(std::move(batch));
+  }
+  region::Request request{.op = region::Op::keys};
+  do {
+    const region::Response page = region::read_keys(at.node, at.partition, request).value();
+    for (size_t i = 0; i < page.values.size(); i += 2) listed.push_back(page.values[i]);
+    request.args = {page.value};
+  } while (!request.args[0].empty());
+  std::ranges::sort(listed);
+  CHECK(listed == keys);
 }

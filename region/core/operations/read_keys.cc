@@ -44,8 +44,8 @@ uint64_t hash_of(BytesView row_key) {
   return read_big_endian(row_key.substr(sizeof(uint16_t), sizeof(uint64_t)));
 }
 
-// Lists one page of the existing keys of a partition, in the order of their hashes. Keys with the same hash
-// are always on the same page.
+// Lists one page of the existing keys of a partition, in the order of their hashes. Keys with the same cursor
+// position are always on the same page, so no key is on two pages.
 class KeyPage {
  public:
   using Visitor = std::function<void(KeyView, crdt::Type)>;
@@ -55,6 +55,7 @@ class KeyPage {
   // Returns the hash at which the next page begins, or nothing after the last page of the last partition.
   std::optional<uint64_t> walk(uint64_t from, size_t rows_max) {
     const uint64_t first = node_.topology.placement.first_hash(raw(partition_.id));
+    listed_until_ = from / kCursorStep;
     if (from - first < kCursorStep) from = first;
     const Bytes end = crdt::partition_end(partition_.id);
     steps_.left = rows_max;
@@ -66,11 +67,16 @@ class KeyPage {
       passed_ = rows_max - steps_.left + name_bytes_ / kNameBytesOfRow;
       if (next_) return next_;
       if (steps_.stopped_at.empty()) continue;
-      // The page must advance the cursor, or the next page would begin at the same position again.
+      // The steps can run out within a key. The next page has to begin behind all keys of this page.
       const uint64_t hash = hash_of(steps_.stopped_at);
-      if (hash / kCursorStep > from / kCursorStep) return hash;
+      if (hash / kCursorStep > listed_until_) return hash;
       at_ = std::exchange(steps_.stopped_at, {});
-      steps_.left = node_.host.walked_max;
+      if (told_ && at_.starts_with(prefix_)) {
+        at_ = crdt::key_end(prefix_);  // Without steps, the walk stops at the next entry.
+      } else {
+        steps_.left = node_.host.walked_max;
+        rows_max += steps_.left;
+      }
     }
     return behind(node_.topology.placement, partition_.id);
   }
@@ -113,6 +119,7 @@ class KeyPage {
     }
     if (*type == crdt::Type::none || is_own(key) || is_unmarked_record(partition_.data(), key)) return true;
     ++keys_;
+    listed_until_ = std::max(listed_until_, hash_ / kCursorStep);
     visit_(key, *type);
     return true;
   }
@@ -123,6 +130,7 @@ class KeyPage {
   storage::Steps steps_;
   Bytes at_;                      // the row key at which the walk continues after a jump
   std::optional<uint64_t> next_;  // the hash at which the next page begins, once this page is full
+  uint64_t listed_until_ = 0;  // the cursor position of the last listed key, or else of the page's beginning
   size_t keys_ = 0, passed_ = 0, name_bytes_ = 0;
   // These fields describe the key that the walk is visiting.
   Bytes prefix_;
