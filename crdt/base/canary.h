@@ -27,6 +27,7 @@ namespace atolldb {
   X(late_message_delivered, "a published message is delivered after a later one, or again")                 \
   X(event_before_commit, "a keyspace notification is published before its update is committed")             \
   X(expired_without_watermark, "a coordinator reports a key as expired by its own clock alone")             \
+  X(rewrite_hides_expiry, "a write before the handover of events arrives hides its key's expiry")           \
   X(successor_repeats_expired, "a new coordinator reports the expiries that its predecessor has reported")  \
   X(extended_ttl_not_awaited, "a key whose TTL was extended is not looked at again when it falls due")      \
   X(unknown_is_nobody, "a node whose subscriptions are not known gets no messages")                         \
@@ -135,6 +136,8 @@ namespace atolldb {
   X(entered_not_logged, "a replica forgets an epoch that has only served reads")                            \
   X(read_before_entered, "a coordinator answers a read before its log has its epoch")                       \
   X(verdicts_without_readers, "a takeover gives verdicts without hearing from the readers")                 \
+  X(ring_awaits_applied, "a ring change waits until the followers have applied every commit")               \
+  X(pause_awaits_queues, "a handover waits for all queued requests, however many they are")                 \
   X(ring_forgets_entered, "a new ring need not know which epoch has entered")                               \
   X(full_disk_refuses_pending, "a full replica refuses the pending write that blocks a key")                \
   X(full_disk_keeps_pending, "a full replica does not apply a committed write")                             \

@@ -35,6 +35,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::woken_node_serves_at_once, "pubsub: woken", 1, 1},
       {Canary::event_before_commit, "notifications: no quorum", 1, 1},
       {Canary::expired_without_watermark, "notifications: deposed coordinator", 1, 1},
+      {Canary::rewrite_hides_expiry, "notifications: late handover", 1, 3},
       {Canary::successor_repeats_expired, "notifications: failover", 1, 1},
       {Canary::extended_ttl_not_awaited, "notifications: random lives", 1, 1},
       {Canary::later_grant_wins, "users: cut region", 1, 1},
@@ -134,6 +135,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::entered_not_logged, "absence: read", 1, 1},
       {Canary::read_before_entered, "absence: slow disk", 1, 5},
       {Canary::verdicts_without_readers, "absence: one reader", 1, 1},
+      {Canary::ring_awaits_applied, "ring: busy key", 1, 1},
+      {Canary::pause_awaits_queues, "ring: long queue", 1, 1},
       {Canary::ring_forgets_entered, "absence: new ring", 1, 1},
       {Canary::scan_misses_inherited, "absence: scan during election", 1, 1},
       {Canary::takeover_opens_early, "stragglers", 1, 100},  // hazard 104

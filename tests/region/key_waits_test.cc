@@ -122,6 +122,24 @@ TEST_CASE("key waits: conditional writes of 2 MiB are not settled, the next one 
   CHECK(at.run() == Numbers{2});
 }
 
+TEST_CASE("key waits: writes of several keys and kinds wait for room, the oldest gets it", "[region]") {
+  KeyWaitsRig at;
+  at.enter(at.dot, "large", Verdict::absent, at.epoch, Bytes(2U << 20, 'x'));
+  REQUIRE(at.hold(1, Op::append, false, "z"));
+  REQUIRE(at.hold(2, Op::lpush, false, "list"));
+  REQUIRE(at.hold(3, Op::append, false, "b"));
+  at.settle(at.dot, "large");
+  CHECK(at.run() == Numbers{1});
+  CHECK(at.hold(4, Op::append, false, "a"));
+  CHECK_FALSE(at.hold(5, Op::get, false, "read"));
+  const Key list = at.waits.take_due().value();
+  REQUIRE(at.waits.next_ready(list) != nullptr);
+  CHECK(at.waits.take_first(list).to.correlation == 2);
+  at.waits.end_turn(list);
+  CHECK(at.run() == Numbers{3, 4});
+  CHECK_FALSE(at.hold(6, Op::append));
+}
+
 TEST_CASE("key waits: two conditional writes of a key are settled at once, what is behind runs once",
           "[region]") {
   KeyWaitsRig at;

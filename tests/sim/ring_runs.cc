@@ -174,6 +174,44 @@ void newcomers_lack_a_write(uint64_t seed) {
   s.expect_change_to_end("precious");
 }
 
+// Each client sends its next write as soon as it has a reply, so the partition is never idle.
+void change_ends_beside(uint64_t seed, int clients, const region::Request& write) {
+  MovingRing s(seed);
+  s.world.network().clog(s.x, Duration::millis(20));
+  int done = 0, running = clients;
+  bool goes_on = true;
+  OnResponse repeat = [&](const region::Response* response) {
+    const bool is_done = response != nullptr && response->outcome == region::Outcome::done;
+    done += is_done ? 1 : 0;
+    if (is_done && goes_on)
+      s.world.at(s.world.now(), [&] { s.world.request(s.x, region::Request(write), OnResponse(repeat)); });
+    else
+      --running;
+  };
+  for (int i = 0; i < clients; ++i) s.world.request(s.x, region::Request(write), OnResponse(repeat));
+  s.replace_followers();
+  expect(s.wait([&] { return s.world.has_arrived(); }, kLongEnough * 2),
+         "the change does not end while clients write");
+  expect(running == clients, "a write fails during the change");
+  goes_on = false;
+  expect(s.wait([&] { return running == 0; }), "a write gets no reply");
+  s.world.kill(s.x, true);
+  if (write.op == region::Op::add)
+    expect(s.get(kFirstSpare, "busy") == std::to_string(done),
+           "the new ring has another sum than the clients");
+}
+
+void change_beside_busy_key(uint64_t seed) {
+  change_ends_beside(seed, 8, MovingRing::request(region::Op::add, "busy"));
+}
+
+// These writes are too large to share an update, so their queue lasts longer than a pause of new requests.
+void change_beside_long_queue(uint64_t seed) {
+  region::Request guarded = MovingRing::request(region::Op::set, "busy", Bytes(33U << 10, 'x'));
+  guarded.by_user = true;
+  change_ends_beside(seed, 40, guarded);
+}
+
 // The network delivers the increment of x when x has left the ring.
 void leaver_sends_late(uint64_t seed) {
   MovingRing s(seed);
@@ -347,6 +385,8 @@ const std::map<std::string, RingRun, std::less<>>& all_ring_runs() {
       {"ring: old promises", old_ring_does_not_promise},
       {"ring: old readers", old_replicas_could_go_on},
       {"ring: missing write", newcomers_lack_a_write},
+      {"ring: busy key", change_beside_busy_key},
+      {"ring: long queue", change_beside_long_queue},
       {"ring: late leaver", leaver_sends_late},
       {"ring: returning leaver", leaver_comes_back},
       {"ring: leaver's old disk", leaver_gets_old_disk},

@@ -420,6 +420,9 @@ bool Coordinator::tick() {
                         : "nothing was done: too few replicas of the key are up for a write",
                     term_.now());
   if (handing_over() || term_.node.leaving) scheduler_.waits().interrupt_long_scripts();
+  if (handover_.is_slow(term_.now()) && !term_.node.leaving && term_.quorum.reaches() &&
+      !canary(Canary::pause_awaits_queues))
+    scheduler_.waits().return_unstarted();
   scheduler_.run_released();
   answers_.expire();
   return !idle() || delegation_.is_running();

@@ -6,7 +6,6 @@
 #include "crdt/base/canary.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/member_versions.h"
-#include "region/core/state/cut_off.h"
 #include "region/core/state/patience.h"
 
 namespace atolldb::region {
@@ -17,15 +16,6 @@ constexpr size_t kWaitingBytesMax = 64u << 20;  // for the whole node
 constexpr size_t kYieldingBytesMax = 48u << 20;
 // This limits a partition's pending conditional writes, because one Promise or Chunk has to list them all.
 constexpr size_t kPendingBytesMax = 2u << 20;
-constexpr const char* kLongTransaction =
-    "the request timed out during a large transaction on its key; send smaller transactions";
-constexpr const char* kLongMerge = "the request timed out while a large update of its key was being merged";
-constexpr const char* kLongHold = "the request timed out while commands on several keys held its key";
-constexpr const char* kTooFewUp = "nothing was done: too few replicas of the key are up for a write";
-constexpr const char* kBehindTooFewUp =
-    "nothing was done: too few replicas of the key are up for an earlier write, which this request follows";
-constexpr const char* kBehindCondition =
-    "the request timed out before an earlier conditional write of the key was committed";
 
 // Moves the selected requests ahead of the others, whose tickets they take.
 void move_ahead(std::deque<KeyWaits::Waiter>& queue, const auto& is_selected) {
@@ -100,7 +90,8 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
                       !(canary(Canary::inquiry_passes_pending) && is_inquiry(request));
   const bool queued = !waiting_.empty() && is_behind_others(request, stale);
   const uint64_t ticket = resumed_ticket_ != 0 ? resumed_ticket_ : ++last_ticket_;
-  const bool held_back = locks_.blocks({request, ticket}) || is_held_back(request);
+  const bool held_back =
+      locks_.blocks({request, ticket}) || is_held_back(request) || lacks_room(request, ticket);
   const bool free = !behind && !queued && !held_back && try_open();
   const bool paused = free && waits_for_replies(request, to);
   if (free && !paused && !runs_on_draft(request.op)) {
@@ -120,6 +111,7 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   // A transaction whose key is free tries to run at once, and needs no places if it succeeds.
   if (is_first && (!free || runs_script(request.op))) take_places(queue.front());
   if (held_back) held_back_.insert(request.key);
+  if (held_back && is_first) line_up_for_room(queue.front());
   if (paused)
     released_.push_back(request.key);
   else if (free)
@@ -364,8 +356,42 @@ bool KeyWaits::lacks_replicas(const Request& request) const {
   if (is_conditional(request) &&
       !partition_.commits.committed().covers(partition_.backlog.journalled_of(request.key)))
     return true;
-  return !quorum_.reaches(write_quorum(request)) ||
-         (partition_.conditional.pending_bytes() >= kPendingBytesMax && is_conditional(request));
+  return !quorum_.reaches(write_quorum(request)) || (is_pending_full() && is_conditional(request));
+}
+
+// -- Room among the pending writes
+
+bool KeyWaits::is_pending_full() const { return partition_.conditional.pending_bytes() >= kPendingBytesMax; }
+
+// The holder of a lock goes first, because its lock would expire in a long line.
+uint64_t KeyWaits::rank_for_room(const Request& request, uint64_t ticket) const {
+  return locks_.is_holder(request) || locks_.members.is_holder(request) ? 0 : ticket;
+}
+
+// Requests that join a running batch do not ask, because they share the room of the batch.
+bool KeyWaits::lacks_room(const Request& request, uint64_t ticket) const {
+  const bool is_taken = is_pending_full() || room_kept_for_ ||
+                        (!room_line_.empty() && room_line_.begin()->first < rank_for_room(request, ticket));
+  return is_taken && !reads_key(request.op) && is_conditional(request);
+}
+
+void KeyWaits::line_up_for_room(const Waiter& first) {
+  if (lacks_room(first.request, first.ticket))
+    room_line_.emplace(rank_for_room(first.request, first.ticket), first.request.key);
+}
+
+// A request that needs a draft runs only after this call, so later writes must not take its room meanwhile.
+// A script may wait for the scripts of all partitions, so its room is kept only after it has lost it once.
+void KeyWaits::grant_room(const Execute& execute, size_t& items) {
+  while (can_grant_room() && items < kItemsOfTurnMax) {
+    Key key = std::move(room_line_.extract(room_line_.begin()).value().second);
+    const bool had_turn = in_turn_.contains(key);
+    run_queue(key, execute, items);
+    if (had_turn || !in_turn_.contains(key)) continue;
+    Waiter& first = waiting_.at(key).front();
+    if (std::exchange(first.had_room, true) || !runs_script(first.request.op))
+      room_kept_for_ = std::move(key);
+  }
 }
 
 // -- Running the queues
@@ -397,6 +423,7 @@ void KeyWaits::refuse(const Waiter& waiter, const Error& why) const {
 }
 
 KeyWaits::Waiter* KeyWaits::next_ready(const Key& key) {
+  if (room_kept_for_ && *room_kept_for_ == key) room_kept_for_.reset();
   const auto at = waiting_.find(key);
   if (at == waiting_.end() || !try_open() || partition_.staging.is_merging() ||
       partition_.conditional.waits_for(key))
@@ -443,9 +470,10 @@ void KeyWaits::run(const Execute& execute) {
   do {
     locks_.claims.has_freed = false;
     std::vector<Key> keys = std::exchange(released_, {});
-    if (partition_.conditional.pending_bytes() < kPendingBytesMax && quorum_.reaches())
+    if (!is_pending_full() && quorum_.reaches())
       for (const Key& key : std::exchange(held_back_, {})) keys.push_back(key);
     for (const Key& key : keys) run_queue(key, execute, items);
+    grant_room(execute, items);
   } while (locks_.claims.has_freed && !held_back_.empty());
 }
 
@@ -455,7 +483,8 @@ void KeyWaits::run_queue(const Key& key, const Execute& execute, size_t& items) 
   auto node = waiting_.extract(key);
   if (node.empty()) return;
   Queue& queue = node.mapped();
-  while (!queue.empty() && !partition_.conditional.waits_for(key) && !must_wait(queue.front())) {
+  while (!queue.empty() && !partition_.conditional.waits_for(key) && !must_wait(queue.front()) &&
+         !lacks_room(queue.front().request, queue.front().ticket)) {
     const bool shares = queue.size() > 1 && is_guarded(queue[0].request) && may_join_guarded(queue[0]) &&
                         may_join_guarded(queue[1]) && node_.host.interpreter != nullptr;
     if (shares || runs_on_draft(queue.front().request.op)) {
@@ -485,93 +514,8 @@ void KeyWaits::run_queue(const Key& key, const Execute& execute, size_t& items) 
   if (queue.empty()) return;
   take_places(queue.front());
   if (must_wait(queue.front())) held_back_.insert(key);
+  line_up_for_room(queue.front());
   waiting_.insert(std::move(node));
-}
-
-void KeyWaits::shorten_deadlines() {
-  for (auto& [key, queue] : waiting_)
-    for (Waiter& waiter : queue)
-      if (lacks_replicas(waiter.request) || partition_.conditional.waits_for(key) ||
-          !verdicts_.all_were_held())
-        waiter.deadline = shortened(waiter.deadline, node_.now.monotonic);
-}
-
-// A transaction that has locked keys stays, because another coordinator could not continue it.
-void KeyWaits::interrupt_long_scripts() {
-  const auto has_locks = [this](const Waiter& waiter) {
-    return waiter.request.passes_holds || locks_.holds_any_for(waiter.request);
-  };
-  for (auto at = waiting_.begin(); at != waiting_.end();) {
-    if (!at->second.front().has_long_script || std::ranges::any_of(at->second, has_locks)) {
-      ++at;
-      continue;
-    }
-    for (Waiter& waiter : at->second) {
-      forget(waiter);
-      if (node_.leaving && !waiter.to.unsure)
-        refuse(waiter, {Errc::unavailable, kScriptWasStopped});
-      else
-        return_to_router(waiter);
-    }
-    at = waiting_.erase(at);
-  }
-}
-
-void KeyWaits::expire(Errc code, const char* why, Instant due) {
-  locks_.expire(due, released_);
-  const Instant usual_deadline = node_.now.monotonic + Duration::millis(kDeadlineDefaultMs);
-  const Duration merge_pause = work_.large_updates.pause(node_.now.monotonic);
-  const bool serves = verdicts_.all_were_held() && !partition_.staging.is_merging();
-  const bool may_extend = !waiting_.empty() && quorum_.reaches() && !is_cut_off(node_, partition_.id);
-  for (auto at = waiting_.begin(); at != waiting_.end();) {
-    Waiter& first = at->second.front();
-    // Some waits end without an event, for example when a woken client lets its reservation expire, or when
-    // an earlier coordinator or a sync brings the outcome of the key's pending write.
-    const bool is_idle =
-        serves && !in_turn_.contains(at->first) && !partition_.conditional.waits_for(at->first);
-    if ((is_idle || held_back_.contains(at->first)) && !must_wait(first)) released_.push_back(at->first);
-    const bool awaits_large_update =
-        partition_.awaits_merge(first.request) ||
-        (merge_pause > Duration{} && partition_.conditional.waits_for(at->first));
-    const bool is_claimed =
-        !first.batch && locks_.claims.any_on(at->first, [](const KeyClaim&) { return true; });
-    const bool has_holder = is_claimed || locks_.members.holds_any_of(at->first);
-    const bool makes_progress = may_extend && (first.batch || has_holder || awaits_large_update);
-    const bool at_turn = in_turn_.contains(at->first) && !is_batched(at->second.front().request.op);
-    const bool of_transaction = is_transaction(at->second.front().request.op);
-    const auto lacks_quorum = [this](const Request& request) {
-      return !reads_key(request.op) && !quorum_.reaches(write_quorum(request));
-    };
-    const bool first_lacks_quorum = lacks_quorum(at->second.front().request);
-    const auto gone = std::erase_if(at->second, [&](Waiter& waiter) {
-      if (makes_progress && (!waiter.batch || waiter.has_long_script) && !lacks_quorum(waiter.request))
-        extend_deadline(node_, work_, waiter);
-      // A command that runs as its own transaction has a long timeout to wait for its key, not for replicas.
-      if (is_yielding(waiter.request) && !reads_key(waiter.request.op) &&
-          !quorum_.reaches(write_quorum(waiter.request)))
-        waiter.deadline = std::min(waiter.deadline, usual_deadline);
-      if (due < waiter.deadline) return false;
-      forget(waiter);
-      // A retried increment may have run before, so it cannot be rejected as not done.
-      if (waiter.to.unsure)
-        return_to_router(waiter);
-      else if (code == Errc::timeout && has_holder && !first_lacks_quorum)
-        refuse(waiter, {code, kLongHold});
-      else if (code == Errc::timeout && partition_.awaits_merge(waiter.request))
-        refuse(waiter, {code, kLongMerge});
-      else if (code == Errc::timeout && (lacks_quorum(waiter.request) || first_lacks_quorum))
-        refuse(waiter, {code, lacks_quorum(waiter.request) ? kTooFewUp : kBehindTooFewUp});
-      else if (code == Errc::timeout && at_turn)
-        refuse(waiter, {code, of_transaction ? kLongTransaction : kNoTurn});
-      else if (code == Errc::timeout && quorum_.reaches() && partition_.conditional.waits_for(at->first))
-        refuse(waiter, {code, kBehindCondition});
-      else
-        refuse(waiter, {code, why});
-      return true;
-    });
-    if (gone > 0) released_.push_back(at->first);  // A read behind the expired requests may be free to run.
-    at = at->second.empty() ? waiting_.erase(at) : std::next(at);
-  }
 }
 
 }  // namespace atolldb::region

@@ -12,6 +12,8 @@
 //   waits until this region's updates of the key are committed. A paused request stays at the head.
 // - One of its keys is kept for others (key_locks.h).
 // - It writes, and an earlier coordinator's write of its group is pending (rule 47).
+// - It is a conditional write, and the partition's pending writes are at their size limit. Such writes get
+//   room in the order of their tickets, whatever their keys and kinds.
 // - It is a read that has waited before, and many large replies are in flight.
 //
 // A request on several keys waits in the queue of Request::key. From the head of that queue, it claims its
@@ -31,6 +33,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "region/core/coordinator/key_locks.h"
@@ -54,6 +57,7 @@ class KeyWaits {
     uint8_t expiries = 0;       // The request has started again so often because one of its keys had expired.
     std::shared_ptr<KeyBatch> batch = nullptr;  // This is set once the request has begun.
     bool has_long_script = false;  // The request's timeout does not allow for a script that pauses.
+    bool had_room = false;         // The request has been given its turn after it had waited for room.
 
     KeyLocks::Asker asker() const { return {request, ticket, claim.get(), pauses}; }
   };
@@ -87,7 +91,7 @@ class KeyWaits {
   void run(const Execute& execute);
   // Calls run() if a key has been unblocked, for example because its first request has timed out.
   void run_released(const Execute& execute) {
-    if (!released_.empty() || locks_.claims.has_freed) run(execute);
+    if (!released_.empty() || locks_.claims.has_freed || can_grant_room()) run(execute);
   }
   // Makes the next run() check the requests that wait for replicas, for a lock or for a merge.
   void release_held_back() { released_.insert(released_.end(), held_back_.begin(), held_back_.end()); }
@@ -96,6 +100,9 @@ class KeyWaits {
   // Drops the paused scripts, which have had no effect, so that they do not delay a handover. They and the
   // requests behind them return to the router, or are refused if the node is stopping.
   void interrupt_long_scripts();
+  // Returns the queues in which no request has begun to the router, so that a handover need not wait for
+  // them.
+  void return_unstarted();
   // Rejects the requests that time out by `due`; none has had an effect. Also ends the locks that expire.
   void expire(Errc code, const char* why, Instant due);
 
@@ -171,6 +178,13 @@ class KeyWaits {
   bool is_held_back(const Request& request) const {
     return lacks_replicas(request) || partition_.awaits_merge(request) || waits_for_inherited(request);
   }
+  bool is_pending_full() const;
+  bool can_grant_room() const { return !room_line_.empty() && !room_kept_for_ && !is_pending_full(); }
+  uint64_t rank_for_room(const Request& request, uint64_t ticket) const;
+  bool lacks_room(const Request& request, uint64_t ticket) const;
+  void line_up_for_room(const Waiter& first);
+  void grant_room(const Execute& execute, size_t& items);
+  void return_queues(bool (*is_selected)(const Waiter& first));
   bool must_wait(Waiter& first);
   bool is_busy(const KeyLocks::Asker& asker, const Key& key) const;
   bool is_any_busy(const KeyLocks::Asker& asker, KeyClaim& claim) const;
@@ -204,6 +218,9 @@ class KeyWaits {
   std::set<Key> held_back_;    // keys whose first request waits for replicas, a lock or a merge
   std::set<Key> in_turn_;      // keys that are scheduled to run, in ScriptTurns or in due_
   std::vector<Key> due_;
+  // The first requests of these keys wait for room among the pending writes, in the order of rank_for_room().
+  std::set<std::pair<uint64_t, Key>> room_line_;
+  std::optional<Key> room_kept_for_;  // This key has left the line, and its turn has yet to begin.
   uint64_t last_ticket_ = 0;
   // While run() executes a request, this is the request's ticket, which hold() then uses again. Otherwise it
   // is 0.

@@ -21,6 +21,8 @@ class HandoverOffer {
   }
   void withdraw() { stands_ = false; }
   bool stands() const { return stands_; }
+  // Returns whether the offer has used so much of its time that the queued requests may not end in the rest.
+  bool is_slow(Instant now) const { return stands_ && now - since_ >= kSlowAfter; }
   // Returns whether to send the offer now. It is repeated because the other replica may have missed it.
   bool take_turn(Instant now) {
     if (now - told_ < kEvery) return false;
@@ -31,6 +33,7 @@ class HandoverOffer {
  private:
   static constexpr Duration kEvery = Duration::millis(200), kWithin = Duration::seconds(1),
                             kPause = Duration::seconds(10);
+  static constexpr Duration kSlowAfter = Duration::millis(300);
   bool stands_ = false;
   Instant since_, told_{INT64_MIN / 2}, not_before_{INT64_MIN / 2};
 };

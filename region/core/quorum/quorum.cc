@@ -97,6 +97,10 @@ namespace {
 bool has(const Follower& follower, const Dot& dot) {
   return follower.stream.acked().contains(dot) || (!follower.judged.empty() && follower.judged.contains(dot));
 }
+
+bool has_logged_all(const Follower& follower, const crdt::DotSet& dots) {
+  return follower.judged.covers(crdt::minus(dots, follower.stream.acked()));
+}
 }  // namespace
 
 bool Quorum::has_copies(const Dot& dot, uint32_t copies) const {
@@ -119,9 +123,8 @@ bool Quorum::holds(const crdt::DotSet& dots) const {
 }
 
 uint32_t Quorum::count_holders(const crdt::DotSet& dots) const {
-  const Counts holders = count(own_.covers(dots), [&](const Follower& follower) {
-    return follower.judged.covers(crdt::minus(dots, follower.stream.acked()));
-  });
+  const Counts holders =
+      count(own_.covers(dots), [&](const Follower& follower) { return has_logged_all(follower, dots); });
   return members_.rings().size() == 1 ? holders[0] : std::min(holders[0], holders[1]);
 }
 
@@ -208,11 +211,16 @@ uint32_t Quorum::left_without(const RingMembers& ring, uint64_t revision) const 
   return left;
 }
 
+// A conditional write counts once it is logged with its verdict, as it does for its commit. Followers apply
+// such writes later, so on a busy partition they have never applied all commits.
 bool Quorum::is_in(const RingMembers& ring, const crdt::DotSet& dots) const {
+  const auto has_all = [&](const Follower& follower) {
+    return canary(Canary::ring_awaits_applied) ? follower.stream.acked().covers(dots)
+                                               : has_logged_all(follower, dots);
+  };
   uint32_t holders = ring.has(node_.self) && own_.covers(dots) ? 1 : 0;
   for (const Follower& follower : followers_)
-    if (ring.has(follower.node) && node_.peers.votes(follower.node) && follower.stream.acked().covers(dots))
-      ++holders;
+    if (ring.has(follower.node) && node_.peers.votes(follower.node) && has_all(follower)) ++holders;
   return holders >= ring.w;
 }
 
