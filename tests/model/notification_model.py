@@ -21,6 +21,7 @@ class Replica(NamedTuple):
     has_quorum: bool = False
     owes: bool = False  # The coordinator knows that no predecessor has published the event.
     predecessor: int = 0  # Only this epoch's handover may be adopted.
+    has_trace: bool = True  # The key's rows or the coordinator's memory still show the expiry.
 
 
 class State(NamedTuple):
@@ -64,6 +65,8 @@ class Rules(NamedTuple):
                 after = self.promise(state, other, own.promised, node)._replace(committed=own.event)
                 after = after.put(other, Replica(own.promised, own.promised, own.event))
                 yield f"{node} sends to {other}", after.put(node, own._replace(logged_in=own.promised, has_quorum=True))
+        if own.event == "expired" and not own.owes and self.mutation == "a rewrite hides an inherited expiry":
+            yield f"{node} rewrites the key", state.put(node, own._replace(has_trace=False))
         if own.owes and (own.has_quorum or self.mutation == f"{own.event} needs no quorum"):
             after = state.put(node, own._replace(owes=False, predecessor=0))
             yield f"{node} publishes", after._replace(published=state.published + (own.event,))
@@ -72,7 +75,7 @@ class Rules(NamedTuple):
         own = state.replicas[node]
         state = state._replace(handovers=tuple(one for one in state.handovers if one != (node, epoch)))
         fits = own.predecessor == epoch or (own.predecessor > 0 and self.mutation == "any handover is adopted")
-        return state.put(node, own._replace(owes=True)) if fits else state
+        return state.put(node, own._replace(owes=True)) if fits and own.has_trace else state
 
     def moves(self, state: State) -> Iterator[Tuple[str, State]]:
         require(len(state.published) <= 1, "a repeated event")
@@ -101,4 +104,5 @@ if __name__ == "__main__":
         "any handover is adopted": "failovers",
         "served epochs are ignored": "failovers",
         "nothing is handed over": "handovers",
+        "a rewrite hides an inherited expiry": "handovers",
     }))

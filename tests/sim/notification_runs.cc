@@ -4,6 +4,8 @@
 #include <array>
 #include <map>
 
+#include "crdt/encoding/wire.h"
+#include "region/node/events/event_handover.h"
 #include "region/pubsub/key_events.h"
 #include "tests/sim/stage.h"
 
@@ -152,6 +154,50 @@ void notify_across_restart(uint64_t seed) {
   expect(stage.status(old)["pubsub"]["notification_gaps"] == 0, "a handover counts as a gap");
 }
 
+// A returning node gets the partition back. Clients rewrite the expired keys before it has the handover.
+void notify_after_late_handover(uint64_t seed) {
+  using region::Op;
+  constexpr int kRewritten = 20;
+  NotifiedStage stage(seed, 1, 3, "Kx");
+  World& world = stage.world;
+  const uint32_t first = stage.set(0, "other", "value"), other = (first + 1) % 3;
+  world.drain(first);
+  expect(stage.wait([&] { return !world.running(first); }), "the node does not stop");
+  uint32_t sender = 0;
+  Bytes handover;
+  world.network().loses = [&](uint32_t from, uint32_t, BytesView frame) {
+    if (!handover.empty()) return false;
+    const Bytes header = region::encode_header(region::decode_header(frame).value());
+    Bytes rest = header;
+    for (crdt::Reader reader(frame); reader.ok() && !reader.at_end();) {
+      const Bytes message(reader.value());
+      if (node::EventHandover::is_one(message))
+        handover = header + message;
+      else
+        rest += message;
+    }
+    if (handover.empty()) return false;
+    sender = from;
+    stage.send(from, first, rest);
+    return true;
+  };
+  world.start(first);
+  world.run_for(Duration::seconds(1));  // All links are up by then, and the handover is two seconds away.
+  int keys = 0;
+  for (; handover.empty(); ++keys) {
+    expect(keys < 5'000, "the coordinator does not change");
+    region::Request expiring{.op = Op::set, .key = std::to_string(keys)};
+    expiring.expiry = {region::Expiry::Kind::in, 2};
+    world.request(first, std::move(expiring), [](const region::Response*) {});
+    world.run_for(Duration::millis(5));
+  }
+  world.run_for(Duration::millis(100));
+  for (int i = keys - kRewritten; i < keys; ++i) stage.write(first, Op::set, std::to_string(i));
+  stage.send(sender, first, handover);
+  world.run_for(Duration::seconds(2));
+  for (int i = keys - kRewritten; i < keys; ++i) stage.expect_heard(other, std::to_string(i), "expired");
+}
+
 // Each life of a key begins with `new`, and ends with either `del` or `expired`. The replies count the lives.
 void notify_random_lives(uint64_t seed) {
   using region::Op;
@@ -236,6 +282,7 @@ struct NotificationRun {
 constexpr std::array kNotificationRuns{
     NotificationRun{"notifications: deposed coordinator", notify_from_deposed},
     NotificationRun{"notifications: failover", notify_across_failover},
+    NotificationRun{"notifications: late handover", notify_after_late_handover},
     NotificationRun{"notifications: random lives", notify_random_lives},
     NotificationRun{"notifications: setting", keep_notification_setting},
     NotificationRun{"notifications: no quorum", notify_without_quorum},

@@ -106,6 +106,11 @@ bool DueKeys::claim(const crdt::KeyRows& key, uint64_t at_ms) {
   return true;
 }
 
+bool DueKeys::claim_inherited(BytesView prefix, uint64_t at_ms) {
+  const Bytes name = region::DeadlineIndex::name_of(prefix, at_ms);
+  return at_ms > from_ms_ && !is_reported(name) && claimed_.insert(name).second;
+}
+
 void DueKeys::restart() {
   from_ms_ = passed_ms();
   reported_ = std::max(reported_, cursor_);

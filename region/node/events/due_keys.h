@@ -68,6 +68,8 @@ class DueKeys {
   std::optional<uint64_t> unreported(const crdt::Replica& data, KeyView key, uint64_t now_ms) const;
   // The caller will report that expiry. Returns false if too many expiries are claimed.
   bool claim(const crdt::KeyRows& key, uint64_t at_ms);
+  // Claims an expiry that an update has met before resume(). Returns false if the expiry was reported.
+  bool claim_inherited(BytesView prefix, uint64_t at_ms);
   // Looks at all entries again, because keys have changed without await().
   void restart();
   Position position() const;

@@ -119,6 +119,8 @@ void Notifier::end_term(PartitionId id) {
   Led& led = led_.at(id);
   if (awaits_handover(led)) end_succession(led);
   publish_committed(led);
+  // The events of a half-merged update are not known yet, and the successor may have merged it as a follower.
+  if (!led.merging[1].empty()) broker_.count_event_gap();
   if (const region::Partition* partition = node_.peek(id)) hand_over(led, *partition);
   take_queue(led);
   led_.erase(id);
@@ -198,6 +200,11 @@ void Notifier::end_succession(Led& led) {
         push(led, std::move(one));
   } else {
     broker_.count_event_gap();
+  }
+  for (MetExpiry& one : succession.met) {
+    queued_bytes_ -= kQueuedEventBytes + one.queued.key.size();
+    if (succession.handover && !led.may_repeat(one.queued) && led.due.claim_inherited(one.prefix, one.at_ms))
+      push(led, std::move(one.queued));
   }
   for (QueuedEvents& one : own)
     if (!led.may_repeat(one)) push(led, std::move(one));
@@ -330,8 +337,23 @@ Notifier::Merging Notifier::begin_change(Led& led, const region::Partition& part
     if (extends_ttl(section.parts, *at_ms)) return begin_from(KeyAt(data, key, *at_ms - 1));
     if (claim(led, before.state, *at_ms))
       enqueue(led, update, key, pubsub::KeyEvents(pubsub::KeyEvent::expired));
+  } else if (has_expired && awaits_handover(led) && !canary(Canary::rewrite_hides_expiry)) {
+    keep_for_handover(led, data, update, section);
   }
   return begin_from(before);
+}
+
+void Notifier::keep_for_handover(const Led& led, const crdt::Replica& data, const Update& update,
+                                 const crdt::SectionView& section) {
+  const pubsub::KeyEvents expired(pubsub::KeyEvent::expired);
+  const KeyAt alive(data, section.key, 0);
+  const uint64_t at_ms = alive.state.deadline();
+  if (!flags().selects_any(expired) || at_ms > led.inherited.wall_ms() || extends_ttl(section.parts, at_ms))
+    return;
+  if (queued_bytes_ >= kQueuedEventBytesMax) return broker_.count_dropped(node_.state().now.monotonic);
+  queued_bytes_ += kQueuedEventBytes + section.key.size();
+  successions_.at(led.id).met.push_back(
+      {{update.dot, update.stamp, section.key, expired}, Bytes(alive.state.prefix()), at_ms});
 }
 
 void Notifier::after_merge(region::Partition& partition, bool in_steps) {

@@ -52,12 +52,19 @@ class Notifier final : public region::KeyObserver {
     Dot dot;
     crdt::Hlc stamp;
   };
+  // An update has met this expiry, and only the handover can tell whether the predecessor has reported it.
+  struct MetExpiry {
+    QueuedEvents queued;
+    Bytes prefix;
+    uint64_t at_ms;
+  };
   // This lasts from a candidacy until the predecessor's handover is adopted or given up.
   struct Succession {
     Epoch predecessor;
     std::optional<EventHandover> handover = {};
     Instant deadline = Instant::never();
     crdt::DotSet merged = {};  // The new coordinator had these updates when it was elected.
+    std::vector<MetExpiry> met = {};
   };
   struct Merging {
     Update update;
@@ -109,6 +116,8 @@ class Notifier final : public region::KeyObserver {
   Merging begin_change(Led& led, const region::Partition& partition, const crdt::Delta& delta,
                        const crdt::SectionView& section);
   pubsub::KeyEvents end_change(Led& led, const crdt::Replica& data, const Merging& merging);
+  void keep_for_handover(const Led& led, const crdt::Replica& data, const Update& update,
+                         const crdt::SectionView& section);
   bool claim(Led& led, const crdt::KeyRows& key, uint64_t at_ms);
   void enqueue(Led& led, const Update& update, KeyView key, pubsub::KeyEvents events);
   void publish_committed(Led& led);
