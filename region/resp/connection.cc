@@ -109,11 +109,13 @@ void Connection::receive(BytesView bytes, std::vector<Asked>& asked) {
   if (redirects_) redirects_->note_input(bytes.size());
   if (input_.size() == read_) {  // Nothing is buffered, so commands are parsed in place without a copy.
     if (!has_work() && !session_.queued && output_.empty() && unwritten_ == 0) hang_up_.note_new_pipeline();
+    hang_up_.note_input(bytes.size());
     bytes.remove_prefix(begin_commands(bytes, asked));
     input_.assign(bytes);
     read_ = 0;
     return order_.release(asked);
   }
+  hang_up_.note_input(bytes.size());
   input_.append(bytes);
   go_on(asked);
 }
@@ -163,6 +165,9 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
       ++commands_;
       apply_reply_mode(nullptr, {});
       refuse(kTooLarge + parser_.error());
+    } else if (is_interrupted_ && !parser_.words().empty() && !read_ahead_.covers(first_at + begun)) {
+      apply_reply_mode(find_command(parser_.words().front()), parser_.words());
+      refuse("UNAVAILABLE not carried out, because this node is stopping");
     } else if (const std::vector<BytesView>& words = parser_.words(); !words.empty()) {
       const Command* command = find_command(words.front());
       awaits_all_ = !slots_.empty() && follows_all(command, words);
@@ -500,7 +505,8 @@ void Connection::deliver(uint32_t number, uint32_t part, region::Response&& resp
     if (!slot.conversation->done() && !try_restart(slot))
       return take_asked(number, *slot.conversation, asked);
     if (barrier_ == slot.conversation.get()) barrier_ = nullptr;
-    if (redirects_ && !ended_) slot.conversation->blocking.gave_up = false;  // The client is redirected.
+    // The connection stays open if the later commands are redirected or refused.
+    if ((redirects_ || is_interrupted_) && !ended_) slot.conversation->blocking.gave_up = false;
     session_.closing |= slot.conversation->blocking.gave_up;
     slot.reply = std::move(slot.conversation->output);
     const bool is_stopped = slot.conversation->blocking.gave_up && hang_up_.is_safe() && !ended_;

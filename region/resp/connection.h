@@ -92,6 +92,11 @@ class Connection {
   void end(BytesView why);
   // The same without a word: commands that have not begun are left to another node.
   void stop();
+  // Works like stop(), unless the client would then repeat writes. In that case the connection stays open,
+  // and answers all further commands with errors. The owner calls stop() when the pipeline has ended.
+  void interrupt();
+  bool is_interrupted() const { return is_interrupted_; }
+  bool is_in_large_write() const { return hang_up_.is_large_write(); }
 
   // A blocking pop waits for an item.
   bool is_waiting() const { return barrier_ != nullptr && barrier_->blocking.is_waiting; }
@@ -262,6 +267,7 @@ class Connection {
   size_t reply_bytes_ = 1;    // of the largest of the latest replies
   bool pressed_ = false;
   bool ended_ = false;
+  bool is_interrupted_ = false;
   std::optional<Instant> wrong_password_;  // since then this command waits for its answer:
   uint32_t wrong_slot_ = 0;
   bool awaits_all_ = false;  // the next command begins when those in work are answered

@@ -31,6 +31,12 @@ void Connection::end_abandoned_wait(std::vector<Asked>& asked) {
   asked.emplace_back(first_slot_ - 1, 0, std::move(request), region::kNodeItself);
 }
 
+void Connection::interrupt() {
+  is_interrupted_ = is_interrupted_ || hang_up_.may_repeat_writes(session_, has_input());
+  if (!is_interrupted_) return stop();
+  if (barrier_ != nullptr && !execution_) barrier_->blocking.is_abandoned = true;
+}
+
 void Connection::stop() {
   if (barrier_ != nullptr && !execution_) barrier_->blocking.is_abandoned = true;
   if (region::Allowance* limits = session_.seat.limits(); limits != nullptr && paid_bytes_)

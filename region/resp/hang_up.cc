@@ -51,6 +51,7 @@ bool survives_reconnect(const Session& session) {
 // against it.
 void HangUp::note_command(const Command& command, const std::vector<BytesView>& words,
                           const Session& session) {
+  ++pipeline_commands_;
   const bool executes = session.queued && is_named(command, {"exec"});
   const bool pops = (command.flags & (Command::kBlocks | Command::kOneGroup)) == Command::kBlocks &&
                     BytesView(command.group) != "stream";
@@ -60,6 +61,15 @@ void HangUp::note_command(const Command& command, const std::vector<BytesView>& 
   if (!executes && (command.flags & kFlagsOfEffects) == 0) return;
   has_pipeline_written_ = true;
   only_pops_ = only_pops_ && pops;
+}
+
+// Libraries such as ioredis repeat only the unanswered commands, so a close serves them better than errors.
+bool HangUp::may_repeat_writes(const Session& session, bool has_more) const {
+  if (only_pops_ && (is_safe_ || !has_pipeline_written_)) return false;
+  const std::string& library = session.lib_name;
+  return library.empty() ? has_more
+                         : library.starts_with("redis-py") || library.starts_with("go-redis") ||
+                               library.starts_with("redis-rb");
 }
 
 }  // namespace atolldb::resp

@@ -321,9 +321,28 @@ TEST_CASE("RESP port: the node stops during a pipeline, the rest of the pipeline
   REQUIRE(rig.eventually([&] { return rig.requests.size() == 2; }));
   rig.server->reply(rig.requests[1].client, {});
   CHECK(rig.server->is_finishing());
-  rig.later = Duration::millis(never_ends ? 5'000 : 50);
+  rig.later = Duration::millis(never_ends ? 8'000 : 50);
   CHECK(rig.eventually([&] { return client.got() == ":0\r\n:0\r\n(end)"; }));
   CHECK_FALSE(rig.server->is_finishing());
+}
+
+TEST_CASE("RESP port: the node stops during a slow pipeline, every command gets a reply", "[region]") {
+  Rig rig;
+  Client client(rig);
+  rig.frozen = rig.now();
+  const bool is_overdue = GENERATE(false, true);
+  client.send("PING\r\nSET a " + Bytes(6'000, 'x') + (is_overdue ? "\r\nPI" : "\r\n"));
+  REQUIRE(rig.eventually([&] { return rig.requests.size() == 1; }));
+  rig.server->drain_after_pipelines(rig.now());
+  rig.server->reply(rig.requests[0].client, {.number = 1});
+  rig.later = Duration::millis(is_overdue ? 5'000 : 300);
+  rig.server->tick(rig.now());
+  const uint64_t received = rig.server->figures().input_bytes;
+  client.send(is_overdue ? "NG\r\n" : "PING\r\n");
+  REQUIRE(rig.eventually([&] { return rig.server->figures().input_bytes > received; }));
+  rig.later = Duration::seconds(6);
+  const Bytes last = is_overdue ? "-UNAVAILABLE not carried out, because this node is stopping" : "+PONG";
+  CHECK(rig.eventually([&] { return client.got() == "+PONG\r\n+OK\r\n" + last + "\r\n(end)"; }));
 }
 
 TEST_CASE("RESP port: whoever sends no more, is answered while there are places", "[region]") {

@@ -19,6 +19,11 @@ constexpr Duration kTlsRestsAfter = Duration::seconds(1);
 constexpr Duration kUnreadWhileStopping = Duration::seconds(2);
 // A stopping node waits this long for the ends of pipelines. A shared connection may never fall silent.
 constexpr Duration kPipelinesWhileStopping = Duration::seconds(5);
+// The rest of a longer pipeline is then answered with errors, for at most this long.
+constexpr Duration kRefusalsWhileStopping = Duration::seconds(3);
+// A retransmission or the client's other threads can delay a piece of a large pipeline. The last replies wait
+// as long, so this must stay below the usual timeouts of clients.
+constexpr Duration kLargePipelineGapMax = Duration::millis(500);
 // A rate-limited client that has closed its sending side may still wait for replies, or may have timed out
 // and gone. Its connection is ended if its next command would have to wait longer than this.
 constexpr Duration kSlowedAfterEndMax = Duration::seconds(2);
@@ -144,24 +149,28 @@ void RespServer::begin_drain() {
 void RespServer::drain_after_pipelines(Instant now) {
   if (std::exchange(draining_, true)) return;
   now_ = now;
-  pipelines_until_ = now + kPipelinesWhileStopping;
+  pipelines_until_ = now + kPipelinesWhileStopping + kRefusalsWhileStopping;
   stop_finished_pipelines();
 }
 
 void RespServer::stop_finished_pipelines() {
   if (pipelines_until_ <= now_) return begin_drain();
+  const bool is_overdue = pipelines_until_ <= now_ + kRefusalsWhileStopping;
   bool are_all_stopped = true;
   for (const auto& peer : peers_) {
     if (!peer || peer->relayed || peer->connection.closing()) continue;
     resp::Connection& connection = peer->connection;
-    const bool is_finished = connection.idle() && now_ - peer->heard >= kPipelineGapMax &&
-                             (!peer->is_open() || peer->readable_bytes() == 0);
-    if (is_finished || connection.is_waiting() || connection.session().subscriber) {
+    const Duration gap = connection.is_in_large_write() ? kLargePipelineGapMax : kPipelineGapMax;
+    const bool is_finished =
+        connection.idle() && now_ - peer->heard >= gap && (!peer->is_open() || peer->readable_bytes() == 0);
+    if (is_finished || connection.session().subscriber) {
       connection.stop();
       took(*peer);
-    } else {
-      are_all_stopped = false;
+    } else if (is_overdue || connection.is_waiting()) {
+      connection.interrupt();
+      took(*peer);
     }
+    are_all_stopped = are_all_stopped && connection.closing();
   }
   if (are_all_stopped) pipelines_until_.reset();
 }
@@ -170,8 +179,11 @@ void RespServer::end_drain() {
   draining_ = false;
   redirecting_.reset();
   pipelines_until_.reset();
-  for (const auto& peer : peers_)
-    if (peer) took(*peer);
+  for (const auto& peer : peers_) {
+    if (!peer) continue;
+    if (peer->connection.is_interrupted()) peer->connection.stop();
+    took(*peer);
+  }
 }
 
 bool RespServer::is_finishing() const {
