@@ -4,6 +4,8 @@
 // node can serve every key (docs/internals/replication.md, rule 56).
 
 #include <cstdint>
+#include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -39,11 +41,15 @@ struct SlotMap {
   std::vector<Route> routes;    // by partition
   std::vector<Member> parting;  // These nodes are up, and have just lost their last slot.
   uint64_t version = 1;
-  uint64_t losses = 0;        // This changes when this node loses a partition, or restarts.
-  Instant lost_at;            // This node has last lost a partition at this time.
-  uint64_t departures = 0;    // This rises when a former owner has failed, or has finished parting.
-  bool is_down = true;        // This node is starting or cut off, so clients should get their map elsewhere.
-  bool is_withdrawn = false;  // This node owns nothing, and no other node sends clients to it.
+  uint64_t losses = 0;         // This changes when this node loses a partition, or restarts.
+  Instant lost_at;             // This node has last lost a partition at this time.
+  uint64_t departures = 0;     // This rises when a former owner has failed, or has finished parting.
+  bool is_down = true;         // This node is starting or cut off, so clients should get their map elsewhere.
+  bool is_withdrawn = false;   // This node owns nothing, and no other node sends clients to it.
+  uint64_t epoch = 0;          // This rises when this node gains a partition, or restarts.
+  std::vector<Member> absent;  // These nodes are down, starting or stopping, and may get slots again.
+  // Returns the address that another node would announce if it had this node's settings. This may be unset.
+  std::function<std::optional<Address>(const Node&)> guess_address;
 };
 
 }  // namespace atolldb::topology

@@ -116,6 +116,11 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
     facts.cluster_port = at->listen.front().port;
     facts.slot_map = daemon.slot_map = std::make_shared<topology::SlotMap>(
         topology::SlotMap::Member{daemon.self->number, at->announced}, facts.placement.partitions);
+    daemon.slot_map->guess_address = [set = *daemon.settings.cluster_port](const topology::Node& other) {
+      const auto guessed = addresses_of(set, {}, other);
+      return guessed ? std::optional(guessed->announced) : std::nullopt;
+    };
+    facts.notifies_own_keys = daemon.settings.cluster_port->notify_own_keys;
   }
   auto resp = RespServer::open(resp_addresses, std::move(facts), entropy(), limits.resp, log);
   if (!resp) return {{ExitCode::address, resp.error().message}};

@@ -142,6 +142,10 @@ test('cluster sorted sets, full size', python, args: [files('zsets_test.py')],
 detour_environment = {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()}
 test('cluster port', python, args: [files('cluster_port_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster port, absent nodes', python, args: [files('absent_nodes_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster stop within pipelines', python, args: [files('stopped_pipelines_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster port, other placements', python, args: [files('cluster_port_test.py'), '--long', 'WithoutSlots', 'WholeDatabase', 'AfterRestarts'],
   env: cluster_environment, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 600)
 test('cluster kept users, with restarts', python, args: [files('kept_users_test.py'), '--long'],

@@ -95,4 +95,35 @@ TEST_CASE_METHOD(AtClusterPort, "cluster port: a node has gone, node-redis is ma
   CHECK(asked.size() == 2);
 }
 
+TEST_CASE_METHOD(AtClusterPort,
+                 "cluster port: a client's map has lacked a node for long, a new connection is told") {
+  const Bytes command = GENERATE("DBSIZE\r\n", "KEYS *\r\n");
+  const auto say_from = [&](const char* peer, BytesView commands) {
+    connection.emplace(1, Endpoint{.peer = peer, .is_cluster_port = true}, node, random, limits);
+    return say(commands);
+  };
+  say_from("127.0.0.2:1", "CLUSTER SLOTS\r\n");
+  move_a(true);
+  map->lost_at = Instant{1};
+  node.statistics->set_now(map->lost_at + Duration::seconds(3600));
+  CHECK(say_from("127.0.0.3:1", command).empty());
+  SECTION("the client has reloaded its map") { say_from("127.0.0.2:2", "CLUSTER SLOTS\r\n"); }
+  SECTION("the client has not") { CHECK(say_from("127.0.0.2:2", command).starts_with("-CLUSTERDOWN ")); }
+  CHECK(say_from("127.0.0.2:3", command).empty());
+}
+
+TEST_CASE_METHOD(AtClusterPort,
+                 "cluster port: a client's map has lacked a node for long, SCAN covers that node") {
+  say("CLUSTER SLOTS\r\n");
+  map->routes[0] = {1, true};
+  map->lost_at = Instant{1};
+  node.statistics->set_now(map->lost_at + Duration::seconds(3600));
+  const bool has_reloaded = GENERATE(false, true);
+  if (has_reloaded) say("CLUSTER SLOTS\r\n");
+  connection.emplace(2, Endpoint{.is_cluster_port = true}, node, random, limits);
+  say("SCAN 0\r\n");
+  const bool skips_first_partition = !asked.at(0).request.args.empty();
+  CHECK(skips_first_partition == has_reloaded);
+}
+
 }  // namespace atolldb::resp

@@ -57,6 +57,7 @@ void SlotOwners::tick() {
   if (std::exchange(has_new_claims_, false) || view != view_) {
     view_ = std::move(view);
     assign(*map);
+    list_absent(*map);
     note_owners(*map);
   }
   expire_owners(*map);
@@ -87,9 +88,11 @@ void SlotOwners::look_at_peers(View& view) const {
     down += peer.up ? 0 : 1;
     const Leads* leads = leads_of(number);
     has_heard_all = has_heard_all && leads != nullptr;
-    if (leads == nullptr) continue;
-    is_withdrawal_known = is_withdrawal_known && leads->knows_withdrawal;
-    if (!leads->withdraws && !peer.joining && !peer.leaving) view.others.push_back(number);
+    is_withdrawal_known = is_withdrawal_known && (leads == nullptr || leads->knows_withdrawal);
+    if (leads != nullptr && !leads->withdraws && !peer.joining && !peer.leaving)
+      view.others.push_back(number);
+    else if (heard_.contains(number) || !peer.up || peer.joining)
+      view.absent.push_back(number);
   }
   view.revision = node_.revision.number;
   // The other nodes may still believe the claims of this node's previous process.
@@ -123,7 +126,7 @@ void SlotOwners::assign(SlotMap& map) const {
       highest[raw(id)] = epoch;
       map.routes[raw(id)].owner = index;
     }
-  bool has_lost = false;
+  bool has_lost = false, has_gained = false;
   for (size_t i = 0; i < map.routes.size(); ++i) {
     const PartitionId id{static_cast<uint16_t>(i)};
     SlotMap::Route& route = map.routes[i];
@@ -132,7 +135,7 @@ void SlotOwners::assign(SlotMap& map) const {
     route.is_led_here = std::ranges::binary_search(view_.led, id);
     route.is_held_here = std::ranges::count(node_.replicas(id), node_.self) > 0;
     if (route.owner == 0 && !view_.is_down)
-      route.last_owned = map.version + 1;
+      has_gained |= std::exchange(route.last_owned, map.version + 1) != map.version;
     else
       has_lost |= route.last_owned == map.version;
   }
@@ -144,8 +147,26 @@ void SlotOwners::assign(SlotMap& map) const {
     map.lost_at = node_.now.monotonic;
   constexpr uint64_t kLossesPerStart = 13;
   map.losses = std::max(map.losses, kLossesPerStart * node_.own.start) + (has_lost ? 1 : 0);
+  constexpr uint64_t kEpochsPerStart = 100'000;
+  map.epoch = std::max(map.epoch, kEpochsPerStart * node_.own.start) + (has_gained ? 1 : 0);
   map.is_down = view_.is_down;
   map.is_withdrawn = view_.is_withdrawn;
+}
+
+// A node that was already down when this process started has announced no address, so its address is guessed.
+// Clients identify nodes by address, and must not take a running node for a failed one.
+void SlotOwners::list_absent(SlotMap& map) const {
+  map.absent.clear();
+  for (const topology::Node& node : node_.topology.nodes) {
+    if (std::ranges::count(view_.absent, node.number) == 0) continue;
+    std::optional<topology::Address> address;
+    if (const auto heard = heard_.find(node.number); heard != heard_.end())
+      address = topology::Address{heard->second.leads.host, static_cast<uint16_t>(heard->second.leads.port)};
+    else if (map.guess_address)
+      address = map.guess_address(node);
+    const auto has_it = [&](const SlotMap::Member& other) { return other.address.text() == address->text(); };
+    if (address && std::ranges::none_of(map.members, has_it)) map.absent.push_back({node.number, *address});
+  }
 }
 
 void SlotOwners::note_owners(const SlotMap& map) {

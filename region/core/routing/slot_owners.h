@@ -35,6 +35,7 @@ class SlotOwners {
   // The map depends on these facts, and on the claims.
   struct View {
     std::vector<NodeNumber> others;  // These nodes want clients.
+    std::vector<NodeNumber> absent;  // These nodes do not, but have or may have a cluster port.
     std::vector<PartitionId> led;
     uint64_t revision = 0;
     bool is_new = true, is_down = true, is_withdrawn = false;
@@ -49,6 +50,7 @@ class SlotOwners {
   void update_own_leads(View& view);
   void look_at_peers(View& view) const;
   void assign(topology::SlotMap& map) const;
+  void list_absent(topology::SlotMap& map) const;
   void note_owners(const topology::SlotMap& map);
   void expire_owners(topology::SlotMap& map);
   void announce();

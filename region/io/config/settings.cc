@@ -68,10 +68,11 @@ std::string read_announced(const Section& section, std::string_view key) {
 }
 
 Settings::ClusterPort read_cluster_port(const Section& section) {
-  section.allow({"port", "offset", "announce"});
+  section.allow({"port", "offset", "announce", "notify_own_keys"});
   Settings::ClusterPort set{
       section.number("port", {1, UINT16_MAX}), {}, section.number("offset", {1, UINT16_MAX})};
   if (set.port && set.offset) section.fail_value("offset", "either port or offset");
+  set.notify_own_keys = section.flag("notify_own_keys").value_or(false);
   const topology::Value* announce = section.find("announce");
   if (announce == nullptr) return set;
   if (announce->kind != topology::Value::Kind::table)

@@ -35,6 +35,7 @@ struct Settings {
     // Holds "HOST" or "HOST:PORT" by node name. The empty name stands for all nodes.
     std::map<std::string, std::string> announce;
     std::optional<uint64_t> offset = {};  // Without `port`, the port is this far above the Redis port.
+    bool notify_own_keys = false;  // Each node reports only its own keyspace events, as in Redis Cluster.
   };
   std::optional<ClusterPort> cluster_port;
   struct Http {

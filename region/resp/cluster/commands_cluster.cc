@@ -87,8 +87,16 @@ void cluster_slots(Call& call) {
   }
 }
 
-void write_shard_member(Call& call, const SlotMap::Member& member) {
+void write_shard(Call& call, const SlotMap::Member& member, std::span<const SlotRange> ranges,
+                 bool is_online) {
   Writer& reply = call.reply;
+  reply.map(2);
+  reply.entry("slots").array(2 * ranges.size());
+  for (const SlotRange& range : ranges) {
+    reply.integer(range.first);
+    reply.integer(range.last);
+  }
+  reply.entry("nodes").array(1);
   reply.map(call.session.endpoint.encrypted ? 8 : 7);
   reply.entry("id").bulk(member_id(call.node, member));
   reply.entry("port").integer(member.address.port);
@@ -97,38 +105,39 @@ void write_shard_member(Call& call, const SlotMap::Member& member) {
   reply.entry("endpoint").bulk(BytesView(member.address.host));
   reply.entry("role").bulk(BytesView("master"));
   reply.entry("replication-offset").integer(0);
-  reply.entry("health").bulk(BytesView("online"));
+  reply.entry("health").bulk(BytesView(is_online ? "online" : "fail"));
 }
 
 void cluster_shards(Call& call) {
   const auto ranges = slot_ranges_by_member(call.node);
-  const size_t first = call.node.slot_map->is_withdrawn ? 1 : 0;
-  call.reply.array(ranges.size() - first);
-  for (size_t i = first; i < ranges.size(); ++i) {
-    call.reply.map(2);
-    call.reply.entry("slots").array(2 * ranges[i].size());
-    for (const SlotRange& range : ranges[i]) {
-      call.reply.integer(range.first);
-      call.reply.integer(range.last);
-    }
-    call.reply.entry("nodes").array(1);
-    write_shard_member(call, call.node.slot_map->members[i]);
-  }
+  const SlotMap& map = *call.node.slot_map;
+  call.reply.array(ranges.size() + map.absent.size());
+  for (size_t i = 0; i < ranges.size(); ++i)
+    write_shard(call, map.members[i], ranges[i], i != 0 || !map.is_withdrawn);
+  for (const SlotMap::Member& member : map.absent) write_shard(call, member, {}, false);
 }
 
-// There is no cluster bus, so its port is 0. The node's number stands in for its configuration epoch.
+// There is no cluster bus, so its port is 0. The number of another node stands in for its configuration
+// epoch. Absent nodes stay in the list, because Lettuce refuses a redirection to an address that its list
+// lacks.
 void cluster_nodes(Call& call) {
+  const SlotMap& map = *call.node.slot_map;
   const auto ranges = slot_ranges_by_member(call.node);
+  const auto describe = [&](const SlotMap::Member& member, const char* flags) {
+    const uint64_t epoch = member.number == map.members.front().number ? map.epoch : raw(member.number);
+    return member_id(call.node, member) + " " + host_and_port(member.address) + "@0 " + flags + " - 0 0 " +
+           std::to_string(epoch);
+  };
   std::string text;
   for (size_t i = 0; i < ranges.size(); ++i) {
-    const SlotMap::Member& member = call.node.slot_map->members[i];
-    text += member_id(call.node, member) + " " + host_and_port(member.address) + "@0 " +
-            (i == 0 ? "myself," : "") + "master - 0 0 " + std::to_string(raw(member.number)) + " connected";
+    text += describe(map.members[i], i == 0 ? "myself,master" : "master") + " connected";
     for (const SlotRange& range : ranges[i])
       text += " " + std::to_string(range.first) +
               (range.last > range.first ? "-" + std::to_string(range.last) : "");
     text += "\n";
   }
+  for (const SlotMap::Member& member : map.absent)
+    text += describe(member, "master,fail") + " disconnected\n";
   call.reply.verbatim(text);
 }
 
@@ -143,11 +152,11 @@ void cluster_info(Call& call) {
   line("cluster_slots_ok", map.is_down ? 0 : kSlots);
   line("cluster_slots_pfail", 0);
   line("cluster_slots_fail", map.is_down ? kSlots : 0);
-  line("cluster_known_nodes", map.members.size());
+  line("cluster_known_nodes", map.members.size() + map.absent.size());
   line("cluster_size", std::ranges::count_if(ranges, [](const auto& owned) { return !owned.empty(); }));
-  line("cluster_current_epoch",
-       raw(std::ranges::max_element(map.members, {}, &SlotMap::Member::number)->number));
-  line("cluster_my_epoch", raw(map.members.front().number));
+  // At the end of a node's scan, GLIDE counts all its slots as scanned unless this epoch has changed.
+  line("cluster_current_epoch", map.epoch);
+  line("cluster_my_epoch", map.epoch);
   const Routed& routed = call.node.statistics->routed;
   line("atoll_commands_local", routed.local);
   line("atoll_commands_forwarded", routed.forwarded);
@@ -161,7 +170,9 @@ void cluster_myid(Call& call) { call.reply.bulk(member_id(call.node, call.node.s
 
 void cluster_replicas(Call& call) {
   const auto is_meant = [&](const auto& member) { return member_id(call.node, member) == call.words[2]; };
-  if (std::ranges::any_of(call.node.slot_map->members, is_meant)) return call.reply.array(0);
+  if (std::ranges::any_of(call.node.slot_map->members, is_meant) ||
+      std::ranges::any_of(call.node.slot_map->absent, is_meant))
+    return call.reply.array(0);
   call.reply.error("ERR Unknown node " + Bytes(call.words[2].substr(0, 128)));
 }
 

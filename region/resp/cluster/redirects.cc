@@ -59,6 +59,15 @@ bool may_redirect_queued(const Session& session) {
 
 }  // namespace
 
+// A connection that has read the map is judged by that map. Shortly after a handover, the commands allow for
+// outdated maps on all machines.
+bool has_outdated_machine(const Session& session, const Node& node) {
+  const topology::SlotMap& map = *node.slot_map;
+  return session.map_version_read == 0 && !map.is_down && map.lost_at != Instant{} &&
+         !has_just_lost_slots(node) &&
+         node.shown_maps->is_outdated(session.endpoint.peer, sorted_slot_owners(node));
+}
+
 void Redirects::note_command(uint64_t at, size_t bytes, uint32_t first, uint32_t next) {
   command_at_ = at;
   command_end_ = at + bytes;
@@ -111,10 +120,15 @@ std::optional<std::string> Redirects::turn_away_keyless(const Command& command,
   if ((command.flags & Command::kOnCopies) != 0 && command_at_ < closed_until_byte_)
     return kFollowsRetriedCommand;
   if (is_named(command, {"cluster"}) && !map_.is_down &&
-      (equals(words[1], "slots") || equals(words[1], "shards") || equals(words[1], "nodes")))
+      (equals(words[1], "slots") || equals(words[1], "shards") || equals(words[1], "nodes"))) {
     owners_shown_ = sorted_slot_owners(node_);
+    node_.shown_maps->note(session.endpoint.peer, owners_shown_);
+  }
   // The client adds up the shares of the nodes that it knows. CLUSTERDOWN makes it reload its map.
   if (!is_named(command, {"keys", "dbsize"}) || session.queued) return std::nullopt;
+  if (has_outdated_machine(session, node_) && node_.shown_maps->try_warn(session.endpoint.peer))
+    return "CLUSTERDOWN a slot map that this client's machine has read lacks a node; reload it, and try "
+           "again";
   if (map_.is_down) return "CLUSTERDOWN this node is starting or cut off, and does not know its slots";
   if (owners_shown_.empty() || std::ranges::includes(owners_shown_, sorted_slot_owners(node_)))
     return std::nullopt;

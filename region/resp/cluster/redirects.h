@@ -23,6 +23,16 @@ inline bool is_tied_to_connection(const Session& session) {
   return !session.watched.tokens.empty() || session.watched.failed || session.continued;
 }
 
+// For a while after a handover, even a new connection may belong to a client that has missed the new owner.
+inline bool has_just_lost_slots(const Node& node) {
+  constexpr Duration kMapsLagFor = Duration::seconds(120);
+  const Instant lost_at = node.slot_map->lost_at;
+  return lost_at != Instant{} && node.statistics->now() - lost_at < kMapsLagFor;
+}
+
+// Returns whether the client's machine has last read a map that lacks one of the present owners.
+bool has_outdated_machine(const Session& session, const Node& node);
+
 // Redis writes IPv6 addresses without brackets.
 inline std::string host_and_port(const topology::Address& address) {
   return address.host + ":" + std::to_string(address.port);

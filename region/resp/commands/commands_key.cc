@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "region/request/arguments.h"
+#include "region/resp/cluster/redirects.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/key_walk.h"
 #include "region/resp/dispatch/repeated_reads.h"
@@ -63,13 +64,6 @@ bool is_lost_unnoticed(const topology::SlotMap::Route& route, uint64_t map_versi
   return route.owner != 0 && route.last_owned >= map_version;
 }
 
-// For a while after a handover, even a new connection may belong to a client that has missed the new owner.
-bool has_just_lost_slots(const Node& node) {
-  constexpr Duration kMapsLagFor = Duration::seconds(120);
-  const Instant lost_at = node.slot_map->lost_at;
-  return lost_at != Instant{} && node.statistics->now() - lost_at < kMapsLagFor;
-}
-
 // KEYS lists a key twice rather than not at all.
 WalkedPartitions listed_or_lost(const Conversation& c, const Node& node) {
   WalkedPartitions partitions = listed_partitions(c, node);
@@ -87,7 +81,8 @@ uint64_t share_mark(const Conversation& c, const Node& node, uint64_t cursor) {
   // The client may not know the new owner. Only the cursor can record that, because the client may learn of
   // the owner, or change its connection, without adding the owner to its scan.
   const auto is_lost = [&](const auto& route) { return is_lost_unnoticed(route, c.session->map_version); };
-  if (cursor == 0 && (has_just_lost_slots(node) || std::ranges::any_of(node.slot_map->routes, is_lost)))
+  if (cursor == 0 && (has_just_lost_slots(node) || has_outdated_machine(*c.session, node) ||
+                      std::ranges::any_of(node.slot_map->routes, is_lost)))
     return 0;
   const uint64_t mark = (1 + node.slot_map->losses % kMarks) * (kKeyCursorMax + 1);
   return cursor == 0 || (cursor & ~kKeyCursorMax) == mark ? mark : 0;

@@ -54,7 +54,16 @@ void end_forbidden_subscriptions(Call& call) {
 }
 
 bool gets_notification(const Node& node, const Session& session, const pubsub::Message& message) {
-  return node.access->may(session.who, region::Need::read, pubsub::notified_key(message));
+  const KeyView key = pubsub::notified_key(message);
+  if (!node.access->may(session.who, region::Need::read, key)) return false;
+  if (!session.endpoint.is_cluster_port || !node.notifies_own_keys) return true;
+  // The coordinator reports its own events, because the nodes' slot maps differ during a handover. The slot's
+  // owner stands in for a coordinator that has no cluster port.
+  const topology::SlotMap& map = *node.slot_map;
+  const auto is_notifier = [&](const auto& member) { return member.number == message.notifier; };
+  if (is_notifier(map.members.front())) return true;
+  return std::ranges::none_of(map.members, is_notifier) && std::ranges::none_of(map.absent, is_notifier) &&
+         map.routes[raw(node.placement.place(key).partition)].owner == 0;
 }
 
 pubsub::Grant grant_of(const Node& node, region::Who who) {

@@ -16,6 +16,7 @@
 #include "region/request/known_scripts.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
+#include "region/resp/dispatch/shown_maps.h"
 #include "region/resp/dispatch/statistics.h"
 #include "region/resp/dispatch/subscriber.h"
 #include "region/resp/dispatch/transaction.h"
@@ -98,6 +99,8 @@ struct Node {
   std::string name, region, cluster, version, topology_file;
   uint16_t port = 0, cluster_port = 0;
   std::shared_ptr<const topology::SlotMap> slot_map;  // This is null without a cluster port.
+  std::shared_ptr<ShownMaps> shown_maps = std::make_shared<ShownMaps>();
+  bool notifies_own_keys = false;  // Subscribers at the cluster port get only this node's keyspace events.
   uint64_t pid = 0;
   uint32_t n = 0, r = 0, w = 0;
   Placement placement{{}, 1};
