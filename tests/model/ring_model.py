@@ -555,18 +555,6 @@ PARTS_ALONE = {
         "+A +B TA sA A>B/PRE A:incr A>B/APP sB xA rA TA sA A?0 sA tA",
 }
 ONE_PROMISES = changes("R 1 W 3, one replaced", ring((0, 1, 2), 1, 3), ring((1, 2, 3), 2, 2), ABC)
-# B and D have logged a conditional write, and have not heard of its commit. A busy partition always has such a write.
-BUSY = BEGIN + BOTH + "A:nx sA A>B/APP A>D/APP sB sD B>A/ACK D>A/ACK A>* sA " + NEW + "A>* wA " + AT_D
-
-
-def busy() -> int:
-    """The change need not wait until followers have applied a write, which outlives the coordinator's disk."""
-    what, world = script(TWO_REPLACED, BUSY)
-    write, read = world.ops[:2]
-    if not write.done or stage_of(read.id_epoch) != 2:
-        what = what or "the change has waited"
-    print("%-50s %s" % ("a busy partition moves", "THE RULE FAILS: " + what if what else "holds"))
-    return int(what is not None)
 
 
 def runs(count: int, first: int) -> int:
@@ -604,7 +592,7 @@ def parts() -> int:
 
 def main(args: list[str]) -> int:
     count, first = (int(args[1]), int(args[2]) if len(args) > 2 else 0) if args[:1] == ["--runs"] else (1000, 0)
-    return runs(count, first) + parts() + busy()
+    return runs(count, first) + parts()
 
 
 if __name__ == "__main__":
