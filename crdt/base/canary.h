@@ -307,6 +307,7 @@ namespace atolldb {
   X(hidden_key_is_read, "a key that a transaction has updated and still locks can be read")                 \
   X(entry_overtakes_job, "a pipelined push does not wait for earlier writes of other groups")               \
   X(entry_follows_failure, "a pipelined push goes ahead after an earlier write has failed")                 \
+  X(forward_passes_reconnect, "a request overtakes one that is on a broken connection")                     \
   X(held_member_is_free, "requests do not wait for the move that holds their member")                       \
   X(draft_takes_pending_key, "a draft uses a further key whose conditional write is pending")               \
   X(draft_takes_uncommitted_key, "a draft writes what it has read from an uncommitted further key")         \
@@ -356,6 +357,7 @@ namespace atolldb {
   X(stream_wakes_by_last_id, "a late entry wakes no reader of a group")                                     \
   X(pending_dropped_early, "a claim takes an entry that has not arrived for deleted")                       \
   X(woken_client_overtaken, "a later pop takes the item for which a client was woken")                      \
+  X(read_passes_woken_move, "a read of a list does not wait for a woken move to that list")                 \
   X(batch_hides_pushed_item, "a push and a pop share an update although a client waits")                    \
   X(put_back_without_baselines, "a restored sum leaves the increments that it includes")                    \
   X(put_back_with_fresh_stamps, "restored values get the timestamp of the restore")                         \

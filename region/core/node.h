@@ -59,7 +59,9 @@ class Node {
   [[nodiscard]] std::vector<WanMessage> handle_frame(Now now, NodeNumber from, BytesView frame,
                                                      size_t* done = nullptr);
   void handle_link(Now now, NodeNumber peer, bool up);
-  // There is another connection to the peer, which was well all the time.
+  // The connection to the peer has ended. Its last frames may be lost, or arrive after those of the next one.
+  void handle_disconnect(NodeNumber peer) { router_.on_disconnect(peer); }
+  // There is another connection to the peer.
   void handle_renewal(Now now, NodeNumber peer);
   // Frames of the peer have arrived, and wait to be read.
   void handle_unread(Now now, NodeNumber peer) { state_.peers.keep_up(now, peer); }

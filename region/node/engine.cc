@@ -451,10 +451,8 @@ std::function<Bytes(uint64_t)> Engine::heartbeat() const {
   };
 }
 void Engine::handle_link(Now now, NodeNumber peer, bool up) {
-  if (impl_->reach.handle_link(now, peer, up))
-    impl_->node.handle_link(now, peer, up);
-  else
-    impl_->renewed.insert(peer);
+  if (impl_->reach.handle_link(now, peer, up)) impl_->node.handle_link(now, peer, up);
+  if (!up && impl_->renewed.insert(peer).second) impl_->node.handle_disconnect(peer);
   if (up && impl_->renewed.erase(peer) > 0) impl_->node.handle_renewal(now, peer);
   if (up && impl_->listens(peer)) impl_->streams.handle_peer_up(now, peer);
 }

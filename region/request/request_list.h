@@ -14,7 +14,7 @@ namespace atolldb::region {
 struct Wait {
   uint64_t connection = 0;  // A connection has at most one wait.
   uint64_t since_us = 0;    // when its command began to wait; earlier waits are woken first
-  enum class For : uint8_t { list, sorted_set, stream };
+  enum class For : uint8_t { list, sorted_set, stream, move };
   For kind = For::list;
 
   Bytes encode() const {
@@ -33,6 +33,8 @@ struct Wait {
 
 // A *reader* of a stream is one of these letters, followed by the id behind which it reads, or by its group.
 inline constexpr char kPlainReader = 'i', kGroupReader = 'g';
+// A move between two lists has this letter and its destination in the place of a reader.
+inline constexpr char kMovesTo = 'm';
 
 // Request::value of a pop whose command waits if the pop finds nothing. Older nodes ignore the value.
 inline constexpr BytesView kPopMayBlock = "b";

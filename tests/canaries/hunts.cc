@@ -335,6 +335,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::group_order_by_key, "pipeline: group", 1, 3},
       {Canary::hidden_key_is_read, "pipeline: hidden entry", 1, 3},
       {Canary::entry_overtakes_job, "pipeline: entry", 1, 3},
+      {Canary::forward_passes_reconnect, "pipeline: reconnect", 1, 3},
       {Canary::entry_follows_failure, "pipeline: failed job", 1, 3},
       {Canary::held_member_is_free, "move: rival", 1, 3},
       {Canary::move_removes_later_addition, "move: return", 1, 3},  // hazard 128
@@ -373,6 +374,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::stream_rewind_undone, "streams", 1, 60},
       {Canary::stream_wakes_by_last_id, "streams", 1, 100},
       {Canary::pending_dropped_early, "stream model", 1, 200},
+      {Canary::read_passes_woken_move, "pipeline: woken move", 1, 3},
       {Canary::woken_client_overtaken, "commit: woken client", 1, 1},
       {Canary::batch_hides_pushed_item, "commit: woken client", 1, 1},
       {Canary::put_back_without_baselines, "backups", 1, 40},

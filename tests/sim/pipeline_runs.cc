@@ -10,7 +10,7 @@
 namespace atolldb::sim {
 namespace {
 
-// A Redis client is connected to machine y.
+// A Redis client is connected to the machine `port`, which is y at first.
 class PipelineStage : public ReplicaStage {
  public:
   PipelineStage(uint64_t seed, bool by_slots) : ReplicaStage(options_with(seed, by_slots)) {
@@ -35,13 +35,14 @@ class PipelineStage : public ReplicaStage {
   // Returns the replies that arrive in this time. A request that contains `delayed` waits for the next call.
   Bytes serve(Duration time, BytesView delayed = {}) {
     const auto pump = [this, delayed] {
-      if (!delayed.empty() && !asked_.empty() && asked_.front().request.value.find(delayed) != Bytes::npos)
+      if (!delayed.empty() && !asked_.empty() &&
+          asked_.front().request.value.find(delayed) != Bytes::npos)
         return false;
       for (resp::Asked& one : std::exchange(asked_, {})) {
         const auto answer = [this, slot = one.slot, number = one.number](const region::Response* response) {
           if (response != nullptr) connection_.answer(slot, number, region::Response(*response), asked_);
         };
-        world.request(y, std::move(one.request), answer, "client1");
+        world.request(port, std::move(one.request), answer, "client1");
       }
       return connection_.idle();
     };
@@ -51,6 +52,8 @@ class PipelineStage : public ReplicaStage {
     return replies;
   }
   int64_t queued() { return call(z, request(Op::llen, "queue")).number; }
+
+  uint32_t port = y;
 
  private:
   static WorldOptions options_with(uint64_t seed, bool by_slots) {
@@ -106,6 +109,41 @@ void entry_fails_with_job(uint64_t seed) {
          "a queue entry goes ahead without its job");
 }
 
+// The first write is still on the old connection when the new connection is ready for the second write.
+void order_survives_reconnect(uint64_t seed) {
+  PipelineStage s(seed, true);
+  s.set(s.y, "key", "old");
+  Bytes late;
+  s.world.network().loses = [&](uint32_t, uint32_t, BytesView frame) {
+    if (!late.empty() || frame.find("first") == BytesView::npos) return false;
+    late = frame;
+    return true;
+  };
+  s.send_lines("SET key first\n");
+  Bytes replies = s.serve(Duration::millis(5));
+  s.world.link_news(s.y, s.x, false);
+  s.send_lines("SET key second\n");
+  replies += s.serve(Duration::millis(20));
+  s.world.link_news(s.y, s.x, true);
+  if (seed % 3 != 0) s.send(s.y, s.x, late);
+  replies += s.serve(Duration::millis(900));
+  expect(replies == "+OK\r\n+OK\r\n" && s.held(s.x, "key") == "second",
+         "a write overtakes an earlier write of its key: " + replies);
+}
+
+// The woken client sends its move only at the next call of serve().
+void read_follows_woken_move(uint64_t seed) {
+  PipelineStage s(seed, true);
+  if (seed % 2 == 1) s.port = s.x;
+  s.send_lines("BLMOVE {q}waiting {q}active LEFT LEFT 0\n");
+  s.serve(Duration::millis(100));
+  s.call(s.z, {.op = region::Op::rpush, .key = Key("{q}waiting"), .args = {"job"}});
+  const auto read = s.start(s.z, s.request(region::Op::llen, "{q}active"), Duration::millis(20));
+  expect(s.serve(Duration::millis(100)) == "$3\r\njob\r\n", "the item is not moved");
+  s.world.run_for(Duration::millis(20));
+  expect(read->number == 1, "a read after the push misses the moved item");
+}
+
 // The seed chooses how far the bundle has come when its coordinator dies.
 void bundle_survives_failover(uint64_t seed) {
   PipelineStage s(seed, true);
@@ -135,9 +173,14 @@ void bundle_reads_much(uint64_t seed) {
 
 const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_pipelines() {
   static const std::map<std::string, void (*)(uint64_t), std::less<>> runs{
-      {"pipeline: group", group_keeps_order},         {"pipeline: entry", entry_waits_for_job},
-      {"pipeline: hidden entry", entry_is_hidden},    {"pipeline: large read", bundle_reads_much},
-      {"pipeline: failed job", entry_fails_with_job}, {"pipeline: failover", bundle_survives_failover}};
+      {"pipeline: group", group_keeps_order},
+      {"pipeline: entry", entry_waits_for_job},
+      {"pipeline: hidden entry", entry_is_hidden},
+      {"pipeline: large read", bundle_reads_much},
+      {"pipeline: reconnect", order_survives_reconnect},
+      {"pipeline: woken move", read_follows_woken_move},
+      {"pipeline: failed job", entry_fails_with_job},
+      {"pipeline: failover", bundle_survives_failover}};
   return runs;
 }
 

@@ -79,10 +79,15 @@ bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView 
 }
 
 // A read also waits for the clients to which the key's item has moved on, because they may bring it back.
-bool KeyLocks::waits_for_woken(const Request& request, const Key& key) const {
+bool KeyLocks::waits_for_woken(const Asker& asker, const Key& key) const {
+  const Request& request = asker.request;
   if (!may_take_from_woken(request) && !is_read_in_group(request, node_.topology.placement)) return false;
   if (canary(Canary::woken_client_overtaken)) return false;
   if (has_items_for_woken(request, key)) return true;
+  const auto has_items = [&](const Key& source) { return has_items_for_woken(request, source); };
+  if (work_.awaited.awaits_move(key, asker.ticket, node_.now.monotonic, has_items) &&
+      !canary(Canary::read_passes_woken_move))
+    return true;
   const Key* end = reads_key(request.op) ? work_.awaited.end_of_chain(key, node_.now.monotonic) : nullptr;
   return end != nullptr && (partition_.conditional.waits_for(*end) || has_items_for_woken(request, *end));
 }
@@ -104,7 +109,7 @@ bool KeyLocks::has_items_for_woken(const Request& request, const Key& key) const
 bool KeyLocks::is_kept(const Asker& asker, const Key& key) const {
   return claims.any_on(key, [&](const KeyClaim& other) { return is_blocked_by(asker, other, key); }) ||
          (!arrivals_.empty() && yields_to_arrivals(asker) && arrivals_.contains(key)) ||
-         (work_.awaited.may_reserve_any() && waits_for_woken(asker.request, key));
+         (work_.awaited.may_reserve_any() && waits_for_woken(asker, key));
 }
 
 bool KeyLocks::blocks(const Asker& asker) const {

@@ -109,7 +109,7 @@ class KeyLocks {
  private:
   bool is_kept(const Asker& asker, const Key& key) const;
   bool is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView key) const;
-  bool waits_for_woken(const Request& request, const Key& key) const;
+  bool waits_for_woken(const Asker& asker, const Key& key) const;
   bool has_items_for_woken(const Request& request, const Key& key) const;
   bool is_ours(const Actor& actor) const { return node_.region_of(actor.node) == node_.region; }
 

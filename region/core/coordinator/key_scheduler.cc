@@ -363,6 +363,9 @@ Result<Batch::Ran> KeyScheduler::run_request(KeyBatch& open, KeyWaits::Waiter& w
     if (key != request.key) fed.emplace(key);
   });
   if (is_woken_pop(request)) work.awaited.note_woken_pop(request.key, fed, term_.now());
+  if (arg::IsWoken::of(request))
+    for (const DeclaredKey& declared : declared_keys_of(request))
+      work.awaited.end_move(request.key, declared.key, term_.now());
   return ran;
 }
 

@@ -73,6 +73,7 @@ class KeyWaits {
         replies_(replies),
         locks_(node, work, partition) {}
 
+  uint64_t last_ticket() const { return last_ticket_; }
   KeyLocks& locks() { return locks_; }
   const KeyLocks& locks() const { return locks_; }
   bool empty() const { return waiting_.empty(); }

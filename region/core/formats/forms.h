@@ -34,6 +34,7 @@ enum class Feature : uint8_t {
   open_drafts = 8,      // A coordinator keeps a transaction's draft between its requests (rule 24).
   long_names = 9,       // Keys may exceed 480 bytes, and members and field names 64 KiB.
   woken_pops = 9,       // A blocked client marks the pop that follows its wake-up (rule 43).
+  woken_moves = 15,     // Since version 0.6, the wait of a BLMOVE names its destination.
   receipts = 9,         // Updates carry the replies to their requests (rule 46).
   copies = 10,          // A coordinator runs RENAME, COPY and SORT, and an open draft shows its TTL.
   fast_guard = 10,      // A guarded SET or INCR takes the fast path, and has a short receipt.

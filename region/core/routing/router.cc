@@ -508,6 +508,12 @@ void Router::on_peer_down(NodeNumber node) {
   on_connection_lost(node);
 }
 
+void Router::on_disconnect(NodeNumber node) {
+  if (canary(Canary::forward_passes_reconnect)) return;
+  for (const uint64_t token : forwarded_.keys_where([node](const auto& job) { return job->sent_to == node; }))
+    window_of(channel_of(**forwarded_.find(token))).give_up();
+}
+
 void Router::on_connection_lost(NodeNumber node) {
   shared_reads_.on_connection_lost(node);
   give_up([node](const Job& job) { return job.sent_to == node; },

@@ -56,6 +56,8 @@ class Router {
   void on_peer_down(NodeNumber node);
   // Gives up on the requests that were forwarded to `node`, since they may never arrive.
   void on_connection_lost(NodeNumber node);
+  // Lets no request follow those in flight to `node` until they are answered or given up.
+  void on_disconnect(NodeNumber node);
   // Retries the queued requests, for example after a partition has got a coordinator or a peer has come up.
   void retry_parked();
   // Makes sure that no request which this node's clients have sent so far reaches a coordinator.

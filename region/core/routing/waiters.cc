@@ -26,7 +26,7 @@ void Waiters::begin(const ReplyTo& to, const Request& request) {
   if (const auto earlier = waiters_.find(wait->connection); earlier != waiters_.end())
     end(earlier, WaitEnd::abandoned);
   size_t weight = 0;
-  const size_t step = wait->kind == Wait::For::stream ? 2 : 1;
+  const size_t step = wait->kind == Wait::For::stream || wait->kind == Wait::For::move ? 2 : 1;
   for (size_t i = 0; i < request.args.size(); i += step) weight += key_weight(request.args[i]);
   if (keys_ + weight > kKeysMax)
     return reject(
@@ -86,11 +86,14 @@ void Waiters::send(NodeNumber to, const ItemWait& wait) {
 
 void Waiters::tell_replicas(const Waiter& waiter, ItemWait::Step step) {
   for (const auto& [key, reader] : waiter.keys) {
-    const ItemWait wait{
-        step,  key, waiter.wait.connection, waiter.wait.since_us, waiter.wait.kind == Wait::For::sorted_set,
-        reader};
-    for (const NodeNumber replica : node_.replicas(node_.topology.placement.place(key).partition))
+    ItemWait wait{step, key, waiter.wait.connection, waiter.wait.since_us,
+                  waiter.wait.kind == Wait::For::sorted_set};
+    for (const NodeNumber replica : node_.replicas(node_.topology.placement.place(key).partition)) {
+      // An older node would take a destination for the reader of a stream.
+      const Peer* peer = waiter.wait.kind == Wait::For::move ? node_.peers.find(replica) : nullptr;
+      wait.reader = peer == nullptr || has_feature(*peer, Feature::woken_moves) ? reader : Bytes();
       send(replica, wait);
+    }
   }
 }
 

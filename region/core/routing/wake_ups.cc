@@ -1,5 +1,7 @@
 #include "region/core/routing/wake_ups.h"
 
+#include <utility>
+
 #include "crdt/types/streams/stream.h"
 #include "region/core/coordinator/coordinator.h"
 #include "region/request/request_list.h"
@@ -35,7 +37,8 @@ bool WakeUps::coordinates(PartitionId id) const {
 }
 
 void WakeUps::on(NodeNumber from, const ItemWait& wait) {
-  const AwaitedKeys::Place place{wait.reader, wait.since_us, from, wait.connection, wait.for_sorted_set};
+  AwaitedKeys::Place place{wait.reader, wait.since_us, from, wait.connection, wait.for_sorted_set};
+  if (wait.reader.starts_with(kMovesTo)) place.destination = std::exchange(place.reader, {}).substr(1);
   if (wait.step == ItemWait::Step::declined) work_.awaited.end_reservation(wait.key);
   if (wait.step == ItemWait::Step::ended)
     work_.awaited.remove(wait.key, place);
@@ -61,6 +64,10 @@ void WakeUps::wake(const Key& key, const Send& send) {
     const Peer* peer = node_.peers.find(place.node);
     if (place.node == node_.self || (peer != nullptr && peer->up)) {
       work_.awaited.reserve(key, node_.now.monotonic);
+      if (place.destination)
+        work_.awaited.begin_move(key, {*place.destination, key.database()},
+                                 partition.coordinator()->scheduler().waits().last_ticket(),
+                                 node_.now.monotonic);
       send(place.node, {ItemWait::Step::ready, key, place.connection, place.since_us, place.for_sorted_set});
     } else {
       work_.awaited.note_change(key);  // The waiter's node is down, so the next waiter is woken.

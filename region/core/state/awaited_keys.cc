@@ -77,7 +77,19 @@ const Key* AwaitedKeys::end_of_chain(const Key& origin, Instant now) const {
   return at != chains_.end() && now < at->second.until ? &at->second.end : nullptr;
 }
 
+void AwaitedKeys::begin_move(const Key& source, KeyView destination, uint64_t ticket, Instant now) {
+  moves_.emplace(Key(destination), Move{source, ticket, now + kReservedFor});
+}
+
+void AwaitedKeys::end_move(const Key& source, KeyView destination, Instant now) {
+  const auto [begin, end] = moves_.equal_range(destination);
+  const auto oldest = std::find_if(
+      begin, end, [&](const auto& one) { return one.second.source == source && now < one.second.until; });
+  if (oldest != end) moves_.erase(oldest);
+}
+
 void AwaitedKeys::expire(Instant now) {
+  std::erase_if(moves_, [now](const auto& one) { return one.second.until <= now; });
   std::erase_if(chains_, [now](const auto& one) { return one.second.until <= now; });
   std::erase_if(reserved_, [now](const auto& one) { return one.second.until <= now; });
   for (auto line = lines_.begin(); line != lines_.end();) {

@@ -5,6 +5,7 @@
 // A client's own node limits the duration of the wait, and renews the wait here every second. Forgetting a
 // wait therefore only delays its client, and a wait that is not renewed expires.
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -29,6 +30,7 @@ class AwaitedKeys {
     NodeNumber node{};
     uint64_t connection = 0;
     bool for_sorted_set = false;
+    std::optional<Bytes> destination = {};  // The client moves its item to this list.
     // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the generated comparison with 0.
     friend auto operator<=>(const Place&, const Place&) = default;
   };
@@ -75,7 +77,24 @@ class AwaitedKeys {
   // Returns the key that the chain from `origin` has reached, or nullptr.
   const Key* end_of_chain(const Key& origin, Instant now) const;
 
+  // A client has been woken that moves an item. Only requests with a later ticket wait for the move, so a
+  // steady flow of moves starves no request.
+  void begin_move(const Key& source, KeyView destination, uint64_t ticket, Instant now);
+  void end_move(const Key& source, KeyView destination, Instant now);
+  // Returns whether a move to the key precedes the ticket, and its source satisfies `has_items`.
+  bool awaits_move(KeyView key, uint64_t ticket, Instant now, const auto& has_items) const {
+    const auto [begin, end] = moves_.equal_range(key);
+    return std::any_of(begin, end, [&](const auto& one) {
+      return one.second.ticket < ticket && now < one.second.until && has_items(one.second.source);
+    });
+  }
+
  private:
+  struct Move {
+    Key source;
+    uint64_t ticket = 0;
+    Instant until;
+  };
   struct Reservation {
     size_t clients = 0;
     Instant until;
@@ -90,7 +109,8 @@ class AwaitedKeys {
   };
 
   uint64_t arrivals_ = 0;
-  std::map<Key, Chain> chains_;  // by their origins
+  std::map<Key, Chain> chains_;              // by their origins
+  std::multimap<Key, Move, KeyLess> moves_;  // by their destinations
   std::map<Key, Reservation> reserved_;
   std::map<Key, std::map<Place, Kept>, KeyLess> lines_;  // No key has an empty queue.
   std::set<Key> changed_;

@@ -183,6 +183,15 @@ Request woken_move(const Conversation& c, const Node& node) {
   return move;
 }
 
+BlockedCommand block_for_items(Conversation& c, const Node& node, const PopCommand& command) {
+  using For = region::Wait::For;
+  if (moves_to_other_list(c, command))
+    return {c, node, For::move, {c.words[1], region::kMovesTo + c.words[2]}, command.timeout_ms};
+  const auto first = c.words.from(command.first_key).begin();
+  return {c, node, command.pop.op == Op::zpop ? For::sorted_set : For::list,
+          std::vector<Bytes>(first, first + static_cast<ptrdiff_t>(command.keys)), command.timeout_ms};
+}
+
 // NOLINTNEXTLINE(performance-unnecessary-value-param): a coroutine outlives the arguments of its caller.
 Routine pop_or_wait(Conversation& c, const Node& node, const PopCommand command) {
   if (command.fault != nullptr) co_return c.reply.error(command.fault);
@@ -205,10 +214,7 @@ Routine pop_or_wait(Conversation& c, const Node& node, const PopCommand command)
   }
   if (c.blocking.connection == 0)
     co_return command.pop.op == Op::lmove ? c.reply.null() : c.reply.null_array();
-  const auto keys = std::span(words).subspan(command.first_key, command.keys);
-  BlockedCommand blocked(c, node,
-                         command.pop.op == Op::zpop ? region::Wait::For::sorted_set : region::Wait::For::list,
-                         std::vector<Bytes>(keys.begin(), keys.end()), command.timeout_ms);
+  BlockedCommand blocked = block_for_items(c, node, command);
   while (!blocked.has_timed_out()) {
     const Response ended = co_await c.ask(blocked.begin_wait());
     if (!blocked.end_wait(ended)) co_return;
