@@ -305,6 +305,7 @@ namespace atolldb {
   X(watch_on_unsettled_rows, "WATCH is answered at once, and not like a read")                              \
   X(group_order_by_key, "a pipeline keeps its order only on each key of a group")                           \
   X(hidden_key_is_read, "a key that a transaction has updated and still locks can be read")                 \
+  X(refusal_is_ordinary, "a transaction goes on after a command has exceeded a limit")                      \
   X(entry_overtakes_job, "a pipelined push does not wait for earlier writes of other groups")               \
   X(entry_follows_failure, "a pipelined push goes ahead after an earlier write has failed")                 \
   X(forward_passes_reconnect, "a request overtakes one that is on a broken connection")                     \

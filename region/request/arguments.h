@@ -120,6 +120,9 @@ using IsWoken = Flag<1 << 22, Op::transaction, Op::xread, Op::xreadgroup>;
 // The transaction is a checked write (rule 58), which may ask for the context of the string that it writes.
 using HasChecks = Flag<1 << 23, Op::transaction>;
 using WantsContext = Flag<1 << 24, Op::transaction>;
+// The uncommitted transaction only learns whether it would be refused, and gets neither replies nor a lock.
+// Its last command is DISCARD, at which a node that ignores this flag fails with Errc::invalid.
+using IsDryRun = Flag<1 << 25, Op::transaction, Op::transaction_read>;
 // The request may use all keys of its key's group, and has two further arguments (request_transaction.h).
 using UsesGroup = ProgramFlag<2048>;
 // A script begins in this database minus 1. With 0, the script begins in the database of the request's key.

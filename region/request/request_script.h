@@ -93,7 +93,8 @@ class Interpreter {
   struct Ran {
     Bytes reply;  // in the Redis protocol
     bool compiled = false;
-    bool failed = false;  // An error has ended the script, so its writes must be discarded.
+    bool failed = false;               // An error has ended the script, so its writes must be discarded.
+    std::optional<Errc> refusal = {};  // This is set if the script would not have had that error in Redis.
     // A script without a key has tried to use this key, and has to start again at the key's coordinator.
     std::optional<Key> wanted = {};
   };
@@ -116,7 +117,8 @@ class Interpreter {
 };
 
 // Builds the response for a script's client. Response::found says whether the source compiled. A wanted
-// key is in Response::values, and its database in Response::number.
+// key is in Response::values, and its database in Response::number. Response::hidden is the code of a
+// refusal, or 0.
 inline Response response_to(Interpreter::Ran&& ran) {
   Response response;
   response.value = std::move(ran.reply);
@@ -124,8 +126,14 @@ inline Response response_to(Interpreter::Ran&& ran) {
   if (ran.wanted) {
     response.values = {ran.wanted->bytes()};
     response.number = ran.wanted->database();
+  } else if (ran.refusal) {
+    response.hidden = static_cast<uint32_t>(*ran.refusal);
   }
   return response;
+}
+
+inline std::optional<Errc> refusal_of_script(const Response& response) {
+  return response.hidden == 0 ? std::nullopt : std::optional(static_cast<Errc>(response.hidden));
 }
 
 }  // namespace atolldb::region

@@ -245,6 +245,8 @@ void Connection::reply_error(BytesView text) {
 }
 
 void Connection::queue(const Command& command, const std::vector<BytesView>& words) {
+  if (const auto fault = unfit_for_transaction(command, words, session_.database, node_))
+    return refuse(*fault);
   if (const std::string fault = session_.queued->queue(command, words); !fault.empty())
     return reply_error(fault);
   Slot slot;
@@ -486,6 +488,7 @@ void Connection::deliver(uint32_t number, uint32_t part, region::Response&& resp
   Slot& slot = slots_[index];
   if (!slot.conversation && postpones(number, response)) return;
   heard(slot, response);
+  if (execution_) slot.check.note(all_commands()[slot.command], response);
   if (is_failure_of_region(response) && !execution_ &&
       (slot.conversation ? slot.conversation->writes : slot.writes))
     failed_.note(number, slot.conversation ? slot.conversation->entry : all_commands()[slot.command].entry,

@@ -22,6 +22,7 @@
 #include "crdt/base/prng.h"
 #include "region/resp/cluster/redirects.h"
 #include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/refusal_check.h"
 #include "region/resp/dispatch/session.h"
 #include "region/resp/failed_writes.h"
 #include "region/resp/hang_up.h"
@@ -139,6 +140,7 @@ class Connection {
     std::unique_ptr<Conversation> conversation;
     Protocol protocol = Protocol::resp2;
     uint16_t command = 0;  // Command::number
+    RefusalCheck check;    // Only the steps of a transaction use this.
     Instant begun;
     slow::Ticket ticket;
     bool done = false;

@@ -112,7 +112,7 @@ void Connection::finish_slots() {
       session_.has_run_despite_error = slot.of_script && !execution_;
     }
     if (execution_)
-      execution_->end_step(std::move(slot.reply), slot.of_script);
+      execution_->end_step(std::move(slot.reply), slot.of_script, slot.check);
     else
       replies().append(std::move(slot.reply));
     if (held_.is_active()) {

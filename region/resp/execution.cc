@@ -1,20 +1,18 @@
 #include "region/resp/execution.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/channels.h"
+#include "region/resp/failed_writes.h"
 
 namespace atolldb::resp {
 
 namespace {
 
-// These errors are caused by the node or its region, and not by the command.
-constexpr std::array<BytesView, 5> kNotDone = {"-UNAVAILABLE ", "-BUSY ", "-FULL ", "-BEHIND ", "-TIMEOUT "};
 constexpr BytesView kNobodyKnows = "-UNKNOWN ";
 constexpr const char* kWrongReplies = "the key's coordinator has not sent one reply for each command";
 constexpr const char* kNoRoomForReplies =
@@ -63,6 +61,17 @@ Bytes error_reply(const region::Response& response) {
   std::ranges::replace_if(
       text, [](char c) { return c == '\r' || c == '\n'; }, ' ');
   return "-" + text + "\r\n";
+}
+
+// Returns the error with which a dry run stops its transaction, or an empty string. An ordinary error comes
+// from a coordinator that knows no dry runs.
+Bytes error_of_dry_run(const region::Response& response, bool may_split) {
+  if (response.outcome == region::Outcome::done) return {};
+  if (response.outcome == region::Outcome::unknown)
+    return error_reply(region::rejected(code_after(response), "the coordinator of a key has not replied"));
+  if (response.code == Errc::refused) return may_split ? "" : kWatchNeedsOneUpdate;
+  const Bytes error = error_reply(response);
+  return response.code != Errc::invalid || RefusalCheck().refusal_in(error) ? error : Bytes();
 }
 
 }  // namespace
@@ -129,7 +138,8 @@ bool Execution::can_begin() const {
   if (is_fetch_due()) return running_.empty();
   if (steps_.empty()) return running_.empty() && !messages_.empty();
   if (running_.empty()) return true;
-  const bool runs_alone = runs_guarded_ || running_.back().kind == Step::Kind::combine;
+  const bool runs_alone = runs_guarded_ || running_.back().kind == Step::Kind::combine ||
+                          running_.back().kind == Step::Kind::dry_run;
   return steps_.front().joins && !runs_alone && !is_guarded(steps_.front());
 }
 
@@ -150,6 +160,7 @@ Routine Execution::routine(Conversation& conversation) {
   if (step.kind == Step::Kind::group) return run_group(conversation, step, runs_guarded_);
   if (step.kind == Step::Kind::combine)
     return held_keys_.run(conversation, step, steps_, watched_.tokens.empty());
+  if (step.kind == Step::Kind::dry_run) return run_dry(conversation, step.position);
   if (step.kind == Step::Kind::unhold) return held_keys_.release(conversation);
   if (step.kind == Step::Kind::fetch) return fetch_replies(conversation);
   if (step.kind == Step::Kind::publish) return publish_messages(conversation);
@@ -157,12 +168,12 @@ Routine Execution::routine(Conversation& conversation) {
                                         : release_watches(conversation);
 }
 
-void Execution::end_step(Output&& reply, bool of_script) {
+void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& check) {
   const Step& step = running_.front();
   if (step.kind == Step::Kind::command) {
     const Piece& piece = step.pieces.front();
-    note_outcome(of_script ? BytesView() : reply.front(),
-                 may_change_something(*transaction_->commands()[piece.command].command));
+    note_reply(reply.front(), may_change_something(*transaction_->commands()[piece.command].command), check,
+               of_script);
     if (of_script) messages_.take_from_script(piece.command, reply);
     replies_.set(piece, std::move(reply));
   } else if (step.kind == Step::Kind::combine) {
@@ -229,13 +240,17 @@ bool Execution::begin_again() {
   return true;
 }
 
-// `reply` is the beginning of the step's reply.
-void Execution::note_outcome(BytesView reply, bool changes) {
-  const bool not_done =
-      std::ranges::any_of(kNotDone, [&](BytesView code) { return reply.starts_with(code); });
-  if (not_done || reply.starts_with(kNobodyKnows)) stop(reply);
-  any_done_ = any_done_ || !not_done;
-  has_changed_ = has_changed_ || (changes && !not_done);
+// `reply` is the beginning of the step's reply. A lone command stops only for a reason that may pass.
+void Execution::note_reply(BytesView reply, bool changes, const RefusalCheck& check, bool of_script) {
+  const std::optional<Error> refusal = check.refusal_in(reply);
+  if (refusal && (!plan_.is_lone() || is_temporary(refusal->code))) return stop(reply);
+  if (!of_script && reply.starts_with(kNobodyKnows)) stop(reply);
+  note_done(changes);
+}
+
+void Execution::note_done(bool changes) {
+  any_done_ = true;
+  has_changed_ = has_changed_ || changes;
 }
 
 void Execution::stop(BytesView why) {
@@ -263,7 +278,7 @@ Routine Execution::publish_messages(Conversation& c) {
     Output output;
     Writer reply(output, protocol_, *node_.statistics);
     render_outcome(reply, std::move(responses[request]), render_number);
-    note_outcome(output.front(), true);
+    note_reply(output.front(), true, {});
     replies_.set({command}, std::move(output));
   }
 }
@@ -316,7 +331,7 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   GroupReplies replies(step, plan_, *node_.statistics, replies_, messages_);
   Hold held(*node_.room);
   if (!held.grow(region::bytes_of(request))) {
-    fail_group(step, replies, region::rejected(Errc::busy, kNoRoomForCommands));
+    fail_group(replies, region::rejected(Errc::busy, kNoRoomForCommands));
     co_return;
   }
   region::Response response = co_await c.ask(std::move(request));
@@ -334,15 +349,38 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
     if (name_.empty()) name_ = random_place(c.random);
     split_group(step, replies);
   } else if (response.outcome != region::Outcome::done) {
-    fail_group(step, replies, response);
+    fail_group(replies, response);
   } else if (!response.found && guarded) {
     watch_failed_ = true;
   } else if (!replies.take(std::move(response))) {
-    fail_group(step, replies, region::uncertain(Errc::corrupt, kWrongReplies));
+    fail_group(replies, region::uncertain(Errc::corrupt, kWrongReplies));
   } else {
-    note_outcome({}, wrote);
+    note_done(wrote);
     held_keys_.note_committed(step);
-    keep_if_incomplete(std::move(replies));
+    end_portion(std::move(replies));
+  }
+}
+
+// Makes the dry runs of the groups that begin before the command with the index `before`.
+Routine Execution::run_dry(Conversation& c, uint32_t before) {
+  for (size_t next = 0; next < steps_.size() && stopped_by_.empty();) {
+    std::vector<region::Request> requests;
+    Hold held(*node_.room);
+    for (; next < steps_.size() && requests.size() < Conversation::kAskedAtOnce; ++next) {
+      Step& step = steps_[next];
+      if (!step.needs_dry_run || step.pieces.front().command >= before) continue;
+      step.needs_dry_run = false;
+      if (region::Request lookup = lookup_of_texts(plan_, step, node_); !lookup.args.empty())
+        co_await c.ask(std::move(lookup));
+      region::Request& request = requests.emplace_back(dry_run_of(plan_, step));
+      open_to_group(request, plan_, step, rights_);
+      add_scripts(request, plan_, step.pieces, node_, grant_);
+      if (!held.grow(region::bytes_of(request))) co_return stop(Bytes("-BUSY ") + kNoRoomForCommands);
+    }
+    const std::vector<region::Response> responses = co_await c.ask_all(std::move(requests));
+    for (const region::Response& response : responses)
+      if (const Bytes error = error_of_dry_run(response, watched_.tokens.empty()); !error.empty())
+        stop(error);
   }
 }
 
@@ -357,13 +395,15 @@ void Execution::split_group(const Step& step, GroupReplies& replies) {
   steps_.insert(steps_.begin(), parts.begin(), parts.end());
 }
 
-void Execution::keep_if_incomplete(GroupReplies&& replies) {
+// A coordinator of version 0.5 commits its group despite a refusal. The later groups still do not run.
+void Execution::end_portion(GroupReplies&& replies) {
+  if (!replies.refusal().empty() && !plan_.is_lone()) stop(replies.refusal());
   if (replies.is_complete()) return;
   const uint32_t command = replies.next_command();
   incomplete_.emplace(command, std::move(replies));
 }
 
-// The key's commands have taken effect, so the transaction continues even if their replies are lost.
+// If replies are lost, no later step begins, because that step may delete what the replies have held.
 Routine Execution::fetch_replies(Conversation& c) {
   GroupReplies replies = std::move(incomplete_.extract(incomplete_.begin()).mapped());
   region::Response response = co_await c.ask(replies.request_for_more());
@@ -371,11 +411,12 @@ Routine Execution::fetch_replies(Conversation& c) {
   const std::string why = has_come ? kWrongReplies : response.message;
   if (!has_come || !replies.take(std::move(response))) {
     if (plan_.is_lone() && !has_changed_) stop("-BUSY the reply was lost: " + why);
-    replies.fail(error_reply(region::uncertain(
-                     Errc::corrupt, "the command was carried out, but its reply was lost: " + why)),
-                 !plan_.is_lone());
+    const Bytes lost = error_reply(
+        region::uncertain(Errc::corrupt, "the command was carried out, but its reply was lost: " + why));
+    if (!plan_.is_lone()) stop(lost);
+    replies.fail(lost, !plan_.is_lone());
   }
-  keep_if_incomplete(std::move(replies));
+  end_portion(std::move(replies));
 }
 
 region::Request Execution::request_for(const Step& step, Protocol protocol) {
@@ -397,18 +438,11 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
   return request;
 }
 
-// Gives the error to each command of the group. An invalid key is the fault of the commands and not of the
-// region, so the transaction then continues, as in Redis. A locked key is the exception, because a later step
-// may delete the source of what this step has failed to store.
-void Execution::fail_group(const Step& step, GroupReplies& replies, const region::Response& response) {
+// Gives the error to each command of the group, and stops the execution.
+void Execution::fail_group(GroupReplies& replies, const region::Response& response) {
   const Bytes reply = error_reply(response);
-  const bool is_unfit_key =
-      !held_keys_.commit_of(step) &&
-      ((is_long(step.key) && response.code == Errc::too_large) || response.code == Errc::refused);
-  if (is_unfit_key || response.outcome == region::Outcome::unknown)
-    note_outcome(reply, !is_unfit_key);
-  else
-    stop(reply);
+  stop(reply);
+  if (response.outcome == region::Outcome::unknown) note_done(true);
   replies.fail(reply, !plan_.is_lone() || !has_failed_without_effect());
 }
 

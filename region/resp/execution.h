@@ -3,9 +3,9 @@
 // begins the steps and sends their requests. It runs every step even if its client is gone or the node is
 // stopping.
 //
-// Only a failure in the region ends an execution early: if a step cannot be carried out, no further step
-// begins. The reply to EXEC is held back for as long as it may still become an error (nothing was done) or
-// null (a watched key has changed).
+// Only a refusal (refusal_check.h) or a failure in the region ends an execution early: if a step cannot be
+// carried out, no further step begins. The reply to EXEC is held back for as long as it may still become an
+// error (nothing was done) or null (a watched key has changed).
 //
 // An execution can also be one attempt of a lone command, which is a command outside MULTI that runs as a
 // transaction (lone_command.h). It then writes that command's reply, or none if it failed without an effect.
@@ -19,6 +19,7 @@
 
 #include "region/request/request_transaction.h"
 #include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/refusal_check.h"
 #include "region/resp/group_replies.h"
 #include "region/resp/held_keys.h"
 #include "region/resp/transaction_messages.h"
@@ -47,8 +48,8 @@ class Execution {
   std::span<const KeyView> keys_left_out() const { return running_.back().left_out; }
   // Returns the channels on which the transaction's scripts may publish.
   const pubsub::Grant& grant() const { return grant_; }
-  // Ends the oldest running step with its command's reply. An error from a script never stops the execution.
-  void end_step(Output&& reply, bool of_script);
+  // Ends the oldest running step with its command's reply.
+  void end_step(Output&& reply, bool of_script, const RefusalCheck& check);
   // Returns whether locked keys wait for their commits. Steps then continue even if the client does not read.
   bool holds_keys() const;
   // Returns the requests that renew the locks on those keys. Their responses are ignored.
@@ -74,17 +75,19 @@ class Execution {
   bool is_fetch_due() const;
   bool replies_must_wait(const Step& step) const;
   bool is_guarded(const Step& step) const;
-  void note_outcome(BytesView reply, bool changes);
+  void note_reply(BytesView reply, bool changes, const RefusalCheck& check, bool of_script = false);
+  void note_done(bool changes);
   void stop(BytesView why);
   void skip_steps();
   bool write_head(Output& output);
   bool write_lone_reply(Output& output);
 
   Routine run_group(Conversation& c, const Step& step, bool guarded);
+  Routine run_dry(Conversation& c, uint32_t before);
   region::Request request_for(const Step& step, Protocol protocol);
-  void fail_group(const Step& step, GroupReplies& replies, const region::Response& response);
+  void fail_group(GroupReplies& replies, const region::Response& response);
   void split_group(const Step& step, GroupReplies& replies);
-  void keep_if_incomplete(GroupReplies&& replies);
+  void end_portion(GroupReplies&& replies);
   Routine fetch_replies(Conversation& c);
   Routine publish_messages(Conversation& c);
   void end_combining(const Step& step);

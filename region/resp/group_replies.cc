@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "region/resp/dispatch/refusal_check.h"
+
 namespace atolldb::resp {
 
 namespace {
@@ -36,6 +38,7 @@ bool GroupReplies::take(region::Response&& portion) {
 void GroupReplies::set_next(Bytes&& reply) {
   const bool of_script = (plan_.commands()[next_command()].command->flags & Command::kScript) != 0;
   const bool had_messages = of_script && messages_.take_from_script(next_command(), reply);
+  if (!of_script && RefusalCheck().refusal_in(reply)) refusal_ = reply;
   count_call(reply);
   const Piece& piece = pieces_[next_++];
   const bool is_large = !had_messages && reply.size() >= region::kLargeReplyBytes;

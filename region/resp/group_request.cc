@@ -75,6 +75,16 @@ region::Request request_of_group(KeyView key, bool writes, GroupCommands&& comma
   return request;
 }
 
+region::Request dry_run_of(const TransactionPlan& plan, const Step& group) {
+  GroupCommands commands;
+  for (const Piece& piece : group.pieces) commands.add(plan.commands()[piece.command], piece);
+  append_command(commands.bytes, std::array<BytesView, 1>{"discard"});
+  region::Request request = request_of_group(group.key, group.writes, std::move(commands), {});
+  set_flag(request, region::TransactionFlag::uncommitted);
+  region::arg::IsDryRun::set(request, true);
+  return request;
+}
+
 void open_to_group(region::Request& request, const TransactionPlan& plan, const Step& step,
                    const Bytes& rights) {
   if (!plan.placement().by_slots) return;

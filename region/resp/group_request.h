@@ -36,5 +36,7 @@ region::Request lookup_of_texts(const TransactionPlan& plan, const Step& group, 
 // Requires: the request has all its other arguments.
 void add_scripts(region::Request& request, const TransactionPlan& plan, std::span<const Piece> pieces,
                  const Node& node, const pubsub::Grant& grant);
+// Returns the request that finds out whether the group's commands would be refused (arg::IsDryRun).
+region::Request dry_run_of(const TransactionPlan& plan, const Step& group);
 
 }  // namespace atolldb::resp

@@ -62,7 +62,9 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
     Conversation command(std::vector<Bytes>(queued.words), protocol, c.random, *node_.statistics,
                          Hold(*node_.room));
     command.database = plan_.database_of(piece.command);
+    command.is_buffered = true;
     command.run(queued.command->routine(command, node_));
+    RefusalCheck check;
     while (!command.done()) {
       std::vector<region::Request> requests;
       if (const Instant now = node_.statistics->now(); now - renewed >= kHoldsRenewedEvery) {
@@ -83,10 +85,11 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
         if (!accept(responses[i], is_part[i])) co_return;
         if (i < renewals) continue;
         if (is_part[i] && !unwrap(responses[i])) co_return;
+        check.note(*queued.command, responses[i]);
         command.answer(asked[i - renewals].number, std::move(responses[i]));
       }
     }
-    outcome_.replies.emplace_back(piece.command, std::move(command.output));
+    if (!accept_reply(piece.command, command, check)) co_return;
   }
   // The remaining commands run before any key is committed, so that a refusal leaves all keys unchanged.
   // These requests also prove that the transaction still has its locks.
@@ -236,7 +239,8 @@ bool HeldKeys::accept(const region::Response& response, bool of_part) {
     outcome_.failure = region::rejected(Errc::version, kOlderCoordinator);
     return false;
   }
-  if (!is_temporary(response.code)) {
+  // Only a lone command, and commands that need several updates, may succeed without locks.
+  if (!is_temporary(response.code) && (!of_part || plan_.is_lone() || response.code == Errc::refused)) {
     if (of_part) outcome_.gave_up = response.message;
     return !of_part;
   }
@@ -246,6 +250,21 @@ bool HeldKeys::accept(const region::Response& response, bool of_part) {
   if (response.outcome == region::Outcome::unknown && response.code == Errc::unavailable)
     outcome_.failure->code = Errc::busy;
   return false;
+}
+
+// Returns false if the reply ends the run. A lone STORE command that was refused has written nothing, and
+// keeps its reply so that it is not tried again without locks.
+bool HeldKeys::accept_reply(uint32_t command, Conversation& ended, const RefusalCheck& check) {
+  std::optional<Error> refusal = check.refusal_in(ended.output.front());
+  const auto destroys = [](const QueuedCommand& later) { return may_destroy_unread(*later.command); };
+  if (ended.is_cut_short && std::ranges::any_of(std::span(plan_.commands()).subspan(command), destroys))
+    refusal = {Errc::too_large, kWriteAfterShortRead};
+  if (refusal && (!plan_.is_lone() || (plan_.commands()[command].command->flags & Command::kIsolated) != 0)) {
+    outcome_.failure = region::rejected(*refusal);
+    return false;
+  }
+  outcome_.replies.emplace_back(command, std::move(ended.output));
+  return true;
 }
 
 // Replaces the response to a request that route() has wrapped by the inner response. False ends the run.

@@ -20,6 +20,7 @@
 #include <utility>
 #include <vector>
 
+#include "region/resp/dispatch/refusal_check.h"
 #include "region/resp/group_request.h"
 
 namespace atolldb::resp {
@@ -34,7 +35,7 @@ class HeldKeys {
 
   struct Outcome {
     std::optional<std::string> gave_up;  // This says why the commands must run without locking their keys.
-    std::optional<region::Response> failure;  // This is set if the region cannot serve one of the keys.
+    std::optional<region::Response> failure;  // This is set after a refusal, or a failure in the region.
     std::vector<std::pair<uint32_t, Output>> replies;  // each command's index and reply
   };
 
@@ -76,6 +77,7 @@ class HeldKeys {
   region::Request part_of(KeyView key, GroupCommands&& commands, Protocol protocol);
   region::Request route(region::Request&& request, uint32_t command, Protocol protocol);
   bool accept(const region::Response& response, bool of_part);
+  bool accept_reply(uint32_t command, Conversation& ended, const RefusalCheck& check);
   bool unwrap(region::Response& response);
   void split_groups(std::deque<Step>& later, bool may_split);
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crdt/base/size_limits.h"
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
@@ -39,7 +40,7 @@ Routine pop_in_portions(Conversation& c, const Node&) {
   Response drawn = co_await c.ask(random_members(Op::sample, c.words[1], count, c.random));
   if (c.failed(drawn)) co_return;
   std::vector<Bytes>& members = drawn.values;
-  if (members.size() > region::kElementsMax) {
+  if (members.size() > limit_of(SizeLimit::taken_items, region::kElementsMax)) {
     c.reply.error(kTooLarge + ("at most " + std::to_string(region::kElementsMax)) +
                   " members are taken at once");
     co_return;
@@ -82,15 +83,14 @@ KeyCommands::KeyCommands(const Node& node, uint64_t seed) : node_(node), random_
 }
 
 Result<const region::Request*> KeyCommands::next(const region::Request& transaction) {
-  if (has_other_digest_)
-    return {
-        Errc::busy,
-        "the key has changed since a command on several keys has read it, and nothing was done to this key"};
   is_uncommitted_ = region::is_uncommitted(transaction);
   transaction_ = &transaction;
   const size_t bytes_max =
-      region::arg::IsBundle::of(transaction) ? kRepliesOfBundleBytesMax : region::kTransactionReplyBytesMax;
+      region::arg::IsBundle::of(transaction)
+          ? kRepliesOfBundleBytesMax
+          : limit_of(SizeLimit::transaction_reply_bytes, region::kTransactionReplyBytesMax);
   while (reply_bytes_ <= bytes_max) {
+    if (failure_) return *failure_;
     if (answered_ == asked_.size()) {
       if (read_ == transaction.value.size()) return static_cast<const region::Request*>(nullptr);
       if (const Status begun = begin_command(transaction); !begun) return begun.error();
@@ -135,8 +135,11 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
   const std::vector<BytesView>& words = parser_.words();
   asked_.clear();
   answered_ = 0;
+  command_ = nullptr;
+  check_ = {};
   if (words.front().empty()) return begin_encoded(transaction, words);
-  const Command* command = find_command(words.front());
+  if (region::arg::IsDryRun::of(transaction) && equals(words.front(), "discard")) return ok();
+  const Command* command = command_ = find_command(words.front());
   if (command == nullptr || !takes(command->arity, words.size()) || subcommand_fault(*command, words) ||
       unfit_key(*command, words, transaction.key.database(), &node_))
     return malformed_transaction("an unknown or malformed command");
@@ -147,6 +150,7 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
     return malformed_transaction("a command on other keys");
   if (transaction.op == region::Op::transaction_read && (command->flags & Command::kWrite) != 0)
     return malformed_transaction("a write among reads");
+  if (has_short_read_ && may_destroy_unread(*command)) return {Errc::too_large, kWriteAfterShortRead};
   session_.protocol = region::arg::Resp3::of(transaction) ? Protocol::resp3 : Protocol::resp2;
   Output output;
   if (const auto fault = scope.why_forbidden(*command, keys, session_.database)) {
@@ -198,7 +202,10 @@ void KeyCommands::end_encoded(region::Response&& response) {
   }
   const region::Response* const one[] = {&response};
   if (!expected_digest_.empty()) {
-    has_other_digest_ = script_digest(region::encode_responses(one)) != expected_digest_;
+    if (script_digest(region::encode_responses(one)) != expected_digest_)
+      failure_ = {Errc::busy,
+                  "the key has changed since a command on several keys has read it, and nothing was done to "
+                  "this key"};
     return;
   }
   reply_bytes_ +=
@@ -244,12 +251,17 @@ void KeyCommands::take_asked() {
   steps_ += std::exchange(conversation_->steps, 0);
   answered_ = 0;
   if (!conversation_->done()) return;
+  has_short_read_ |= conversation_->is_cut_short;
   end_command(std::move(conversation_->output));
   conversation_.reset();
 }
 
 void KeyCommands::answer(region::Response&& response) {
-  if (asked_[answered_].request.op == Op::keys) KeyScope(node_.placement, *transaction_).hide(response);
+  const Op op = asked_[answered_].request.op;
+  if (command_ != nullptr) check_.note(*command_, response);
+  has_written_ |= response.outcome == region::Outcome::done && !region::runs_script(op) &&
+                  region::info_of(op).effect == region::OpEffect::write;
+  if (op == Op::keys) KeyScope(node_.placement, *transaction_).hide(response);
   const uint32_t number = asked_[answered_++].number;
   if (conversation_) {
     conversation_->answer(number, std::move(response));
@@ -263,8 +275,19 @@ void KeyCommands::answer(region::Response&& response) {
   end_command(std::move(output));
 }
 
+// A single command outside MULTI keeps its error as a reply if there is nothing to discard. Its sender would
+// otherwise try it again without a transaction (lone_command.h).
+void KeyCommands::fail_if_refused(BytesView reply) {
+  if (!has_written_ && (region::is_yielding(*transaction_) || region::arg::HasChecks::of(*transaction_)))
+    return;
+  failure_ = check_.refusal_in(reply);
+  // Clients see both codes as UNAVAILABLE, but the router would repeat the request until its timeout.
+  if (failure_ && failure_->code == Errc::unavailable) failure_->code = Errc::version;
+}
+
 void KeyCommands::end_command(Output&& output) {
   Bytes reply = std::move(output).joined();
+  fail_if_refused(reply);
   if (reply.size() >= region::kLargeReplyBytes && !pubsub::has_messages(reply) &&
       !region::arg::IsBundle::of(*transaction_)) {
     if (last_large_ && replies_[*last_large_] == reply)

@@ -2,12 +2,16 @@
 // Runs a transaction's commands on one group at the group's coordinator, with the handlers and the replies of
 // the Redis port. Any client can send a transaction request, so every command is checked again: it must stay
 // within the request's KeyScope, and must not write in a read-only request.
+//
+// A refused command (refusal_check.h) makes the whole request fail. An encoded request only gets its
+// response, because its sender knows whether other commands depend on it.
 
 #include <optional>
 #include <vector>
 
 #include "region/request/request_transaction.h"
 #include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/refusal_check.h"
 #include "region/resp/protocol/parser.h"
 
 namespace atolldb::resp {
@@ -47,6 +51,7 @@ class KeyCommands final : public region::TransactionCommands {
   void begin_routine(const region::Request& transaction, const Command& command,
                      const std::vector<BytesView>& words);
   void take_asked();
+  void fail_if_refused(BytesView reply);
   void end_command(Output&& output);
 
   Node node_;
@@ -59,7 +64,11 @@ class KeyCommands final : public region::TransactionCommands {
   const region::Request* transaction_ = nullptr;  // This is the argument of the latest next().
   // The digest of the response that a sender of version 0.4 expects to its encoded request, or empty.
   Bytes expected_digest_;
-  bool has_other_digest_ = false;
+  std::optional<Error> failure_;      // If this is set, nothing of the transaction may take effect.
+  const Command* command_ = nullptr;  // This is nullptr during an encoded request.
+  RefusalCheck check_;
+  bool has_short_read_ = false;
+  bool has_written_ = false;  // Scripts do not count, because a failed script undoes its own writes.
   // The current command is a coroutine (`conversation_`), one request with `render_`, or an encoded request.
   std::optional<Conversation> conversation_;
   Render render_ = nullptr;

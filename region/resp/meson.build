@@ -85,6 +85,7 @@ resp_lib = static_library('resp',
   dependencies: [request_dep, audit_dep, pubsub_dep, rdb_dep, slow_dep, users_dep, json_dep, openssl_dep])
 # These hold canaries: tests/canaries compiles all of them once more, and takes none from here.
 resp_with_canaries = files(
+  'dispatch/refusal_check.cc',
   'reads/read_ahead.cc',
   'request_order.cc',
 )

@@ -34,7 +34,7 @@ Routine drive_execution(Conversation& c, const Node& node, std::unique_ptr<Execu
       std::vector<Response> responses = co_await c.ask_all(std::move(requests));
       for (size_t i = 0; i < asked.size(); ++i) step.answer(asked[i].number, std::move(responses[i]));
     }
-    execution->end_step({}, false);
+    execution->end_step({}, false, {});
   }
 }
 

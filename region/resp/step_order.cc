@@ -143,8 +143,8 @@ bool mark_early_entries(std::deque<Step>& steps, const TransactionPlan& plan) {
 }
 
 // Puts a `combine` step before the hidden steps, unless `run` begins with one, and an `unhold` step behind
-// the last step that they may have to follow.
-void enclose_hidden(std::vector<Step>& run, bool may_hide) {
+// the last step that they may have to follow. Returns false if there are too many groups between the two.
+bool enclose_hidden(std::vector<Step>& run, bool may_hide) {
   const bool combines = run.front().kind == Step::Kind::combine;
   const auto first = combines ? 0 : std::ranges::find_if(run, &Step::hides) - run.begin();
   uint32_t hidden_until = 0;
@@ -154,23 +154,66 @@ void enclose_hidden(std::vector<Step>& run, bool may_hide) {
       end = step + 1;
     if (step->hides) hidden_until = std::max(hidden_until, step->pieces.back().command);
   }
-  if (hidden_until == 0) return;
+  if (hidden_until == 0) return true;
   if (!may_hide || static_cast<size_t>(std::ranges::count_if(run.begin() + first, end, &Step::has_key)) >
                        kHidingGroupsMax) {
     for (Step& step : run) step.hides = false;
-    return;
+    return !may_hide;
   }
   if (end != run.end()) end->joins = false;
   run.insert(end, Step{.kind = Step::Kind::unhold});
   (combines ? run.begin() : run.insert(run.begin() + first, Step{.kind = Step::Kind::combine}))->hides = true;
+  return true;
 }
 
-}  // namespace
+uint32_t last_write_of(const Step& step, const TransactionPlan& plan) {
+  uint32_t last = 0;
+  for (const Piece& piece : step.pieces)
+    if (step.writes && is_writing_piece(piece, *plan.commands()[piece.command].command)) last = piece.command;
+  return last;
+}
 
-bool delay_sources(std::span<const RenamedKey> renames, const DelayStep& delay) {
+// These reads meet no size limit, and a refused deletion leaves no data at risk.
+bool is_harmless_to_overtake(const Command& command) {
+  return is_named(command, {"del", "unlink", "exists", "get", "hget", "ttl", "pttl", "type"});
+}
+
+// A long series of these commands only loads data. The size of its values is checked when they are queued.
+bool is_bulk_write(const Command& command) {
+  return is_named(command, {"set", "setex", "psetex", "mset", "hset", "hmset", "sadd", "zadd", "lpush",
+                            "rpush", "incr", "incrby", "hincrby", "expire", "pexpire"});
+}
+
+// Sets Step::needs_dry_run, and returns the first command of each such step. A group that combines keys needs
+// no dry run, because its commands run before all commits.
+std::vector<uint32_t> mark_overtaken(std::deque<Step>& steps, const TransactionPlan& plan) {
+  std::vector<uint32_t> marked;
+  uint32_t written_until = 0;
+  const auto is_overtaken = [&](const Piece& piece) {
+    return piece.command < written_until && !is_harmless_to_overtake(*plan.commands()[piece.command].command);
+  };
+  for (auto first = steps.begin(), end = first; first != steps.end(); first = end) {
+    end = std::ranges::find_if_not(first + 1, steps.end(), &Step::joins);
+    if (end - first > 1 && std::ranges::any_of(first, end, &Step::writes)) {
+      const bool is_bulk = is_bulk_write(*plan.commands()[first->position].command);
+      written_until = std::max(written_until, (is_bulk ? first : end - 1)->position);
+    }
+    for (auto step = first; step != end; ++step) {
+      step->needs_dry_run =
+          step->has_key && !has_combined_piece(*step) && std::ranges::any_of(step->pieces, is_overtaken);
+      if (step->needs_dry_run) marked.push_back(step->pieces.front().command);
+    }
+    for (auto step = first; step != end; ++step)
+      written_until = std::max(written_until, last_write_of(*step, plan));
+  }
+  return marked;
+}
+
+// Returns the sources, by their destinations, that get no place because they follow a cycle.
+std::multimap<const Step*, Step*> place_sources(std::span<const RenamedKey> renames, const DelayStep& delay) {
   std::map<const Step*, size_t> awaited;  // Each source waits for so many destinations to get their places.
   std::multimap<const Step*, Step*> sources;
-  for (const auto& [source, destination] : renames) {
+  for (const auto& [source, destination, command] : renames) {
     source->is_renamed = true;
     ++awaited[source];
     sources.emplace(destination, source);
@@ -185,7 +228,26 @@ bool delay_sources(std::span<const RenamedKey> renames, const DelayStep& delay) 
       if (--awaited[at->second] == 0) placed.push_back(at->second);
     }
   }
-  return sources.empty();
+  return sources;
+}
+
+}  // namespace
+
+void add_copies(std::vector<RenamedKey>& renames, std::span<const RenamedKey> copies) {
+  std::vector<RenamedKey> all = renames;
+  for (const RenamedKey& copy : copies)
+    if (copy.source != copy.destination && copy.source->writes && copy.source->position >= copy.command)
+      all.push_back(copy);
+  if (all.size() == renames.size()) return;
+  const auto unplaced = place_sources(all, [](Step&, const Step&) {});
+  for (const RenamedKey& copy : std::span(all).subspan(renames.size())) {
+    copy.source->is_renamed = false;
+    if (!unplaced.contains(copy.destination)) renames.push_back(copy);
+  }
+}
+
+bool delay_sources(std::span<const RenamedKey> renames, const DelayStep& delay) {
+  return place_sources(renames, delay).empty();
 }
 
 void delay_entries(std::deque<Step>& steps, const std::vector<QueuedCommand>& commands,
@@ -205,7 +267,7 @@ void delay_entries(std::deque<Step>& steps, const std::vector<QueuedCommand>& co
   delay_chain(interleave(combined, entries), fixed, delay);
 }
 
-void guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool may_hide) {
+bool guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool may_hide) {
   const bool has_early = mark_early_entries(steps, plan);
   FirstWrites running(plan, steps);
   for (Step& step : steps) {
@@ -213,15 +275,37 @@ void guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool ma
     if (!step.joins) running.clear();
     running.add(step);
   }
-  if (!has_early) return;
+  if (!has_early) return true;
   std::deque<Step> rest = std::exchange(steps, {});
   for (auto first = rest.begin(), end = first; first != rest.end(); first = end) {
     end = std::find_if(first + 1, rest.end(), [&](const Step& step) {
       return step.kind == Step::Kind::combine || ends_hiding(step, plan);
     });
     std::vector<Step> run(std::make_move_iterator(first), std::make_move_iterator(end));
-    enclose_hidden(run, may_hide);
+    if (!enclose_hidden(run, may_hide)) return false;
     std::ranges::move(run, std::back_inserter(steps));
+  }
+  return true;
+}
+
+std::string too_many_to_hide() {
+  return kTooLarge +
+         ("keeping the order of this transaction's writes would lock more than " +
+          std::to_string(kHidingGroupsMax)) +
+         " groups of keys; put the commands on each key next to each other, or send smaller transactions";
+}
+
+// Dry runs follow the flushes and barriers before their commands. The transaction has no locks there.
+void add_dry_runs(std::deque<Step>& steps, const TransactionPlan& plan) {
+  std::vector<uint32_t> marked = mark_overtaken(steps, plan);
+  std::ranges::sort(marked);
+  uint32_t before = UINT32_MAX;
+  for (auto at = steps.end(); !marked.empty(); at -= marked.empty() ? 0 : 1) {
+    if (at != steps.begin() && !ends_hiding(*(at - 1), plan)) continue;
+    const uint32_t from = at == steps.begin() ? 0 : (at - 1)->position;
+    if (marked.back() >= from) at = steps.insert(at, {.kind = Step::Kind::dry_run, .position = before});
+    marked.erase(std::ranges::lower_bound(marked, from), marked.end());
+    before = from;
   }
 }
 

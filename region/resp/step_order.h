@@ -6,7 +6,9 @@
 #include <deque>
 #include <functional>
 #include <span>
+#include <string>
 #include <tuple>
+#include <vector>
 
 #include "region/resp/transaction_plan.h"
 
@@ -19,7 +21,11 @@ using DelayStep = std::function<void(Step& step, const Step& behind)>;
 
 struct RenamedKey {
   Step *source, *destination;
+  uint32_t command = 0;  // Only add_copies() needs this index.
 };
+// A copy whose source is then written may be a rename, as in COPY and DEL. This appends such copies to
+// `renames`, unless they would form a cycle.
+void add_copies(std::vector<RenamedKey>& renames, std::span<const RenamedKey> copies);
 // Lets each destination commit before its source, so that a failure between the two loses no value. Returns
 // false if the renames form a cycle.
 bool delay_sources(std::span<const RenamedKey> renames, const DelayStep& delay);
@@ -32,7 +38,12 @@ void delay_entries(std::deque<Step>& steps, const std::vector<QueuedCommand>& co
 inline constexpr size_t kHidingGroupsMax = 4'096;
 // Takes steps in their final order. Keeps an entry from running beside an earlier write of another kind. With
 // `may_hide`, an entry that runs before such a write stays locked against reads until that write is done.
-void guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool may_hide);
+// Returns false if that takes too many locks. The transaction is then refused with too_many_to_hide().
+bool guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool may_hide);
+std::string too_many_to_hide();
+// A write can overtake an earlier command of another group, and could then not be undone if that command were
+// refused. This marks the overtaken groups, and inserts the steps that try them first.
+void add_dry_runs(std::deque<Step>& steps, const TransactionPlan& plan);
 // Returns whether a command such as MGET uses keys without locking them while the transaction hides entries.
 // Two such transactions could wait for each other.
 bool uses_unlocked_keys(const std::deque<Step>& steps, const TransactionPlan& plan);

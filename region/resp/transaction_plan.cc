@@ -131,7 +131,9 @@ class Planner {
       for (Step& step : steps_) std::ranges::stable_sort(step.pieces, {}, &Piece::command);
     if (!std::ranges::is_sorted(steps_, {}, place_of)) std::ranges::stable_sort(steps_, {}, place_of);
     mark_joins();
-    if (steps_.size() > 1) guard_entries(steps_, plan, grouping == Grouping::hiding);
+    if (steps_.size() <= 1) return;
+    if (!guard_entries(steps_, plan, grouping == Grouping::hiding)) refusal_ = too_many_to_hide();
+    add_dry_runs(steps_, plan);
   }
 
   // A transaction that touches only its one watched group checks the watches within that group's update. That
@@ -316,7 +318,11 @@ class Planner {
       add_to_group(keys[place], {index, place + 1, count}, true, writes, rank);
     }
     const auto step_of = [this](KeyView key) { return &steps_[open_.at(plan_.group_of(key))]; };
-    if (renames) renames_.push_back({step_of(keys[0]), step_of(keys[1])});
+    if (renames) return renames_.push_back({step_of(keys[0]), step_of(keys[1])});
+    const size_t target = writes_key_at(command, keys.size() - 1) ? keys.size() - 1 : 0;
+    if (!writes_key_at(command, target) || is_named(command, {"msetnx"})) return;
+    for (const auto& [group, place] : places)
+      copies_.push_back({step_of(keys[place]), step_of(keys[target]), index});
   }
 
   void add_to_group(KeyView key, const Piece& piece, bool needs_group) {
@@ -390,6 +396,7 @@ class Planner {
       step.rank = Step::Rank::delayed;
       step.turn = ++turns;
     };
+    add_copies(renames_, copies_);
     if (!delay_sources(renames_, delay))
       refusal_ = across_groups("a transaction that renames keys in a circle", plan_.placement());
     delay_entries(steps_, commands_, delay);
@@ -482,7 +489,7 @@ class Planner {
   const Grouping grouping_;
   const Unshared unshared_;
   std::deque<Step> steps_;
-  std::vector<RenamedKey> renames_;
+  std::vector<RenamedKey> renames_, copies_;
   std::array<BytesView, kDatabases> latest_keys_;
   uint8_t latest_database_ = 0;
   uint32_t steps_seen_ = 0, used_until_ = 0;  // The groups of so many steps are used until this command.

@@ -44,6 +44,7 @@ struct Step {
     command,  // runs one whole command, as if its client had just sent it
     group,    // runs all commands of one group as one update
     combine,  // locks keys, and runs the commands that combine them (held_keys.h)
+    dry_run,  // finds the refusals of groups before later writes overtake those groups (step_order.h)
     fetch,    // fetches more replies of a group that has ended; added only during execution
     unhold,   // unlocks the keys that are hidden, or whose groups will not run
     publish,  // publishes the transaction's messages; added only during execution
@@ -61,13 +62,14 @@ struct Step {
   Rank rank = Rank::ordinary;
   uint32_t turn = 0;                      // orders the delayed steps of one position
   EntryKind entry = EntryKind::none;      // of the step's last queue entry
-  bool is_renamed = false;                // RENAME moves a key of this group to another group.
+  bool is_renamed = false;                // The group follows another group that gets its data.
   bool is_barrier = false;                // No step moves past this command, and no lock outlasts it.
   std::vector<KeyView> confined_to = {};  // Unless this is empty, the step may use no other keys.
   // The group stays locked against reads until the next `unhold` step. A `combine` step with this flag locks
   // all groups before that step.
   bool hides = false;
   bool writes = false;
+  bool needs_dry_run = false;
   bool joins = false;                            // The step may begin before the previous step has ended.
   bool passes_holds = false;                     // The step does not wait for locks on its key.
   bool continues = false, is_continued = false;  // The step has earlier, or later, parts of a split group.

@@ -24,16 +24,19 @@ Bytes error_of_split(const Command& command, const std::vector<Bytes>& replies) 
 }
 
 // Merges the replies for single keys: MSET answers OK, MGET an array of the values, and the others a count.
-Output reply_of_split(const Command& command, std::vector<Bytes>&& replies) {
+Output reply_of_split(const Command& command, std::vector<Bytes>&& replies, bool keeps_values) {
   constexpr BytesView kArrayOfOne = "*1\r\n";
   Output out;
-  if (std::ranges::any_of(replies, is_error)) {
+  const auto has_value = [&](const Bytes& one) { return one.starts_with(kArrayOfOne); };
+  const bool has_values = std::ranges::any_of(replies, has_value);
+  if (std::ranges::any_of(replies, is_error) && !(has_values && keeps_values)) {
     out.append(error_of_split(command, replies));
   } else if (replies.front().starts_with('+')) {
     out.append(std::move(replies.front()));
-  } else if (replies.front().starts_with(kArrayOfOne)) {
+  } else if (has_values) {
     out.append("*" + std::to_string(replies.size()) + "\r\n");
-    for (Bytes& reply : replies) out.append(std::move(reply.erase(0, kArrayOfOne.size())));
+    for (Bytes& reply : replies)
+      out.append(std::move(reply.erase(0, has_value(reply) ? kArrayOfOne.size() : 0)));
   } else {
     out.append(":" + std::to_string(std::ranges::count(replies, ":1\r\n")) + "\r\n");
   }
@@ -41,6 +44,12 @@ Output reply_of_split(const Command& command, std::vector<Bytes>&& replies) {
 }
 
 }  // namespace
+
+TransactionReplies::TransactionReplies(const std::vector<QueuedCommand>& commands, Room& room)
+    : commands_(commands), replies_(commands.size()), hold_(room) {
+  for (size_t index = 0; index < commands.size(); ++index)
+    if ((commands[index].command->flags & Command::kWrite) != 0) last_write_ = index;
+}
 
 void TransactionReplies::set(const Piece& piece, Output&& reply) {
   hold(piece.command, reply.size());
@@ -58,8 +67,11 @@ void TransactionReplies::set(const Piece& piece, Output&& reply) {
   split.replies.resize(is_combined ? piece.combined_keys : (queued.words.size() - 1) / step);
   split.replies[is_combined ? split.arrived : (piece.key_word - 1) / step] = std::move(reply).joined();
   if (++split.arrived < split.replies.size()) return;
-  if (!is_combined || std::ranges::any_of(split.replies, is_error))
-    whole.own = reply_of_split(*queued.command, std::move(split.replies));
+  // The groups that have succeeded may have deleted what the command has read, so no error may replace it.
+  const bool keeps_values = piece.command < last_write_ && (queued.command->flags & Command::kWrite) == 0 &&
+                            !std::ranges::all_of(split.replies, is_error);
+  if (!is_combined || (std::ranges::any_of(split.replies, is_error) && !keeps_values))
+    whole.own = reply_of_split(*queued.command, std::move(split.replies), keeps_values);
   whole.is_set = true;
   splits_.erase(piece.command);
 }

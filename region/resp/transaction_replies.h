@@ -2,6 +2,7 @@
 // Collects the replies to the commands of a transaction. Replies arrive in the order of execution, and are
 // written in the order of the commands. A command that was split by key gets a reply that is assembled from
 // the replies for its keys. A command that combines keys keeps its own reply, unless one of its keys fails.
+// A read before a write keeps the values that it has got, even if some of its keys fail.
 
 #include <map>
 #include <memory>
@@ -15,8 +16,7 @@ namespace atolldb::resp {
 class TransactionReplies {
  public:
   // `commands` and `room` outlive the object.
-  TransactionReplies(const std::vector<QueuedCommand>& commands, Room& room)
-      : commands_(commands), replies_(commands.size()), hold_(room) {}
+  TransactionReplies(const std::vector<QueuedCommand>& commands, Room& room);
 
   // Each Piece (a command, or its part for one key) gets one reply via set(). Commands may share a buffer.
   void set(const Piece& piece, Output&& reply);
@@ -53,6 +53,7 @@ class TransactionReplies {
   std::map<uint32_t, Split> splits_;                   // by command index
   std::map<uint32_t, std::vector<KeyView>> left_out_;  // by command index
   size_t written_ = 0;
+  size_t last_write_ = 0;               // the index of the last command that writes
   const Bytes* last_shared_ = nullptr;  // This pointer is only compared, and never dereferenced.
   Hold hold_;
   bool is_overfull_ = false;

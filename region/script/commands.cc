@@ -35,6 +35,13 @@ bool is_for_scripts(const Command& command, bool has_groups) {
          BytesView(command.group) != "atoll";
 }
 
+// Scripts may probe for the other commands, such as INFO, with redis.pcall().
+bool carries_data(const Command& command) {
+  if ((command.flags & (Command::kAtOnce | Command::kScript)) != 0) return false;
+  return !command.keys.empty() || resp::walks_database(command) ||
+         (command.flags & (Command::kWrite | Command::kPublishes)) != 0;
+}
+
 // Returns how many random draws with repetition the command requests through a negative count.
 size_t repetitions(const Command& command, const std::vector<BytesView>& words) {
   if (!is_named(command, {"srandmember", "hrandfield", "zrandmember"}) || words.size() < 3) return 0;
@@ -118,15 +125,37 @@ std::optional<std::string> Commands::why_not_keys(const Run& run, const Command&
 
 Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
   resp::Output out;
+  command_ = resp::find_command(words.front());
+  check_ = {};
+  run_command(run, words, out);
+  if (!run.budget.is_spent()) end_if_refused(run, out.front());
+  return run.budget.spend_bytes(out.size()) ? std::move(out).joined() : Bytes();
+}
+
+// A script for Redis does not expect a refusal, and might go on to delete what it has failed to copy.
+void Commands::end_if_refused(Run& run, BytesView reply) const {
+  const std::optional<Error> refusal = check_.refusal_in(reply);
+  if (!refusal) return;
+  // Redis, too, checks the user's permissions while a script runs.
+  if (refusal->code == Errc::forbidden && !region::KeyRights(region::key_rights_of(run.script)).is_confined())
+    return;
+  run.refusal = refusal->code;
+  if (command_ != nullptr && !carries_data(*command_)) return;
+  run.fatal_error = reply.substr(1, reply.find('\r') - 1);
+  run.budget.spend_all();
+}
+
+void Commands::run_command(Run& run, const std::vector<BytesView>& words, resp::Output& out) {
   if (const auto fault = why_not(run, words)) {
     run.budget.spend(kRefusedSteps);
-    writer(out, run.protocol).error(*fault);
-    return std::move(out).joined();
+    return writer(out, run.protocol).error(*fault);
   }
-  const Command& command = *resp::find_command(words.front());
+  const Command& command = *command_;
+  if (run.has_short_read && resp::may_destroy_unread(command))
+    return writer(out, run.protocol).error(resp::kTooLarge + Bytes(resp::kWriteAfterShortRead));
   command_bytes_ = 0;
   for (const BytesView word : words) command_bytes_ += word.size();
-  if (!run.budget.spend(own_steps(command, words)) || !run.budget.require_memory(command_bytes_)) return {};
+  if (!run.budget.spend(own_steps(command, words)) || !run.budget.require_memory(command_bytes_)) return;
   if ((command.flags & Command::kPublishes) != 0)
     publish(run, command, words, out);
   else if (command.run != nullptr && !resp::comes_in_portions(words) && !resp::pops_in_portions(words))
@@ -136,7 +165,6 @@ Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
   if (resp::is_flush_command(command) && out.front().starts_with('+') &&
       !std::exchange(run.flushed_database, session_.database))
     run.messages.push_back(resp::flush_notice(session_.database));
-  return run.budget.spend_bytes(out.size()) ? std::move(out).joined() : Bytes();
 }
 
 // The client's node publishes the message later. The reply counts the subscribers that this node knows now.
@@ -184,6 +212,7 @@ void Commands::run_routine(Run& run, const Command& command, const std::vector<B
                           perform(run, asked.request, passes, copies, conversation.names_databases));
       run.budget.spend(std::exchange(conversation.steps, 0));
     }
+  run.has_short_read |= conversation.is_cut_short;
   out = std::move(conversation.output);
 }
 
@@ -247,6 +276,7 @@ region::Response Commands::perform(Run& run, region::Request& request, size_t pa
   region::Response response;
   if (const Status allowed = scope.check(request); charge(kCommandSteps))
     response = allowed ? run.context.key->perform(request, run.budget) : region::rejected(allowed.error());
+  check_.note(*command_, response);
   if (request.op == region::Op::keys) scope.hide(response);
   run.budget.spend(kAnsweredValueSteps * response.values.size());
   size_t bytes = 0, largest = 0;

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/refusal_check.h"
 #include "region/script/run.h"
 
 namespace atolldb::script {
@@ -37,6 +38,8 @@ class Commands {
  private:
   std::optional<std::string> why_not_keys(const Run& run, const resp::Command& command,
                                           const std::vector<BytesView>& words) const;
+  void run_command(Run& run, const std::vector<BytesView>& words, resp::Output& out);
+  void end_if_refused(Run& run, BytesView reply) const;
   void publish(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
                resp::Output& out) const;
   void run_handler(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
@@ -51,6 +54,8 @@ class Commands {
 
   resp::Node node_;
   resp::Session session_;
+  const resp::Command* command_ = nullptr;  // the present command, or nullptr if its name is unknown
+  resp::RefusalCheck check_;
   uint64_t now_ms_ = 0;
   size_t command_bytes_ = 0;  // the size of the present command's arguments and responses
 };

@@ -94,14 +94,17 @@ int note_line(lua_State* lua) {
   return 1;
 }
 
+Bytes place_of_error(const Run& run) {
+  return " script: " + resp::script_digest(run.script.value) + ", on " + kChunkName + ":" +
+         std::to_string(std::max(run.error_line, 1)) + ".";
+}
+
 // Formats the error on top of the stack as Redis does.
 Bytes text_of_error(lua_State* lua) {
   const std::optional<BytesView> of_command = lua_istable(lua, -1) ? tagged_text(lua, "err") : std::nullopt;
   const BytesView raised = lua_isstring(lua, -1) != 0 ? text_at(lua, -1) : "unknown error";
-  const Run& run = run_of(lua);
   return (of_command ? "" : "ERR ") + Bytes(of_command.value_or(raised).substr(0, kErrorBytesMax)) +
-         " script: " + resp::script_digest(run.script.value) + ", on " + kChunkName + ":" +
-         std::to_string(std::max(run.error_line, 1)) + ".";
+         place_of_error(run_of(lua));
 }
 
 // Runs in Lua's protected mode, because any allocation may exhaust the budget and raise an error.
@@ -210,6 +213,7 @@ class LuaInterpreter::Execution final : public Running {
     steps_left -= std::min(steps_left, budget.steps());
     if (auto* code = std::get_if<CompiledScript>(&result))
       return &machine_->cache.add(source, std::move(*code));
+    if (budget.is_spent()) run_.refusal = Errc::too_large;
     outcome_.error = budget.is_spent() ? too_complex(budget.steps_max())
                                        : "ERR Error compiling script (new function): " +
                                              std::get<Bytes>(result).substr(0, kErrorBytesMax);
@@ -221,7 +225,10 @@ class LuaInterpreter::Execution final : public Running {
     run_.commands.begin(run_);
     const bool ended =
         machine_->sandbox.call(code, run_, slice_, argument_bytes_of(script_), run_protected, &outcome_);
-    if (run_.budget.is_spent())
+    if (run_.fatal_error.empty() && (run_.budget.is_spent() || !ended)) run_.refusal = Errc::too_large;
+    if (!run_.fatal_error.empty())
+      outcome_.error = run_.fatal_error + place_of_error(run_);
+    else if (run_.budget.is_spent())
       outcome_.error = run_.budget.lacks_memory() ? too_much_memory() : too_costly(owner_.steps_max_);
     else if (!ended)
       outcome_.error = resp::kTooLarge +
@@ -237,6 +244,7 @@ class LuaInterpreter::Execution final : public Running {
       run_.commands.writer(out, resp::Protocol::resp2).error(*error);
       outcome_.ran.reply = std::move(out).joined();
       outcome_.ran.failed = true;
+      outcome_.ran.refusal = run_.refusal;
     } else if (run_.flushed_database && owner_.on_flush_) {
       owner_.on_flush_(*run_.flushed_database);
     }

@@ -148,7 +148,7 @@ uint64_t steps_of_error(uint64_t nesting) {
 // results or its error.
 bool call_protected(lua_State* lua, int kept) {
   int& nested = run_of(lua).protected_calls;
-  if (nested == kProtectedCallsMax) fail(lua, "too many nested calls of pcall");
+  if (nested == kProtectedCallsMax) fail_unlike_redis(lua, "too many nested calls of pcall");
   ++nested;
   const uint64_t nesting = current_meter->nesting;
   const bool ended_well = lua_pcall(lua, lua_gettop(lua) - kept - 1, LUA_MULTRET, 0) == 0;
@@ -240,7 +240,10 @@ int seed_random(lua_State* lua) {
 
 int refuse_unknown_global(lua_State* lua) {
   const BytesView name = lua_isstring(lua, 2) != 0 ? text_at(lua, 2).substr(0, 128) : BytesView("?");
-  fail(lua, "Script attempted to access nonexistent global variable '" + Bytes(name) + "'");
+  const Bytes why = "Script attempted to access nonexistent global variable '" + Bytes(name) + "'";
+  for (const BytesView of_redis : {"coroutine", "getfenv", "load", "setfenv"})
+    if (name == of_redis) fail_unlike_redis(lua, why);
+  fail(lua, why);
 }
 
 int set_metatable(lua_State* lua) {

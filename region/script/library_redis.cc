@@ -55,6 +55,7 @@ int call_or_raise(lua_State* lua) { return give_command(lua) ? lua_error(lua) : 
 
 int call_or_tell(lua_State* lua) {
   give_command(lua);
+  run_of(lua).refusal.reset();  // A refusal that the script may not handle has ended it by now.
   return 1;
 }
 
@@ -108,7 +109,7 @@ int set_protocol(lua_State* lua) {
 // Every write reaches every replica.
 int set_replication(lua_State* lua) {
   if (lua_tonumber(lua, 1) != kReplicatedToAll)
-    fail(lua, "Invalid replication flags: only REPL_ALL is offered");
+    fail_unlike_redis(lua, "Invalid replication flags: only REPL_ALL is offered");
   return 0;
 }
 

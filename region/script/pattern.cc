@@ -140,7 +140,7 @@ size_t Pattern::pass_capture(size_t at, size_t& item) const {
 
 size_t Pattern::match(size_t at, size_t item) {
   spend(lua_, kItemSteps);
-  if (++depth_ > kDepthMax) fail(lua_, "pattern too complex", depth_);
+  if (++depth_ > kDepthMax) fail_unlike_redis(lua_, "pattern too complex", depth_);
   const size_t end = match_items(at, item);
   --depth_;
   return end;

@@ -6,6 +6,7 @@
 
 #include "crdt/base/ensure.h"
 #include "crdt/base/score.h"
+#include "crdt/base/size_limits.h"
 #include "region/script/commands.h"
 #include "region/script/libraries.h"
 
@@ -76,7 +77,8 @@ class ReplyWriter {
 
  private:
   void grow(size_t bytes) {
-    if ((bytes_ += bytes) > kReplyBytesMax) fail(lua_, "the reply is too large");
+    if ((bytes_ += bytes) > limit_of(SizeLimit::script_reply_bytes, kReplyBytesMax))
+      fail(lua_, "the reply is too large");
   }
   BytesView paid(BytesView text) {
     grow(text.size());

@@ -26,7 +26,10 @@ struct Run {
   std::vector<pubsub::Message> messages = {};  // that the script has published
   size_t message_bytes = 0;
   std::optional<uint8_t> flushed_database = {};
-  std::optional<Key> wanted = {};  // This is the first key that a script without a key has tried to use.
+  std::optional<Key> wanted = {};    // This is the first key that a script without a key has tried to use.
+  std::optional<Errc> refusal = {};  // The script has met an error that Redis would not have raised.
+  bool has_short_read = false;       // See resp::may_destroy_unread().
+  Bytes fatal_error = {};            // This error has ended the script, and pcall() could not catch it.
 };
 
 // Requires: a script runs in this state.
@@ -40,6 +43,11 @@ void take_memory(lua_State* lua, size_t bytes);  // for buffers outside the heap
 // Raises an error that begins with the line of the script. `depth` is the number of levels by which the
 // caller has recursed; a pcall() that catches the error pays for unwinding them.
 [[noreturn]] void fail(lua_State* lua, BytesView why, int depth = 0);
+// Raises an error that Redis would not raise. If the script then fails, its transaction is discarded.
+[[noreturn]] inline void fail_unlike_redis(lua_State* lua, BytesView why, int depth = 0) {
+  run_of(lua).refusal = Errc::invalid;
+  fail(lua, why, depth);
+}
 
 inline void push(lua_State* lua, BytesView text) { lua_pushlstring(lua, text.data(), text.size()); }
 // The views last for the whole run, since nothing is collected. Requires: the value is a string or a number.

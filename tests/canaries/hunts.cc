@@ -333,6 +333,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::shared_read_uncommitted, "shared reads: unsettled", 1, 3},
       {Canary::read_ahead_overtakes, "shared reads: order", 1, 3},
       {Canary::group_order_by_key, "pipeline: group", 1, 3},
+      {Canary::refusal_is_ordinary, "pipeline: refusal", 1, 3},
       {Canary::hidden_key_is_read, "pipeline: hidden entry", 1, 3},
       {Canary::entry_overtakes_job, "pipeline: entry", 1, 3},
       {Canary::forward_passes_reconnect, "pipeline: reconnect", 1, 3},

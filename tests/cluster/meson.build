@@ -91,6 +91,8 @@ test('cluster contexts and removals, full size', python, args: [files('contexts_
 
 test('cluster shared reads', python, args: [files('shared_reads_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster refusals', python, args: [files('refusals_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster order of entries', python, args: [files('entry_order_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster any command', python, args: [files('any_command_test.py')], env: cluster_environment,

@@ -19,7 +19,7 @@ region_tests = {
   'lists in one thread': ['lists'],
   'backups in one thread': ['backup', 'change_pages'],
   'scripts in one thread': ['script_groups', 'scripts'],
-  'transactions in one thread': ['lone_commands', 'set_moves', 'transaction_keys', 'transaction_sizes', 'transactions'],
+  'transactions in one thread': ['lone_commands', 'set_moves', 'transaction_keys', 'transaction_limits', 'transaction_sizes', 'transactions'],
 }
 region_test_files = []
 foreach name, files : region_tests

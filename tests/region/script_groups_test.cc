@@ -108,12 +108,13 @@ TEST_CASE("script groups: a user has rights by prefix, each computed key is chec
   // A request at another port claims all rights.
   const auto access = access_by_prefix();
   region::Request claiming =
-      group_transaction("w:a", "GET secret\r\nEVAL \"return redis.call('GET','secret')\" 0\r\nDBSIZE\r\n");
+      group_transaction("w:a", "EVAL \"return redis.call('GET','secret')\" 0\r\nDBSIZE\r\n");
   REQUIRE(access->admit({}, claiming));
   const std::vector<Bytes> replies = at.call(at.other, region::Request(claiming)).values;
   CHECK_THAT(replies.at(0), StartsWith("-NOPERM "));
-  CHECK_THAT(replies.at(1), StartsWith("-NOPERM "));
-  CHECK(replies.at(2) == ":2\r\n");
+  CHECK(replies.at(1) == ":2\r\n");
+  claiming.value = "GET secret\r\n";
+  CHECK(at.call(at.other, region::Request(claiming)).code == Errc::forbidden);
   region::declare_key(claiming, "secret");
   CHECK_FALSE(access->admit({}, claiming));
 }

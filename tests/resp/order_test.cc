@@ -35,7 +35,7 @@ struct OrderFixture : Fixture {
     return response;
   }
   // Answers all requests, and returns their keys. A bar ends each round trip, and a star marks a bundle.
-  // A question mark follows a key that stays hidden. Requests on open drafts are left out.
+  // A question mark follows a key that stays hidden. Dry runs and requests on open drafts are left out.
   Bytes rounds() {
     Bytes keys;
     while (!asked.empty()) {
@@ -43,7 +43,7 @@ struct OrderFixture : Fixture {
       for (const Connection::Asked& one : std::exchange(asked, {})) {
         if (has_flag(one.request, region::TransactionFlag::goes_on))
           keys += one.request.key.bytes() + "? ";
-        else if (!region::stays_open(one.request))
+        else if (!region::is_uncommitted(one.request))
           keys += one.request.key.bytes() + (region::arg::IsBundle::of(one.request) ? "* " : " ");
         answer(one, success_of(one.request));
       }
@@ -93,6 +93,7 @@ TEST_CASE("order: commands are pipelined, each leaves after those that it must f
       {"MULTI\nDEL j\nSADD q j\nRPUSH j 1\nHELLO 2\nDEL {j}2\nSADD {q}2 j\nRPUSH {j}2 1\nEXEC\n",
        "q?|j|q|{q}2?|{j}2|{q}2|"},
       {"MULTI\nRENAME a b\nRENAME b c\nEXPIRE c 9\nEXEC\n", "c|b|a|"},
+      {"MULTI\nCOPY a b\nDEL a\nEXPIRE b 9\nEXEC\n", "b|a|"},
       {"MULTI\nRENAME a t\nRENAME b a\nRENAME t b\nEXEC\n", ""},
   }));
   OrderFixture f;
@@ -176,12 +177,22 @@ TEST_CASE("order: random transactions, no entry is visible before an earlier wri
 TEST_CASE("order: the job of a hidden entry takes long, the entry's lock is renewed", "[resp]") {
   OrderFixture f;
   f.send_lines("MULTI\nRPUSH job 1\nSADD q job\nRPUSH job 2\nEXEC\n");
-  while (f.asked.front().request.value.find("RPUSH") == Bytes::npos) {
+  while (region::is_uncommitted(f.asked.front().request) ||
+         f.asked.front().request.value.find("RPUSH") == Bytes::npos) {
     const Connection::Asked one = f.next();
     f.answer(one, f.success_of(one.request));
   }
   f.get().tick({}, f.asked);
   CHECK(f.rounds() == "job q?|q|");
+}
+
+TEST_CASE("order: hiding an entry would take too many locks, the transaction is refused", "[resp]") {
+  Bytes lines = "MULTI\nRPUSH job 1\nSADD q job\n";
+  for (int number = 0; number < 4'096; ++number) lines += "SET " + std::to_string(number) + " a\n";
+  OrderFixture f;
+  f.send_lines(lines + "RPUSH job 2\nEXEC\n");
+  CHECK(f.asked.empty());
+  CHECK(f.output().find("-EXECABORT nothing was done: TOOLARGE") != Bytes::npos);
 }
 
 TEST_CASE("order: a rival has taken the lock on a hidden entry's job, the job waits for its turn", "[resp]") {

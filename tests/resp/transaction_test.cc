@@ -57,6 +57,10 @@ struct Groups : Transactions {
         steps += kActions.at(static_cast<size_t>(region::WatchActionArg::of(one.request).value()));
         response.value = "token";
       }
+      if (region::arg::IsDryRun::of(one.request)) {
+        answer(one, {});
+        continue;
+      }
       steps += one.request.key.bytes();
       if (region::is_transaction(one.request.op)) {
         response.values.assign(static_cast<size_t>(std::ranges::count(one.request.value, '*')), ":1\r\n");
@@ -369,7 +373,9 @@ TEST_CASE("RESP transaction: SPOP takes many members, the coordinator can pause 
   const size_t members = region::kElementsMax + (fits ? 0 : 1);
   KeyCommands commands(at.node, 1);
   size_t removed = 0;
-  while (const region::Request* request = commands.next(transaction).value()) {
+  auto next = commands.next(transaction);
+  for (; next && *next != nullptr; next = commands.next(transaction)) {
+    const region::Request* request = *next;
     REQUIRE(request->args.size() <= kElementsAtOnce);
     region::Response response;
     if (request->op == region::Op::sample) response.values.assign(members, "m");
@@ -377,7 +383,8 @@ TEST_CASE("RESP transaction: SPOP takes many members, the coordinator can pause 
     commands.answer(std::move(response));
   }
   CHECK(removed == (fits ? members : 0));
-  CHECK(commands.take_replies().at(0).starts_with(fits ? "*65536\r\n" : "-TOOLARGE "));
+  CHECK((fits ? commands.take_replies().at(0).starts_with("*65536\r\n")
+              : next.error().code == Errc::too_large));
 }
 
 TEST_CASE("RESP transaction: a session's token between a key's commands, it covers their one update",
@@ -431,11 +438,11 @@ TEST_CASE("RESP transaction: replies come in portions, each is fetched when the 
     at.serve();
     CHECK(at.output() == ":1\r\n:0\r\n:1\r\n");
   }
-  SECTION("they are lost, and the transaction goes on") {
+  SECTION("they are lost, and no later write runs") {
     at.answer(fetch, Transactions::failed(Errc::not_found));
-    at.serve();
+    CHECK(at.asked.empty());
     const Bytes lost = "-UNKNOWN the command was carried out, but its reply was lost: why\r\n";
-    CHECK(at.output() == lost + lost + ":1\r\n");
+    CHECK(at.output().starts_with(lost + lost + "-EXECABORT not begun"));
   }
 }
 
@@ -457,6 +464,27 @@ TEST_CASE("RESP transaction: a group fails, its commands get the error and later
   }
   CHECK(at.asked.empty());
   CHECK(at.node.room->bytes() == 0);
+}
+
+TEST_CASE("RESP transaction: an older coordinator commits despite a refusal, later groups do not begin (G14)",
+          "[resp]") {
+  Groups at;
+  at.queue({{"SMEMBERS", "a"}, {"DEL", "b"}});
+  at.send({"EXEC"});
+  at.answer(at.next(), {.found = true, .values = {"-TOOLARGE why\r\n"}});
+  CHECK(at.asked.empty());
+  CHECK(at.output().starts_with("*2\r\n-TOOLARGE why\r\n-EXECABORT not begun"));
+}
+
+TEST_CASE("RESP transaction: a key of MGET fails, the values of deleted keys are still delivered", "[resp]") {
+  Groups at;
+  at.queue({{"MGET", "a", "b"}, {"DEL", "a"}, {"DEL", "b"}});
+  at.send({"EXEC"});
+  REQUIRE(region::arg::IsDryRun::of(at.asked.at(0).request));
+  at.answer(at.next(), Transactions::failed(Errc::invalid));  // An older coordinator knows no dry runs.
+  at.answer(at.next(), {.found = true, .values = {"*1\r\n$1\r\nv\r\n", ":1\r\n"}, .number = 1});
+  at.answer(at.next(), Transactions::failed(Errc::busy));
+  CHECK(at.output() == "*3\r\n*2\r\n$1\r\nv\r\n-BUSY why\r\n:1\r\n-BUSY why\r\n");
 }
 
 TEST_CASE("RESP transaction: watches are checked within the update, or claimed before it", "[resp]") {

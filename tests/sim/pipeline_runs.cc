@@ -35,7 +35,7 @@ class PipelineStage : public ReplicaStage {
   // Returns the replies that arrive in this time. A request that contains `delayed` waits for the next call.
   Bytes serve(Duration time, BytesView delayed = {}) {
     const auto pump = [this, delayed] {
-      if (!delayed.empty() && !asked_.empty() &&
+      if (!delayed.empty() && !asked_.empty() && !region::arg::IsDryRun::of(asked_.front().request) &&
           asked_.front().request.value.find(delayed) != Bytes::npos)
         return false;
       for (resp::Asked& one : std::exchange(asked_, {})) {
@@ -109,6 +109,16 @@ void entry_fails_with_job(uint64_t seed) {
          "a queue entry goes ahead without its job");
 }
 
+// The seed chooses whether the DEL shares the update of the refused command, follows it, or overtakes it.
+void refusal_discards_transaction(uint64_t seed) {
+  PipelineStage s(seed, true);
+  const Bytes copy = seed % 3 == 0 ? "{key}copy" : "copy", ttl = seed % 3 == 2 ? "EXPIRE copy 99\n" : "";
+  s.send_lines("MULTI\nSETRANGE " + copy + " 20000000 old\nDEL key\n" + ttl + "EXEC\n");
+  const Bytes replies = s.serve(Duration::seconds(5));
+  expect(replies.find("-EXECABORT nothing was done: TOOLARGE") != Bytes::npos && s.held(s.x, "key") == "old",
+         "a transaction goes on after a refusal: " + replies);
+}
+
 // The first write is still on the old connection when the new connection is ready for the second write.
 void order_survives_reconnect(uint64_t seed) {
   PipelineStage s(seed, true);
@@ -177,6 +187,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_pipelines(
       {"pipeline: entry", entry_waits_for_job},
       {"pipeline: hidden entry", entry_is_hidden},
       {"pipeline: large read", bundle_reads_much},
+      {"pipeline: refusal", refusal_discards_transaction},
       {"pipeline: reconnect", order_survives_reconnect},
       {"pipeline: woken move", read_follows_woken_move},
       {"pipeline: failed job", entry_fails_with_job},

@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/base/size_limits.h"
 #include "crdt/types/lists/list_rows.h"
 
 namespace atolldb::crdt::lists {
@@ -72,7 +73,7 @@ Result<std::vector<uint64_t>> find(Replica& replica, KeyView name, BytesView val
       indexes.push_back(search.from == End::right ? last - passed : passed);
     return ++passed < search.compared && indexes.size() < search.wanted && indexes.size() <= kItemsMax;
   });
-  if (indexes.size() <= kItemsMax) return indexes;
+  if (indexes.size() <= limit_of(SizeLimit::search_results, kItemsMax)) return indexes;
   return {Errc::too_large, "more than " + std::to_string(kItemsMax) + " items match; ask for fewer at once"};
 }
 

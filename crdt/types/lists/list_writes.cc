@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <string>
 
+#include "crdt/base/size_limits.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/list_versions.h"
 #include "crdt/replica/replica.h"
@@ -138,7 +139,8 @@ ListPlace place_beside(const KeyRows& key, End side, BytesView pivot) {
 
 Result<Mutation> push(Replica& replica, const Writing& by, End end, const std::vector<BytesView>& values,
                       bool only_if_exists) {
-  if (values.size() > kChangedMax) return too_many_items("push", kChangedMax);
+  if (values.size() > limit_of(SizeLimit::changed_list_items, kChangedMax))
+    return too_many_items("push", kChangedMax);
   for (const BytesView value : values)
     if (Status checked = check_value(value); !checked) return checked.error();
   return write_list(replica, by, [&](ListUpdate& update) -> Result<Mutation> {
@@ -158,8 +160,9 @@ Result<Mutation> pop(Replica& replica, const Writing& by, End end, uint64_t want
       bytes += out.values.emplace_back(item.value).size();
       return out.values.size() < wanted && out.values.size() <= kReturnedMax && bytes <= kPoppedBytesMax;
     });
-    if (out.values.size() > kReturnedMax) return too_many_items("pop", kReturnedMax);
-    if (bytes <= kPoppedBytesMax) return out;
+    if (out.values.size() > limit_of(SizeLimit::taken_items, kReturnedMax))
+      return too_many_items("pop", kReturnedMax);
+    if (bytes <= limit_of(SizeLimit::taken_bytes, kPoppedBytesMax)) return out;
     return {Errc::too_large, "so many items have more than " + std::to_string(kPoppedBytesMax >> 20) +
                                  " MiB together, and nothing was done; pop fewer at once"};
   });
@@ -240,7 +243,8 @@ Result<Mutation> remove(Replica& replica, const Writing& by, End from, uint64_t 
       update.remove(item);
       return ++removed < wanted && removed <= kChangedMax;
     });
-    if (removed > kChangedMax) return too_many_items("remove", kChangedMax);
+    if (removed > limit_of(SizeLimit::changed_list_items, kChangedMax))
+      return too_many_items("remove", kChangedMax);
     return Mutation{.count = static_cast<int64_t>(removed)};
   });
 }
@@ -251,7 +255,7 @@ Result<Mutation> trim(Replica& replica, const Writing& by, const Range& kept) {
     const Span span = span_of(kept, length);
     if (span.size == 0) {
       if (length > 0) update.remove_all();
-    } else if (length - span.size > kChangedMax) {
+    } else if (length - span.size > limit_of(SizeLimit::changed_list_items, kChangedMax)) {
       return too_many_items("remove", kChangedMax);
     } else {
       update.remove_from(End::left, span.first);

@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/base/score.h"
+#include "crdt/base/size_limits.h"
 
 namespace atolldb::crdt {
 
@@ -185,7 +186,7 @@ Error overflow() { return {Errc::overflow, "increment or decrement would overflo
 // -- Writing
 
 Status check_value(BytesView value) {
-  if (value.size() <= kValueBytesMax) return ok();
+  if (value.size() <= limit_of(SizeLimit::value_bytes, kValueBytesMax)) return ok();
   return {Errc::too_large, "a value of " + std::to_string(value.size()) + " bytes, at most " +
                                std::to_string(kValueBytesMax) + " are allowed"};
 }

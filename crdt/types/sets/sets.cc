@@ -5,6 +5,7 @@
 #include <span>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/base/size_limits.h"
 #include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
@@ -153,7 +154,7 @@ Result<Mutation> replace(Replica& replica, KeyView name, const std::vector<Bytes
   if (elements.empty()) return replica.del(name, dot, hlc);
   if (Status checked = check_key(name); !checked) return checked.error();
   const std::vector<Element> sorted = in_row_order(elements);
-  if (sorted.size() > kStoredMembersMax)
+  if (sorted.size() > limit_of(SizeLimit::stored_members, kStoredMembersMax))
     return {Errc::too_large, "a set of " + std::to_string(sorted.size()) + " members, at most " +
                                  std::to_string(kStoredMembersMax) +
                                  " can be stored at once: delete the key and add them in parts"};

@@ -107,8 +107,9 @@ Status StreamUpdate::start_group(BytesView name, std::optional<Id> id, std::opti
   Group started{Bytes(name), id.value_or(Id{}), id ? *id : totals().last, entries_read, {}, hlc_.value};
   if (const std::optional<Item> before = item_like(started)) {
     if (std::get<Group>(*before).name != name)
-      return {Errc::invalid,
-              "the name of another group of this stream has the same hash; choose a different name"};
+      return {
+          Errc::invalid,
+          "NOTOFFERED the name of another group of this stream has the same hash; choose a different name"};
     started.generation = std::max(started.generation, std::get<Group>(*before).generation + 1);
   }
   const auto start_behind = [&started](const FoundEntry& last) {

@@ -2,6 +2,7 @@
 #include <set>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/base/size_limits.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/zsets/zsets.h"
 
@@ -153,7 +154,7 @@ Result<std::vector<Member>> sample(Replica& replica, KeyView name, uint64_t want
     };
     Ranking ranking(key);
     const uint64_t taken = std::min(wanted, ranking.size());
-    if (taken > limits.members) return too_many();
+    if (taken > limit_of(SizeLimit::taken_items, limits.members)) return too_many();
     Members out;
     size_t bytes = 0;
     for (const uint64_t drawn : random_ranks(ranking.size(), taken, random)) {

@@ -173,6 +173,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     return waits_.end_turn(key);
   }
   open->place.reset();
+  if (arg::IsDryRun::of(first->request)) return end_dry_run(key, batch.draft());
   std::vector<Finished> finished;
   finished.push_back({waits_.take_first(key), std::move(ran->response), ran->wrote});
   if (is_uncommitted(finished.front().waiter.request)) {
@@ -186,6 +187,20 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
 
 void KeyScheduler::fail_first(const Key& key, const Error& error) {
   waits_.refuse(waits_.take_first(key), error);
+  waits_.end_turn(key);
+}
+
+// Checks the draft's update as a commit would, and drops it.
+void KeyScheduler::end_dry_run(const Key& key, GroupDraft& draft) {
+  if (std::optional<crdt::Delta> update = draft.take_update(term_.next_dot())) {
+    const auto dropped = term_.work.counted.conflicts_dropped;
+    const Result<Bytes> encoded = writes_.encode(*update);
+    term_.work.counted.conflicts_dropped = dropped;
+    if (!encoded) return fail_first(key, encoded.error());
+    if (takes_only_removals(term_) && !crdt::only_removes(*update))
+      return fail_first(key, {Errc::full, writes_.why_no_room()});
+  }
+  term_.replies.send(waits_.take_first(key).to, Response{});
   waits_.end_turn(key);
 }
 

@@ -53,6 +53,7 @@ class KeyScheduler {
 
   void run_due();
   void run_batch(const Key& key, bool has_turn);
+  void end_dry_run(const Key& key, GroupDraft& draft);
   void fail_first(const Key& key, const Error& error);
   void start_again(const Key& key, KeyWaits::Waiter& first);
   void add_followers(const Key& key, KeyBatch& open, std::vector<Finished>& finished, uint64_t steps_left);

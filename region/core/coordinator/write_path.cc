@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "crdt/base/size_limits.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/expiry.h"
 #include "crdt/replica/journal.h"
@@ -363,7 +364,7 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
   term_.work.counted.conflicts_dropped += crdt::bound_journal(partition.data(), delta);
   if (node.topology.placement.by_slots) add_clock(delta, partition.data().clock());
   Bytes bytes = crdt::encode(delta, node.compatibility.dot_form());
-  if (bytes.size() > crdt::kDeltaBytesMax)
+  if (bytes.size() > limit_of(SizeLimit::update_bytes, crdt::kDeltaBytesMax))
     return {Errc::too_large, "the update has " + std::to_string(bytes.size()) +
                                  " bytes including the values that it overwrites; at most " +
                                  std::to_string(crdt::kDeltaBytesMax) +

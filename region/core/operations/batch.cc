@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <span>
 
+#include "crdt/base/size_limits.h"
 #include "crdt/types/lists/lists.h"
 #include "crdt/types/registers/register.h"
 #include "region/core/cluster/large_updates.h"
@@ -166,7 +167,7 @@ Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t s
   if (draft_.is_blocked()) return Ran{Progress::blocked};
   if (!is_first && !has_ended) return Ran{Progress::deferred};
   if (!progress) return progress.error();
-  if (has_ended && is_uncommitted(transaction))
+  if (has_ended && is_uncommitted(transaction) && !arg::IsDryRun::of(transaction))
     return Ran{Progress::ended, {.found = true, .values = commands_->end_part(), .number = kDraftIsOpen}};
   if (!has_ended || (is_first && prepare_update(steps_left) == Progress::paused))
     return Ran{Progress::paused};
@@ -190,13 +191,13 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (is_independent && !script_) draft_.begin_program();
     if (draft_.is_blocked()) return Progress::blocked;
     if (script_) return Progress::paused;
-    if (draft_.further_keys() >= kDraftKeysMax) return too_many_keys();
-    if (draft_.further_bytes() > ScriptBudget::kMemoryBytesMax)
+    if (draft_.further_keys() >= limit_of(SizeLimit::draft_keys, kDraftKeysMax)) return too_many_keys();
+    if (draft_.further_bytes() > limit_of(SizeLimit::draft_bytes, ScriptBudget::kMemoryBytesMax))
       return {Errc::too_large,
               "the transaction writes more than " + std::to_string(ScriptBudget::kMemoryBytesMax) +
                   " bytes to the keys of one group, and nothing was done to them; send smaller transactions"};
     if (draft_.needs_several_updates()) return {Errc::refused, kNeedsSeveralUpdates};
-    if (draft_.rows_changed() > LargeUpdates::kRowsMax)
+    if (draft_.rows_changed() > limit_of(SizeLimit::draft_rows, LargeUpdates::kRowsMax))
       return {Errc::too_large, "the transaction changes more than " + std::to_string(LargeUpdates::kRowsMax) +
                                    " members or fields of one key, and nothing was done to that key; send "
                                    "smaller transactions"};

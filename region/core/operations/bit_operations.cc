@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/size_limits.h"
 #include "crdt/bits/bitmap.h"
 #include "crdt/bits/sketch.h"
 #include "crdt/encoding/sizes.h"
@@ -22,7 +23,7 @@ using crdt::BitField;
 Result<std::vector<BitField>> bit_fields_in(const Request& request) {
   auto fields = BitField::decode_all(request.value);
   if (!fields) return {Errc::invalid, "found other bytes, expected encoded bit fields"};
-  if (fields->size() > kElementsMax)
+  if (fields->size() > limit_of(SizeLimit::bit_fields, kElementsMax))
     return {Errc::too_large, "found " + std::to_string(fields->size()) + " bit fields, expected at most " +
                                  std::to_string(kElementsMax)};
   return std::move(*fields);
@@ -43,7 +44,7 @@ Response write_bit_fields(StringBuffer& string, const Request& request) {
   size_t size = string.value.size();
   for (const BitField& field : *fields)
     if (field.action != BitField::Action::get) size = std::max(size, field.bytes_needed());
-  if (size > crdt::kValueBytesMax)
+  if (size > limit_of(SizeLimit::value_bytes, crdt::kValueBytesMax))
     return rejected(Errc::too_large, "bit offset is out of range: a bitmap has at most " +
                                          std::to_string(8 * crdt::kValueBytesMax) +
                                          " bits; spread larger offsets over several keys");

@@ -1,5 +1,6 @@
 // The handlers of maps, and those of siblings, which a string, a field or a member of a sorted set may have.
 
+#include "crdt/base/size_limits.h"
 #include "crdt/deltas/context_codec.h"
 #include "crdt/types/fields.h"
 #include "crdt/types/maps/maps.h"
@@ -56,7 +57,7 @@ Response get_fields(crdt::Replica& data, const Request& request) {
     if (!value) return rejected(value.error());
     response.values.push_back(*value ? kPresent + std::move(**value) : Bytes());
     size += response.values.back().size();
-    if (size > kSiblingsBytes)
+    if (size > limit_of(SizeLimit::field_bytes, kSiblingsBytes))
       return rejected(Errc::too_large, "the fields have more than " + std::to_string(kSiblingsBytes) +
                                            " bytes together: ask for fewer at a time");
   }

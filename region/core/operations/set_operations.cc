@@ -5,6 +5,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/prng.h"
+#include "crdt/base/size_limits.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/key_state.h"
 #include "crdt/rows/row_key.h"
@@ -84,7 +85,7 @@ Result<std::vector<Bytes>> members_at_random(crdt::Replica& data, const Request&
     bytes += out[i].size();
   }
   out.resize(taken);
-  if (bytes > kSampleBytes) return sample_too_large();
+  if (bytes > limit_of(SizeLimit::taken_bytes, kSampleBytes)) return sample_too_large();
   return among;
 }
 
@@ -171,7 +172,7 @@ Result<crdt::Mutation> pop_members(crdt::Replica& data, const Request& request, 
   auto members = members_at_random(data, request);
   if (!members) return members.error();
   if (members->empty()) return crdt::Mutation{};
-  if (members->size() > kElementsMax)
+  if (members->size() > limit_of(SizeLimit::taken_items, kElementsMax))
     return {Errc::too_large, "at most " + std::to_string(kElementsMax) + " members are taken at once"};
   auto mutation = crdt::sets::remove(data, request.key, {members->begin(), members->end()}, dot, stamp);
   if (mutation) mutation->values = std::move(*members);

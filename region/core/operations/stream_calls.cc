@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/base/size_limits.h"
 #include "crdt/types/registers/register.h"
 
 namespace atolldb::region::stream_calls {
@@ -28,7 +29,7 @@ BytesView Arguments::word() {
 
 BytesView Arguments::name() {
   const BytesView found = word();
-  if (found.size() > kNameBytesMax && !has_failed())
+  if (found.size() > limit_of(SizeLimit::stream_name_bytes, kNameBytesMax) && !has_failed())
     error_ = {Errc::too_large, "the name of a group or consumer has " + std::to_string(found.size()) +
                                    " bytes; at most " + std::to_string(kNameBytesMax) + " are allowed"};
   return found;

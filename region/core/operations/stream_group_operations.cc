@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/size_limits.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/stream_calls.h"
 
@@ -191,7 +192,7 @@ Written claim_ids(Claim& claim, const std::vector<Id>& ids, bool forces) {
       if (!is_forced) claim.stream.remove_pending(*pending);
       pending.reset();
     }
-    if (claim.page.bytes > kClaimedBytesMax)
+    if (claim.page.bytes > limit_of(SizeLimit::taken_bytes, kClaimedBytesMax))
       return {Errc::too_large, "the claimed entries have more than " +
                                    std::to_string(kClaimedBytesMax >> 20) +
                                    " MiB together, and nothing was done; claim fewer at once"};

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/size_limits.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/stream_calls.h"
 
@@ -75,7 +76,7 @@ Status trim_after_addition(StreamUpdate& stream, Trim trim) {
   if (!trim.is_approximate) trim.limit = kExactTrimMax + 1;
   const bool is_too_long =
       !trim.is_approximate && trim.max_length && stream.length() >= *trim.max_length + kExactTrimMax;
-  if (!is_too_long && stream.trim(trim) <= kExactTrimMax) return ok();
+  if (!is_too_long && stream.trim(trim) <= limit_of(SizeLimit::stream_entries, kExactTrimMax)) return ok();
   return {Errc::too_large,
           "this XADD would remove more than " + std::to_string(kExactTrimMax) +
               " entries, and nothing was done; shorten the stream with XTRIM first, or trim with ~"};

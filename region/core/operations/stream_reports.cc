@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/size_limits.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/stream_calls.h"
 
@@ -130,7 +131,8 @@ class StreamReport {
 
   Result<Response> finish() {
     Response response{.value = out_.take()};
-    if (listed_ <= kListedMax && response.value.size() <= kBytesMax) return response;
+    if (listed_ <= limit_of(SizeLimit::stream_entries, kListedMax) && response.value.size() <= kBytesMax)
+      return response;
     return {Errc::too_large, "the reply would list more than " + std::to_string(kListedMax) +
                                  " entries, or exceed " + std::to_string(kBytesMax >> 20) +
                                  " MiB; use a lower COUNT, or XRANGE and XPENDING"};

@@ -2,6 +2,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/printable.h"
+#include "crdt/base/size_limits.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/zsets/zsets.h"
 #include "region/core/operations/handlers.h"
@@ -281,7 +282,9 @@ Result<crdt::Mutation> pop_scored_members(crdt::Replica& data, const Request& re
   const int64_t count = arg::Count::of(request);
   if (count < 0) return unexpected_text(std::to_string(count), "a count that is not negative");
   const zsets::Selection selection{{.descending = end == "max"}, 0, static_cast<uint64_t>(count)};
-  Result<zsets::Page> page = zsets::select(data, request.key, selection, {}, kTakenAtOnce);
+  zsets::PageLimits limits = kTakenAtOnce;
+  limits.members = limit_of(SizeLimit::taken_items, limits.members);
+  Result<zsets::Page> page = zsets::select(data, request.key, selection, {}, limits);
   if (!page) return page.error();
   size_t bytes = 0;
   for (const zsets::Member& member : page->members) bytes += member.name.size();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/size_limits.h"
 #include "region/request/arguments.h"
 #include "region/resp/cluster/redirects.h"
 #include "region/resp/dispatch/commands.h"
@@ -133,7 +134,7 @@ Routine keys(Conversation& c, const Node& node) {
       c.keep(found[i].size(), 1);
       shown.push_back(std::move(found[i]));
     }
-    if (bytes <= kKeysBytesMax) continue;
+    if (bytes <= limit_of(SizeLimit::listed_key_bytes, kKeysBytesMax)) continue;
     c.reply.error("TOOLARGE the keys have more than " + std::to_string(kKeysBytesMax) +
                   " bytes together; use SCAN");
     co_return;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "crdt/base/size_limits.h"
 #include "region/request/arguments.h"
 #include "region/request/request_zset.h"
 #include "region/resp/commands/set_move.h"
@@ -106,7 +107,7 @@ Routine combine(Conversation& c, Combine how, size_t first_key, size_t keys, boo
         for (const Bytes& member : found.values)
           if (!result.contains(member)) united.push_back(member);
       if (!take_page(c, std::move(found), adds ? result : others, next)) co_return;
-      if (bytes > kCombinedBytesMax) {
+      if (bytes > limit_of(SizeLimit::combined_bytes, kCombinedBytesMax)) {
         c.reply.error("TOOLARGE the sets have more than " + std::to_string(kCombinedBytesMax) +
                       " bytes together");
         co_return;

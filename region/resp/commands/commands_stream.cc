@@ -268,10 +268,12 @@ Routine read_or_wait(Conversation& c, const Node& node, bool of_group) {
         Response page = co_await c.ask(std::move(*next));
         // A refusal ends the read without an error, because the earlier pages have been delivered.
         if (page.outcome == region::Outcome::unknown && c.failed(page)) co_return;
+        c.is_cut_short |= page.outcome == region::Outcome::rejected;
         c.keep(page);
         reads[i].value = std::move(page.value);
         std::ranges::move(page.values, std::back_inserter(reads[i].values));
       }
+      c.is_cut_short |= read.may_end_early() && !reads[i].value.empty();
       if (read.may_end_early() || reads[i].value.empty()) continue;
       Response rest = co_await c.ask_pages(read.request(i, reads[i].value));
       if (c.failed(rest)) co_return;

@@ -235,7 +235,7 @@ Routine zrandmember(Conversation& c, const Node&) {
   if (count && (c.words.size() > 4 || (with_scores && !equals(c.words[3], "withscores"))))
     error = kSyntax;
   else if (count && (*count < -kRepeatedMax || (with_scores && *count > INT64_MAX / 2)))
-    error = with_scores ? "ERR value is out of range" : kCountOutOfRange;
+    error = *count > 0 ? "ERR value is out of range" : kCountOutOfRange;
   if (!count || error != nullptr) {
     c.reply.error(error);
     co_return;

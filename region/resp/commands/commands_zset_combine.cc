@@ -5,6 +5,7 @@
 #include <cmath>
 #include <map>
 
+#include "crdt/base/size_limits.h"
 #include "region/request/arguments.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
@@ -144,7 +145,7 @@ std::vector<Bytes> ranked_pairs(const Scores& scores) {
 
 // Returns nothing after it has replied with an error.
 std::optional<Request> request_to_store(Conversation& c, std::vector<Bytes>&& pairs, bool is_source) {
-  if (pairs.size() / 2 > region::kElementsMax) {
+  if (pairs.size() / 2 > limit_of(SizeLimit::stored_members, region::kElementsMax)) {
     c.reply.error(kTooLarge + ("the result has " + std::to_string(pairs.size() / 2)) + " members; at most " +
                   std::to_string(region::kElementsMax) + " can be stored at once");
     return std::nullopt;

@@ -142,6 +142,13 @@ std::optional<std::string> unfit_key(const Command& command, const std::vector<B
   return std::nullopt;
 }
 
+std::optional<std::string> unfit_for_transaction(const Command& command, const std::vector<BytesView>& words,
+                                                 uint8_t database, const Node& node) {
+  if ((command.flags & Command::kPublishes) != 0)
+    if (const Status fits = pubsub::check_name(words[1]); !fits) return kTooLarge + fits.error().message;
+  return has_one_key(command) ? fault_of_key({words[1], database}, &node) : std::nullopt;
+}
+
 std::string wrong_arity(BytesView name) {
   return "ERR wrong number of arguments for '" + lower(name) + "' command";
 }

@@ -163,6 +163,9 @@ void plain(Call& call) {
 }
 // Returns the request of an operation that draws `count` members at random.
 Request random_members(Op op, BytesView key, int64_t count, Prng& random);
+// Returns an error for a name that unfit_key() leaves to the node. A transaction has to know it in advance.
+std::optional<std::string> unfit_for_transaction(const Command& command, const std::vector<BytesView>& words,
+                                                 uint8_t database, const Node& node);
 bool equals(BytesView word, const char* option);  // ignores the case of `word`
 Bytes lower(BytesView word);
 // Parses an integer as Redis does: decimal, without spaces, a plus sign or leading zeros.
@@ -174,7 +177,7 @@ inline constexpr const char* kTooLarge = "TOOLARGE ";
 inline constexpr const char* kNotANumber = "ERR value is not an integer or out of range";
 inline constexpr int64_t kRepeatedMax = 1 << 20;  // the limit for random draws with repetition
 inline constexpr const char* kCountOutOfRange =
-    "ERR value is out of range, value must between -1048576 and 9223372036854775807";
+    "TOOLARGE value is out of range, value must between -1048576 and 9223372036854775807";
 inline constexpr const char* kTooManyAgain =
     "TOOLARGE so many at random are larger than 64 MiB together; ask for fewer at once";
 inline constexpr const char* kNoRoomForCommands =

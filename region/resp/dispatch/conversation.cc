@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/size_limits.h"
 #include "region/request/refusals.h"
 #include "region/resp/dispatch/render.h"
 
@@ -94,7 +95,8 @@ void Conversation::remove_left_out(const region::Request& request, region::Respo
 void Conversation::bound(region::Response& response) {
   const size_t bytes = bytes_of_values(response), held = bytes + response.values.size() * kApartBytes;
   answer_bytes_ += bytes;
-  if (answer_bytes_ > kAnswerBytesMax || hold_.bytes() - command_bytes_ + held > kHeldBytesMax)
+  if (answer_bytes_ > limit_of(SizeLimit::read_bytes, kAnswerBytesMax) ||
+      hold_.bytes() - command_bytes_ + held > kHeldBytesMax)
     response = region::rejected(Errc::too_large, "the values that this command reads are larger than " +
                                                      std::to_string(kAnswerBytesMax >> 20) +
                                                      " MiB together, or too many; read fewer at once");
@@ -122,7 +124,8 @@ bool Conversation::any_write_failed(const std::vector<region::Response>& respons
   const auto done = std::count_if(responses.begin(), responses.end(),
                                   [&](const auto& one) { return is_done(one) && one.number != 0; });
   const auto failed = std::find_if_not(responses.begin(), responses.end(), is_done);
-  if (failed == responses.end() || (done == 0 && !some_done_before)) return any_failed(responses);
+  if (failed == responses.end() || is_in_group || is_buffered || (done == 0 && !some_done_before))
+    return any_failed(responses);
   const std::string partly = "done for " + std::to_string(done) + " of " + std::to_string(responses.size());
   return this->failed(
       region::uncertain(failed->code, partly + " keys, and not for others: " + failed->message));

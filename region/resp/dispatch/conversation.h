@@ -124,8 +124,10 @@ class Conversation {
   pubsub::Grant grant;             // where a script may publish
   // If true, the coroutine publishes its script's messages. Otherwise they stay in the reply, for EXEC.
   bool publishes = false;
-  bool awaits_turn = false;           // The next requests wait until all earlier commands are answered.
-  uint8_t database = 0;               // the connection's database
+  bool awaits_turn = false;   // The next requests wait until all earlier commands are answered.
+  uint8_t database = 0;       // the connection's database
+  bool is_buffered = false;   // The command runs at the port, but writes to the drafts of locked keys.
+  bool is_cut_short = false;  // A limit has kept stream entries out of the reply, without an error.
   std::span<const KeyView> left_out;  // sorted; pages of keys arrive without these keys (left_out.h)
   Prng& random;
   // A command that computes much adds its work here, so that its script or transaction pauses in time.
@@ -192,6 +194,7 @@ class Conversation {
   bool failed(const region::Response& response);
   bool any_failed(const std::vector<region::Response>& responses);
   // Like any_failed(), for writes. If some writes have succeeded, the error must not imply that none has.
+  // On a draft, the refusal discards those writes.
   bool any_write_failed(const std::vector<region::Response>& responses, bool some_done_before = false);
 
   // -- The driver's interface

@@ -30,7 +30,7 @@ bool comes_in_portions(const std::vector<BytesView>& words) {
 }
 
 bool portion_failed(Conversation& c, Response& portion, size_t done_before) {
-  if (portion.outcome != Outcome::done && done_before > 0) {
+  if (portion.outcome != Outcome::done && done_before > 0 && !c.is_in_group) {
     portion.outcome = Outcome::unknown;  // The command as a whole has partly taken effect.
     portion.message = "the first " + std::to_string(done_before) + " are done, and then: " + portion.message;
   }

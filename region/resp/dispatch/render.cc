@@ -28,7 +28,7 @@ const char* prefix_of(const region::Response& response) {
     case Errc::forbidden:
       return "NOPERM ";
     default:
-      for (const char* own_code : {"CROSSSLOT ", "INVALIDOBJ ", "NOGROUP ", "BUSYGROUP "})
+      for (const char* own_code : {"CROSSSLOT ", "NOTOFFERED ", "INVALIDOBJ ", "NOGROUP ", "BUSYGROUP "})
         if (response.message.starts_with(own_code)) return "";
       return "ERR ";
   }

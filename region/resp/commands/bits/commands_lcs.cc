@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/size_limits.h"
 #include "region/resp/dispatch/commands.h"
 
 namespace atolldb::resp {
@@ -109,7 +110,7 @@ Routine lcs(Conversation& c, const Node&) {
   if (const char* fault = parse_lcs_options(c.words, options)) co_return c.reply.error(fault);
   const BytesView first = values[0].value, second = first.empty() ? first : BytesView(values[1].value);
   const size_t words = (first.size() + kByteValues) * words_of_row(second);
-  if (words > kLcsWordsMax)
+  if (words > limit_of(SizeLimit::lcs_words, kLcsWordsMax))
     co_return c.reply.error(kTooLarge + ("strings of " + std::to_string(first.size())) + " and " +
                             std::to_string(second.size()) +
                             " bytes are too long for LCS, which can compare about 16000 bytes with 16000");

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/size_limits.h"
 #include "region/request/arguments.h"
 #include "region/resp/commands/geo/geo_words.h"
 #include "region/resp/commands/zset_words.h"
@@ -89,7 +90,8 @@ class Hits {
 
   bool is_complete() const { return search_.takes_any && hits_.size() == search_.count; }
   bool is_too_large() const {
-    return hits_.size() > region::kElementsMax || bytes_ > Conversation::kAnswerBytesMax;
+    return hits_.size() > limit_of(SizeLimit::search_results, region::kElementsMax) ||
+           bytes_ > Conversation::kAnswerBytesMax;
   }
 
   void add_page(std::vector<Bytes>& pairs) {
