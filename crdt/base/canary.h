@@ -370,6 +370,9 @@ namespace atolldb {
   X(new_region_votes_empty, "the nodes of a new region vote without having fetched the data")               \
   X(region_opens_behind, "a new region serves before it has what the others had acknowledged")              \
   X(deposed_leader_reports, "a region's step relies on the report of a deposed coordinator")                \
+  X(step_misses_uncommitted, "a region's step ignores what a new coordinator has yet to commit")            \
+  X(step_misses_inherited, "a region's step ignores the pending writes of a new coordinator")               \
+  X(step_awaits_lost_update, "a region's step waits for an update that no coordinator has")                 \
   X(closed_region_serves, "a region that is being removed goes on taking writes")                           \
   X(region_leaves_early, "a region is removed before the others have its writes")                           \
   X(region_leaves_weak_writes, "a region's removal ignores a node that is restarting")                      \

@@ -167,29 +167,29 @@ bool RegionProgress::covers(const View& view, RegionId region, PartitionId parti
               " lacks updates of other regions; `atoll status` shows whether they are connected");
 }
 
-// Returns what the other regions had when all their coordinators first reported this revision.
+// Returns what the other regions held when all their coordinators first reported this revision. That includes
+// uncommitted updates, because a new coordinator has yet to commit what its predecessor has acknowledged. An
+// uncommitted update can also be lost with its coordinator, and a later snapshot then replaces the first one.
 const RegionProgress::Snapshot* RegionProgress::snapshot_of_leaders(const View& view, RegionId region,
                                                                     PartitionId partition) {
-  if (const auto at = snapshots_.find(partition); at != snapshots_.end()) return &at->second;
-  // A coordinator that was just elected holds acknowledged writes that it has not committed again.
-  const bool is_arriving = view.now.step_of(region) == RegionStep::arriving;
+  const auto found = snapshots_.find(partition);
+  const Snapshot* earlier = found == snapshots_.end() ? nullptr : &found->second;
   Snapshot snapshot;
   for (const RegionId other : view.present) {
     if (other == region) continue;
     const ReplicaReport* leader = view.leader(other, partition);
-    if (leader == nullptr) {
-      wait(view.trouble(other));
-      return nullptr;
+    if (leader == nullptr || (leader->busy && !canary(Canary::step_misses_inherited))) {
+      if (earlier == nullptr)
+        wait(leader == nullptr ? view.trouble(other) : view.name(other) + " is still merging updates");
+      return earlier;
     }
-    if (is_arriving && leader->busy) {
-      wait(view.name(other) + " is still merging updates");
-      return nullptr;
-    }
-    snapshot.dots.join(is_arriving ? leader->clock : leader->committed);
+    snapshot.dots.join(canary(Canary::step_misses_uncommitted) ? leader->committed : leader->clock);
     for (const auto& [of, stamp] : leader->covered)
       if (of == region) snapshot.covered = std::max(snapshot.covered, stamp);
   }
-  return &snapshots_.emplace(partition, std::move(snapshot)).first->second;
+  if (earlier != nullptr && (snapshot.dots.covers(earlier->dots) || canary(Canary::step_awaits_lost_update)))
+    return earlier;
+  return &(snapshots_[partition] = std::move(snapshot));
 }
 
 bool RegionProgress::has_arrived(const View& view, RegionId region, PartitionId partition) {

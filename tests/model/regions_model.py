@@ -2,7 +2,8 @@
 """How regions are added, removed and given up, as an executable specification: rules 27 to 29 of COORDINATOR.md.
 
 A region is one store here; the simulator covers its replicas. Regions learn of revisions late, messages are delayed and
-lost, a region that is given up may still run, and the operator reads one report at a time and is interrupted.
+lost, a region that is given up may still run, and the operator reads one report at a time and is interrupted. After a
+failover, acknowledged writes are uncommitted or pending again, and an update that was never acknowledged is lost.
 
     python3 regions_model.py              runs, then the rules without each of their parts
     python3 regions_model.py --runs 3000  so many runs
@@ -15,14 +16,15 @@ import sys
 from dataclasses import dataclass, field
 from typing import Optional
 
-Write = tuple[int, int]  # the place of its region, and the time of its acknowledgement
+Write = tuple[int, int]  # the place of its region, and the time at which it was made
 Steps = dict[int, str]  # by place: arriving, serving, closed, levelling or gone
 
 PRESENT = ("arriving", "serving", "closed")
 PARTS = ("a place is never used again", "a new region catches up first", "a closed region refuses clients",
          "a region leaves once the others have its writes", "only reports under the revision count",
          "writes of a departed region are passed on", "levelling waits for all regions",
-         "only acknowledged shipments are safe")
+         "only acknowledged shipments are safe", "uncommitted updates are awaited",
+         "inherited pending writes are awaited", "a lost update is not awaited")
 
 
 @dataclass
@@ -31,6 +33,16 @@ class Region:
     has: set[Write] = field(default_factory=set)
     runs: bool = True
     safe_before: dict[int, int] = field(default_factory=dict)  # by place: it has that region's earlier writes
+    uncommitted: set[Write] = field(default_factory=set)  # A new coordinator has yet to commit these writes of `has`.
+    is_pending: bool = False  # Those writes are conditional, so its version vector lacks them, too.
+    unacknowledged: set[Write] = field(default_factory=set)  # Only the coordinator has these updates.
+
+
+@dataclass
+class Report:
+    held: set[Write]
+    committed: set[Write]
+    is_busy: bool
 
 
 class Cluster:
@@ -42,7 +54,7 @@ class Cluster:
         self.acknowledged: set[Write] = set()
         self.due_on_arrival: set[Write] = set()
         self.lost_from: dict[int, int] = {}  # by place that was given up: the safe moment
-        self.reports: dict[int, set[Write]] = {}
+        self.reports: dict[int, Report] = {}
         self.snapshot: Optional[set[Write]] = None
 
     def places(self, *steps: str, revision: int = -1) -> list[int]:
@@ -58,8 +70,21 @@ class Cluster:
         region = self.regions[place]
         step = self.revisions[region.revision][place]
         if region.runs and (step == "serving" or step == "closed" and self.off == "a closed region refuses clients"):
-            region.has.add((place, self.time))
-            self.acknowledged.add((place, self.time))
+            region.unacknowledged.add((place, self.time))
+            if self.dice.random() < 0.7:
+                self.commit(place)
+
+    def commit(self, place: int) -> None:
+        region = self.regions[place]
+        if region.runs:
+            region.has |= region.unacknowledged
+            self.acknowledged |= region.unacknowledged
+            region.uncommitted, region.unacknowledged, region.is_pending = set(), set(), False
+
+    def fail_over(self, place: int) -> None:
+        region = self.regions[place]
+        region.uncommitted = {one for one in region.has if one[0] == place}
+        region.unacknowledged, region.is_pending = set(), self.dice.random() < 0.5
 
     def learn(self, place: int) -> None:
         region = self.regions[place]
@@ -73,7 +98,8 @@ class Cluster:
             return
         passes_on = self.off != "writes of a departed region are passed on"
         writes = {one for one in region.has if one[0] == place or passes_on and one[0] not in present}
-        self.flying.append((place, to, writes, self.time))
+        complete_before = min((one[1] for one in region.uncommitted | region.unacknowledged), default=self.time)
+        self.flying.append((place, to, writes - region.uncommitted, complete_before))
         if self.off == "only acknowledged shipments are safe":
             self.regions[to].safe_before[place] = self.time
 
@@ -109,20 +135,27 @@ class Cluster:
         present = self.places(*PRESENT)
         if any(other not in self.reports for other in present):
             return False
-        if self.snapshot is None:
-            self.snapshot = set().union(*(self.reports[other] for other in present))
+        reports = [self.reports[other] for other in present]
+        if any(one.is_busy for one in reports) and self.off != "inherited pending writes are awaited":
+            return False
+        only_committed = self.off == "uncommitted updates are awaited"
+        held = set().union(*(one.committed if only_committed else one.held for one in reports))
+        if self.snapshot is None or not self.snapshot <= held and self.off != "a lost update is not awaited":
+            self.snapshot = held
         if step == "arriving":
-            return self.snapshot <= self.reports[place] or self.off == "a new region catches up first"
+            return self.snapshot <= self.reports[place].committed or self.off == "a new region catches up first"
         if self.off == ("a region leaves once the others have its writes" if step == "closed"
                         else "levelling waits for all regions"):
             return True
-        needed = self.snapshot | {one for other in present for one in self.reports[other] if one[0] == place}
-        return all(needed <= self.reports[other] for other in present)
+        needed = self.snapshot | {one for one in held if one[0] == place}
+        return all(needed <= one.committed for one in reports)
 
     def look(self, asked: int) -> None:
         region = self.regions[asked]
         if region.revision == len(self.revisions) - 1 or self.off == "only reports under the revision count":
-            self.reports[asked] = set(region.has)
+            committed = region.has - region.uncommitted
+            held = (committed if region.is_pending else region.has) | region.unacknowledged
+            self.reports[asked] = Report(held, committed, region.is_pending)
         for place in (self.places("levelling") or self.places("arriving", "closed"))[:1]:
             step = self.revisions[-1][place]
             if self.is_complete(place, step):
@@ -146,6 +179,8 @@ class Cluster:
         chance = self.dice.random()
         if chance < 0.15:
             self.write(place)
+        elif chance < 0.18:
+            self.commit(place) if chance < 0.165 else self.fail_over(place)
         elif chance < 0.45:
             self.send(place, other)
         elif chance < 0.7 and self.flying:
@@ -164,6 +199,7 @@ class Cluster:
         for _ in range(12):
             for place in self.places(*PRESENT):
                 self.learn(place)
+                self.commit(place)
                 for to in self.places(*PRESENT):
                     self.send(place, to)
             while self.flying:

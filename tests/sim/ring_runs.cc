@@ -333,6 +333,43 @@ void arrival_beside_deposed_coordinator(uint64_t seed) {
   expect(s.get(s.world.machine(1, 0), "key") == "new", "the new region lacks an acknowledged write");
 }
 
+// Machine y succeeds x, and cannot commit the write that x has acknowledged. The new region fetches its data
+// from the second region, which lacks the write. At y, a guarded write is pending, and any other is merged.
+void arrival_after_failover(uint64_t seed, bool is_guarded) {
+  WorldOptions options = ReplicaStage::options(seed, 3);
+  options.spare_regions = 1;
+  ReplicaStage s(options);
+  s.world.network().loses = [&s](uint32_t from, uint32_t to, BytesView frame) {
+    if ((s.world.region_of(from) == 0) != (s.world.region_of(to) == 0)) return true;
+    if (frame.find("precious") != BytesView::npos) return to != s.y;
+    return from == s.x && testing::has(frame, region::MessageType::progress);
+  };
+  region::Request write = s.request(region::Op::set, "key", "precious");
+  write.by_user = is_guarded;
+  s.call(s.x, std::move(write));
+  s.world.kill(s.x, false);
+  expect(s.world.apply(s.world.topology(), 0), "the file with the new region is refused");
+  expect(!follow_steps(s.world, {}),
+         "a region opens without a write that was acknowledged before a failover");
+  s.converge();
+  expect(follow_steps(s.world, {}), "the new region does not open");
+  expect(s.get(s.world.machine(2, 0), "key") == "precious", "the new region lacks an acknowledged write");
+}
+
+// Machine x reports an update that no other replica has, and then dies for good.
+void arrival_after_lost_update(uint64_t seed) {
+  WorldOptions options = ReplicaStage::options(seed, 2);
+  options.spare_regions = 1;
+  ReplicaStage s(options);
+  expect(s.world.apply(s.world.topology(), 0), "the file with the new region is refused");
+  s.converge();
+  s.world.use_old_clients();
+  s.withhold("doomed");
+  s.start(s.x, s.request(region::Op::set, "key", "doomed"));
+  s.world.at(s.world.now() + Duration::millis(500), [&s] { s.world.kill(s.x, false); });
+  expect(follow_steps(s.world, {}), "a new region waits for an update that was lost with its coordinator");
+}
+
 // A stand-in has the only copy of a sloppy write, and cannot hand it off for a while.
 void departure_with_hints(uint64_t seed) {
   WorldOptions options = ReplicaStage::options(seed, 2);
@@ -393,6 +430,10 @@ const std::map<std::string, RingRun, std::less<>>& all_ring_runs() {
       {"ring: lost disk after an undo", newcomer_loses_disk_after_undo},
       {"ring: sync with leaver", leaver_answers_sync},
       {"ring: arrival beside a deposed coordinator", arrival_beside_deposed_coordinator},
+      {"ring: arrival after a failover", [](uint64_t seed) { arrival_after_failover(seed, true); }},
+      {"ring: arrival after a failover, old client",
+       [](uint64_t seed) { arrival_after_failover(seed, false); }},
+      {"ring: arrival after a lost update", arrival_after_lost_update},
       {"ring: departure with a restart", departure_with_restart},
       {"ring: departure with hints", departure_with_hints}};
   return kRuns;
