@@ -415,6 +415,37 @@ void departure_with_restart(uint64_t seed) {
   expect(s.get(s.world.machine(1, 0), "key") == "lone", "a weak write has left with its region");
 }
 
+// Only machine z has some writes with W = 1, and only a sync can fetch them. The scrub finds one of their
+// rows unreadable, and no other replica can supply that row.
+void departure_with_damaged_row(uint64_t seed) {
+  WorldOptions options = ReplicaStage::options(seed, 2);
+  options.disk = {64U << 10, 64U << 10, 64U << 10};
+  ReplicaStage s(options);
+  for (const uint32_t other : {s.x, s.y}) s.world.cut(s.z, other);
+  s.world.run_for(Duration::seconds(3));
+  for (int i = 0; i < 40; ++i) {
+    region::Request weak = s.request(region::Op::set, "lone" + std::to_string(i), Bytes(10'000, 'v'));
+    weak.w = 1;
+    s.start(s.z, std::move(weak), Duration::millis(50));
+  }
+  s.world.kill(s.z, false);
+  const auto damages = [&s](const Bytes& row) {
+    return row.find("lone0") != Bytes::npos && s.world.disk(s.z).damage_row(row);
+  };
+  expect(std::ranges::any_of(s.world.disk(s.z).row_keys(), damages),
+         "no checkpoint has the first weak write");
+  s.world.network().loses = [](uint32_t, uint32_t, BytesView frame) {
+    return testing::has(frame, region::MessageType::pull);
+  };
+  for (const uint32_t other : {s.x, s.y}) s.world.join(s.z, other);
+  s.world.start(s.z);
+  s.world.run_for(Duration::seconds(5));
+  s.converge();
+  topology::Topology file = s.world.revision().file;
+  vacate(file, RegionId{});
+  expect(s.world.apply(file, 0) && follow_steps(s.world, {}), "the region does not leave");
+}
+
 using RingRun = void (*)(uint64_t);
 const std::map<std::string, RingRun, std::less<>>& all_ring_runs() {
   static const std::map<std::string, RingRun, std::less<>> kRuns{
@@ -435,6 +466,7 @@ const std::map<std::string, RingRun, std::less<>>& all_ring_runs() {
        [](uint64_t seed) { arrival_after_failover(seed, false); }},
       {"ring: arrival after a lost update", arrival_after_lost_update},
       {"ring: departure with a restart", departure_with_restart},
+      {"ring: departure with a damaged row", departure_with_damaged_row},
       {"ring: departure with hints", departure_with_hints}};
   return kRuns;
 }

@@ -136,7 +136,11 @@ void Scrub::recount(const LeafName& leaf, Partition& partition) {
   if (!node_.store.has_room() || partition.data().is_half_merged()) return;
   // The leaf is read first, because a new digest would not repair a row that is unreadable.
   partition.data().leaf_rows(leaf.second, kLeafBytesMax);
-  if (held_.damaged.erase(leaf.first) > 0) return;
+  if (held_.damaged.erase(leaf.first) > 0) {
+    // The holders are asked again, because this replica serves no sync until kRounds rounds have failed.
+    searches_.at(leaf).in_vain.clear();
+    return;
+  }
   partition.data().recount(leaf.second);
   end_search(leaf, partition);
   node_.note(LogLevel::error,
