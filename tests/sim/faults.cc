@@ -64,7 +64,7 @@ void Faults::due(size_t index) {
 }
 
 bool Faults::commit(const PlannedFault& fault) {
-  if (somebody_returns() || clone_) return false;
+  if (needs_peace()) return false;
   switch (fault.kind) {
     case FaultKind::kill:
     case FaultKind::power_loss:

@@ -54,6 +54,10 @@ class Faults {
   const std::optional<std::string>& two_act() const { return two_act_; }
   // A region has taken its next step although another one lacked an update.
   const std::optional<std::string>& wrong_step() const { return wrong_step_; }
+  // Returns whether a clone runs or a region regains its disks, beside which nothing else may happen.
+  bool needs_peace() { return somebody_returns() || clone_; }
+  // Applies a file with which a machine joins the region, or founds it. Returns false if that has to wait.
+  bool admit(uint32_t region, const topology::Topology& file, uint64_t dice);
   std::function<void(const PlannedFault&)> on_fault;
 
  private:
@@ -82,6 +86,7 @@ class Faults {
   bool all_within_reach();
   bool change_ring(const PlannedFault& fault);
   bool add_region(const PlannedFault& fault);
+  bool begin_arrival(const topology::Topology& file, uint64_t dice);
   bool remove_region(const PlannedFault& fault);
   bool give_up_region(const PlannedFault& fault);
   void insist_on_giving_up(uint32_t region, uint64_t dice);

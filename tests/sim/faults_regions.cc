@@ -52,11 +52,21 @@ bool Faults::awaits_lost_region() const {
 bool Faults::add_region(const PlannedFault& fault) {
   topology::Topology file = world_.revision().target();
   const auto region = static_cast<uint32_t>(file.regions.size());
-  if (region == world_.options().regions || awaits_lost_region()) return false;
+  if (region == world_.options().regions) return false;
   file.regions.push_back(world_.topology().regions[region]);
   file.regions.back().nodes.resize(world_.options().nodes - world_.options().spares);
   for (const NodeNumber node : file.regions.back().nodes) file.nodes.push_back(*world_.topology().find(node));
-  if (!world_.apply(file, fault.amount)) return false;
+  return begin_arrival(file, fault.amount);
+}
+
+bool Faults::admit(uint32_t region, const topology::Topology& file, uint64_t dice) {
+  if (needs_peace()) return false;
+  if (!world_.has_region(region)) return begin_arrival(file, dice);
+  return serves_clients(region) && world_.apply(file, dice);
+}
+
+bool Faults::begin_arrival(const topology::Topology& file, uint64_t dice) {
+  if (awaits_lost_region() || !world_.apply(file, dice)) return false;
   answered_before_arrival_.clear();
   // A weak write that is not committed may reach the new region at any later time.
   for (const Update& update : world_.facts().updates())
@@ -143,7 +153,7 @@ void Faults::insist_on_giving_up(uint32_t region, uint64_t dice) {
   topology::Topology file = world_.revision().target();
   vacate(file, id_of(region));
   if (!world_.has_region(region) || world_.apply(file, dice, {id_of(region)})) return follow_steps();
-  if (world_.options().out_after == Duration{} || world_.now() > plan_.ends + kGivenUpWithin)
+  if (!world_.options().nodes_propose() || world_.now() > plan_.ends + kGivenUpWithin)
     wrong_step_ = "the dead region r" + std::to_string(region) + " cannot be given up";
   else
     world_.at(world_.now() + kLookEvery, [this, region, dice] { insist_on_giving_up(region, dice); });
@@ -180,6 +190,8 @@ void Faults::look_at_regions() {
     }
     return;
   }
+  // Stewards propose nothing while regions change, but a machine may claim its invitation.
+  if (world_.options().has_joins && !world_.agree(*next)) return;
   for (const topology::RegionState& state : now.regions)
     if (next->step_of(state.region) != state.step) check_step(state, reports);
   world_.take(*next, dice.next());

@@ -91,6 +91,7 @@ std::string_view name_of(Feature feature) {
                                                                   "hashes",
                                                                   "sorted sets",
                                                                   "lists",
+                                                                  "streams",
                                                                   "TTLs",
                                                                   "conditional writes",
                                                                   "moving sessions",
@@ -99,11 +100,14 @@ std::string_view name_of(Feature feature) {
                                                                   "transactions",
                                                                   "resolved conflicts",
                                                                   "restores",
+                                                                  "change feed",
+                                                                  "changed users",
                                                                   "folds",
                                                                   "anti-entropy syncs",
                                                                   "backlog syncs",
                                                                   "detours",
                                                                   "stewards",
+                                                                  "joins",
                                                                   "changed nodes",
                                                                   "added regions",
                                                                   "removed regions",
@@ -133,6 +137,10 @@ Features features_of(const RunResult& result) {
     note(Feature::moving_sessions, o.carries);
     note(Feature::weak_writes, o.is_weak());
   }
+  note(Feature::streams, result.probes.count(Probe::stream_delivery) > 0);
+  note(Feature::feed, result.probes.count(Probe::feed_change) > 0);
+  note(Feature::changed_users, result.probes.count(Probe::users_changed) > 0);
+  note(Feature::joins, result.probes.count(Probe::machine_joined) > 0);
   note(Feature::restores, result.probes.count(Probe::put_back) > 0);
   note(Feature::folds, result.probes.count(Probe::fold) > 0);
   note(Feature::syncs, result.probes.count(Probe::exchange_completed) > 0);

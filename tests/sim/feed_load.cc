@@ -117,10 +117,11 @@ void schedule_feed_writes(World& world, const Plan& plan) {
   Prng dice(plan.seed ^ 0x77726974);
   const auto writers = std::make_shared<FeedWriters>(world, dice.next());
   if (dice.chance(1, 32)) world.at(kPlanBegins, [writers] { writers->write_large_set(); });
+  const uint64_t pause_us_max = plan.has_light_feed ? 600'000 : 120'000;
   // Simultaneous writes can share a batch.
   for (Instant at = kPlanBegins; at < plan.ends;) {
     world.at(at, [writers] { writers->write(); });
-    if (dice.chance(2, 3)) at = at + Duration::micros(static_cast<int64_t>(dice.below(120'000)));
+    if (dice.chance(2, 3)) at = at + Duration::micros(static_cast<int64_t>(dice.below(pause_us_max)));
   }
 }
 

@@ -22,6 +22,12 @@ class FeedStory {
       : world_(world), plan_(plan), faults_(faults), dice_(plan.seed ^ 0x66656564) {
     world_.on_changes = std::bind_front(&FeedStory::note_page, this);
     schedule_feed_writes(world, plan);
+    if (plan.has_light_feed) {
+      const bool moves = dice_.chance(1, 2);
+      add_reader(world.topology().placement.place(Key(tally_of(0))).partition, moves);
+      add_reader(PartitionId{static_cast<uint16_t>(dice_.below(plan.world.partitions))}, !moves);
+      return;
+    }
     for (uint16_t p = 0; p < plan.world.partitions; ++p)
       for (const bool moves : {false, true}) add_reader(PartitionId{p}, moves);
   }
@@ -93,6 +99,11 @@ class FeedStory {
     reader.options.resumes_resets = dice_.chance(1, 2);
     reader.options.interval = Duration::millis(40) + up_to_ms(250);
     reader.options.behind_limit = up_to_ms(5'000);
+    if (plan_.has_light_feed) {
+      reader.options.interval = reader.options.interval * 6;
+      if (reader.options.prefix.empty())
+        reader.options.page_size = std::min(16 * reader.options.page_size, region::kChangesMax);
+    }
     resume(reader, {});
     world_.at(kPlanBegins + up_to_ms(1'500), [this, &reader] { ask(reader); });
   }
@@ -116,6 +127,10 @@ class FeedStory {
   void ask(Reader& reader) {
     if (verdict_.violation || reader.has_ended) return;
     if (reader.moves && world_.now() < plan_.ends) interrupt(reader);
+    while (faults_.absent(reader.region)) {
+      reader.region = any_region();
+      reader.moves = reader.moves || reader.shown_by.has_value();
+    }
     // The page is then often read while this write is logged, and not yet committed.
     if (world_.now() < plan_.ends && dice_.chance(1, 12)) increment_tally(reader.region);
     reader.owed = acknowledged_[reader.region];
@@ -147,6 +162,7 @@ class FeedStory {
     const region::ChangePage page = *region::change_page_of(response);
     judge_page(reader, region::change_query_of(request)->cursor, page);
     if (*step) reader.is_resetting = page.reset != region::ResetCause::none;
+    if (*step) world_.probes().hit(Probe::feed_change, (*step)->changes.size());
     if (!*step || !(*step)->complete) return;
     const bool is_equal = judge_copy(reader, page);
     judge_freshness(reader);
@@ -224,8 +240,10 @@ class FeedStory {
     if (cause == region::ResetCause::repaired)
       return has_damage() || world_.probes().count(Probe::exchange_abandoned) > 0 ||
              world_.probes().count(Probe::exchange_overtaken) > 0;
+    // Entries are kept for an hour of the node's clock.
     if (cause == region::ResetCause::trimmed)
-      return plan_.world.feed_bytes_max < kAmpleFeedBytes || has_fault(plan_, FaultKind::full_disk);
+      return plan_.world.feed_bytes_max < kAmpleFeedBytes || has_fault(plan_, FaultKind::full_disk) ||
+             (!has_right_clocks(plan_) && 2 * plan_.clocks_off_s >= 3'600);
     return cause == region::ResetCause::synced &&
            !done.covers(world_.facts().brought_by_syncs(reader.region, reader.partition));
   }
@@ -234,9 +252,13 @@ class FeedStory {
     if (faults_.memory_was_lost() || has_damage()) return;
     shown.each([&](const Dot& dot) {
       uint32_t holders = 0;
-      for (uint32_t i = 0; i < plan_.world.nodes; ++i)
-        holders +=
-            world_.facts().synced(world_.machine(reader.region, i), reader.partition).contains(dot) ? 1 : 0;
+      const auto has = [&](uint32_t machine) {
+        return world_.facts().synced(machine, reader.partition).contains(dot);
+      };
+      for (uint32_t i = 0; i < plan_.world.nodes; ++i) {
+        const uint32_t machine = world_.machine(reader.region, i);
+        holders += has(machine) || (plan_.world.clones && has(world_.clone_of(machine))) ? 1 : 0;
+      }
       if (holders < world_.least_w() && world_.facts().find(reader.partition, dot) != nullptr)
         fail(reader, "sees the uncommitted update " + to_string(dot));
       return true;
@@ -253,11 +275,11 @@ class FeedStory {
 
   // Returns whether the copy is equal without any exception.
   bool judge_copy(Reader& reader, const region::ChangePage& page) {
-    // When most clocks are set back, the expiry times that readers already have become wrong (rule 67).
-    if (has_seen_lead_) return true;
     TrueKeys& truths = truths_.at(page.cursor);
     const uint64_t time_ms = latest_time_ms(page);
     for (const Key& key : std::exchange(reader.named, {})) reader.copy[key] = truths[key].present;
+    // When most clocks are set back, the expiry times that readers already have become wrong (rule 67).
+    if (has_seen_lead_) return true;
     for (const auto& [key, truth] : truths)
       if (reader.selects(key)) reader.copy.try_emplace(key);
     bool is_equal = true;

@@ -34,6 +34,7 @@ sim_lib = static_library('sim',
   'expiry_runs.cc',
   'notification_runs.cc',
   'user_runs.cc',
+  'user_story.cc',
   'backlog_runs.cc',
   'dated_load.cc',
   'delta_facts.cc',
@@ -61,6 +62,7 @@ sim_lib = static_library('sim',
   'healing_runs.cc',
   'history.cc',
   'move_runs.cc',
+  'join_story.cc',
   'judge.cc',
   'list_load.cc',
   'network.cc',
@@ -97,7 +99,7 @@ sim_lib = static_library('sim',
   'trail_runs.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [feed_dep, node_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep])
+  dependencies: [feed_dep, node_dep, node_config_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep, zmq_dep])
 sim_dep = declare_dependency(link_with: sim_lib, dependencies: [feed_dep, node_dep, script_dep, virtual_storage_dep, json_dep])
 
 atoll_sim_sources = files('main.cc')

@@ -518,7 +518,6 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   Prng operations(dice.next()), faults(dice.next());
   plan.clocks_off_s = scenario.clocks_off_s;
   plan.backup = scenario.backup;
-  plan.streams = scenario.streams;
   // Two seeds of three have no old clients.
   plan.old_clients_percent =
       scenario.old_clients_percent.value_or(seed % 3 == 0 ? 25 * (1 + seed / 6 % 4) : 0);
@@ -532,7 +531,7 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   draw_deadlines(plan);
   draw_faults(scenario, plan, faults);
   plan.clock_jumps = draw_clock_jumps(scenario, plan);
-  if (plan.streams) plan_stream_story(plan);
+  if (scenario.streams) plan_stream_story(plan);
   if (scenario.feed) plan_feed_story(plan);
   return plan;
 }
@@ -557,6 +556,8 @@ std::string describe(const Plan& plan) {
          (w.clears.merged_at_once_max < 10 ? ", merges in steps" : "") +
          (w.strict_disks ? ", strict disks" : "") + (w.clears.at_once_max < 10 ? ", clears in steps" : "") +
          (w.network.datagrams ? ", datagrams" : "") + (plan.backup ? ", backup" : "") +
+         (plan.streams ? ", streams" : "") + (w.feed_bytes_max > 0 ? ", feed" : "") +
+         (plan.changes_users ? ", users" : "") + (w.has_joins ? ", joins" : "") +
          (plan.old_clients_percent > 0 ? ", " + number(plan.old_clients_percent) + " % old clients" : "") +
          (plan.clock_jumps ? ", jumping clocks" : "") + (w.spares > 0 ? ", spare nodes" : "") +
          (w.spare_regions > 0 ? ", spare regions" : "") +

@@ -3,6 +3,7 @@
 // and the faults. A run is a function of its plan, and a shorter plan is how a failure is made small.
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -82,6 +83,12 @@ struct PlannedFault {
 inline constexpr Instant kPlanBegins{3'000'000'000};  // of operations and faults; the nodes start before
 inline constexpr uint64_t kSmallBacklogBytes = 256;   // a threshold that makes backlog syncs common
 
+// The roles of regions in stream_story.h. In a small cluster, one region has several roles.
+struct StreamRegions {
+  uint32_t doomed = 0;           // This region may leave the cluster.
+  uint32_t heir = 0, other = 0;  // These regions stay.
+};
+
 struct Plan {
   uint64_t seed = 0;
   WorldOptions world;
@@ -90,11 +97,13 @@ struct Plan {
   bool clock_jumps = false;      // see ClockJumps
   uint64_t clocks_off_s = 0;     // what a jump of a wall clock is at most
   bool backup = false;           // see Scenario::backup
-  bool streams = false;          // see Scenario::streams
-  uint32_t lasting_regions = 0;  // With a backup, the first so many regions serve from beginning to end.
+  uint32_t lasting_regions = 0;  // With a backup or streams, the first so many regions serve throughout.
   bool forgets_disks = false;  // The operator gives lost disks up at any time, even if they come back later.
   uint64_t old_clients_percent = 0;      // see Scenario::old_clients_percent
   bool scripts_in_transactions = false;  // Each script that may write is the only command of a transaction.
+  std::optional<StreamRegions> streams;  // see Scenario::streams
+  bool has_light_feed = false;  // The feed has few readers and writers, because other loads run beside it.
+  bool changes_users = false;   // see user_story.h
   std::vector<PlannedOperation> operations;  // in the order of time
   std::vector<PlannedFault> faults;          // likewise
 };

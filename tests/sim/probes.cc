@@ -68,6 +68,14 @@ std::string_view Probes::name(Probe probe) {
       return "peer reached through a third region";
     case Probe::backlog_sync:
       return "backlog replaced by a sync";
+    case Probe::stream_delivery:
+      return "stream entry delivered to a group";
+    case Probe::feed_change:
+      return "change reported by the feed";
+    case Probe::users_changed:
+      return "change of users acknowledged";
+    case Probe::machine_joined:
+      return "machine joined with a token";
     case Probe::put_back:
       return "piece of a backup restored";
     case Probe::count_:

@@ -40,6 +40,10 @@ enum class Probe : uint8_t {
   relayed,            // a message of another region went through the wrong node
   detour,             // a node began to reach a peer through a third region
   backlog_sync,       // a sync has replaced a replication backlog
+  stream_delivery,    // a consumer group delivered an entry
+  feed_change,        // a reader of the feed got a change outside a reset
+  users_changed,      // a change of the users was acknowledged
+  machine_joined,     // a machine that had presented a token began to vote
   put_back,           // a piece of a backup was restored
   count_
 };

@@ -11,7 +11,9 @@
 #include "tests/sim/driver.h"
 #include "tests/sim/feed_story.h"
 #include "tests/sim/field_key.h"
+#include "tests/sim/join_story.h"
 #include "tests/sim/stream_story.h"
+#include "tests/sim/user_story.h"
 #include "tests/sim/zset_reads.h"
 
 namespace atolldb::sim {
@@ -55,6 +57,8 @@ class Runner {
   }
 
   RunResult run() {
+    const auto judge_joins = plan_.world.has_joins ? begin_join_story(world_, plan_, faults_) : nullptr;
+    const auto judge_users = plan_.changes_users ? begin_user_story(world_, plan_, faults_) : nullptr;
     world_.start_all();
     compare_later();
     forget_disks_later();
@@ -64,10 +68,12 @@ class Runner {
         plan_.world.feed_bytes_max > 0 ? begin_feed_story(world_, plan_, faults_) : nullptr;
     world_.run_until(plan_.ends);
     faults_.heal();
+    if (judge_joins) add_verdict(judge_joins());
     const bool changes = takes_another_change();
     const bool finished =
         world_.run_until([this] { return driver_.idle(); }, Duration::seconds(240), Duration::millis(500));
     if (backup_) add_verdict(backup_->finish());
+    if (judge_users) add_verdict(judge_users());
     if (judge_streams) add_verdict(judge_streams());
     if (judge_feed)
       for (Verdict& verdict : judge_feed()) add_verdict(std::move(verdict));
@@ -170,7 +176,8 @@ class Runner {
       if (expires_soon(o.key)) keys.insert(o.key);
     const bool has_only_expiring =
         std::ranges::all_of(expiring_, [](const Operation& o) { return expires_soon(o.key); }) &&
-        expiring_.size() == result_.history.size() && !plan_.backup;
+        expiring_.size() == result_.history.size() && !plan_.backup && !plan_.streams &&
+        plan_.world.feed_bytes_max == 0;
     const auto look = [&] {
       left_behind_.clear();
       for (uint32_t i = 0; i < world_.machines(); ++i)

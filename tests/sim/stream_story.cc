@@ -1,7 +1,6 @@
 #include "tests/sim/stream_story.h"
 
 #include <algorithm>
-#include <array>
 
 #include "crdt/types/streams/stream_items.h"
 #include "tests/sim/redis_client.h"
@@ -13,8 +12,6 @@ namespace atolldb::sim {
 namespace {
 
 constexpr uint32_t kStoryRegions = 3;
-
-uint32_t doomed_region(const Plan& plan) { return static_cast<uint32_t>(plan.seed % kStoryRegions); }
 
 Instant moment_between(const Plan& plan, uint64_t first_percent, uint64_t last_percent, Prng& dice) {
   const auto share = static_cast<int64_t>(Span{1'000 * first_percent, 1'000 * last_percent}.draw(dice));
@@ -31,7 +28,7 @@ class StreamStory {
     sometimes(8, 0, 100, [this] { add_reused([](const RedisReply&) {}); });
     sometimes(2, 20, 90, [this] { add_reused([this](const RedisReply&) { clear_reused(); }); });
     sometimes(6, 20, 100, [this] { claim(everywhere_, any_region()); });
-    sometimes(8, 20, 100, [this] { claim(moving_, faults_.lost(doomed_) ? heir_ : doomed_); });
+    sometimes(8, 20, 100, [this] { claim(moving_, faults_.absent(doomed_) ? heir_ : doomed_); });
     sometimes(1, 30, 90, [this] { add(jobs_, other_, [this] { rewind(); }); });
     // The last entry to arrive is late, and has to wake a reader by itself.
     world_.at(plan.ends, [this] { add(jobs_, other_, [this] { add(jobs_, heir_); }); });
@@ -43,7 +40,8 @@ class StreamStory {
       settle();
       judge_additions(jobs_);
       judge_additions(log_);
-      for (const uint32_t region : {heir_, other_}) judge_follower(region);
+      for (uint32_t region = 0; region < plan_.world.regions; ++region)
+        if (!faults_.absent(region)) judge_follower(region);
       for (Group* group : {&everywhere_, &moving_, &rewound_, &of_reused_}) judge_group(*group);
       judge_other_types();
     });
@@ -90,7 +88,7 @@ class StreamStory {
 
   // -- Sending
 
-  uint32_t any_region() { return static_cast<uint32_t>(dice_.below(kStoryRegions)); }
+  uint32_t any_region() { return static_cast<uint32_t>(dice_.below(plan_.world.regions)); }
   void later(std::function<void()> step) { world_.at(world_.now() + Duration::millis(200), std::move(step)); }
   void sometimes(int times, uint64_t first_percent, uint64_t last_percent,
                  const std::function<void()>& step) {
@@ -98,12 +96,17 @@ class StreamStory {
       world_.at(moment_between(plan_, first_percent, last_percent, dice_), std::function(step));
   }
 
-  // The clients of a lost region end with its nodes.
+  // The clients of a lost region end with its nodes. A spare region may arrive until the faults end.
   void send(uint32_t region, const Bytes& command, OnRedisReply then) {
     std::vector<uint32_t> running;
     for (uint32_t i = 0; i < plan_.world.nodes; ++i)
       if (world_.running(world_.machine(region, i))) running.push_back(world_.machine(region, i));
-    if (running.empty() && faults_.lost(region)) return;
+    if (running.empty() && (world_.now() > plan_.ends ? faults_.absent(region) : faults_.lost(region)))
+      return;
+    // A removed node refuses clients, and runs on if a lost region keeps the topology change from ending.
+    if (world_.now() > plan_.ends)
+      std::erase_if(running,
+                    [this](uint32_t i) { return world_.revision().file.find(world_.node(i)) == nullptr; });
     const uint32_t machine =
         running.empty() ? world_.machine(region, 0) : running[dice_.below(running.size())];
     const size_t weight = command.find(" BLOCK 0 ") == Bytes::npos ? 1 : 0;
@@ -171,7 +174,7 @@ class StreamStory {
   // Calls `note` if the write is sure to survive.
   void write(uint32_t region, const Bytes& command, std::function<void()> note) {
     send(region, command, [this, region, note = std::move(note)](const RedisReply& reply) {
-      if (reply.is_done() && region != doomed_) note();
+      if (reply.is_done() && (region == heir_ || region == other_)) note();
     });
   }
 
@@ -193,7 +196,7 @@ class StreamStory {
   // -- Readers
 
   void start_readers() {
-    for (uint32_t region = 0; region < kStoryRegions; ++region) {
+    for (uint32_t region = 0; region < plan_.world.regions; ++region) {
       follow(region);
       consume(everywhere_, region);
     }
@@ -206,7 +209,7 @@ class StreamStory {
   }
 
   void take_over() {
-    if (!faults_.lost(doomed_) && world_.now() < plan_.ends) return later([this] { take_over(); });
+    if (!faults_.absent(doomed_) && world_.now() < plan_.ends) return later([this] { take_over(); });
     for (int consumer = 0; consumer < 2; ++consumer) consume(moving_, heir_);
   }
 
@@ -239,6 +242,7 @@ class StreamStory {
            const auto pause = [this, go_on] { later(go_on); };
            if (reply.error.starts_with("-NOGROUP") && region == heir_) return create(group, pause);
            if (!reply.is_done()) return pause();
+           world_.probes().hit(Probe::stream_delivery, entries_in(reply).size());
            for (const Entry& entry : entries_in(reply))
              if (group.delivers_once && !group.delivered.emplace(region, entry.value).second)
                verdict_.fail("the group " + group.name + " delivers " + entry.value + " twice in one region");
@@ -285,7 +289,7 @@ class StreamStory {
 
   void judge_additions(const Bytes& key) {
     std::map<Bytes, Bytes> ids;
-    std::array<std::optional<crdt::streams::Id>, kStoryRegions> last_of;
+    std::map<uint32_t, std::optional<crdt::streams::Id>> last_of;
     for (const Entry& entry : surviving(key)) {
       const Addition& addition = additions_.at(entry.value);
       expect(ids.emplace(entry.value, entry.id).second, entry.value + " was added twice");
@@ -347,14 +351,13 @@ class StreamStory {
   const Faults& faults_;
   Prng dice_;
   RedisClient client_;
-  const uint32_t doomed_ = doomed_region(plan_), heir_ = (doomed_ + 1) % kStoryRegions,
-                 other_ = (doomed_ + 2) % kStoryRegions;
+  const uint32_t doomed_ = plan_.streams->doomed, heir_ = plan_.streams->heir, other_ = plan_.streams->other;
   // The checkers of plain operations leave keys with this first letter alone.
   const Bytes jobs_ = "g:jobs", log_ = "g:log", reused_ = "g:reused";
   Group everywhere_{jobs_, "everywhere", true}, moving_{jobs_, "moving", true}, rewound_{jobs_, "rewound"},
       of_reused_{reused_, "reused"};
   std::map<Bytes, Addition> additions_;  // by value
-  std::array<std::vector<Entry>, kStoryRegions> followed_;
+  std::map<uint32_t, std::vector<Entry>> followed_;
   std::multiset<uint64_t> scores_;  // Each call of write_other_types() adds one.
   uint64_t high_score_ = 0, values_ = 0;
   Bytes visitors_;
@@ -368,7 +371,9 @@ class StreamStory {
 
 void plan_stream_story(Plan& plan) {
   Prng dice(plan.seed ^ 0x6c6f7374);
-  const uint32_t doomed = doomed_region(plan);
+  ensure(plan.world.regions == kStoryRegions, "a scenario with streams has three regions");
+  const auto doomed = static_cast<uint32_t>(plan.seed % kStoryRegions);
+  plan.streams = {doomed, (doomed + 1) % kStoryRegions, (doomed + 2) % kStoryRegions};
   const auto add = [&](FaultKind kind, Instant at, Span lasts_ms) {
     plan.faults.push_back({static_cast<uint32_t>(plan.faults.size()), at,
                            Duration::millis(static_cast<int64_t>(lasts_ms.draw(dice))), kind, doomed,
@@ -380,7 +385,6 @@ void plan_stream_story(Plan& plan) {
 }
 
 std::function<Verdict()> begin_stream_story(World& world, const Plan& plan, const Faults& faults) {
-  ensure(plan.world.regions == kStoryRegions, "a scenario with streams has three regions");
   return [story = std::make_shared<StreamStory>(world, plan, faults)] { return story->finish(); };
 }
 

@@ -1,6 +1,6 @@
 #pragma once
 // Redis clients of streams, which run beside a plan's clients and under its faults (rule 52 of
-// docs/internals/replication.md). One region is given up on the way. The judge sees only replies.
+// docs/internals/replication.md). Regions may come and go on the way. The judge sees only replies.
 //
 //   jobs    All regions add entries. One group reads in all regions, one moves from the lost region to
 //           another one, and one is rewound. Consumers drop some deliveries, which XAUTOCLAIM takes over.
@@ -18,10 +18,11 @@
 namespace atolldb::sim {
 
 // Adds the faults that cut one region off from another one, and then give it up.
+// Requires: the cluster has three regions.
 void plan_stream_story(Plan& plan);
 
 // Starts the clients, which the returned function owns. That function judges them after the faults have
-// ended. Requires: the cluster has three regions.
+// ended. Requires: `plan.streams` has a value.
 std::function<Verdict()> begin_stream_story(World& world, const Plan& plan, const Faults& faults);
 
 }  // namespace atolldb::sim

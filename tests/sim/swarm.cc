@@ -4,6 +4,8 @@
 #include <utility>
 #include <vector>
 
+#include "tests/sim/feed_story.h"
+
 namespace atolldb::sim {
 
 namespace {
@@ -11,7 +13,7 @@ namespace {
 // The order of the calls decides what a seed draws, so each call is a statement of its own.
 class Swarm {
  public:
-  explicit Swarm(uint64_t seed) : seed_(seed), dice_(seed ^ 0x737761726d) {
+  explicit Swarm(uint64_t seed) : seed_(seed), dice_(seed ^ 0x737761726d), story_dice_(seed ^ 0x73746f7279) {
     scenario_.chosen_percent = 20 + static_cast<uint32_t>(dice_.below(45));
     scenario_.long_names = seed % 7 == 0;
     scenario_.by_slots = seed % 5 != 0;
@@ -26,11 +28,18 @@ class Swarm {
 
   Plan draw() {
     choose_features();
+    const bool has_joins = is_story_chosen();
+    if (has_joins) choose_joins();
     Plan plan = make_plan(scenario_, seed_);
+    plan.world.has_joins = has_joins;
     for (const Occasion& occasion : occasions_) add_fault(plan, occasion);
     std::ranges::stable_sort(plan.faults, {}, &PlannedFault::at);
     for (uint32_t id = 0; id < plan.faults.size(); ++id) plan.faults[id].id = id;
-    if (plan.backup) spare_backup_regions(plan);
+    if (plan.backup) keep_first_regions(plan);
+    if (is_story_chosen()) add_streams(plan);
+    plan.changes_users = is_story_chosen();
+    plan.has_light_feed = is_story_chosen();
+    if (plan.has_light_feed) plan_feed_story(plan);
     return plan;
   }
 
@@ -44,6 +53,7 @@ class Swarm {
   bool is_chosen(uint32_t rarity = 1) {
     return dice_.chance(scenario_.chosen_percent, uint64_t{100} * rarity);
   }
+  bool is_story_chosen() { return story_dice_.chance(scenario_.chosen_percent, 200); }
   static void raise(Span& span, uint64_t least) {
     span = {std::max(span.least, least), std::max(span.most, least)};
   }
@@ -95,6 +105,18 @@ class Swarm {
     occasions_.push_back({FaultKind::change_ring, {1, 1}});
   }
 
+  void choose_joins() {
+    if (scenario_.spares.most == 0) raise(scenario_.nodes, scenario_.nodes.least + 1);
+    scenario_.spares = {1, 1};
+  }
+
+  void add_streams(Plan& plan) {
+    keep_first_regions(plan);
+    const auto heir = static_cast<uint32_t>(story_dice_.below(plan.lasting_regions));
+    plan.streams = {plan.world.regions - plan.world.spare_regions - 1, heir,
+                    (heir + 1) % plan.lasting_regions};
+  }
+
   // The fault begins in the first two thirds of the run, and strikes regions of the first topology file.
   void add_fault(Plan& plan, const Occasion& occasion) {
     const WorldOptions& world = plan.world;
@@ -111,9 +133,9 @@ class Swarm {
     fault.amount = dice_.next();
   }
 
-  // The clients of the backup story need regions that serve throughout. Only the last region of the first
+  // The clients of backups and streams need regions that serve throughout. Only the last region of the first
   // topology file, and the spare regions, may therefore leave.
-  static void spare_backup_regions(Plan& plan) {
+  static void keep_first_regions(Plan& plan) {
     const uint32_t last = plan.world.regions - plan.world.spare_regions - 1;
     const auto takes_region_away = [](const PlannedFault& fault) {
       return fault.kind == FaultKind::lose_region || fault.kind == FaultKind::remove_region ||
@@ -131,6 +153,7 @@ class Swarm {
 
   const uint64_t seed_;
   Prng dice_;
+  Prng story_dice_;  // Choosing a story does not change which other features a seed chooses.
   Scenario scenario_;
   std::vector<Occasion> occasions_;
 };

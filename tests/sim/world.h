@@ -66,6 +66,9 @@ struct WorldOptions {
   bool clones = false;            // each machine may get a clone, see start_clone()
   Duration out_after;  // Of all nodes. If it is not zero, stewards change rings, and operators have to agree
                        // with them.
+  bool has_joins = false;  // Machines present join tokens, for which nodes propose revisions (join_story.h).
+
+  bool nodes_propose() const { return out_after > Duration{} || has_joins; }
 };
 
 // What one machine's engine was called for, and the processor time that it took.
@@ -112,8 +115,8 @@ class World {
   void take(const topology::Revision& next, uint64_t dice);  // the nodes have agreed on it
   // An operator takes these nodes out of the ring, and brings the others in. False: the nodes do not take it.
   bool set_out(const topology::OutNodes& out, uint64_t dice);
-  // An operator agrees with the nodes on the next revision, in no time. Without stewards, that always
-  // succeeds.
+  // An operator agrees with the nodes on the next revision, in no time. That always succeeds unless nodes
+  // propose revisions, too.
   bool agree(const topology::Revision& next);
   region::FileVote ask_vote(uint32_t machine, const region::FileBallot& ballot);
   // Two nodes have used different revisions with the same number.
@@ -177,6 +180,7 @@ class World {
   };
   Image image(uint32_t machine) const;  // also of a running one
   void restore(uint32_t machine, const Image& image);
+  const Bytes& stored_users(uint32_t machine) const { return machines_[machine].users; }
   storage::VirtualDisk& disk(uint32_t machine) { return *machines_[machine].disk; }
   // What the disk has begun goes on at the new pace where that is faster.
   void set_sync_time(uint32_t machine, Duration time);
@@ -249,6 +253,10 @@ class World {
   std::function<void(Instant, uint32_t machine, LogLevel, std::string_view)> on_line;
   // This observer is Host::on_changes of all nodes. Its reads do not count for longest_turn().
   std::function<void(const crdt::Replica&, const region::Response&)> on_changes;
+  // A machine is about to replace its stored users with these.
+  std::function<void(uint32_t machine, BytesView)> on_users;
+  // This answers join requests in all processes that start from now on.
+  node::AnswerJoin answer_join;
 
  private:
   struct Process;
@@ -297,6 +305,7 @@ class World {
   topology::Revision revision_of(uint32_t machine) const;
   void note_agreed(const topology::Revision& next);
   void follow_stewards(const topology::Revision& revision);
+  void complete_proposal(const std::vector<RegionId>& dead);
   void settle();
   void hand_over(uint32_t machine);
   void retire(uint32_t machine);

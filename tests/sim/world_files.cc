@@ -88,7 +88,7 @@ void World::welcome_back(uint32_t i) {
 // It opens connections to those that it has not known before.
 void World::adopt(uint32_t i, const std::shared_ptr<const topology::Revision>& revision) {
   // A region that was given up and still runs is a cluster of its own.
-  if (options_.out_after > Duration{} && has_region(region_of(i))) follow_stewards(*revision);
+  if (options_.nodes_propose() && has_region(region_of(i))) follow_stewards(*revision);
   Process& process = *machines_[i].process;
   const topology::Topology before = std::exchange(process.knows, revision->with_leaving());
   machines_[i].revision = revision;

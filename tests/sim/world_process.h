@@ -48,11 +48,13 @@ struct World::Process final : EventLog {
       return ok();
     };
     config.subscriptions = world.machines_[machine].subscriptions;
+    config.answer_join = world.answer_join;
     config.trail = &trail;
     config.out_after = world.options_.out_after;
     Bytes& users = world.machines_[machine].users;
     if (!users.empty()) config.users.kept = region::UserSet::decode(users).value();
-    config.users.keep = [&users](BytesView next) {
+    config.users.keep = [&world, machine, &users](BytesView next) {
+      if (world.on_users) world.on_users(machine, next);
       users = next;
       return ok();
     };

@@ -19,7 +19,7 @@ region::FileVote World::ask_vote(uint32_t i, const region::FileBallot& ballot) {
 }
 
 bool World::agree(const topology::Revision& next) {
-  if (options_.out_after == Duration{}) return true;
+  if (!options_.nodes_propose()) return true;
   const Bytes bytes = region::encode_revision(next);
   region::FileBallot ballot{next.number, 0, {}};
   uint64_t highest = 0;
@@ -34,13 +34,42 @@ bool World::agree(const topology::Revision& next) {
       if (!serves(i) || revision_->file.find(node(i)) == nullptr) continue;
       const region::FileVote vote = ask_vote(i, ballot);
       if (vote.number != next.number) continue;
-      if (vote.accepted > 0 && vote.file != bytes) return false;
+      if (vote.accepted > 0 && vote.file != bytes) {
+        if (options_.has_joins) at(now_, [this, dead] { complete_proposal(dead); });
+        return false;
+      }
       highest = std::max(highest, vote.promised);
       if (vote.promised == ballot.ballot) given.insert(node(i));
     }
     if (phase > 0 && !are_enough(*revision_, given, dead)) return false;
   }
   return true;
+}
+
+// Without stewards, only an operator completes the proposal of a node that was interrupted during a claim.
+void World::complete_proposal(const std::vector<RegionId>& dead) {
+  region::FileBallot ballot{revision_->number + 1, 0, {}};
+  region::FileVote latest;
+  uint64_t highest = 0;
+  const auto has_quorum = [&] {
+    std::set<NodeNumber> given;
+    for (uint32_t i = 0; i < machines(); ++i) {
+      if (!serves(i) || revision_->file.find(node(i)) == nullptr) continue;
+      const region::FileVote vote = ask_vote(i, ballot);
+      if (vote.number != ballot.number) continue;
+      highest = std::max(highest, vote.promised);
+      if (vote.accepted > latest.accepted) latest = vote;
+      if (vote.promised == ballot.ballot) given.insert(node(i));
+    }
+    return are_enough(*revision_, given, dead);
+  };
+  has_quorum();
+  ballot.ballot = highest + 1;
+  if (!has_quorum() || latest.accepted == 0) return;
+  ballot.file = latest.file;
+  if (!has_quorum()) return;
+  follow_stewards(region::decode_revision(ballot.file).value());
+  apply_again();
 }
 
 bool World::set_out(const topology::OutNodes& out, uint64_t dice) {
