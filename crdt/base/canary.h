@@ -374,6 +374,7 @@ namespace atolldb {
   X(step_misses_inherited, "a region's step ignores the pending writes of a new coordinator")               \
   X(step_awaits_lost_update, "a region's step waits for an update that no coordinator has")                 \
   X(closed_region_serves, "a region that is being removed goes on taking writes")                           \
+  X(region_leaves_users, "a region is removed before another one has its changes of users")                 \
   X(region_leaves_early, "a region is removed before the others have its writes")                           \
   X(region_leaves_weak_writes, "a region's removal ignores a node that is restarting")                      \
   X(region_leaves_hints, "a region is removed before its stand-ins have handed off their hints")            \

@@ -378,7 +378,7 @@ class Engine::Impl {
       if (audit_port) audit_port->handle_sent_file();
     }
     if (region::arg::WithRegionReport::of(request))
-      response.values.push_back(region::encode_report(region_report(node, streams)));
+      response.values.push_back(region::encode_report(region_report(node, streams, users.replica())));
     response.value = region::encode_revision(node.state().revision);
   }
 

@@ -2,14 +2,15 @@
 
 namespace atolldb::node {
 
-region::RegionReport region_report(const region::Node& node, const wan::Streams& streams) {
+region::RegionReport region_report(const region::Node& node, const wan::Streams& streams,
+                                   const region::UserReplica& users) {
   const region::NodeState& state = node.state();
   const bool is_closed = state.step == topology::RegionStep::closed;
   region::RegionReport out;
   out.revision = state.revision.number;
   out.votes = !state.own.joining && state.own.standing == region::Standing::vote;
   out.has_given_notice = state.has_given_notice || !state.host.gives_notice;
-  out.is_idle = state.work.load.waiting == 0 && node.hints().all().empty();
+  out.is_idle = state.work.load.waiting == 0 && node.hints().all().empty() && !users.has_unshipped_changes();
   out.shipped_ms = streams.shipments().until_ms(state.topology.placement.partitions);
   for (const auto& [id, partition] : node.partitions()) {
     if (!partition->is_member()) continue;

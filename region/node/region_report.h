@@ -3,10 +3,12 @@
 
 #include "region/core/node.h"
 #include "region/request/region_progress.h"
+#include "region/users/user_replica.h"
 #include "wan/core/streams.h"
 
 namespace atolldb::node {
 
-region::RegionReport region_report(const region::Node& node, const wan::Streams& streams);
+region::RegionReport region_report(const region::Node& node, const wan::Streams& streams,
+                                   const region::UserReplica& users);
 
 }  // namespace atolldb::node

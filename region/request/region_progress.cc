@@ -215,9 +215,9 @@ bool RegionProgress::is_at_rest(const View& view, NodeNumber node) {
     return wait(name +
                 " has not joined its region under the new file, and may hold weak writes (connect it " +
                 "to its region, or stop it to give them up)");
-  return found->second.is_idle ||
-         wait(name +
-              " still has requests in flight or hints to hand off; `atoll status` shows what they wait for");
+  return found->second.is_idle || wait(name +
+                                       " still has requests in flight, or hints or changes of users to hand "
+                                       "off; `atoll status` shows what they wait for");
 }
 
 // Returns whether two consecutive rounds of reports show no requests and no hints. Nodes report at different

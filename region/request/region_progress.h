@@ -32,7 +32,7 @@ struct RegionReport {
   uint64_t revision = 0;
   bool votes = false;
   bool has_given_notice = false;
-  bool is_idle = false;            // The node has no request in flight and no hint.
+  bool is_idle = false;            // The node has no request in flight, no hint, and no unshipped users.
   uint32_t held = 0, fetched = 0;  // the node's partitions, and how many of them need no more fetching
   // All replicas on the node. A replica that is no coordinator, and whose region is not closed for removal,
   // reports only its promised epoch. Nodes of version 0.4 omit such replicas.

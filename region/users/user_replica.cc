@@ -292,6 +292,15 @@ void UserReplica::flush_now(Instant now) {
   if (is_starting_) next_flush_ = now;
 }
 
+bool UserReplica::has_unshipped_changes() const {
+  const auto has_all = [this](const Peer& peer) {
+    const auto known = known_.find(peer.node);
+    return !peer.local && known != known_.end() && known->second.stored.covers(set_.version());
+  };
+  return set_.is_founded() && std::ranges::none_of(port_.peers(), has_all) &&
+         !canary(Canary::region_leaves_users);
+}
+
 std::vector<std::string> UserReplica::lagging(Instant now) const {
   std::vector<std::string> names;
   for (const auto& [node, known] : known_)

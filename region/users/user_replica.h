@@ -54,6 +54,8 @@ class UserReplica {
   const std::string& disk_fault() const { return disk_fault_; }
   // Names the peers that have not confirmed this node's users for some seconds.
   std::vector<std::string> lagging(Instant now) const;
+  // Returns whether this node has users that no node of another region is known to have stored.
+  bool has_unshipped_changes() const;
 
   // Carries out Op::change_users or Op::merge_users, and calls `reply` once, now or later.
   void handle_request(Instant now, const Request& request, Reply reply);

@@ -393,6 +393,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::step_misses_inherited, "ring: arrival after a failover", 1, 3},
       {Canary::step_awaits_lost_update, "ring: arrival after a lost update", 1, 3},
       {Canary::region_leaves_weak_writes, "ring: departure with a restart", 1, 3},
+      {Canary::region_leaves_users, "ring: departure with a revocation", 1, 3},
       {Canary::region_leaves_hints, "ring: departure with hints", 1, 3},
       {Canary::departed_not_passed_on, "given_up", 1, 100},
       {Canary::levelling_ends_early, "given_up", 1, 100},

@@ -6,6 +6,7 @@
 #include "region/request/region_progress.h"
 #include "tests/region/frames.h"
 #include "tests/sim/replica_stage.h"
+#include "tests/sim/user_history.h"
 #include "topology/places.h"
 
 namespace atolldb::sim {
@@ -446,6 +447,25 @@ void departure_with_damaged_row(uint64_t seed) {
   expect(s.world.apply(file, 0) && follow_steps(s.world, {}), "the region does not leave");
 }
 
+// The other region has all keys, so only the users keep the first region from leaving.
+void departure_with_revocation(uint64_t seed) {
+  ReplicaStage s(ReplicaStage::options(seed, 2));
+  s.call(s.x,
+         {.op = region::Op::merge_users, .value = region::UserSet::founded(shop_with("ab"), 1).encode()});
+  s.world.network().loses = [&s](uint32_t from, uint32_t to, BytesView) {
+    return s.world.region_of(from) != s.world.region_of(to);
+  };
+  s.call(s.x, change_users_request(shop_with("ab"), shop_with("b")));
+  topology::Topology file = s.world.revision().file;
+  vacate(file, RegionId{});
+  expect(s.world.apply(file, 0), "the file without the region is refused");
+  expect(!follow_steps(s.world, {}), "a region leaves with the only copies of a revocation");
+  s.world.network().loses = {};
+  expect(follow_steps(s.world, {}), "the region does not leave");
+  const Bytes users = s.world.ask(s.world.machine(1, 0), region::Op::users);
+  expect(digits_of_shop(region::decode_users(users).value()) == "b", "a revoked password is valid");
+}
+
 using RingRun = void (*)(uint64_t);
 const std::map<std::string, RingRun, std::less<>>& all_ring_runs() {
   static const std::map<std::string, RingRun, std::less<>> kRuns{
@@ -467,6 +487,7 @@ const std::map<std::string, RingRun, std::less<>>& all_ring_runs() {
       {"ring: arrival after a lost update", arrival_after_lost_update},
       {"ring: departure with a restart", departure_with_restart},
       {"ring: departure with a damaged row", departure_with_damaged_row},
+      {"ring: departure with a revocation", departure_with_revocation},
       {"ring: departure with hints", departure_with_hints}};
   return kRuns;
 }
