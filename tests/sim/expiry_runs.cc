@@ -479,6 +479,25 @@ void concurrent_sketches(uint64_t seed) {
   expect_count("d2", 0);
 }
 
+// A replica learns of a timestamp far ahead from a watermark, which does not advance its node's clock. The
+// other region is down, so the expired key stays.
+void expired_by_predecessor(uint64_t seed) {
+  TtlStage stage(seed, 2, 3);
+  const uint32_t first = stage.coordinator();
+  stage.write(first, "a");
+  stage.expire(first, Duration::seconds(3'600));
+  for (uint32_t i = 0; i < 3; ++i) stage.world.kill(stage.world.machine(1, i), false);
+  for (const int64_t offset_ms : {7'200'000, 0}) {
+    for (uint32_t i = 0; i < 3; ++i) stage.world.clock(i).set_wall_offset(offset_ms);
+    stage.world.run_for(Duration::seconds(10));
+    stage.count_holders(first, "a", 1);
+  }
+  const size_t before = stage.count_holders(first, "a", 1);
+  stage.world.kill(first, false);
+  expect(stage.count_holders((first + 1) % 3, "a", 1) == before,
+         "a failover changes which keys have expired");
+}
+
 struct ExpiryRun {
   std::string_view name;
   void (*run)(uint64_t seed);
@@ -486,6 +505,7 @@ struct ExpiryRun {
 constexpr std::array kExpiryRuns{
     ExpiryRun{"expiry: extended across a cut", extension_across_cut},
     ExpiryRun{"expiry: paused coordinator", extension_behind_paused_coordinator},
+    ExpiryRun{"expiry: predecessor's clock", expired_by_predecessor},
     ExpiryRun{"expiry: kept TTL", kept_ttl},
     ExpiryRun{"expiry: overtaken overwrite", overtaken_overwrite},
     ExpiryRun{"expiry: late EXPIRE", late_expire},

@@ -11,8 +11,9 @@ constexpr Duration kRaiseEvery = Duration::millis(300);
 }  // namespace
 
 bool Watermarks::want(crdt::Hlc at_least, bool entered) {
-  // A timestamp that this node's clock has reached is always accepted, as the next write would reach it too.
-  const bool issued = at_least <= term_.work.hlc.highest();
+  // A timestamp that this node's clock or the partition has reached is always accepted, as the next write
+  // would reach it too. Keys expire by the partition's timestamp, and their reads wait for this watermark.
+  const bool issued = at_least <= std::max(term_.work.hlc.highest(), term_.partition.stamp());
   if (!issued && at_least.wall_ms() > term_.node.peer_time_ms_max()) return false;
   wanted_ = std::max({wanted_, at_least, entered ? term_.partition.stamp() : crdt::Hlc{}});
   if (wanted_ <= latest_)
