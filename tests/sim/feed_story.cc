@@ -237,8 +237,10 @@ class FeedStory {
 
   bool has_cause(const Reader& reader, region::ResetCause cause, const crdt::DotSet& done) const {
     // A sync changes rows without their updates if it is abandoned, or if writes overtake its scan.
+    // The scrub repairs a flipped row without resetting its partition.
     if (cause == region::ResetCause::repaired)
-      return has_damage() || world_.probes().count(Probe::exchange_abandoned) > 0 ||
+      return has_damage() || faults_.counts().done[static_cast<size_t>(FaultKind::flipped_row)] > 0 ||
+             world_.probes().count(Probe::exchange_abandoned) > 0 ||
              world_.probes().count(Probe::exchange_overtaken) > 0;
     // Entries are kept for an hour of the node's clock.
     if (cause == region::ResetCause::trimmed)

@@ -2,6 +2,8 @@
 // replica has it in the end. A weak write is on as many disks as it has asked for, and is lost only with
 // them.
 
+#include <algorithm>
+
 #include "tests/sim/checkers/checker.h"
 
 namespace atolldb::sim {
@@ -25,8 +27,13 @@ Verdict check_durable(const Evidence& e) {
                        std::to_string(w) + ": " + describe(o) + ", dot " + to_string(update.dot),
                    {o.key});
     const auto safe = e.safe_until.find(update.region);
+    // The hint of a stand-in is no part of a write quorum, so it does not bring a write before the safe
+    // moment.
+    const auto replicas = std::ranges::count_if(update.held, [&](uint32_t machine) {
+      return o.w < region::kSloppy || e.facts.synced(machine, update.partition).contains(update.dot);
+    });
     const bool may_be_lost =
-        (e.exposed(update) && ((o.is_weak() && update.held.size() < e.w) || safe == e.safe_until.end() ||
+        (e.exposed(update) && ((o.is_weak() && replicas < int64_t{e.w}) || safe == e.safe_until.end() ||
                                o.returned >= safe->second)) ||
         (o.is_weak() && e.facts.has_lost(update, w));
     if (update.kind == UpdateKind::superseded && !update.conditional)
