@@ -28,11 +28,11 @@ constexpr size_t kRowsOfKeyDraft = 3;
 constexpr size_t kListedDraftKeysMax = 512, kUnindexedKeysMax = 4'096;
 
 // Returns whether the write removes all items of a list, however many there are.
-bool clears_any_list(const Request& write, crdt::Hlc stamp) {
+bool clears_any_list(const Request& write, crdt::Hlc stamp, crdt::Lead lead) {
   if (write.op == Op::ltrim && write.args.size() == 2)
     return is_always_empty(crdt::parse_integer(write.args[0]), crdt::parse_integer(write.args[1]));
   if (write.op == Op::expire && write.expiry.gives_deadline() && arg::TtlConditions::of(write) == 0)
-    return expiry_time_of(write.expiry, stamp) <= stamp.wall_ms();
+    return expiry_time_of(write.expiry, stamp, lead) <= stamp.wall_ms();
   return write.op == Op::del;
 }
 }  // namespace
@@ -123,7 +123,7 @@ void GroupDraft::apply(const Request& write, crdt::Mutation& mutation) {
 
 void GroupDraft::note_write(const Request& write) {
   account(*latest_);
-  if (clears_any_list(write, latest_->draft->stamp()))
+  if (clears_any_list(write, latest_->draft->stamp(), stored_.lead()))
     latest_->deleted_by = arg::OfRenamedKey::of(write) ? 0 : program_;
   if (!latest_->draft->has_writes()) return;
   (savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes) = true;
