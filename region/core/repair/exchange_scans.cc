@@ -319,15 +319,7 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
   out.entered = partition.epochs.entered();
   out.lost_epoch = partition.request_ids.lost_epoch();
   out.ids_forgotten_ms = partition.request_ids.forgotten_ms();
-  size_t weight = 0;
-  // Short keys come first, so that a few long keys cannot take the places of thousands.
-  for (const bool takes_long : {false, true})
-    for (const auto& [key, dots] : partition.backlog.journalled.all()) {
-      if (is_long(key) != takes_long) continue;
-      weight += key_weight(key);
-      if (weight > kJournalledMax) break;
-      out.journalled.emplace_back(key, dots);
-    }
+  out.journalled = partition.backlog.journalled.list(kJournalledMax);
   return true;
 }
 

@@ -12,6 +12,7 @@
 #include <functional>
 #include <map>
 #include <utility>
+#include <vector>
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
@@ -45,11 +46,14 @@ class Journalled {
   // Returns the key's updates that a replica or a region may still lack.
   crdt::DotSet unconfirmed(KeyView key, const crdt::DotSet& confirmed) const {
     crdt::DotSet dots;
-    if (const auto at = of_key_.find(key); at != of_key_.end()) (dots = at->second).subtract(confirmed);
+    if (const auto at = of_key_.find(key); at != of_key_.end()) dots = at->second;
+    if (const crdt::DotSet* shared = of_head(key)) dots.join(*shared);
+    if (!dots.empty()) dots.subtract(confirmed);
     return dots;
   }
   // Forgets the key's updates that all replicas and regions have. Returns the rest, or nullptr if none.
   const crdt::DotSet* prune(KeyView key, const crdt::DotSet& confirmed) {
+    if (const crdt::DotSet* shared = of_head(key)) of_key_[Key(key)].join(*shared);
     const auto at = of_key_.empty() ? of_key_.end() : of_key_.find(key);
     if (at == of_key_.end()) return nullptr;
     at->second.subtract(confirmed);
@@ -57,10 +61,30 @@ class Journalled {
     of_key_.erase(at);
     return nullptr;
   }
+  // Lists up to `keys_max` keys for a sync, with at most that weight. A long key that does not fit is listed
+  // by its head, and its updates then precede those of all keys with that head. Nodes before 0.6 need whole
+  // keys.
+  std::vector<std::pair<KeyView, crdt::DotSet>> list(size_t keys_max) const {
+    std::vector<std::pair<KeyView, crdt::DotSet>> out;
+    size_t spare = keys_max - std::min(keys_max, of_key_.size());
+    for (const auto& [key, dots] : of_key_) {
+      if (out.size() == keys_max) break;
+      const size_t excess = key_weight(key) - 1;
+      out.emplace_back(excess <= spare ? KeyView(key) : head_of(key), dots);
+      if (excess <= spare) spare -= excess;
+    }
+    return out;
+  }
   const std::map<Key, crdt::DotSet, KeyLess>& all() const { return of_key_; }
   void clear() { of_key_.clear(); }
 
  private:
+  static KeyView head_of(KeyView key) { return {key.bytes().substr(0, kShortKeyBytesMax), key.database()}; }
+  const crdt::DotSet* of_head(KeyView key) const {
+    const auto at = is_long(key) ? of_key_.find(head_of(key)) : of_key_.end();
+    return at != of_key_.end() ? &at->second : nullptr;
+  }
+
   static constexpr size_t kFew = 1'000;
   std::map<Key, crdt::DotSet, KeyLess> of_key_;
   size_t look_at_ = kFew;
