@@ -19,12 +19,14 @@ struct PartialExpiry {
   std::vector<crdt::RowName> fields;  // Unless `changes_key` is set, only these fields have changed.
   uint64_t next_ms = crdt::kNever;    // The key has to be examined again at this time.
   size_t rows_read = 0;
+  bool has_unread_rows = false;  // The caller has to examine changed rows with find_expiry_of_rows().
 };
 
-// Finds what has expired after `after_ms` and up to the replica's time, for a key that the expiry index lists
-// at `listed_ms`.
-PartialExpiry find_partial_expiry(const crdt::KeyState& key, uint64_t after_ms, uint64_t listed_ms);
+// Finds what has expired after `after_ms` and up to the replica's time, in all rows of the key.
+PartialExpiry find_partial_expiry(const crdt::KeyState& key, uint64_t after_ms);
 // Finds only `next_ms` of a key that an update has changed. It is kNever if the expiry index has that time.
 PartialExpiry find_unlisted_expiry(const crdt::KeyState& key);
+// Finds only `next_ms` of these rows.
+PartialExpiry find_expiry_of_rows(const crdt::KeyState& key, const std::vector<crdt::RowName>& rows);
 
 }  // namespace atolldb::region

@@ -94,7 +94,7 @@ class ChangeWalk {
  private:
   // Tracks the reported parts of one key. A page shows one state, so it reports nothing twice.
   struct Reported {
-    bool is_whole = false, has_expiry = false;
+    bool is_whole = false, has_expiry = false, has_unread_rows = false;
     std::optional<size_t> items;  // This is the position of the key's `items` change in the page.
     std::set<crdt::RowName> rows;
   };
@@ -142,7 +142,13 @@ class ChangeWalk {
     Reported& reported = known->second;
     if (is_first && data_.dated()) {
       const crdt::KeyState& key = open(changed.key, prefix);
-      await(key, find_unlisted_expiry(key));
+      const PartialExpiry found = find_unlisted_expiry(key);
+      reported.has_unread_rows = found.has_unread_rows;
+      await(key, found);
+    }
+    if (reported.has_unread_rows) {
+      const crdt::KeyState& key = open(changed.key, prefix);
+      await(key, find_expiry_of_rows(key, changed.rows()));
     }
     if (reported.is_whole || std::ranges::any_of(cursor_.large_keys, includes)) return true;
     if (query_.names_only) return report_name(changed.key, reported);
@@ -213,7 +219,7 @@ class ChangeWalk {
     for (const auto& [large, reported_ms] : at.large_keys)
       if (large == hash) after_ms = std::max(after_ms, reported_ms);
     const crdt::KeyState& key = open(name, prefix);
-    PartialExpiry found = find_partial_expiry(key, after_ms, listed_ms);
+    PartialExpiry found = find_partial_expiry(key, after_ms);
     await(key, found);
     if (reported.is_whole || (!found.changes_key && found.fields.empty())) return true;
     if (query_.names_only) return report_name(name, reported);
