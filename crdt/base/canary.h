@@ -354,6 +354,7 @@ namespace atolldb {
   X(stream_twins_share_ack, "one XACK ends the deliveries of two entries with the same id")                 \
   X(pending_overtakes_top, "a pending entry overtakes the entry of a former coordinator")                   \
   X(stream_put_back_doubles, "a put-back adds an entry that another lane has")                              \
+  X(stream_put_back_repeats, "a group delivers restored entries that it had processed")                     \
   X(stream_rewind_undone, "the deliveries before an XGROUP SETID still count")                              \
   X(stream_wakes_by_last_id, "a late entry wakes no reader of a group")                                     \
   X(pending_dropped_early, "a claim takes an entry that has not arrived for deleted")                       \

@@ -99,6 +99,10 @@ struct PutBack {
   // The timestamp for values without one: when the backup or the import began. Every attempt must send the
   // same time.
   uint64_t time_ms = 0;
+  // The consumer groups of a stream, which a backup holds only behind all entries. They are not written, but
+  // tell the existing groups which entries of this piece they have delivered before. Nodes before 0.6 skip
+  // them.
+  std::vector<PieceItem> groups = {};
   friend bool operator==(const PutBack&, const PutBack&) = default;
 };
 

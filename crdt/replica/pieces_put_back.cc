@@ -104,13 +104,13 @@ class PutBackUpdate {
         hlc_(hlc),
         until_ms_(wanted_.front().values.front().until_ms) {}
 
-  Mutation make(bool announces) {
+  Mutation make(bool announces, const std::vector<PieceItem>& groups) {
     if (replaces_ && is_equal()) return with_result(PutBackResult::equal);
     if (!replaces_ && key_.is_other_than(type_)) return with_result(PutBackResult::differs);
     if (needs_same_list_ && !is_same_list()) return with_result(PutBackResult::other_list);
     if (!replaces_ && shows_other_version()) return with_result(PutBackResult::other_list);
     Delta delta = replaces_ ? replace() : add_missing();
-    if (announces && piece_type(type_).announce(replica_, hlc_, replaces_, delta)) has_more_ = true;
+    if (announces && piece_type(type_).announce(replica_, hlc_, replaces_, groups, delta)) has_more_ = true;
     Mutation out = delta.parts.empty() ? without_update() : with_update(std::move(delta));
     for (WantedItem& wanted : wanted_)
       if (wanted.lacks_its_number) out.values.push_back(std::move(wanted.name));
@@ -236,7 +236,7 @@ Result<Mutation> put_back(Replica& replica, PutBack&& put, const Dot& dot, Hlc h
   auto wanted = wanted_items(put, dot, hlc);
   if (!wanted) return wanted.error();
   if (wanted->empty()) return with_result(PutBackResult::expired);
-  return PutBackUpdate(replica, put, std::move(*wanted), hlc).make(announces);
+  return PutBackUpdate(replica, put, std::move(*wanted), hlc).make(announces, put.groups);
 }
 
 }  // namespace atolldb::crdt

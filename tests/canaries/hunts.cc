@@ -372,6 +372,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::stream_twins_share_ack, "stream model", 1, 200},
       {Canary::pending_overtakes_top, "stream model", 1, 800},
       {Canary::stream_put_back_doubles, "stream model", 1, 200},
+      {Canary::stream_put_back_repeats, "stream model", 1, 34},
       {Canary::stream_rewind_undone, "streams", 1, 60},
       {Canary::stream_wakes_by_last_id, "streams", 1, 100},
       {Canary::pending_dropped_early, "stream model", 1, 200},

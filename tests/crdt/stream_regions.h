@@ -146,9 +146,10 @@ class StreamRegions {
     return has_written;
   }
 
-  Mutation restore(Region& region, const Piece& piece, bool announces = true) {
-    Mutation result =
-        *put_back(region.replica, {.piece = piece, .time_ms = 1}, region.next_dot(), Hlc{++time_}, announces);
+  Mutation restore(Region& region, const Piece& piece, bool announces = true,
+                   const std::vector<PieceItem>& groups = {}) {
+    Mutation result = *put_back(region.replica, {.piece = piece, .time_ms = 1, .groups = groups},
+                                region.next_dot(), Hlc{++time_}, announces);
     if (result.delta) merge(region, updates_.emplace_back(*decode_update(encode(*result.delta))));
     return result;
   }

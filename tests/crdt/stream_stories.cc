@@ -237,6 +237,37 @@ class StreamStory : public StreamRegions {
     return std::ranges::all_of(regions_, has_one_left) ? "" : "a restored group has lost its position";
   }
 
+  // The backup's group has processed 40 of 42 entries. They return in pieces, while the group reads.
+  std::string run_restore_beside_group(bool is_recreated) {
+    Region &eu = regions_[0], &us = regions_[1];
+    rewind(eu);
+    for (uint64_t ms = 1; ms <= 42; ++ms) {
+      add_at(eu, ms);
+      if (ms == 40) work(eu);
+    }
+    const Piece backup = dump_key(eu.replica, key_, {})->pieces.front();
+    if (is_recreated) {
+      merge(eu, updates_.emplace_back(eu.replica.del(key_, eu.next_dot(), Hlc{++time_})->update()));
+      rewind(eu);
+    } else {
+      write(eu, [](auto& stream) { stream.trim({.max_length = 0}); });
+    }
+    add_at(eu, 50);
+    work(eu);
+    uint64_t delivered = 0;
+    for (auto item = backup.items.begin(); item != backup.items.end();) {
+      const auto first = std::exchange(item, std::ranges::next(item, 3, backup.items.end()));
+      restore(eu, {.key = key_, .kind = backup.kind, .items = {first, item}}, true, backup.items);
+      while (read(eu)) ++delivered;
+    }
+    hear_all(us);
+    if (delivered != 2 || count_unread(us) != 0)
+      return "a restore repeats processed entries, or hides others";
+    rewind(eu);
+    restore(eu, backup, true, backup.items);
+    return count_unread(eu) == 43 ? finish_with(us, 43) : "a restore has undone a rewind";
+  }
+
   // A lane of format 12 gets its first run while the group reads.
   std::string run_upgrade() {
     Region& eu = regions_[0];
@@ -285,6 +316,8 @@ constexpr auto kStoriesOfFormat14 = std::to_array<StoryRun>({
     [](StreamStory& story) { return story.run_shared_pending(false); },
     [](StreamStory& story) { return story.run_shared_pending(true); },
     [](StreamStory& story) { return story.run_upgrade(); },
+    [](StreamStory& story) { return story.run_restore_beside_group(false); },
+    [](StreamStory& story) { return story.run_restore_beside_group(true); },
 });
 static_assert(kStreamStories == kStoriesOfFormat14.size() + 2 * kStoriesOfAllFormats.size());
 

@@ -190,6 +190,40 @@ void StreamUpdate::pass_entry(Cursor& cursor, const FoundEntry& entry, const Fou
     close_gap(cursor, gap_from, below);
 }
 
+// Counts the entries that a put-back adds as delivered if the backup's group has passed them (rule 70). All
+// other entries keep their state, so a put-back neither undoes a rewind nor hides an entry that the backup
+// lacks.
+void StreamUpdate::pass_restored(Group&& group, const Group& saved, const Delta& put_back) {
+  if (canary(Canary::stream_put_back_repeats)) return;
+  for (auto& [lane, cursor] : group.cursors) cursor.borrowed.clear();
+  // Holes are limited first, because those for the entries of this update would still look empty.
+  for (auto& [lane, cursor] : group.cursors) limit_holes(lane, cursor);
+  std::map<Lane, Id> previous;
+  for (const Part& part : put_back.parts) {
+    if (part.name.tag != RowTag::entry || part.live.empty()) continue;
+    const Lane lane = lane_or_group_in(part.name.id);
+    const Id id = id_in(part.name.id);
+    Cursor& cursor = group.cursors.try_emplace(lane, Cursor{group.start, group.start}).first->second;
+    // Neighbouring entries form one range.
+    Id from = predecessor(id).value_or(Id{});
+    if (previous.contains(lane) && !is_stored(lane, previous[lane], from)) from = previous[lane];
+    previous[lane] = id;
+    if (id > saved.cursor(lane).to) {
+      cursor.reopen(from, id);
+      continue;
+    }
+    if (id > cursor.to) {
+      cursor.reopen(std::exchange(cursor.to, id), from);
+      group.last = std::max(group.last, id);
+      if (group.entries_read) ++*group.entries_read;
+    }
+    remove_range(cursor.holes, from, id);
+  }
+  if (previous.empty()) return;
+  follow_own_tops();
+  put_group(std::move(group), true);
+}
+
 void StreamUpdate::deliver(Group group, BytesView consumer, bool stays_pending, const EntryVisitor& visit) {
   std::vector<FoundEntry> delivered;
   walk_unread(group, [&](const FoundEntry& entry) {

@@ -169,7 +169,7 @@ bool StreamUpdate::announce_lane(Delta& put_back, Lane lane, const std::optional
 }
 
 // The groups of a backup follow its entries, and their cursors count for those entries.
-bool StreamUpdate::announce(Delta& put_back, bool replaces) {
+bool StreamUpdate::announce(Delta& put_back, bool replaces, const std::vector<PieceItem>& saved) {
   if (replaces && !replica_.origin().records_runs) return false;
   if (replaces) tops_.emplace();  // The present tops and their runs are about to go.
   std::map<Lane, std::optional<IdRange>> added;
@@ -180,6 +180,14 @@ bool StreamUpdate::announce(Delta& put_back, bool replaces) {
     const Id id = id_in(part.name.id);
     range = IdRange{range ? range->first : id, id};
   }
+  // The present cursors are read first, because the new runs would reopen the entries between the added ones.
+  std::vector<std::pair<Group, Group>> known;
+  for (const PieceItem& item : saved) {
+    if (replaces || !replica_.origin().records_runs || item.values.empty()) continue;
+    const std::optional<Item> decoded = decode_item(item.name, item.values.front().value);
+    if (const Group* then = decoded ? std::get_if<Group>(&*decoded) : nullptr)
+      if (std::optional<Group> now = group(then->name)) known.emplace_back(std::move(*now), *then);
+  }
   bool is_incomplete = false;
   for (const auto& [lane, range] : added) is_incomplete |= announce_lane(put_back, lane, range);
   for (Part& part : put_back.parts)
@@ -188,6 +196,11 @@ bool StreamUpdate::announce(Delta& put_back, bool replaces) {
       if (!restored->seen.empty()) restored->relies_on.emplace();
       part.live.front().value = value_of(*restored);
     }
+  for (auto& [now, then] : known) pass_restored(std::move(now), then, put_back);
+  if (parts_.empty()) return is_incomplete;
+  for (auto& [name, part] : parts_) put_back.parts.push_back(std::move(part));
+  sort_parts(put_back.parts);
+  put_back.after.join(after_);
   return is_incomplete;
 }
 

@@ -43,8 +43,9 @@ class StreamUpdate : public Stream {
   // Requires: no entry lies above `last`.
   void set_totals(const Id& last, std::optional<uint64_t> added, std::optional<Id> max_deleted);
   // Adds runs for the entries that `put_back` writes, and lets the groups that it writes see all runs.
-  // Returns whether the put-back must be repeated. The object cannot be used afterwards.
-  bool announce(Delta& put_back, bool replaces);
+  // `saved` is PutBack::groups. Returns whether the put-back must be repeated. The object cannot be used
+  // afterwards.
+  bool announce(Delta& put_back, bool replaces, const std::vector<PieceItem>& saved);
 
   // -- Groups
 
@@ -97,6 +98,7 @@ class StreamUpdate : public Stream {
   void close_gap(Cursor& cursor, const Id& from, const Id& to);
   void limit_holes(Lane lane, Cursor& cursor);
   void pass_entry(Cursor& cursor, const FoundEntry& entry, const FoundEntry* previous);
+  void pass_restored(Group&& group, const Group& saved, const Delta& put_back);
   void note_borrowed(Group& group, const Row& row);
   std::vector<Dot> deletions_behind(const Group& group);
   void put_group(Group&& group, bool is_delivery);

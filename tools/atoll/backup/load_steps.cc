@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "crdt/base/edited_line.h"
+#include "crdt/types/streams/stream_items.h"
 #include "tools/atoll/backup/plan.h"
 #include "tools/atoll/base/prompt.h"
 
@@ -80,6 +81,12 @@ Status check_long_names(const Cluster& cluster, const Key& key) {
                              "can be used once every node of all regions runs a version that supports them"};
 }
 
+bool is_saved_group(const crdt::PieceItem& item) {
+  if (item.values.empty()) return false;
+  const auto decoded = crdt::streams::decode_item(item.name, item.values.front().value);
+  return decoded && std::holds_alternative<crdt::streams::Group>(*decoded);
+}
+
 void print_tally(const Tally& tally) {
   std::cout << counted(tally[Fate::written], "key") << " written";
   for (const auto& [fate, text] :
@@ -121,6 +128,9 @@ bool Survey::add(const Line& line) {
   if (!long_name_key && (is_long(piece.key) || std::ranges::any_of(piece.items, has_long_name)))
     long_name_key = piece.key;
   if (!newer_key && (piece.kind == crdt::Piece::Kind::stream || has_field_ttls(piece))) newer_key = piece.key;
+  if (!is_first && piece.kind == crdt::Piece::Kind::stream)
+    for (const crdt::PieceItem& item : piece.items)
+      if (is_saved_group(item)) later_groups_[piece.key].push_back(item);
   if (!is_first) return false;
   if (!ordered_key && piece.kind >= crdt::Piece::Kind::zset) ordered_key = piece.key;
   if (keys() == 1) common_prefix = piece.key.bytes();
@@ -128,6 +138,17 @@ bool Survey::add(const Line& line) {
   if (has_expired(piece, now_ms_) && !(line.more && has_field_ttls(piece))) ++expired;
   witnesses.add(piece.key);
   return true;
+}
+
+std::vector<crdt::PieceItem> Survey::groups_for(const crdt::Piece& piece) const {
+  std::vector<crdt::PieceItem> groups;
+  if (piece.kind != crdt::Piece::Kind::stream) return groups;
+  std::ranges::copy_if(piece.items, std::back_inserter(groups), is_saved_group);
+  if (const auto later = later_groups_.find(piece.key); later != later_groups_.end())
+    for (const crdt::PieceItem& group : later->second)
+      if (groups.size() < crdt::kPieceItemsMax && std::ranges::count(groups, group) == 0)
+        groups.push_back(group);
+  return groups;
 }
 
 Status check_right_to_delete(const Cluster& cluster, const Bytes& prefix, const std::string& option) {
@@ -185,7 +206,9 @@ Result<uint64_t> load(const Source& source, const Survey& survey, Loader& loader
       meter.count_key();
     }
     meter.advance(counter.keys(), survey.keys());
-    return line.is_shown() && is_wanted ? loader.put(std::move(line.piece)) : ok();
+    if (!line.is_shown() || !is_wanted) return ok();
+    std::vector<crdt::PieceItem> groups = survey.groups_for(line.piece);
+    return loader.put(std::move(line.piece), std::move(groups));
   });
   if (const Status finished = walked ? loader.finish() : walked; !finished) return finished.error();
   return skipped;

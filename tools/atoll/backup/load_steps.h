@@ -4,8 +4,10 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "tools/atoll/backup/arguments.h"
 #include "tools/atoll/backup/format/json_writer.h"
@@ -27,6 +29,8 @@ class Survey {
   bool add(const Line& line);
 
   uint64_t keys() const { return counter_.keys(); }
+  // Returns the consumer groups of the piece's stream, for crdt::PutBack::groups.
+  std::vector<crdt::PieceItem> groups_for(const crdt::Piece& piece) const;
 
   uint64_t expired = 0;
   uint64_t hidden = 0, lost = 0;     // The lines that cannot be written back.
@@ -39,6 +43,8 @@ class Survey {
  private:
   const uint64_t now_ms_ = wall_now_ms();
   KeyCounter counter_;
+  // Only groups behind the first piece of their stream are kept, so small streams take no memory.
+  std::map<Key, std::vector<crdt::PieceItem>> later_groups_;
 };
 
 // Fails unless the user may write every key with the prefix. `option` is the option that deletes such keys.
