@@ -2,6 +2,7 @@
 crdt_with_canaries = files(
   'replica/expiry.cc',
   'replica/expiry_anchors.cc',
+  'replica/expiry_basis.cc',
   'replica/expiry_removal.cc',
   'replica/key_rows.cc',
   'replica/key_state.cc',
@@ -33,6 +34,7 @@ crdt_with_canaries = files(
   'types/strings/plain_set.cc',
   'types/strings/string_type.cc',
   'types/strings/strings.cc',
+  'types/zsets/zset_writes.cc',
 )
 crdt_with_canaries_lib = static_library('crdt_with_canaries', crdt_with_canaries,
   include_directories: root_inc,
@@ -103,7 +105,6 @@ crdt_lib = static_library('crdt',
   'types/zsets/ranking.cc',
   'types/zsets/zset_reads.cc',
   'types/zsets/zset_type.cc',
-  'types/zsets/zset_writes.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [xxhash_dep, msgpack_dep])

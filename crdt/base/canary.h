@@ -93,6 +93,7 @@ namespace atolldb {
   X(index_keeps_old_score, "a member whose score changes keeps its place in the index")                     \
   X(index_shows_removed, "ranges show members that have expired or were cleared")                           \
   X(latest_bound_wins, "a later ZADD GT lowers a concurrent higher score")                                  \
+  X(bound_removes_increments, "ZADD GT takes increments away from a concurrent higher score")               \
   X(decimal_baseline_ignored, "decimal increments that were removed count again")                           \
   X(field_keeps_totals, "a field that is set does not say which adds it has seen")                          \
   X(promise_asked_once, "a candidate asks once for each promise")                                           \
@@ -158,10 +159,12 @@ namespace atolldb {
   X(timer_outlives_write, "the EXPIRE of a counter outlives a SET, and takes later increments")             \
   X(write_removes_expired, "a write removes what has expired in its own view")                              \
   X(anchor_not_kept, "a write removes an expired anchor, so items that its TTL had not seen come back")     \
+  X(removal_ends_longer_ttl, "items lose their TTL when a shorter concurrent TTL is removed")               \
   X(baseline_without_anchor, "an expired anchor goes with the total that a new life has continued")         \
   X(field_timer_takes_unseen, "the TTL of a hash field ends a concurrent write of that field")              \
   X(field_timer_spares_total, "an increment that is concurrent with the first HEXPIRE never expires")       \
   X(kept_ttl_not_extended, "a write that keeps a TTL cancels a concurrent extension")                       \
+  X(first_ttl_ignored, "a write that keeps a TTL cancels a concurrent first TTL")                           \
   X(kept_anchor_extended, "a deleted item that stays as an anchor comes back with an extended TTL")         \
   X(heard_life_removed, "a life whose TTL a region may have extended is removed as surplus")                \
   X(timer_forgets_overwritten, "an EXPIRE that overtakes an overwrite ends the old value's TTL")            \

@@ -217,8 +217,11 @@ void Draft::replace(const Delta& delta) {
   if (value == nullptr && !key.holds_any_value()) return;
   Delta again = key.remove_all(dot_);
   if (value != nullptr)
-    insert_sorted(find_part(again, string_row())->live,
-                  {.dot = dot_, .hlc = value->hlc, .value = value->value, .since_ms = value->since_ms});
+    insert_sorted(find_part(again, string_row())->live, {.dot = dot_,
+                                                         .hlc = value->hlc,
+                                                         .value = value->value,
+                                                         .since_ms = value->since_ms,
+                                                         .basis = value->basis});
   data_->remember(std::move(key));
   if (spares) spare_expired(*data_, again);
   date(*data_, again, value != nullptr ? value->until_ms : kNever, false);
@@ -306,9 +309,13 @@ void give_final_dot(Delta& delta, const Dot& first, const Dot& dot) {
       if (!is_provisional(l.dot)) continue;
       l.dot = dot;
       l.started = std::min(l.started, dot.counter);
+      for (BasisWrite& earlier : l.basis)
+        if (is_provisional(earlier.dot)) earlier.dot = dot;
+      if (part.name.tag != RowTag::scored) std::erase(l.basis, BasisWrite{dot});
     }
     for (Timer& timer : part.timers) {
       timer.dot = dot;
+      if (!std::ranges::all_of(timer.names, is_provisional)) std::erase_if(timer.names, is_provisional);
       if (!timer.scope) continue;
       DotSet later;
       later.insert(dot.actor, dot.counter + 1, kDotCounterMax);

@@ -65,6 +65,11 @@ void leave_expired(const KeyState& key, const Row& stored, Part& part) {
     let_stand(part, expired[i]->dot);
     if (i + 1 < expired.size()) bytes += expired[i + 1]->value.size();
   }
+  // A sibling that stays may have its TTL from another sibling with the same root.
+  for (const Live* l : expired)
+    if (part.name.tag != RowTag::scored && !l->basis.empty() && find(part.live, l->dot) != nullptr)
+      for (const Live* other : expired)
+        if (other->builds_on(l->basis.front().dot)) let_stand(part, other->dot);
 }
 
 // A mutator sees expired increments as a baseline, as if they were deleted. Storing that baseline would
@@ -80,7 +85,8 @@ void leave_expired_sum(const KeyState& key, const Row& stored, const Actor& acto
 
 // Changes `part`, which writes one item of a collection, so that it keeps the item's expired values.
 void leave_expired_item(const KeyState& key, Part& part) {
-  if (part.context == Part::kNoContext) return;
+  const auto is_bound = [](const Live& l) { return l.bound != ScoreBound::none; };
+  if (part.context == Part::kNoContext && std::ranges::none_of(part.live, is_bound)) return;
   const Row stored = key.stored(part.name);
   const auto has_expired = [&](const Live& l) {
     return key.lifetimes().has_passed(key.lifetimes().expiry_of(part.name.tag, stored, l).until_ms);
@@ -250,7 +256,11 @@ void keep_timers(const KeyRows& key, const Row& string, const std::vector<Dot>& 
   Part* part = string.timers.empty() ? nullptr : find_part(delta, string_row());
   if (part == nullptr) return;
   const auto is_void = [&](const Dot& dot) {
-    return !is_awaited(key, string, dot) && find(part->live, dot) == nullptr;
+    const auto continues_it = [&](const Live& l) {
+      return has_root(l, dot) && find(part->live, l.dot) != nullptr;
+    };
+    return !is_awaited(key, string, dot) && find(part->live, dot) == nullptr &&
+           std::ranges::none_of(string.live, continues_it);
   };
   std::vector<Dot> stand;
   for (const Timer& timer : string.timers) {
@@ -332,7 +342,7 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
   if (renews) keep_anchors(key, string, delta);
 }
 
-// A string that has never had a TTL gets no mark, and so keeps its plain encoding.
+// A string that has never had a TTL gets no mark, and at most a basis.
 void mark_kept_ttl(const Replica& replica, Delta& delta) {
   Part* part = find_part(delta, string_row());
   if (part == nullptr) return;
@@ -346,6 +356,7 @@ void mark_kept_ttl(const Replica& replica, Delta& delta) {
     if (key.has_value() && !timer.of_items && key.lifetimes().is_in_force(timer))
       since_ms = std::min(since_ms, timer.since.wall_ms());
   if (since_ms != kNever) value->since_ms = since_ms;
+  give_basis_to_string(key, *value);
   unmark_beside_longer_timer(replica, delta);
 }
 
@@ -422,6 +433,7 @@ Result<Mutation> set_deadline(const Replica& replica, KeyView name, uint64_t unt
     part.extra.insert(before.dot);
     timer.since = std::min(timer.since, before.since);
     if (siblings.empty()) continue;
+    if (before.until_ms == kNever && replica.origin().records_basis) overwritten.push_back(before.dot);
     for (const Dot& named : before.names) {
       if (!key.clock().contains(named)) {
         if (!key.replica().is_retired(named.actor.node)) timer.names.push_back(named);
@@ -430,6 +442,9 @@ Result<Mutation> set_deadline(const Replica& replica, KeyView name, uint64_t unt
       }
     }
   }
+  for (const Live& l : siblings)
+    for (const BasisWrite& root : l.basis)
+      if (string.find(root.dot) == nullptr) overwritten.push_back(root.dot);
   inherit_overwritten(std::move(overwritten), timer.names);
   std::ranges::sort(timer.names);
   timer.names.erase(std::unique(timer.names.begin(), timer.names.end()), timer.names.end());

@@ -54,8 +54,8 @@ class AnchorChoice {
 };
 
 // Whether a value may expire only because the timer's anchor exists. The search is bounded, so the answer is
-// also true if the key is too large to search.
-bool may_have_dependents(const KeyState& key, const Timer& timer) {
+// `if_large` if the key is too large to search.
+bool may_have_dependents(const KeyState& key, const Timer& timer, bool if_large = true) {
   const Replica& replica = key.replica();
   bool found = false;
   size_t left = kRowsSearchedForDependents;
@@ -64,16 +64,18 @@ bool may_have_dependents(const KeyState& key, const Timer& timer) {
     const RowName name = name_in(row_key);
     Row row = decode_stored(name, bytes);
     replica.sweeps().strip(key.prefix(), name, row);
-    found = --left == 0 ||
+    found = (--left == 0 && if_large) ||
             std::ranges::any_of(row.live, [&](const Live& l) { return depends_on_anchor(timer, l); });
-    return !found;
+    return !found && left > 0;
   };
   const auto search = [&](RowTag tag) {
     const auto life = is_item(tag) ? replica.counts().new_life(replica, key.prefix(), tag) : nullptr;
     if (life == nullptr || life->may_outlive(timer)) key.walk_stored(tag, std::cref(visit));
-    return found;
+    return found || left == 0;
   };
-  return timer.of_items ? std::ranges::any_of(kCollections, search, &Collection::tag) : search(RowTag::total);
+  return (timer.of_items ? std::ranges::any_of(kCollections, search, &Collection::tag)
+                         : search(RowTag::total)) &&
+         found;
 }
 
 // Returns the part's baseline that removes the anchor, or null.
@@ -141,6 +143,24 @@ bool is_needed_as_anchor(const KeyState& key, const RowName& name, const Row& st
            timer.scope->anchor <= l.dot && timer.until_ms != kNever && key.lifetimes().is_in_force(timer) &&
            may_have_dependents(key, timer);
   });
+}
+
+bool relies_on_expired(const KeyState& key, const Timer& timer) {
+  const Lifetimes& of_key = key.lifetimes();
+  if (!timer.scope || !timer.names.empty() || timer.until_ms == kNever || !of_key.is_in_force(timer))
+    return false;
+  const auto has_passed_beside_it = [&](const Timer& other) {
+    return other.of_items == timer.of_items && !of_key.is_in_force(other) &&
+           timer.since.wall_ms() < other.until_ms;
+  };
+  // A large key whose TTL is refreshed again and again must not wait for ever.
+  const auto is_unseen = [&](const Timer& other) {
+    return has_passed_beside_it(other) && !timer.scope->seen.contains(other.dot);
+  };
+  return key.type() != Type::none && std::ranges::any_of(of_key.timers(), has_passed_beside_it) &&
+         !includes_anchor(key.get(timer.scope->anchor_row).value_or(Row{}), *timer.scope) &&
+         may_have_dependents(key, timer, std::ranges::any_of(of_key.timers(), is_unseen)) &&
+         !canary(Canary::removal_ends_longer_ttl);
 }
 
 // Makes a write that overwrites an expired anchor keep that anchor, so that the items which expired through

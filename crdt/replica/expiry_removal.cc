@@ -304,6 +304,8 @@ class Removal {
     if (find_part(delta_, string_row()) == nullptr) delta_.parts.push_back({.name = string_row()});
     DotSet& removed = find_part(delta_, string_row())->extra;
     const auto is_void = [&](const Dot& dot) {
+      const auto continues_it = [&](const Live& l) { return has_root(l, dot) && !removed.contains(l.dot); };
+      if (std::ranges::any_of(string_.live, continues_it)) return false;
       return string_.find(dot) != nullptr ? removed.contains(dot) : !is_awaited(key_, string_, dot);
     };
     for (const Timer& timer : string_.timers) {
@@ -340,6 +342,10 @@ class Removal {
 
 Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot) {
   const KeyState key(replica, name, KeyState::to_read);
+  // The list is copied, because the search for dependents reads the key again.
+  for (const Timer& timer : std::vector(key.lifetimes().timers()))
+    if (relies_on_expired(key, timer))
+      return {std::nullopt, std::min(timer.until_ms, (replica.time() / kLookAgainMs + 2) * kLookAgainMs)};
   for (const Collection& one : kCollections) {
     if (!one.has_values || !key.has_item_rows() || key.type() != Type::none) continue;
     if (replica.named_items().find(tag_begin(key.prefix(), one.tag)) != nullptr)

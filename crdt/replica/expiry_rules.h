@@ -33,9 +33,18 @@ bool holds_anchor(const Replica& replica, BytesView prefix, const TimerScope& sc
 void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope);
 // Whether `l` is the anchor through which a TTL in force applies to values that the TTL had not seen.
 bool is_needed_as_anchor(const KeyState& key, const RowName& name, const Row& stored, const Live& l);
+// Whether a timer in force may reach some values only through a concurrent timer that has passed, or through
+// an anchor that has expired.
+bool relies_on_expired(const KeyState& key, const Timer& timer);
 void keep_anchors(const KeyState& key, const Row& string, Delta& delta);
 // Makes an update that deletes the key remove the anchors that its baselines have kept.
 void release_anchors(Delta& delta);
+
+// -- expiry_basis.cc
+
+// These set Live::basis of a `value` that keeps the TTL, and that has its expiry time already.
+void give_basis_to_string(const KeyState& key, Live& value);
+void give_basis_to_field(const KeyState& key, const Row& stored, const Row& shown, Live& value);
 
 // -- expiry_removal.cc
 

@@ -18,9 +18,10 @@ BytesView without_id(BytesView row_key) { return row_key.substr(0, row_key.size(
 bool is_rare_sample(BytesView row_key) { return sample_bits(row_key) % 1024 == 0; }
 
 bool must_be_named(const Row& row) {
-  return !row.empty() &&
-         (std::ranges::count(row.live, false, &Live::is_field_timer) != 1 ||
-          std::ranges::any_of(row.live, &Live::is_total) || !row.context.empty() || !row.baselines.empty());
+  const auto has_basis = [](const Live& l) { return !l.basis.empty(); };
+  return !row.empty() && (std::ranges::count(row.live, false, &Live::is_field_timer) != 1 ||
+                          std::ranges::any_of(row.live, &Live::is_total) || !row.context.empty() ||
+                          !row.baselines.empty() || std::ranges::any_of(row.live, has_basis));
 }
 
 }  // namespace

@@ -121,6 +121,14 @@ void merge_timers(HeldRow& held, const Part& part, const Seen& seen,
   }
 }
 
+// A basis is encoded with the expiry times, but must not make the whole partition check for expiry.
+bool has_only_basis(const Row& row) {
+  return row.timers.empty() && std::ranges::all_of(row.live, [](const Live& l) {
+           return l.until_ms == kNever && !l.timed && l.renewed_ms == 0 && l.since_ms == 0 &&
+                  l.earlier.empty() && !has_field_ttl(l);
+         });
+}
+
 void note_stored_times(HeldRow& held) {
   held.first_deadline = held.row.first_deadline();
   if (const std::optional<FieldTimes> times = field_times(held.row)) held.first_field_ms = times->first_ms;
@@ -411,7 +419,7 @@ void Replica::store(const At& at, HeldRow& held) {
   Bytes bytes = encode(row, held.name, &layout);
   if (held.changed)
     account(at.leaf, held.row_key, held.digest, digest_of_row(held.row_key, held.name.tag, bytes, layout));
-  if (is_dated(bytes)) {
+  if (is_dated(bytes) && !has_only_basis(row)) {
     time_.note_dated();
     index_deadline(rows_, at.prefix, held);
   }

@@ -23,8 +23,26 @@ std::optional<uint64_t> latest_that_names(const Row& row, const Dot& dot) {
   return latest;
 }
 
+// Whether `giver`, a timer or sibling, has given a TTL to the root of `l`, which has none itself (rule 12).
+bool reaches_by_root(const Live& giver, const Live& l) {
+  if (l.basis.empty() || l.field_until_ms != kNever) return false;
+  const Dot& root = l.basis.front().dot;
+  return giver.is_field_timer ? is_named_by(giver, root)
+                              : giver.field_until_ms != kNever && giver.builds_on(root);
+}
+
+bool is_reached_only_by_root(const Row& row, const Live& l) {
+  const auto reaches = [&](const Live& giver) { return reaches_by_root(giver, l); };
+  return !l.basis.empty() && std::ranges::any_of(row.live, reaches) && !latest_that_names(row, l.dot);
+}
+
 uint64_t named_deadline(const Row& row, const Live& l) {
-  return l.is_field_timer ? l.field_until_ms : latest_that_names(row, l.dot).value_or(l.field_until_ms);
+  if (l.is_field_timer) return l.field_until_ms;
+  std::optional<uint64_t> latest = latest_that_names(row, l.dot);
+  for (const Live& giver : row.live)
+    if (reaches_by_root(giver, l) && (giver.is_field_timer || !latest_that_names(row, giver.dot)))
+      latest = std::max(latest.value_or(0), giver.field_until_ms);
+  return latest.value_or(l.field_until_ms);
 }
 
 // Whether the value only repeats the TTL that its writer had found.
@@ -49,7 +67,7 @@ uint64_t extended_by_timers(const Row& row, const Live& l, uint64_t until_ms) {
 
 bool holds_write(const Row& row, const Dot& dot) {
   return std::ranges::any_of(row.live, [&](const Live& l) {
-    if (!l.is_total()) return l.dot == dot && !l.is_field_timer && !l.superseded;
+    if (!l.is_total()) return (l.dot == dot || l.builds_on(dot)) && !l.is_field_timer && !l.superseded;
     return l.dot.actor == dot.actor && l.started <= dot.counter && dot.counter <= l.dot.counter &&
            row.baseline_of(dot.actor).value_or(Baseline{}).counter < dot.counter;
   });
@@ -101,8 +119,9 @@ std::vector<uint64_t> all_field_deadlines(const Row& row) {
 }
 
 bool names_any_value(const Live& timer, const Row& row) {
-  return std::ranges::any_of(row.live,
-                             [&](const Live& l) { return !l.is_field_timer && is_named_by(timer, l.dot); });
+  return std::ranges::any_of(row.live, [&](const Live& l) {
+    return !l.is_field_timer && (is_named_by(timer, l.dot) || reaches_by_root(timer, l));
+  });
 }
 
 }  // namespace
@@ -124,7 +143,7 @@ void set_names(Live& timer, std::vector<Dot> names) {
 // The increments after an extended sum last at least as long as that sum.
 uint64_t field_deadline(const Row& row, const Live& l) {
   uint64_t until_ms = named_deadline(row, l);
-  if (!repeats_ttl(l)) return until_ms;
+  if (!repeats_ttl(l) && !is_reached_only_by_root(row, l)) return until_ms;
   if (until_ms == kNever) until_ms = concurrent_deadline(row, l);
   if (until_ms == kNever) return kNever;
   visit_ended_sums(row, l, [&](uint64_t of_sum) { until_ms = std::max(until_ms, of_sum); });
@@ -136,7 +155,9 @@ uint64_t field_deadline(const Row& row, const Live& total, const EarlierSum& ear
   return extended_by_timers(row, total, std::max(given, earlier.until_ms));
 }
 
-bool has_only_concurrent_ttl(const Row& row, const Live& l) { return concurrent_deadline(row, l) != kNever; }
+bool has_only_concurrent_ttl(const Row& row, const Live& l) {
+  return concurrent_deadline(row, l) != kNever || is_reached_only_by_root(row, l);
+}
 
 uint64_t since_of_sibling(const Row& row, uint64_t now_ms) {
   uint64_t since_ms = kNever;
@@ -159,7 +180,7 @@ uint64_t since_of_total(const Row& row, uint64_t now_ms) {
 
 bool decides_about(const Live& timer, const Row& row, const Live& l) {
   return !l.is_field_timer &&
-         (is_named_by(timer, l.dot) ||
+         (is_named_by(timer, l.dot) || reaches_by_root(timer, l) ||
           (ends_unseen(timer, row, l) && timer.field_until_ms <= field_deadline(row, l)) ||
           (repeats_ttl(l) && field_deadline(row, l) == timer.field_until_ms));
 }

@@ -26,7 +26,7 @@ void set_names(Live& timer, std::vector<Dot> names);
 // These return when a value of the stored row, or an earlier sum of a total, expires by its field's TTL.
 uint64_t field_deadline(const Row& row, const Live& l);
 uint64_t field_deadline(const Row& row, const Live& total, const EarlierSum& earlier);
-// Whether `l` is a total without a TTL of its own, which a timer ends without having seen it.
+// Whether `l` is a value without a TTL of its own, which a timer ends without having seen it.
 bool has_only_concurrent_ttl(const Row& row, const Live& l);
 // These return Live::since_ms for a sibling that keeps the TTL of the stored row, and for a new total.
 uint64_t since_of_sibling(const Row& row, uint64_t now_ms);

@@ -58,11 +58,32 @@ Lifetimes::Lifetimes(const Row& string, uint64_t now_ms, HoldsAnchor holds_ancho
     if (l.timed && std::ranges::none_of(string.timers, names_it)) timers_.push_back(timer_of(l));
   }
   if (timers_.empty() && string.live.size() < 2) return;
-  std::ranges::sort(timers_, {}, &Timer::since);
   for (const Live& l : string.live)
-    siblings_.push_back({l.dot, l.hlc, l.until_ms, l.renewed_ms,
-                         canary(Canary::kept_ttl_not_extended) ? 0 : l.since_ms,
-                         is_sketch(l.value) && !canary(Canary::sketch_expires_alone)});
+    siblings_.push_back(
+        {l.dot, l.hlc, l.until_ms, l.renewed_ms, canary(Canary::kept_ttl_not_extended) ? 0 : l.since_ms,
+         is_sketch(l.value) && !canary(Canary::sketch_expires_alone), name_by_root(string, l)});
+  std::ranges::sort(timers_, {}, &Timer::since);
+}
+
+// Adds a timer that names `l` for each timer or sibling that has given a TTL to the root of `l` (rule 12).
+// Returns whether only such timers name `l`.
+bool Lifetimes::name_by_root(const Row& string, const Live& l) {
+  if (l.until_ms != kNever || l.basis.empty()) return false;
+  const Dot& root = l.basis.front().dot;
+  const auto names_it = [&](const Timer& timer) { return names(timer, l.dot); };
+  const bool is_seen = std::ranges::any_of(timers_, names_it);
+  const size_t before = timers_.size();
+  for (const Timer& timer : string.timers) {
+    const bool is_of_counter = timer.names.empty() && !timer.of_items && timer.scope && !timer.scope->renews;
+    if (!names_it(timer) && (is_of_counter ? timer.scope->seen.contains(root) : names(timer, root)))
+      timers_.emplace_back(timer).names = {l.dot};
+  }
+  for (const Live& other : string.live) {
+    const auto names_other = [&](const Timer& timer) { return names(timer, other.dot); };
+    if (other.until_ms != kNever && other.builds_on(root) && std::ranges::none_of(string.timers, names_other))
+      timers_.emplace_back(timer_of(other)).names = {l.dot};
+  }
+  return !is_seen && timers_.size() > before;
 }
 
 // A timer reaches what its writer had seen, and every value whose life it does not shorten. It shortens the
@@ -155,7 +176,7 @@ Lifetimes::Expiry Lifetimes::expiry_by_timers(RowTag tag, const Live& l) const {
 // end (rule 11). Concurrent HyperLogLogs are one value, so they extend each other however they were written
 // (docs/internals/replication.md, rule 53).
 uint64_t Lifetimes::extended_end(const Sibling& sibling) const {
-  const bool keeps = sibling.since_ms != 0;
+  const bool keeps = sibling.since_ms != 0 || sibling.is_reached_by_root;
   uint64_t until_ms = named_end(sibling.dot, sibling.until_ms);
   for (uint64_t before = 0; before != until_ms && (keeps || sibling.is_sketch);) {
     before = until_ms;
@@ -176,7 +197,7 @@ uint64_t Lifetimes::extended_end(const Sibling& sibling) const {
 Lifetimes::Expiry Lifetimes::expiry_of_value(RowTag tag, const Live& l) const {
   Expiry out = expiry_by_timers(tag, l);
   for (const Sibling& one : siblings_) {
-    if (tag == RowTag::string && one.dot == l.dot) return {extended_end(one)};
+    if (tag == RowTag::string && one.dot == l.dot) return {extended_end(one), one.is_reached_by_root};
     if (tag != RowTag::total || one.since_ms == 0 || one.since_ms >= out.until_ms) continue;
     const uint64_t named_ms = named_end(one.dot, one.until_ms), extended_ms = extended_end(one);
     if (l.renewed_ms < named_ms && named_ms < extended_ms) out.until_ms = std::max(out.until_ms, extended_ms);
@@ -277,9 +298,10 @@ bool Lifetimes::strip(const RowName& name, Row& row, const DotSet& clock) {
   };
   for (const Timer& timer : row.timers) note_seen(timer.dot);
   row.timers.clear();
-  // The expiry time of a field's total depends on the other values, which the second loop changes.
+  // The expiry time of a field's value can depend on the other values, which the second loop changes.
   std::vector<Expiry> expiries;
-  if (std::ranges::any_of(row.live, &Live::is_total) && row.live.size() > 1 && any_field_ttl(row.live))
+  const auto is_dependent = [](const Live& l) { return l.is_total() || !l.basis.empty(); };
+  if (std::ranges::any_of(row.live, is_dependent) && row.live.size() > 1 && any_field_ttl(row.live))
     for (const Live& l : row.live) expiries.push_back(expiry_of(name.tag, row, l));
   for (size_t i = 0; i < row.live.size(); ++i) {
     Live& l = row.live[i];

@@ -23,6 +23,9 @@ bool timers_outlive_writes();
 // Whether a timer without names reaches the value only while the key holds the timer's anchor.
 bool depends_on_anchor(const Timer& timer, const Live& l);
 
+// Whether `l` is a sibling of a string that has no TTL, and takes the TTL that is given to the write `root`.
+inline bool has_root(const Live& l, const Dot& root) { return l.until_ms == kNever && l.builds_on(root); }
+
 class Lifetimes {
  public:
   // Reports whether the key still holds the anchor of a timer. It is called only for values that the timer's
@@ -77,10 +80,12 @@ class Lifetimes {
     Hlc hlc;
     uint64_t until_ms = kNever, renewed_ms = 0, since_ms = 0;
     bool is_sketch = false;
+    bool is_reached_by_root = false;  // Timers apply to the sibling, although none of them has seen it.
   };
   // An `unanchored` timer would be `concurrent` if the key still held its anchor.
   enum class Reach : uint8_t { none, known, concurrent, unanchored };
 
+  bool name_by_root(const Row& string, const Live& l);
   bool is_anchored(size_t timer) const;
   Reach reach(size_t timer, RowTag tag, const Live& l) const;
   std::optional<Expiry> latest_timer(RowTag tag, const Live& l, uint64_t shortened_to_ms) const;

@@ -5,6 +5,7 @@
 //
 // Every data type builds its rows from these pieces, and encodes those that it uses (row_type.h).
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <vector>
@@ -39,6 +40,13 @@ struct EarlierSum {
 // A score of ZADD GT or LT is a bound for concurrent scores. On disk and on the wire: never renumber.
 enum class ScoreBound : uint8_t { none = 0, at_least = 1, at_most = 2 };
 
+// An earlier write on which a sibling builds.
+struct BasisWrite {
+  Dot dot;
+  Int128 sum = 0;  // If the write is an increment of a score, this is its total's sum at that point.
+  friend bool operator==(const BasisWrite&, const BasisWrite&) = default;
+};
+
 // One live dot and what it says. Of an element and a journal record that is the row's subject alone.
 struct Live {
   Dot dot;
@@ -67,6 +75,12 @@ struct Live {
   // - A field's total was written after the field timers that had passed by then.
   // - A field timer was written then, and also ends concurrent increments that have no TTL.
   uint64_t since_ms = 0;
+  // This list is empty before format 15, in a cluster of one region, and on most values.
+  // - A score already includes each listed total up to the listed increment (rule 54 of replication.md).
+  // - A string or field without a TTL lists its *root*, the write since which it has had no TTL. One with a
+  //   TTL lists the roots that have got this TTL (rule 12 of tests/model/EXPIRY.md).
+  std::vector<BasisWrite> basis = {};
+  bool builds_on(const Dot& write) const { return std::ranges::count(basis, write, &BasisWrite::dot) > 0; }
   bool is_total() const { return started > 0; }
   bool keeps_ttl() const { return since_ms != 0 && !is_total() && !is_field_timer && !superseded; }
   // Whether a delta's part adds the value, as opposed to keeping an older one.

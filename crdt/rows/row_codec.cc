@@ -46,10 +46,30 @@ Timer read_timer(Reader& reader) {
 
 bool has_scope(const Timer& timer) { return timer.scope.has_value(); }
 
+// A basis shares an array with the renewal time.
+void write_renewal(Writer& writer, const Live& l) {
+  if (!l.basis.empty()) writer.array(1 + 2 * l.basis.size());
+  writer.uint(l.renewed_ms);
+  for (const BasisWrite& earlier : l.basis) {
+    write(writer, earlier.dot);
+    writer.int128(earlier.sum);
+  }
+}
+
+void read_renewal(Reader& reader, Live& l) {
+  const bool has_basis = reader.is_array();
+  const size_t fields = has_basis ? reader.array() : 1;
+  if (has_basis && (fields < 3 || fields % 2 == 0 || l.is_total()))
+    reader.fail("a basis belongs to a sibling, and has two fields for each write");
+  l.renewed_ms = reader.uint(kDeadlineMax);
+  for (size_t i = 1; i < fields && reader.ok(); i += 2)
+    l.basis.push_back({read_dot(reader), reader.int128()});
+}
+
 void write_life(Writer& writer, const Live& l) {
   const bool has_field_time = l.is_field_timer || l.field_until_ms != kNever || l.since_ms != 0;
   writer.array((has_field_time ? 2 : 1) + (l.since_ms != 0 ? 1 : 0) + kEarlierSumFields * l.earlier.size());
-  writer.uint(l.renewed_ms);
+  write_renewal(writer, l);
   if (has_field_time) write_deadline(writer, l.field_until_ms, l.is_field_timer);
   if (l.since_ms != 0) writer.uint(l.since_ms);
   for (const EarlierSum& earlier : l.earlier) {
@@ -71,7 +91,7 @@ void read_life(Reader& reader, Live& l) {
   const size_t fields = reader.array();
   if (fields == 0) reader.fail("a value's life has one to three times, and three fields for each sum");
   const size_t times = (fields - 1) % kEarlierSumFields + 1;
-  l.renewed_ms = reader.uint(kDeadlineMax);
+  read_renewal(reader, l);
   if (times >= 2) read_field_time(reader, l);
   if (times == 3) l.since_ms = reader.uint(kDeadlineMax);
   if ((times == 2 && !has_field_ttl(l)) || (times == 3 && l.since_ms == 0))

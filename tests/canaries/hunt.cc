@@ -5,6 +5,7 @@
 #include <stdexcept>
 
 #include "tests/crdt/list_history.h"
+#include "tests/crdt/merge_history.h"
 #include "tests/crdt/random_history.h"
 #include "tests/crdt/stream_history.h"
 #include "tests/sim/absence_runs.h"
@@ -250,6 +251,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where == "model") {
     const auto wrong = crdt::random_history(seed);
     return wrong ? Catch{"model", wrong->substr(0, wrong->find('\n'))} : Catch{};
+  }
+  if (where == "merge model") {
+    const std::string wrong = crdt::run_merge_history(seed);
+    return wrong.empty() ? Catch{} : Catch{"model", wrong};
   }
   if (where == "stream model" || where == "list model") {
     const std::string wrong =

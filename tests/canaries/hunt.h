@@ -14,6 +14,7 @@ namespace atolldb::canaries {
 // - "everything": the simulator without a scenario (tests/sim/swarm.h). "twice" runs each seed twice (G13).
 // - "model": histories of replicas against the oracle (tests/crdt/random_history.h).
 // - "list model": histories of a list that several regions replace (tests/crdt/list_history.h).
+// - "merge model": histories of concurrent scores and TTLs (tests/crdt/merge_history.h).
 // - "stream model": histories of a stream and its consumer group (tests/crdt/stream_history.h).
 // - "disk", "disk errors", "disk damage": lives of stores on virtual disks (tests/storage/lives.h).
 // - "pubsub" and "pubsub: woken": the runs of tests/sim/pubsub/run.h.

@@ -94,6 +94,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::index_keeps_old_score, "sorted_sets", 1, 20},
       {Canary::index_shows_removed, "sorted_sets", 1, 20},
       {Canary::latest_bound_wins, "expiry: high scores with a TTL", 1, 3},
+      {Canary::bound_removes_increments, "merge model", 1, 100},
       {Canary::decimal_baseline_ignored, "sorted_sets", 1, 100},
       {Canary::field_keeps_totals, "model", 1, 8000},
       {Canary::promise_asked_once, "conditional", 1, 150},
@@ -154,12 +155,14 @@ const std::vector<Hunt>& hunts() {
       {Canary::write_removes_expired, "expiry: paused coordinator", 1, 3},  // hazard 111
       {Canary::timer_takes_unseen, "expiry: late EXPIRE", 1, 3},            // hazard 112
       {Canary::anchor_not_kept, "expiry: anchor written again", 1, 3},
+      {Canary::removal_ends_longer_ttl, "merge model", 1, 1},
       {Canary::baseline_without_anchor, "expiry: anchor incremented again", 1, 3},
       {Canary::field_timer_takes_unseen, "expiry: TTLs of fields", 1, 3},
       {Canary::field_timer_spares_total, "expiry: TTLs of fields", 1, 3},
       {Canary::timer_forgets_overwritten, "expiry: overtaken overwrite", 1, 1},
       {Canary::timer_removal_overtakes, "expiry: overtaken overwrite", 1, 1},
       {Canary::kept_ttl_not_extended, "expiry: kept TTL", 1, 1},
+      {Canary::first_ttl_ignored, "merge model", 1, 3},
       {Canary::kept_anchor_extended, "expiry: anchor written again", 1, 3},
       {Canary::sketch_of_winner_alone, "expiry: concurrent sketches", 1, 1},
       {Canary::sketch_expires_alone, "expiry: concurrent sketches", 1, 1},

@@ -33,6 +33,8 @@ class Write:
     deadline: Optional[Deadline] = None
     type: str = "string"  # as a list of conflicts says it
     keeps_ttl: bool = False
+    continues: frozenset[int] = frozenset()  # These are the writes whose TTL this write has kept.
+    had_no_ttl: bool = False
 
     def ends(self) -> float:
         return math.inf if self.deadline is None else self.deadline.at
@@ -145,10 +147,15 @@ class Key:
 
     def set(self, value: bytes, deadline: Optional[Deadline] = None, keep: bool = False,
             seen_all: bool = False) -> None:
-        if keep and self.writes:
-            deadline = self.concurrent()[0].deadline
+        kept = self.concurrent()[0] if keep and self.writes else None
+        if kept:
+            deadline = kept.deadline
         self.take({b""}, seen_all)
         self.put(b"", value, deadline, keep and deadline is not None)
+        if kept:
+            number = max(self.writes)
+            self.writes[number] = replace(self.writes[number], continues=kept.continues | {kept.number},
+                                          had_no_ttl=kept.ends() == math.inf)
 
     def delete(self) -> None:
         self.take({write.name for write in self.writes.values()})
@@ -184,6 +191,17 @@ class Key:
                                                               self.behind.deadline, None)
 
 
+def give_first_ttls(joined: Key, base: Key, sides: list[Key]) -> None:
+    """A value that has kept "no TTL" gets the TTL that was concurrently given to the value that it continues."""
+    known = [write.deadline for write in base.writes.values()]
+    given = [write for side in sides for write in side.writes.values()
+             if write.deadline and write.deadline.is_by_expire and write.deadline not in known]
+    for number, write in joined.writes.items():
+        givers = [one for one in given if write.continues & (one.continues | {one.number})]
+        if write.had_no_ttl and givers:
+            joined.writes[number] = replace(write, deadline=max(givers, key=Write.ends).deadline)
+
+
 def extend_kept_ttls(joined: Key, base: Key, sides: list[Key]) -> None:
     """A value that has kept its TTL lasts as long as each concurrent EXPIRE says, and as each other such value."""
     known = [write.deadline for write in base.writes.values()]
@@ -213,6 +231,7 @@ def join(base: Key, one: Key, other: Key) -> Key:
             out.writes[number] = replace(before, deadline=deadline)
         elif before is None:
             out.writes[number] = here or there
+    give_first_ttls(out, base, [one, other])
     extend_kept_ttls(out, base, [one, other])
     out.deadline = joined_deadline(base.deadline, one.deadline, other.deadline)
     # What survives a delete has the deadline that it was written under.

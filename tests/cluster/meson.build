@@ -129,6 +129,8 @@ test('cluster bits, full size', python, args: [files('bits_test.py')],
   env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_CLUSTER_LONG': '1'},
   depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
 
+test('cluster merges', python, args: [files('merges_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster field TTLs', python, args: [files('field_ttls_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster field TTLs, with an upgrade', python, args: [files('field_ttls_test.py')],

@@ -221,6 +221,20 @@ SCOPE: list[Action] = [
 ]
 
 
+def check_longer_ttl() -> None:
+    """The region with the shorter of two TTLs overwrites the anchor of the longer one.  Random runs rarely get here."""
+    actions: list[Action] = [
+        ("write", 0, "hset", "k", ("a", 1), None), ("exchange", 1, 0), ("write", 0, "expire", "k", None, 15),
+        ("write", 1, "hset", "k", ("a", 2), None), ("write", 1, "expire", "k", None, 3), ("tick", 8), ("mark", 1),
+        ("exchange", 0, 1), ("hear", 0, -1), ("remove", 0, "k")]
+    if wrong := replay("AB", "k", actions):
+        sys.exit("VIOLATION: " + wrong)
+    BUGS.add("a removal ends the longer TTL")
+    if not replay("AB", "k", actions):
+        sys.exit("the loss of the longer TTL went unnoticed")
+    BUGS.discard("a removal ends the longer TTL")
+
+
 def every(length: int) -> None:
     """Runs every sequence of so many actions."""
     begun, count = wall.time(), 0
@@ -284,6 +298,7 @@ def mutations(most: int, show: bool, words: str = "") -> int:
 
 if __name__ == "__main__":
     arguments = sys.argv[1:]
+    check_longer_ttl()
     if arguments[:1] == ["--runs"]:
         runs(int(arguments[1]), int(arguments[2]) if len(arguments) > 2 else 0)
     elif arguments[:1] == ["--mutations"]:

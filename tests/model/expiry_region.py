@@ -336,16 +336,16 @@ class Region(Replica):
             return view._over_field(dot, k, item, {})
         return None
 
+    def has_dependents(self, k: str, timer: Timer) -> bool:
+        return any(self.lived_at(timer.since, v) and d not in timer.seen and v.renewed < timer.until < own(v)
+                   for rid in self.rows_of(k, "t" if timer.string else "ef") for d, v in self.live(rid).items())
+
     def keep_anchors(self, view: "Region", parts: Parts, k: str, time: int) -> None:
         """An expired anchor stays, so that the values which depend on it stay expired."""
         for timer in self.timers(k).values():
             if timer.until > time or not timer.anchor or timer.anchor[0] not in parts:
                 continue
-            has_dependents = any(self.lived_at(timer.since, v) and d not in timer.seen
-                                 and v.renewed < timer.until < own(v)
-                                 for rid in self.rows_of(k, "t" if timer.string else "ef")
-                                 for d, v in self.live(rid).items())
-            if has_dependents and self.holds_anchor(timer) and not view.anchor_values(timer) \
+            if self.has_dependents(k, timer) and self.holds_anchor(timer) and not view.anchor_values(timer) \
                     and not bug("a new life overwrites an expired anchor"):
                 self.keep_anchor(parts, *timer.anchor)
 
@@ -530,9 +530,18 @@ class Region(Replica):
         marker, clock = self.markers.get(name, (0, NOTHING))
         return marker >= stamp and bool(clock <= self.clock or bug("a marker counts before its updates are here"))
 
+    def relies_on_expired(self, view: "Region", k: str, time: int) -> bool:
+        """Whether a timer in force may reach a value only through a passed timer, or through an expired anchor."""
+        timers = self.timers(k).values()
+        return any(not t.names and time < t.until < NEVER and not view.anchor_values(t) and self.has_dependents(k, t)
+                   and any(p.string == t.string and p.until <= time and t.since < hlc(p.until, 0) for p in timers)
+                   for t in timers)
+
     def removal(self, k: str, time: int) -> Optional[Parts]:
         """An ordinary delete of what has expired, of timers that apply to nothing, and of journal records."""
         view, expired = self.at(k, time), self.expired(k, time)
+        if view.holds(k) and self.relies_on_expired(view, k, time) and not bug("a removal ends the longer TTL"):
+            return None
         if view.holds(k) and not bug("removal deletes the key whole"):
             parts = self.partial_removal(view, k, time)
         else:

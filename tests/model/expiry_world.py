@@ -290,9 +290,6 @@ class World:
         # Values that a timer had not seen get their own deadline back if the timer's anchor is removed.
         gone = before.live.anchors - after.live.anchors
         anchors = {self.oracle.ops[e].anchor for e in self.oracle.in_force(before, time)} & gone
-        # An open point of EXPIRY.md: a timer without its anchor reaches such values only beside the passed timer.
-        if self.oracle.passed(before, time) - after.live:
-            anchors |= {self.oracle.ops[e].anchor for e in self.oracle.nameless(before, time)} - before.live.anchors
         if after.shown != before.shown or self.oracle.expires(after) != self.oracle.expires(before) and not anchors:
             raise Failure("removing what has expired changes what a read shows")
         return True

@@ -3,14 +3,14 @@
 
 Three replicas write one sorted set, and pass their updates on in causal order; data_model.py covers the other orders.
 The oracle keeps every write with what its replica knew, and computes the scores from that. Then each rule is left out
-in turn, and some run must fail.
+in turn, and some run must fail. Here a bound removes increments, as in one region or before format 15;
+basis_model.py specifies the bounds that include them.
 
     zset_model.py [RUNS]"""
 
 import random
 import sys
 from collections import namedtuple
-from copy import deepcopy
 from decimal import ROUND_HALF_UP, Context, Decimal
 
 MUTATIONS = {
@@ -220,29 +220,6 @@ def run_total(dice, mutation):
     return None
 
 
-def check_falling_score():
-    """No way of reading the rows keeps ZADD GT from lowering a score, because different histories have equal rows.
-
-    Replica 0 adds 10 and later writes GT 11, and replica 1 writes GT 100. The score is 110 if the increment follows
-    GT 100, and ends as 100 if GT 100 follows the increment. The concurrent history has first the row of the one
-    history, and then the row of the other."""
-    def rows(order):
-        adder, raiser, reader = (Replica(actor, "") for actor in range(3))
-        updates = []
-        writes = [(adder, "increment", 10), (raiser, "gt", 100)]
-        for replica, kind, number in writes[::-1] if order == "bound first" else writes:
-            for update in updates if order != "concurrent" else ():
-                replica.merge(update)
-            updates.append(replica.mutate(kind, "a", Decimal(number), 1))
-            replica.merge(updates[-1])
-        for update in [*updates, adder.mutate("gt", "a", Decimal(11), 2)]:
-            reader.merge(update)
-            yield reader.rows["a"].score(), deepcopy(vars(reader.rows["a"]))
-    _, before, after = rows("concurrent")
-    assert before == list(rows("bound first"))[1] and after == list(rows("increment first"))[2]
-    assert (before[0], after[0]) == (110, 100)
-
-
 def check(mutation, runs):
     for seed in range(runs):
         if wrong := run_history(random.Random(seed), mutation) or run_total(random.Random(seed), mutation):
@@ -252,7 +229,6 @@ def check(mutation, runs):
 
 def main():
     runs = int(sys.argv[1]) if len(sys.argv) > 1 else 500
-    check_falling_score()
     wrong, missed = check("", runs), 0
     print("the rules:", wrong or f"hold in {runs} runs")
     for mutation, what in MUTATIONS.items():

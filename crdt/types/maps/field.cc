@@ -40,6 +40,13 @@ Part remove_field(const KeyState& key, const RowName& name, const Row& row, bool
     if (l.is_total()) join_baseline(part.baselines, l.dot.actor, {l.dot.counter, l.sum});
     if (!map_shown || !shown.shows(l)) journal.push_back(field_journal_part(dot, name.tag, l, row));
   }
+  if (name.tag != RowTag::scored) return part;
+  // A score can arrive before the increments that it includes, which must go with it.
+  for (const Live& l : row.live)
+    for (const auto& [increment, sum] : l.basis)
+      if (!key.clock().contains(increment) &&
+          part.baseline_of(increment.actor).value_or(Baseline{}).counter < increment.counter)
+        join_baseline(part.baselines, increment.actor, {increment.counter, sum});
   return part;
 }
 

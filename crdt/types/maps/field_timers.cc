@@ -33,7 +33,13 @@ Part field_timer_part(const KeyState& key, const RowName& name, const Row& shown
   Part part{.name = name};
   std::vector<Dot> names, overwritten;
   names.reserve(shown.live.size());
-  for (const Live& l : shown.live) names.push_back(l.dot);
+  const bool names_roots = key.replica().origin().records_basis;
+  for (const Live& l : shown.live) {
+    names.push_back(l.dot);
+    if (names_roots && l.is_total() && l.earlier.empty()) overwritten.push_back({l.dot.actor, l.started});
+    for (const BasisWrite& root : l.basis)
+      if (!holds_value_or_sum(stored, root.dot)) overwritten.push_back(root.dot);
+  }
   const auto may_arrive = [&](const Dot& named) { return is_awaited(key, stored, named); };
   for (const Live& before : stored.live) {
     if (!before.is_field_timer) continue;
@@ -42,6 +48,7 @@ Part field_timer_part(const KeyState& key, const RowName& name, const Row& shown
     };
     if (before.field_until_ms > key.replica().time()) {
       timer.hlc = std::min(timer.hlc, before.hlc);
+      if (names_roots && before.field_until_ms == kNever) overwritten.push_back(before.dot);
       for (const Dot& named : names_in(before)) {
         if (holds_value_or_sum(stored, named) || may_arrive(named))
           names.push_back(named);
@@ -81,6 +88,7 @@ void share_dot_with_timer(const DraftWrites& writes, Part& part) {
   for (Live& l : part.live) {
     if (!l.is_added() || l.is_field_timer) continue;
     l.field_until_ms = timer->field_until_ms;
+    if (l.field_until_ms == kNever) l.basis.clear();
     has_sibling = has_sibling || !l.is_total();
   }
   Live kept = *timer;

@@ -151,6 +151,10 @@ Part MapType::remove_row(const KeyState& key, const RowName& name, const Row& ro
 
 void MapType::share_dot(const DraftWrites& writes, Part& part, std::vector<Part>&) const {
   share_dot_with_timer(writes, part);
+  // A score of ZADD GT or LT can follow an increment. Under the final dot, it must come before the total.
+  const auto is_own = [&](const Live& l) { return writes.contains(l.dot); };
+  const auto first = std::ranges::find_if(part.live, is_own);
+  if (std::ranges::count_if(part.live, is_own) == 2 && first->is_total()) std::iter_swap(first, first + 1);
   if (std::ranges::none_of(part.live, &Live::is_field_timer))
     fold_total(writes, part.live, part.live, writes.sharing == DotSharing::within_rows);
 }

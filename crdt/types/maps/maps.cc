@@ -5,6 +5,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/base/printable.h"
 #include "crdt/base/score.h"
+#include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/field_ttls.h"
@@ -54,6 +55,14 @@ Result<std::vector<NamedField>> named_fields(const std::vector<FieldValue>& valu
   return in_row_order(std::move(named));
 }
 
+// Lets concurrent timers reach a `value` that replaces the values in `shown` and keeps their TTL.
+void mark_kept_field_ttl(const KeyState& key, const RowName& name, const Row& shown, Live& value) {
+  if (shown.live.empty() || name.tag != RowTag::field) return;
+  const Row stored = key.stored(name);
+  value.since_ms = since_of_sibling(stored, key.replica().time());
+  give_basis_to_field(key, stored, shown, value);
+}
+
 bool has_score(const Row& row, BytesView score) {
   if (row.live.empty()) return false;
   const Result<Bytes> shown = register_of(row).value();
@@ -81,7 +90,7 @@ Result<Siblings> siblings(Replica& replica, KeyView name, BytesView field, RowTa
   if (key.is_other_than(type_of(tag))) return wrong_type();
   Row row = key.get(field_row(field, tag)).value_or(Row{});
   std::optional<Bytes> added = added_to(register_of(row));
-  return siblings_of(std::move(row.live), std::move(added));
+  return siblings_of(std::move(row.live), std::move(added), std::move(row.baselines));
 }
 
 Result<uint64_t> count(Replica& replica, KeyView name, RowTag tag) {
@@ -158,8 +167,7 @@ Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValu
     if (canary(Canary::field_keeps_totals)) part.baselines.clear();
     part.live.push_back(sibling(dot, hlc, item.value));
     part.live.back().field_until_ms = field_until_ms ? *field_until_ms : own_deadline(row);
-    if (!field_until_ms && !row.live.empty())
-      part.live.back().since_ms = since_of_sibling(key.stored(item.name), replica.time());
+    if (!field_until_ms) mark_kept_field_ttl(key, item.name, row, part.live.back());
     part.subject = item.field;
     delta.parts.push_back(std::move(part));
   }
@@ -204,7 +212,11 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldVal
   Part part = remove_siblings(key, item, row);
   part.live.push_back(sibling(dot, hlc, value.second));
   part.live.back().field_until_ms = own_deadline(row);
-  if (!row.live.empty()) part.live.back().since_ms = since_of_sibling(key.stored(item), replica.time());
+  mark_kept_field_ttl(key, item, row, part.live.back());
+  // The client has not been shown the increments that the winning score includes.
+  if (const Live* winner = tag == RowTag::scored ? register_of(row).winner : nullptr;
+      winner != nullptr && std::ranges::count(named.dots, winner->dot, &NamedContext::Named::dot) > 0)
+    part.live.back().basis = winner->basis;
   part.subject = value.first;
   if (Status few = leave_standing(row.live, named, part); !few) return few.error();
   for (const Live& l : row.live)

@@ -81,10 +81,30 @@ bool wins_over(const Value& a, const Value& b) {
   return a.hlc != b.hlc ? a.hlc > b.hlc : a.dot > b.dot;
 }
 
-// Whether the score `bounded` would replace the score `other`.
-bool exceeds(const Live& bounded, const Live& other) {
-  const std::optional<double> own = parse_score(bounded.value), theirs = parse_score(other.value);
-  return bounded.bound == ScoreBound::at_least ? own > theirs : own < theirs;
+// Returns the sum of the increments that count on top of a score. An update that has increments on both sides
+// of its score gives the basis the total's own dot, with a different sum.
+Decimal added_to_score(const Row& row, const Live& score) {
+  Decimal sum;
+  for (const Live& total : row.live) {
+    if (!total.is_total()) continue;
+    Baseline from = row.baseline_of(total.dot.actor).value_or(Baseline{});
+    for (const BasisWrite& included : score.basis)
+      if (included.dot.actor == total.dot.actor && included.dot.counter > from.counter)
+        from = {included.dot.counter, included.sum};
+    if (from.counter <= total.dot.counter) sum = sum + decimal_contribution(total, from);
+  }
+  return sum;
+}
+
+// Whether the score `bounded` would replace the score `other`, each with the increments that it lacks.
+bool exceeds(const Row& row, const Live& bounded, const Live& other) {
+  const auto score = [&](const Live& l) -> std::optional<double> {
+    const std::optional<Decimal> finite =
+        bounded.basis == other.basis ? std::nullopt : Decimal::parse(l.value);
+    return finite ? (*finite + added_to_score(row, l)).to_double() : parse_score(l.value);
+  };
+  return bounded.bound == ScoreBound::at_least ? score(bounded) > score(other)
+                                               : score(bounded) < score(other);
 }
 
 // The latest plain score is lowered by all LT scores, and then raised by all GT scores (rule 54 of
@@ -94,18 +114,26 @@ void apply_bounds(const Row& row, Register& shown) {
   for (const ScoreBound bound : {ScoreBound::none, ScoreBound::at_most, ScoreBound::at_least})
     for (const Live& l : row.live) {
       if (l.is_total() || l.bound != bound) continue;
-      if (best == nullptr || (bound == ScoreBound::none ? wins_over(l, *best) : exceeds(l, *best))) best = &l;
+      if (best == nullptr || (bound == ScoreBound::none ? wins_over(l, *best) : exceeds(row, l, *best)))
+        best = &l;
     }
   if (best == nullptr || canary(Canary::latest_bound_wins)) return;
   shown.winner = best;
   shown.number = parse_integer(best->value);
-  for (const Live& l : row.live)
-    if (&l != best && shown.meets(l)) --shown.siblings;
+  for (const Live& l : row.live) {
+    if (&l == best || l.bound == ScoreBound::none) continue;
+    if (exceeds(row, l, *best))
+      shown.unmet.push_back(l.dot);
+    else
+      --shown.siblings;
+  }
 }
 
 }  // namespace
 
-bool Register::meets(const Live& l) const { return l.bound != ScoreBound::none && !exceeds(l, *winner); }
+bool Register::meets(const Live& l) const {
+  return l.bound != ScoreBound::none && std::ranges::count(unmet, l.dot) == 0;
+}
 
 void Register::count(const Live& l, const std::optional<Baseline>& baseline) {
   if (l.is_total()) {
@@ -142,6 +170,10 @@ Register register_of(const Row& row) {
   for (const Live& l : row.live) out.count(l, baseline_of(row.baselines, l.dot.actor));
   const auto has_bound = [](const Live& l) { return l.bound != ScoreBound::none; };
   if (out.siblings > 1 && std::ranges::any_of(row.live, has_bound)) apply_bounds(row, out);
+  // The sums tell the basis of a score from that of a field, because the totals of scores are always decimal.
+  if (out.decimals && out.winner != nullptr &&
+      std::ranges::any_of(out.winner->basis, is_decimal_sum, &BasisWrite::sum))
+    out.decimals = added_to_score(row, *out.winner);
   return out;
 }
 
@@ -252,10 +284,10 @@ std::vector<Dot> order_siblings(Row& row) {
   return met;
 }
 
-Siblings siblings_of(std::vector<Live>&& live, std::optional<Bytes> added) {
+Siblings siblings_of(std::vector<Live>&& live, std::optional<Bytes> added, Baselines baselines) {
   Siblings out;
   out.added = std::move(added);
-  Row row{.live = std::move(live)};
+  Row row{.live = std::move(live), .baselines = std::move(baselines)};
   const std::vector<Dot> met = order_siblings(row);
   for (Live& l : row.live) {
     if (l.is_total()) {

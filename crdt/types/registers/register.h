@@ -8,6 +8,7 @@
 //
 // Integer totals are added to the winning sibling only if it is an integer. Once any total is decimal
 // (crdt/rows/totals.h), all totals are added, exactly, to a winner that is any decimal number.
+// The increments that a winning score already includes (Live::basis) are left out.
 
 #include <optional>
 #include <string>
@@ -25,6 +26,7 @@ struct Register {
   Int128 sum = 0;                     // the sum of the integer totals, minus their baselines
   std::optional<Decimal> decimals;    // the same sum for the decimal totals, if there are any
   uint32_t siblings = 0, totals = 0;  // Bounds that the winner meets do not count as siblings.
+  std::vector<Dot> unmet;             // the scores of ZADD LT that lie below the winner
 
   bool empty() const { return siblings == 0 && totals == 0; }
   // If false, a read returns only the winner, because there are no increments or the winner is not a number.
@@ -102,7 +104,7 @@ struct Siblings {
 // winner meets, and returns their dots.
 std::vector<Dot> order_siblings(Row& row);
 // `live` are all live dots of the register, and `added` is Siblings::added.
-Siblings siblings_of(std::vector<Live>&& live, std::optional<Bytes> added);
+Siblings siblings_of(std::vector<Live>&& live, std::optional<Bytes> added, Baselines baselines = {});
 std::optional<Bytes> added_to(const Register& shown);
 // Returns a baseline for the increments of `total` that a client's context has seen, if there are any.
 std::optional<Baseline> named_baseline(const Live& total, const NamedContext& named);

@@ -120,7 +120,11 @@ JournalRecord record_of(const Live& l, const std::vector<Live>& beside) {
   const auto began_with_it = [&](const Live& total) {
     return total.dot.actor == l.dot.actor && (total.started == l.dot.counter || !total.earlier.empty());
   };
-  if (std::ranges::any_of(beside, began_with_it)) out.loser.actor.random ^= 1;
+  const auto is_own_total = [&](const BasisWrite& included) {
+    return included.dot.actor == l.dot.actor && is_decimal_sum(included.sum);
+  };
+  if (std::ranges::any_of(beside, began_with_it) || std::ranges::any_of(l.basis, is_own_total))
+    out.loser.actor.random ^= 1;
   return out;
 }
 

@@ -112,8 +112,8 @@ ItemContent register_content(Row&& row, KeyView key, bool has_own_times) {
   NamedContext totals;
   for (const Live& l : row.live)
     if (l.is_total()) totals.dots.push_back({l.dot, l.started, l.sum});
+  if (row.live.size() > 1 + shown.totals) order_siblings(row);
   std::erase_if(row.live, [](const Live& l) { return l.is_total(); });
-  if (row.live.size() > 1) order_siblings(row);
   std::vector<PieceValue>& values = out.item.values;
   for (Live& l : row.live) {
     if (is_repeated(values, l)) continue;

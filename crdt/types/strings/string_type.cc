@@ -28,7 +28,11 @@ void for_each_live(const KeyState& key, const Visit& visit) {
 void give_timer_to_value(const DraftWrites& writes, Part& string, Part* total) {
   const auto value = std::ranges::find_if(string.live, [&](const Live& l) { return writes.contains(l.dot); });
   if (value == string.live.end() || string.timers.empty()) return;
-  const Timer timer = std::move(string.timers.front());
+  Timer timer = std::move(string.timers.front());
+  std::erase_if(timer.names, [&](const Dot& named) {
+    return value->builds_on(named) && writes.stored.clock().contains(named);
+  });
+  if (timer.until_ms == kNever) value->basis.clear();
   string.timers.clear();
   value->until_ms = timer.until_ms;
   value->timed = writes.sharing == DotSharing::within_rows;

@@ -1,7 +1,10 @@
 #include <cmath>
 #include <map>
 
+#include "crdt/base/canary.h"
 #include "crdt/base/score.h"
+#include "crdt/replica/replica.h"
+#include "crdt/types/maps/field.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/zsets/zsets.h"
 
@@ -43,6 +46,35 @@ Result<Mutation> add_to_score(Replica& replica, KeyView name, const Scored& amou
   return out;
 }
 
+// Changes a part that replaces a member, so that the new score includes the increments instead of removing
+// them. They then still count on top of a concurrent score (rule 54 of docs/internals/replication.md).
+void include_increments(const KeyState& key, Part& part) {
+  if (part.name.tag != kTag || part.baselines.empty() || canary(Canary::bound_removes_increments)) return;
+  const Row row = key.get(part.name).value_or(Row());
+  Live score = part.live.front();
+  if (!std::isfinite(score_in(score.value)) || !register_of(row).takes_increments()) return;
+  for (const auto& [actor, seen] : part.baselines)
+    if (row.baseline_of(actor) != seen) score.basis.push_back({{actor, seen.counter}, seen.sum});
+  // A total that dwarfs the score would have too few digits for later increments, so it is removed after all.
+  constexpr int kSpareDigits = 16;
+  const int magnitude_max =
+      std::max(0, Decimal::parse(score.value).value_or(Decimal()).magnitude()) + kSpareDigits;
+  const auto is_huge = [&](const BasisWrite& total) {
+    return unpack_sum(total.sum).magnitude() > magnitude_max;
+  };
+  if (score.basis.empty() || std::ranges::any_of(score.basis, is_huge)) return;
+  part = maps::remove_siblings(key, part.name, row);
+  part.baselines = key.stored(part.name).baselines;
+  // A bound stays if it lacks an included increment that has not arrived, because it may yet become the
+  // winner.
+  for (const Live& l : row.live)
+    for (const BasisWrite& included : score.basis)
+      if (l.bound == score.bound && !key.clock().contains(included.dot) && !l.builds_on(included.dot))
+        let_stand(part, l.dot);
+  insert_sorted(part.live, std::move(score));
+  part.subject = row.subject;
+}
+
 }  // namespace
 
 void give_bound(Delta& delta, ScoreBound bound) {
@@ -82,8 +114,14 @@ Result<Mutation> set(Replica& replica, KeyView name, const std::vector<Scored>& 
   Result<Mutation> out = write_scores(replica, name, allowed, dot, hlc);
   if (!out) return out;
   out->count = counted;
-  if (out->delta && (conditions.only_greater || conditions.only_less))
-    give_bound(out->update(), conditions.only_greater ? ScoreBound::at_least : ScoreBound::at_most);
+  if (!out->delta || (!conditions.only_greater && !conditions.only_less)) return out;
+  Delta& delta = out->update();
+  give_bound(delta, conditions.only_greater ? ScoreBound::at_least : ScoreBound::at_most);
+  const auto has_baselines = [](const Part& part) { return !part.baselines.empty(); };
+  if (replica.origin().records_basis && std::ranges::any_of(delta.parts, has_baselines)) {
+    const KeyState key(replica, name, KeyState::to_read);
+    for (Part& part : delta.parts) include_increments(key, part);
+  }
   return out;
 }
 

@@ -279,8 +279,7 @@ bool WritePath::write_delta(Write& write) {
                   mutation ? response_of(request, *mutation) : rejected(mutation.error()));
     return true;
   }
-  if (partition.data().dated() || request.expiry.gives_deadline())
-    give_deadline(partition.data(), request, write.stamp, *mutation);
+  give_deadline(partition.data(), request, write.stamp, *mutation);
   crdt::Delta& delta = mutation->update();
   if (delta.rows() > kPartsMax)
     return refuse({Errc::too_large, "the update changes " + std::to_string(delta.rows()) +

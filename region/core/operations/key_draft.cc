@@ -154,6 +154,7 @@ void KeyDraft::flush_buffer() {
   if (!buffer || buffer->changes + buffer->ttl_changes == 0) return;
   Meter* const meter = std::exchange(meter_, nullptr);
   crdt::Replica& shown = data();
+  shown.set_origin(setting_.origin);
   const Dot dot = &shown == &stored_ ? setting_.first_dot : rows().next_dot();
   Request write{.op = buffer->changes > 0 ? Op::bitfield : Op::expire, .key = key_};
   if (buffer->ttl_changes > 0) write.expiry = {Expiry::Kind::at, shown.lead().to_real(buffer->until_ms)};
@@ -181,7 +182,7 @@ void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
 
 void KeyDraft::enter_delta(const Request& write, crdt::Mutation& mutation) {
   crdt::Replica& shown = data();
-  if (shown.dated() || write.expiry.gives_deadline()) give_deadline(shown, write, setting_.stamp, mutation);
+  give_deadline(shown, write, setting_.stamp, mutation);
   crdt::Delta& delta = mutation.update();
   if (has_trait(write.op, op_table::kExpiresFields))
     first_field_expiry_ =

@@ -35,6 +35,15 @@ bool replaces_all(const Request& request) {
          (request.op == Op::set_context && request.args.size() == 1);
 }
 
+// Whether the write must prepare for a concurrent EXPIRE, even if its partition has no TTL yet.
+bool needs_ttl_basis(const crdt::Replica& data, const Request& request, crdt::Mutation& mutation) {
+  if (!data.origin().records_basis || mutation.until_ms || has_trait(request.op, op_table::kChangesTtl))
+    return false;
+  if (replaces_all(request) && request.expiry.kind == Expiry::Kind::none) return false;
+  const crdt::Part* string = crdt::find_part(mutation.update(), crdt::string_row());
+  return string != nullptr && !string->live.empty();
+}
+
 // Rewrites an update that replaces a collection, so that it removes the unexpired items one by one. Clearing
 // the collection would also remove the expired items, whose TTL another region may have extended. The update
 // stays unchanged if the key has too many unexpired items.
@@ -200,6 +209,10 @@ bool stores_beside_expired(const crdt::Replica& data, const Request& request) {
 }
 
 void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp, crdt::Mutation& mutation) {
+  if (!data.dated() && !request.expiry.gives_deadline()) {
+    if (needs_ttl_basis(data, request, mutation)) crdt::mark_kept_ttl(data, mutation.update());
+    return;
+  }
   if (has_trait(request.op, op_table::kChangesTtl)) return;
   std::optional<uint64_t> until_ms = mutation.until_ms;
   if (request.expiry.gives_deadline() && !has_trait(request.op, op_table::kExpiresFields))

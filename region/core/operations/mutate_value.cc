@@ -11,6 +11,7 @@
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/mutate_conflicts.h"
 #include "region/core/operations/reads.h"
+#include "region/core/replica/origin.h"
 #include "region/core/replica/partition.h"
 #include "region/request/arguments.h"
 #include "region/request/dispatch.h"
@@ -59,6 +60,7 @@ Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request,
 Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition, const Request& request,
                                      const Dot& dot, crdt::Hlc stamp) {
   if (partition.awaits_merge(request)) partition.finish_merge();
+  partition.data().set_origin(origin_of(node));
   // Here the delta of a large set may omit parts to save memory. mutate_value() does not allow that, because
   // scripts and transactions use it too, and their KeyDraft needs all parts.
   if (request.op == Op::sreplace && !has_condition(request))

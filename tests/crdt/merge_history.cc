@@ -1,0 +1,286 @@
+#include "tests/crdt/merge_history.h"
+
+#include <array>
+#include <deque>
+
+#include "crdt/base/prng.h"
+#include "crdt/replica/conflicts.h"
+#include "crdt/replica/draft.h"
+#include "crdt/replica/expiry.h"
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/strings/strings.h"
+#include "crdt/types/zsets/zsets.h"
+#include "tests/crdt/map_rows.h"
+
+namespace atolldb::crdt {
+
+namespace {
+
+// Each letter is a command on a string or field: Set, Keep the TTL, Increment, set if Not present, Delete,
+// Expire, expire Later, Persist. Brackets enclose a transaction.
+struct FirstTtlStory {
+  BytesView before, in_eu, in_us;
+  bool expires;
+};
+constexpr auto kFirstTtlStories = std::to_array<FirstTtlStory>({
+    {"S", "E", "K", true},
+    {"SKK", "E", "KK", true},
+    {"S", "LE", "[KK]", true},
+    {"[SK]", "E", "K", true},
+    {"S", "KE", "K", true},
+    {"S", "EKK", "K", true},
+    {"S", "[KE]", "K", true},
+    {"S", "E", "KI", true},
+    {"II", "E", "K", true},
+    {"SLP", "E", "K", true},
+    {"SLPK", "EK", "K", true},
+    {"S", "E", "SK", false},
+    {"S", "E", "[SK]", false},
+    {"S", "E", "DK", false},
+    {"S", "E", "LPK", false},
+    {"S", "E", "[KLP]", false},
+    {"S", "EP", "K", false},
+    {"S", "SE", "K", false},
+});
+
+class MergeHistory {
+ public:
+  explicit MergeHistory(uint64_t seed) : dice_(seed), is_field_(seed % 2 == 0) {
+    for (uint16_t number = 0; number < 3; ++number) regions_.emplace_back(number);
+    set_time(1);
+  }
+
+  std::string run_first_ttl(const FirstTtlStory& story) {
+    Region &eu = regions_[0], &us = regions_[1];
+    run(eu, story.before);
+    converge();
+    run(eu, story.in_eu);
+    run(us, story.in_us);
+    converge();
+    expect(life(us).until_ms == (story.expires ? 1 + kShortMs : kNever), "the TTL is wrong");
+    set_time(1 + kShortMs);
+    expect(life(us).present != story.expires, "the value ignores a TTL, or has a foreign one");
+    if (!story.expires) return fault_;
+    run(us, "N");
+    const auto all = is_field_ ? maps::siblings(us.replica, "k", "f") : strings::siblings(us.replica, "k");
+    expect(all->values.size() == 1, "a new life brings the expired value back");
+    remove_all_expired(eu);
+    expect(!life(eu).present, "a removal brings the expired value back");
+    expect(!conflicts_at(eu.replica, "k", journal_place()).empty(), "the journal lacks the expired value");
+    return fault_;
+  }
+
+  // The region with the shorter TTL overwrites the anchor of the longer TTL.
+  std::string run_two_ttls() {
+    Region &eu = regions_[0], &us = regions_[1];
+    const auto set_field = [this](Region& region) {
+      commit(region,
+             dated(region.replica, maps::set(region.replica, "k", {{"f", "1"}}, region.next, stamp())));
+    };
+    set_field(eu);
+    converge();
+    run(eu, "L");
+    set_field(us);
+    run(us, "E");
+    converge();
+    set_time(1 + kShortMs);
+    remove_all_expired(eu);
+    expect(life(eu).until_ms == 1 + kLongMs, "the hash has lost the longer TTL");
+    set_time(1 + kLongMs);
+    remove_all_expired(eu);
+    expect(!life(eu).present && inspect(eu.replica, "k", 0).timers.empty(), "the hash is not removed");
+    return fault_;
+  }
+
+  // Whatever has arrived, each command has the effect that it has in Redis.
+  std::string run_random_ttls() {
+    for (int step = 0; step < kSteps && fault_.empty(); ++step) {
+      Region& region = regions_[dice_.below(3)];
+      if (dice_.chance(1, 8)) set_time(region.replica.time() + kShortMs / 2);
+      for (const Delta& update : updates_)
+        if (dice_.chance(1, 3)) merge(region, update);
+      const Life before = life(region);
+      const char command = "SKKKKKELPD"[dice_.below(10)];
+      run(region, {&command, 1});
+      const Life after = life(region);
+      // An EXPIRE that has overtaken its value may take effect with this write.
+      if (command == 'K' && (before.until_ms != kNever || !has_early_timer(region)))
+        expect(after.present && after.until_ms == before.until_ms, "a write changes the TTL");
+      if (command == 'S' || command == 'P') expect(after.until_ms == kNever, "a TTL stays");
+    }
+    converge();
+    Region& eu = regions_[0];
+    for (int round = 0; round < 4; ++round) {
+      set_time(eu.replica.time() + kShortMs);
+      const Life before = life(eu);
+      remove_all_expired(eu);
+      expect(life(eu).present == before.present && life(eu).until_ms == before.until_ms,
+             "a removal changes the TTL");
+    }
+    return fault_;
+  }
+
+  // All commands move the score in one direction, so no update may move it back.
+  std::string run_random_scores(double direction) {
+    Region& eu = regions_[0];
+    commit(eu, zsets::set(eu.replica, "k", {{"m", 0}}, {}, false, eu.next, stamp())->delta);
+    converge();
+    for (int step = 0; step < kSteps; ++step) {
+      Region& region = regions_[dice_.below(3)];
+      const double before = score(region.replica);
+      if (dice_.chance(1, 3))
+        move_score(region, direction);
+      else
+        merge(region, updates_[updates_.size() - 1 - dice_.below(std::min<size_t>(5, updates_.size()))]);
+      expect(direction * (score(region.replica) - before) >= 0, "a score moves back");
+    }
+    converge();
+    const double shown = score(eu.replica);
+    Siblings all = *maps::siblings(eu.replica, "k", "m", RowTag::scored);
+    expect(all.values.size() == 1, "bounds are in conflict");
+    std::erase_if(all.context.dots, [](const auto& named) { return named.total_started.has_value(); });
+    commit(eu, maps::set_with_context(eu.replica, "k", {"m", all.values[0]}, all.context, eu.next, stamp(),
+                                      RowTag::scored)
+                   ->delta);
+    expect(score(eu.replica) == shown, "writing the winning value again changes the score");
+    return fault_;
+  }
+
+ private:
+  static constexpr uint64_t kShortMs = 1'000, kLongMs = 3'000;
+  static constexpr int kSteps = 40;
+
+  struct Region {
+    explicit Region(uint16_t number) : next{{NodeNumber{number}, 1, 1}, 1} {
+      replica.set_origin({.region = RegionId{number}, .regions = 3, .records_basis = true});
+    }
+    Dot next;
+    MapRows rows;
+    Replica replica{PartitionId{0}, {{1, 2}, 1}, rows};
+  };
+
+  void expect(bool holds, const char* otherwise) {
+    if (!holds && fault_.empty()) fault_ = otherwise;
+  }
+  Hlc stamp() { return {Hlc::from_wall(regions_[0].replica.time()).value + ++stamps_}; }
+  void set_time(uint64_t now_ms) {
+    for (Region& region : regions_) region.replica.set_time(now_ms);
+  }
+
+  static void merge(Region& region, const Delta& update) {
+    if (region.replica.ready(update) && !region.replica.clock().covers(update.dots))
+      region.replica.apply(update);
+  }
+  bool commit(Region& region, const std::optional<Delta>& update) {
+    if (!update) return false;
+    ++region.next.counter;
+    merge(region, updates_.emplace_back(*decode_update(encode(*update))));
+    return true;
+  }
+  void converge() {
+    for (Region& region : regions_) {
+      for (const Delta& update : updates_) merge(region, update);
+      expect(region.replica.digest() == regions_[0].replica.digest(), "the regions differ");
+    }
+  }
+  void remove_all_expired(Region& region) {
+    while (commit(region, remove_expired(region.replica, "k", region.next).delta)) continue;
+  }
+
+  static Draft draft_of(Region& region) {
+    return {region.replica, "k", region.next, DotSharing::within_rows, [](BytesView, bool) { return true; }};
+  }
+  static Delta dated(Replica& data, Result<Mutation> made) {
+    date(data, made->update(), {}, false);
+    return made->update();
+  }
+
+  static double score(Replica& data) { return zsets::scores(data, "k", {"m"})->front().value_or(0); }
+
+  // One update holds up to three increments and bounds.
+  void move_score(Region& region, double direction) {
+    Draft draft = draft_of(region);
+    Replica& data = draft.data();
+    data.set_origin(region.replica.origin());
+    const zsets::Conditions bound{.only_greater = direction > 0, .only_less = direction < 0};
+    double wanted = score(data);
+    for (uint64_t left = 1 + dice_.below(3); left > 0; --left) {
+      const double amount = direction * static_cast<double>(1 + dice_.below(100));
+      wanted += amount;
+      draft.apply(
+          dated(data, dice_.chance(1, 2)
+                          ? zsets::add(data, "k", {"m", amount}, {}, draft.next_dot(), stamp())
+                          : zsets::set(data, "k", {{"m", wanted}}, bound, false, draft.next_dot(), stamp())));
+    }
+    commit(region, draft.update());
+    expect(score(region.replica) == wanted, "a command gives another score than in Redis");
+  }
+
+  static bool has_early_timer(const Region& region) {
+    const auto has_arrived = [&](const Dot& dot) { return region.replica.clock().contains(dot); };
+    const Row string = KeyRows(region.replica, "k").stored(string_row());
+    return std::ranges::any_of(
+        string.timers, [&](const Timer& timer) { return !std::ranges::all_of(timer.names, has_arrived); });
+  }
+
+  Life life(Region& region) const {
+    if (!is_field_) return life_of(region.replica, "k");
+    const maps::FieldLife field = maps::lives(region.replica, "k", {"f"})->front();
+    return {field.present, field.until_ms};
+  }
+
+  std::optional<Delta> update_of(Replica& data, char command, const Dot& dot) {
+    if (command == 'E' || command == 'L' || command == 'P') {
+      const uint64_t until_ms = command == 'P' ? kNever : data.time() + (command == 'E' ? kShortMs : kLongMs);
+      return is_field_ ? maps::expire(data, "k", {"f"}, until_ms, dot, stamp())->delta
+                       : set_deadline(data, "k", until_ms, dot, stamp())->delta;
+    }
+    if (command == 'I')
+      return dated(data, is_field_ ? maps::add(data, "k", "f", 1, dot, stamp())
+                                   : counters::add(data, "k", 1, dot, stamp()));
+    const std::optional<uint64_t> until_ms = command == 'K' ? std::nullopt : std::optional(kNever);
+    Result<Mutation> made = command == 'D' ? data.del("k", dot, stamp())
+                            : is_field_
+                                ? maps::set(data, "k", {{"f", "1"}}, dot, stamp(), RowTag::field, until_ms)
+                                : strings::set(data, "k", "1", dot, stamp());
+    if (!made->delta) return std::nullopt;
+    if (command == 'N') spare_expired(data, made->update());
+    date(data, made->update(), until_ms, false);
+    if (command == 'K') mark_kept_ttl(data, made->update());
+    return made->delta;
+  }
+
+  void run(Region& region, BytesView commands) {
+    if (!commands.starts_with('[')) {
+      for (const char command : commands) commit(region, update_of(region.replica, command, region.next));
+      return;
+    }
+    Draft draft = draft_of(region);
+    for (const char command : commands.substr(1, commands.size() - 2)) {
+      draft.data().set_origin(region.replica.origin());
+      const Delta write = update_of(draft.data(), command, draft.next_dot()).value_or(Delta());
+      !is_field_&& command == 'K' ? draft.replace(write) : draft.apply(write);
+    }
+    commit(region, draft.update());
+  }
+
+  Prng dice_;
+  const bool is_field_;
+  std::deque<Region> regions_;
+  std::vector<Delta> updates_;
+  uint64_t stamps_ = 0;
+  std::string fault_;
+};
+
+}  // namespace
+
+std::string run_merge_history(uint64_t seed) {
+  MergeHistory history(seed);
+  if (seed == 1) return history.run_two_ttls();
+  if (const uint64_t story = seed / 2 - 1; story < kFirstTtlStories.size())
+    return history.run_first_ttl(kFirstTtlStories.at(story));
+  return seed % 4 < 2 ? history.run_random_ttls() : history.run_random_scores(seed % 2 == 0 ? 1 : -1);
+}
+
+}  // namespace atolldb::crdt
