@@ -113,12 +113,17 @@ class PartTimes {
     if (data_.counts().count(data_, key_.prefix(), tag)) return;
     std::vector<std::pair<crdt::RowName, Bytes>> rows;
     size_t bytes_read = 0;
+    // While a timer extends every own time since `after_ms_`, further rows can end only with a timer.
+    const auto extends_own_times = [this](const crdt::Timer& timer) {
+      return timer.of_items && key_.lifetimes().is_in_force(timer) && timer.since.wall_ms() <= after_ms_;
+    };
+    const bool goes_on = reads_all_ && std::ranges::none_of(key_.lifetimes().timers(), extends_own_times);
     key_.walk_stored(tag, [&](BytesView row_key, BytesView bytes) {
       ++found_.rows_read;
       if (rows.size() >= kExpiringRowsMax || bytes_read >= kExpiringBytesMax) {
         note_own_times(crdt::name_in(row_key), bytes);
         found_.has_unread_rows = !reads_all_;
-        return reads_all_;
+        return goes_on;
       }
       rows.emplace_back(crdt::name_in(row_key), bytes);
       bytes_read += bytes.size();
