@@ -4,6 +4,7 @@
 
 #include <set>
 
+#include "crdt/replica/replica.h"
 #include "crdt/types/streams/stream.h"
 
 namespace atolldb::crdt::streams {
