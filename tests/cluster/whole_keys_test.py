@@ -93,6 +93,7 @@ class WholeKeysTest(FeedTest):
                    | cases(["set"], "SREM K 1") | cases(["zset"], "ZREM K f") | cases(["hash", "sums"], "HDEL K f"))
         replaced = (cases(TYPES, "RENAME S K", "COPY S K REPLACE", "RESTORE K 0 PAYLOAD REPLACE", "EVAL; RENAME S K")
                     | cases(["string"], "MULTI; DEL K; SETNX K 2; EXEC") | cases(["list"], "SORT S STORE K")
+                    | cases(["list"], "MULTI; LTRIM K 1 0; RPUSH K 2; EXEC", "RPUSH K 3; LTRIM K 1 0; RPUSH K 2")
                     | cases(["hash"], "HGETDEL K FIELDS 1 f; HSETNX K f 2"))
         joined = (cases(TYPES, "RENAMENX S K", "COPY S K", "RESTORE K 0 PAYLOAD", "EVAL; RENAMENX S K")
                   | cases(["string"], "BITOP OR K S K"))

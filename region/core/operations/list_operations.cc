@@ -5,9 +5,11 @@
 #include "crdt/types/lists/lists.h"
 #include "crdt/types/registers/register.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
+#include "region/request/list_clearing.h"
 #include "region/request/request_list.h"
 
 namespace atolldb::region {
@@ -132,7 +134,13 @@ Result<crdt::Mutation> trim_items(crdt::Replica& data, const Request& request, c
                                   crdt::Hlc stamp) {
   const auto kept = list_range_of(request);
   if (!kept) return kept.error();
-  return crdt::lists::trim(data, {request.key, dot, stamp}, *kept);
+  Result<crdt::Mutation> out = crdt::lists::trim(data, {request.key, dot, stamp}, *kept);
+  if (!out || !data.dated() || !is_always_empty(kept->first, kept->last)) return out;
+  // Such a range would also remove the expired items if another region has extended their TTL.
+  if (!out->delta) return delete_expired(data, request.key, crdt::Type::list, dot, stamp);
+  if (crdt::find_part(out->update(), crdt::header_row()) == nullptr)
+    out->delta = data.del(request.key, dot, stamp)->delta;
+  return out;
 }
 
 }  // namespace atolldb::region
