@@ -143,8 +143,8 @@ bool mark_early_entries(std::deque<Step>& steps, const TransactionPlan& plan) {
 }
 
 // Puts a `combine` step before the hidden steps, unless `run` begins with one, and an `unhold` step behind
-// the last step that they may have to follow. Returns false if there are too many groups between the two.
-bool enclose_hidden(std::vector<Step>& run, bool may_hide) {
+// the last step that they may have to follow.
+void enclose_hidden(std::vector<Step>& run, bool may_hide) {
   const bool combines = run.front().kind == Step::Kind::combine;
   const auto first = combines ? 0 : std::ranges::find_if(run, &Step::hides) - run.begin();
   uint32_t hidden_until = 0;
@@ -154,16 +154,15 @@ bool enclose_hidden(std::vector<Step>& run, bool may_hide) {
       end = step + 1;
     if (step->hides) hidden_until = std::max(hidden_until, step->pieces.back().command);
   }
-  if (hidden_until == 0) return true;
+  if (hidden_until == 0) return;
   if (!may_hide || static_cast<size_t>(std::ranges::count_if(run.begin() + first, end, &Step::has_key)) >
                        kHidingGroupsMax) {
     for (Step& step : run) step.hides = false;
-    return !may_hide;
+    return;
   }
   if (end != run.end()) end->joins = false;
   run.insert(end, Step{.kind = Step::Kind::unhold});
   (combines ? run.begin() : run.insert(run.begin() + first, Step{.kind = Step::Kind::combine}))->hides = true;
-  return true;
 }
 
 uint32_t last_write_of(const Step& step, const TransactionPlan& plan) {
@@ -267,7 +266,7 @@ void delay_entries(std::deque<Step>& steps, const std::vector<QueuedCommand>& co
   delay_chain(interleave(combined, entries), fixed, delay);
 }
 
-bool guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool may_hide) {
+void guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool may_hide) {
   const bool has_early = mark_early_entries(steps, plan);
   FirstWrites running(plan, steps);
   for (Step& step : steps) {
@@ -275,24 +274,16 @@ bool guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool ma
     if (!step.joins) running.clear();
     running.add(step);
   }
-  if (!has_early) return true;
+  if (!has_early) return;
   std::deque<Step> rest = std::exchange(steps, {});
   for (auto first = rest.begin(), end = first; first != rest.end(); first = end) {
     end = std::find_if(first + 1, rest.end(), [&](const Step& step) {
       return step.kind == Step::Kind::combine || ends_hiding(step, plan);
     });
     std::vector<Step> run(std::make_move_iterator(first), std::make_move_iterator(end));
-    if (!enclose_hidden(run, may_hide)) return false;
+    enclose_hidden(run, may_hide);
     std::ranges::move(run, std::back_inserter(steps));
   }
-  return true;
-}
-
-std::string too_many_to_hide() {
-  return kTooLarge +
-         ("keeping the order of this transaction's writes would lock more than " +
-          std::to_string(kHidingGroupsMax)) +
-         " groups of keys; put the commands on each key next to each other, or send smaller transactions";
 }
 
 // Dry runs follow the flushes and barriers before their commands. The transaction has no locks there.

@@ -6,7 +6,6 @@
 #include <deque>
 #include <functional>
 #include <span>
-#include <string>
 #include <tuple>
 #include <vector>
 
@@ -38,9 +37,7 @@ void delay_entries(std::deque<Step>& steps, const std::vector<QueuedCommand>& co
 inline constexpr size_t kHidingGroupsMax = 4'096;
 // Takes steps in their final order. Keeps an entry from running beside an earlier write of another kind. With
 // `may_hide`, an entry that runs before such a write stays locked against reads until that write is done.
-// Returns false if that takes too many locks. The transaction is then refused with too_many_to_hide().
-bool guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool may_hide);
-std::string too_many_to_hide();
+void guard_entries(std::deque<Step>& steps, const TransactionPlan& plan, bool may_hide);
 // A write can overtake an earlier command of another group, and could then not be undone if that command were
 // refused. This marks the overtaken groups, and inserts the steps that try them first.
 void add_dry_runs(std::deque<Step>& steps, const TransactionPlan& plan);

@@ -132,7 +132,7 @@ class Planner {
     if (!std::ranges::is_sorted(steps_, {}, place_of)) std::ranges::stable_sort(steps_, {}, place_of);
     mark_joins();
     if (steps_.size() <= 1) return;
-    if (!guard_entries(steps_, plan, grouping == Grouping::hiding)) refusal_ = too_many_to_hide();
+    guard_entries(steps_, plan, grouping == Grouping::hiding);
     add_dry_runs(steps_, plan);
   }
 

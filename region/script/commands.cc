@@ -35,11 +35,17 @@ bool is_for_scripts(const Command& command, bool has_groups) {
          BytesView(command.group) != "atoll";
 }
 
-// Scripts may probe for the other commands, such as INFO, with redis.pcall().
-bool carries_data(const Command& command) {
-  if ((command.flags & (Command::kAtOnce | Command::kScript)) != 0) return false;
-  return !command.keys.empty() || resp::walks_database(command) ||
-         (command.flags & (Command::kWrite | Command::kPublishes)) != 0;
+// Scripts may probe for the other commands, such as INFO and OBJECT FREQ, with redis.pcall(). `command` is
+// nullptr if Atoll does not offer it.
+bool carries_data(const Command* command, const std::vector<BytesView>& words) {
+  if (command == nullptr)
+    return resp::equals(words[0], "migrate") || resp::equals(words[0], "swapdb") ||
+           resp::equals(words[0], "restore-asking");
+  if ((command->flags & (Command::kAtOnce | Command::kScript)) != 0 ||
+      resp::subcommand_fault(*command, words))
+    return false;
+  return !command->keys.empty() || resp::walks_database(*command) ||
+         (command->flags & (Command::kWrite | Command::kPublishes)) != 0;
 }
 
 // Returns how many random draws with repetition the command requests through a negative count.
@@ -128,19 +134,19 @@ Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
   command_ = resp::find_command(words.front());
   check_ = {};
   run_command(run, words, out);
-  if (!run.budget.is_spent()) end_if_refused(run, out.front());
+  if (!run.budget.is_spent()) end_if_refused(run, words, out.front());
   return run.budget.spend_bytes(out.size()) ? std::move(out).joined() : Bytes();
 }
 
 // A script for Redis does not expect a refusal, and might go on to delete what it has failed to copy.
-void Commands::end_if_refused(Run& run, BytesView reply) const {
+void Commands::end_if_refused(Run& run, const std::vector<BytesView>& words, BytesView reply) const {
   const std::optional<Error> refusal = check_.refusal_in(reply);
   if (!refusal) return;
   // Redis, too, checks the user's permissions while a script runs.
   if (refusal->code == Errc::forbidden && !region::KeyRights(region::key_rights_of(run.script)).is_confined())
     return;
   run.refusal = refusal->code;
-  if (command_ != nullptr && !carries_data(*command_)) return;
+  if (!carries_data(command_, words)) return;
   run.fatal_error = reply.substr(1, reply.find('\r') - 1);
   run.budget.spend_all();
 }

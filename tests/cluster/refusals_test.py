@@ -36,6 +36,17 @@ class Refusals(SharedClusterTest):
             self.assertIn("TOOLARGE", str(body))
         self.assertEqual(client.call("GET", "inbox"), b"mail")
 
+    def test_a_script_probes_for_commands(self):
+        script = "return redis.pcall(unpack(ARGV)).err and redis.call('DEL', KEYS[1])"
+        for probe in ("INFO", "CLUSTER INFO", "MODULE LIST", "OBJECT FREQ inbox", "JSON.GET inbox"):
+            self.assertEqual(self.connect().call("EVAL", script, 1, "inbox", *probe.split()), 1, probe)
+
+    def test_a_bulk_load_interleaves_many_groups(self):
+        client = self.connect()
+        commands = [words for n in range(4200) for words in (("RPUSH", n, "job"), ("SADD", "index", n))]
+        client.raw(b"".join(Client.encode(*words) for words in (("MULTI",), *commands, ("EXEC",))))
+        self.assertEqual([client.read() for _ in range(len(commands) + 2)][-1], [1] * len(commands))
+
     def test_a_read_of_a_stream_is_not_shortened_before_a_delete(self):
         client = self.connect()
         client.call("XGROUP", "CREATE", "log", "group", 0, "MKSTREAM")

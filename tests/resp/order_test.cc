@@ -186,15 +186,6 @@ TEST_CASE("order: the job of a hidden entry takes long, the entry's lock is rene
   CHECK(f.rounds() == "job q?|q|");
 }
 
-TEST_CASE("order: hiding an entry would take too many locks, the transaction is refused", "[resp]") {
-  Bytes lines = "MULTI\nRPUSH job 1\nSADD q job\n";
-  for (int number = 0; number < 4'096; ++number) lines += "SET " + std::to_string(number) + " a\n";
-  OrderFixture f;
-  f.send_lines(lines + "RPUSH job 2\nEXEC\n");
-  CHECK(f.asked.empty());
-  CHECK(f.output().find("-EXECABORT nothing was done: TOOLARGE") != Bytes::npos);
-}
-
 TEST_CASE("order: a rival has taken the lock on a hidden entry's job, the job waits for its turn", "[resp]") {
   OrderFixture f;
   f.send_lines("MULTI\nRPUSH job 1\nSADD q job\nRPUSH job 2\nEXEC\n");
