@@ -172,9 +172,11 @@ class SlowlogTest(ClusterTest):
         self.assertIn("NOPERM", str(watcher.call("SLOWLOG", "RESET")))
         self.assertIn("'operate'", str(watcher.call("CONFIG", "SET", THRESHOLD, 5)))
         shop = self.redis("shop")
-        for words in (["MULTI"], ["SLOWLOG", "GET"], ["CONFIG", "SET", THRESHOLD, 5], ["GET", "shop:a"]):
-            shop.call(*words)
-        self.assertRegex(str(shop.call("EXEC")), "NOPERM.*'operate'")
+        for command, error in ((["SLOWLOG", "GET"], "^EXECABORT .*NOPERM"),
+                               (["CONFIG", "SET", THRESHOLD, 5], "'operate'")):
+            for words in (["MULTI"], command, ["GET", "shop:a"]):
+                shop.call(*words)
+            self.assertRegex(str(shop.call("EXEC")), error)
         self.assertNotIn("waited", str(shop.call("EVAL", "return redis.pcall('SLOWLOG', 'GET')", 0)))
         self.assertEqual(self.atoll("slowlog", user="shop").stdout, "")
 
