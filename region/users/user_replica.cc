@@ -297,7 +297,11 @@ bool UserReplica::has_unshipped_changes() const {
     const auto known = known_.find(peer.node);
     return !peer.local && known != known_.end() && known->second.stored.covers(set_.version());
   };
-  return set_.is_founded() && std::ranges::none_of(port_.peers(), has_all) &&
+  // Two copies survive the loss of a disk, but the removal does not wait for a second node that is down.
+  const std::vector<Peer> peers = port_.peers();
+  const auto reachable =
+      std::ranges::count_if(peers, [](const Peer& peer) { return !peer.local && peer.up; });
+  return set_.is_founded() && std::ranges::count_if(peers, has_all) < (reachable > 1 ? 2 : 1) &&
          !canary(Canary::region_leaves_users);
 }
 
