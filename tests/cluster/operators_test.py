@@ -14,7 +14,7 @@ class OperatorsTest(ClusterTest):
     def test_commands_include_a_region_that_their_file_lacks(self):
         with Installation() as site:
             old = ("-t", site.topology("old.toml", "eu-1"))
-            site.start("eu-1", "old.toml")
+            site.start("eu-1", site.topology("own.toml", "eu-1"))  # The node updates a file that names no peer.
             site.wait_until_ready("eu-1")
             site.start("us-1", site.topology("new.toml", "eu-1", "us-1"), "--join")
             site.atoll("topology", "apply", "new.toml", *old)
