@@ -68,8 +68,8 @@ class Payloads(OneNode):
                                (rdb.payload(2, rdb.number(2501), members, b"\x010"), "Bad data"),
                                (rdb.payload(24, struct.pack("<q", 1 << 50), b"\1\1\1f\1v"), "TOOLARGE"),
                                (rdb.payload(7, rdb.number(1 << 58), b"\0"), "NOTOFFERED")):
-            replies = pipeline(self.redis_client, [["MULTI"], ["RESTORE", "k", 0, payload, "REPLACE"], ["EXEC"]])
-            self.assertIn(error, str(replies[-1][0] if error == "Bad data" else replies[-1].args[0]))
+            pipeline(self.redis_client, [["MULTI"], ["RESTORE", "k", 0, payload, "REPLACE"]])
+            self.assertIn(error, str(self.redis_client.call("EXEC")))
             self.assertEqual(self.call("GET", "k"), b"old")
 
     def test_copies_keep_groups_and_field_ttls(self):
