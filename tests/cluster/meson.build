@@ -83,7 +83,7 @@ test('cluster upgrade from files to commands', python, args: [files('upgrade_com
   env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 test('cluster causes of all alerts', python, args: [files('alert_causes_test.py')], env: cluster_environment,
-  depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
+  depends: [atoll_exe, atolld_exe, shifted_clock], suite: 'long', timeout: 1800)
 test('cluster contexts', python, args: [files('contexts_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster contexts and removals, full size', python, args: [files('contexts_test.py')], env: full_size_environment,

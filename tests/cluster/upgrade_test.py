@@ -233,7 +233,7 @@ class From05(Upgrade, FollowerTest):
     def store(self):
         super().store()
         self.cluster.run("access", "init", "--cluster", "--open", "-t", self.cluster.topology)
-        self.cluster.run("access", "add", "default", "--may", "users", "--no-secret", "-t", self.cluster.topology,
+        self.cluster.run("access", "add", "default", "--may", "users", "-t", self.cluster.topology,
                          "--as", os.path.join(self.cluster.node_dir("eu-1"), "node.key"))
         self.set_user("eu-1", "on >kept >first >second ~shop:* +@all")
         self.folder, self.metrics = Path(self.cluster.root, "backups"), Path(self.cluster.root, "backup.prom")
