@@ -50,6 +50,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   add(Severity::failure, find_refusing_nodes(nodes));
   add(Severity::failure, find_lasting_differences(nodes), kCheckDisks);
   add(Severity::failure, find_stalled_expiry(nodes));
+  add(Severity::failure, find_disputed_time(nodes));
 
   add(Severity::warning, find_weak_writes(nodes));
 
@@ -65,7 +66,6 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   add(Severity::warning, find_differing(nodes));
 
   add(Severity::warning, find_remarks(nodes));
-  add(Severity::warning, find_disputed_time(nodes));
   add(Severity::warning, find_large_partitions(topology.placement, nodes),
       "Spread the data over more databases, hash tags or keys. See \"Large partitions\" on the manual's page "
       "of limits.");

@@ -4,6 +4,7 @@
 
 #include "region/io/daemon_state.h"
 #include "region/io/net/own_address.h"
+#include "region/io/os/clock.h"
 #include "region/io/ports/auditor.h"
 #include "region/io/ports/descriptors.h"
 #include "wan/io/zap_handler.h"
@@ -38,6 +39,13 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.keeps_drafts_open = [&daemon] { return daemon.engine->keeps_drafts_open(); };
   out.copies_keys = [&daemon] { return daemon.engine->copies_keys(); };
   out.shares_reads = [&daemon] { return daemon.engine->shares_reads(); };
+  // Clients compute expiry times from TIME, so a wrong clock of this machine must not show there.
+  out.wall_us = [&daemon] {
+    const auto own_us = static_cast<uint64_t>(read_clock(CLOCK_REALTIME).ns / 1'000);
+    const Now now{Instant{monotonic_time().ns}, own_us / 1'000};
+    const uint64_t agreed_ms = daemon.engine->agreed_time_ms(now);
+    return agreed_ms == now.wall_ms ? own_us : agreed_ms * 1'000;
+  };
   out.refusal_of_regions = [&daemon](auto... write) { return daemon.engine->refusal_of_regions(write...); };
   out.refusal_of_long_key = [&daemon](size_t bytes) { return daemon.engine->refusal_of_long_key(bytes); };
   out.subscriptions = daemon.subscriptions;

@@ -491,6 +491,7 @@ void Engine::handle_stranger_refused(NodeNumber by) {
 std::string Engine::status() const { return impl_->status(); }
 bool Engine::takes_transactions() const { return impl_->node.state().takes_transactions(); }
 bool Engine::copies_keys() const { return impl_->node.state().compatibility.allows(region::Feature::copies); }
+uint64_t Engine::agreed_time_ms(Now now) const { return impl_->node.state().peers.time().agreed_ms(now); }
 bool Engine::shares_reads() const {
   return impl_->node.state().compatibility.allows(region::Feature::shared_reads);
 }

@@ -150,6 +150,8 @@ class Engine {
   bool copies_keys() const;
   // Returns whether all nodes know the messages of Op::get_many.
   bool shares_reads() const;
+  // Returns the time on which the cluster has agreed, in milliseconds since 1970 (rule 67).
+  uint64_t agreed_time_ms(Now now) const;
   // Returns an error if the cluster has agreed on a format without long keys.
   std::optional<Error> refusal_of_long_key(size_t bytes) const;
   // Returns an error if a write that requires so many regions must not begin (copy_waits.h).

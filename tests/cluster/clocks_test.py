@@ -73,6 +73,7 @@ class ClocksTest(unittest.TestCase):
                 site.shift("eu-1", shift)
                 site.kill("eu-1", "eu-2")
                 site.run("eu-1", "eu-2")
+                self.assert_now(int(site.do("eu-1", "TIME")[0]))
                 for key in SESSIONS:
                     self.assertAlmostEqual(site.do("eu-1", "TTL", key), HOUR, delta=600)
                 self.assert_ttls_run(site, "eu-1")

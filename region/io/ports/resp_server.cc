@@ -51,7 +51,6 @@ RespServer::RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, co
     peer.connection.stop();
     took(peer);
   };
-  node_.wall_us = [] { return static_cast<uint64_t>(read_clock(CLOCK_REALTIME).ns / 1'000); };
   node_.note_refused = [this](const resp::Session& session, const char* command) {
     note_refused(session, command);
   };
