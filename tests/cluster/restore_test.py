@@ -55,6 +55,17 @@ class Restores(BackupTest):
             ending.set()
             thread.join()
 
+    def test_a_list_that_was_refilled_since_the_backup_is_kept_and_reported_as_different(self):
+        def refill(*items):
+            return [("MULTI",), ("DEL", "list"), ("RPUSH", "list", *items), ("EXEC",)]
+
+        self.back_up(refill("a", "b"))
+        write(self.cluster, refill("c"))
+        self.assertEqual(self.restore()[0]["read_back"]["different"], 1)
+        self.assertEqual(write(self.cluster, [("LRANGE", "list", 0, -1)]), [[b"c"]])
+        self.restore("--replace")
+        self.assertEqual(write(self.cluster, [("LRANGE", "list", 0, -1)]), [[b"a", b"b"]])
+
     def test_a_backup_of_every_type_from_version_0_4_is_restored_whole(self):
         write(self.cluster, [*every_kind(3), *ordered_kinds(1001)])
         expected = content(self.cluster)

@@ -7,6 +7,7 @@
 
 #include "crdt/base/decimal.h"
 #include "crdt/deltas/context_codec.h"
+#include "crdt/replica/list_versions.h"
 #include "crdt/types/streams/stream_items.h"
 #include "tools/atoll/backup/dump.h"
 #include "tools/atoll/backup/plan.h"
@@ -30,6 +31,16 @@ uint64_t identity_of(const crdt::PieceItem& item, crdt::Piece::Kind kind) {
       .low;
 }
 
+std::optional<crdt::ListVersion> list_version_in(const crdt::Piece& piece) {
+  if (piece.kind != crdt::Piece::Kind::list) return std::nullopt;
+  for (const crdt::PieceItem& item : piece.items) {
+    crdt::RowName row{crdt::RowTag::item, {}};
+    item.name.copy(row.id.data(), row.id.size());
+    if (const auto version = crdt::ListVersion::of(row)) return version;
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 struct ItemHashes {
@@ -50,8 +61,10 @@ struct ReadBack::Check {
   std::vector<ItemHashes> items;
   std::unordered_map<uint64_t, SavedNumber> numbers;  // by the hashes of the items' names
   size_t bytes = 0;
+  std::optional<crdt::ListVersion> list_version;
 
   bool exists = false, has_other_type = false, has_other_content = false, has_wrong_counter = false;
+  bool is_replaced_list = false;  // A restore leaves such a list alone, as it does a newer string (rule 68).
 
   void note_expiry(uint64_t at_ms) {
     first_expiry_ms = std::min(first_expiry_ms, at_ms == 0 ? UINT64_MAX : at_ms);
@@ -68,6 +81,8 @@ struct ReadBack::Check {
 
   void compare(const crdt::Piece& held) {
     exists = true;
+    if (const auto shown = list_version_in(held); shown && list_version)
+      is_replaced_list |= *shown != *list_version;
     has_other_type = has_other_type || held.kind != kind;
     has_other_content = has_other_content || has_other_type || held.until_ms != until_ms;
     for (const crdt::PieceItem& item : held.items) {
@@ -98,7 +113,7 @@ struct ReadBack::Check {
     if (has_wrong_counter && first_expiry_ms > expired_by_ms) return true;
     if (duty == Duty::nothing || last_expiry_ms <= expired_by_ms) return false;
     if (duty == Duty::content && first_expiry_ms > expired_by_ms) return !is_equal(expired_by_ms);
-    return !has_other_type && !has_all_items(expired_by_ms);
+    return !has_other_type && !is_replaced_list && !has_all_items(expired_by_ms);
   }
 };
 
@@ -155,6 +170,7 @@ void ReadBack::expect(const crdt::Piece& piece, Duty duty) {
     next_->note_expiry(piece.until_ms);
     next_->bytes = piece.key.size();
   }
+  if (!next_->list_version) next_->list_version = list_version_in(piece);
   for (const crdt::PieceItem& item : piece.items) {
     next_->items.emplace_back(item, piece.kind);
     if (sums_time_ms_ && duty != Duty::content && piece.kind < crdt::Piece::Kind::list)
