@@ -69,6 +69,13 @@ class FeedStory {
     }
   };
 
+  static bool has_ttl(const CopiedKey& key) {
+    const auto expires = [](const auto& part) { return part.until_ms != 0; };
+    return expires(key) || std::ranges::any_of(key.items, [&](const auto& item) {
+             return expires(item.second) || std::ranges::any_of(item.second.values, expires);
+           });
+  }
+
   // Each region has a counter that tells how fresh a copy is.
   static Bytes tally_of(uint32_t region) { return kFeedGroup + Bytes("tally") + std::to_string(region); }
 
@@ -177,7 +184,10 @@ class FeedStory {
       reader.copy.clear();
       reader.named.clear();
     }
-    for (auto& [key, held] : reader.copy) held.expire(step.time_ms);
+    for (auto& [key, held] : reader.copy) {
+      if (has_ttl(held)) dated_keys_.insert(key);
+      held.expire(step.time_ms);
+    }
     for (const region::Change& change : step.changes) {
       const Key& key = change.piece.key;
       if (!reader.selects(key)) fail(reader, "gets " + key.bytes() + ", which it has not selected");
@@ -235,6 +245,14 @@ class FeedStory {
 
   bool has_damage() const { return world_.probes().count(Probe::partition_reset) > 0; }
 
+  // Entries are kept for an hour of the cluster's time (rule 67). That time can be wrong if most clocks are,
+  // or if a new process has to guess it. A change of the nodes can also turn a minority into a majority.
+  bool may_have_wrong_time() const {
+    const bool has_same_processes = faults_.counts().crashes == 0 && world_.revision().number == 0;
+    return 2 * plan_.clocks_off_s >= 3'600 &&
+           (has_fault(plan_, FaultKind::wall_clock) || (plan_.clock_jumps && !has_same_processes));
+  }
+
   bool has_cause(const Reader& reader, region::ResetCause cause, const crdt::DotSet& done) const {
     // A sync changes rows without their updates if it is abandoned, or if writes overtake its scan.
     // The scrub repairs a flipped row without resetting its partition.
@@ -242,10 +260,9 @@ class FeedStory {
       return has_damage() || faults_.counts().done[static_cast<size_t>(FaultKind::flipped_row)] > 0 ||
              world_.probes().count(Probe::exchange_abandoned) > 0 ||
              world_.probes().count(Probe::exchange_overtaken) > 0;
-    // Entries are kept for an hour of the node's clock.
     if (cause == region::ResetCause::trimmed)
       return plan_.world.feed_bytes_max < kAmpleFeedBytes || has_fault(plan_, FaultKind::full_disk) ||
-             (!has_right_clocks(plan_) && 2 * plan_.clocks_off_s >= 3'600);
+             may_have_wrong_time();
     return cause == region::ResetCause::synced &&
            !done.covers(world_.facts().brought_by_syncs(reader.region, reader.partition));
   }
@@ -280,8 +297,6 @@ class FeedStory {
     TrueKeys& truths = truths_.at(page.cursor);
     const uint64_t time_ms = latest_time_ms(page);
     for (const Key& key : std::exchange(reader.named, {})) reader.copy[key] = truths[key].present;
-    // When most clocks are set back, the expiry times that readers already have become wrong (rule 67).
-    if (has_seen_lead_) return true;
     for (const auto& [key, truth] : truths)
       if (reader.selects(key)) reader.copy.try_emplace(key);
     bool is_equal = true;
@@ -289,7 +304,9 @@ class FeedStory {
       CopiedKey held = copied;
       held.expire(time_ms);
       const TrueKey& truth = truths[key];
-      if (held == truth.present) continue;
+      if (has_ttl(copied) || has_ttl(truth.present) || !truth.aged.empty()) dated_keys_.insert(key);
+      // When most clocks are set back, the expiry times that readers already have become wrong (rule 67).
+      if (held == truth.present || (has_seen_lead_ && dated_keys_.contains(key))) continue;
       is_equal = false;
       reader.obstacle = "differs in " + key.bytes() + " of database " + std::to_string(key.database()) +
                         " at " + std::to_string(time_ms) + "\n    copy:      " + describe(held) +
@@ -309,6 +326,7 @@ class FeedStory {
   const std::vector<Key> routing_keys_ = region::routing_keys(world_.topology().placement);
   std::deque<Reader> readers_;
   std::map<Bytes, TrueKeys> truths_;  // The keys of this map are the cursors of complete pages.
+  std::set<Key> dated_keys_;          // These keys have had a TTL.
   bool has_seen_lead_ = false;
   RedisClient client_{world_};
   std::map<uint32_t, uint64_t> acknowledged_;  // This counts each region's increments of its tally.
