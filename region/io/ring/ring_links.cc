@@ -119,11 +119,13 @@ void RingLinks::adopt(const topology::Topology& topology, const topology::Node& 
   }
   for (size_t i = incoming_.size(); i-- > 0;) {
     const RingSession& session = incoming_[i]->session;
-    const topology::Node* node = session.is_open() ? topology.find(session.peer()) : nullptr;
+    // A handshake gets its key when the peer names itself, and would complete although that peer has left.
+    if (session.peer() == NodeNumber{}) continue;
+    const topology::Node* node = topology.find(session.peer());
     const auto link = links_.find(session.peer());
     const bool changed =
         node == nullptr || (link != links_.end() && node->public_key != link->second.node.public_key);
-    if (session.is_open() && changed) end(*incoming_[i], "the topology has changed");
+    if (changed) end(*incoming_[i], "the topology has changed");
   }
   std::erase_if(links_, [&](const auto& one) {
     const topology::Node* node = topology.find(one.first);
