@@ -11,7 +11,7 @@ namespace atolldb::crdt {
 
 namespace {
 
-// What a write finds in a string or field.
+// Describes what a write finds in a string or field.
 struct KeptTtl {
   uint64_t Live::*own_ms;
   uint64_t now_ms;

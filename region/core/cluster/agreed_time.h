@@ -31,7 +31,7 @@ class AgreedTime {
   // agreed time. A clock that jumps therefore takes its node at most 30 s off.
   static constexpr int64_t kAgreeMs = 10'000, kOwnClockMs = 20'000;
 
-  // What a peer that is up has reported. Times are offsets, except for `stalled_at_ms`.
+  // Holds the report of a peer that is up. Times are offsets, except for `stalled_at_ms`.
   struct Reading {
     int64_t clock = 0;
     std::optional<int64_t> agreed;  // This is empty unless the peer's time is confirmed.

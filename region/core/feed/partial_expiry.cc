@@ -12,7 +12,7 @@ namespace atolldb::region {
 
 namespace {
 
-// So many rows are examined exactly. Of further rows only the own expiry times are read, and only when a time
+// This limits the exact examination. Of further rows only the own expiry times are read, and only when a time
 // has come, not after each update.
 constexpr size_t kExpiringRowsMax = 2'000, kExpiringBytesMax = 1U << 20;
 

@@ -1,5 +1,5 @@
 #pragma once
-// What a node tells its peers and its log about the time (docs/internals/replication.md, rule 67).
+// Defines how a node reports and logs its time (docs/internals/replication.md, rule 67).
 
 #include <cstdint>
 
