@@ -33,8 +33,13 @@ crdt::DotSet WanPort::entered(PartitionId id) const {
 
 std::optional<crdt::Hlc> WanPort::committed_stamp(PartitionId id) const {
   const region::Partition* partition = node_.peek(id);
-  if (!partition->commits.uncommitted().empty() || !partition->commits.bulk().empty()) return std::nullopt;
-  return partition->stamp();
+  if (!partition->commits.bulk().empty()) return std::nullopt;
+  crdt::Hlc latest = partition->stamp();
+  for (const auto& [dot, update] : partition->commits.uncommitted()) {
+    if (update.stamp == crdt::Hlc{}) return std::nullopt;
+    latest = std::min(latest, crdt::Hlc{update.stamp.value - 1});
+  }
+  return latest;
 }
 
 bool WanPort::enter(PartitionId id, BytesView delta) {

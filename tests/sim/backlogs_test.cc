@@ -5,6 +5,7 @@
 
 #include "tests/sim/backlog_runs.h"
 #include "tests/sim/run.h"
+#include "tests/sim/stage.h"
 
 namespace atolldb::sim {
 
@@ -31,6 +32,27 @@ TEST_CASE("backlogs: syncs replace backlogs among other faults, every guarantee 
     INFO("seed " << seed);
     if (result.violation) FAIL(result.violation->property << ": " << result.violation->what);
   }
+}
+
+TEST_CASE("backlogs: the sender always has an uncommitted write, a slow receiver reports its lag", "[sim]") {
+  WorldOptions options = Stage::options(1, 2, 1);
+  options.partitions = 1;
+  Stage stage(options);
+  stage.set(0, "first", "value");
+  stage.world.run_for(Duration::seconds(5));
+  stage.world.set_sync_time(0, Duration::millis(100));
+  stage.world.set_sync_time(1, Duration::seconds(2));
+  uint64_t behind_ms = 0;
+  for (int i = 0; i < 300 && behind_ms == 0; ++i) {
+    region::Request request;
+    request.op = region::Op::set;
+    request.key = std::to_string(i);
+    stage.world.request(0, std::move(request), [](const region::Response*) {});
+    stage.world.run_for(Duration::millis(20));
+    for (const nlohmann::json status = stage.status(1); const auto& other : status["regions"])
+      behind_ms += other.value("behind_ms", uint64_t{0});
+  }
+  CHECK(behind_ms > 0);
 }
 
 }  // namespace atolldb::sim

@@ -93,7 +93,8 @@ bool Streams::holds_departed(PartitionId partition) const {
 // Returns a time such that `region` has acknowledged all earlier writes of this region, or nothing. Updates
 // that are uncommitted here count too, because an earlier coordinator may have acknowledged them to clients.
 std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionId region) const {
-  const bool is_idle = at_rest(partition, region) && port_.committed_stamp(partition).has_value();
+  const bool is_idle =
+      at_rest(partition, region) && port_.committed(partition).covers(port_.entered(partition));
   if (is_idle || canary(Canary::unsent_writes_are_safe)) return now_.wall_ms;
   const auto at = sending_.find({partition, region});
   crdt::DotSet lacks =

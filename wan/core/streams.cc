@@ -179,7 +179,7 @@ void Streams::pump(PartitionId partition, Sending& sending, Encoded& last) {
 }
 
 // Sends a watermark for this region's own updates, since other regions send watermarks for their updates.
-// Returns false if an uncommitted update prevents that, so that the caller tries again.
+// Returns false if an uncommitted sync prevents that, so that the caller tries again.
 bool Streams::mark(PartitionId partition) {
   if (!port_.coordinates(partition)) return true;
   const auto stamp = port_.committed_stamp(partition);

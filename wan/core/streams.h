@@ -268,7 +268,7 @@ class Streams final : private MessageHandler {
   // These partitions have received Acks. The next look() works out which updates all regions have.
   std::set<PartitionId> have_due_;
   std::set<PartitionId> unmarked_;  // partitions that get a watermark after the next sweep()
-  std::set<PartitionId> marking_;   // partitions whose watermark waits until all updates are committed
+  std::set<PartitionId> marking_;   // partitions whose watermark is due with the next tick
   crdt::Hlc marked_;                // the timestamp of the latest round of session watermarks
   Instant sessions_until_{INT64_MIN / 2}, next_session_marks_{INT64_MIN / 2};
   std::map<PartitionId, SessionMark> session_marks_;  // the last session watermark of each partition
