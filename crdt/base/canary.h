@@ -165,6 +165,8 @@ namespace atolldb {
   X(field_timer_spares_total, "an increment that is concurrent with the first HEXPIRE never expires")       \
   X(kept_ttl_not_extended, "a write that keeps a TTL cancels a concurrent extension")                       \
   X(first_ttl_ignored, "a write that keeps a TTL cancels a concurrent first TTL")                           \
+  X(created_value_ignores_ttl, "a string that APPEND has created outlives a concurrent value's TTL")        \
+  X(delete_mark_ignored, "an EXPIRE ends a collection that was deleted and created concurrently")           \
   X(kept_anchor_extended, "a deleted item that stays as an anchor comes back with an extended TTL")         \
   X(heard_life_removed, "a life whose TTL a region may have extended is removed as surplus")                \
   X(timer_forgets_overwritten, "an EXPIRE that overtakes an overwrite ends the old value's TTL")            \

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "crdt/deltas/delta_codec.h"
-#include "crdt/replica/expiry.h"
+#include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/key_state.h"
 
 namespace atolldb::crdt {
@@ -210,7 +210,9 @@ void Draft::replace(const Delta& delta) {
   // earlier SET or DEL of this draft has already discarded the expired values.
   const bool spares = delta.parts.front().name.tag != RowTag::header && !seen_.contains(header_row());
   passed_ = passed();
+  const Origin origin = data_->origin();
   begin();
+  data_->set_origin(origin);
   // With these lists, neither this clear nor the next one reads all fields of a large map.
   data_->named_ = replica_.named_.of_key(stored_.prefix());
   KeyState key(*data_, key_, KeyState::to_write);
@@ -305,6 +307,9 @@ void give_final_dot(Delta& delta, const Dot& first, const Dot& dot) {
   delta.dots = {};
   delta.dots.insert(dot);
   for (Part& part : delta.parts) {
+    if (is_delete_mark(part) && actor_of(part.name).node == dot.actor.node &&
+        later(part.baseline, delete_mark(first).baseline) == part.baseline)
+      part = delete_mark(dot);
     for (Live& l : part.live) {
       if (!is_provisional(l.dot)) continue;
       l.dot = dot;

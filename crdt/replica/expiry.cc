@@ -65,11 +65,15 @@ void leave_expired(const KeyState& key, const Row& stored, Part& part) {
     let_stand(part, expired[i]->dot);
     if (i + 1 < expired.size()) bytes += expired[i + 1]->value.size();
   }
-  // A sibling that stays may have its TTL from another sibling with the same root.
+  // A sibling that stays may have its TTL from another sibling with the same root, or from one that it has
+  // missed at its creation.
+  const auto end_of = [&](const Live* l) { return of_key.expiry_of(part.name.tag, stored, *l).until_ms; };
   for (const Live* l : expired)
     if (part.name.tag != RowTag::scored && !l->basis.empty() && find(part.live, l->dot) != nullptr)
       for (const Live* other : expired)
-        if (other->builds_on(l->basis.front().dot)) let_stand(part, other->dot);
+        if (l->shares_root_with(*other) ||
+            (l->was_created_before(end_of(other)) && end_of(other) <= end_of(l)))
+          let_stand(part, other->dot);
 }
 
 // A mutator sees expired increments as a baseline, as if they were deleted. Storing that baseline would
@@ -210,6 +214,7 @@ void renew(const KeyState& key, const Row& string, bool begins, Delta& delta) {
 TimerScope scope_of_timer(const KeyState& key, const std::vector<const Timer*>& replaced, const Actor& own) {
   TimerScope scope;
   if (!key.has_value()) scope.seen = key.clock();
+  scope.trusts_marks = !key.has_value() && key.replica().origin().records_basis;
   const auto renews = [](const Timer* timer) { return timer->scope && timer->scope->renews; };
   scope.renews = replaced.empty() ? has_passed_timers(key) : std::ranges::all_of(replaced, renews);
   for (const HeldRow& total : key.totals()) {
@@ -292,7 +297,7 @@ void spare_expired(const Replica& replica, Delta& delta) {
     if (std::ranges::any_of(kCollections, [&](const Collection& one) { return key.holds(one); })) return;
     if (key.expired() || key.has_item_rows() || has_passed_timers(key))
       std::erase_if(delta.parts, [](const Part& part) {
-        return part.name.tag == RowTag::header || is_item(part.name.tag);
+        return part.name.tag == RowTag::header || is_item(part.name.tag) || is_delete_mark(part);
       });
     return;
   }
@@ -325,11 +330,11 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
   const bool begins = adds && key.type() == Type::none;
   const bool renews = !deletes_key(delta) && replica.read_time().keeps_expired();
   if (with_context) leave_timers_of_rest(key, delta);
-  // A write that creates the key again removes the old timers that would expire the new data: timers without
-  // a scope, and, for an increment, the timer of a string value that has not arrived yet.
+  // A write that creates the key again removes the old timers that would expire the new data: timers that
+  // need no anchor, and, for an increment, the timer of a string value that has not arrived yet.
   std::vector<Dot> replaced;
   for (const Timer& timer : string.timers) {
-    const bool reaches = timer.names.empty() ? !timer.scope : increments;
+    const bool reaches = timer.names.empty() ? !timer.scope || timer.scope->trusts_marks : increments;
     if (begins && reaches && (!renews || key.lifetimes().is_in_force(timer))) replaced.push_back(timer.dot);
   }
   if (renews) {
@@ -387,6 +392,7 @@ void add_timer(const Replica& replica, Delta& delta, uint64_t until_ms, Hlc hlc)
   if (replica.read_time().keeps_expired()) {
     TimerScope& scope = timer.scope.emplace(TimerScope{.seen = join(replica.clock(), delta.dots)});
     scope.renews = has_passed_timers(KeyRows(replica, delta.key));
+    scope.trusts_marks = replica.origin().records_basis;
     const auto first = std::ranges::find_if(
         delta.parts, [](const Part& part) { return is_item(part.name.tag) && !part.live.empty(); });
     if (first != delta.parts.end()) {

@@ -6,6 +6,7 @@
 #include <optional>
 #include <vector>
 
+#include "crdt/replica/key_rows.h"
 #include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
@@ -38,6 +39,18 @@ void unmark_beside_longer_timer(const Replica& replica, Delta& delta);
 void unmark_ttls(Delta& delta);
 // Adds a timer (an implicit EXPIRE) to an update that creates a collection. Call this after date().
 void add_timer(const Replica& replica, Delta& delta, uint64_t until_ms, Hlc hlc);
+
+// With several regions, the delete of a collection leaves a mark, which keeps a concurrent EXPIRE from the
+// key's next life. A clear has that mark already. This function adds it to a delta that removes the last
+// items.
+void mark_if_emptied(const Replica& replica, Delta& delta);
+inline bool is_delete_mark(const Part& part) { return part.baseline && part.baseline->is_delete_mark(); }
+
+// Whether the reads so far have passed expired values whose TTL another region may have extended.
+bool may_hide_extended(const Replica& replica);
+// Makes a write also remove those of the distinct `items` that have expired, and returns their number.
+size_t discard_expired(const KeyRows& key, const std::vector<RowName>& items, const Dot& dot,
+                       Mutation& write);
 
 struct Expired {
   std::optional<Delta> delta;  // the update that removes the expired values, if there are any

@@ -2,10 +2,16 @@
 // EXPIRE had seen; its presence shows that no concurrent update has deleted the key. The timer shortens the
 // TTL of a value that it had not seen, a *dependent*, only while the key holds the anchor. This file chooses
 // anchors, and keeps expired anchors in place so that their dependents stay expired.
+//
+// An item can also vanish without a delete of its key. From format 15 on, the delete of a collection
+// therefore leaves a *mark*, and a timer needs its anchor only if it has missed a marked delete (rule 13). A
+// key has one mark for each node. A mark is stored as a baseline, so it is dropped when all concurrent
+// updates have arrived.
 #include <algorithm>
 #include <tuple>
 
 #include "crdt/base/canary.h"
+#include "crdt/encoding/codec.h"
 #include "crdt/replica/expiry_rules.h"
 
 namespace atolldb::crdt {
@@ -16,6 +22,8 @@ namespace {
 constexpr size_t kAnchorSample = 8, kExpiredFieldsOfSample = 1'000;
 // may_have_dependents() examines at most this many rows.
 constexpr size_t kRowsSearchedForDependents = 64;
+// A mark's sum holds the dot of the delete, in such a way that a node's later delete has the larger sum.
+constexpr int kMarkStartShift = 80, kMarkCounterShift = 32;
 
 // Returns a sibling's dot, or for a total the dot from which its increments have not been deleted.
 Dot first_dot(const Row& row, const Live& l) {
@@ -106,8 +114,7 @@ void keep_anchor(const KeyState& key, const Timer& timer, const Dot& anchor, Par
   }
 }
 
-}  // namespace
-
+// `row` is the row of the timer's anchor.
 bool baseline_keeps_anchor(const Row& row, const TimerScope& scope) {
   const std::optional<Baseline> baseline = row.baseline_of(scope.anchor.actor);
   return baseline && std::ranges::binary_search(baseline->anchors, scope.anchor.counter);
@@ -118,6 +125,73 @@ bool holds_anchor(const Replica& replica, BytesView prefix, const TimerScope& sc
   Row row = stored_row(replica.rows(), prefix, scope.anchor_row);
   replica.sweeps().strip(prefix, scope.anchor_row, row);
   return includes_anchor(row, scope) || baseline_keeps_anchor(row, scope);
+}
+
+RowName mark_row(NodeNumber node) {
+  return {RowTag::total, padded_id(pack(Actor{node, UINT32_MAX, UINT32_MAX}))};
+}
+
+bool has_unseen_mark(const RowName& name, const Row& row, const TimerScope& scope) {
+  if (!row.baseline || !row.baseline->is_delete_mark() || canary(Canary::delete_mark_ignored)) return false;
+  const Int128 sum = row.baseline->sum;
+  const Actor actor{actor_of(name).node, static_cast<uint32_t>(sum >> kMarkStartShift),
+                    static_cast<uint32_t>(sum)};
+  return !scope.seen.contains({actor, static_cast<uint64_t>(sum >> kMarkCounterShift) & kDotCounterMax});
+}
+
+}  // namespace
+
+Part delete_mark(const Dot& dot) {
+  const Int128 sum = Int128{dot.actor.start} << kMarkStartShift | Int128{dot.counter} << kMarkCounterShift |
+                     dot.actor.random;
+  return {.name = mark_row(dot.actor.node), .baseline = Baseline{kDotCounterMax, sum}};
+}
+
+// A stream outlasts its entries. Beside a passed timer, a mark would bring that timer's dependents back.
+void mark_if_emptied(const Replica& replica, Delta& delta) {
+  if (!replica.origin().records_basis || !only_removes(delta) || find_part(delta, header_row()) != nullptr)
+    return;
+  const auto is_of_item = [](const Part& part) { return is_item(part.name.tag); };
+  const auto first = std::ranges::find_if(delta.parts, is_of_item);
+  if (first == delta.parts.end() || type_of(first->name.tag) == Type::stream) return;
+  const RowTag tag = first->name.tag;
+  const KeyRows key(replica, delta.key);
+  if (replica.dated() && key.lifetimes().items_ended_at() != 0) return;
+  uint64_t removed = 0;
+  bool has_rest = false, has_expired_fields = false;
+  const auto visit = [&](BytesView row_key, BytesView bytes) {
+    if (!holds_live(bytes)) return !(has_expired_fields = bytes == kExpiredField);
+    has_rest = !std::ranges::binary_search(delta.parts, name_in(row_key), {}, &Part::name);
+    ++removed;
+    return !has_rest;
+  };
+  key.walk_items(tag, {}, std::cref(visit));
+  if (has_expired_fields) {  // There may be too many for a walk.
+    removed = static_cast<uint64_t>(std::ranges::count_if(delta.parts, [&](const Part& part) {
+      return is_of_item(part) && !key.get(part.name).value_or(Row()).live.empty();
+    }));
+    has_rest = key.count_items(tag) > removed;
+  }
+  if (has_rest || removed == 0) return;
+  delta.parts.push_back(delete_mark(delta.dot()));
+  sort_parts(delta.parts);
+}
+
+bool needs_baseline(const Timer& timer, const RowName& name, const Row& row) {
+  if (!timer.scope) return false;
+  if (timer.scope->anchor_row == name) return baseline_keeps_anchor(row, *timer.scope);
+  return timer.scope->trusts_marks && timer.until_ms != kNever && has_unseen_mark(name, row, *timer.scope);
+}
+
+// The caller may be walking the rows, so the marks are read one by one.
+bool is_anchored(const Replica& replica, BytesView prefix, const TimerScope& scope) {
+  if (holds_anchor(replica, prefix, scope)) return true;
+  if (!scope.trusts_marks) return false;
+  const DotSet unseen = minus(replica.clock(), scope.seen);
+  return std::ranges::none_of(unseen.entries(), [&](const DotSet::Entry& entry) {
+    const RowName name = mark_row(entry.actor.node);
+    return has_unseen_mark(name, stored_row(replica.rows(), prefix, name), scope);
+  });
 }
 
 void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope) {
@@ -164,8 +238,8 @@ bool relies_on_expired(const KeyState& key, const Timer& timer) {
 }
 
 // Makes a write that overwrites an expired anchor keep that anchor, so that the items which expired through
-// it stay expired. If an unexpired anchor is overwritten, the timer stops applying to such items. Reissuing
-// the timer with another anchor is no alternative: other regions would see a concurrent EXPIRE.
+// it stay expired. Reissuing the timer with another anchor is no alternative: other regions would see a
+// concurrent EXPIRE.
 void keep_anchors(const KeyState& key, const Row& string, Delta& delta) {
   if (canary(Canary::anchor_not_kept)) return;
   for (const Timer& timer : string.timers) {

@@ -63,22 +63,49 @@ struct KeptTtl {
   void give_basis(const Row& stored, const Row& shown, Live& value) {
     for (const Live& l : stored.live)
       if (!l.is_field_timer && find_like(shown.live, l) != nullptr) values.push_back(&l);
-    if (values.empty() || canary(Canary::first_ttl_ignored)) return;
+    if (canary(Canary::first_ttl_ignored)) return;
+    if (values.empty()) {
+      if (value.*own_ms == kNever && !canary(Canary::created_value_ignores_ttl))
+        value.basis.push_back({value.dot, std::max(now_ms, value.hlc.wall_ms())});
+      return;
+    }
     for (const Dot& root : value.*own_ms == kNever ? without_ttl() : with_ttl(stored))
       value.basis.push_back({root});
+    if (value.*own_ms == kNever && !value.basis.empty()) continue_creation(value);
+  }
+
+  // If the value's root is a creation, the value keeps that root's time. A creation takes the TTL of the
+  // values that it has missed, so the value also lists their roots.
+  void continue_creation(Live& value) const {
+    BasisWrite root = value.basis.front();
+    std::vector<Dot> others, bounded;
+    for (const Live* l : values) {
+      if (l->*own_ms != kNever) continue;
+      if (l->was_created_before(kNever) && root_of(*l) == root.dot) root = l->basis.front();
+      others.push_back(root_of(*l));
+      for (const BasisWrite& other : l->basis) others.push_back(other.dot);
+    }
+    if (root.sum == 0) return;
+    std::erase(others, root.dot);
+    for (const Timer& timer : timers)
+      for (const Dot& named : timer.names) std::erase(others, named);
+    inherit_overwritten(std::move(others), bounded);
+    value.basis = {root};
+    for (const Dot& other : bounded) value.basis.push_back({other});
   }
 };
 
 }  // namespace
 
 void give_basis_to_string(const KeyState& key, Live& value) {
-  if (!key.replica().origin().records_basis || !key.has_value()) return;
+  if (!key.replica().origin().records_basis) return;
   KeptTtl found{&Live::until_ms, key.replica().time()};
   for (const Timer& timer : key.lifetimes().timers())
     if (!timer.of_items) found.timers.push_back(timer);
   std::vector<Live> counter;
+  const auto is_created = [](const Live& l) { return l.was_created_before(kNever); };
   for (const HeldRow& total : key.totals())
-    if (key.string().live.empty() && !total.row.live.empty())
+    if (!total.row.live.empty() && std::ranges::all_of(key.string().live, is_created))
       counter.push_back(key.stored(total.name).live.front());
   for (const Live& total : counter) found.values.push_back(&total);
   // A large value is read again only if timers may have changed its expiry time.

@@ -96,7 +96,7 @@ class Removal {
     std::erase_if(string.timers,
                   [this](const Timer& timer) { return timer.names.empty() && is_due(timer.until_ms); });
     remaining_.emplace(string, replica_.time(), [this](const TimerScope& scope) {
-      return holds_anchor(replica_, key_.prefix(), scope);
+      return is_anchored(replica_, key_.prefix(), scope);
     });
     may_be_extended_ = may_be_extended;
     take_values(kItemsOfRemoval);
@@ -293,6 +293,8 @@ class Removal {
                    });
     Delta whole = key_.remove_all(delta_.dot());
     keep_timers(key_, string_, {}, false, whole);
+    // All timers of the expired life have arrived, so only a timer that stays needs a mark.
+    if (find_part(whole, string_row())->live.empty()) std::erase_if(whole.parts, is_delete_mark);
     for (Part& part : delta_.parts)
       if (part.name.tag == RowTag::journal) whole.parts.push_back(std::move(part));
     delta_ = std::move(whole);
@@ -398,6 +400,31 @@ void remove_expired_with(const KeyState& key, Delta& delta) {
   Removal removal(key, delta.dot(), 0, key.replica().time());
   removal.take_values(kItemsOfWrite);
   if (const std::optional<Delta> removed = removal.finish().delta) delta = coalesce(*removed, delta);
+}
+
+bool may_hide_extended(const Replica& replica) {
+  return replica.passed() != 0 && replica.origin().regions > 1;
+}
+
+// The parts name single values, so spare_expired() leaves them alone.
+size_t discard_expired(const KeyRows& key, const std::vector<RowName>& items, const Dot& dot,
+                       Mutation& write) {
+  std::vector<Part> parts;
+  for (const RowName& name : items) {
+    if (write.delta && std::ranges::binary_search(write.delta->parts, name, {}, &Part::name)) continue;
+    if (!key.get(name).value_or(Row()).live.empty() || !key.has_item_at_any_time(name)) continue;
+    Part& part = parts.emplace_back(Part{.name = name});
+    for (const Row row = key.stored(name); const Live& l : row.live)
+      l.is_total() ? part.raise_baseline(l.dot.actor, {l.dot.counter, l.sum}) : part.extra.insert(l.dot);
+  }
+  if (parts.empty()) return 0;
+  if (!write.delta) {
+    write.delta.emplace(key.begin_delta(dot)).contexts.push_back(key.clock());
+    write.is_change = false;
+  }
+  std::ranges::move(parts, std::back_inserter(write.update().parts));
+  sort_parts(write.update().parts);
+  return parts.size();
 }
 
 }  // namespace atolldb::crdt

@@ -27,9 +27,13 @@ size_t record_expiry(const KeyRows& key, const RowName& name, const Row& stored,
 
 // -- expiry_anchors.cc
 
-// `row` is the row of the timer's anchor.
-bool baseline_keeps_anchor(const Row& row, const TimerScope& scope);
-bool holds_anchor(const Replica& replica, BytesView prefix, const TimerScope& scope);
+// Whether the row's baseline must stay, because it is the timer's anchor or the mark of a delete that the
+// timer has not seen.
+bool needs_baseline(const Timer& timer, const RowName& name, const Row& row);
+// Whether the timer also ends the values that it has not seen.
+bool is_anchored(const Replica& replica, BytesView prefix, const TimerScope& scope);
+// Returns the part which records that the update `dot` has deleted a collection.
+Part delete_mark(const Dot& dot);
 void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope);
 // Whether `l` is the anchor through which a TTL in force applies to values that the TTL had not seen.
 bool is_needed_as_anchor(const KeyState& key, const RowName& name, const Row& stored, const Live& l);

@@ -6,6 +6,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/replica/data_type.h"
+#include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/row_codec.h"
 
@@ -160,7 +161,8 @@ Delta KeyState::remove_value(const Dot& dot) const {
   parts.reserve(2 + totals_.size());  // The caller usually appends a part for the header.
   parts.push_back(value_type().remove_row(*this, string_row(), string_.row, dot, parts));
   for (const HeldRow& total : totals_)
-    parts.push_back(data_type(total.name.tag).remove_row(*this, total.name, total.row, dot, parts));
+    if (!total.row.baseline || !total.row.baseline->is_delete_mark())
+      parts.push_back(data_type(total.name.tag).remove_row(*this, total.name, total.row, dot, parts));
   return delta;
 }
 
@@ -174,6 +176,7 @@ Delta KeyState::remove_all(const Dot& dot) const {
 void KeyState::clear_items(const Dot& dot, Delta& delta) const {
   Part header = seen_part(header_row(), header_.row);
   if (has_item_rows_) clear_item_rows(dot, header, delta);
+  if (has_item_rows_ && replica_.origin().records_basis) delta.parts.push_back(delete_mark(dot));
   if (type() == Type::list) collection_type(RowTag::item).journal_version_conflicts(*this, dot, delta.parts);
   delta.parts.push_back(std::move(header));
 }

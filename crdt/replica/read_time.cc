@@ -17,10 +17,10 @@ void ReadTime::lay_over(const ReadTime& base) {
 }
 
 void ReadTime::enter_key(const Replica& replica, BytesView prefix, const Row& string) {
-  of_key_ = Lifetimes(string, now_ms_, [this, &replica](const TimerScope& scope) {
-    return holds_anchor(replica, prefix_, scope);
-  });
   prefix_ = prefix;
+  of_key_ = Lifetimes(string, now_ms_, [this, &replica](const TimerScope& scope) {
+    return is_anchored(replica, prefix_, scope);
+  });
 }
 
 Lifetimes& ReadTime::lifetimes(const Replica& replica, BytesView prefix) {

@@ -59,7 +59,7 @@ struct Origin {
   bool marks_records = false;      // All nodes look for marked reply records.
   bool records_runs = false;       // All nodes can read the runs of streams, and shared pending entries.
   bool versions_lists = false;     // All nodes show only one version of a list.
-  bool records_basis = false;      // There are several regions, and all nodes can read Live::basis.
+  bool records_basis = false;  // There are several regions, and all nodes read Live::basis and delete marks.
 };
 
 class Replica {

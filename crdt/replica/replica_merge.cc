@@ -423,7 +423,10 @@ void Replica::store(const At& at, HeldRow& held) {
     time_.note_dated();
     index_deadline(rows_, at.prefix, held);
   }
-  if (const uint64_t old = old_baselines(row); old != 0 && old != held.old_baselines)
+  // A busy queue raises its delete mark again and again, so the mark is noted once, and then by
+  // drop_baselines().
+  const bool is_noted = held.old_baselines != 0 && row.baseline && row.baseline->is_delete_mark();
+  if (const uint64_t old = old_baselines(row); old != 0 && old != held.old_baselines && !is_noted)
     rows_.note_old_baselines(held.row_key, old);
   rows_.put(held.row_key, std::move(bytes), !held.present);
 }
@@ -433,12 +436,11 @@ void Replica::drop_baselines(BytesView row_key, uint64_t which) {
   ensure(parts.has_value(), "baselines are noted with their row key");
   const At at{parts->key, Bytes(parts->prefix), placement_.leaf_of(parts->place.hash)};
   HeldRow held = hold(at, parts->name);
+  if (held.old_baselines != which && held.row.baseline && held.row.baseline->is_delete_mark())
+    return rows_.note_old_baselines(row_key, held.old_baselines);
   if (!held.present || held.old_baselines != which) return;
-  const auto is_anchored_here = [&held](const Timer& timer) {
-    return timer.scope && timer.scope->anchor_row == held.name &&
-           baseline_keeps_anchor(held.row, *timer.scope);
-  };
-  if (dated() && std::ranges::any_of(stored_row(rows_, at.prefix, string_row()).timers, is_anchored_here))
+  const auto needs_it = [&held](const Timer& timer) { return needs_baseline(timer, held.name, held.row); };
+  if (dated() && std::ranges::any_of(stored_row(rows_, at.prefix, string_row()).timers, needs_it))
     return rows_.note_old_baselines(row_key, which);  // The baseline waits until the timer is gone.
   remembered_.reset();
   drop_old_baselines(held.row);

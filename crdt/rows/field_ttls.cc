@@ -26,23 +26,56 @@ std::optional<uint64_t> latest_that_names(const Row& row, const Dot& dot) {
 // Whether `giver`, a timer or sibling, has given a TTL to the root of `l`, which has none itself (rule 12).
 bool reaches_by_root(const Live& giver, const Live& l) {
   if (l.basis.empty() || l.field_until_ms != kNever) return false;
-  const Dot& root = l.basis.front().dot;
-  return giver.is_field_timer ? is_named_by(giver, root)
-                              : giver.field_until_ms != kNever && giver.builds_on(root);
+  const auto is_named = [&](const BasisWrite& root) { return is_named_by(giver, root.dot); };
+  return giver.is_field_timer ? std::ranges::any_of(l.basis, is_named)
+                              : giver.field_until_ms != kNever && l.shares_root_with(giver);
+}
+
+bool holds_write(const Row& row, const Dot& dot) {
+  return std::ranges::any_of(row.live, [&](const Live& l) {
+    if (!l.is_total()) return (l.dot == dot || l.builds_on(dot)) && !l.is_field_timer && !l.superseded;
+    return l.dot.actor == dot.actor && l.started <= dot.counter && dot.counter <= l.dot.counter &&
+           row.baseline_of(dot.actor).value_or(Baseline{}).counter < dot.counter;
+  });
+}
+
+// Returns the latest time that is given to the value or to its root.
+std::optional<uint64_t> given_deadline(const Row& row, const Live& l) {
+  std::optional<uint64_t> latest = latest_that_names(row, l.dot);
+  for (const Live& giver : row.live)
+    if (reaches_by_root(giver, l) && (giver.is_field_timer || !latest_that_names(row, giver.dot)))
+      latest = std::max(latest.value_or(0), giver.field_until_ms);
+  return latest;
+}
+
+// A write that has created the field would have kept the TTL of any value that it had found (rule 12).
+// Returns whether `giver`, a timer or sibling, holds such a TTL for `l`.
+bool reaches_created(const Live& giver, const Row& row, const Live& l) {
+  if (giver.field_until_ms == kNever || l.field_until_ms != kNever ||
+      !l.was_created_before(giver.field_until_ms))
+    return false;
+  // The expiry of the whole key ends the TTLs of its fields.
+  if (giver.is_total() || giver.superseded || (giver.renewed_ms == 0 && giver.hlc.wall_ms() < l.renewed_ms))
+    return false;
+  if (!giver.is_field_timer) return !latest_that_names(row, giver.dot);
+  return holds_write(row, giver.dot) ||
+         std::ranges::any_of(names_in(giver), [&](const Dot& named) { return holds_write(row, named); });
 }
 
 bool is_reached_only_by_root(const Row& row, const Live& l) {
-  const auto reaches = [&](const Live& giver) { return reaches_by_root(giver, l); };
+  const auto reaches = [&](const Live& giver) {
+    return reaches_by_root(giver, l) || reaches_created(giver, row, l);
+  };
   return !l.basis.empty() && std::ranges::any_of(row.live, reaches) && !latest_that_names(row, l.dot);
 }
 
 uint64_t named_deadline(const Row& row, const Live& l) {
   if (l.is_field_timer) return l.field_until_ms;
-  std::optional<uint64_t> latest = latest_that_names(row, l.dot);
+  if (const std::optional<uint64_t> given = given_deadline(row, l)) return *given;
+  uint64_t first_ms = l.field_until_ms;
   for (const Live& giver : row.live)
-    if (reaches_by_root(giver, l) && (giver.is_field_timer || !latest_that_names(row, giver.dot)))
-      latest = std::max(latest.value_or(0), giver.field_until_ms);
-  return latest.value_or(l.field_until_ms);
+    if (reaches_created(giver, row, l)) first_ms = std::min(first_ms, giver.field_until_ms);
+  return first_ms;
 }
 
 // Whether the value only repeats the TTL that its writer had found.
@@ -63,14 +96,6 @@ uint64_t extended_by_timers(const Row& row, const Live& l, uint64_t until_ms) {
           from_ms < until_ms && (!l.is_total() || l.renewed_ms <= from_ms))
         until_ms = std::max(until_ms, named_deadline(row, other));
   return until_ms;
-}
-
-bool holds_write(const Row& row, const Dot& dot) {
-  return std::ranges::any_of(row.live, [&](const Live& l) {
-    if (!l.is_total()) return (l.dot == dot || l.builds_on(dot)) && !l.is_field_timer && !l.superseded;
-    return l.dot.actor == dot.actor && l.started <= dot.counter && dot.counter <= l.dot.counter &&
-           row.baseline_of(dot.actor).value_or(Baseline{}).counter < dot.counter;
-  });
 }
 
 // A timer ends an unseen total only while the row holds a write that the timer had seen, which proves that no
@@ -181,6 +206,7 @@ uint64_t since_of_total(const Row& row, uint64_t now_ms) {
 bool decides_about(const Live& timer, const Row& row, const Live& l) {
   return !l.is_field_timer &&
          (is_named_by(timer, l.dot) || reaches_by_root(timer, l) ||
+          (reaches_created(timer, row, l) && timer.field_until_ms <= field_deadline(row, l)) ||
           (ends_unseen(timer, row, l) && timer.field_until_ms <= field_deadline(row, l)) ||
           (repeats_ttl(l) && field_deadline(row, l) == timer.field_until_ms));
 }

@@ -62,25 +62,57 @@ Lifetimes::Lifetimes(const Row& string, uint64_t now_ms, HoldsAnchor holds_ancho
     siblings_.push_back(
         {l.dot, l.hlc, l.until_ms, l.renewed_ms, canary(Canary::kept_ttl_not_extended) ? 0 : l.since_ms,
          is_sketch(l.value) && !canary(Canary::sketch_expires_alone), name_by_root(string, l)});
+  for (size_t i = 0; i < siblings_.size(); ++i)
+    if (name_created(string, string.live[i])) siblings_[i].is_reached_by_root = true;
   std::ranges::sort(timers_, {}, &Timer::since);
+}
+
+// A write that has created the string would have kept the TTL of any value that it had found (rule 12). Adds
+// a timer that gives `l` the first such TTL, unless a timer names `l` already. Returns whether it has added
+// one.
+bool Lifetimes::name_created(const Row& string, const Live& l) {
+  const auto names_it = [&](const Timer& timer) { return names(timer, l.dot); };
+  if (l.until_ms != kNever || !l.was_created_before(kNever) || std::ranges::any_of(timers_, names_it))
+    return false;
+  Timer first;
+  const auto is_first = [&](uint64_t end_ms) {
+    return end_ms < first.until_ms && l.was_created_before(end_ms);
+  };
+  for (const Live& other : string.live) {
+    const uint64_t end_ms = named_end(other.dot, other.until_ms);
+    if (!is_first(end_ms)) continue;
+    first = timer_of(other);
+    first.until_ms = end_ms;
+  }
+  for (const Timer& timer : string.timers)
+    if (timer.names.empty() && !timer.of_items && timer.scope && is_first(timer.until_ms) &&
+        holds_anchor_(*timer.scope))
+      first = timer;
+  if (first.until_ms == kNever) return false;
+  first.names = {l.dot};
+  timers_.push_back(std::move(first));
+  return true;
 }
 
 // Adds a timer that names `l` for each timer or sibling that has given a TTL to the root of `l` (rule 12).
 // Returns whether only such timers name `l`.
 bool Lifetimes::name_by_root(const Row& string, const Live& l) {
   if (l.until_ms != kNever || l.basis.empty()) return false;
-  const Dot& root = l.basis.front().dot;
   const auto names_it = [&](const Timer& timer) { return names(timer, l.dot); };
   const bool is_seen = std::ranges::any_of(timers_, names_it);
   const size_t before = timers_.size();
   for (const Timer& timer : string.timers) {
     const bool is_of_counter = timer.names.empty() && !timer.of_items && timer.scope && !timer.scope->renews;
-    if (!names_it(timer) && (is_of_counter ? timer.scope->seen.contains(root) : names(timer, root)))
+    const auto has_seen = [&](const BasisWrite& root) {
+      return is_of_counter ? timer.scope->seen.contains(root.dot) : names(timer, root.dot);
+    };
+    if (!names_it(timer) && std::ranges::any_of(l.basis, has_seen))
       timers_.emplace_back(timer).names = {l.dot};
   }
   for (const Live& other : string.live) {
     const auto names_other = [&](const Timer& timer) { return names(timer, other.dot); };
-    if (other.until_ms != kNever && other.builds_on(root) && std::ranges::none_of(string.timers, names_other))
+    if (other.until_ms != kNever && l.shares_root_with(other) &&
+        std::ranges::none_of(string.timers, names_other))
       timers_.emplace_back(timer_of(other)).names = {l.dot};
   }
   return !is_seen && timers_.size() > before;

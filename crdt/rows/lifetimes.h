@@ -28,8 +28,8 @@ inline bool has_root(const Live& l, const Dot& root) { return l.until_ms == kNev
 
 class Lifetimes {
  public:
-  // Reports whether the key still holds the anchor of a timer. It is called only for values that the timer's
-  // writer had not seen, and at most once for each timer.
+  // Reports whether a timer is anchored, which means that no concurrent update has deleted the key. It is
+  // called only for values that the timer's writer had not seen, and at most once for each timer.
   using HoldsAnchor = std::function<bool(const TimerScope&)>;
 
   Lifetimes() = default;
@@ -86,6 +86,7 @@ class Lifetimes {
   enum class Reach : uint8_t { none, known, concurrent, unanchored };
 
   bool name_by_root(const Row& string, const Live& l);
+  bool name_created(const Row& string, const Live& l);
   bool is_anchored(size_t timer) const;
   Reach reach(size_t timer, RowTag tag, const Live& l) const;
   std::optional<Expiry> latest_timer(RowTag tag, const Live& l, uint64_t shortened_to_ms) const;

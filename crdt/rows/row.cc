@@ -89,7 +89,10 @@ bool bears_on_total(const Row& row, const ActorBaseline& b) {
 }
 
 // Returns a number that changes when the baseline rises or loses an anchor.
-uint64_t version_of(const Baseline& b) { return b.counter + b.anchors.size() * (kDotCounterMax + 1); }
+uint64_t version_of(const Baseline& b) {
+  if (b.is_delete_mark()) return static_cast<uint64_t>(b.sum >> 32);
+  return b.counter + b.anchors.size() * (kDotCounterMax + 1);
+}
 }  // namespace
 
 void drop_old_baselines(Row& row) {

@@ -43,7 +43,9 @@ enum class ScoreBound : uint8_t { none = 0, at_least = 1, at_most = 2 };
 // An earlier write on which a sibling builds.
 struct BasisWrite {
   Dot dot;
-  Int128 sum = 0;  // If the write is an increment of a score, this is its total's sum at that point.
+  // If the write is an increment of a score, this is its total's sum at that point. If the write has created
+  // a string or field without giving or clearing a TTL, this is the time of the write.
+  Int128 sum = 0;
   friend bool operator==(const BasisWrite&, const BasisWrite&) = default;
 };
 
@@ -81,6 +83,13 @@ struct Live {
   //   TTL lists the roots that have got this TTL (rule 12 of tests/model/EXPIRY.md).
   std::vector<BasisWrite> basis = {};
   bool builds_on(const Dot& write) const { return std::ranges::count(basis, write, &BasisWrite::dot) > 0; }
+  bool shares_root_with(const Live& other) const {
+    return std::ranges::any_of(basis, [&](const BasisWrite& root) { return other.builds_on(root.dot); });
+  }
+  // Whether a string or field goes back to such a creation, and that creation lies before the expiry time.
+  bool was_created_before(uint64_t end_ms) const {
+    return !basis.empty() && basis.front().sum > 0 && basis.front().sum < end_ms;
+  }
   bool is_total() const { return started > 0; }
   bool keeps_ttl() const { return since_ms != 0 && !is_total() && !is_field_timer && !superseded; }
   // Whether a delta's part adds the value, as opposed to keeping an older one.
@@ -100,6 +109,9 @@ struct TimerScope {
   RowName anchor_row = {};
   Dot anchor = {};      // counter 0: there is no anchor
   bool renews = false;  // true if the timer belongs to a life that began after the key had expired
+  // If this is set, every concurrent delete leaves a mark, and the timer needs its anchor only beside such a
+  // mark.
+  bool trusts_marks = false;
   friend bool operator==(const TimerScope&, const TimerScope&) = default;
 };
 
@@ -128,6 +140,8 @@ struct Baseline {
   Dot since = {};  // of a folded baseline: the first increment that the total stands for
   // The counters of removed increments that still serve as anchors (TimerScope), in ascending order.
   std::vector<uint64_t> anchors = {};
+  // A delete mark (expiry_anchors.cc) is stored as the baseline of an actor that does not exist.
+  bool is_delete_mark() const { return counter == kDotCounterMax; }
   bool is_folded() const { return since.counter != 0; }
   bool voids(const Dot& total) const {
     return total.counter < counter || (total.counter == counter && !is_folded());

@@ -113,9 +113,10 @@ void read_life(Reader& reader, Live& l) {
 void write_scope(Writer& writer, const std::optional<TimerScope>& scope) {
   if (!scope) return writer.nil();
   const bool has_anchor = scope->anchor.counter != 0;
-  writer.array(has_anchor ? kAnchoredScopeFields : kScopeFields);
+  writer.array((has_anchor ? kAnchoredScopeFields : kScopeFields) + (scope->trusts_marks ? 1 : 0));
   write(writer, scope->seen);
   writer.boolean(scope->renews);
+  if (scope->trusts_marks) writer.boolean(true);
   if (!has_anchor) return;
   writer.uint(static_cast<uint64_t>(scope->anchor_row.tag));
   writer.bin({scope->anchor_row.id.data(), scope->anchor_row.id.size()});
@@ -125,11 +126,13 @@ void write_scope(Writer& writer, const std::optional<TimerScope>& scope) {
 std::optional<TimerScope> read_scope(Reader& reader) {
   if (reader.try_nil()) return std::nullopt;
   const size_t fields = reader.array();
-  if (fields != kScopeFields && fields != kAnchoredScopeFields) reader.fail("a scope has 2 or 5 fields");
-  TimerScope scope;
+  TimerScope scope{.trusts_marks = fields == kScopeFields + 1 || fields == kAnchoredScopeFields + 1};
+  if (!scope.trusts_marks && fields != kScopeFields && fields != kAnchoredScopeFields)
+    reader.fail("a scope has 2, 3, 5 or 6 fields");
   scope.seen = read_dot_set(reader);
   scope.renews = reader.boolean();
-  if (fields != kAnchoredScopeFields) return scope;
+  if (scope.trusts_marks && !reader.boolean()) reader.fail("a scope has a flag that is not set");
+  if (fields < kAnchoredScopeFields) return scope;
   const uint64_t tag = reader.uint(UINT8_MAX);
   const BytesView id = reader.bin();
   scope.anchor = read_dot(reader);

@@ -18,30 +18,38 @@ namespace atolldb::crdt {
 namespace {
 
 // Each letter is a command on a string or field: Set, Keep the TTL, Increment, set if Not present, Delete,
-// Expire, expire Later, Persist. Brackets enclose a transaction.
+// Expire, expire Later, Persist. R receives the first update. Brackets enclose a transaction.
 struct FirstTtlStory {
   BytesView before, in_eu, in_us;
   bool expires;
 };
 constexpr auto kFirstTtlStories = std::to_array<FirstTtlStory>({
-    {"S", "E", "K", true},
-    {"SKK", "E", "KK", true},
-    {"S", "LE", "[KK]", true},
-    {"[SK]", "E", "K", true},
-    {"S", "KE", "K", true},
-    {"S", "EKK", "K", true},
-    {"S", "[KE]", "K", true},
-    {"S", "E", "KI", true},
-    {"II", "E", "K", true},
-    {"SLP", "E", "K", true},
-    {"SLPK", "EK", "K", true},
-    {"S", "E", "SK", false},
-    {"S", "E", "[SK]", false},
-    {"S", "E", "DK", false},
-    {"S", "E", "LPK", false},
-    {"S", "E", "[KLP]", false},
-    {"S", "EP", "K", false},
-    {"S", "SE", "K", false},
+    {"S", "E", "K", true},      {"SKK", "E", "KK", true},  {"S", "LE", "[KK]", true},
+    {"[SK]", "E", "K", true},   {"S", "KE", "K", true},    {"S", "EKK", "K", true},
+    {"S", "[KE]", "K", true},   {"S", "E", "KI", true},    {"II", "E", "K", true},
+    {"SLP", "E", "K", true},    {"SLPK", "EK", "K", true}, {"S", "E", "SK", false},
+    {"S", "E", "[SK]", false},  {"S", "E", "DK", false},   {"S", "E", "LPK", false},
+    {"S", "E", "[KLP]", false}, {"S", "EP", "K", false},   {"S", "SE", "K", false},
+    {"", "KE", "K", true},      {"", "KEK", "KK", true},   {"", "[KE]", "[KK]", true},
+    {"", "SLE", "K", true},     {"", "IE", "K", true},     {"", "KE", "KRK", true},
+    {"", "IE", "KRK", true},    {"", "KE", "S", false},    {"", "KE", "KLP", false},
+    {"", "KEP", "K", false},    {"", "KED", "K", false},   {"K", "E", "DK", false},
+});
+
+// In these stories, the TTL is that of a hash. The letters f to h set a field, and F to H remove it.
+constexpr auto kHashTtlStories = std::to_array<FirstTtlStory>({
+    {"f", "E", "f", true},
+    {"f", "Ef", "g", true},
+    {"f", "E", "gF", true},
+    {"f", "E", "[gF]", true},
+    {"", "fEf", "g", true},
+    {"fDf", "E", "f", true},
+    {"f", "[DfE]f", "g", true},
+    {"f", "E", "Df", false},
+    {"f", "E", "Ff", false},
+    {"f", "E", "[fFf]", false},
+    {"f", "E", "[gDf]", false},
+    {"f", "E", "SDf", false},
 });
 
 class MergeHistory {
@@ -71,7 +79,28 @@ class MergeHistory {
     return fault_;
   }
 
-  // The region with the shorter TTL overwrites the anchor of the longer TTL.
+  std::string run_hash_ttl(const FirstTtlStory& story) {
+    is_field_ = false;
+    Region &eu = regions_[0], &us = regions_[1];
+    run(us, story.before);
+    converge();
+    run(eu, story.in_eu);
+    run(us, story.in_us);
+    converge();
+    drop_marks(us);
+    expect(life(us).until_ms == (story.expires ? 1 + kShortMs : kNever), "the TTL of the hash is wrong");
+    set_time(1 + kShortMs);
+    if (story.expires) run(us, "hH");
+    expect(life(us).present != story.expires, "a field ignores a TTL, or has a foreign one");
+    remove_all_expired(us);
+    expect(life(us).present != story.expires, "a removal changes the hash");
+    expect(conflicts_at(us.replica, "k", journal_place()).empty() != story.expires, "the journal is wrong");
+    drop_marks(us);
+    expect(KeyState(us.replica, "k", KeyState::to_read).totals().empty(), "a delete mark stays");
+    return fault_;
+  }
+
+  // The region with the shorter TTL deletes the anchor of the longer TTL.
   std::string run_two_ttls() {
     Region &eu = regions_[0], &us = regions_[1];
     const auto set_field = [this](Region& region) {
@@ -81,6 +110,7 @@ class MergeHistory {
     set_field(eu);
     converge();
     run(eu, "L");
+    run(us, "D");
     set_field(us);
     run(us, "E");
     converge();
@@ -188,10 +218,17 @@ class MergeHistory {
     while (commit(region, remove_expired(region.replica, "k", region.next).delta)) continue;
   }
 
+  // Nodes do this when all concurrent updates have arrived.
+  static void drop_marks(Region& region) {
+    const KeyState key(region.replica, "k", KeyState::to_write);
+    for (const HeldRow& mark : key.totals()) region.replica.drop_baselines(mark.row_key, mark.old_baselines);
+  }
+
   static Draft draft_of(Region& region) {
     return {region.replica, "k", region.next, DotSharing::within_rows, [](BytesView, bool) { return true; }};
   }
   static Delta dated(Replica& data, Result<Mutation> made) {
+    mark_if_emptied(data, made->update());
     date(data, made->update(), {}, false);
     return made->update();
   }
@@ -236,6 +273,11 @@ class MergeHistory {
       return is_field_ ? maps::expire(data, "k", {"f"}, until_ms, dot, stamp())->delta
                        : set_deadline(data, "k", until_ms, dot, stamp())->delta;
     }
+    if (command >= 'f' && command <= 'h')
+      return dated(data, maps::set(data, "k", {{Bytes(1, command), "1"}}, dot, stamp()));
+    if (command >= 'F' && command <= 'H')
+      return dated(data,
+                   maps::remove(data, "k", {Bytes(1, static_cast<char>(command - 'F' + 'f'))}, dot, stamp()));
     if (command == 'I')
       return dated(data, is_field_ ? maps::add(data, "k", "f", 1, dot, stamp())
                                    : counters::add(data, "k", 1, dot, stamp()));
@@ -253,20 +295,25 @@ class MergeHistory {
 
   void run(Region& region, BytesView commands) {
     if (!commands.starts_with('[')) {
-      for (const char command : commands) commit(region, update_of(region.replica, command, region.next));
+      for (const char command : commands)
+        if (command == 'R')
+          merge(region, updates_.front());
+        else
+          commit(region, update_of(region.replica, command, region.next));
       return;
     }
     Draft draft = draft_of(region);
-    for (const char command : commands.substr(1, commands.size() - 2)) {
+    for (const char command : commands.substr(1, commands.find(']') - 1)) {
       draft.data().set_origin(region.replica.origin());
       const Delta write = update_of(draft.data(), command, draft.next_dot()).value_or(Delta());
-      !is_field_&& command == 'K' ? draft.replace(write) : draft.apply(write);
+      (command == 'D' || (!is_field_ && command == 'K')) ? draft.replace(write) : draft.apply(write);
     }
     commit(region, draft.update());
+    run(region, commands.substr(commands.find(']') + 1));
   }
 
   Prng dice_;
-  const bool is_field_;
+  bool is_field_;
   std::deque<Region> regions_;
   std::vector<Delta> updates_;
   uint64_t stamps_ = 0;
@@ -280,6 +327,8 @@ std::string run_merge_history(uint64_t seed) {
   if (seed == 1) return history.run_two_ttls();
   if (const uint64_t story = seed / 2 - 1; story < kFirstTtlStories.size())
     return history.run_first_ttl(kFirstTtlStories.at(story));
+  if (const uint64_t story = seed - 2 * (kFirstTtlStories.size() + 1); story < kHashTtlStories.size())
+    return history.run_hash_ttl(kHashTtlStories.at(story));
   return seed % 4 < 2 ? history.run_random_ttls() : history.run_random_scores(seed % 2 == 0 ? 1 : -1);
 }
 

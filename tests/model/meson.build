@@ -30,6 +30,7 @@ test('model field TTLs', python, args: [files('field_ttl_model.py')], suite: spe
 test('model backup', python, args: [files('backup_model.py'), '300'], suite: specifications, timeout: 120)
 test('model backup, more runs', python, args: [files('backup_model.py'), '9000'], suite: ['long'], timeout: 900)
 test('model sorted sets', python, args: [files('zset_model.py')], suite: specifications, timeout: 120)
+test('model first TTL', python, args: [files('first_ttl_model.py')], suite: specifications, timeout: 120)
 test('model basis', python, args: [files('basis_model.py')], suite: specifications, timeout: 120)
 test('model kept TTLs', python, args: [files('kept_ttl_model.py')], suite: specifications, timeout: 120)
 test('model sketches', python, args: [files('sketch_model.py')], suite: specifications, timeout: 120)

@@ -368,11 +368,18 @@ void many_lives(uint64_t seed) {
          "rows of expired keys stay");
 }
 
-void anchor_written_again(uint64_t seed) {
-  TtlStage stage(seed, 2, 1);
-  stage.write(0, "anchor");
+// A timer needs its anchor only if it has missed a delete.
+void begin_with_missed_delete(TtlStage& stage) {
   stage.settle();
   stage.isolate(1, true);
+  stage.write(1, "deleted");
+  stage.remove(1);
+}
+
+void anchor_written_again(uint64_t seed) {
+  TtlStage stage(seed, 2, 1);
+  begin_with_missed_delete(stage);
+  stage.write(0, "anchor");
   stage.expire(0, kShortTtl);
   stage.write(1, "unseen");
   stage.isolate(1, false);
@@ -400,9 +407,8 @@ void anchor_incremented_again(uint64_t seed) {
     request.amount = op == Op::hadd ? 1 : 0;
     return stage.call(machine, std::move(request));
   };
+  begin_with_missed_delete(stage);
   call(0, Op::hadd, "anchor");
-  stage.settle();
-  stage.isolate(1, true);
   stage.expire(0, kShortTtl);
   call(1, Op::hadd, "unseen");
   stage.isolate(1, false);
@@ -460,16 +466,20 @@ void concurrent_sketches(uint64_t seed) {
   for (const char* key : {"d1", "d2"}) add(0, key, "b");
   stage.expire(1, kLongTtl);
   add(1, "d1", "c");
-  // Both regions create a third HyperLogLog, and only one of them gives it a TTL.
-  add(0, "new", "a");
-  stage.call(0, TtlStage::expire_of("new", kShortTtl));
-  add(1, "new", "b");
+  // Both regions create two more HyperLogLogs. One of these gets a single TTL, and the other gets two.
+  for (const char* key : {"short", "new"}) {
+    add(0, key, "a");
+    stage.call(0, TtlStage::expire_of(key, kShortTtl));
+    add(1, key, "b");
+  }
+  stage.call(1, TtlStage::expire_of("new", kLongTtl));
   stage.world.run_for(kShortTtl);
   stage.isolate(0, false);
   stage.settle();
   expect_count("d1", 3);
   expect_count("d2", 2);
   expect_count("new", 2);
+  expect_count("short", 0);
   // A shorter TTL ends all siblings, and a later addition does not bring them back.
   stage.expire(0, Duration::seconds(1));
   stage.world.run_for(Duration::millis(1'100));

@@ -57,8 +57,8 @@ Result<std::vector<NamedField>> named_fields(const std::vector<FieldValue>& valu
 
 // Lets concurrent timers reach a `value` that replaces the values in `shown` and keeps their TTL.
 void mark_kept_field_ttl(const KeyState& key, const RowName& name, const Row& shown, Live& value) {
-  if (shown.live.empty() || name.tag != RowTag::field) return;
-  const Row stored = key.stored(name);
+  if (name.tag != RowTag::field) return;
+  const Row stored = shown.live.empty() ? Row() : key.stored(name);
   value.since_ms = since_of_sibling(stored, key.replica().time());
   give_basis_to_field(key, stored, shown, value);
 }
@@ -212,7 +212,7 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldVal
   Part part = remove_siblings(key, item, row);
   part.live.push_back(sibling(dot, hlc, value.second));
   part.live.back().field_until_ms = own_deadline(row);
-  mark_kept_field_ttl(key, item, row, part.live.back());
+  if (!row.live.empty()) mark_kept_field_ttl(key, item, row, part.live.back());
   // The client has not been shown the increments that the winning score includes.
   if (const Live* winner = tag == RowTag::scored ? register_of(row).winner : nullptr;
       winner != nullptr && std::ranges::count(named.dots, winner->dot, &NamedContext::Named::dot) > 0)

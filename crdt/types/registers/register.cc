@@ -189,7 +189,8 @@ Row totals_of(const KeyState& key) {
   Row out;
   for (const HeldRow& total : key.totals()) {
     out.live.insert(out.live.end(), total.row.live.begin(), total.row.live.end());
-    if (total.row.baseline) join_baseline(out.baselines, actor_of(total.name), *total.row.baseline);
+    if (total.row.baseline && !total.row.baseline->is_delete_mark())
+      join_baseline(out.baselines, actor_of(total.name), *total.row.baseline);
   }
   return out;
 }

@@ -63,7 +63,8 @@ void remove_only_unexpired(const crdt::Replica& data, crdt::Delta& delta) {
   if (items.size() > kElementsMax || delta.omitted > 0) return;
 
   std::erase_if(delta.parts, [](const crdt::Part& part) {
-    return part.name.tag == crdt::RowTag::header || (crdt::is_item(part.name.tag) && part.live.empty());
+    return part.name.tag == crdt::RowTag::header || crdt::is_delete_mark(part) ||
+           (crdt::is_item(part.name.tag) && part.live.empty());
   });
   std::vector<crdt::Part> removals, journalled_already;
   for (const auto& [name, row] : items)
@@ -209,6 +210,7 @@ bool stores_beside_expired(const crdt::Replica& data, const Request& request) {
 }
 
 void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp, crdt::Mutation& mutation) {
+  crdt::mark_if_emptied(data, mutation.update());
   if (!data.dated() && !request.expiry.gives_deadline()) {
     if (needs_ttl_basis(data, request, mutation)) crdt::mark_kept_ttl(data, mutation.update());
     return;
