@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Commands that delete, replace or copy a whole key follow the rules of SET while two regions are cut apart."""
 
+import hashlib
 import json
 
 from backups import pipeline
@@ -17,6 +18,10 @@ TYPES = {"string": ("SET {} {}", "GET {}"),
          "zset": ("ZADD {} {} f", "ZSCORE {} f"),
          "list": ("RPUSH {} {}", "LRANGE {} 0 -1"),
          "stream": ("XADD {} * f {}", "XRANGE {} - +")}
+# This script writes more entries than one step of XTRIM removes.
+FILL = "for i = 1, 10005 do redis.call('XADD', KEYS[1], '*', 'f', 1) if ARGV[1] ~= '1' then break end end"
+KINDS = TYPES | {"ids": ("XADD {} 1-1 f {}", "XRANGE {} - +"),
+                 "long": ("EVALSHA " + hashlib.sha1(FILL.encode()).hexdigest() + " 1 {} {}", "XRANGE {} - +")}
 SCRIPT = "for _, line in ipairs(ARGV) do redis.call(unpack(cjson.decode(line))) end"
 OLD, NEW = 1, 2
 
@@ -33,8 +38,8 @@ def run(client, text, key=""):
 
 
 def numbers(client, kind, key):
-    reply = run(client, TYPES[kind][1].format("K"), key) or []
-    if kind == "stream":
+    reply = run(client, KINDS[kind][1].format("K"), key) or []
+    if "XRANGE" in KINDS[kind][1]:
         reply = [fields[1] for _, fields in reply]
     return sorted(map(int, reply if isinstance(reply, list) else [reply]))
 
@@ -78,7 +83,7 @@ class WholeKeysTest(FeedTest):
             self.heal()
             self.eu.call("FLUSHALL")
             for end, value in ("", OLD), (":source", NEW):
-                pipeline(self.eu, [TYPES[kind][0].format(key + end, value).split() for key, (kind, _) in keys.items()])
+                pipeline(self.eu, [KINDS[kind][0].format(key + end, value).split() for key, (kind, _) in keys.items()])
             pipeline(self.eu, [("EXPIRE", key, seconds) for key in keys])
             self.cut()
             if all(pipeline(self.us, [("EXPIRE", key, 3600) for key in keys])):
@@ -117,6 +122,49 @@ class WholeKeysTest(FeedTest):
                         for key, (kind, _) in group.items()}
                 self.assertEqual([(key, found) for key, found in sums.items() if found != expected], [])
         self.assertEqual([self.us.call("EXISTS", key) for key in by_http], [0, 0, 1])
+
+    def test_a_removal_by_value_or_range_discards_extended_items(self):
+        removed = (cases(["stream"], "XTRIM K MAXLEN 0", "EVAL; XTRIM K MINID 9999999999999", "XADD K MAXLEN 0 * f 2")
+                   | cases(["zset"], "ZREMRANGEBYSCORE K 0 1", "ZREMRANGEBYLEX K - +", "ZREMRANGEBYRANK K 0 -1",
+                           "MULTI; ZADD K 2 g; ZREMRANGEBYSCORE K 0 2; EXEC")
+                   | cases(["list"], "LREM K 0 1", "RPUSH K 1; LREM K 0 1") | cases(["ids"], "XDEL K 1-1")
+                   | cases(["long"], "XTRIM K MAXLEN 0"))
+        kept = (cases(["stream"], "XTRIM K MAXLEN 1", "XTRIM K MINID 1", "XDEL K 1-1")
+                | cases(["zset"], "ZREMRANGEBYSCORE K (1 2", "ZPOPMIN K") | cases(["list"], "LREM K 0 2", "LPOP K"))
+        self.eu.call("SCRIPT", "LOAD", FILL)
+        self.extend_only_in_us(removed | kept)
+        for key, (_, text) in (removed | kept).items():
+            reply = run(self.eu, text, key)
+            self.assertTrue(not reply or ";" in text or "XADD" in text, (key, reply))
+        self.heal()
+        self.assertEqual([key for key, (kind, _) in (removed | kept).items() if numbers(self.us, kind, key)], [*kept])
+
+    def test_a_first_ttl_covers_concurrent_writes_unless_they_follow_a_delete(self):
+        # Each story has the commands from before the cut, those of eu before its EXPIRE, and those of us.
+        covered = [("PING", write, write) for write in ("APPEND K a", "SETBIT K 1 1", "PFADD K a", "SETRANGE K 0 a")]
+        covered += [(write, "PING", write) for write in ("HSET K f 1", "SADD K a", "ZADD K 1 a")]
+        covered += [("RPUSH K a", "PING", "RPUSH K b; LPOP K"), ("XADD K * f 1", "PING", "XADD K MAXLEN 1 * f 2")]
+        spared = [(write, "PING", f"{way}{removal}; {write}") for way in ("", "EVAL; ") for write, removal in (
+            ("APPEND K a", "DEL K"), ("HSET K f 1", "DEL K"), ("HSET K f 1", "HDEL K f"), ("SADD K a", "SPOP K"),
+            ("ZADD K 1 a", "ZPOPMIN K"), ("RPUSH K a", "LPOP K"), ("RPUSH K a", "LTRIM K 1 0"),
+            ("SADD K a", "RENAME K S"), ("SADD K a", "SUNIONSTORE K K"), ("XADD K * f 1", "DEL K"))]
+        stories = {f"{{{number}}}": story for number, story in enumerate(covered + spared)}
+        for key, (before, _, _) in stories.items():
+            run(self.eu, before, key)
+        self.cut()
+        for key, (_, in_eu, in_us) in stories.items():
+            self.assertEqual(run(self.eu, in_eu + "; EXPIRE K 3600", key), 1)
+            run(self.us, in_us, key)
+        self.heal()
+        for client in (self.eu, self.us):
+            self.assertEqual([story for key, story in stories.items() if client.call("TTL", key) == -1], spared)
+
+    def test_two_regions_create_a_member_and_the_increment_counts_last(self):
+        self.cut()
+        run(self.eu, "ZINCRBY z -1 m")
+        run(self.us, "ZADD z GT -5 m")
+        self.heal()
+        self.assertEqual([client.call("ZSCORE", "z", "m") for client in (self.eu, self.us)], [b"-6"] * 2)
 
     def test_a_flush_discards_extended_keys(self):
         for database, flush in (0, "FLUSHALL"), (3, "MULTI; FLUSHDB; EXEC"):

@@ -2,7 +2,9 @@
 
 #include <string>
 
+#include "crdt/replica/expiry.h"
 #include "crdt/types/lists/lists.h"
+#include "crdt/types/registers/placed_items.h"
 #include "crdt/types/registers/register.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/mutate_value.h"
@@ -126,8 +128,22 @@ Result<crdt::Mutation> insert_item(crdt::Replica& data, const Request& request, 
 Result<crdt::Mutation> remove_equal_items(crdt::Replica& data, const Request& request, const Dot& dot,
                                           crdt::Hlc stamp) {
   const int64_t limit = arg::RemovalLimit::of(request);
-  return crdt::lists::remove(data, {request.key, dot, stamp}, right_if(limit < 0), all_if_zero(limit),
-                             request.value);
+  Result<crdt::Mutation> out = crdt::lists::remove(data, {request.key, dot, stamp}, right_if(limit < 0),
+                                                   all_if_zero(limit), request.value);
+  if (!out || limit != 0 || !crdt::may_hide_extended(data)) return out;
+  const crdt::KeyRows key(data, request.key);
+  std::vector<crdt::RowName> equal;
+  key.walk_stored(crdt::RowTag::item, [&](BytesView row_key, BytesView row) {
+    if (const auto item = crdt::winner_in(row); item && item->value == request.value)
+      equal.push_back(crdt::name_in(row_key));
+    return equal.size() <= crdt::lists::kChangedMax;
+  });
+  if (equal.size() > crdt::lists::kChangedMax)
+    return {Errc::too_large, "the list stores more than " + std::to_string(crdt::lists::kChangedMax) +
+                                 " such items, including expired ones, and nothing was done; give LREM a "
+                                 "count, or delete the key"};
+  crdt::discard_expired(key, equal, dot, *out);
+  return out;
 }
 
 Result<crdt::Mutation> trim_items(crdt::Replica& data, const Request& request, const Dot& dot,

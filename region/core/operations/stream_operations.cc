@@ -1,8 +1,10 @@
 // The handlers that add, remove and read the entries of streams.
 
 #include <algorithm>
+#include <set>
 
 #include "crdt/base/size_limits.h"
+#include "crdt/replica/expiry.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/stream_calls.h"
 
@@ -10,6 +12,8 @@ namespace atolldb::region {
 
 namespace stream_calls {
 namespace {
+
+constexpr uint64_t kExactTrimMax = 100'000;
 
 void take_threshold(Arguments& args, bool is_length, Trim& trim) {
   args.require(!trim.max_length && !trim.min_id,
@@ -69,17 +73,46 @@ AddOptions take_add_options(Arguments& args, bool adds) {
   return options;
 }
 
+Error too_long_for_addition() {
+  return {Errc::too_large,
+          "this XADD would remove more than " + std::to_string(kExactTrimMax) +
+              " entries, and nothing was done; shorten the stream with XTRIM first, or trim with ~"};
+}
+
 // XADD is one request, so that a pipeline of additions needs no round trip for each. Its exact trim therefore
 // cannot continue in later steps, as XTRIM does.
 Status trim_after_addition(StreamUpdate& stream, Trim trim) {
-  constexpr uint64_t kExactTrimMax = 100'000;
   if (!trim.is_approximate) trim.limit = kExactTrimMax + 1;
   const bool is_too_long =
       !trim.is_approximate && trim.max_length && stream.length() >= *trim.max_length + kExactTrimMax;
   if (!is_too_long && stream.trim(trim) <= limit_of(SizeLimit::stream_entries, kExactTrimMax)) return ok();
-  return {Errc::too_large,
-          "this XADD would remove more than " + std::to_string(kExactTrimMax) +
-              " entries, and nothing was done; shorten the stream with XTRIM first, or trim with ~"};
+  return too_long_for_addition();
+}
+
+// Returns the ids that the trim removes however long the stream is.
+std::vector<IdRange> always_trimmed(const Trim& trim) {
+  const auto last = trim.max_length == 0U ? kLastId : predecessor(trim.min_id.value_or(Id{}));
+  if (!last || trim.is_approximate) return {};
+  return {IdRange{{}, *last}};
+}
+
+// Makes the write also remove the expired entries in the ranges. Returns false if it has stopped after
+// `entries_max` entries, and should be repeated.
+bool discard_expired_entries(const Writing& by, const std::vector<IdRange>& ranges, uint64_t entries_max,
+                             crdt::Mutation& write) {
+  if (ranges.empty()) return true;
+  std::set<crdt::RowName> rows;
+  {
+    const crdt::ReadTime::Rewound any_time(by.data.read_time());
+    Stream stream(by.data, by.request.key);
+    for (const IdRange& range : ranges)
+      stream.walk(range, false, [&](const FoundEntry& entry) {
+        rows.insert(entry.name);
+        return rows.size() <= entries_max;
+      });
+  }
+  return crdt::discard_expired({by.data, by.request.key}, {rows.begin(), rows.end()}, by.dot, write) == 0 ||
+         rows.size() <= entries_max;
 }
 
 // Two lanes can have the same explicit id. A page does not end between such entries, where no cursor can
@@ -159,37 +192,54 @@ Result<crdt::Mutation> add_entry(crdt::Replica& data, const Request& request, co
                "wrong number of arguments for 'xadd' command");
   args.require(options.id.ms != 0U || options.id.seq != 0U,
                "The ID specified in XADD must be greater than 0-0");
-  return write_stream({data, request, dot, stamp}, args,
-                      [&](stream_calls::StreamUpdate& stream) -> Result<crdt::Mutation> {
-                        if (!stream.exists() && !options.may_create) return crdt::Mutation{};
-                        const auto id = stream.add(options.id, stream_calls::pack_fields(args.rest()));
-                        if (!id) return id.error();
-                        const Status trimmed = stream_calls::trim_after_addition(stream, options.trim);
-                        if (!trimmed) return trimmed.error();
-                        return crdt::Mutation{.value = text_of(*id), .found = true};
-                      });
+  const stream_calls::Writing by{data, request, dot, stamp};
+  auto out = write_stream(by, args, [&](stream_calls::StreamUpdate& stream) -> Result<crdt::Mutation> {
+    if (!stream.exists() && !options.may_create) return crdt::Mutation{};
+    const auto id = stream.add(options.id, stream_calls::pack_fields(args.rest()));
+    if (!id) return id.error();
+    const Status trimmed = stream_calls::trim_after_addition(stream, options.trim);
+    if (!trimmed) return trimmed.error();
+    return crdt::Mutation{.value = text_of(*id), .found = true};
+  });
+  if (out && crdt::may_hide_extended(data) &&
+      !stream_calls::discard_expired_entries(by, stream_calls::always_trimmed(options.trim),
+                                             stream_calls::kExactTrimMax, *out))
+    return stream_calls::too_long_for_addition();
+  return out;
 }
 
 Result<crdt::Mutation> trim_entries(crdt::Replica& data, const Request& request, const Dot& dot,
                                     crdt::Hlc stamp) {
   stream_calls::Arguments args(request);
   const stream_calls::Trim trim = stream_calls::take_add_options(args, false).trim;
-  return write_stream({data, request, dot, stamp}, args, [&](stream_calls::StreamUpdate& stream) {
+  const stream_calls::Writing by{data, request, dot, stamp};
+  auto out = write_stream(by, args, [&](stream_calls::StreamUpdate& stream) {
     const uint64_t removed = stream.trim(trim);
     return crdt::Mutation{.count = static_cast<int64_t>(removed),
                           .found = !trim.is_approximate && removed == trim.limit};
   });
+  if (out && !out->found && crdt::may_hide_extended(data))
+    out->found =
+        !stream_calls::discard_expired_entries(by, stream_calls::always_trimmed(trim), trim.limit, *out);
+  return out;
 }
 
 Result<crdt::Mutation> remove_entries(crdt::Replica& data, const Request& request, const Dot& dot,
                                       crdt::Hlc stamp) {
   stream_calls::Arguments args(request);
-  return write_stream({data, request, dot, stamp}, args, [&](stream_calls::StreamUpdate& stream) {
+  const stream_calls::Writing by{data, request, dot, stamp};
+  auto written = write_stream(by, args, [&](stream_calls::StreamUpdate& stream) {
     crdt::Mutation out;
     while (stream.exists() && args.has_more())
       out.count += static_cast<int64_t>(stream.remove_entries(args.id()));
     return out;
   });
+  if (!written || !crdt::may_hide_extended(data)) return written;
+  std::vector<stream_calls::IdRange> ids;
+  for (const Bytes& word : request.args)
+    if (const auto id = crdt::streams::parse_id(word)) ids.push_back({*id, *id});
+  stream_calls::discard_expired_entries(by, ids, UINT64_MAX, *written);
+  return written;
 }
 
 Result<crdt::Mutation> set_last_id(crdt::Replica& data, const Request& request, const Dot& dot,

@@ -3,6 +3,7 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/printable.h"
 #include "crdt/base/size_limits.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/zsets/zsets.h"
 #include "region/core/operations/handlers.h"
@@ -145,6 +146,35 @@ Error too_many_to_remove(const zsets::PageLimits& limits) {
                                " MiB can be removed in one request; remove fewer at once"};
 }
 
+// Whether the range contains a member whatever other members there are. A range of positions continues a
+// removal whose expired members are gone.
+bool is_absolute(const zsets::Range& range) {
+  using By = zsets::Range::By;
+  return range.by == By::rank ? range.low.rank == 0 && range.high.rank == -1 : range.by != By::position;
+}
+
+// Returns the rows of up to `wanted` expired members that would lie in the range if their TTL were extended.
+std::vector<crdt::RowName> expired_members(crdt::Replica& data, KeyView name, const zsets::Range& range,
+                                           uint64_t wanted) {
+  std::vector<crdt::RowName> rows;
+  if (!crdt::may_hide_extended(data) || !is_absolute(range)) return rows;
+  const crdt::KeyRows key(data, name);
+  const auto page_behind = [&](BytesView position) {
+    const crdt::ReadTime::Rewound any_time(data.read_time());
+    return zsets::select(data, name, {range}, position, kRangePage);
+  };
+  for (Result<zsets::Page> page = page_behind({}); page; page = page_behind(page->next)) {
+    for (const zsets::Member& member : page->members) {
+      const crdt::RowName row = crdt::field_row(member.name, zsets::kTag);
+      if (key.get(row).value_or(crdt::Row()).live.empty() && key.has_item_at_any_time(row))
+        rows.push_back(row);
+      if (rows.size() == wanted) return rows;
+    }
+    if (page->next.empty()) break;
+  }
+  return rows;
+}
+
 Bytes position_of(const zsets::Member& member) { return score_text(member.score) + ' ' + member.name; }
 
 }  // namespace
@@ -259,9 +289,14 @@ Result<crdt::Mutation> remove_range_of_members(crdt::Replica& data, const Reques
   if (limit != 0) limits.members = std::min(limits.members, limit > 0 ? bits : -bits);
   const Result<zsets::Page> page = zsets::select(data, request.key, selection, {}, limits);
   if (!page) return page.error();
+  const std::vector<crdt::RowName> expired =
+      expired_members(data, request.key, selection.range, limits.members + 1);
+  const bool has_more_expired = expired.size() > limits.members;
+  if (limit <= 0 && (has_more_expired || !page->next.empty())) return too_many_to_remove(limits);
   std::vector<Bytes> rest;
-  if (!page->next.empty()) {
-    if (limit <= 0) return too_many_to_remove(limits);
+  if (has_more_expired) {
+    rest.assign(request.args.begin(), request.args.end());
+  } else if (!page->next.empty()) {
     const Result<uint64_t> all = zsets::count(data, request.key, selection.range);
     if (!all) return all.error();
     selection.offset = *all - 1;
@@ -272,6 +307,7 @@ Result<crdt::Mutation> remove_range_of_members(crdt::Replica& data, const Reques
   }
   Result<crdt::Mutation> mutation = remove_listed(data, request, page->members, dot, stamp);
   if (mutation) mutation->values = std::move(rest);
+  if (mutation && !expired.empty()) crdt::discard_expired({data, request.key}, expired, dot, *mutation);
   return mutation;
 }
 
