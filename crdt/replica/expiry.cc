@@ -210,6 +210,15 @@ void renew(const KeyState& key, const Row& string, bool begins, Delta& delta) {
   if (!std::ranges::is_sorted(delta.parts, {}, &Part::name)) sort_parts(delta.parts);
 }
 
+// Whether a timer without names belongs to an earlier life of the absent key, and would end the next one. A
+// timer that has only overtaken its anchor belongs to the present life.
+bool would_end_next_life(const KeyState& key, const Timer& timer) {
+  if (!timer.scope) return true;
+  const TimerScope& scope = *timer.scope;
+  const bool is_early = scope.anchor.counter != 0 && is_awaited(key, {}, scope.anchor);
+  return scope.trusts_marks && !is_early && is_anchored(key.replica(), key.prefix(), scope);
+}
+
 // Computes which totals and items a new timer applies to. The new timer supersedes the timers in `replaced`.
 TimerScope scope_of_timer(const KeyState& key, const std::vector<const Timer*>& replaced, const Actor& own) {
   TimerScope scope;
@@ -334,8 +343,8 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
   // need no anchor, and, for an increment, the timer of a string value that has not arrived yet.
   std::vector<Dot> replaced;
   for (const Timer& timer : string.timers) {
-    const bool reaches = timer.names.empty() ? !timer.scope || timer.scope->trusts_marks : increments;
-    if (begins && reaches && (!renews || key.lifetimes().is_in_force(timer))) replaced.push_back(timer.dot);
+    const bool reaches = begins && (timer.names.empty() ? would_end_next_life(key, timer) : increments);
+    if (reaches && (!renews || key.lifetimes().is_in_force(timer))) replaced.push_back(timer.dot);
   }
   if (renews) {
     renew(key, string, begins, delta);

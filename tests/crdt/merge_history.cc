@@ -123,6 +123,19 @@ class MergeHistory {
     return fault_;
   }
 
+  // The third region receives the EXPIRE before the hash, and writes another field.
+  std::string run_early_ttl() {
+    Region &eu = regions_[0], &us = regions_[1], &ap = regions_[2];
+    run(us, "f");
+    run(eu, "RE");
+    merge(ap, updates_.back());
+    run(ap, "g");
+    converge();
+    set_time(1 + kShortMs);
+    expect(!life(ap).present, "a write cancels an EXPIRE that has overtaken its hash");
+    return fault_;
+  }
+
   // Whatever has arrived, each command has the effect that it has in Redis.
   std::string run_random_ttls() {
     for (int step = 0; step < kSteps && fault_.empty(); ++step) {
@@ -324,7 +337,7 @@ class MergeHistory {
 
 std::string run_merge_history(uint64_t seed) {
   MergeHistory history(seed);
-  if (seed == 1) return history.run_two_ttls();
+  if (seed == 1) return history.run_two_ttls() + MergeHistory(seed).run_early_ttl();
   if (const uint64_t story = seed / 2 - 1; story < kFirstTtlStories.size())
     return history.run_first_ttl(kFirstTtlStories.at(story));
   if (const uint64_t story = seed - 2 * (kFirstTtlStories.size() + 1); story < kHashTtlStories.size())
