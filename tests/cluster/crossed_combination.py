@@ -79,6 +79,15 @@ def is_about_to_expire(key: Key) -> bool:
     return any(-0.3 < end - time.time() < LIFE_STEP / 2 for end in ends)
 
 
+def depends_on_timing(step: Step, mine: Key, other: Key) -> bool:
+    """A created value takes the short TTL of a concurrent value only if it was created before that TTL ended."""
+    if step.life == SOON:
+        return any(write.takes_any_ttl() and number not in mine.writes for number, write in other.writes.items())
+    keeps_ttl = step.verb == "append" or step.life == "keep"
+    return (keeps_ttl and all(write.takes_any_ttl() for write in mine.writes.values())
+            and other.ends() < time.time() + LIFE_STEP / 2)
+
+
 def now(key: Key) -> Key:
     """Without what has expired."""
     out = key.copy()
@@ -203,6 +212,8 @@ class Combination:
             step = self.draw_step(mine, writes=8)  # of which conflicts come
             if mine.type == "string" and self.draw.random() < 0.1:
                 step = Step("set", value=self.draw_value(), life=SOON)
+            if depends_on_timing(step, mine, self.apart[region ^ 1]):
+                step = Step("set", value=step.value)
             self.token = self.do(region, mine, step)
             if step.life == SOON:
                 return

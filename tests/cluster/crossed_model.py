@@ -35,6 +35,10 @@ class Write:
     keeps_ttl: bool = False
     continues: frozenset[int] = frozenset()  # These are the writes whose TTL this write has kept.
     had_no_ttl: bool = False
+    never_chose_ttl: bool = False  # Every write since the key was absent has kept the TTL.
+
+    def takes_any_ttl(self) -> bool:
+        return self.never_chose_ttl and self.deadline is None
 
     def ends(self) -> float:
         return math.inf if self.deadline is None else self.deadline.at
@@ -152,8 +156,9 @@ class Key:
             deadline = kept.deadline
         self.take({b""}, seen_all)
         self.put(b"", value, deadline, keep and deadline is not None)
+        number = max(self.writes)
+        self.writes[number] = replace(self.writes[number], never_chose_ttl=kept.takes_any_ttl() if kept else keep)
         if kept:
-            number = max(self.writes)
             self.writes[number] = replace(self.writes[number], continues=kept.continues | {kept.number},
                                           had_no_ttl=kept.ends() == math.inf)
 
@@ -202,6 +207,14 @@ def give_first_ttls(joined: Key, base: Key, sides: list[Key]) -> None:
             joined.writes[number] = replace(write, deadline=max(givers, key=Write.ends).deadline)
 
 
+def give_ttls_to_created(joined: Key) -> None:
+    """A value that APPEND or SET KEEPTTL has created gets the first TTL of the concurrent values."""
+    expiring = [write for write in joined.writes.values() if write.ends() < math.inf]
+    for number, write in joined.writes.items():
+        if write.takes_any_ttl() and expiring:
+            joined.writes[number] = replace(write, deadline=min(expiring, key=Write.ends).deadline)
+
+
 def extend_kept_ttls(joined: Key, base: Key, sides: list[Key]) -> None:
     """A value that has kept its TTL lasts as long as each concurrent EXPIRE says, and as each other such value."""
     known = [write.deadline for write in base.writes.values()]
@@ -232,6 +245,7 @@ def join(base: Key, one: Key, other: Key) -> Key:
         elif before is None:
             out.writes[number] = here or there
     give_first_ttls(out, base, [one, other])
+    give_ttls_to_created(out)
     extend_kept_ttls(out, base, [one, other])
     out.deadline = joined_deadline(base.deadline, one.deadline, other.deadline)
     # What survives a delete has the deadline that it was written under.
