@@ -1,4 +1,4 @@
-"""A bare Debian 12 in a folder, for tests of the packages."""
+"""A bare Debian in a folder, for tests of the packages."""
 
 import os
 import shutil
@@ -20,14 +20,14 @@ def build_packages(source: Path, revision: str, out: Path) -> None:
 
 
 class Debian:
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, release: str = "bookworm") -> None:
         """Uses this machine's settings for apt, and its names of hosts."""
         self.root = root
         dumped = subprocess.run(["apt-config", "dump"], capture_output=True, text=True, check=True).stdout
         wanted = ("Acquire::http", "Acquire::Check", "Acquire::Languages")
         settings = root.parent / "apt.conf"
         settings.write_text("".join(line + "\n" for line in dumped.splitlines() if line.startswith(wanted)))
-        subprocess.run(["mmdebstrap", "--mode=root", "--variant=apt", "--aptopt={}".format(settings), "bookworm",
+        subprocess.run(["mmdebstrap", "--mode=root", "--variant=apt", "--aptopt={}".format(settings), release,
                         str(root)], check=True)
         for name in ("resolv.conf", "hosts"):
             shutil.copy("/etc/" + name, root / "etc" / name)
