@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <cstring>
 #include <optional>
 
@@ -15,6 +16,7 @@ namespace {
 constexpr unsigned kNamedTables = 4;
 constexpr MDB_dbi kTableOfTables = 1;
 constexpr uint64_t kHeaderPages = 2;
+constexpr uint64_t kMapBytesMin = 64U << 20;
 constexpr int kSampledPages = 128;
 
 // LMDB's interface does not say how full a page is, so the sample reads the pages of LMDB's file format 1.
@@ -43,9 +45,9 @@ std::optional<double> unused_share_of(BytesView page, size_t number, ReadTxn& tx
     return std::nullopt;
   const BytesView key = page.substr(key_at, stored_at<uint16_t>(page.data() + key_at - sizeof(uint16_t)));
   if (txn.seek(table, key) != 0) return std::nullopt;
-  const char* const found = txn.key().data();
-  if (stored_at<size_t>(found - reinterpret_cast<uintptr_t>(found) % page.size()) != number)
-    return std::nullopt;
+  // The address of the key cannot be rounded down to its page, because a file from another machine may have
+  // larger pages than those to which the map is aligned.
+  if (stored_at<size_t>(txn.key().data() - key_at) != number) return std::nullopt;
   const size_t entries = (head.free_begin - sizeof head) / sizeof(uint16_t), room = page.size() - sizeof head;
   const size_t entries_max = entries * room / (room - static_cast<size_t>(head.free_end - head.free_begin));
   return 1 - static_cast<double>(entries) / static_cast<double>(entries_max);
@@ -71,15 +73,21 @@ double sample_unused_share(MDB_env* env, ReadTxn& txn, MDB_dbi table) {
 
 bool differs_much(size_t a, size_t b) { return std::max(a, b) - std::min(a, b) > std::max(a, b) / 32; }
 
-}  // namespace
-
-int open_environment(const std::string& directory, uint64_t map_bytes, MDB_env*& env) {
+int open_with_map(const std::string& directory, uint64_t map_bytes, MDB_env*& env) {
   if (const int rc = mdb_env_create(&env); rc != 0) return rc;
   mdb_env_set_maxdbs(env, kNamedTables);
   mdb_env_set_mapsize(env, map_bytes);
   // Reads are points and short ranges; read-ahead would fill memory with neighbours.
   const int rc = mdb_env_open(env, directory.c_str(), MDB_NOTLS | MDB_NORDAHEAD, 0640);
   if (rc != 0) mdb_env_close(std::exchange(env, nullptr));
+  return rc;
+}
+
+}  // namespace
+
+int open_environment(const std::string& directory, uint64_t map_bytes, MDB_env*& env) {
+  int rc = open_with_map(directory, map_bytes, env);
+  while (rc == ENOMEM && map_bytes > kMapBytesMin) rc = open_with_map(directory, map_bytes /= 2, env);
   return rc;
 }
 

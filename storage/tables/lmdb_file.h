@@ -10,7 +10,7 @@ namespace atolldb::storage {
 
 inline constexpr MDB_dbi kFreePages = 0;  // LMDB's free list; each record begins with its number of pages
 
-// `env` stays null if this fails.
+// The map is smaller than `map_bytes` if the address space has no room for it. `env` stays null on failure.
 int open_environment(const std::string& directory, uint64_t map_bytes, MDB_env*& env);
 // Creates the tables that are missing.
 int open_tables(MDB_env* env, LmdbTables& tables);

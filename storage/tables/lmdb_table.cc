@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <lmdb.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -25,7 +26,6 @@
 namespace atolldb::storage {
 namespace {
 
-constexpr uint64_t kMapBytesMin = 64u << 20;
 constexpr uint64_t kMapBytesUsual = uint64_t{256} << 30;  // address space, not memory
 constexpr uint64_t kReservedWrites = 2;
 constexpr uint64_t kReserveStep = 1u << 20;
@@ -54,7 +54,9 @@ struct LmdbTable::Impl {
   MDB_txn* read_txn = nullptr;
   bool reading = false;
   std::shared_mutex mapped;  // touch() shares it, because the map must not move under a reader.
-  uint64_t page_bytes = 0;
+  uint64_t page_bytes = 0;   // A file keeps the page size of the machine that has created it.
+  // This mask gives the page of an address. It is 0 if the map may not be aligned to the file's pages.
+  uintptr_t page_mask = 0;
   uint64_t reserved_end = 0;  // the file offset up to which disk space is allocated
   bool is_reserve_known = false;
   LogPosition checkpoint;
@@ -81,6 +83,12 @@ struct LmdbTable::Impl {
     for (Probe& probe : probes)
       if (probe.cursor) mdb_cursor_close(std::exchange(probe.cursor, nullptr));
     if (read_txn) mdb_txn_abort(std::exchange(read_txn, nullptr));
+  }
+  void read_page_size() {
+    MDB_stat stat;
+    mdb_env_stat(env, &stat);
+    page_bytes = stat.ms_psize;
+    page_mask = std::cmp_less_equal(page_bytes, ::getpagesize()) ? ~(page_bytes - 1) : 0;
   }
   bool is_merged() const { return runs->merged_writes() >= writes_to_merge; }
   // On a full disk, merging deletions into the tree may free space.
@@ -151,14 +159,9 @@ LmdbTable::LmdbTable(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 LmdbTable::~LmdbTable() = default;
 
 Status LmdbTable::Impl::open(uint64_t bytes) {
-  const bool usual = bytes == 0;
-  if (usual) bytes = kMapBytesUsual;
-  int rc = open_environment(path, bytes, env);
-  while (rc == ENOMEM && usual && bytes > kMapBytesMin) rc = open_environment(path, bytes /= 2, env);
+  int rc = open_environment(path, bytes == 0 ? kMapBytesUsual : bytes, env);
   if (rc != 0) return lmdb_error("open ", path, rc);
-  MDB_stat stat;
-  mdb_env_stat(env, &stat);
-  page_bytes = stat.ms_psize;
+  read_page_size();
   if (Status whole = check_length(); !whole) return whole;
   int dead = 0;
   mdb_reader_check(env, &dead);
@@ -284,6 +287,7 @@ Status LmdbTable::remap() {
   if (impl_->compactor->awaits_exchange()) {
     impl_->close_reader();
     impl_->env = impl_->compactor->exchange(impl_->env);
+    impl_->read_page_size();
     impl_->runs->move_to(impl_->env);
     impl_->reserved_end = 0;
     impl_->reclaimable = {};
@@ -511,13 +515,13 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
     return rc == 0 && key.mv_data == stored_key_.mv_data;
   }
 
-  static constexpr size_t kPageBytes = 4096, kLineBytes = 64;
-  static uintptr_t page_of(const void* at) { return reinterpret_cast<uintptr_t>(at) / kPageBytes; }
+  static constexpr size_t kLineBytes = 64;
+  uintptr_t page_of(const void* at) const { return reinterpret_cast<uintptr_t>(at) & table_.page_mask; }
 
   // A page stores its entries in no order, so without prefetching nearly each would be a cache miss.
   void prefetch_page() const {
-    const auto* const page = reinterpret_cast<const char*>(page_of(stored_key_.mv_data) * kPageBytes);
-    for (size_t line = 0; line < kPageBytes; line += kLineBytes) __builtin_prefetch(page + line);
+    const auto* const page = reinterpret_cast<const char*>(page_of(stored_key_.mv_data));
+    for (size_t line = 0; line < table_.page_bytes; line += kLineBytes) __builtin_prefetch(page + line);
   }
 
   // Moves on in the direction `kStep` until the cursor is at the first chunk of a row. `rc` is the result of

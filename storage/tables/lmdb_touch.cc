@@ -1,6 +1,7 @@
 #include "storage/tables/lmdb_touch.h"
 
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cstdint>
@@ -11,7 +12,6 @@
 namespace atolldb::storage {
 namespace {
 
-constexpr size_t kTouchedPageBytes = 4096;
 constexpr size_t kTouchedValueBytesMax = 64U << 10;  // One entry has at most a chunk.
 constexpr int kTouchedEntriesMax = 32, kTouchedNeighbours = 2;
 
@@ -59,14 +59,15 @@ void touch_in_transaction(MDB_env* env, MDB_dbi rows, const Rows& wanted) {
 }  // namespace
 
 void touch_value(BytesView value) {
+  static const auto page_bytes = static_cast<size_t>(::getpagesize());
   value = value.substr(0, kTouchedValueBytesMax);
-  if (value.size() > kTouchedPageBytes) {  // The disk gets one request, instead of one for each fault.
-    const size_t offset = reinterpret_cast<uintptr_t>(value.data()) % kTouchedPageBytes;
+  if (value.size() > page_bytes) {  // The disk gets one request, instead of one for each fault.
+    const size_t offset = reinterpret_cast<uintptr_t>(value.data()) % page_bytes;
     ::madvise(const_cast<char*>(value.data()) - offset, offset + value.size(), MADV_WILLNEED);
   }
   const volatile char* const bytes = value.data();
-  for (size_t at = 0; at < value.size(); at += kTouchedPageBytes)
-    static_cast<void>(bytes[at] + bytes[std::min(at + kTouchedPageBytes, value.size()) - 1]);
+  for (size_t at = 0; at < value.size(); at += page_bytes)
+    static_cast<void>(bytes[at] + bytes[std::min(at + page_bytes, value.size()) - 1]);
 }
 
 void touch_rows(MDB_env* env, MDB_dbi rows, BytesView key_head) { touch_in_transaction(env, rows, key_head); }

@@ -3,7 +3,9 @@
 
 import json
 import os
+import resource
 import subprocess
+from pathlib import Path
 
 from cluster import ATOLL, Cluster, ClusterTest, insist, main
 from resp_client import Client
@@ -44,6 +46,17 @@ class Compaction(ClusterTest):
             cluster.start("eu-1")
             with Client(cluster.port("eu-1")) as client:
                 self.assertEqual(insist(client, "MGET", 0, 1, "counter"), [VALUE, None, b"%d" % count])
+
+    def test_the_address_space_need_not_hold_two_maps_of_the_usual_size(self) -> None:
+        """An arm64 kernel with addresses of 39 bits leaves about 400 GiB to a process."""
+        with Cluster(regions="eu", nodes=1, partitions=16) as cluster, Client(cluster.port("eu-1")) as client:
+            pid = cluster.processes()["eu-1"]["pid"]
+            mapped = int(Path(f"/proc/{pid}/statm").read_text().split()[0]) * resource.getpagesize()
+            limit = mapped + (100 << 30)
+            resource.prlimit(pid, resource.RLIMIT_AS, (limit, limit))
+            insist(client, "SET", "key", VALUE)
+            cluster.run("node", "compact", "eu-1", "-t", cluster.topology)
+            self.assertEqual(insist(client, "GET", "key"), VALUE)
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@
 
 #include <jemalloc/jemalloc.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include <cstdint>
 #include <cstdlib>
@@ -30,12 +31,14 @@ void* map_large(extent_hooks_t*, void* at, size_t size, size_t alignment, bool* 
 
 // jemalloc has an arena of its own for what is large, and makes it when it is first needed.
 void use_large_pages() {
-  if (mallctl == nullptr) return;
+  const auto page_bytes = static_cast<size_t>(::getpagesize());
+  // A huge page replaces one page of page table entries, so it has 512 MiB if pages have 64 KiB.
+  if (mallctl == nullptr || page_bytes / sizeof(void*) * page_bytes > kProbeBytes) return;
   void* probe = std::malloc(kProbeBytes);
   if (probe == nullptr) return;
   // The arena keeps this address space for what comes.
-  madvise(reinterpret_cast<void*>(reinterpret_cast<uintptr_t>(probe) & ~uintptr_t{4095}), kProbeBytes,
-          MADV_HUGEPAGE);
+  const size_t offset = reinterpret_cast<uintptr_t>(probe) % page_bytes;
+  madvise(static_cast<char*>(probe) - offset, kProbeBytes, MADV_HUGEPAGE);
   unsigned arena = 0;
   size_t size = sizeof arena;
   const bool found = mallctl("arenas.lookup", &arena, &size, &probe, sizeof probe) == 0;

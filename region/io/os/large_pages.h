@@ -9,7 +9,7 @@ namespace atolldb::region {
 // Allocations from jemalloc's oversize_threshold on get such pages from now on, if the system offers them on
 // request (/sys/kernel/mm/transparent_hugepage/enabled). Smaller allocations keep small pages: an empty node
 // would take 13 MiB more, and a buffer of a few MiB would wait for the zeroing of pages that it hardly uses.
-// Without jemalloc nothing happens.
+// Nothing happens without jemalloc, or if the huge pages of the system are larger than a value.
 void use_large_pages();
 
 }  // namespace atolldb::region
