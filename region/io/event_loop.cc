@@ -1,5 +1,6 @@
 #include "region/io/event_loop.h"
 
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -19,7 +20,9 @@ namespace {
 // Batches for other regions are due within fractions of a millisecond, which epoll_wait() cannot wait for.
 int wait_for_events(int epoll, std::span<epoll_event> events, Duration most) {
   const timespec time{most.ns / 1'000'000'000, most.ns % 1'000'000'000};
-  const int count = epoll_pwait2(epoll, events.data(), static_cast<int>(events.size()), &time, nullptr);
+  // glibc 2.34 has no function for this system call.
+  const auto count = static_cast<int>(
+      ::syscall(SYS_epoll_pwait2, epoll, events.data(), events.size(), &time, nullptr, size_t{0}));
   if (count >= 0 || (errno != ENOSYS && errno != EPERM))
     return count;  // epoll_pwait2() is missing before Linux 5.11, and forbidden in some containers.
   return epoll_wait(epoll, events.data(), static_cast<int>(events.size()),

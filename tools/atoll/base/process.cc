@@ -4,13 +4,9 @@
 #include <poll.h>
 #include <signal.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-// In glibc 2.36, this header lacks its own extern "C".
-extern "C" {
-#include <sys/pidfd.h>
-}
 
 #include <cerrno>
 #include <climits>
@@ -35,7 +31,8 @@ std::optional<uint64_t> start_ticks_of(pid_t pid) { return process_stat(pid, Sta
 // The start time is checked after opening the pidfd, so a reused pid cannot slip in after the check.
 Descriptor open_process(const ProcessId& process) {
   if (process.pid <= 0) return Descriptor(-1);
-  Descriptor fd(pidfd_open(process.pid, 0));
+  // glibc 2.34 has no functions for pidfds.
+  Descriptor fd(static_cast<int>(::syscall(SYS_pidfd_open, process.pid, 0)));
   if (fd.valid() && start_ticks_of(process.pid) != process.start_ticks) fd.close();
   return fd;
 }
@@ -150,7 +147,7 @@ bool is_killed(const ProcessId& process) {
 Result<bool> send_signal(const ProcessId& process, int signal) {
   const Descriptor fd = open_process(process);
   if (!fd.valid() || ended_within(fd.get(), 0)) return false;
-  if (pidfd_send_signal(fd.get(), signal, nullptr, 0) == 0) return true;
+  if (::syscall(SYS_pidfd_send_signal, fd.get(), signal, nullptr, 0) == 0) return true;
   if (errno == ESRCH) return false;
   return {Errc::refused, system_error("cannot signal process " + std::to_string(process.pid))};
 }

@@ -9,10 +9,12 @@
 #include <poll.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
 
 #include "tools/atoll/base/clock.h"
@@ -82,12 +84,24 @@ std::string tls_reason() {
   return reason != nullptr ? reason : "unknown TLS error";
 }
 
+// The OpenSSL of the release archive knows only Debian's paths, which other distributions do not have.
+void trust_system_authorities(SSL_CTX* context) {
+  SSL_CTX_set_default_verify_paths(context);
+  for (const char* variable : {X509_get_default_cert_file_env(), X509_get_default_cert_dir_env()})
+    if (std::getenv(variable) != nullptr) return;
+  for (const char* path : {X509_get_default_cert_file(), X509_get_default_cert_dir()})
+    if (::access(path, F_OK) == 0) return;
+  for (const char* bundle : {"/etc/ssl/certs/ca-certificates.crt",
+                             "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", "/etc/ssl/ca-bundle.pem"})
+    if (::access(bundle, R_OK) == 0 && SSL_CTX_load_verify_locations(context, bundle, nullptr) == 1) return;
+}
+
 Status load_tls_files(SSL_CTX* context, const TlsFiles& files) {
   const auto failure = [](const char* option, const std::string& path) {
     return Error{Errc::invalid, std::string(option) + ": cannot use " + path + ": " + tls_reason()};
   };
   if (files.authorities.empty())
-    SSL_CTX_set_default_verify_paths(context);
+    trust_system_authorities(context);
   else if (SSL_CTX_load_verify_locations(context, files.authorities.c_str(), nullptr) != 1)
     return failure("--cacert", files.authorities);
   if (files.certificate.empty()) return ok();
