@@ -5,7 +5,9 @@ Lua's code is not changed; only symbols are renamed. A call from one of Lua's fi
 below goes to metered_NAME, and Lua's own definition becomes plain_NAME. The libraries for files, the operating system,
 debugging and modules are left out, so they are not even part of the program.
 
-    meter_lua.py ARCHIVE OBJECT"""
+    meter_lua.py ARCHIVE OBJECT
+
+The variables AR, LD, NM and OBJCOPY name the tools for another architecture."""
 
 import os
 import re
@@ -27,8 +29,9 @@ OF_LIBC = {
 }
 
 
-def run(*words: str, folder: str) -> str:
-    return subprocess.run(words, cwd=folder, check=True, stdout=subprocess.PIPE, text=True).stdout
+def run(tool: str, *words: str, folder: str) -> str:
+    command = [os.environ.get(tool.upper(), tool), *words]
+    return subprocess.run(command, cwd=folder, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
 def function_name(symbol: str) -> str:

@@ -64,8 +64,15 @@ std::optional<Bytes> parse_increment_word(BytesView word) {
   const std::optional<long double> number = convert_word<long double>(word, std::strtold, true);
   if (!number || word.size() > Decimal::kTextBytesMax) return std::nullopt;
   if (std::isinf(*number)) return "inf";
+  // A long double is more precise on arm64 than on x86-64, so both round to the precision of x86-64.
+  constexpr int kBits = 64, kDigits = 20;
+  int exponent = 0;
+  const long double mantissa = std::nearbyint(std::ldexp(std::frexp(*number, &exponent), kBits));
+  const long double rounded = std::ldexp(mantissa, exponent - kBits);
   std::array<char, 64> text{};
-  return Bytes(text.data(), std::to_chars(text.data(), text.data() + text.size(), *number).ptr);
+  return Bytes(text.data(), std::to_chars(text.data(), text.data() + text.size(), rounded,
+                                          std::chars_format::general, kDigits)
+                                .ptr);
 }
 
 const char* add_range(region::Request& request, const char* kind, BytesView low, BytesView high) {
