@@ -89,7 +89,7 @@ class Shell(WithToyCluster):
     def test_a_wrong_line_is_told_and_the_next_one_runs(self):
         for line, said in (('get "a', 'found " without its end'), ("get a\\", "found \\ at the end"),
                            ("set a \\x4g", "found \\x4g, expected two hex digits"),
-                           ("gett a", 'did you mean "get"'), ("get", "key is required"),
+                           ("gett a", 'did you mean "get"'), ("get", "KEY is required"),
                            ("use mars", 'found "mars", expected one of eu, us, ap, eu-1'),
                            ("use", "expected one of eu"), ("token", "there is no session"),
                            ("session maybe", 'found "maybe", expected on, off'),

@@ -8,8 +8,7 @@ namespace atolldb::tools {
 namespace {
 
 // Values are any bytes, and nodes refuse empty keys. --region "" is the nearest region, as without it.
-constexpr std::array kMayBeEmpty{"--value", "--region", "key",    "keys",  "value", "elements", "fields",
-                                 "field",   "members",  "member", "items", "item",  "arguments"};
+constexpr std::array kMayBeEmpty{"--value", "--region", "KEY", "KEYS", "VALUE", "ELEMENTS", "FIELDS", "FIELD", "MEMBERS", "MEMBER", "ITEMS", "ITEM", "ARGUMENTS"};
 
 std::string not_empty(const std::string& word) {
   if (!word.empty()) return word;

@@ -410,7 +410,7 @@ void register_conflict_actions(CLI::App& conflicts, Globals& globals) {
     return std::pair(&command, args);
   };
   const auto add_id = [](CLI::App& command, Chosen& args) {
-    command.add_option("id", args.id, "The conflict's id, or a prefix of the id")->required();
+    command.add_option("ID", args.id, "The conflict's id, or a prefix of the id")->required();
   };
   const auto add_yes = [](CLI::App& command, Chosen& args) {
     command.add_flag("-y,--yes", args.yes, "Do not ask for confirmation");
@@ -429,7 +429,7 @@ void register_conflict_actions(CLI::App& conflicts, Globals& globals) {
   }
   {
     const auto [command, args] = add("drop", "Delete overwritten values from the conflict journal", run_drop);
-    command->add_option("id", args->id, "The conflict's id, or a prefix of the id");
+    command->add_option("ID", args->id, "The conflict's id, or a prefix of the id");
     command->add_option("--prefix", args->prefix, "All records whose key has this prefix");
     add_database_filter(*command, args->only_in);
     add_span_option(*command, "--older", args->older_ms,
@@ -441,7 +441,7 @@ void register_conflict_actions(CLI::App& conflicts, Globals& globals) {
         "resolve",
         "Replace all siblings of a string, field, score or item with one value (default: the winning value)",
         run_resolve);
-    command->add_option("key", args->key, "The key")->required();
+    command->add_option("KEY", args->key, "The key")->required();
     command->add_option("--field", args->field,
                         "Resolve this field of a hash, member of a sorted set, or position in a list");
     command->add_option("--database", args->database, "The key's database number")

@@ -61,12 +61,12 @@ class KeyCommand {
                           });
   }
   KeyCommand& range() {
-    command_.add_option("start", args_->start, "The first position; 0 is the beginning (default: 0)");
-    command_.add_option("stop", args_->stop, "The last position; -1 is the end (default: -1)");
+    command_.add_option("START", args_->start, "The first position; 0 is the beginning (default: 0)");
+    command_.add_option("STOP", args_->stop, "The last position; -1 is the end (default: -1)");
     return *this;
   }
   KeyCommand& count() {
-    command_.add_option("count", args_->amount, "The most to remove (default: 1)")
+    command_.add_option("COUNT", args_->amount, "The most to remove (default: 1)")
         ->check(CLI::Range(int64_t{1}, INT64_MAX));
     return *this;
   }
@@ -77,10 +77,10 @@ class KeyCommand {
   KeyCommand& bounds() {
     command_.add_option("--min", args_->min, "Select by score, from this one on; (5 leaves out 5")
         ->type_name("SCORE")
-        ->excludes("start");
+        ->excludes("START");
     command_.add_option("--max", args_->max, "Select by score, up to this one; (5 leaves out 5")
         ->type_name("SCORE")
-        ->excludes("start");
+        ->excludes("START");
     command_.add_option("--limit", args_->order.count, "Print at most this many members")
         ->check(CLI::Range(int64_t{1}, INT64_MAX));
     return *this;
@@ -102,10 +102,10 @@ class KeyCommand {
 // Adds subcommands whose first argument is a key.
 struct KeyCommands {
   KeyCommand read(const char* name, const char* help, const KeyRunner& run) const {
-    return KeyCommand(app, globals, name, true, help, run).required("key", &KeyArgs::key, "The key");
+    return KeyCommand(app, globals, name, true, help, run).required("KEY", &KeyArgs::key, "The key");
   }
   KeyCommand write(const char* name, const char* help, const KeyRunner& run) const {
-    return KeyCommand(app, globals, name, false, help, run).required("key", &KeyArgs::key, "The key");
+    return KeyCommand(app, globals, name, false, help, run).required("KEY", &KeyArgs::key, "The key");
   }
 
   CLI::App& app;

@@ -261,7 +261,7 @@ uint64_t parse_span(const std::string& text) {
 void register_strings(const KeyCommands& add) {
   add.read("get", "Print the value of a key", run_get).raw();
   KeyCommand set = add.write("set", "Set a key to a value", run_set);
-  set.required("value", &KeyArgs::value, "The value; - reads the value from standard input");
+  set.required("VALUE", &KeyArgs::value, "The value; - reads the value from standard input");
   set.causal_context(add.globals,
                      "a causal context from \"atoll siblings\", to overwrite only those siblings");
   set.parsed("--expires-in", &KeyArgs::lives_ms, parse_span,
@@ -270,7 +270,7 @@ void register_strings(const KeyCommands& add) {
   add.read("siblings", "Print all concurrent values of a key, and the context that identifies them",
            run_siblings);
   KeyCommand(add.app, add.globals, "del", false, "Delete keys, and print how many existed", run_del)
-      .required("keys", &KeyArgs::keys, "The keys");
+      .required("KEYS", &KeyArgs::keys, "The keys");
 }
 
 void register_expiry(const KeyCommands& add) {
@@ -292,18 +292,18 @@ void register_counters(const KeyCommands& add) {
 void register_decimals(const KeyCommands& add) {
   add.write("incrbyfloat", "Add a decimal number to a counter exactly once, and print the new value",
             run_incrbyfloat)
-      .required("amount", &KeyArgs::value, "The amount, such as 0.1 or -2.5e3");
+      .required("AMOUNT", &KeyArgs::value, "The amount, such as 0.1 or -2.5e3");
   add.write("hincrbyfloat", "Add a decimal number to a hash field exactly once, and print the new value",
             run_hincrbyfloat)
-      .required("field", &KeyArgs::field, "The field")
-      .required("amount", &KeyArgs::value, "The amount, such as 0.1 or -2.5e3");
+      .required("FIELD", &KeyArgs::field, "The field")
+      .required("AMOUNT", &KeyArgs::value, "The amount, such as 0.1 or -2.5e3");
 }
 
 void register_sets(const KeyCommands& add) {
   add.write("sadd", "Add members to a set, and print how many were new", run_sadd)
-      .required("elements", &KeyArgs::elements, "The members");
+      .required("ELEMENTS", &KeyArgs::elements, "The members");
   add.write("srem", "Remove members from a set, and print how many existed", run_srem)
-      .required("elements", &KeyArgs::elements, "The members");
+      .required("ELEMENTS", &KeyArgs::elements, "The members");
   add.read("smembers",
            "Print the members of a set, sorted, one per line; a newline in a member appears as \\x0a",
            run_smembers);
@@ -311,16 +311,16 @@ void register_sets(const KeyCommands& add) {
 
 void register_maps(const KeyCommands& add) {
   add.write("hset", "Set fields of a hash, and print how many were new", run_hset)
-      .required("fields", &KeyArgs::elements, "Pairs of a field and its value");
+      .required("FIELDS", &KeyArgs::elements, "Pairs of a field and its value");
   add.read("hget", "Print the value of a hash field", run_hget)
-      .required("field", &KeyArgs::field, "The field")
+      .required("FIELD", &KeyArgs::field, "The field")
       .raw();
   add.write("hdel", "Delete fields of a hash, and print how many existed", run_hdel)
-      .required("fields", &KeyArgs::elements, "The fields");
+      .required("FIELDS", &KeyArgs::elements, "The fields");
   add.read("hgetall", "Print the fields of a hash, sorted, one per line, with a tab before each value",
            run_hgetall);
   add.write("hincrby", "Increment a hash field exactly once, and print the new value", run_hincrby)
-      .required("field", &KeyArgs::field, "The field")
+      .required("FIELD", &KeyArgs::field, "The field")
       .parsed("amount", &KeyArgs::amount, parse_amount, "The amount; write -- before a negative amount")
       ->required();
 }

@@ -157,16 +157,16 @@ int run_ltrim(Caller& client, const Globals& globals, const KeyArgs& args) {
 
 void register_sorted_sets(const KeyCommands& add) {
   add.write("zadd", "Set scores in a sorted set, and print how many members were new", run_zadd)
-      .required("members", &KeyArgs::elements, "Pairs of a score and its member; write -- before -inf");
+      .required("MEMBERS", &KeyArgs::elements, "Pairs of a score and its member; write -- before -inf");
   add.write("zincrby", "Increment a member's score exactly once, and print the new score", run_zincrby)
-      .required("amount", &KeyArgs::value, "The amount, such as 1 or -2.5")
-      .required("member", &KeyArgs::field, "The member");
+      .required("AMOUNT", &KeyArgs::value, "The amount, such as 1 or -2.5")
+      .required("MEMBER", &KeyArgs::field, "The member");
   add.write("zrem", "Remove members from a sorted set, and print how many existed", run_zrem)
-      .required("members", &KeyArgs::elements, "The members");
+      .required("MEMBERS", &KeyArgs::elements, "The members");
   add.read("zscore", "Print the score of a member of a sorted set", run_zscore)
-      .required("member", &KeyArgs::field, "The member");
+      .required("MEMBER", &KeyArgs::field, "The member");
   add.read("zrank", "Print the rank of a member of a sorted set, counted from 0", run_zrank)
-      .required("member", &KeyArgs::field, "The member")
+      .required("MEMBER", &KeyArgs::field, "The member")
       .reverse();
   add.read("zrange", "Print members of a sorted set in order, with a tab before each score", run_zrange)
       .range()
@@ -180,24 +180,24 @@ void register_sorted_sets(const KeyCommands& add) {
 void register_lists(const KeyCommands& add) {
   const char* const index = "The index; 0 is the first item, and -1 the last";
   add.write("lpush", "Add items at the left end of a list, and print the new length", run_push<true>)
-      .required("items", &KeyArgs::elements, "The items");
+      .required("ITEMS", &KeyArgs::elements, "The items");
   add.write("rpush", "Add items at the right end of a list, and print the new length", run_push<false>)
-      .required("items", &KeyArgs::elements, "The items");
+      .required("ITEMS", &KeyArgs::elements, "The items");
   add.write("lpop", "Remove and print items from the left end of a list", run_pop<true>).count();
   add.write("rpop", "Remove and print items from the right end of a list", run_pop<false>).count();
   add.read("lrange", "Print items of a list, one per line; a newline in an item appears as \\x0a", run_lrange)
       .range();
-  add.read("lindex", "Print one item of a list", run_lindex).required("index", &KeyArgs::start, index).raw();
+  add.read("lindex", "Print one item of a list", run_lindex).required("INDEX", &KeyArgs::start, index).raw();
   add.write("lset", "Replace one item of a list", run_lset)
-      .required("index", &KeyArgs::start, index)
-      .required("item", &KeyArgs::value, "The new item; - reads the item from standard input");
+      .required("INDEX", &KeyArgs::start, index)
+      .required("ITEM", &KeyArgs::value, "The new item; - reads the item from standard input");
   add.write("lrem", "Remove equal items from a list, and print how many were removed", run_lrem)
-      .required("count", &KeyArgs::amount,
+      .required("COUNT", &KeyArgs::amount,
                 "The most to remove; 0 means all, and a negative count begins at the right")
-      .required("item", &KeyArgs::value, "The item");
+      .required("ITEM", &KeyArgs::value, "The item");
   add.write("ltrim", "Keep only a range of a list, and print how many items were removed", run_ltrim)
-      .required("start", &KeyArgs::start, "The index of the first item to keep")
-      .required("stop", &KeyArgs::stop, "The index of the last item to keep; -1 is the last item");
+      .required("START", &KeyArgs::start, "The index of the first item to keep")
+      .required("STOP", &KeyArgs::stop, "The index of the last item to keep; -1 is the last item");
   add.read("llen", "Print the length of a list", run_llen);
 }
 

@@ -73,7 +73,7 @@ int run_redis(client::Caller& client, const Globals& globals, const KeyArgs& arg
 void register_redis(const KeyCommands& add) {
   KeyCommand(add.app, add.globals, "redis", true,
              "Send any Redis command, such as XADD or PFCOUNT, and print its reply", run_redis)
-      .required("arguments", &KeyArgs::elements,
+      .required("ARGUMENTS", &KeyArgs::elements,
                 "The command and its arguments; write -- before the command if one of them begins with -")
       .may_write_input()
       .raw();

@@ -360,24 +360,24 @@ void register_dev(CLI::App& app, Globals& globals) {
   };
   command("status", status, "Show each node's process and ports; the exit status is 0 if all nodes serve");
   command("kill", kill, "Kill a node, or all nodes of a region, with SIGKILL")
-      ->add_option("target", options->target, "A region or a node, such as eu or eu-1")
+      ->add_option("TARGET", options->target, "A region or a node, such as eu or eu-1")
       ->required();
   command("start", start_target, "Start a region or a node, and wait until it serves")
-      ->add_option("target", options->target, "A region or a node, such as eu or eu-1")
+      ->add_option("TARGET", options->target, "A region or a node, such as eu or eu-1")
       ->required();
   CLI::App* cutting = command("cut", cut_regions, "Stop all traffic between two regions");
-  cutting->add_option("regions", options->pair, "Two regions, such as eu us")->required()->expected(2);
+  cutting->add_option("REGIONS", options->pair, "Two regions, such as eu us")->required()->expected(2);
   cutting->add_flag("--link", options->link_only,
                     "Cut only the direct link, so that a third region can carry the traffic");
   command("heal", heal, "Restore the links between two regions, or all links")
-      ->add_option("regions", options->pair, "Two regions, such as eu us (default: all links)")
+      ->add_option("REGIONS", options->pair, "Two regions, such as eu us (default: all links)")
       ->expected(0, 2);
   command("add", change_regions<true>, "Add a region to the running cluster")
-      ->add_option("region", options->target, "The name of the new region")
+      ->add_option("REGION", options->target, "The name of the new region")
       ->required();
   CLI::App* removing = command("remove", change_regions<false>,
                                "Remove a region from the running cluster, and delete its files");
-  removing->add_option("region", options->target, "The name of the region")->required();
+  removing->add_option("REGION", options->target, "The name of the region")->required();
   removing->add_flag("--dead", options->dead,
                      "Give up a region whose nodes are down; its unsent writes are lost");
   command("down", down, "Stop every node")

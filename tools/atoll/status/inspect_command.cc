@@ -300,7 +300,7 @@ void register_inspect(CLI::App& app, Globals& globals) {
   CLI::App& command =
       add_command(app, globals, "inspect", "Show what every replica in every region stores for a key");
   auto key = std::make_shared<std::string>();
-  command.add_option("key", *key, "The key")->required();
+  command.add_option("KEY", *key, "The key")->required();
   auto database = std::make_shared<uint8_t>(uint8_t{0});
   command.add_option("--database", *database, "The key's database number")
       ->check(CLI::Range(0, kDatabases - 1))
