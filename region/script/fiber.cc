@@ -2,8 +2,6 @@
 
 #include <sys/mman.h>
 
-#include <utility>
-
 #include "crdt/base/ensure.h"
 
 // These functions exist only in a program that has AddressSanitizer.
@@ -16,7 +14,7 @@ namespace atolldb::script {
 
 namespace {
 // The stack is as large as that of a main thread. Only the pages that a script touches take memory.
-constexpr size_t kStackBytes = 8U << 20, kGuardBytes = 1U << 20;
+constexpr size_t kStackBytes = 8U << 20, kGuardBytes = 1U << 20, kWaitingBytes = 64U << 10;
 
 constinit thread_local Fiber* entered_fiber = nullptr;
 
@@ -37,18 +35,18 @@ Fiber::Fiber()
                    0)) {
   ensure(memory_ != MAP_FAILED && mprotect(stack_in(memory_), kStackBytes, PROT_READ | PROT_WRITE) == 0,
          "the system has memory for the stack of a script");
+  getcontext(&own_);
+  own_.uc_stack.ss_sp = stack_in(memory_);
+  own_.uc_stack.ss_size = kStackBytes;
+  makecontext(&own_, enter, 0);
+  own_.uc_stack = {};  // AddressSanitizer would otherwise clear its map of the whole stack at every switch.
 }
 
 Fiber::~Fiber() { munmap(memory_, kGuardBytes + kStackBytes); }
 
-void Fiber::set_function(std::function<void()> function) {
-  function_ = std::move(function);
-  getcontext(&own_);
-  own_.uc_stack.ss_sp = stack_in(memory_);
-  own_.uc_stack.ss_size = kStackBytes;
-  own_.uc_link = &caller_;
-  makecontext(&own_, enter, 0);
-  own_.uc_stack = {};  // AddressSanitizer would otherwise clear its map of the whole stack at every switch.
+void Fiber::release_memory() {
+  // The frames in which the fiber waits for its next function lie at the top of the stack.
+  madvise(stack_in(memory_), kStackBytes - kWaitingBytes, MADV_DONTNEED);
 }
 
 void Fiber::resume() {
@@ -69,9 +67,11 @@ void Fiber::suspend() {
 void Fiber::enter() noexcept {
   Fiber& self = *entered_fiber;
   after_switch(nullptr, &self.caller_stack_, &self.caller_stack_bytes_);
-  self.function_();
-  self.function_ = nullptr;
-  before_switch(nullptr, self.caller_stack_, self.caller_stack_bytes_);
+  while (true) {
+    self.function_();
+    self.function_ = nullptr;
+    self.suspend();
+  }
 }
 
 }  // namespace atolldb::script

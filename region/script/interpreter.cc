@@ -156,7 +156,7 @@ struct LuaInterpreter::Machine {
   Sandbox sandbox;
   CompiledScripts cache;
   Commands commands;
-  Fiber fiber;
+  std::unique_ptr<Fiber> fiber;
 };
 
 class LuaInterpreter::Execution final : public Running {
@@ -175,12 +175,12 @@ class LuaInterpreter::Execution final : public Running {
   // A paused script continues without a budget, so that it fails at once and unwinds its stack.
   ~Execution() override {
     run_.budget.spend_all();
-    if (!machine_->fiber.has_returned()) machine_->fiber.resume();
-    if (owner_.idle_.size() < kIdleMachinesMax) owner_.idle_.push_back(std::move(machine_));
+    if (!machine_->fiber->has_returned()) machine_->fiber->resume();
+    owner_.return_machine(std::move(machine_));
   }
 
   std::optional<Ran> resume(uint64_t& steps_left) override {
-    Fiber& fiber = machine_->fiber;
+    Fiber& fiber = *machine_->fiber;
     if (fiber.has_returned()) prepare(steps_left);
     if (fiber.has_returned()) return take_result();
     const uint64_t before = run_.budget.work();
@@ -201,7 +201,7 @@ class LuaInterpreter::Execution final : public Running {
     const CompiledScript* code = outcome_.error ? nullptr : compile_or_find(source, steps_left);
     outcome_.ran.compiled = code != nullptr;
     if (code != nullptr && !region::arg::OnlyCompile::of(script_))
-      machine_->fiber.set_function([this, code] { execute(*code); });
+      machine_->fiber->set_function([this, code] { execute(*code); });
   }
 
   // Returns nullptr if the source does not compile. The compiler does not pause, and has its own budget.
@@ -276,9 +276,19 @@ size_t LuaInterpreter::state_bytes() const {
   return bytes;
 }
 
+void LuaInterpreter::return_machine(std::unique_ptr<Machine> machine) {
+  if (idle_.size() < kIdleMachinesMax)
+    idle_.push_back(std::move(machine));
+  else
+    spare_fibers_.emplace_back(std::move(machine->fiber))->release_memory();
+}
+
 std::unique_ptr<LuaInterpreter::Machine> LuaInterpreter::take_machine() {
   if (idle_.empty()) {
     Commands& commands = idle_.emplace_back(std::make_unique<Machine>())->commands;
+    if (spare_fibers_.empty()) spare_fibers_.push_back(std::make_unique<Fiber>());
+    idle_.back()->fiber = std::move(spare_fibers_.back());
+    spare_fibers_.pop_back();
     commands.set_audience(std::cref(commands_->audience()));
     commands.set_placement(commands_->placement());
   }

@@ -13,6 +13,8 @@
 
 namespace atolldb::script {
 
+class Fiber;
+
 class Commands;
 
 class LuaInterpreter final : public region::Interpreter {
@@ -38,10 +40,12 @@ class LuaInterpreter final : public region::Interpreter {
   class Execution;
 
   std::unique_ptr<Machine> take_machine();
+  void return_machine(std::unique_ptr<Machine> machine);
 
   const uint64_t steps_max_;
-  const std::unique_ptr<Commands> commands_;    // Each machine takes its audience from these.
-  std::vector<std::unique_ptr<Machine>> idle_;  // The machine that was used last is at the end.
+  const std::unique_ptr<Commands> commands_;          // Each machine takes its audience from these.
+  std::vector<std::unique_ptr<Machine>> idle_;        // The machine that was used last is at the end.
+  std::vector<std::unique_ptr<Fiber>> spare_fibers_;  // at most one for each script that can run at a time
   std::function<void(uint8_t database)> on_flush_;
 };
 
