@@ -29,6 +29,7 @@ namespace {
 constexpr uint64_t kMapBytesUsual = uint64_t{256} << 30;  // address space, not memory
 constexpr uint64_t kReservedWrites = 2;
 constexpr uint64_t kReserveStep = 1u << 20;
+constexpr uint64_t kEmptyTableShare = 64;  // A table below this part of a memtable counts as nearly empty.
 constexpr uint64_t kFileMapBytes = 64u << 10;  // A file's block count includes its extent metadata.
 
 // LMDB's own errors are negative, the system's are not.
@@ -44,6 +45,17 @@ Error lmdb_error(const std::string& what, const std::string& path, int rc) {
 bool nearly_full(const std::string& path) {
   constexpr uint64_t kWriteBytesMax = 4u << 20;  // more than LMDB hands over in one call
   return !has_space(path, kWriteBytesMax);
+}
+
+// LMDB 1.0, and its previews from 0.9.90 on, have another file format and take the files of 0.9 for damaged.
+// The build refuses them, but a system can replace the shared library afterwards.
+Status check_lmdb_version() {
+  int major = 0, minor = 0, patch = 0;
+  const std::string name = mdb_version(&major, &minor, &patch);
+  if (MDB_VERINT(major, minor, patch) < MDB_VERINT(0, 9, 90)) return ok();
+  return {Errc::version, "found the library " + name +
+                             ", which has another file format; expected LMDB 0.9.24 to 0.9.89. The data is "
+                             "unchanged: install such a version, or use Atoll's archive, which contains one"};
 }
 
 }  // namespace
@@ -198,6 +210,7 @@ Status LmdbTable::Impl::read_checkpoint() {
 }
 
 Result<std::unique_ptr<LmdbTable>> LmdbTable::open(const std::string& directory, const Options& options) {
+  if (Status usable = check_lmdb_version(); !usable) return usable.error();
   auto impl = std::make_unique<Impl>();
   impl->path = directory;
   impl->faults = options.faults;
@@ -393,9 +406,11 @@ bool LmdbTable::reserve(uint64_t largest) {
   if (!has_space(impl_->path, more - std::min(reserved, more))) return false;
   mdb_filehandle_t file;
   if (mdb_env_get_fd(impl_->env, &file) != 0) return true;
+  // Deletes could free nothing in a nearly empty table, so its reserve must only fit on the disk.
+  const uint64_t allocated = end < largest / kEmptyTableShare ? kReserveStep : more;
   const bool taken =
-      ::fallocate(file, FALLOC_FL_KEEP_SIZE, static_cast<off_t>(end), static_cast<off_t>(more)) == 0;
-  if (taken) impl_->reserved_end = end + more;
+      ::fallocate(file, FALLOC_FL_KEEP_SIZE, static_cast<off_t>(end), static_cast<off_t>(allocated)) == 0;
+  if (taken) impl_->reserved_end = std::max(impl_->reserved_end, end + allocated);
   // On a file system without fallocate(), the table works without a reserve.
   impl_->pressed = !taken && (errno == ENOSPC || errno == EDQUOT);
   return !impl_->pressed;
