@@ -3,11 +3,17 @@ project('atoll', 'cpp',
   license: 'Apache-2.0',
   meson_version: '>=1.0',
   default_options: [
-    'cpp_std=c++20', 'warning_level=3', 'werror=true', 'buildtype=debugoptimized', 'b_ndebug=false',
+    'cpp_std=c++20', 'warning_level=0', 'optimization=2', 'debug=false', 'b_ndebug=false',
     'default_library=static', 'b_pie=true',
   ])
 
-add_project_arguments('-Wshadow', '-Wno-missing-field-initializers', '-g1', language: 'cpp')
+# Users build without warnings, which take time and change with each compiler. `tools/test --strict` turns them on.
+if get_option('warning_level') != '0'
+  add_project_arguments('-Wshadow', '-Wno-missing-field-initializers', '-Wformat-security', language: 'cpp')
+endif
+if get_option('debug')
+  add_project_arguments('-g1', language: 'cpp')  # Stack traces need only the line tables.
+endif
 
 # Unity builds include their sources by absolute paths. Without the checkout's path in __FILE__, the programs do not
 # reveal that path, and ccache finds the objects of other checkouts.
@@ -24,7 +30,6 @@ add_project_arguments('-fno-semantic-interposition', language: 'cpp')
 add_project_arguments('-D_GLIBCXX_ASSERTIONS', language: 'cpp')
 if get_option('b_sanitize') == 'none'
   # What Debian hardens its packages with, except for -fstack-protector-strong, which costs 3 % of a write.
-  add_project_arguments('-Werror=format-security', language: 'cpp')
   add_project_link_arguments('-Wl,-z,relro,-z,now', language: 'cpp')
   if get_option('optimization') != '0'
     add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', language: 'cpp')
@@ -40,20 +45,43 @@ if get_option('fuzz')
     '-fno-sanitize=null,alignment,vptr,object-size,function,pointer-overflow', language: 'cpp')
 endif
 
-# What the C++ library needs.
-zmq_dep = dependency('libzmq')
-tomlplusplus_dep = dependency('tomlplusplus')
-xxhash_dep = dependency('libxxhash')
-threads_dep = dependency('threads')
-# Headers alone. Debian 12 has them without a pkg-config file.
-msgpack_dep = declare_dependency(compile_args: '-DMSGPACK_NO_BOOST')
-meson.get_compiler('cpp').has_header('msgpack/pack.hpp', required: true, args: '-DMSGPACK_NO_BOOST')
+# The build states the oldest version of each library that it has been tested with, or whose interface it needs.
+client_libraries = {'libzmq': '>=4.3', 'tomlplusplus': '>=3.3', 'libxxhash': '>=0.8'}
+server_libraries = {
+  # LMDB 1.0, and its previews from 0.9.90 on, cannot read the files of 0.9.
+  'lmdb': ['>=0.9.24', '<0.9.90'],
+  'CLI11': '>=2.1', 'boost': '>=1.74', 'cppzmq': '>=4.8', 'fmt': '>=9', 'libcrypto': '>=3', 'libedit': '>=3.1',
+  'liblzf': [], 'libsodium': '>=1.0.18', 'libssl': '>=3', 'liburing': '>=2.3', 'libzstd': '>=1.5',
+  'lua5.1-c++': '>=5.1.5', 'nlohmann_json': '>=3.11', 'prometheus-cpp-core': '>=1.0', 'spdlog': '>=1.10',
+}
 
 # Another project gets the library alone, and a warning of its newer compiler is no error there.
 client_only = get_option('client_only') or meson.is_subproject()
 if meson.is_subproject()
   add_project_arguments('-Wno-error', language: 'cpp')
 endif
+
+# One message names all missing libraries, so that a user installs them in one step.
+libraries = {}
+missing = []
+foreach name, versions : client_only ? client_libraries : client_libraries + server_libraries
+  libraries += {name: dependency(name, version: versions, required: false, allow_fallback: true)}
+  if not libraries[name].found()
+    missing += ' '.join([name] + versions)
+  endif
+endforeach
+# MessagePack consists of headers. Debian 12 has them without a pkg-config file.
+msgpack_dep = declare_dependency(compile_args: '-DMSGPACK_NO_BOOST')
+if not meson.get_compiler('cpp').has_header('msgpack/pack.hpp')
+  missing += 'msgpack-cxx'
+endif
+if missing.length() > 0
+  error('found no usable version of these libraries; install them with their headers:\n  ' + '\n  '.join(missing))
+endif
+zmq_dep = libraries['libzmq']
+tomlplusplus_dep = libraries['tomlplusplus']
+xxhash_dep = libraries['libxxhash']
+threads_dep = dependency('threads')
 
 root_inc = include_directories('.')
 # Files of one library or program, forty at a time: what is nameless in a file is nameless in its neighbours, too.
@@ -78,22 +106,22 @@ if client_only
   subdir_done()
 endif
 
-cppzmq_dep = dependency('cppzmq')
-lmdb_dep = dependency('lmdb')
-sodium_dep = dependency('libsodium')
-openssl_dep = dependency('libcrypto')
-openssl_tls_dep = dependency('libssl')
-spdlog_dep = dependency('spdlog')
-fmt_dep = dependency('fmt')
-json_dep = dependency('nlohmann_json')
-cli11_dep = dependency('CLI11')
-libedit_dep = dependency('libedit')
-zstd_dep = dependency('libzstd')
-lzf_dep = dependency('liblzf')
-uring_dep = dependency('liburing')
-lua_dep = dependency('lua5.1-c++')  # its errors are exceptions
-boost_dep = dependency('boost')  # headers alone
-prometheus_dep = dependency('prometheus-cpp-core')
+cppzmq_dep = libraries['cppzmq']
+lmdb_dep = libraries['lmdb']
+sodium_dep = libraries['libsodium']
+openssl_dep = libraries['libcrypto']
+openssl_tls_dep = libraries['libssl']
+spdlog_dep = libraries['spdlog']
+fmt_dep = libraries['fmt']
+json_dep = libraries['nlohmann_json']
+cli11_dep = libraries['CLI11']
+libedit_dep = libraries['libedit']
+zstd_dep = libraries['libzstd']
+lzf_dep = libraries['liblzf']
+uring_dep = libraries['liburing']
+lua_dep = libraries['lua5.1-c++']  # its errors are exceptions
+boost_dep = libraries['boost']  # headers alone
+prometheus_dep = libraries['prometheus-cpp-core']
 # The daemon allocates with jemalloc: a write makes and drops some hundred small pieces of memory on each replica, for
 # which glibc's malloc takes up to a seventh more processor time a request. jemalloc also returns unused memory to the
 # system by itself. Sanitizers bring allocators of their own, and heap profilers (heaptrack, massif) need

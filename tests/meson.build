@@ -1,11 +1,19 @@
-catch2_dep = dependency('catch2', version: '<3')
+catch2_dep = dependency('catch2', version: '>=2.13')
+# The tests link the system's compiled main function of Catch2, because compiling it takes 19 s of CPU time.
+if catch2_dep.version().version_compare('<3')
+  catch2_main_dep = meson.get_compiler('cpp').find_library('Catch2WithMain', static: true)
+  no_match_warning = 'NoTests'
+else
+  catch2_dep = declare_dependency(dependencies: catch2_dep, include_directories: include_directories('catch3'))
+  catch2_main_dep = dependency('catch2-with-main')
+  no_match_warning = 'UnmatchedTestSpec'
+endif
 rapidcheck_dep = meson.get_compiler('cpp').find_library('rapidcheck')
 
-# Debian's own Catch2 with its main: to compile it anew takes 19 s of CPU.
 # CATCH_CONFIG_FAST_COMPILE removes the try block around each assertion, so an unexpected exception fails its test case
 # instead of its assertion. The setting changes only the macros, and not Catch2's compiled part.
 catch_library_dep = declare_dependency(compile_args: '-DCATCH_CONFIG_FAST_COMPILE',
-  dependencies: [catch2_dep, meson.get_compiler('cpp').find_library('Catch2WithMain', static: true)])
+  dependencies: [catch2_dep, catch2_main_dep])
 # Most test code runs once, so it is not optimized, which saves a third of its compile time. The linker prefers the test's
 # unoptimized copy of each template to the library's copy, so tests that compute for long use catch_optimized_dep.
 unoptimized_dep = declare_dependency(compile_args: ['-O0', '-U_FORTIFY_SOURCE'])
@@ -13,7 +21,7 @@ catch_main_dep = declare_dependency(dependencies: [catch_library_dep, unoptimize
 catch_optimized_dep = declare_dependency(dependencies: catch_library_dep, compile_args: '-O1')
 
 # Of a program, the test cases of a file: '[#name]'. Where there are none, that is a failure.
-only_file = ['--filenames-as-tags', '--warn', 'NoTests']
+only_file = ['--filenames-as-tags', '--warn', no_match_warning]
 
 command_line_lib = static_library('command_line', 'command_line.cc', include_directories: root_inc,
   dependencies: cli11_dep, override_options: ['optimization=1'])

@@ -10,6 +10,10 @@ export CCACHE_BASEDIR="${CCACHE_BASEDIR:-$ROOT}"
 export CCACHE_NOHASHDIR="${CCACHE_NOHASHDIR:-1}"
 export CCACHE_SLOPPINESS="${CCACHE_SLOPPINESS:-pch_defines,time_macros,include_file_mtime,include_file_ctime}"
 
+# Contributors and CI get all warnings, as errors. A build folder keeps these options until tools/quickstart resets them.
+# shellcheck disable=SC2034
+readonly STRICT=(-Dwarning_level=3 -Dwerror=true) LENIENT=(-Dwarning_level=0 -Dwerror=false)
+
 say() { printf '%s\n' "$*"; }
 fail() {
   printf '%s: %s\n' "$(basename "$0")" "$*" >&2
@@ -63,16 +67,23 @@ step() {
   return "$status"
 }
 
-# configure BUILD_DIR OPTION...: sets the build folder up, or gives one that is there these options. A new one compiles
-# files in batches: whoever comes for the first time waits less.
+# configure BUILD_DIR OPTION...: sets the build folder up, or gives an existing folder these options. If that fails, the
+# folder keeps its earlier options. A new folder compiles files in batches, which shortens the first build.
 configure() {
   local dir=$1
   shift
   if [[ -f $dir/build.ninja ]]; then
-    meson configure "$dir" "$@"
-  elif [[ -d $dir/meson-private ]]; then
-    meson setup --wipe "$dir" "$ROOT" -Dbatch=true "$@"
+    meson setup --reconfigure "$dir" "$ROOT" "$@"
   else
+    rm -rf "$dir/meson-private" # A failed setup leaves its options there.
     meson setup "$dir" "$ROOT" -Dbatch=true "$@"
   fi
+}
+
+# compile BUILD_DIR TARGET...: runs one compiler for each processor, as far as each compiler can have 2 GiB of memory.
+# Large pages save the compilers most of their page faults.
+compile() {
+  local jobs
+  jobs="$(awk -v cores="$(nproc)" '/^MemTotal/ { fit = int($2 / 2097152 + 0.25); print (fit < 1 ? 1 : fit < cores ? fit : cores) }' /proc/meminfo)"
+  GLIBC_TUNABLES="${GLIBC_TUNABLES:-glibc.malloc.hugetlb=1}" ninja -j "$jobs" -C "$@"
 }

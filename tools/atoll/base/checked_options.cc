@@ -8,7 +8,8 @@ namespace atolldb::tools {
 namespace {
 
 // Values are any bytes, and nodes refuse empty keys. --region "" is the nearest region, as without it.
-constexpr std::array kMayBeEmpty{"--value", "--region", "KEY", "KEYS", "VALUE", "ELEMENTS", "FIELDS", "FIELD", "MEMBERS", "MEMBER", "ITEMS", "ITEM", "ARGUMENTS"};
+constexpr std::array kMayBeEmpty{"--value", "--region", "KEY",    "KEYS",  "VALUE", "ELEMENTS", "FIELDS",
+                                 "FIELD",   "MEMBERS",  "MEMBER", "ITEMS", "ITEM",  "ARGUMENTS"};
 
 std::string not_empty(const std::string& word) {
   if (!word.empty()) return word;
