@@ -25,6 +25,12 @@ add_project_arguments('-fmacro-prefix-map=@0@/@1@/='.format(meson.project_build_
 # library could replace.
 add_project_arguments('-fno-semantic-interposition', language: 'cpp')
 
+# Nodes compute the same results on every processor. On arm64, char would be unsigned, and a multiplication that is
+# fused with an addition would round differently. The last option silences notes about the ABI of older compilers.
+if host_machine.cpu_family() != 'x86_64'
+  add_project_arguments('-fsigned-char', '-ffp-contract=off', '-Wno-psabi', language: 'cpp')
+endif
+
 # The last net under a mistake: a process that reads behind the end of something ends, and tells nobody what lies there.
 # This and the rest are 0.8 % of a SET's instructions, and 0.3 % of a GET's.
 add_project_arguments('-D_GLIBCXX_ASSERTIONS', language: 'cpp')
