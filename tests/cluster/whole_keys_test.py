@@ -116,12 +116,27 @@ class WholeKeysTest(FeedTest):
             self.assertEqual(http(self.cluster).call("DELETE", f"/v1/{path}/{key}").status, 404)
         self.heal()
         conflicts = self.conflicts()
+        for key in (key for key, (kind, _) in joined.items() if kind == "list"):
+            self.assertEqual(self.items(key), str(NEW), key)
+        lost = {key: [int(one["value"].removeprefix("1:").rstrip(",")) for one in conflicts[key]] for key in conflicts}
         for group, expected in (deleted, 0), (replaced, NEW), (joined, OLD + NEW), (kept, OLD):
             with self.subTest(expected=expected):
-                sums = {key: sum(numbers(self.us, kind, key) + [int(one["value"]) for one in conflicts.get(key, [])])
-                        for key, (kind, _) in group.items()}
+                sums = {key: sum(numbers(self.us, kind, key) + lost.get(key, [])) for key, (kind, _) in group.items()}
                 self.assertEqual([(key, found) for key, found in sums.items() if found != expected], [])
         self.assertEqual([self.us.call("EXISTS", key) for key in by_http], [0, 0, 1])
+
+    def test_a_copy_onto_an_extended_list_keeps_that_list_as_a_conflict_and_hides_no_push(self):
+        keys = cases(["list"], "COPY S K", "EXPIRE S 600; RENAMENX S K")
+        self.extend_only_in_us(keys)
+        for key, (_, text) in keys.items():
+            run(self.us, "RPUSH K p", key)
+            run(self.eu, text, key)
+        self.heal()
+        self.assertEqual({self.items(key) for key in keys}, {f"{NEW} p"})
+        for (conflict,) in self.conflicts().values():
+            self.cluster.atoll("conflicts", "restore", conflict["id"], "--yes")
+        self.settle()
+        self.assertEqual({self.items(key) for key in keys}, {f"{OLD} p"})
 
     def test_a_removal_by_value_or_range_discards_extended_items(self):
         removed = (cases(["stream"], "XTRIM K MAXLEN 0", "EVAL; XTRIM K MINID 9999999999999", "XADD K MAXLEN 0 * f 2")

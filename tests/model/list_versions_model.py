@@ -2,6 +2,7 @@
 """Lists that several regions replace at the same time (rule 68 of docs/internals/replication.md).
 
 Three regions with skewed clocks replace, push to, pop from and delete one list. Updates arrive in any order.
+A copy finds the list expired, and its region then learns that the TTL was extended.
 The checks know only what each command wrote, and what its client could read:
 
 - A command changes its region's list as it would change a Python list.
@@ -19,7 +20,8 @@ from typing import NamedTuple, Optional
 
 MUTATIONS = ("a replacement is a series of pushes", "a push joins the shown version", "the last arrival wins",
              "a pop leaves the hidden versions", "hidden versions go without a record", "equal lists conflict",
-             "a version lacks its region", "a record is named by its version alone")
+             "a version lacks its region", "a record is named by its version alone",
+             "a copy leaves expired pushes", "a copy discards expired pushes")
 
 Version = tuple[int, ...]  # This is the time and the region. A pushed item has the empty version.
 
@@ -38,6 +40,7 @@ class Update(NamedTuple):
     added: Items
     removed: Items
     records: list[Items]
+    has_read: bool = True  # Only the checks ask whether the client could read the removed items.
 
 
 def values(items: Items) -> list[str]:
@@ -90,6 +93,12 @@ class Region:
         items = tuple(Item((0, *version, index), version, value, now) for index, value in enumerate(new))
         return Update(items, self.stored(), self.records())
 
+    def copy(self, new: list[str], now: int) -> Update:
+        added, expired = self.replace(new, now).added, self.shown()
+        if all(item.version for item in expired) or self.mutation == "a copy leaves expired pushes":
+            return Update(added, (), [])
+        return Update(added, expired, [] if self.mutation == "a copy discards expired pushes" else [expired])
+
     def push(self, side: int, now: int) -> Update:
         version = self.winner() if self.mutation == "a push joins the shown version" else ()
         return Update((Item((side * now,), version, "pushed", 0),), (), [])
@@ -103,7 +112,9 @@ class Region:
 
 def command(region: Region, choices: random.Random, now: int) -> tuple[Update, list[str]]:
     """Returns a random update, and the values that a Python list has after that command."""
-    before, kind = values(region.shown()), choices.choice(["replace", "replace", "push", "pop", "pop"])
+    before, kind = values(region.shown()), choices.choice(["replace", "replace", "push", "pop", "pop", "copy"])
+    if kind == "copy":
+        return region.copy([f"copy {now}"], now)._replace(has_read=False), [f"copy {now}"]
     if kind == "replace":
         new = list(choices.choice(["", "a", "ab", "ab", "abc"]))
         return region.replace(new, now), new
@@ -142,7 +153,7 @@ def run_history(seed: int, mutation: str) -> Optional[str]:
         if now < 14 and (not under_way or choices.random() < 0.4):
             now, region = now + 1, choices.choice(regions)
             update, expected = command(region, choices, now)
-            removed_knowingly |= readable(region).intersection(update.removed)
+            removed_knowingly |= readable(region).intersection(update.removed if update.has_read else ())
             region.merge(update)
             under_way += [(other, update) for other in regions if other is not region]
             if values(region.shown()) != expected:

@@ -21,6 +21,16 @@ constexpr BytesView kFieldOfVersion = "000000006c697374";
 // Each concurrent update of a list has its versions compared, so that comparison reads only this much.
 constexpr size_t kComparedBytesMax = 64U << 10, kComparedBytesOfItem = 32;
 
+void append_netstring(Bytes& text, BytesView value) {
+  text.append(std::to_string(value.size())).append(":").append(value).append(",");
+}
+
+Bytes field_of_text(BytesView text) {
+  Bytes hash;
+  atolldb::append_big_endian(hash, hash_of(kFieldOfVersion, text).low);
+  return Bytes(kFieldOfVersion) + hex_digits_of(hash);
+}
+
 // Returns the items as netstrings, or nothing if they weigh more than `bytes_max`.
 std::optional<Bytes> text_of_version(const KeyRows& key, const ListVersion& version, size_t bytes_max) {
   Bytes text;
@@ -29,7 +39,7 @@ std::optional<Bytes> text_of_version(const KeyRows& key, const ListVersion& vers
     const BytesView value = winner_in(row).value_or(Winner()).value;
     bytes += kComparedBytesOfItem + value.size();
     if (bytes > bytes_max) return false;
-    text.append(std::to_string(value.size())).append(":").append(value).append(",");
+    append_netstring(text, value);
     return true;
   });
   return bytes <= bytes_max ? std::optional(std::move(text)) : std::nullopt;
@@ -62,9 +72,7 @@ JournalRecord record_of_version(const KeyRows& key, const ListVersion& version) 
     return false;
   });
   record.value = text_of_version(key, version, SIZE_MAX).value_or(Bytes());
-  Bytes hash;
-  atolldb::append_big_endian(hash, hash_of(kFieldOfVersion, record.value).low);
-  record.field = Bytes(kFieldOfVersion) + hex_digits_of(hash);
+  record.field = field_of_text(record.value);
   return record;
 }
 
@@ -140,6 +148,45 @@ void remove_hidden_versions(const KeyState& key, Delta& delta) {
   if (versions.size() < 2 || canary(Canary::pop_uncovers_losing_list)) return;
   journal_losing_versions(key, delta.dot(), delta.parts);
   remove_versions(key, std::span(versions).subspan(1), delta);
+}
+
+// The records never expire, because this region cannot know how far the TTL has been extended.
+Status journal_expired_list(const KeyState& key, Delta& delta) {
+  if (!key.has_item_rows() || !key.replica().dated() || key.replica().origin().regions < 2) return ok();
+  const ReadTime::Rewound any(key.replica().read_time());
+  bool has_pushed_item = false;
+  walk(key, End::left, [&](const Item& item) { return !(has_pushed_item = !ListVersion::of(item.name)); });
+  if (!has_pushed_item) return ok();
+
+  std::optional<JournalRecord> whole;
+  Bytes text;
+  const auto fits = [&] { return text.size() <= kValueBytesMax && delta.parts.size() <= kChangedMax; };
+  walk(key, End::left, [&](const Item& item) {
+    Row row = decode_stored(item.name, item.row);
+    std::erase_if(row.live, [](const Live& l) { return l.superseded; });
+    if (row.live.empty()) return true;
+    const Live& winner = *register_of(row).winner;
+    Part removal{.name = item.name};  // The part names single values, so spare_expired() leaves it alone.
+    for (Live& l : row.live) {
+      l.until_ms = kNever;
+      removal.extra.insert(l.dot);
+      if (&l != &winner) delta.parts.push_back(journal_part(delta.dot(), kType.record(row, l)));
+    }
+    delta.parts.push_back(std::move(removal));
+    if (!whole) whole = kType.record(row, winner);
+    append_netstring(text, winner.value);
+    return fits();
+  });
+  if (!fits())
+    return {
+        Errc::too_large,
+        "the destination stores an expired list whose TTL another region may have extended, and that list "
+        "is too large for the conflict journal; delete the destination first"};
+  if (!whole) return ok();
+  whole->field = field_of_text(text);
+  whole->value = std::move(text);
+  delta.parts.push_back(journal_part(delta.dot(), *whole));
+  return ok();
 }
 
 // The old rows of the version cannot stay, because a concurrent pop in another region removes them.

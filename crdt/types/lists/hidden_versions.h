@@ -24,6 +24,11 @@ void journal_losing_versions(const KeyState& key, const Dot& dot, std::vector<Pa
 // the siblings of a string. Otherwise the last pop would uncover another list. The parts are left unsorted.
 void remove_hidden_versions(const KeyState& key, Delta& delta);
 
+// Makes an update that begins a version move an expired list with pushed items to the journal. No version
+// hides pushed items, so they would join the new list if another region has extended their TTL. The parts are
+// left unsorted. Requires: the key shows no items.
+Status journal_expired_list(const KeyState& key, Delta& delta);
+
 // Writes the conflict's items as a new version in place of all others. Pushed items stay.
 Result<Mutation> write_back_version(const KeyState& key, const WriteBack& request);
 

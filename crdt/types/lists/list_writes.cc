@@ -49,6 +49,8 @@ class ListUpdate {
   Status push(End end, const std::vector<BytesView>& values) {
     Result<ListPosition> position = position_at(end, values.size());
     if (!position) return position.error();
+    if (version_ && !exists())
+      if (Status journalled = journal_expired_list(key_, delta_); !journalled) return journalled;
     const ListPosition gap = version_ ? kVersionGap : kListGap;
     for (const BytesView value : values) {
       add(*position, value);
