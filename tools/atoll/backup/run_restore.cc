@@ -63,6 +63,10 @@ class Restore {
     if (!status) return status;
     print_plan();
     warn_of_unwritten(arguments_, survey_);
+    if (header().from_feed)
+      arguments_.warn(
+          "this backup is from the change feed, so it cannot tell whether changed keys had hidden values or "
+          "conflict records; no restore writes those values back");
     for (const std::string& sentence : cluster_.cut_off_regions())
       arguments_.warn(sentence + "; a delete among those writes would still remove keys after the restore");
     if (arguments_.dry_run || (!plan_ && !(users_ && users_->changes_users()))) return ok();
