@@ -11,7 +11,7 @@ namespace {
 // Operations on one queue of one region, one after the other. The items a and b are there at first.
 class QueueStory {
  public:
-  QueueStory() {
+  explicit QueueStory(Bytes key = "eq0r0") : key_(std::move(key)) {
     push("a");
     push("b");
   }
@@ -23,11 +23,17 @@ class QueueStory {
   }
   Operation& pop(std::vector<Bytes> items) { return add(region::Op::lpop, std::move(items)); }
   void read(std::vector<Bytes> items) { add(region::Op::lrange, std::move(items)); }
+  void replace(uint32_t region, const Bytes& old, std::vector<Bytes> items) {
+    Operation& o = add(region::Op::script, {});
+    o.region = region;
+    o.shown = old;
+    o.elements = std::move(items);
+  }
 
   std::string finding(const std::optional<HeldKey>& in_the_end = std::nullopt) {
     Evidence evidence = story_.evidence();
     evidence.expiring = story_.history();
-    if (in_the_end) evidence.scripted["eq0r0"] = *in_the_end;
+    if (in_the_end) evidence.scripted[key_] = *in_the_end;
     const Verdict verdict = check_lists(evidence);
     return verdict.violation ? verdict.violation->what : "all is well";
   }
@@ -35,12 +41,13 @@ class QueueStory {
  private:
   Operation& add(region::Op op, std::vector<Bytes> values) {
     now_ms_ += 10;
-    Operation& o = story_.operation(op, 0, "eq0r0", now_ms_, now_ms_ + 5);
+    Operation& o = story_.operation(op, 0, key_, now_ms_, now_ms_ + 5);
     o.amount = 1;
     o.values = std::move(values);
     return o;
   }
 
+  const Bytes key_;
   Story story_;
   int64_t now_ms_ = 0;
 };
@@ -88,6 +95,24 @@ TEST_CASE("checker of lists: the end of the run lacks an item, or has a popped o
   CHECK_THAT(queue.finding(HeldKey{}), Catch::Contains("'b' is gone"));
   CHECK_THAT(queue.finding(HeldKey{.elements = {{"a", {}}}, .element_count = 1}),
              Catch::Contains("'a' is there"));
+}
+
+TEST_CASE("checker of lists: two regions replace a list, each wrong read is found", "[sim]") {
+  const auto finding_of = [](std::vector<Bytes> read) {
+    QueueStory list("eq0:replaced");
+    list.replace(0, " a b ", {"x", "y"});
+    list.push("c");
+    list.replace(1, " a ", {"z"});
+    list.read(std::move(read));
+    return list.finding();
+  };
+  CHECK(finding_of({"x", "y", "c"}) == "all is well");
+  CHECK(finding_of({"z", "c"}) == "all is well");
+  CHECK_THAT(finding_of({"x", "y", "z", "c"}), Catch::Contains("not exactly one"));
+  CHECK_THAT(finding_of({"x", "c"}), Catch::Contains("not exactly one"));
+  CHECK_THAT(finding_of({"c"}), Catch::Contains("no replacement"));
+  CHECK_THAT(finding_of({"z"}), Catch::Contains("'c' is hidden"));
+  CHECK_THAT(finding_of({"z", "b", "c"}), Catch::Contains("was replaced"));
 }
 
 TEST_CASE("simulator: queues under faults, every checker passes", "[sim]") {

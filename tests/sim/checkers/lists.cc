@@ -4,6 +4,14 @@
 // - All sights agree on the order of two items. A push goes behind what its region has acknowledged or shown.
 // - A sight lacks such an item only if a pop may have taken it, and so does the end of the run.
 // - In a queue of one region, no item appears later in front of an item that has been shown.
+//
+// The lists that regions replace have these promises (rule 68):
+//
+// - A read shows all items of one replacement in their order, and no item of another replacement. It may show
+// none only until its region has acknowledged or shown one.
+// - A read lacks a pushed item that its region has acknowledged or shown only if a replacement has read that
+// item.
+// - An item does not show in a region after a replacement in that region has read it.
 
 #include <algorithm>
 #include <set>
@@ -156,6 +164,72 @@ class ListJudge {
   std::vector<const Operation*> sights_, open_pops_;
 };
 
+class ReplacedListJudge {
+ public:
+  ReplacedListJudge(const std::vector<const Operation*>& operations, Verdict& verdict) : verdict_(verdict) {
+    for (const Operation* o : operations) {
+      if (o->rejected()) continue;
+      const bool reads = o->op == region::Op::lrange;
+      if (reads && o->done()) reads_.push_back(o);
+      if (o->op == region::Op::script) replacements_.push_back(o);
+      for (const Bytes& name : reads ? o->values : o->elements) {
+        if (!reads) writers_[name] = o;
+        if (o->done()) witnesses_[name].push_back(o);
+      }
+    }
+  }
+
+  void check_reads() {
+    for (const Operation* read : reads_) {
+      ++verdict_.judged;
+      if (const std::string fault = fault_of(*read); !fault.empty())
+        verdict_.fail(fault + ": " + describe(*read), {read->key});
+    }
+  }
+
+ private:
+  static bool precedes(const Operation* o, const Operation& read) {
+    return o->region == read.region && o->returned < read.invoked;
+  }
+  static bool has_removed(const Operation* replacement, const Bytes& name) {
+    return replacement->done() && replacement->shown.find(" " + name + " ") != Bytes::npos;
+  }
+
+  std::string fault_of(const Operation& read) {
+    std::vector<Bytes> whole;
+    for (const Bytes& name : read.values) {
+      if (!writers_.contains(name)) return "'" + name + "' shows although it was not pushed";
+      if (writers_.at(name)->op == region::Op::script) whole.push_back(name);
+      for (const Operation* o : replacements_)
+        if (precedes(o, read) && has_removed(o, name)) return "'" + name + "' shows although it was replaced";
+    }
+    if (!whole.empty() && whole != writers_.at(whole.front())->elements)
+      return "the list is not exactly one replacement";
+    for (const auto& [name, writer] : writers_) {
+      if (std::ranges::none_of(witnesses_[name], [&](const Operation* o) { return precedes(o, read); }))
+        continue;
+      if (writer->op == region::Op::script && whole.empty()) return "the list shows no replacement";
+      if (writer->op == region::Op::rpush && is_hidden(name, read))
+        return "the push of '" + name + "' is hidden";
+    }
+    return {};
+  }
+
+  // A replacement without an answer may have read any item.
+  bool is_hidden(const Bytes& name, const Operation& read) const {
+    return std::ranges::count(read.values, name) == 0 &&
+           std::ranges::none_of(replacements_, [&](const Operation* o) {
+             return o->invoked <= read.returned && (o->open() || has_removed(o, name));
+           });
+  }
+
+  Verdict& verdict_;
+  std::vector<const Operation*> reads_, replacements_;
+  std::map<Bytes, const Operation*> writers_;
+  std::map<Bytes, std::vector<const Operation*>>
+      witnesses_;  // These operations have acknowledged or shown the item.
+};
+
 }  // namespace
 
 Verdict check_lists(const Evidence& e) {
@@ -164,6 +238,10 @@ Verdict check_lists(const Evidence& e) {
   for (const Operation& o : e.expiring)
     if (is_queue(o.key)) by_key[o.key].push_back(&o);
   for (const auto& [key, operations] : by_key) {
+    if (is_replaced_list(key)) {
+      ReplacedListJudge(operations, verdict).check_reads();
+      continue;
+    }
     ListJudge judge(key, operations, verdict);
     if (!judge.check_origins()) break;
     judge.check_sights();
