@@ -108,7 +108,7 @@ class PutBackUpdate {
     if (replaces_ && is_equal()) return with_result(PutBackResult::equal);
     if (!replaces_ && key_.is_other_than(type_)) return with_result(PutBackResult::differs);
     if (needs_same_list_ && !is_same_list()) return with_result(PutBackResult::other_list);
-    if (!replaces_ && shows_other_version()) return with_result(PutBackResult::other_list);
+    if (!replaces_ && shows_other_version(groups)) return with_result(PutBackResult::other_list);
     Delta delta = replaces_ ? replace() : add_missing();
     if (announces && piece_type(type_).announce(replica_, hlc_, replaces_, groups, delta)) has_more_ = true;
     Mutation out = delta.parts.empty() ? without_update() : with_update(std::move(delta));
@@ -152,8 +152,14 @@ class PutBackUpdate {
     return true;
   }
 
-  // A list that has been replaced since the backup keeps its content, as a string does.
-  bool shows_other_version() const {
+  // A list that has been replaced since the backup keeps its content, as a string does. If the client has
+  // not named the saved version, only a piece with items of that version can tell.
+  bool shows_other_version(const std::vector<PieceItem>& groups) const {
+    if (type_ == Type::list && !groups.empty()) {
+      const auto saved = ListVersion::of(piece_type(type_).row_of(groups.front().name));
+      const std::vector<ListVersion> versions = versions_of(key_);
+      return !versions.empty() && versions.front() != saved;
+    }
     const auto has_version = [](const WantedItem& wanted) { return ListVersion::of(wanted.row).has_value(); };
     const auto first = std::ranges::find_if(wanted_, has_version);
     return first != wanted_.end() && is_of_other_version(key_, first->row);

@@ -66,6 +66,20 @@ class Restores(BackupTest):
         self.restore("--replace")
         self.assertEqual(write(self.cluster, [("LRANGE", "list", 0, -1)]), [[b"a", b"b"]])
 
+    def test_pushed_items_are_restored_unless_their_list_was_refilled(self):
+        def refill(key):
+            return [("MULTI",), ("DEL", key), ("RPUSH", key, "whole"), ("EXEC",)]
+
+        keys = ("pushed", "mixed", "trimmed")
+        # The first and the last piece of each list have only pushed items.
+        self.back_up(refill("mixed") + refill("trimmed")
+                     + [(push, key, *range(1100)) for key in keys for push in ("LPUSH", "RPUSH")])
+        write(self.cluster, refill("pushed") + refill("mixed") + [("LTRIM", "trimmed", 1100, 1100)])
+        self.assertEqual(self.restore()[0]["read_back"]["different"], 2)
+        self.assertEqual(write(self.cluster, [("LLEN", key) for key in keys]), [1, 1, 2201])
+        self.restore("--replace")
+        self.assertEqual(write(self.cluster, [("LLEN", key) for key in keys]), [2200, 2201, 2201])
+
     def test_a_backup_of_every_type_from_version_0_4_is_restored_whole(self):
         write(self.cluster, [*every_kind(3), *ordered_kinds(1001)])
         expected = content(self.cluster)

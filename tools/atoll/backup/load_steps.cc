@@ -7,6 +7,7 @@
 
 #include "crdt/base/edited_line.h"
 #include "crdt/types/streams/stream_items.h"
+#include "tools/atoll/backup/list_pieces.h"
 #include "tools/atoll/backup/plan.h"
 #include "tools/atoll/base/prompt.h"
 
@@ -87,6 +88,14 @@ bool is_saved_group(const crdt::PieceItem& item) {
   return decoded && std::holds_alternative<crdt::streams::Group>(*decoded);
 }
 
+// Returns an item whose name tells the version of the piece's items. The name is empty if they have none.
+crdt::PieceItem item_of_version(const crdt::Piece& piece) {
+  const std::optional<crdt::ListVersion> version = list_version_in(piece);
+  if (!version) return {};
+  const crdt::RowId id = version->row_at(version->middle()).id;
+  return {.name = Bytes(id.data(), id.size())};
+}
+
 void print_tally(const Tally& tally) {
   std::cout << counted(tally[Fate::written], "key") << " written";
   for (const auto& [fate, text] :
@@ -131,6 +140,7 @@ bool Survey::add(const Line& line) {
   if (!is_first && piece.kind == crdt::Piece::Kind::stream)
     for (const crdt::PieceItem& item : piece.items)
       if (is_saved_group(item)) later_groups_[piece.key].push_back(item);
+  if ((!is_first || line.more) && list_version_in(piece)) later_groups_[piece.key] = {item_of_version(piece)};
   if (!is_first) return false;
   if (!ordered_key && piece.kind >= crdt::Piece::Kind::zset) ordered_key = piece.key;
   if (keys() == 1) common_prefix = piece.key.bytes();
@@ -141,6 +151,10 @@ bool Survey::add(const Line& line) {
 }
 
 std::vector<crdt::PieceItem> Survey::groups_for(const crdt::Piece& piece) const {
+  if (piece.kind == crdt::Piece::Kind::list) {
+    const auto known = later_groups_.find(piece.key);
+    return known != later_groups_.end() ? known->second : std::vector{item_of_version(piece)};
+  }
   std::vector<crdt::PieceItem> groups;
   if (piece.kind != crdt::Piece::Kind::stream) return groups;
   std::ranges::copy_if(piece.items, std::back_inserter(groups), is_saved_group);

@@ -7,9 +7,9 @@
 
 #include "crdt/base/decimal.h"
 #include "crdt/deltas/context_codec.h"
-#include "crdt/replica/list_versions.h"
 #include "crdt/types/streams/stream_items.h"
 #include "tools/atoll/backup/dump.h"
+#include "tools/atoll/backup/list_pieces.h"
 #include "tools/atoll/backup/plan.h"
 #include "tools/atoll/backup/saved_number.h"
 #include "tools/atoll/base/times.h"
@@ -29,16 +29,6 @@ uint64_t identity_of(const crdt::PieceItem& item, crdt::Piece::Kind kind) {
   if (!is_entry) return crdt::hash_of({}, item.name).low;
   return crdt::hash_of(BytesView(item.name).substr(sizeof(crdt::streams::Lane)), item.values.front().value)
       .low;
-}
-
-std::optional<crdt::ListVersion> list_version_in(const crdt::Piece& piece) {
-  if (piece.kind != crdt::Piece::Kind::list) return std::nullopt;
-  for (const crdt::PieceItem& item : piece.items) {
-    crdt::RowName row{crdt::RowTag::item, {}};
-    item.name.copy(row.id.data(), row.id.size());
-    if (const auto version = crdt::ListVersion::of(row)) return version;
-  }
-  return std::nullopt;
 }
 
 }  // namespace
@@ -81,8 +71,7 @@ struct ReadBack::Check {
 
   void compare(const crdt::Piece& held) {
     exists = true;
-    if (const auto shown = list_version_in(held); shown && list_version)
-      is_replaced_list |= *shown != *list_version;
+    if (const auto shown = list_version_in(held); shown && shown != list_version) is_replaced_list = true;
     has_other_type = has_other_type || held.kind != kind;
     has_other_content = has_other_content || has_other_type || held.until_ms != until_ms;
     for (const crdt::PieceItem& item : held.items) {
