@@ -190,6 +190,7 @@ void ItemCounts::drop_uncleared(BytesView prefix) {
 
 void ItemCounts::lay_over(const Replica& base, BytesView prefix) {
   base_ = &base;
+  versions_.lay_over(base);
   const NewLives& indexes = base.counts().uncleared_;
   if (indexes.empty()) return;
   for (const Collection& one : kCollections) {
@@ -295,6 +296,7 @@ size_t ItemCounts::advance(const Replica& replica, BytesView collection, Count& 
 
 void ItemCounts::note_change(const Replica& replica, const Change& change) {
   const BytesView collection = collection_of(change.row_key);
+  if (tag_of(collection) == RowTag::item) versions_.note_change(replica, change.row_key, change.row);
   if (base_ != nullptr && replica.dated()) {
     drafted_.add(change.row);
     drafted_life(collection);
@@ -334,6 +336,7 @@ void ItemCounts::note_change(const Replica& replica, const Change& change) {
 
 void ItemCounts::note_clear(BytesView prefix) {
   drop_uncleared(prefix);
+  versions_.forget(prefix);
   for (const Collection& one : kCollections)
     if (const Bytes collection = tag_begin(prefix, one.tag); base_ != nullptr || counts_.contains(collection))
       restart(collection);
@@ -341,6 +344,7 @@ void ItemCounts::note_clear(BytesView prefix) {
 
 void ItemCounts::restart_leaf(const Replica& replica, uint32_t leaf) {
   uncleared_ = {};
+  versions_.forget({});
   for (auto at = counts_.lower_bound(replica.digests().begin_of(leaf));
        at != counts_.end() && replica.digests().leaf_at(at->first) == leaf; ++at)
     restart(at->first);

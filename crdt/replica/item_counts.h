@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "crdt/base/result.h"
+#include "crdt/replica/version_summaries.h"
 #include "crdt/rows/item_writes.h"
 #include "crdt/rows/new_lives.h"
 #include "crdt/rows/row.h"
@@ -47,6 +48,8 @@ class ItemCounts {
   std::shared_ptr<NewLife> uncleared(const Replica& replica, BytesView prefix, RowTag tag);
   // Whether it is certain that all items have expired, and that none of them needs a journal record.
   bool have_expired(const Replica& replica, BytesView prefix, RowTag tag);
+
+  VersionSummaries& versions() { return versions_; }
 
   // The collections that have so many items, or whose count is not complete.
   std::vector<Bytes> at_least(int64_t items) const;
@@ -124,6 +127,7 @@ class ItemCounts {
   std::optional<Bytes> survey_from_;  // the rows from this key on have not been surveyed
   NewLives lives_;                    // only of collections that have a count, except in a draft
   NewLives uncleared_;                // only of keys with a background clear
+  VersionSummaries versions_;
   const Replica* base_ = nullptr;
   ItemWrites drafted_;  // the writes of a draft
 };

@@ -77,6 +77,7 @@ void KeyRows::walk_range(RowTag tag, BytesView after, BytesView up_to, const Row
 }
 
 // The walk looks the shown version up only when it meets an item of any version, which a queue never has.
+// It jumps over each hidden version into which no item has been inserted.
 template <bool kBack>
 void KeyRows::walk_list(BytesView after, const Rows::Visitor& visit) const {
   std::optional<RowId> met;
@@ -92,8 +93,29 @@ void KeyRows::walk_list(BytesView after, const Rows::Visitor& visit) const {
   walk_range<kBack>(RowTag::item, after, {}, std::cref(visit_shown));
   if (!met) return;
   versions = versions_of(*this);
-  walk_range<kBack>(RowTag::item, kBack ? Bytes() : id_before(*met),
-                    kBack ? BytesView(met->data(), met->size()) : BytesView(), std::cref(visit_shown));
+  RowId first{}, last;  // The rest of the walk lies between these ids.
+  last.fill('\xff');
+  (kBack ? last : first) = *met;
+  if (versions.size() > 1) {
+    std::vector<ListVersion> hidden(versions.begin() + 1, versions.end());
+    std::ranges::sort(hidden, std::conditional_t<kBack, std::greater<>, std::less<>>(), &ListVersion::begin);
+    bool goes_on = true;
+    const auto visit_stretch = [&](BytesView key, BytesView bytes) {
+      return goes_on = visit_shown(key, bytes);
+    };
+    for (const ListVersion& version : hidden) {
+      const RowId low = version.first_id(), high = version.last_id();
+      const ListPosition at = list_position(kBack ? last : first);
+      if ((kBack ? at < version.begin() : at >= version.end()) || summarize(*this, version).inserted > 0)
+        continue;
+      if (!version.contains(at))
+        walk_items_between(RowTag::item, kBack ? high : first, kBack ? last : low, kBack,
+                           std::cref(visit_stretch));
+      if (!goes_on) return;
+      (kBack ? last : first) = kBack ? low : high;
+    }
+  }
+  walk_items_between(RowTag::item, first, last, kBack, std::cref(visit_shown));
 }
 
 void KeyRows::walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit) const {
@@ -138,7 +160,13 @@ uint64_t KeyRows::count_items(RowTag tag) const {
     return count;
   }
   const std::vector<ListVersion> versions = versions_of(*this);
-  for (size_t i = 1; i < versions.size(); ++i) walk_version(*this, versions[i], std::cref(visit));
+  for (size_t i = 1; i < versions.size(); ++i) {
+    // A summary includes expired items, which a known count rules out only if no timer has passed.
+    if (replica_.dated() && lifetimes().items_ended_at() != 0)
+      walk_version(*this, versions[i], std::cref(visit));
+    else
+      count += static_cast<uint64_t>(summarize(*this, versions[i]).items);
+  }
   return *known - count;
 }
 

@@ -25,6 +25,8 @@ RowId id_with_tail(ListPosition position, uint64_t tail) {
   return id;
 }
 
+bool is_among_versions(const RowId& id) { return static_cast<uint8_t>(id.front()) >> 2 == 0b100001; }
+
 uint64_t tail_of_id(const RowId& id) { return read_big_endian({&id[id.size() - 4], 4}); }
 
 void walk_positions(const KeyRows& key, ListPosition begin, ListPosition end, const Rows::Visitor& visit) {
@@ -67,7 +69,7 @@ ListVersion ListVersion::next(const KeyRows& key, Hlc now, RegionId region) {
 }
 
 std::optional<ListVersion> ListVersion::of(const RowName& item) {
-  if (item.tag != RowTag::item || static_cast<uint8_t>(item.id.front()) >> 2 != 0b100001) return std::nullopt;
+  if (item.tag != RowTag::item || !is_among_versions(item.id)) return std::nullopt;
   const ListPosition position = list_position(item.id);
   const auto slot = static_cast<uint64_t>((position - kVersionsBegin) >> kVersionOffsetBits);
   const ListVersion version(tail_of_id(item.id) >> kVersionHashBits << kVersionSlotBits | slot);
@@ -76,6 +78,13 @@ std::optional<ListVersion> ListVersion::of(const RowName& item) {
 
 ListPosition ListVersion::begin() const { return kVersionsBegin + number_ % kVersionSlots * kVersionWidth; }
 ListPosition ListVersion::end() const { return begin() + kVersionWidth; }
+RowId ListVersion::first_id() const { return id_with_tail(begin(), 0); }
+RowId ListVersion::last_id() const { return id_with_tail(end() - 1, UINT32_MAX); }
+
+std::optional<RowId> ListVersion::first_id_around(const RowId& id) {
+  if (!is_among_versions(id)) return std::nullopt;
+  return id_with_tail(list_position(id) / kVersionWidth * kVersionWidth, 0);
+}
 
 RowName ListVersion::row_at(ListPosition position) const {
   constexpr uint64_t kMark = uint64_t{1} << (kVersionHashBits - 1);
@@ -94,6 +103,10 @@ void walk_version(const KeyRows& key, const ListVersion& version, const Rows::Vi
   walk_positions(key, version.begin(), version.end(), [&](BytesView at, BytesView row) {
     return !ListVersion::of(name_in(at)) || visit(at, row);
   });
+}
+
+VersionSummary summarize(const KeyRows& key, const ListVersion& version, bool with_sequence) {
+  return key.replica().counts().versions().summarize(key.replica(), key.prefix(), version, with_sequence);
 }
 
 bool is_of_other_version(const KeyRows& key, const RowName& item) {

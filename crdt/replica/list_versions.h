@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "crdt/replica/key_rows.h"
+#include "crdt/replica/version_summaries.h"
 #include "crdt/rows/list_ids.h"
 
 namespace atolldb::crdt {
@@ -32,6 +33,11 @@ class ListVersion {
   ListPosition end() const;
   ListPosition middle() const { return begin() + (end() - begin()) / 2; }
   bool contains(ListPosition position) const { return begin() <= position && position < end(); }
+  // These are the lowest and the highest row id in that range.
+  RowId first_id() const;
+  RowId last_id() const;
+  // Returns first_id() of the versions whose range contains the id, or nothing if no version can contain it.
+  static std::optional<RowId> first_id_around(const RowId& id);
   // Requires: contains(position).
   RowName row_at(ListPosition position) const;
 
@@ -49,6 +55,7 @@ class ListVersion {
 std::vector<ListVersion> versions_of(const KeyRows& key);
 // Visits the live items of one version in their order, like KeyRows::walk_items().
 void walk_version(const KeyRows& key, const ListVersion& version, const Rows::Visitor& visit);
+VersionSummary summarize(const KeyRows& key, const ListVersion& version, bool with_sequence = false);
 // Returns whether the row belongs to one version while the key shows another.
 bool is_of_other_version(const KeyRows& key, const RowName& item);
 // Returns whether merging these parts may hide or uncover items that they do not name.

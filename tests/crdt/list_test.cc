@@ -8,6 +8,7 @@
 #include "crdt/base/prng.h"
 #include "crdt/replica/conflicts.h"
 #include "crdt/replica/draft.h"
+#include "crdt/replica/list_versions.h"
 #include "crdt/replica/pieces.h"
 #include "crdt/rows/list_ids.h"
 #include "crdt/types/lists/lists.h"
@@ -57,6 +58,12 @@ struct ListSite : Site {
   Mutation lset(int64_t index, BytesView value) { return done(lists::set(replica, next(), index, value)); }
   Mutation insert(End side, BytesView pivot, BytesView value) {
     return done(lists::insert(replica, next(), side, pivot, value));
+  }
+  Mutation fill(const Items& values) {
+    replica.set_origin({.region = RegionId{raw(actor.node)}, .regions = 3, .versions_lists = true});
+    lists::Writing by = next();
+    by.is_whole = true;
+    return done(lists::push(replica, by, End::right, {values.begin(), values.end()}));
   }
   Items items() { return items_in(replica); }
 
@@ -120,6 +127,12 @@ Result<Mutation> random_command(Replica& replica, const lists::Writing& by, Prng
   }
   expected.clear();
   return replica.del(by.key, by.dot, by.hlc);
+}
+
+Items numbered_items(int count) {
+  Items items;
+  for (int i = 0; i < count; ++i) items.push_back(std::to_string(i) + ":");
+  return items;
 }
 
 Bytes name_of_item(const Bytes& value) { return value.substr(0, value.find(':')); }
@@ -414,6 +427,65 @@ TEST_CASE("lists: regions replace a list concurrently, reads show one version an
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     CAPTURE(seed);
     REQUIRE_THAT(run_list_history(seed), Catch::Equals(""));
+  }
+}
+
+TEST_CASE("lists: two regions fill a long list, only a difference is a conflict, and few rows are read") {
+  ListSite eu(1), us(2);
+  const Items items = numbered_items(3'000);
+  us.fill(items);
+  us.take(eu.fill(items));
+  const auto is_in_conflict = [&] { return in_conflict(us.replica, "k", string_row()); };
+  CHECK(!is_in_conflict());
+  CHECK(*lists::count(us.replica, "k") == items.size());
+  const uint64_t before = us.rows.visited;
+  us.push(End::right, {"pushed"});
+  CHECK(!is_in_conflict());
+  us.take(eu.lset(-1, items[2'998]));
+  CHECK(is_in_conflict());
+  Draft draft(us.replica, "k", us.dot(), DotSharing::within_rows, [](BytesView, bool) { return true; });
+  for (Replica* replica : {&us.replica, &draft.data()})
+    CHECK(lists::page(*replica, "k", {1, 2}, {}, 10)->items == Items{"1:", "2:"});
+  CHECK(us.rows.visited - before < 200);
+  us.take(eu.lset(-2, items[2'999]));
+  CHECK(is_in_conflict());  // The lists differ only in their order.
+  for (const int index : {2'998, 2'999}) us.take(eu.lset(index, items[index]));
+  CHECK(!is_in_conflict());
+}
+
+TEST_CASE("lists: the regions of long versions keep writing, walks and counts agree with the rows") {
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    CAPTURE(seed);
+    Prng random(seed);
+    ListSite reader(4, seed % 2 == 0 ? 1 : kClearedAtOnceMax);
+    std::deque<ListSite> sites;
+    for (uint16_t node = 1; node <= 3; ++node) {
+      sites.emplace_back(node).skew = Hlc::from_wall(random.next() >> 32).value;
+      reader.take(sites.back().fill(numbered_items(70)));
+    }
+    for (int step = 0; step < 20; ++step) {
+      ListSite& site = sites[random.next() % sites.size()];
+      Items own = site.items(), expected;
+      const Mutation made =
+          site.done(random_command(site.replica, site.next(), random, "n" + std::to_string(step), own));
+      if (made.delta) reader.take(made);
+      if (reader.replica.sweeping()) reader.replica.sweep(30);
+      const KeyRows key(reader.replica, "k");
+      const std::vector<ListVersion> versions = versions_of(key);
+      key.walk_stored(RowTag::item, [&](BytesView at, BytesView) {
+        const auto version = ListVersion::of(name_in(at));
+        const Row row = key.get(name_in(at)).value_or(Row());
+        if (!row.live.empty() && (!version || version == versions.front()))
+          expected.push_back(row.live.front().value);
+        return true;
+      });
+      REQUIRE(items_in(reader.replica, 25) == expected);
+      REQUIRE(*lists::count(reader.replica, "k") == expected.size());
+      if (expected.empty()) continue;
+      REQUIRE(*lists::find(reader.replica, "k", expected.front(), {End::right}) == std::vector<uint64_t>{0});
+      REQUIRE(in_conflict(reader.replica, "k", string_row()) ==
+              !conflicts_at(reader.replica, "k", string_row()).empty());
+    }
   }
 }
 

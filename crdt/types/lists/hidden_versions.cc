@@ -18,8 +18,6 @@ namespace {
 
 // No push or insertion chooses a position that begins with these hexadecimal digits.
 constexpr BytesView kFieldOfVersion = "000000006c697374";
-// Each concurrent update of a list has its versions compared, so that comparison reads only this much.
-constexpr size_t kComparedBytesMax = 64U << 10, kComparedBytesOfItem = 32;
 
 void append_netstring(Bytes& text, BytesView value) {
   text.append(std::to_string(value.size())).append(":").append(value).append(",");
@@ -31,18 +29,13 @@ Bytes field_of_text(BytesView text) {
   return Bytes(kFieldOfVersion) + hex_digits_of(hash);
 }
 
-// Returns the items as netstrings, or nothing if they weigh more than `bytes_max`.
-std::optional<Bytes> text_of_version(const KeyRows& key, const ListVersion& version, size_t bytes_max) {
+Bytes text_of_version(const KeyRows& key, const ListVersion& version) {
   Bytes text;
-  size_t bytes = 0;
   walk_version(key, version, [&](BytesView, BytesView row) {
-    const BytesView value = winner_in(row).value_or(Winner()).value;
-    bytes += kComparedBytesOfItem + value.size();
-    if (bytes > bytes_max) return false;
-    append_netstring(text, value);
+    append_netstring(text, winner_in(row).value_or(Winner()).value);
     return true;
   });
-  return bytes <= bytes_max ? std::optional(std::move(text)) : std::nullopt;
+  return text;
 }
 
 // Returns no items if the text is malformed.
@@ -71,7 +64,7 @@ JournalRecord record_of_version(const KeyRows& key, const ListVersion& version) 
     record = record_of_item(key, at, row);
     return false;
   });
-  record.value = text_of_version(key, version, SIZE_MAX).value_or(Bytes());
+  record.value = text_of_version(key, version);
   record.field = field_of_text(record.value);
   return record;
 }
@@ -107,12 +100,14 @@ void remove_versions(const KeyState& key, std::span<const ListVersion> versions,
 
 bool names_version(const std::optional<Bytes>& field) { return field && field->starts_with(kFieldOfVersion); }
 
+// This runs for each concurrent update of the list, so the order is compared only if the values are equal.
 bool may_have_losing_version(const KeyState& key) {
   const std::vector<ListVersion> versions = versions_of(key);
   if (versions.size() < 2) return false;
-  const std::optional<Bytes> shown = text_of_version(key, versions.front(), kComparedBytesMax);
-  return !shown || std::any_of(versions.begin() + 1, versions.end(), [&](const ListVersion& hidden) {
-    return text_of_version(key, hidden, kComparedBytesMax) != shown;
+  const ListVersion& shown = versions.front();
+  return std::any_of(versions.begin() + 1, versions.end(), [&](const ListVersion& hidden) {
+    return summarize(key, hidden).values != summarize(key, shown).values ||
+           summarize(key, hidden, true).sequence != summarize(key, shown, true).sequence;
   });
 }
 
