@@ -99,10 +99,11 @@ struct PutBack {
   // The timestamp for values without one: when the backup or the import began. Every attempt must send the
   // same time.
   uint64_t time_ms = 0;
-  // The consumer groups of a stream, which a backup holds only behind all entries. They are not written, but
-  // tell the existing groups which entries of this piece they have delivered before. Nodes before 0.6 skip
-  // them.
-  std::vector<PieceItem> groups = {};
+  // These items describe the whole key, and are not written. Nodes before 0.6 skip them.
+  // - A stream has its consumer groups here, which a backup holds only behind all entries. They tell the
+  //   existing groups which entries of this piece they have delivered before.
+  // - A list has one item here, whose name is a row id of the saved version, or empty if the list had none.
+  std::vector<PieceItem> context_items = {};
   friend bool operator==(const PutBack&, const PutBack&) = default;
 };
 

@@ -104,13 +104,14 @@ class PutBackUpdate {
         hlc_(hlc),
         until_ms_(wanted_.front().values.front().until_ms) {}
 
-  Mutation make(bool announces, const std::vector<PieceItem>& groups) {
+  Mutation make(bool announces, const std::vector<PieceItem>& context_items) {
     if (replaces_ && is_equal()) return with_result(PutBackResult::equal);
     if (!replaces_ && key_.is_other_than(type_)) return with_result(PutBackResult::differs);
     if (needs_same_list_ && !is_same_list()) return with_result(PutBackResult::other_list);
-    if (!replaces_ && shows_other_version(groups)) return with_result(PutBackResult::other_list);
+    if (!replaces_ && shows_other_version(context_items)) return with_result(PutBackResult::other_list);
     Delta delta = replaces_ ? replace() : add_missing();
-    if (announces && piece_type(type_).announce(replica_, hlc_, replaces_, groups, delta)) has_more_ = true;
+    if (announces && piece_type(type_).announce(replica_, hlc_, replaces_, context_items, delta))
+      has_more_ = true;
     Mutation out = delta.parts.empty() ? without_update() : with_update(std::move(delta));
     for (WantedItem& wanted : wanted_)
       if (wanted.lacks_its_number) out.values.push_back(std::move(wanted.name));
@@ -154,9 +155,9 @@ class PutBackUpdate {
 
   // A list that has been replaced since the backup keeps its content, as a string does. If the client has
   // not named the saved version, only a piece with items of that version can tell.
-  bool shows_other_version(const std::vector<PieceItem>& groups) const {
-    if (type_ == Type::list && !groups.empty()) {
-      const auto saved = ListVersion::of(piece_type(type_).row_of(groups.front().name));
+  bool shows_other_version(const std::vector<PieceItem>& context_items) const {
+    if (type_ == Type::list && !context_items.empty()) {
+      const auto saved = ListVersion::of(piece_type(type_).row_of(context_items.front().name));
       const std::vector<ListVersion> versions = versions_of(key_);
       return !versions.empty() && versions.front() != saved;
     }
@@ -242,7 +243,7 @@ Result<Mutation> put_back(Replica& replica, PutBack&& put, const Dot& dot, Hlc h
   auto wanted = wanted_items(put, dot, hlc);
   if (!wanted) return wanted.error();
   if (wanted->empty()) return with_result(PutBackResult::expired);
-  return PutBackUpdate(replica, put, std::move(*wanted), hlc).make(announces, put.groups);
+  return PutBackUpdate(replica, put, std::move(*wanted), hlc).make(announces, put.context_items);
 }
 
 }  // namespace atolldb::crdt

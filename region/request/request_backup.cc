@@ -32,7 +32,7 @@ void fields(Io& io, Piece& piece) {
 template <typename Io>
 void fields(Io& io, PutBack& put) {
   io(put.mode, put.time_ms, put.piece.kind, put.piece.state, put.piece.until_ms, put.piece.items);
-  io.behind(!put.groups.empty(), put.groups);
+  io.behind(!put.context_items.empty(), put.context_items);
 }
 
 }  // namespace atolldb::crdt

@@ -148,7 +148,7 @@ class StreamRegions {
 
   Mutation restore(Region& region, const Piece& piece, bool announces = true,
                    const std::vector<PieceItem>& groups = {}) {
-    Mutation result = *put_back(region.replica, {.piece = piece, .time_ms = 1, .groups = groups},
+    Mutation result = *put_back(region.replica, {.piece = piece, .time_ms = 1, .context_items = groups},
                                 region.next_dot(), Hlc{++time_}, announces);
     if (result.delta) merge(region, updates_.emplace_back(*decode_update(encode(*result.delta))));
     return result;

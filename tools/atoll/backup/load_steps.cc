@@ -139,8 +139,9 @@ bool Survey::add(const Line& line) {
   if (!newer_key && (piece.kind == crdt::Piece::Kind::stream || has_field_ttls(piece))) newer_key = piece.key;
   if (!is_first && piece.kind == crdt::Piece::Kind::stream)
     for (const crdt::PieceItem& item : piece.items)
-      if (is_saved_group(item)) later_groups_[piece.key].push_back(item);
-  if ((!is_first || line.more) && list_version_in(piece)) later_groups_[piece.key] = {item_of_version(piece)};
+      if (is_saved_group(item)) context_items_[piece.key].push_back(item);
+  if ((!is_first || line.more) && list_version_in(piece))
+    context_items_[piece.key] = {item_of_version(piece)};
   if (!is_first) return false;
   if (!ordered_key && piece.kind >= crdt::Piece::Kind::zset) ordered_key = piece.key;
   if (keys() == 1) common_prefix = piece.key.bytes();
@@ -150,15 +151,15 @@ bool Survey::add(const Line& line) {
   return true;
 }
 
-std::vector<crdt::PieceItem> Survey::groups_for(const crdt::Piece& piece) const {
+std::vector<crdt::PieceItem> Survey::context_items_for(const crdt::Piece& piece) const {
   if (piece.kind == crdt::Piece::Kind::list) {
-    const auto known = later_groups_.find(piece.key);
-    return known != later_groups_.end() ? known->second : std::vector{item_of_version(piece)};
+    const auto known = context_items_.find(piece.key);
+    return known != context_items_.end() ? known->second : std::vector{item_of_version(piece)};
   }
   std::vector<crdt::PieceItem> groups;
   if (piece.kind != crdt::Piece::Kind::stream) return groups;
   std::ranges::copy_if(piece.items, std::back_inserter(groups), is_saved_group);
-  if (const auto later = later_groups_.find(piece.key); later != later_groups_.end())
+  if (const auto later = context_items_.find(piece.key); later != context_items_.end())
     for (const crdt::PieceItem& group : later->second)
       if (groups.size() < crdt::kPieceItemsMax && std::ranges::count(groups, group) == 0)
         groups.push_back(group);
@@ -221,8 +222,8 @@ Result<uint64_t> load(const Source& source, const Survey& survey, Loader& loader
     }
     meter.advance(counter.keys(), survey.keys());
     if (!line.is_shown() || !is_wanted) return ok();
-    std::vector<crdt::PieceItem> groups = survey.groups_for(line.piece);
-    return loader.put(std::move(line.piece), std::move(groups));
+    std::vector<crdt::PieceItem> context_items = survey.context_items_for(line.piece);
+    return loader.put(std::move(line.piece), std::move(context_items));
   });
   if (const Status finished = walked ? loader.finish() : walked; !finished) return finished.error();
   return skipped;

@@ -29,8 +29,8 @@ class Survey {
   bool add(const Line& line);
 
   uint64_t keys() const { return counter_.keys(); }
-  // Returns the consumer groups of the piece's stream, for crdt::PutBack::groups.
-  std::vector<crdt::PieceItem> groups_for(const crdt::Piece& piece) const;
+  // Returns the items for crdt::PutBack::context_items.
+  std::vector<crdt::PieceItem> context_items_for(const crdt::Piece& piece) const;
 
   uint64_t expired = 0;
   uint64_t hidden = 0, lost = 0;     // The lines that cannot be written back.
@@ -43,8 +43,8 @@ class Survey {
  private:
   const uint64_t now_ms_ = wall_now_ms();
   KeyCounter counter_;
-  // Only groups behind the first piece of their stream are kept, so small streams take no memory.
-  std::map<Key, std::vector<crdt::PieceItem>> later_groups_;
+  // Only keys of several lines have an entry, so small streams and lists take no memory.
+  std::map<Key, std::vector<crdt::PieceItem>> context_items_;
 };
 
 // Fails unless the user may write every key with the prefix. `option` is the option that deletes such keys.

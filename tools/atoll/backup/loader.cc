@@ -78,15 +78,15 @@ PutBackMode Loader::adding_mode(const Job& job) const {
   return options_.trusts_contexts ? PutBackMode::beneath_increments : PutBackMode::missing;
 }
 
-Status Loader::put(crdt::Piece&& piece, std::vector<crdt::PieceItem> groups) {
+Status Loader::put(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_items) {
   const auto job = std::make_shared<Job>();
   const bool continues = last_ && last_->put.piece.key == piece.key;
   job->numbered = number_items(piece, continues ? last_->numbered : 0);
   job->put = {std::move(piece), options_.replaces ? PutBackMode::replace : adding_mode(*job),
-              options_.time_ms, std::move(groups)};
+              options_.time_ms, std::move(context_items)};
   job->rows = job->put.piece.items.size();
   job->bytes = job->put.piece.key.size();
-  for (const crdt::PieceItem& group : job->put.groups) job->bytes += value_bytes(group);
+  for (const crdt::PieceItem& item : job->put.context_items) job->bytes += value_bytes(item);
   for (crdt::PieceItem& item : job->put.piece.items) {
     if (!options_.trusts_contexts) item.context.clear();
     repair_stamps(item.values, options_.time_ms, stamp_ms_max_);

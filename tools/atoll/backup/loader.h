@@ -53,8 +53,8 @@ class Loader {
 
   // The pieces of one key must be consecutive. If the items of a list have no names, the loader numbers them,
   // and never adds them to a list with other items. After an error, the loader must not be used again.
-  // `groups` is crdt::PutBack::groups.
-  Status put(crdt::Piece&& piece, std::vector<crdt::PieceItem> groups = {});
+  // `context_items` is crdt::PutBack::context_items.
+  Status put(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_items = {});
   Status remove(KeyView key);
   // Waits for all requests in flight. This may be called after an error, too, and then waits for the others.
   Status finish();
