@@ -309,10 +309,14 @@ void Facts::apply(Instant now, uint32_t machine, storage::LogPosition at, BytesV
       pull.rows = pull.staged;
     pull.complete = chunk->last;
     if (pull.staged == 2) probes_.hit(Probe::exchange_in_chunks);
-    if (!chunk->entries.empty()) probes_.hit(Probe::exchange_overtaken);
+    if (!chunk->entries.empty()) {
+      probes_.hit(Probe::exchange_overtaken);
+      note_deviation(machine, chunk->partition);
+    }
   } else if (const auto* merged = std::get_if<region::PullAppliedRecord>(&*decoded)) {
     applied(now, machine, at, merged->partition, fresh);
   } else if (const auto* abandon = std::get_if<region::PullAbandonRecord>(&*decoded)) {
+    if (ahead(machine, abandon->partition)) partly_merged_.insert(abandon->partition);
     m.pulls.erase(abandon->partition);
     if (fresh) probes_.hit(Probe::exchange_abandoned);
   } else if (const auto* reset = std::get_if<region::ResetRecord>(&*decoded)) {

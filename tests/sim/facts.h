@@ -15,6 +15,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <unordered_map>
 #include <vector>
 
@@ -129,6 +130,10 @@ class Facts {
   void note_batch(BytesView delta, const std::vector<const region::Request*>& writes);
   // The machine's disk is lost, or its node is removed from the cluster.
   void note_gone(Instant now, uint32_t machine) { gone_[machine] = now; }
+  // The machine's rows of the partition may differ from what its updates imply.
+  void note_deviation(uint32_t machine, PartitionId partition) {
+    deviating_.emplace(topology_.nodes[machine % topology_.nodes.size()].number, partition);
+  }
 
   // -- for the world and the checkers
   // Returns the last write of the key under this dot that has put something into the row, or nullptr.
@@ -149,6 +154,12 @@ class Facts {
   // Returns the updates that any machine of the region has received as rows of a sync, without their deltas.
   const crdt::DotSet& brought_by_syncs(uint32_t region, PartitionId partition) {
     return brought_[{region, partition}];
+  }
+  // Returns whether the replica has had a reason to change rows without an update (rule 59). A fault may have
+  // damaged its rows, or writes may have overtaken the scan of a sync that it received. The rows of a sync
+  // that was abandoned during its merge can also spread to the partition's other replicas.
+  bool may_have_repaired(NodeNumber node, PartitionId partition) const {
+    return deviating_.contains({node, partition}) || partly_merged_.contains(partition);
   }
   // How often a partition there began again because of a damaged row.
   uint64_t resets(uint32_t machine) const { return machines_[machine].resets; }
@@ -232,6 +243,8 @@ class Facts {
   std::map<std::pair<uint32_t, PartitionId>, std::vector<Term>> terms_;  // by region and partition
   std::map<std::pair<NodeNumber, PartitionId>, std::map<Instant, Epoch>> candidacies_;
   std::map<std::pair<uint32_t, PartitionId>, crdt::DotSet> brought_;
+  std::set<std::pair<NodeNumber, PartitionId>> deviating_;
+  std::set<PartitionId> partly_merged_;
   Bytes batch_delta_;  // These two are the arguments of the latest note_batch().
   std::vector<region::Request> batch_writes_;
   Instant last_commit_;

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "crdt/rows/row_key.h"
+
 namespace atolldb::sim {
 
 void FaultCounts::add(const FaultCounts& other) {
@@ -240,7 +242,10 @@ void Faults::mend_disk(uint32_t machine) {
 
 bool Faults::damage_row(uint32_t machine, Prng& dice) {
   const auto keys = world_.disk(machine).row_keys();
-  return !keys.empty() && world_.disk(machine).damage_row(keys[dice.below(keys.size())]);
+  if (keys.empty()) return false;
+  const Bytes& key = keys[dice.below(keys.size())];
+  world_.facts().note_deviation(machine, crdt::partition_of(key));
+  return world_.disk(machine).damage_row(key);
 }
 
 // As when a checkpoint does not verify: what lay between two rows is not known.
@@ -249,6 +254,7 @@ bool Faults::lose_rows(uint32_t machine, Prng& dice) {
   if (keys.empty()) return false;
   const size_t first = dice.below(keys.size());
   const size_t end = std::min(first + 1 + dice.below(20), keys.size());
+  for (size_t i = first; i < end; ++i) world_.facts().note_deviation(machine, crdt::partition_of(keys[i]));
   world_.disk(machine).lose_rows(keys[first], end < keys.size() ? keys[end] : keys.back() + '\0');
   return true;
 }

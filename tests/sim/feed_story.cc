@@ -238,7 +238,7 @@ class FeedStory {
     judge_commit(reader, crdt::minus(region::decode_feed_cursor(page.cursor)->shown, before.shown));
     if (page.reset == region::ResetCause::none) {
       if (earlier_region != reader.region) ++counts_["moves without a reset"];
-    } else if (!has_cause(reader, page.reset, before.done)) {
+    } else if (!has_cause(reader, page, before.done)) {
       fail(reader, std::string("is reset needlessly: ") + to_string(page.reset));
     }
   }
@@ -253,13 +253,11 @@ class FeedStory {
            (has_fault(plan_, FaultKind::wall_clock) || (plan_.clock_jumps && !has_same_processes));
   }
 
-  bool has_cause(const Reader& reader, region::ResetCause cause, const crdt::DotSet& done) const {
-    // A sync changes rows without their updates if it is abandoned, or if writes overtake its scan.
-    // The scrub repairs a flipped row without resetting its partition.
+  bool has_cause(const Reader& reader, const region::ChangePage& page, const crdt::DotSet& done) const {
+    const region::ResetCause cause = page.reset;
+    const Actor server = region::decode_feed_cursor(page.cursor)->node;
     if (cause == region::ResetCause::repaired)
-      return has_damage() || faults_.counts().done[static_cast<size_t>(FaultKind::flipped_row)] > 0 ||
-             world_.probes().count(Probe::exchange_abandoned) > 0 ||
-             world_.probes().count(Probe::exchange_overtaken) > 0;
+      return world_.facts().may_have_repaired(server.node, reader.partition);
     if (cause == region::ResetCause::trimmed)
       return plan_.world.feed_bytes_max < kAmpleFeedBytes || has_fault(plan_, FaultKind::full_disk) ||
              may_have_wrong_time();
