@@ -62,7 +62,11 @@ bool Faults::add_region(const PlannedFault& fault) {
 bool Faults::admit(uint32_t region, const topology::Topology& file, uint64_t dice) {
   if (needs_peace()) return false;
   if (!world_.has_region(region)) return begin_arrival(file, dice);
-  return serves_clients(region) && world_.apply(file, dice);
+  if (!serves_clients(region) || !world_.apply(file, dice)) return false;
+  // The command sends the file to all nodes, and only a fault makes some of them miss it. The new node cannot
+  // pass the file on, because the other nodes refuse that node until they have the file.
+  if (healing_) world_.apply_again();
+  return true;
 }
 
 bool Faults::begin_arrival(const topology::Topology& file, uint64_t dice) {

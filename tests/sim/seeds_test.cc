@@ -77,6 +77,28 @@ TEST_CASE("simulator: W disks of a region are lost at once, all votes come back"
   run_until_reached({"lost disks", "kill"}, {Probe::too_few_kept_theirs});
 }
 
+// The plan ends right after the invitations, so most machines join later.
+TEST_CASE("simulator: machines join after the faults, the joins end and new regions get their readers",
+          "[sim]") {
+  Scenario scenario;
+  scenario.nodes = {2, 2};
+  scenario.spares = scenario.partitions = scenario.seconds = {1, 1};
+  scenario.quorums = {{1, 1, 1}};
+  scenario.loads = {Load{}};
+  scenario.no_faults = true;
+  const uint64_t spare_regions = GENERATE(0, 1);
+  scenario.spare_regions = {spare_regions, spare_regions};
+  scenario.regions = {1 + spare_regions, 1 + spare_regions};
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    Plan plan = make_plan(scenario, seed);
+    plan.world.has_joins = true;
+    if (spare_regions > 0) plan.streams.emplace();
+    const RunResult result = run(plan);
+    INFO("seed " << seed << " with " << spare_regions << " spare regions");
+    CHECK(result.violation.value_or(Violation{}).what == "");
+  }
+}
+
 // What an exchange brings is more than both memtables hold, again and again.
 TEST_CASE("simulator: memtables smaller than an update, no node stops", "[sim]") {
   Scenario scenario;

@@ -36,6 +36,7 @@ class StreamStory {
   }
 
   Verdict finish() {
+    has_final_regions_ = true;
     const auto wrong = what_fails([this] {
       settle();
       judge_additions(jobs_);
@@ -96,13 +97,12 @@ class StreamStory {
       world_.at(moment_between(plan_, first_percent, last_percent, dice_), std::function(step));
   }
 
-  // The clients of a lost region end with its nodes. A spare region may arrive until the faults end.
+  // The clients of a lost region end with its nodes. A join may found a region even after the faults.
   void send(uint32_t region, const Bytes& command, OnRedisReply then) {
     std::vector<uint32_t> running;
     for (uint32_t i = 0; i < plan_.world.nodes; ++i)
       if (world_.running(world_.machine(region, i))) running.push_back(world_.machine(region, i));
-    if (running.empty() && (world_.now() > plan_.ends ? faults_.absent(region) : faults_.lost(region)))
-      return;
+    if (running.empty() && (has_final_regions_ ? faults_.absent(region) : faults_.lost(region))) return;
     // A removed node refuses clients, and runs on if a lost region keeps the topology change from ending.
     if (world_.now() > plan_.ends)
       std::erase_if(running,
@@ -364,6 +364,7 @@ class StreamStory {
   std::vector<Field> fields_;
   size_t awaited_ = 0;  // Reads that may block for ever are not counted.
   Instant last_reply_{0};
+  bool has_final_regions_ = false;
   Verdict verdict_{"streams"};
 };
 

@@ -21,8 +21,8 @@ namespace atolldb::sim {
 // Requires: the cluster has three regions.
 void plan_stream_story(Plan& plan);
 
-// Starts the clients, which the returned function owns. That function judges them after the faults have
-// ended. Requires: `plan.streams` has a value.
+// Starts the clients, which the returned function owns. That function judges them after the faults and
+// the joins have ended. Requires: `plan.streams` has a value.
 std::function<Verdict()> begin_stream_story(World& world, const Plan& plan, const Faults& faults);
 
 }  // namespace atolldb::sim
