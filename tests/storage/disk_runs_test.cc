@@ -1,5 +1,7 @@
 // Rows between a checkpoint and the tree, in a store with its threads at work (storage/tables/lmdb_runs.h).
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <catch2/catch.hpp>
 
@@ -134,4 +136,22 @@ TEST_CASE("disk store: written faster than rows go into the tree, what waits for
   }
   CHECK(most > options.memtable_bytes);
   CHECK(most < 7 * options.memtable_bytes);
+}
+
+TEST_CASE("disk store: an empty table gets rows, only then is its whole reserve allocated",
+          "[storage][disk]") {
+  TemporaryDirectory dir;
+  DiskStoreOptions options = small_options(dir.path());
+  options.memtable_bytes = 8U << 20;
+  const auto allocated_mib = [&] {
+    struct stat file {};
+    REQUIRE(::stat((dir.path() + "/rows/data.mdb").c_str(), &file) == 0);
+    return file.st_blocks / 2048;
+  };
+  auto store = must_recover(options);
+  CHECK(allocated_mib() == 1);
+  REQUIRE(store->commit({{"r"}, {put("a", Bytes(200'000, 'x'))}, {}}));
+  REQUIRE(store->begin_checkpoint({}));
+  wait_checkpoint(*store);
+  CHECK(allocated_mib() >= 40);
 }

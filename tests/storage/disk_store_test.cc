@@ -216,24 +216,6 @@ TEST_CASE("disk store: started anew on a full disk, the reserve that it has coun
   REQUIRE(store->commit({{"r"}, {put("z", "1")}, {}}));
 }
 
-TEST_CASE("disk store: an empty table gets rows, only then is its whole reserve allocated",
-          "[storage][disk]") {
-  TemporaryDirectory dir;
-  DiskStoreOptions options = small_options(dir.path());
-  options.memtable_bytes = 8U << 20;
-  const auto allocated_mib = [&] {
-    struct stat file {};
-    REQUIRE(::stat((dir.path() + "/rows/data.mdb").c_str(), &file) == 0);
-    return file.st_blocks / 2048;
-  };
-  auto store = must_recover(options);
-  CHECK(allocated_mib() == 1);
-  REQUIRE(store->commit({{"r"}, {put("a", Bytes(200'000, 'x'))}, {}}));
-  REQUIRE(store->begin_checkpoint({}));
-  wait_checkpoint(*store);
-  CHECK(allocated_mib() >= 40);
-}
-
 // A file system of a few megabytes, gone with the test.
 class SmallFileSystem {
  public:
