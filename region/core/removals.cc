@@ -14,6 +14,8 @@ namespace {
 // A step removes less while clients are waiting, to keep their latency low (tests/bench/expire_million.py).
 constexpr size_t kKeysAStep = 5, kKeysBesideClients = 1;
 constexpr size_t kBaselinesAStep = 20, kBaselinesBesideClients = 4;
+// Each delete of a collection or counter leaves a baseline, so a step grows with the backlog to keep up.
+constexpr size_t kStepsForBaselineBacklog = 1'000;
 constexpr size_t kContextsAStep = 20, kContextsBesideClients = 4;
 constexpr Duration kRest = Duration::seconds(1);
 // Other replicas check an expired key this much later. By then the coordinator has usually removed the key.
@@ -154,7 +156,8 @@ bool Removals::step(Partition& partition, uint64_t now_ms) {
 bool Removals::drop_baselines() {
   if (held_.old_baselines.size() == 0) return false;
   if (node_.now.monotonic >= next_horizons_) ask_for_horizons();
-  const size_t rows_max = work_.load.waiting > 0 ? kBaselinesBesideClients : kBaselinesAStep;
+  const size_t rows_max = std::max(work_.load.waiting > 0 ? kBaselinesBesideClients : kBaselinesAStep,
+                                   held_.old_baselines.size() / kStepsForBaselineBacklog);
   size_t left = rows_max;
   for (const PartitionId id : held_.old_baselines.partitions()) {
     const auto rows = held_.old_baselines.take(id, left);

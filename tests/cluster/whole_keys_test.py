@@ -174,6 +174,23 @@ class WholeKeysTest(FeedTest):
         for client in (self.eu, self.us):
             self.assertEqual([story for key, story in stories.items() if client.call("TTL", key) == -1], spared)
 
+    def test_delete_marks_are_invisible_and_go_when_the_regions_meet(self):
+        def marks():
+            return sum(status["baselines_waiting"] for status in self.cluster.statuses().values())
+
+        self.cut()
+        for key in ["absent", *TYPES]:
+            run(self.eu, "SADD K a; DEL K; RPUSH K a; LPOP K", key)
+        pipeline(self.eu, [write.format(kind, NEW).split() for kind, (write, _) in TYPES.items()])
+        self.assertEqual(marks(), len(TYPES) + 1)
+        self.assertEqual([numbers(self.eu, kind, kind) for kind in TYPES], [[NEW]] * len(TYPES))
+        self.assertEqual((self.eu.call("DBSIZE"), self.eu.call("KEYS", "a*")), (len(TYPES), []))
+        self.by_command()
+        self.assert_equal_to("eu-1")
+        self.heal()
+        self.assertEqual(self.conflicts(), {})
+        wait_until("the marks are gone", lambda: marks() == 0)
+
     def test_two_regions_create_a_member_and_the_increment_counts_last(self):
         self.cut()
         run(self.eu, "ZINCRBY z -1 m")
