@@ -105,10 +105,13 @@ void leave_expired_item(const KeyState& key, Part& part) {
   if (!part.live.empty() && part.subject.empty()) part.subject = stored.subject;
 }
 
-// A write that keeps some values of a field also keeps their timers, which its mutator has not seen.
+// A write that keeps some values of a field also keeps their timers, which its mutator has not seen. A write
+// that keeps "no TTL" leaves the timers that have overtaken their values.
 void leave_field_timers(const KeyState& key, Part& part) {
+  const bool keeps_no_ttl = std::ranges::any_of(
+      part.live, [](const Live& l) { return !l.basis.empty() && l.field_until_ms == kNever; });
   const bool keeps_totals = part.context == Part::kNoContext && !part.extra.empty();
-  if (!keeps_totals && std::ranges::none_of(part.live, &Live::standing)) return;
+  if (!keeps_totals && !keeps_no_ttl && std::ranges::none_of(part.live, &Live::standing)) return;
   if (std::ranges::any_of(part.live, &Live::is_field_timer)) return;
   const Row stored = key.stored(part.name);
   for (const Live& timer : stored.live) {
@@ -116,7 +119,10 @@ void leave_field_timers(const KeyState& key, Part& part) {
       return ((keeps_totals && l.is_total()) || find(part.live, l.dot) != nullptr) &&
              decides_about(timer, stored, l);
     };
-    if (!timer.is_field_timer || std::ranges::none_of(stored.live, needs_it)) continue;
+    const auto may_arrive = [&](const Dot& named) { return is_awaited(key, stored, named); };
+    if (!timer.is_field_timer) continue;
+    const bool is_early = keeps_no_ttl && std::ranges::any_of(names_in(timer), may_arrive);
+    if (!is_early && std::ranges::none_of(stored.live, needs_it)) continue;
     let_stand(part, timer.dot);
     part.subject = stored.subject;
   }
@@ -210,13 +216,47 @@ void renew(const KeyState& key, const Row& string, bool begins, Delta& delta) {
   if (!std::ranges::is_sorted(delta.parts, {}, &Part::name)) sort_parts(delta.parts);
 }
 
+bool has_overtaken_anchor(const KeyState& key, const Timer& timer) {
+  return timer.scope && timer.scope->anchor.counter != 0 && is_awaited(key, {}, timer.scope->anchor);
+}
+
 // Whether a timer without names belongs to an earlier life of the absent key, and would end the next one. A
 // timer that has only overtaken its anchor belongs to the present life.
 bool would_end_next_life(const KeyState& key, const Timer& timer) {
   if (!timer.scope) return true;
   const TimerScope& scope = *timer.scope;
-  const bool is_early = scope.anchor.counter != 0 && is_awaited(key, {}, scope.anchor);
-  return scope.trusts_marks && !is_early && is_anchored(key.replica(), key.prefix(), scope);
+  return scope.trusts_marks && !has_overtaken_anchor(key, timer) &&
+         is_anchored(key.replica(), key.prefix(), scope);
+}
+
+// Makes a string that keeps "no TTL" leave the timers that have overtaken their counter.
+void leave_early_timers(const KeyState& key, Part& string) {
+  const auto keeps_no_ttl = [](const Live& l) { return !l.basis.empty() && l.until_ms == kNever; };
+  if (std::ranges::none_of(string.live, keeps_no_ttl)) return;
+  for (const Timer& timer : key.lifetimes().timers())
+    if (timer.names.empty() && !timer.of_items && has_overtaken_anchor(key, timer))
+      let_stand(string, timer.dot);
+}
+
+// Returns the timers that a write removes when it creates the key, because they would end the new data. If
+// items that a timer has seen may still arrive, the timer stays, and a delete mark protects the new data.
+std::vector<Dot> end_earlier_life(const KeyState& key, const Row& string, bool increments, Delta& delta) {
+  const bool has_marks = key.replica().origin().records_basis;
+  const bool renews = !deletes_key(delta) && key.replica().read_time().keeps_expired();
+  std::vector<Dot> replaced;
+  for (const Timer& timer : string.timers) {
+    const bool reaches = timer.names.empty() ? would_end_next_life(key, timer) : increments && !has_marks;
+    if (!reaches || (renews && !key.lifetimes().is_in_force(timer))) continue;
+    // Beside a passed timer, a mark would bring that timer's dependents back.
+    if (!has_marks || !renews || !timer.scope || key.clock().covers(timer.scope->seen) ||
+        has_passed_timers(key)) {
+      replaced.push_back(timer.dot);
+    } else if (std::ranges::none_of(delta.parts, is_delete_mark)) {
+      delta.parts.push_back(delete_mark(delta.dot()));
+      sort_parts(delta.parts);
+    }
+  }
+  return replaced;
 }
 
 // Computes which totals and items a new timer applies to. The new timer supersedes the timers in `replaced`.
@@ -339,13 +379,8 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
   const bool begins = adds && key.type() == Type::none;
   const bool renews = !deletes_key(delta) && replica.read_time().keeps_expired();
   if (with_context) leave_timers_of_rest(key, delta);
-  // A write that creates the key again removes the old timers that would expire the new data: timers that
-  // need no anchor, and, for an increment, the timer of a string value that has not arrived yet.
-  std::vector<Dot> replaced;
-  for (const Timer& timer : string.timers) {
-    const bool reaches = begins && (timer.names.empty() ? would_end_next_life(key, timer) : increments);
-    if (reaches && (!renews || key.lifetimes().is_in_force(timer))) replaced.push_back(timer.dot);
-  }
+  const std::vector<Dot> replaced =
+      begins ? end_earlier_life(key, string, increments, delta) : std::vector<Dot>();
   if (renews) {
     renew(key, string, begins, delta);
   } else if (!deletes_key(delta)) {
@@ -353,6 +388,7 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
   }
   keep_timers(key, string, replaced, overwrites && !timers_outlive_writes(), delta);
   if (with_context && overwrites) leave_extensions(key, string, *find_part(delta, string_row()));
+  if (overwrites) leave_early_timers(key, *find_part(delta, string_row()));
   if (renews) keep_anchors(key, string, delta);
 }
 
@@ -371,6 +407,7 @@ void mark_kept_ttl(const Replica& replica, Delta& delta) {
       since_ms = std::min(since_ms, timer.since.wall_ms());
   if (since_ms != kNever) value->since_ms = since_ms;
   give_basis_to_string(key, *value);
+  leave_early_timers(key, *part);
   unmark_beside_longer_timer(replica, delta);
 }
 

@@ -6,6 +6,7 @@
 #include <optional>
 #include <vector>
 
+#include "crdt/replica/idle_timers.h"
 #include "crdt/replica/key_rows.h"
 #include "crdt/replica/replica.h"
 
@@ -58,7 +59,8 @@ struct Expired {
   bool has_more = false;       // Further fields can be removed at once.
 };
 // Builds the removal of the key's expired values. Requires: no coordinator can still extend their TTL.
-Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot);
+// A coordinator passes `idle` if the cluster has a third region.
+Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot, IdleTimers* idle = nullptr);
 
 // The period in which another region may have changed TTLs without this replica's knowledge. It lasts from
 // that region's watermark until the last time that the region received updates.

@@ -25,6 +25,8 @@ constexpr size_t kFieldsOfPortion = 256;
 // A hash stays in the expiry index for as long as it has field timers (see index_field_deadline()).
 constexpr uint64_t kLookAtFieldsMs = 86'400'000;
 
+bool timer_removals_overtake() { return canary(Canary::timer_removal_overtakes); }
+
 // A clear must list every item that holds a counter total, but an update's size is limited. Returns an update
 // that removes the first kItemsOfRemoval such items of an expired collection, or nothing if fewer are left,
 // so that one clear suffices.
@@ -81,12 +83,13 @@ std::vector<uint64_t> ends_of_lives(const Lifetimes& of_key) {
 // Builds one update that removes the values of a key whose expiry time lies in (from_ms, to_ms].
 class Removal {
  public:
-  Removal(const KeyState& key, const Dot& dot, uint64_t from_ms, uint64_t to_ms)
+  Removal(const KeyState& key, const Dot& dot, uint64_t from_ms, uint64_t to_ms, IdleTimers* idle = nullptr)
       : replica_(key.replica()),
         key_(key),
         string_(key.stored(string_row())),
         from_ms_(from_ms),
         to_ms_(to_ms),
+        idle_(idle),
         delta_(key.begin_delta(dot)) {}
 
   // Removes lives between other lives. A value stays if it needs no journal record, stays expired without the
@@ -207,6 +210,19 @@ class Removal {
       take_row(name, row);
   }
 
+  // Returns false if a third region may still need the timer for a value that is gone here.
+  bool release_timer(const RowName& name, const Row& row, const Dot& timer,
+                     const std::vector<Dot>& names) const {
+    const auto is_held = [&row](const Dot& named) {
+      return std::ranges::any_of(row.live, [&](const Live& l) {
+        return l.is_total() ? l.dot.actor == named.actor && l.started <= named.counter
+                            : l.dot == named || l.builds_on(named);
+      });
+    };
+    return idle_ == nullptr || std::ranges::all_of(names, is_held) || timer_removals_overtake() ||
+           idle_->release(name, timer);
+  }
+
   // Makes the part remove the timers that the rest of the field does not need, unless their values may still
   // arrive. A timer beside unexpired totals stays, because it may have to extend increments in flight.
   void take_field_timers(Row rest, Part& part) const {
@@ -216,16 +232,17 @@ class Removal {
     std::erase_if(rest.live, [&](const Live& l) { return !l.is_total() && part.extra.contains(l.dot); });
     row_type(RowTag::field).merge(part, rest);
     const auto may_arrive = [&](const Dot& named) { return is_awaited(key_, stored, named); };
-    // A third region needs the timer of an overwritten or deleted value until that region has that update.
-    // A delete leaves no timestamp, so the caller waits between the look at time 1 and its next look.
+    // A timer in force also waits for the other regions' watermarks, which the look at time 1 has not
+    // awaited.
     const auto is_recent = [this](const Live& l) {
       return !l.is_field_timer && !l.is_total() && l.hlc.wall_ms() > to_ms_;
     };
-    const bool may_overtake = (to_ms_ == 1 || std::ranges::any_of(rest.live, is_recent)) &&
-                              !canary(Canary::timer_removal_overtakes);
+    const bool may_overtake =
+        (to_ms_ == 1 || std::ranges::any_of(rest.live, is_recent)) && !timer_removals_overtake();
     for (const Live& timer : take_idle_timers(rest))
       if (std::ranges::none_of(names_in(timer), may_arrive) &&
-          !(may_overtake && timer.field_until_ms > to_ms_))
+          !(may_overtake && timer.field_until_ms > to_ms_) &&
+          release_timer(part.name, stored, timer.dot, names_in(timer)))
         part.extra.insert(timer.dot);
   }
 
@@ -321,7 +338,7 @@ class Removal {
           timer.names.empty()
               ? is_due(timer.until_ms) && (from_ms_ != 0 || string_.context.empty())
               : !key_.lifetimes().is_in_force(timer) && std::ranges::all_of(timer.names, is_void);
-      if (goes) removed.insert(timer.dot);
+      if (goes && release_timer(string_row(), string_, timer.dot, timer.names)) removed.insert(timer.dot);
     }
     if (removed.empty()) std::erase_if(delta_.parts, [](const Part& p) { return p.name == string_row(); });
   }
@@ -330,6 +347,7 @@ class Removal {
   const KeyState& key_;
   const Row string_;  // the stored string row, including timers and expired values
   const uint64_t from_ms_, to_ms_;
+  IdleTimers* const idle_;
   Delta delta_;
   std::optional<Lifetimes> remaining_;  // the timers that survive the removal; set by take_lives()
   // Rows with a timer's anchor go in the last batch, because the timer needs them to expire the other items.
@@ -342,7 +360,7 @@ class Removal {
 
 }  // namespace
 
-Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot) {
+Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot, IdleTimers* idle) {
   const KeyState key(replica, name, KeyState::to_read);
   // The list is copied, because the search for dependents reads the key again.
   for (const Timer& timer : std::vector(key.lifetimes().timers()))
@@ -359,7 +377,7 @@ Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot) {
     if (std::optional<Delta> portion = remove_portion_of_totals(key, one.tag, dot))
       return {std::move(portion), replica.time() + kNextPortionMs};
   }
-  Removal removal(key, dot, 0, replica.time());
+  Removal removal(key, dot, 0, replica.time(), idle);
   removal.take_values(kItemsOfRemoval);
   removal.take_expired_records();
   return removal.finish();

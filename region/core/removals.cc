@@ -89,9 +89,7 @@ bool Removals::is_everywhere(const Partition& partition, const crdt::DotSet& dot
 // Returns the time up to which a removal overtakes no update of another region at a third region (rule 48).
 // Requires: the other regions' updates up to `covered_ms` are committed here.
 uint64_t Removals::advance_spread(const Partition& partition, uint64_t covered_ms) {
-  if (!node_.topology.placement.by_slots || node_.topology.regions.size() < 3 ||
-      canary(Canary::removal_overtakes))
-    return covered_ms;
+  if (node_.topology.regions.size() < 3 || canary(Canary::removal_overtakes)) return covered_ms;
   Spread& spread = spreads_[partition.id];
   if (spread.until_ms >= covered_ms) return covered_ms;
   crdt::DotSet arrivals = crdt::restrict_to(partition.commits.committed(), [this](const Actor& actor) {

@@ -7,6 +7,7 @@
 #include "crdt/replica/conflicts.h"
 #include "crdt/replica/draft.h"
 #include "crdt/replica/expiry.h"
+#include "crdt/rows/field_ttls.h"
 #include "crdt/types/counters/counters.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
@@ -123,16 +124,55 @@ class MergeHistory {
     return fault_;
   }
 
-  // The third region receives the EXPIRE before the hash, and writes another field.
-  std::string run_early_ttl() {
+  // The third region receives the EXPIRE before the value, and makes writes that keep a TTL in Redis.
+  std::string run_early_ttl(BytesView value, BytesView writes) {
     Region &eu = regions_[0], &us = regions_[1], &ap = regions_[2];
-    run(us, "f");
+    run(us, value);
     run(eu, "RE");
     merge(ap, updates_.back());
-    run(ap, "g");
+    run(ap, writes);
     converge();
     set_time(1 + kShortMs);
-    expect(!life(ap).present, "a write cancels an EXPIRE that has overtaken its hash");
+    expect(!life(ap).present, "a write cancels an EXPIRE that has overtaken its value");
+    return fault_;
+  }
+
+  // The hash looks empty in the third region, which lacks the only field that is left.
+  std::string run_early_ttl_without_anchor() {
+    Region &eu = regions_[0], &us = regions_[1], &ap = regions_[2];
+    run(us, "f");
+    converge();
+    run(us, "g");
+    merge(eu, updates_.back());
+    run(eu, "EF");
+    for (const size_t update : {2U, 3U}) merge(ap, updates_[update]);
+    run(ap, "h");
+    expect(life(ap).until_ms == kNever, "a new hash has a TTL");
+    converge();
+    set_time(1 + kShortMs);
+    expect(!maps::lives(ap.replica, "k", {"g"})->front().present, "a late field has lost its TTL");
+    return fault_;
+  }
+
+  // The third region's removal reaches the region of the EXPIRE before the concurrent delete or overwrite.
+  std::string run_idle_timer(uint64_t removal_ms) {
+    Region &eu = regions_[0], &us = regions_[1], &ap = regions_[2];
+    run(us, is_field_ ? "gS" : "S");
+    converge();
+    run(eu, "E");
+    run(us, is_field_ ? "F" : "S");
+    for (const Delta& update : updates_) merge(ap, update);
+    IdleTimers idle;
+    const auto remove_up_to = [&](uint64_t spread_ms) {
+      set_time(spread_ms);
+      idle.begin(0, spread_ms + 1, spread_ms);
+      return commit(ap, remove_expired(ap.replica, "k", ap.next, &idle).delta);
+    };
+    if (remove_up_to(removal_ms)) merge(eu, updates_.back());
+    set_time(1 + kShortMs);
+    expect(!life(eu).present, "a removal takes the TTL from a value whose delete is under way");
+    converge();
+    expect(idle.has_refused() && remove_up_to(kLongMs), "an idle timer stays");
     return fault_;
   }
 
@@ -269,6 +309,8 @@ class MergeHistory {
 
   static bool has_early_timer(const Region& region) {
     const auto has_arrived = [&](const Dot& dot) { return region.replica.clock().contains(dot); };
+    for (const Row field = KeyRows(region.replica, "k").stored(field_row("f")); const Live& l : field.live)
+      if (l.is_field_timer && !std::ranges::all_of(names_in(l), has_arrived)) return true;
     const Row string = KeyRows(region.replica, "k").stored(string_row());
     return std::ranges::any_of(
         string.timers, [&](const Timer& timer) { return !std::ranges::all_of(timer.names, has_arrived); });
@@ -333,11 +375,25 @@ class MergeHistory {
   std::string fault_;
 };
 
+std::string run_overtaking_stories() {
+  constexpr uint64_t kOfKey = 1, kOfField = 2;
+  std::string faults = MergeHistory(kOfKey).run_early_ttl("f", "g") +
+                       MergeHistory(kOfKey).run_early_ttl_without_anchor() +
+                       MergeHistory(kOfField).run_idle_timer(500);
+  for (const uint64_t kind : {kOfKey, kOfField}) {
+    faults += MergeHistory(kind).run_idle_timer(1'001);
+    for (const BytesView value : {"S", "I"})
+      for (const BytesView writes : {"I", "KK", "[KK]"})
+        faults += MergeHistory(kind).run_early_ttl(value, writes);
+  }
+  return faults;
+}
+
 }  // namespace
 
 std::string run_merge_history(uint64_t seed) {
   MergeHistory history(seed);
-  if (seed == 1) return history.run_two_ttls() + MergeHistory(seed).run_early_ttl();
+  if (seed == 1) return history.run_two_ttls() + run_overtaking_stories();
   if (const uint64_t story = seed / 2 - 1; story < kFirstTtlStories.size())
     return history.run_first_ttl(kFirstTtlStories.at(story));
   if (const uint64_t story = seed - 2 * (kFirstTtlStories.size() + 1); story < kHashTtlStories.size())

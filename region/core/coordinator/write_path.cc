@@ -409,7 +409,10 @@ uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
     return stamp.wall_ms() + kSoonMs;
   const Dot dot = term_.next_dot();
   data.set_time(covered_ms);
-  crdt::Expired found = crdt::remove_expired(data, key, dot);
+  idle_timers_.begin(data.place_of(key).hash, stamp.wall_ms(), covered_ms);
+  const bool has_third_region = term_.node.topology.regions.size() > 2;
+  crdt::Expired found = crdt::remove_expired(data, key, dot, has_third_region ? &idle_timers_ : nullptr);
+  if (idle_timers_.has_refused()) found.next_ms = std::min(found.next_ms, stamp.wall_ms() + kSoonMs);
   data.set_time(stamp.wall_ms());
   if (!found.delta)
     found.delta = crdt::remove_surplus_lives(data, key, dot, unheard_periods(term_.node, term_.partition));

@@ -4,6 +4,7 @@
 
 #include <span>
 
+#include "crdt/replica/idle_timers.h"
 #include "region/core/coordinator/committer.h"
 #include "region/core/coordinator/read_path.h"
 
@@ -61,6 +62,7 @@ class WritePath {
   PendingAnswers& answers_;
   WeakWrites& weak_;
   ReadPath& reads_;
+  crdt::IdleTimers idle_timers_;
 };
 
 }  // namespace atolldb::region
