@@ -112,3 +112,24 @@ TEST_CASE("streams: a region has lost its own update and has no room at first, i
   regions.run_for(Duration::seconds(60));
   CHECK(regions.b.pulls_done() == 1);
 }
+
+TEST_CASE("streams: the receiver lags steadily behind the watermarks, it reports that lag", "[wan]") {
+  const uint64_t lag_s = GENERATE(2U, 60U);
+  constexpr PartitionId kPartition = atolldb::testing::MemoryRegion::kPartition;
+  TwoRegions regions;
+  regions.run_for(Duration::seconds(2));
+  const auto deliver = [&regions](const auto& message) {
+    Bytes bytes;
+    encode(message, bytes);
+    regions.b.handle_message({Instant{0} + Duration::seconds(2), 3'000}, bytes);
+  };
+  crdt::Site sender(raw(regions.a.self()));
+  std::vector<Bytes> deltas;
+  for (uint64_t second = 0; second < 300; ++second) {
+    deltas.push_back(crdt::encode(*sender.set("k", "v").delta));
+    if (second >= lag_s) deliver(wan::Batch{kPartition, {deltas[second - lag_s]}});
+    deliver(wan::Marker{kPartition, crdt::Hlc{(second + 1) * 1'000 << 16}, sender.replica.clock()});
+  }
+  CHECK(regions.b.behind_ms() >= lag_s * 1'000);
+  CHECK(regions.b.behind_ms() <= lag_s * 1'250);
+}

@@ -55,6 +55,7 @@ class MemoryRegion final : public wan::Port {
   bool waits() const { return covered_ < wanted_; }
   bool all_acknowledged() const { return outbox_.empty(); }  // every update made here, by the other region
   size_t updates_received() const { return updates_received_; }  // in batches, also those that came twice
+  uint64_t behind_ms() const { return streams_.lag(region_of(other())).behind_ms; }
   size_t pulls_done() const { return pulls_done_; }
 
   // -- for TwoRegions

@@ -408,7 +408,7 @@ void Streams::acknowledge(PartitionId partition, RegionId region, Receiving& rec
   receiving.ack_due = false;
   receiving.unacked = 0;
   if (raw(receiving.sender) == 0) return;  // No sender is known: this node has only asked for a watermark.
-  if (committed.covers(receiving.marker_clock)) receiving.covered_stamp = receiving.marker_stamp;
+  receiving.lag.advance(committed);
   const bool waits = receiving.dropped || backlog_.holds({partition, region});
   Held held = std::exchange(receiving.arriving, false) ? Held::some : Held::no;
   if (waits) held = backlog_.takes_more() ? Held::some : Held::much;
@@ -525,12 +525,8 @@ void Streams::on(const Batch& m) {
 void Streams::on(const Marker& m) {
   if (relay_elsewhere(m.partition)) return;
   Receiving& receiving = open_receiving(m.partition, from_);
-  if (m.stamp < receiving.marker_stamp) return;
-  const crdt::DotSet& committed = port_.committed(m.partition);
-  receiving.marker_stamp = m.stamp;
-  if (committed.covers(receiving.marker_clock)) receiving.marker_clock.clear();
-  receiving.marker_clock.join(m.clock);
-  if (committed.covers(receiving.marker_clock)) receiving.covered_stamp = m.stamp;
+  receiving.lag.add(m.stamp, m.clock);
+  receiving.lag.advance(port_.committed(m.partition));
 }
 
 void Streams::on(const Exchange& m) {
@@ -546,6 +542,8 @@ Streams::Lag Streams::lag(RegionId region) const {
   lag.backlog_syncs = syncs_.completed(region);
   for (const PartitionId partition : port_.coordinated()) {
     ++lag.partitions;
+    if (const auto received = receiving_.find({partition, region}); received != receiving_.end())
+      lag.behind_ms = std::max(lag.behind_ms, received->second.lag.behind_ms());
     const auto at = sending_.find({partition, region});
     crdt::DotSet ours = of_region(port_.committed(partition), port_.region());
     // Until the region answers, only updates that all regions have confirmed count as delivered. The backlog
@@ -557,10 +555,6 @@ Streams::Lag Streams::lag(RegionId region) const {
     }
     if (at->second.open && port_.up(at->second.target)) ++lag.partitions_open;
     lag.dots += crdt::minus(ours, at->second.stream.acked()).size();
-    const auto received = receiving_.find({partition, region});
-    if (received == receiving_.end() || received->second.covered_stamp == crdt::Hlc{}) continue;
-    lag.behind_ms = std::max(
-        lag.behind_ms, received->second.marker_stamp.wall_ms() - received->second.covered_stamp.wall_ms());
   }
   return lag;
 }

@@ -35,6 +35,7 @@
 #include "wan/core/backlog.h"
 #include "wan/core/backlog_syncs.h"
 #include "wan/core/convergence.h"
+#include "wan/core/lag_marks.h"
 #include "wan/core/message.h"
 #include "wan/core/port.h"
 #include "wan/core/shipments.h"
@@ -159,9 +160,7 @@ class Streams final : private MessageHandler {
     Instant invited_at;
     crdt::DotSet wanted;  // deltas that were refused since the stream last started, and their predecessors
     Instant want_at{INT64_MIN / 2};  // No earlier Ack names `wanted`.
-    crdt::Hlc marker_stamp;          // the timestamp of the newest watermark received
-    crdt::DotSet marker_clock;
-    crdt::Hlc covered_stamp;  // the newest watermark whose updates are all committed here
+    LagMarks lag;
     // The oldest and the newest session watermark whose updates are not all committed here yet. The oldest is
     // kept so that some watermark is eventually reached, however fast newer watermarks arrive.
     std::optional<SessionMark> oldest, newest;
