@@ -88,4 +88,18 @@ Result<Page> decode_page(BytesView bytes) {
   return region::decode_versioned<Page>(kVersion, bytes, "a list of events");
 }
 
+Bytes encode_actor(const Actor& actor) {
+  Bytes bytes;
+  crdt::Writer writer(bytes);
+  writer.bin(actor.user);
+  writer.bin(actor.address);
+  return bytes;
+}
+
+std::optional<Actor> decode_actor(BytesView bytes) {
+  crdt::Reader reader(bytes);
+  Actor actor{Bytes(reader.bin()), Bytes(reader.bin())};
+  return reader.ok() ? std::optional(std::move(actor)) : std::nullopt;
+}
+
 }  // namespace atolldb::audit

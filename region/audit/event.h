@@ -42,6 +42,8 @@ Result<std::vector<Kind>> parse_kinds(std::string_view names);
 struct Actor {
   std::string user = {}, address = {};
 };
+Bytes encode_actor(const Actor& actor);
+std::optional<Actor> decode_actor(BytesView bytes);
 
 // All texts except `key` are printable UTF-8, and none of them holds a secret or a value.
 struct Event {

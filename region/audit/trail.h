@@ -47,7 +47,7 @@ class Trail {
   Page find(Query query) const;
   uint64_t last_backup_ms() const { return last_backup_ms_; }  // This is 0 if no backup is known.
 
-  // The client ports name the sender of a topology file just before the engine gets the file.
+  // The client ports name the sender of a topology file or join token just before the engine gets it.
   void set_file_sender(Actor actor) { file_sender_ = std::move(actor); }
   Actor take_file_sender() { return std::exchange(file_sender_, {}); }
 

@@ -49,8 +49,8 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.subscriptions = daemon.subscriptions;
   daemon.interpreter->set_audience(
       [&daemon](auto... channel) { return daemon.engine->audience(channel...); });
-  daemon.interpreter->set_flush_observer([&daemon](uint8_t database) {
-    daemon.trail->record(audit::Kind::flush, {"(script)"},
+  daemon.interpreter->set_flush_observer([&daemon](uint8_t database, BytesView sender) {
+    daemon.trail->record(audit::Kind::flush, audit::decode_actor(sender).value_or(audit::Actor{"(script)"}),
                          "began to flush database " + std::to_string(database));
   });
   config.host.keep_file = [&](const topology::Revision& revision) {

@@ -377,6 +377,7 @@ void EventLoop::carry_out(Now now) {
   }
   tell_unsent();
   parts_.resp.set_now(answered);
+  if (output.names_senders) gate_.name_senders_in(parts_.topology.placement.whole_databases);
   const bool has_refused = std::exchange(refuses_clients_, output.refuses_clients);
   if (refuses_clients_ && !has_refused)
     parts_.resp.dismiss_subscribers("this node is less protected than its cluster");

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "region/audit/revisions.h"
+#include "topology/joining/invitations.h"
 
 namespace atolldb::node {
 
@@ -71,15 +72,27 @@ void AuditPort::handle_tick() {
   gossip_.ask_next(listeners());
 }
 
+void AuditPort::handle_claim(const topology::Revision& next) {
+  handle_revision();
+  for (const topology::Invitation& invitation : next.invitations) {
+    const topology::Invitation* open = find_invitation(revision_, invitation.token_key);
+    if (open != nullptr && open->node_key != invitation.node_key && claimants_.size() < kObservedMax)
+      claimants_[invitation.node_key] = trail_.take_file_sender();
+  }
+}
+
 void AuditPort::note_revision(const audit::Actor& actor) {
   if (state_.revision.number == revision_.number) return;
   const topology::Revision before = std::exchange(revision_, state_.revision);
   // A new node's first file already has the change, and its record could replace those of the members.
   if (before.number == 0 && state_.own.joining && state_.host.awaits_file) return;
   audit::Event event = audit::event_of_revision(before, state_.revision);
-  if (actor.user.empty() || event.kind == audit::Kind::automatic)
-    return observe(std::move(event), kSenderKnownWithin);
-  event.actor = actor;
+  if (event.kind != audit::Kind::automatic) event.actor = actor;
+  for (const auto& [key, claimant] : std::exchange(claimants_, {}))
+    if (event.actor.user.empty() &&
+        std::ranges::count(revision_.invitations, key, &topology::Invitation::node_key) > 0)
+      event.actor = claimant;
+  if (event.actor.user.empty()) return observe(std::move(event), kSenderKnownWithin);
   trail_.record(std::move(event));
 }
 

@@ -24,6 +24,8 @@ class AuditPort {
   void handle_revision() { note_revision({}); }
   // The node may have adopted a topology from a client.
   void handle_sent_file() { note_revision(trail_.take_file_sender()); }
+  // The node proposes `next`, in which the sender of a join token has claimed its invitation.
+  void handle_claim(const topology::Revision& next);
   void flush() {
     if (trail_.has_unsent()) gossip_.push(listeners());
   }
@@ -45,6 +47,7 @@ class AuditPort {
   audit::Trail& trail_;
   audit::Gossip gossip_;
   topology::Revision revision_;
+  std::map<std::string, audit::Actor> claimants_;  // These machines await the next revision, by their keys.
   // These say whether a node or region answered at the last look. One that has never answered is missing.
   std::map<NodeNumber, bool> nodes_;
   std::map<RegionId, bool> regions_;

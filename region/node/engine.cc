@@ -318,7 +318,10 @@ class Engine::Impl {
   void answer_join(const region::Request& request, region::Response& response) {
     const region::NodeState& state = node.state();
     if (const auto chosen = node.steward().announce_chosen()) (void)node.handle_revision(state.now, *chosen);
-    const auto propose = std::bind_front(&region::Steward::propose_claim, &node.steward());
+    const auto propose = [this](topology::Revision next) {
+      if (audit_port) audit_port->handle_claim(next);
+      return node.steward().propose_claim(std::move(next));
+    };
     auto reply = join_desk ? join_desk(request.value, state.revision, state.agreed_time_ms(), propose)
                            : Result<Bytes>(Errc::invalid, "this node admits no machines");
     response = reply ? region::Response{.value = *std::move(reply)} : region::rejected(reply.error());
@@ -580,6 +583,7 @@ Output Engine::take_output() {
   const region::NodeState& state = impl_->node.state();
   out.unneeded = state.unneeded || state.revision.is_leaving(state.region);
   out.awaits_users = impl_->users.replica().is_starting() && !impl_->node.awaits_topology();
+  out.names_senders = state.compatibility.allows(region::Feature::script_senders);
   out.starts_again = state.work.starts_again;
   out.refuses_clients = state.configurations.protection().refuses_clients();
   const auto declared = declared_state(state);

@@ -58,6 +58,7 @@ struct Output {
   // has to be made again, from the revision that Host::keep_file has taken.
   bool starts_again = false;
   bool refuses_clients = false;      // The node is less protected than its cluster.
+  bool names_senders = false;        // All nodes understand region::arg::NamesSender.
   bool awaits_users = false;         // The node has just started, and its users may be outdated.
   bool heartbeat_changed = false;    // A function that heartbeat() has returned would contradict `frames`.
   std::vector<NodeNumber> renewals;  // the peers whose connections deliver nothing, and must be replaced

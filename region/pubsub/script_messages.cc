@@ -4,8 +4,15 @@
 
 #include "crdt/encoding/fields.h"
 #include "region/request/arguments.h"
+#include "region/request/request_transaction.h"
 
 namespace atolldb::pubsub {
+
+namespace {
+std::span<const Bytes> without_sender(const region::Request& request) {
+  return std::span(request.args).first(request.args.size() - (region::names_sender(request) ? 1 : 0));
+}
+}  // namespace
 
 template <typename Io>
 void fields(Io& io, Message& m) {
@@ -29,7 +36,8 @@ Grant Grant::anywhere() {
 Grant Grant::of(const region::Request& request) {
   if (region::arg::PublishesAnywhere::of(request)) return anywhere();
   Grant grant;
-  if (arguments_of(request).size() != request.args.size()) grant.list_ = request.args.back();
+  const std::span<const Bytes> args = without_sender(request);
+  if (arguments_of(request).size() != args.size()) grant.list_ = args.back();
   return grant;
 }
 
@@ -49,8 +57,9 @@ bool Grant::allows(BytesView channel) const {
 }
 
 std::span<const Bytes> arguments_of(const region::Request& request) {
-  const bool has_list = region::arg::PublishesWhereListed::of(request) && !request.args.empty();
-  return std::span(request.args).first(request.args.size() - (has_list ? 1 : 0));
+  const std::span<const Bytes> args = without_sender(request);
+  const bool has_list = region::arg::PublishesWhereListed::of(request) && !args.empty();
+  return args.first(args.size() - (has_list ? 1 : 0));
 }
 
 void put_messages_before(Bytes& reply, std::vector<Message>&& messages) {

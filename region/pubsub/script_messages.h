@@ -36,7 +36,7 @@ class Grant {
   Bytes list_;
 };
 
-// Returns the arguments of a script or transaction, without the channel list that a Grant has appended.
+// Returns the arguments of a script or transaction, without its sender and the channel list of its Grant.
 std::span<const Bytes> arguments_of(const region::Request& request);
 
 // Messages begin with '>', which a script's own reply never does.

@@ -111,6 +111,8 @@ using OnlyCompile = ProgramFlag<kScriptCheck>;
 // Without one of these two flags, scripts may not publish (region/pubsub/script_messages.h).
 using PublishesAnywhere = ProgramFlag<256>;
 using PublishesWhereListed = ProgramFlag<512>;  // The last argument lists the channels.
+// A further argument follows all others, and names the client for the audit trail.
+using NamesSender = ProgramFlag<1 << 18>;
 using ReadOnly = Flag<1024, Op::script_alone>;
 // The commands are independent requests of a pipeline (rule 50), so large replies make the request fail.
 using IsBundle = Flag<1 << 20, Op::transaction, Op::transaction_read>;

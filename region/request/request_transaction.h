@@ -123,6 +123,21 @@ inline BytesView key_rights_of(const Request& request) {
   return uses_group(request) ? BytesView(request.args[group_args_from(request)]) : BytesView();
 }
 
+// Only the coordinator learns whether a script flushes, so the request carries an encoded audit::Actor.
+inline bool names_sender(const Request& request) {
+  return arg::NamesSender::of(request) && request.args.size() > group_args_from(request) + kGroupArgs;
+}
+inline BytesView named_sender_of(const Request& request) {
+  return names_sender(request) ? BytesView(request.args.back()) : BytesView();
+}
+// Replaces any sender that the request names, or only removes it if `sender` is empty. Requires:
+// uses_group(request), and the request has all of its other arguments.
+inline void name_sender(Request& request, BytesView sender) {
+  if (names_sender(request)) request.args.pop_back();
+  arg::NamesSender::set(request, !sender.empty());
+  if (!sender.empty()) request.args.emplace_back(sender);
+}
+
 // A request waits for its declared keys before it begins, and a hold covers all of them. A script gets them
 // as KEYS. They lie in the database of the request's key.
 struct DeclaredKey {

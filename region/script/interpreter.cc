@@ -246,7 +246,7 @@ class LuaInterpreter::Execution final : public Running {
       outcome_.ran.failed = true;
       outcome_.ran.refusal = run_.refusal;
     } else if (run_.flushed_database && owner_.on_flush_) {
-      owner_.on_flush_(*run_.flushed_database);
+      owner_.on_flush_(*run_.flushed_database, region::named_sender_of(script_));
     }
     return std::move(outcome_.ran);
   }

@@ -30,8 +30,9 @@ class LuaInterpreter final : public region::Interpreter {
   std::unique_ptr<region::TransactionCommands> begin_transaction(uint64_t seed) override;
   // Sets the function that counts subscribers for PUBLISH in scripts. By default, the count is 0.
   void set_audience(pubsub::Audience audience);
+  using FlushObserver = std::function<void(uint8_t database, BytesView sender)>;
   // `observer` is called when a script that has run FLUSHDB ends without an error, before its update is made.
-  void set_flush_observer(std::function<void(uint8_t database)> observer) { on_flush_ = std::move(observer); }
+  void set_flush_observer(FlushObserver observer) { on_flush_ = std::move(observer); }
   // The memory of Lua between two runs, with the compiled scripts.
   size_t state_bytes() const;
 
@@ -46,7 +47,7 @@ class LuaInterpreter final : public region::Interpreter {
   const std::unique_ptr<Commands> commands_;          // Each machine takes its audience from these.
   std::vector<std::unique_ptr<Machine>> idle_;        // The machine that was used last is at the end.
   std::vector<std::unique_ptr<Fiber>> spare_fibers_;  // at most one for each script that can run at a time
-  std::function<void(uint8_t database)> on_flush_;
+  FlushObserver on_flush_;
 };
 
 }  // namespace atolldb::script

@@ -48,12 +48,13 @@ class WithUsers(ClusterTest):
             self.assertEqual(client.call("EXEC"), [7])
         self.assertEqual(self.users.http("ops", "/v1/redis", "POST", b'["FLUSHALL"]').status, 200)
         self.cluster.run("redis", "-t", self.cluster.topology, "--key", self.users.key("ops"), "FLUSHALL")
-        self.assertEqual(texts(self.events("--user", "(script)")), ["began to flush database 1"] * 2)
+        self.assertEqual(self.events("--user", "(script)"), [])
+        by_script = ["began to flush database 1", "ran FLUSHDB for database 1 in a script"]
         events = self.events("--kind", "flush", "--since", "1h", "--user", "ops")
         self.assertEqual(texts(events), ["sent FLUSHDB for database 0", "sent FLUSHDB for database 1 in a transaction",
-                                         *["ran FLUSHDB for database 1 in a script"] * 2, *["sent FLUSHALL"] * 2])
+                                         *by_script * 2, *["sent FLUSHALL"] * 2])
         self.assertEqual({(event["user"], event["address"][:9]) for event in events}, {("ops", "127.0.0.1")})
-        wait_until("the flushes are logged", lambda: self.log().count("kind=flush user=ops address=127.") == 6)
+        wait_until("the flushes are logged", lambda: self.log().count("kind=flush user=ops address=127.") == 8)
 
     def test_an_aborted_flush_is_corrected(self):
         with self.users.redis("owner")[0] as client:
@@ -71,8 +72,19 @@ class WithUsers(ClusterTest):
                 client.call("ATOLL.SET", "pair", sibling, context)
             self.assertEqual(self.events("--kind", "conflict"), [])
             client.call("ATOLL.SET", "pair", "both", client.call("ATOLL.CONTEXT", "pair"))
+            client.call("ATOLL.SET", "pair", "late", context)
+            resolve = ("ATOLL.SET", "pair", "all", client.call("ATOLL.CONTEXT", "pair"))
+            for words in (("MULTI",), resolve, ("GET", "pair")):
+                client.call(*words)
+            self.assertEqual(client.call("EXEC"), ["OK", b"all"])
+            client.call("ATOLL.SET", "pair", "later", context)
+            headers = {**self.users.authorization("ops"), "Idempotency-Key": "once",
+                       "Atoll-Context": self.users.http("ops", "/v1/kv/pair?siblings=true").json()["context"]}
+            http = Node(self.cluster.port("eu-1") + HTTP_PORT_OFFSET, [])
+            self.assertLess(http.call("PUT", "/v1/kv/pair", b"last", headers).status, 300)
             client.call("DEL", "pair")
-        self.assertEqual(texts(self.events("--kind", "conflict")), ["resolved a conflict in database 0"])
+        self.assertEqual(texts(self.events("--kind", "conflict", "--user", "ops")), [
+            "resolved a conflict in database 0", *["sent the resolution of a conflict in database 0"] * 2])
 
     def test_backups_are_recorded_and_their_prefixes_are_hidden(self):
         part, whole = self.cluster.dir + "/part\x1b[2J", self.cluster.dir + "/whole"

@@ -113,6 +113,7 @@ class Joins(JoinTest):
         events = self.done(self.atoll("events", on="eu-2"))
         for event in ("root@eu-1 .* invited eu-2", "root@eu-2 .* added node eu-2", "root@eu-1 .* user shop: added"):
             self.assertRegex(events, event)
+        self.assertRegex(events, r"\(token\) \(127\.\S+\) accepted the join token of eu-2")
         self.assertIn('"eu-2"', (first.etc / "topology.toml").read_text())
         self.assertIn("eu-2", self.done(self.atoll("topology", "show", "-t", "topology.toml")))
         self.refused(self.atoll("topology", "check", "topology.toml"), "topology.toml")

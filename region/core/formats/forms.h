@@ -57,6 +57,10 @@ enum class Feature : uint8_t {
   stream_runs = 14,   // Every entry of a stream belongs to a run that consumer groups track (rule 52).
   shared_reads = 14,  // Reads of several keys travel as one message for each node (rule 66).
   // Version 0.6
+  // A script that could flush a database names its user for the audit trail (rule 63).
+  script_senders = 15,
+  // Nodes refuse a topology from a command that would drop the settings of the change feed (rule 22).
+  checked_proposals = 15,
   list_versions = 15,  // Reads show one of the lists that regions have written whole (rule 68).
   agreed_time = 15,    // Nodes report and log the agreed time and its lead (rule 67).
   sibling_basis = 15,  // A sibling names the increments or the TTL on which it builds (rules 54 and 69).

@@ -5,6 +5,8 @@
 
 #include "crdt/deltas/context_codec.h"
 #include "region/request/arguments.h"
+#include "region/request/request_codec.h"
+#include "region/resp/dispatch/command.h"
 #include "region/users/user_set.h"
 
 namespace atolldb::region {
@@ -37,6 +39,18 @@ bool resolves_conflict(const Request& write) {
   const auto context = crdt::decode_context(write.args.front(), write.key);
   const auto is_sibling = [](const crdt::NamedContext::Named& one) { return !one.total_started; };
   return context && std::ranges::count_if(context->dots, is_sibling) > 1;
+}
+
+audit::Event conflict_event(const std::string& text, KeyView key, audit::Actor actor = {}) {
+  return {.kind = audit::Kind::conflict,
+          .actor = std::move(actor),
+          .text = text + " in database " + std::to_string(key.database()),
+          .key = Bytes(key.bytes())};
+}
+
+// The resolution of a conflict with another type or with increments looks like any write that keeps the TTL.
+bool may_resolve_conflict(const Request& write) {
+  return write.op == Op::set_context && (resolves_conflict(write) || write.expiry.kind == Expiry::Kind::keep);
 }
 
 // Returns an empty string for a request that changes nothing.
@@ -86,12 +100,7 @@ Status Auditor::begin(Instant now, const Access& access, const ClientServer::Acc
     record_if_done(accepted.client, {.kind = audit::Kind::control, .actor = actor, .text = std::move(text)});
   };
   const auto conflict = [&](const std::string& text, bool needs_count) {
-    record_if_done(accepted.client,
-                   {.kind = audit::Kind::conflict,
-                    .actor = actor,
-                    .text = text + " in database " + std::to_string(request.key.database()),
-                    .key = Bytes(request.key.bytes())},
-                   needs_count);
+    record_if_done(accepted.client, conflict_event(text, request.key, actor), needs_count);
   };
   switch (request.op) {
     case Op::report_event:
@@ -101,6 +110,9 @@ Status Auditor::begin(Instant now, const Access& access, const ClientServer::Acc
       break;
     case Op::file:
       trail_.set_file_sender(std::move(actor));
+      break;
+    case Op::join:
+      trail_.set_file_sender({"(token)", std::move(actor.address)});
       break;
     case Op::dump:  // A negative database only asks whether the node knows the operation.
       if (arg::DatabasePlusOne::of(request) >= 0)
@@ -114,11 +126,9 @@ Status Auditor::begin(Instant now, const Access& access, const ClientServer::Acc
       note_bulk(now, std::move(actor), "loads keys", {});
       break;
     case Op::set_context:
-      if (resolves_conflict(request)) conflict("resolved a conflict", false);
-      // The resolution of a conflict with another type or with increments looks like any write that keeps the
-      // TTL.
-      else if (request.expiry.kind == Expiry::Kind::keep)
-        conflict("replaced a value by its context", false);
+      if (may_resolve_conflict(request))
+        conflict(resolves_conflict(request) ? "resolved a conflict" : "replaced a value by its context",
+                 false);
       break;
     case Op::restore:
       conflict("restored the losing value of a conflict", true);
@@ -144,6 +154,32 @@ Status Auditor::begin(Instant now, const Access& access, const ClientServer::Acc
       control(std::string("ran the operation ") + info_of(request.op).name);
   }
   return ok();
+}
+
+// The events say "sent", because a transaction can succeed although one of its commands fails.
+std::vector<audit::Event> Auditor::find_resolutions(const Request& transaction) {
+  std::vector<audit::Event> events;
+  if (arg::IsBundle::of(transaction) || arg::IsDryRun::of(transaction)) return events;
+  const auto add = [&events](const Request& write) {
+    if (may_resolve_conflict(write))
+      events.push_back(conflict_event("sent the resolution of a conflict", write.key));
+  };
+  if (arg::HasChecks::of(transaction) && !transaction.value.starts_with('*')) {
+    if (const auto writes = decode_requests(transaction.value)) std::ranges::for_each(*writes, add);
+    return events;
+  }
+  for (BytesView rest = transaction.value; !rest.empty(); parser_.next()) {
+    if (parser_.parse(rest) != resp::Parsed::command) {
+      parser_ = resp::CommandParser();
+      break;
+    }
+    rest.remove_prefix(parser_.size());
+    if (const auto& words = parser_.words(); words.size() > 3 && resp::equals(words[0], "atoll.set"))
+      add({.op = Op::set_context,
+           .key = Key(KeyView(words[1], transaction.key.database())),
+           .args = {Bytes(words[3])}});
+  }
+  return events;
 }
 
 Status Auditor::take_report(const Access& access, const ClientServer::Accepted& accepted,
@@ -182,19 +218,20 @@ void Auditor::note_bulk(Instant now, audit::Actor&& actor, std::string_view text
 }
 
 void Auditor::record_if_done(const node::ClientId& client, audit::Event event, bool needs_count) {
-  pending_[client.route] = {std::move(event), needs_count};
+  pending_[client.route].push_back({std::move(event), needs_count});
 }
 
 void Auditor::answered(const Access& access, const node::ClientId& to, Response& response) {
   if (const auto reader = readers_.extract(to.route)) hide_keys_of_events(access, reader.mapped(), response);
   const auto found = pending_.extract(to.route);
   if (!found || response.outcome == Outcome::rejected) return;
-  Pending& pending = found.mapped();
-  if (response.outcome == Outcome::unknown)
-    pending.event.text += " (the outcome is unknown)";
-  else if (pending.needs_count && response.number == 0)
-    return;
-  trail_.record(std::move(pending.event));
+  for (Pending& pending : found.mapped()) {
+    if (response.outcome == Outcome::unknown)
+      pending.event.text += " (the outcome is unknown)";
+    else if (pending.needs_count && response.number == 0)
+      continue;
+    trail_.record(std::move(pending.event));
+  }
 }
 
 }  // namespace atolldb::region

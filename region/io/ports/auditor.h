@@ -1,7 +1,7 @@
 #pragma once
 // Records the requests of all client ports in the audit trail. The Gate owns this object, and shows it only
-// the operations with the trait kAudited, so other requests cost nothing. The user and the address come from
-// the connection, and never from the request.
+// transactions and the operations with the trait kAudited, so other requests cost nothing. The user and the
+// address come from the connection, and never from the request.
 
 #include <map>
 #include <tuple>
@@ -9,6 +9,7 @@
 
 #include "region/audit/trail.h"
 #include "region/io/ports/client_server.h"
+#include "region/resp/protocol/parser.h"
 
 namespace atolldb::region {
 
@@ -21,6 +22,8 @@ class Auditor {
 
   // Takes a request that `access` has admitted. Fails for a report that its sender may not make.
   Status begin(Instant now, const Access& access, const ClientServer::Accepted& accepted, audit::Actor actor);
+  // Returns an event without an actor for each write in the transaction that resolves a conflict.
+  std::vector<audit::Event> find_resolutions(const Request& transaction);
   void record_if_done(const node::ClientId& client, audit::Event event, bool needs_count = false);
   // Records the request's event, or removes the keys that the client may not read from a list of events.
   void answered(const Access& access, const node::ClientId& to, Response& response);
@@ -40,8 +43,9 @@ class Auditor {
   void note_bulk(Instant now, audit::Actor&& actor, std::string_view text, BytesView prefix);
 
   audit::Trail& trail_;
+  resp::CommandParser parser_;
   // These are requests in flight, by their routes.
-  std::unordered_map<Bytes, Pending> pending_;
+  std::unordered_map<Bytes, std::vector<Pending>> pending_;
   std::unordered_map<Bytes, Who> readers_;
   // Many requests of one user, host and purpose are one event.
   std::map<std::tuple<std::string, std::string, std::string_view>, Run> runs_;

@@ -4,6 +4,7 @@
 #include "region/io/net/client_socket.h"
 #include "region/io/ports/http_server.h"
 #include "region/io/ports/resp_server.h"
+#include "region/request/request_transaction.h"
 
 namespace atolldb::region {
 
@@ -46,6 +47,20 @@ std::string Gate::about(const ClientServer::Accepted& accepted, Op op) const {
          " operation=" + info_of(op).name;
 }
 
+// Scripts and transactions may contain audited operations. A script without a key may move to any database.
+void Gate::audit_program(ClientServer::Accepted& accepted) {
+  Request& request = accepted.request;
+  if (request.op == Op::transaction)
+    for (audit::Event& event : auditor_->find_resolutions(request)) {
+      event.actor = actor_of(accepted);
+      auditor_->record_if_done(accepted.client, std::move(event));
+    }
+  if (!uses_group(request)) return;
+  const uint64_t databases =
+      request.op == Op::script_alone ? UINT64_MAX : uint64_t{1} << request.key.database();
+  name_sender(request, (databases & flushable_databases_) != 0 ? encode_actor(actor_of(accepted)) : Bytes());
+}
+
 Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted& accepted) {
   const Op op = accepted.request.op;
   const bool operates = !access_->is_open() && need_of(accepted.request) == Need::operate;
@@ -54,6 +69,7 @@ Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted& accepted) {
   if (has_trait(op, op_table::kAudited) && admitted && auditor_)
     if (const Status begun = auditor_->begin(now, *access_, accepted, actor_of(accepted)); !begun)
       return begun.error();
+  if ((is_transaction(op) || uses_group(accepted.request)) && admitted && auditor_) audit_program(accepted);
   if (!admitted) {
     admitted = with_remedy(accepted, admitted.error());
     if (const auto held_back = refused_log_.allow(now))

@@ -22,6 +22,8 @@ class Gate {
   Gate(const topology::Node& node, EventLog& log) : node_(node), log_(log) {}
 
   void set_access(std::shared_ptr<const Access> access) { access_ = std::move(access); }
+  // Scripts can flush the databases whose bits are set, so their requests get the name of their sender.
+  void name_senders_in(uint64_t databases) { flushable_databases_ = databases; }
   // Errc::forbidden: the request is to be answered so.
   Result<Admitted> admit(Instant now, ClientServer::Accepted& accepted);
   // Of every answer, before a door has it.
@@ -41,6 +43,7 @@ class Gate {
     Op op;
   };
   Status may_come(Instant now, const ClientServer::Accepted& accepted);
+  void audit_program(ClientServer::Accepted& accepted);
   Error with_remedy(const ClientServer::Accepted& accepted, const Error& error) const;
   std::string about(const ClientServer::Accepted& accepted, Op op) const;
 
@@ -50,6 +53,7 @@ class Gate {
   std::unordered_map<Bytes, Asked> lists_;  // that are on their way, by who asked
   std::unique_ptr<Auditor> auditor_;
   SenderOf sender_of_;
+  uint64_t flushable_databases_ = 0;
   wan::LogLimit refused_log_;
   std::string near_;  // the address of this machine's that a client came from last
   Instant near_until_{INT64_MIN};

@@ -1,7 +1,8 @@
 #pragma once
 // Brings flushes into the audit trail. A command is recorded before it deletes anything, because a flush that
-// fails may have deleted most keys. A script flushes at its coordinator, which records that but does not know
-// the user. A notice among the script's messages (script_messages.h) makes the client's node name the user.
+// fails may have deleted most keys. A script flushes at its coordinator, which records that under the sender
+// that the request names. A notice among the script's messages (script_messages.h) makes the client's node
+// record that the flush has been committed.
 
 #include <vector>
 
