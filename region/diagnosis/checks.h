@@ -46,6 +46,8 @@ Lines find_orders(const Reports& nodes);
 
 // Names the nodes that run with different topology files or versions.
 Lines find_differing(const Reports& nodes);
+// Names the nodes that would found a new cluster after the loss of their disk.
+Lines find_start_files_without_peers(const Reports& nodes);
 // Reports running and failed compactions, and the nodes on which a compaction would free much space.
 Lines find_compactions(const Reports& nodes);
 // Reports disks that fill up, clocks that are off, and nodes that need an upgrade.

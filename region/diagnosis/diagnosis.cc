@@ -51,6 +51,8 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   add(Severity::failure, find_lasting_differences(nodes), kCheckDisks);
   add(Severity::failure, find_stalled_expiry(nodes));
   add(Severity::failure, find_disputed_time(nodes));
+  add(Severity::failure, find_start_files_without_peers(nodes),
+      "Replace that file with the output of `atoll topology show`.");
 
   add(Severity::warning, find_weak_writes(nodes));
 

@@ -33,4 +33,14 @@ Lines find_differing(const Reports& nodes) {
   return out;
 }
 
+Lines find_start_files_without_peers(const Reports& nodes) {
+  Lines lines;
+  for (const Json& node : nodes)
+    if (node.value("start_file_lacks_peers", false))
+      lines.push_back(node.value("node", "") +
+                      " would run as a new, empty cluster if it lost its disk, because its --topology file "
+                      "lists no other node");
+  return lines;
+}
+
 }  // namespace atolldb::diagnosis

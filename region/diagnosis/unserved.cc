@@ -52,13 +52,24 @@ std::string named(const std::set<uint32_t>& partitions) {
   return count > kNamed ? out + " and more" : out;
 }
 
+// The file's ring may not count yet in a moving partition, so only its coordinator knows its quorum.
+std::set<uint32_t> writable_while_moving(const topology::Region& region, const Reports& nodes) {
+  std::set<uint32_t> partitions;
+  for (const Json& node : nodes)
+    if (node.value("region", "") == region.name)
+      partitions.merge(node.value("moving_writable", std::set<uint32_t>()));
+  return partitions;
+}
+
 // Names the partitions that have too few replicas for writes. Reads may still work and hide the outage.
 std::string find_unwritable(const topology::Topology& topology, const topology::Region& region,
-                            const std::map<std::string, Answer>& answers) {
+                            const std::map<std::string, Answer>& answers, const Reports& nodes) {
+  const std::set<uint32_t> writable = writable_while_moving(region, nodes);
   const topology::Ring ring(topology, region.id);
   std::set<std::string> missing;
   uint32_t count = 0;
   for (uint32_t p = 0; p < topology.placement.partitions; ++p) {
+    if (writable.contains(p)) continue;
     const auto replicas = ring.replicas(PartitionId{static_cast<uint16_t>(p)});
     std::set<std::string> away;
     for (const NodeNumber replica : replicas) {
@@ -106,7 +117,7 @@ Unserved find_unserved(const topology::Topology& file, const Reports& nodes) {
     if (!unserved.empty())
       here.lines.push_back(region.name + ": " + std::to_string(unserved.size()) + " of " +
                            std::to_string(topology.placement.partitions) + " partitions are not served");
-    if (std::string why = find_unwritable(topology, region, answers); theirs && !why.empty()) {
+    if (std::string why = find_unwritable(topology, region, answers, nodes); theirs && !why.empty()) {
       here.lines.push_back(std::move(why));
       here.refuses_requests = true;
     }

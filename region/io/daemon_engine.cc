@@ -71,6 +71,8 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
                   [&access = *daemon.access] { return access.rules(); },
                   [&options](BytesView users) { return keep_users(options.data_directory, users); },
                   [&access = *daemon.access](const UserSet& users) { access.adopt(users); }};
+  if (daemon.start_file)
+    config.host.start_file_has_one_node = [&file = *daemon.start_file] { return file.has_one_node(); };
   static_assert(kForms == storage::kDirectoryFormatMax);
   config.host.refuse_older = [&](uint32_t form) {
     return storage::raise_directory_format(options.data_directory, form);

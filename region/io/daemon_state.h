@@ -12,6 +12,7 @@
 
 #include "region/io/config/kept_topology.h"
 #include "region/io/config/settings.h"
+#include "region/io/config/start_file.h"
 #include "region/io/config/stored_trail.h"
 #include "region/io/config/token_key.h"
 #include "region/io/daemon.h"
@@ -46,6 +47,7 @@ struct Daemon {
   Settings settings;
   KeptTopology kept;
   bool lacks_file = false;  // A newer topology file did not fit on the disk, and this was logged.
+  std::unique_ptr<StartFileWatch> start_file;  // null if the file of --topology listed peers at the start
   topology::Topology topology;
   topology::Revision revision;  // from which `topology` is derived
   std::optional<topology::Node> self;

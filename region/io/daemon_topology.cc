@@ -37,6 +37,8 @@ Refusal find_self(const DaemonOptions& options, Daemon& daemon) {
   auto topology = topology::load(options.topology_file);
   if (!topology) return {{ExitCode::usage, topology.error().message}};
   const uint64_t hash = topology->file_hash();
+  if (topology->nodes.size() == 1)
+    daemon.start_file = std::make_unique<StartFileWatch>(options.topology_file);
   auto kept = kept_topology(options.data_directory);
   if (!kept) return {{ExitCode::data_directory, kept.error().message}};
   if (auto left = find_departure(topology->find(options.node), *kept, *topology)) return left;
@@ -60,6 +62,7 @@ void refresh_own_file(const DaemonOptions& options, EventLog& log, const Daemon&
   const topology::Revision& now = daemon.kept.revision;
   if (now.invitations.empty() && !hides_all_peers(options.refreshed_file, now)) return;
   const auto refreshed = refresh_start_file(options.refreshed_file, options.node, daemon.kept);
+  if (daemon.start_file) daemon.start_file->read();
   if (refreshed) return;
   log.write(LogLevel::warn, "the node cannot update its topology file node=" + daemon.self->name +
                                 log_field("reason", refreshed.error().message) +

@@ -142,4 +142,23 @@ nlohmann::json compaction_json(const storage::Compaction& compaction) {
           {"error", compaction.error}};
 }
 
+nlohmann::json moving_writable_json(region::Node& node) {
+  const region::NodeState& state = node.state();
+  const auto votes = [&state](NodeNumber number) {
+    const region::Peer* peer = state.peers.find(number);
+    return number == state.self || (peer != nullptr && peer->up && peer->vote);
+  };
+  const auto has_quorum = [&votes](const region::RingMembers& ring) {
+    return std::ranges::count_if(ring.counting(), votes) >= ring.w;
+  };
+  nlohmann::json out = nlohmann::json::array();
+  for (const auto& [id, partition] : node.partitions()) {
+    const region::Coordinator* coordinator = state.rings.moves(id) ? node.peek_coordinator(id) : nullptr;
+    if (coordinator != nullptr && coordinator->active() &&
+        std::ranges::all_of(partition->members().rings(), has_quorum))
+      out.push_back(raw(id));
+  }
+  return out;
+}
+
 }  // namespace atolldb::node

@@ -17,6 +17,8 @@ nlohmann::json folding_json(const region::Node& node);
 nlohmann::json nodes_out_json(const region::NodeState& state);
 nlohmann::json nodes_held_json(const region::NodeState& state);
 nlohmann::json healing_json(const region::NodeState& state, const region::Steward& steward);
+// Lists the moving partitions that this node coordinates with a write quorum in each ring that counts now.
+nlohmann::json moving_writable_json(region::Node& node);
 // Reports the running compaction, or else the last one.
 nlohmann::json compaction_json(const storage::Compaction& compaction);
 // Reports the node's weak writes and hints.

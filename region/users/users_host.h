@@ -15,6 +15,10 @@ struct UsersHost {
   std::function<Status(BytesView)> keep = [](BytesView) { return ok(); };
   // Puts changed users into effect.
   std::function<void(const UserSet&)> adopt = [](const UserSet&) {};
+  // The disk was empty, so only the peers can tell whether the cluster still uses the node's users file.
+  bool is_file_unconfirmed = false;
+  // Puts that file into effect for good.
+  std::function<void()> confirm_file = [] {};
 };
 
 }  // namespace atolldb::region

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Commands tell the truth despite an outdated topology file, too few permissions or an unfinished change."""
 
+import os
 import socket
 import time
 
@@ -36,6 +37,31 @@ class OperatorsTest(ClusterTest):
             wait_until("us-1 refuses clients", lambda: self.refuses(site, "us-1"))
             self.assertRegex(site.atoll("status", "-t", "new.toml", check=False).stdout,
                              "region us is being removed: .*refuse clients.*only while `atoll topology apply --resume`")
+
+    def test_status_fails_while_a_start_file_lists_no_peer(self):
+        with Installation() as site:
+            site.start("eu-1", site.topology("own.toml", "eu-1"), "--keep-topology-file")
+            site.wait_until_ready("eu-1")
+            site.atoll("status", "-t", "own.toml")
+            site.start("eu-2", site.topology("topology.toml", "eu-1", "eu-2"), "--join")
+            site.atoll("topology", "apply", "topology.toml", "-t", "own.toml")
+            status = site.atoll("status", check=False)
+            self.assertIn("eu-1 would run as a new, empty cluster", status.stdout)
+            self.assertNotEqual(status.returncode, 0)
+            site.topology("own.toml", "eu-1", "eu-2")
+            wait_until("the status passes", lambda: site.atoll("status", check=False).returncode == 0)
+
+    def test_status_counts_only_the_partitions_that_need_a_dead_newcomer(self):
+        with Installation() as site:
+            site.start("eu-1", site.topology("own.toml", "eu-1"))
+            site.wait_until_ready("eu-1")
+            for key in range(100):
+                site.call("eu-1", "SET", key, os.urandom(100_000))
+            site.replicas = 2
+            site.start("eu-2", site.topology("topology.toml", "eu-1", "eu-2"), "--join")
+            site.atoll("topology", "apply", "topology.toml", "-t", "own.toml", "--no-wait", "--rate", "1")
+            site.kill("eu-2")
+            self.assertNotIn("16 of 16 partitions take no writes", site.atoll("status", check=False).stdout)
 
     @staticmethod
     def refuses(site, name):

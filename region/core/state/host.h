@@ -50,6 +50,8 @@ struct Host {
   };
   // Returns how long the event loop has waited for events in total. Moves of partitions use that capacity.
   std::function<Duration()> idle_time = [] { return Duration{}; };
+  // Returns whether the topology file with which the node would start on an empty disk lists no peer.
+  std::function<bool()> start_file_has_one_node = [] { return false; };
   // Returns what is wrong with the node's TLS certificate, or an empty string.
   std::function<std::string()> certificate_fault = [] { return std::string(); };
   // Names the regions that run as a separate cluster, because one side has declared the other dead.

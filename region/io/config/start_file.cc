@@ -92,4 +92,18 @@ Result<std::string> refresh_start_file(const std::string& path, const std::strin
   return replaced.error();
 }
 
+StartFileWatch::StartFileWatch(std::string path) : path_(std::move(path)), watch_({path_}) {
+  read();
+  watch_.start("topology", [this](bool changed) {
+    if (changed) read();
+  });
+}
+
+void StartFileWatch::read() {
+  if (std::error_code ignored; !std::filesystem::is_regular_file(path_, ignored))
+    return;  // A pipe would block.
+  const auto file = topology::load(path_);
+  has_one_node_ = file && file->nodes.size() == 1;
+}
+
 }  // namespace atolldb::region
