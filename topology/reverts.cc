@@ -98,6 +98,18 @@ bool was_removed(const Revision& now, const std::string& node) {
   return std::ranges::count(now.replaced, hash_of_setting(now.file, "member", node)) > 0;
 }
 
+bool drops_feed_unknowingly(const Revision& now, const Revision& next) {
+  if (next.number != now.number + 1 || !now.file.has_feed_settings() || next.file.has_feed_settings())
+    return false;
+  const std::string key = now.file.feed_hours != 0 ? "feed_hours" : "feed_bytes_max";
+  const uint64_t hash = hash_of_setting(now.file, key, FlatSettings(now.file).all().at(key).value);
+  const auto before = std::ranges::find(now.replaced, hash), after = std::ranges::find(next.replaced, hash);
+  if (after == next.replaced.end()) return true;
+  if (before == now.replaced.end() || hash == now.replaced.back()) return false;
+  // An earlier change has replaced the same value. A new record would have overtaken the later entries.
+  return std::find_first_of(next.replaced.begin(), after, before, now.replaced.end()) == after;
+}
+
 void note_replaced(const Topology& before, Revision& next) {
   const Topology target = next.target();
   for (const Node& node : before.nodes)

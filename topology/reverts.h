@@ -14,6 +14,9 @@ inline constexpr size_t kReplacedMax = 512;  // the latest entries of Revision::
 
 // Records in `next.replaced` the values of `before` that `next.file` changes.
 void note_replaced(const Topology& before, Revision& next);
+// Returns whether `next` resets a setting of the change feed without recording the replaced value. That is
+// the sign of a program that does not know the feed, and has skipped its settings in `now`.
+bool drops_feed_unknowingly(const Revision& now, const Revision& next);
 // Returns whether a recent change has removed a node of this name.
 bool was_removed(const Revision& now, const std::string& node);
 

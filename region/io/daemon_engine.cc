@@ -71,6 +71,11 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
                   [&access = *daemon.access] { return access.rules(); },
                   [&options](BytesView users) { return keep_users(options.data_directory, users); },
                   [&access = *daemon.access](const UserSet& users) { access.adopt(users); }};
+  config.users.is_file_unconfirmed = daemon.is_users_file_unconfirmed;
+  config.users.confirm_file = [&options, &access = *daemon.access] {
+    confirm_file(options.data_directory);
+    access.confirm_file();
+  };
   if (daemon.start_file)
     config.host.start_file_has_one_node = [&file = *daemon.start_file] { return file.has_one_node(); };
   static_assert(kForms == storage::kDirectoryFormatMax);

@@ -114,9 +114,16 @@ Refusal read_users(const DaemonOptions& options, EventLog& log, Daemon& daemon) 
                             "wait until the node gets the users from a peer; if all nodes have lost them, "
                             "restore them, or delete " +
                                 file + kAdoptionSuffix + " and restart the node"));
+  if (!file.empty() && !is_outdated && !daemon.kept_users.is_founded() && daemon.topology.nodes.size() > 1) {
+    if (const Status marked = mark_file_as_unconfirmed(options.data_directory); !marked)
+      return {{ExitCode::data_directory, marked.error().message}};
+    daemon.is_users_file_unconfirmed = is_file_unconfirmed(options.data_directory);
+  }
+  if (daemon.is_users_file_unconfirmed)
+    log.write(LogLevel::info, "the users file counts once another node answers node=" + daemon.self->name);
   auto access = AccessSource::open(
       {is_outdated ? "" : file, daemon.settings.cluster_users || is_outdated, &daemon.kept_users, pin_file,
-       [file, cluster] { return note_adoption(file, cluster); }},
+       [file, cluster] { return note_adoption(file, cluster); }, daemon.is_users_file_unconfirmed},
       daemon.self->name, log);
   if (!access) return {{ExitCode::usage, access.error().message}};
   daemon.access = std::move(*access);

@@ -54,6 +54,7 @@ struct Daemon {
   std::string secret_key, token_secret;
   std::unique_ptr<TokenKey> tokens;
   UserSet kept_users;  // The engine takes these over.
+  bool is_users_file_unconfirmed = false;
   std::unique_ptr<AccessSource> access;
   std::unique_ptr<TlsFiles> tls;  // null if the Redis and HTTP ports have no TLS
   std::unique_ptr<storage::DiskStore> store;

@@ -7,6 +7,7 @@
 #include "region/core/operations/replies.h"
 #include "region/core/routing/ways.h"
 #include "region/core/state/value_share.h"
+#include "region/node/admission.h"
 #include "region/node/audit_port.h"
 #include "region/node/broker_port.h"
 #include "region/node/console_report.h"
@@ -41,13 +42,6 @@ constexpr const char* kHasLeft =
 auto declared_state(const region::NodeState& state) {
   return std::tuple(state.own.start, state.own.standing, state.own.joining, state.leaving, state.unneeded,
                     state.full, state.revision.number);
-}
-
-// A node that refuses clients still answers these requests, so that operators and peers can see its state.
-bool only_asks_for_state(const region::Request& request) {
-  using region::Op;
-  return request.op == Op::ping || request.op == Op::status || request.op == Op::event_flags ||
-         (request.op == Op::file && region::need_of(request) == region::Need::user);
 }
 
 // A transaction waits once, when it has committed. Topology changes must work while regions are down.
@@ -235,11 +229,11 @@ class Engine::Impl {
   // Returns the response if this node answers the request by itself, without a partition's coordinator.
   std::optional<region::Response> answer(const region::Request& request) {
     const bool is_own = region::info_of(request.op).site == region::OpSite::engine;
-    const bool is_refused = node.protection().refuses_clients() && !only_asks_for_state(request);
-    if (!is_own && !is_refused && !node.state().revision.has_left(node.state().self)) return std::nullopt;
+    const std::optional<Error> refusal = refusal_at_node(node.state(), users, request);
+    if (!is_own && !refusal && !node.state().revision.has_left(node.state().self)) return std::nullopt;
     region::Response response;
-    if (is_refused)
-      response = region::rejected(Errc::unavailable, node.protection().why_refusing());
+    if (refusal)
+      response = region::rejected(*refusal);
     else if (is_own)
       region::call_member_handler<region::OpSite::engine>(request.op, *this, request, response);
     else
@@ -480,6 +474,7 @@ void Engine::set_access(const region::Access& access, const std::string& fault) 
   const bool has_held_back = impl_->node.state().own.joining || protection.refuses_clients() ||
                              (protection.is_unproven() && impl_->node.host().access.empty());
   if (has_held_back && impl_->node.host().access != access.digest()) impl_->node.reject_waiting_requests();
+  impl_->users.note_access();
   impl_->node.host().access_fault = fault;
   impl_->node.host().access = access.digest();
   impl_->node.host().admits_everybody = access.admits_everybody();

@@ -8,6 +8,7 @@ events_lib = static_library('events', events_with_canaries,
   override_options: batch_options,
   dependencies: [region_core_dep, broker_dep])
 node_lib = static_library('node',
+  'admission.cc',
   'audit_port.cc',
   'broker_port.cc',
   'console_report.cc',

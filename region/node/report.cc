@@ -328,7 +328,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"certificate_fault", certificate_fault.empty() ? json() : json(certificate_fault)},
       {"protections", region::names_of_protections(protection.declared().has)},
       {"protections_waived", region::names_of_protections(protection.declared().memory.waived)},
-      {"why_refusing", protection.why_refusing()},
+      {"why_refusing", users.why_refusing()},
       {"token_key", state.host.token_key.empty() ? json() : json(state.host.token_key)},
       {"other_topology", differing.topology},
       {"other_version", differing.version},
@@ -344,7 +344,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       // These fields say whether the node serves requests. `atoll dev up` waits until the node does.
       {"standing", state.own.joining ? "joining" : region::to_string(state.own.standing)},
       {"ready", unserved == 0 && !state.own.joining && !is_leaving && state.region_serves() &&
-                    state.own.standing == region::Standing::vote && !protection.refuses_clients() &&
+                    state.own.standing == region::Standing::vote && !users.refuses_clients() &&
                     !delays_readiness},
       {"leaving", is_leaving},
       {"catching_up", is_catching_up},

@@ -20,6 +20,13 @@ class UsersPort final : public region::UserReplica::Port {
   void send(NodeNumber to, BytesView message) override { node_.work().out.send_encoded(to, message); }
 
   const region::UserReplica& replica() const { return replica_; }
+  // The client ports have begun to use the latest users. Until this call, they admit by the earlier users.
+  void note_access() { admits_by_unconfirmed_file_ = replica_.is_file_unconfirmed(); }
+  // A node that waits to be added has no peers to ask, and needs its operator's requests.
+  bool refuses_clients() const {
+    return node_.protection().refuses_clients() || (admits_by_unconfirmed_file_ && !node_.awaits_topology());
+  }
+  std::string why_refusing() const;
   // Answers Op::users and Op::export_users.
   void read(const region::Request& request, region::Response& response) const;
   void change(const region::ReplyTo& to, const region::Request& request);
@@ -30,6 +37,7 @@ class UsersPort final : public region::UserReplica::Port {
  private:
   region::Node& node_;
   region::UserReplica replica_;
+  bool admits_by_unconfirmed_file_ = replica_.is_file_unconfirmed();
 };
 
 }  // namespace atolldb::node

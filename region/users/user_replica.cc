@@ -205,7 +205,13 @@ void UserReplica::survey(Instant now, const std::vector<Peer>& peers) {
                   [&](const auto& one) { return std::ranges::count(peers, one.first, &Peer::node) == 0; });
   if (all_agree && !stable_.covers(set_.version())) stable_ = set_.version();
   if (!started_) started_ = now;
-  if ((has_heard_one && has_heard_all) || now - *started_ >= kAwaitsPeersFor) is_starting_ = false;
+  const bool has_waited = now - *started_ >= kAwaitsPeersFor, has_asked = has_heard_one && has_heard_all;
+  // The first peer to answer may have an empty disk too, so the other peers get time to connect.
+  if (is_file_unconfirmed() && has_asked && (has_waited || std::ranges::all_of(peers, &Peer::up))) {
+    host_.is_file_unconfirmed = false;
+    host_.confirm_file();
+  }
+  if (has_waited || (has_asked && !is_file_unconfirmed())) is_starting_ = false;
 }
 
 // Returns the peer to ask for its set now, or nullptr. The peers take turns, since one may not hear this
@@ -226,7 +232,8 @@ const UserReplica::Peer* UserReplica::choose_source(Instant now, const std::vect
 
 void UserReplica::tell(Instant now, const Peer& peer, bool wants_set) {
   Known& known = known_.at(peer.node);
-  const bool asks = known.lags_since.has_value() || (is_starting_ && !known.has_spoken);
+  const bool asks =
+      known.lags_since.has_value() || ((is_starting_ || is_file_unconfirmed()) && !known.has_spoken);
   const bool sends_set =
       std::exchange(known.wants_set, false) && (known.sent != news_ || now >= known.send_again);
   const bool is_due = (set_.is_founded() && known.told != news_) || (asks && now >= known.ask_again);
@@ -288,7 +295,7 @@ void UserReplica::flush_now(Instant now) {
     waiting_.front().reply(*std::move(response));
   }
   // A node without users needs no timer, because a peer that has users repeats its question.
-  next_flush_ = set_.is_founded() ? now + kUsersCheckEvery : Instant::never();
+  next_flush_ = set_.is_founded() || is_file_unconfirmed() ? now + kUsersCheckEvery : Instant::never();
   if (is_starting_) next_flush_ = now;
 }
 

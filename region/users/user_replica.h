@@ -50,6 +50,8 @@ class UserReplica {
   AccessRules rules() const { return set_.is_founded() ? set_.rules() : host_.file_rules(); }
   // Returns whether the process has just started, and is asking its peers for newer users.
   bool is_starting() const { return is_starting_; }
+  // Returns whether the node has a users file that the cluster may have stopped using.
+  bool is_file_unconfirmed() const { return host_.is_file_unconfirmed && !set_.is_founded(); }
   // Returns why the users could not be stored, or an empty string.
   const std::string& disk_fault() const { return disk_fault_; }
   // Names the peers that have not confirmed this node's users for some seconds.

@@ -128,8 +128,22 @@ class OutdatedFiles(AccessTest):
         self.site.wipe("eu-1")
         self.site.start("eu-1", "cluster.toml", "--config", "users.toml")
         self.assertFalse(self.admits("shop", password))
+        self.site.kill("eu-1")
+        self.site.wipe("eu-1")
+        os.remove(self.site.path("access.toml.adopted"))
+        for _ in range(2):
+            self.site.start("eu-1", "cluster.toml", "--config", "users.toml")
+            self.assertFalse(self.admits("shop", password))
+        self.assertIn("users.unconfirmed", self.run_atoll("set k 1 --region eu --deadline 500 --key ops.key").stderr)
         self.site.start("us-1", "cluster.toml", "--config", "users.toml")
         wait_until("eu-1 has the users again", lambda: self.admits("cart", current))
+
+    def test_a_file_that_a_peer_has_confirmed_counts_after_a_restart_without_peers(self):
+        self.begin("eu-1", "us-1", with_file=True)
+        password = self.done("access add shop --write shop:*")
+        self.site.kill("us-1")
+        self.site.start("eu-1", "cluster.toml", "--config", "users.toml")
+        self.assertTrue(self.admits("shop", password))
 
     def test_status_reports_an_adopted_file_until_it_is_deleted(self):
         self.begin("eu-1", with_file=True)

@@ -25,6 +25,26 @@ struct Reverting {
   Topology mine = old;  // the outdated copy with another change
 };
 
+TEST_CASE("reverts: the feed is turned off, a program without the feed is told from an operator",
+          "[topology]") {
+  Revision now{*parse(testing::kSmall, "small.toml")};
+  const auto apply = [](Revision next, uint32_t hours) {
+    const Topology before = next.file;
+    ++next.number;
+    ++next.file.memtable_bytes;
+    next.file.feed_hours = hours;
+    note_replaced(before, next);
+    return next;
+  };
+  for (const uint32_t hours : {24U, 0U, 24U, 48U, 24U}) {
+    now = apply(now, hours);
+    Revision as_older_program_reads_it = now;
+    as_older_program_reads_it.file.feed_hours = 0;
+    CHECK(drops_feed_unknowingly(now, apply(as_older_program_reads_it, 0)) == (hours != 0));
+    CHECK_FALSE(drops_feed_unknowingly(now, apply(now, 0)));
+  }
+}
+
 TEST_CASE("reverts: an outdated copy would take any setting back, it is named unless -t is current",
           "[topology]") {
   const std::map<std::string, std::function<void(Topology&)>> changes{

@@ -1,7 +1,9 @@
 #include "region/io/config/kept_users.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 
+#include <cerrno>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
@@ -10,6 +12,10 @@
 #include "storage/files/posix_files.h"
 
 namespace atolldb::region {
+
+namespace {
+constexpr const char* kUnconfirmedMark = "/users.unconfirmed";
+}  // namespace
 
 Status keep_users(const std::string& data_directory, BytesView encoded) {
   return write_with_reserve(data_directory, data_directory + "/users", encoded);
@@ -64,6 +70,25 @@ Status note_adoption(const std::string& users_file, const std::string& cluster_d
   if (!note) return note.error();
   if (Status written = (*note)->write_at("\n" + cluster_digest + "\n", 0); !written) return written;
   return (*note)->sync_all();
+}
+
+Status mark_file_as_unconfirmed(const std::string& data_directory) {
+  std::error_code ignored;
+  if (std::filesystem::exists(data_directory + "/identity", ignored)) return ok();
+  if (::mkdir(data_directory.c_str(), 0750) != 0 && errno != EEXIST)
+    return storage::system_error("make directory " + data_directory, errno);
+  return write_whole(data_directory, data_directory + kUnconfirmedMark, {});
+}
+
+bool is_file_unconfirmed(const std::string& data_directory) {
+  std::error_code ignored;
+  return std::filesystem::exists(data_directory + kUnconfirmedMark, ignored);
+}
+
+// If the mark stays, the next start asks the peers again.
+void confirm_file(const std::string& data_directory) {
+  std::error_code ignored;
+  std::filesystem::remove(data_directory + kUnconfirmedMark, ignored);
 }
 
 }  // namespace atolldb::region

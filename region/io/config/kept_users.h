@@ -28,4 +28,11 @@ inline constexpr const char* kAdoptionSuffix = ".adopted";
 bool is_adopted(const std::string& users_file, const std::string& cluster_digest);
 Status note_adoption(const std::string& users_file, const std::string& cluster_digest);
 
+// The note may be missing, so a node with an empty disk also asks its peers before it trusts its users file.
+// A mark in the data directory keeps that question open across restarts. mark_file_as_unconfirmed() does
+// nothing if a store has used the directory.
+Status mark_file_as_unconfirmed(const std::string& data_directory);
+bool is_file_unconfirmed(const std::string& data_directory);
+void confirm_file(const std::string& data_directory);
+
 }  // namespace atolldb::region

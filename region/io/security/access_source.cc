@@ -68,6 +68,12 @@ void AccessSource::adopt(const UserSet& users) {
   start_watch();
 }
 
+void AccessSource::confirm_file() {
+  const std::lock_guard lock(mutex_);
+  is_file_unconfirmed_ = false;
+  publish(std::time(nullptr));
+}
+
 void AccessSource::set_roots(std::vector<User> roots, std::map<std::string, int64_t> expiries_s) {
   const std::lock_guard lock(mutex_);
   roots_ = std::move(roots);
@@ -169,6 +175,11 @@ void AccessSource::publish(int64_t now_s) {
   std::vector<User> users = rules_.users;
   published_s_ = now_s;
   keep_usable_secrets(users, now_s);
+  // Keys stay, so that operators can learn why the engine refuses their requests.
+  if (is_file_unconfirmed_ && source_ == UsersSource::file)
+    for (User& user : users)
+      std::erase_if(user.secrets,
+                    [](const auto& one) { return one != kNoSecret && !one.starts_with(kCurveSecret); });
   allowances_.assign(users);
   std::vector<User> roots = roots_;
   for (const auto& expiry : root_expiries_s_)

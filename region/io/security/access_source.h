@@ -30,6 +30,7 @@ struct AccessOptions {
   std::function<std::string(const std::string&)> pin_file = [](const std::string& digest) { return digest; };
   // Records outside the data directory that the file is ignored.
   std::function<Status()> note_adoption = [] { return ok(); };
+  bool is_file_unconfirmed = false;  // The file's passwords count only after confirm_file().
 };
 
 class AccessSource {
@@ -39,6 +40,7 @@ class AccessSource {
                                                     EventLog& log);
 
   void adopt(const UserSet& users);
+  void confirm_file();
   // These users come from root_of_node(). They exist unless the node is open, or their secret has expired.
   void set_roots(std::vector<User> roots, std::map<std::string, int64_t> expiries_s = {});
 
@@ -57,6 +59,7 @@ class AccessSource {
         pin_file_(options.pin_file),
         note_adoption_(options.note_adoption),
         log_(log),
+        is_file_unconfirmed_(options.is_file_unconfirmed),
         watch_({path_}) {}
   Result<std::string> read_text(bool is_first) const;
   Status read(bool is_first);
@@ -79,6 +82,7 @@ class AccessSource {
   std::atomic<bool> has_news_{false};
   std::mutex mutex_;
   UsersSource source_ = UsersSource::none;
+  bool is_file_unconfirmed_;
   SecretNumbers numbers_;
   UserAllowances allowances_;
   AccessRules rules_;

@@ -153,8 +153,7 @@ int run_access_adopt(const AccessOptions& options, const Globals& globals) {
       {{"users", rules->users.size()}});
   if (status == 0) mark_as_adopted(options, *rules);
   std::cerr << "Set users = \"cluster\" instead of `file` under [access] in the settings of each node, and "
-               "delete the users files. A node that loses its disk would otherwise use its file until it "
-               "reaches another node.\n";
+               "delete the users files.\n";
   warn_of_users(*rules, false);
   return status;
 }
