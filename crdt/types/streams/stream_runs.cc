@@ -145,9 +145,15 @@ bool StreamUpdate::announce_lane(Delta& put_back, Lane lane, const std::optional
   auto part = std::ranges::lower_bound(put_back.parts, name, {}, &Part::name);
   if (part == put_back.parts.end() || part->name != name) part = put_back.parts.insert(part, {.name = name});
   Run run;
-  if (added) run = {new_series(lane), predecessor(added->first).value_or(Id{}), added->last};
+  if (added) {
+    run.series = new_series(lane);
+    run.from = predecessor(added->first).value_or(Id{});
+    run.to = added->last;
+  }
   if (before != nullptr) {
-    run = {before->series, before->from, std::max(before->to, run.to)};
+    run.series = before->series;
+    run.from = before->from;
+    run.to = std::max(before->to, run.to);
     put_back.after.insert(before->dot);
     part->extra.insert(before->dot);
   }
