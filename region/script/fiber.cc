@@ -38,11 +38,16 @@ Fiber::Fiber()
   getcontext(&own_);
   own_.uc_stack.ss_sp = stack_in(memory_);
   own_.uc_stack.ss_size = kStackBytes;
+  own_.uc_link = &caller_;
   makecontext(&own_, enter, 0);
   own_.uc_stack = {};  // AddressSanitizer would otherwise clear its map of the whole stack at every switch.
 }
 
-Fiber::~Fiber() { munmap(memory_, kGuardBytes + kStackBytes); }
+Fiber::~Fiber() {
+  // Without a function, enter() returns, so that AddressSanitizer forgets the frames of this stack.
+  if (has_returned()) resume();
+  munmap(memory_, kGuardBytes + kStackBytes);
+}
 
 void Fiber::release_memory() {
   // The frames in which the fiber waits for its next function lie at the top of the stack.
@@ -67,11 +72,12 @@ void Fiber::suspend() {
 void Fiber::enter() noexcept {
   Fiber& self = *entered_fiber;
   after_switch(nullptr, &self.caller_stack_, &self.caller_stack_bytes_);
-  while (true) {
+  while (self.function_) {
     self.function_();
     self.function_ = nullptr;
     self.suspend();
   }
+  before_switch(nullptr, self.caller_stack_, self.caller_stack_bytes_);
 }
 
 }  // namespace atolldb::script
