@@ -13,7 +13,7 @@ import urllib.request
 
 from cluster import ATOLL, Cluster, insist, main, wait_until
 from installation import Installation
-from redis_server import RedisServer
+from redis_server import RedisServer, is_newer_redis
 from resp_client import Client, Error
 
 
@@ -106,6 +106,16 @@ class OneCluster(unittest.TestCase):
         self.assertEqual(redis("RPUSH", "l", "a", "++"), b"2\n")
         self.assertEqual(atoll("shell", given=b"use eu\nredis HSET h f \\x00\nredis HSTRLEN h f\n"), b"1\n1\n")
 
+    def test_the_atoll_command_keeps_text_that_its_parser_could_interpret(self):
+        texts = ['"a"', "'a'", "`a`", r'"a\n"', r"\u0041", r'B"(\x41)"', "[a,b]", "[[aa]]", "[]", "1_000", "1'000",
+                 "0o7", " 1 ", "dev.up", "%%", "{}"]
+        for items in (texts, ["{}"], ["{}", ""], ["{}", "%%"]):
+            self.cluster.atoll("rpush", "--region", "eu", "{}", *items)
+            self.assertEqual(self.client.call("LPOP", "{}", 100), [item.encode() for item in items])
+        for text in texts:
+            self.cluster.atoll("set", "--region", "eu", text, text)
+            self.assertEqual(self.client.call("GETDEL", text), text.encode())
+
     def test_streams_sketches_and_field_ttls_are_shown(self):
         for words in ("XADD log 1-1 text " + "x" * 1000, "XGROUP CREATE log workers 0", "PFADD seen a b c",
                       "HSET h f 1", "XREADGROUP GROUP workers block STREAMS log >",
@@ -136,6 +146,8 @@ class OneCluster(unittest.TestCase):
             self.assertEqual(self.client.call(*asked), self.redis.call(*asked), words)
         own, theirs = described(self.client), described(self.redis)
         differing = {name.decode() for name in own if name in theirs and own[name] != theirs[name]}
+        if is_newer_redis():  # Redis has changed these specifications since 7.0.
+            differing -= {"georadius", "georadiusbymember", "xread"}
         self.assertLessEqual(differing, {"pfcount", "sinterstore", "sort", "sort_ro", "spublish", "ssubscribe",
                                          "sunsubscribe", "xreadgroup"})
 

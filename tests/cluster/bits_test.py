@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from backups import BackupTest
 from bit_commands import LISTED, RandomCommands
 from cluster import LONG_RUN, Cluster, SharedClusterTest, insist, long_only, main, wait_until
-from redis_server import RedisServer
+from redis_server import RedisServer, agrees
 from resp_client import Client
 
 ROUNDS = int(os.environ.get("ATOLL_RESP_ROUNDS", "2000" if LONG_RUN else "100"))
@@ -46,7 +46,7 @@ class OneRegion(SharedClusterTest):
             differences = []
             for commands in pipelines:
                 for words, found, expected in zip(commands, run(self.client, commands), run(reference, commands)):
-                    if found != expected:
+                    if not agrees(found, expected):
                         differences.append(f"{words!s:.300}\n  found    {found!s:.900}\n  expected {expected!s:.900}")
             self.assertEqual(len(differences), 0, "\n".join(differences[:8]))
 

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from cluster import LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, main, wait_until
 from limited_users import Users
-from redis_server import RedisServer
+from redis_server import RedisServer, agrees
 from resp_client import Client
 
 ROUNDS = int(os.environ.get("ATOLL_RESP_ROUNDS", "1500" if LONG_RUN else "40"))
@@ -104,7 +104,7 @@ class WithSlots(SharedClusterTest):
                     client.raw(b"".join(Client.encode(*words) for words in commands))
                 for words in commands:
                     expected, found = reference.read(), atoll.read()
-                    if found != expected:
+                    if not agrees(found, expected):
                         differences.append("{!s:.100} in {!s:.900}\n  found    {!s:.300}\n  expected {!s:.300}".format(
                             words, commands, found, expected))
             self.assertFalse(len(differences), "\n".join(differences[:6]))

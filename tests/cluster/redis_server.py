@@ -1,6 +1,7 @@
 """A real Redis server on loopback, as the reference or the data source of a test."""
 
 import contextlib
+import functools
 import os
 import shutil
 import socket
@@ -16,6 +17,25 @@ def unused_port():
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         return probe.getsockname()[1]
+
+
+@functools.cache
+def is_newer_redis():
+    """Atoll imitates Redis 7.0. If the installed Redis is newer, tests leave out the details that Redis has changed."""
+    program = shutil.which("redis-server")
+    return program is not None and b" v=7.0." not in subprocess.check_output([program, "--version"])
+
+
+def agrees(found, expected):
+    """Compares Atoll's reply with that of Redis. A newer Redis prints the shortest text of a double, where 7.0 prints
+    17 digits, or 17 decimal places for a coordinate."""
+    if found == expected or not is_newer_redis() or type(found) is not type(expected):
+        return found == expected
+    if isinstance(found, (list, tuple)):
+        return len(found) == len(expected) and all(map(agrees, found, expected))
+    with contextlib.suppress(TypeError, ValueError):
+        return found in (b"%.17g" % float(expected), (b"%.17f" % float(expected)).rstrip(b"0"))
+    return False
 
 
 class RedisServer:

@@ -522,14 +522,16 @@ class RespTest(SharedClusterTest):
                 return {line.split(":")[0]: [field.split("=")[0] for field in line.split(":")[1].split(",")]
                         for line in client.call("INFO", section).decode().split("\r\n") if ":" in line}
 
-            self.assertEqual(fields(ours)[:len(fields(redis))], fields(redis))
+            expected = [name for name in fields(redis) if name not in ("watch", "io-thread")]  # Redis 7.0 lacks these.
+            self.assertEqual(fields(ours)[:len(expected)], expected)
             for client in redis, ours:
                 for words in (("SET", "one", 1), ("SET", "two", 2), ("SADD", "one", 1)):
                     client.call(*words)
             for section, name in (("commandstats", "cmdstat_sadd"), ("errorstats", "errorstat_WRONGTYPE")):
                 self.assertEqual(lines(ours, section)[name], lines(redis, section)[name])
+            keyspace = redis.call("INFO", "keyspace").replace(b",subexpiry=0", b"")  # Redis 7.0 lacks this field.
             wait_until("the estimate has both keys",  # it is made once a second
-                       lambda: ours.call("INFO", "keyspace") == redis.call("INFO", "keyspace"))
+                       lambda: ours.call("INFO", "keyspace") == keyspace)
             self.assertEqual(ours.call("CONFIG", "GET", "timeout"), [b"timeout", b"3600"])
 
     def test_one_key_is_too_long_and_nothing_is_done_for_the_others(self):

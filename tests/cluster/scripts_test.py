@@ -7,7 +7,7 @@ import http.client
 import json
 
 from cluster import LONG_RUN, WAIT_SECONDS_MAX, SharedClusterTest, main, wait_until
-from redis_server import RedisServer
+from redis_server import RedisServer, agrees
 from resp_client import Client, Error
 from session_test import HTTP_PORTS
 
@@ -80,7 +80,7 @@ class ScriptsTest(SharedClusterTest):
                     key = "alike:{}:{}".format(protocol, number)
                     replies = [[client.call("HELLO", protocol) and client.call("EVAL", script, 1, key, "", b"\xff"),
                                 client.call("TYPE", key), client.call("TTL", key) > 0] for client in (node, reference)]
-                    self.assertEqual(*replies, script)
+                    self.assertTrue(agrees(*replies), (script, replies))
             for words in (["EVAL", "return 1", -1], ["EVAL", "return 1", 2, "a"], ["EVAL", "return 1", "x"],
                           ["SCRIPT", "KILL"], ["SCRIPT", "FLUSH", "NOW"], ["SCRIPT", "LOAD", "return +"],
                           ["EVALSHA", "0" * 40, 0], ["COMMAND", "GETKEYS", "EVAL", "return 1", 1, "a", "b"]):

@@ -3,6 +3,8 @@
 import random
 from typing import Any
 
+from redis_server import is_newer_redis
+from resp_client import Error
 from zset_commands import RUN_ALL
 
 Words = list[Any]
@@ -81,6 +83,37 @@ def without_times(words: Words, reply: Any) -> Any:
             for name, item in zip([None, *reply], reply)]
 
 
+def without_fields(reply: Any, names: tuple[bytes, ...]) -> Any:
+    if not isinstance(reply, list):
+        return reply
+    return [without_fields(item, names) for before, item in zip([None, *reply], reply)
+            if before not in names and item not in names]
+
+
+def comparable(words: Words, reply: Any) -> Any:
+    """Leaves out the times, and what a newer Redis has changed: the wording of one error, and two new fields."""
+    reply = without_times(words, reply)
+    if not is_newer_redis():
+        return reply
+    if isinstance(reply, Error) and str(reply).startswith("ERR Unbalanced "):
+        return Error("ERR Unbalanced")
+    return without_fields(reply, (b"active-time", b"inactive")) if words[0] == "XINFO" else reply
+
+
+def comparable_after_removals(words: Words, reply: Any) -> Any:
+    """A newer Redis counts removed entries differently in the progress of a group that has not read them."""
+    changed = (b"entries-read", b"lag") if is_newer_redis() and words[0] == "XINFO" else ()
+    return without_fields(comparable(words, reply), changed)
+
+
+def with_consumer(words: Words) -> list[Words]:
+    """A newer Redis creates the consumer of a command that finds no entry, and 7.0 does not. For a newer Redis, the
+    consumer is therefore created first."""
+    if not is_newer_redis() or words[0] not in ("XREADGROUP", "XCLAIM", "XAUTOCLAIM"):
+        return [words]
+    return [*(["XGROUP", "CREATECONSUMER", key, *words[2:4]] for key in ("x1", "x2") if key in words), words]
+
+
 class RandomCommands:
     def __init__(self, dice: random.Random) -> None:
         self.dice, self.ms = dice, 1
@@ -122,13 +155,14 @@ class RandomCommands:
     def next(self) -> list[Words]:
         """Returns commands that stand alone, in a transaction, or in a script, and then a report on their key."""
         key = self.dice.choice(["x1", "x1", "x2"])
-        commands = [self.on_one_key(key) for _ in range(self.dice.choice([1, 2, 4, 9]))]
+        commands = [words for _ in range(self.dice.choice([1, 2, 4, 9]))
+                    for words in with_consumer(self.on_one_key(key))]
         form = self.dice.random()
         if form < 0.2:
             commands = [["EVAL", RUN_ALL, 1, key, *(word for command in commands for word in [*command, ";"])]]
         elif self.dice.random() < 0.3:
             read, ids = self.dice.choice([("XREAD", "$ " + self.id()), ("XREADGROUP GROUP g a", "> >")])
-            commands.append([*read.split(), *self.some("BLOCK 1"), "STREAMS", "x2", "x1", *ids.split()])
+            commands += with_consumer([*read.split(), *self.some("BLOCK 1"), "STREAMS", "x2", "x1", *ids.split()])
         reports: list[Words] = [
             ["XINFO", "STREAM", key], ["XINFO", "STREAM", key, "FULL"], ["XINFO", "GROUPS", key],
             ["XINFO", "CONSUMERS", key, "g"],

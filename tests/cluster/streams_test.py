@@ -13,7 +13,7 @@ from cluster import ATOLL, LONG_RUN, Cluster, ClusterTest, SharedClusterTest, in
 from limited_users import Users
 from redis_server import await_blocked, compare_with_redis
 from resp_client import Client
-from stream_commands import LISTED, RandomCommands, without_times
+from stream_commands import LISTED, RandomCommands, comparable, comparable_after_removals
 from upgrade_test import released_atoll
 
 ROUNDS = int(os.environ.get("ATOLL_RESP_ROUNDS", "4000" if LONG_RUN else "200"))
@@ -38,9 +38,9 @@ def deliver(client, key, *options):
 class OneRegion(SharedClusterTest):
     regions, nodes = "eu", 1
 
-    def compare(self, protocol, database, pipelines):
+    def compare(self, protocol, database, pipelines, normalize=comparable):
         own = connect(self, self.cluster, "eu-1")
-        compare_with_redis(own, [["HELLO", protocol], ["FLUSHALL"], ["SELECT", database]], pipelines, without_times)
+        compare_with_redis(own, [["HELLO", protocol], ["FLUSHALL"], ["SELECT", database]], pipelines, normalize)
 
     def test_listed_commands_agree_with_redis(self):
         for protocol in (2, 3):
@@ -49,7 +49,7 @@ class OneRegion(SharedClusterTest):
     def test_random_commands_agree_with_redis(self):
         draw = RandomCommands(random.Random(SEED))
         for protocol, database in ((2, 0), (3, 1)):
-            self.compare(protocol, database, [draw.next() for _ in range(ROUNDS)])
+            self.compare(protocol, database, [draw.next() for _ in range(ROUNDS)], comparable_after_removals)
 
     def test_a_long_stream_is_read_and_removed_in_portions(self):
         additions = [[["XADD", "x", f"{ms}-{seq}", "f", seq] for seq in range(500)] for ms in range(1, 22)]

@@ -9,7 +9,7 @@ import shlex
 import tempfile
 
 from cluster import ATOLL, LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, long_only, main, wait_until
-from redis_server import RedisServer
+from redis_server import RedisServer, agrees
 from resp_client import Client, Error
 from upgrade_test import released_atoll
 from zset_commands import LISTED, RandomCommands
@@ -46,7 +46,7 @@ class OneRegion(SharedClusterTest):
             differences = []
             for words in commands:
                 expected, found = reference.call(*words), self.client.call(*words)
-                if found != expected and found != without_negative_zero(expected):
+                if found != expected and not agrees(found, without_negative_zero(expected)):
                     differences.append("{}\n  found    {}\n  expected {}".format(words, found, expected))
             self.assertFalse(differences, "\n".join(differences[:12]))
 
