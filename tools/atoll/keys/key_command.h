@@ -44,6 +44,15 @@ class KeyCommand {
     command_.add_option(name, (*args_).*member, help)->required();
     return *this;
   }
+  // The list takes the arguments one by one, because CLI11 2.4 would drop "" or "%%" after a first "{}".
+  KeyCommand& required(const char* name, std::vector<std::string> KeyArgs::*member, const char* help) {
+    command_
+        .add_option_function<std::vector<std::string>>(
+            name, [](const auto&) {}, help)
+        ->each([args = args_, member](const std::string& word) { ((*args).*member).push_back(word); })
+        ->required();
+    return *this;
+  }
   // Adds an argument whose text `parse` converts. `parse` may throw CLI::ValidationError.
   template <typename T, typename Parse>
   CLI::Option* parsed(const char* name, T KeyArgs::*member, Parse parse, const char* help) {

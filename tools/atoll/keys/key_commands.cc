@@ -275,7 +275,7 @@ void register_strings(const KeyCommands& add) {
 
 void register_expiry(const KeyCommands& add) {
   add.write("expire", "Set a key's TTL", run_expire)
-      .parsed("time", &KeyArgs::lives_ms, parse_span, "The TTL, such as 90s, 30m, 2h or 7d")
+      .parsed("TIME", &KeyArgs::lives_ms, parse_span, "The TTL, such as 90s, 30m, 2h or 7d")
       ->required();
   add.write("persist", "Remove a key's TTL", run_persist);
   add.read("ttl", "Print a key's remaining TTL", run_ttl);
@@ -284,9 +284,9 @@ void register_expiry(const KeyCommands& add) {
 void register_counters(const KeyCommands& add) {
   const char* const amount = "The amount (default: 1); write -- before a negative amount";
   add.write("incr", "Increment a counter exactly once, and print the new value", run_incr)
-      .parsed("amount", &KeyArgs::amount, parse_amount, amount);
+      .parsed("AMOUNT", &KeyArgs::amount, parse_amount, amount);
   add.write("decr", "Decrement a counter exactly once, and print the new value", run_decr)
-      .parsed("amount", &KeyArgs::amount, parse_amount, amount);
+      .parsed("AMOUNT", &KeyArgs::amount, parse_amount, amount);
 }
 
 void register_decimals(const KeyCommands& add) {
@@ -321,7 +321,7 @@ void register_maps(const KeyCommands& add) {
            run_hgetall);
   add.write("hincrby", "Increment a hash field exactly once, and print the new value", run_hincrby)
       .required("FIELD", &KeyArgs::field, "The field")
-      .parsed("amount", &KeyArgs::amount, parse_amount, "The amount; write -- before a negative amount")
+      .parsed("AMOUNT", &KeyArgs::amount, parse_amount, "The amount; write -- before a negative amount")
       ->required();
 }
 
