@@ -1,6 +1,8 @@
 # What tools/package packs. The first test reads its parts; the others build the packages and install them.
 test('packages', python3, args: [files('packages_test.py'), meson.project_source_root(), meson.project_build_root()],
   depends: [atoll_exe, atolld_exe], suite: ['fast', 'tools'])
+test('build scripts', python3, args: files('build_scripts_test.py'), suite: 'tools', timeout: 120)
+test('README on Debian 13', python3, args: files('readme_test.py'), suite: 'long', is_parallel: false, timeout: 10800)
 test('packages installed', python3, args: [files('install_test.py'), meson.project_source_root()],
   suite: 'long', is_parallel: false, timeout: 3600)
 test('packages booted', python3, args: [files('booted_test.py'), meson.project_source_root()],

@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+"""The build scripts on systems that lack apt, programs or libraries. Nothing is installed or built."""
+
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+SOURCE = Path(__file__).resolve().parents[2]
+
+
+def run(*command: str | Path, **variables: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command, env={**os.environ, **variables}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          text=True, check=False)
+
+
+class BuildScripts(unittest.TestCase):
+    def setUp(self) -> None:
+        self.folder = Path(tempfile.mkdtemp(prefix="atoll-build-"))
+        self.addCleanup(shutil.rmtree, self.folder)
+        self.build = self.folder / "build"
+
+    def packages_with(self, *programs: str) -> subprocess.CompletedProcess[str]:
+        """Runs tools/packages on a system that has only these programs and the script's own tools."""
+        for name in ("bash", "basename", "dirname", "grep"):
+            (self.folder / name).symlink_to(str(shutil.which(name)))
+        for name in programs:
+            (self.folder / name).touch(0o755)
+        return run(SOURCE / "tools/packages", "build", PATH=str(self.folder), CXX="")
+
+    def configure(self, *options: str, **versions: str | None) -> subprocess.CompletedProcess[str]:
+        """Configures the build on a system whose libraries have these versions. None makes a library unavailable."""
+        for path in self.folder.glob("*.pc"):
+            path.unlink()
+        for name, version in versions.items():
+            rest = f"Version: {version}" if version else "Version: 99\nRequires: an-absent-library"
+            (self.folder / f"{name}.pc").write_text(f"Name: {name}\nDescription: {name}\n{rest}\n")
+        cmake = self.folder / "cmake"  # Meson would otherwise find the real libraries through CMake.
+        cmake.write_text('#!/bin/sh\ncase $1 in --version | --system-information) exec cmake "$@" ;; esac\n'
+                         'exit 1\n')
+        cmake.chmod(0o755)
+        return run("bash", "-c", '. "$0"; configure "$@"', SOURCE / "tools/steps.sh", self.build, *options,
+                   PKG_CONFIG_PATH=f"{self.folder}:{os.environ.get('PKG_CONFIG_PATH', '')}", CMAKE=str(cmake))
+
+    def expect(self, status: int, done: subprocess.CompletedProcess[str], text: str = "") -> None:
+        self.assertEqual(done.returncode, status, done.stdout)
+        self.assertIn(text, done.stdout)
+
+    def option(self, name: str) -> object:
+        options = json.loads((self.build / "meson-info/intro-buildoptions.json").read_text())
+        return next(option["value"] for option in options if option["name"] == name)
+
+    def test_without_apt_the_missing_programs_are_named(self) -> None:
+        self.expect(1, self.packages_with("cmake", "meson", "pkg-config"), "these programs are missing: c++ ninja\n")
+
+    def test_without_apt_a_complete_system_is_accepted(self) -> None:
+        self.expect(0, self.packages_with("c++", "cmake", "meson", "ninja", "pkg-config"), "found no apt-get")
+
+    def test_unusable_libraries_are_named_together(self) -> None:
+        done = self.configure("-Dtests=false", lmdb="1.0.0", liburing=None, libzstd="1.0")
+        self.expect(1, done, "with their headers:\n")
+        listed = done.stdout.partition("with their headers:\n")[2].partition("\n\n")[0]
+        self.assertEqual(sorted(line.split()[0] for line in listed.splitlines()), ["liburing", "libzstd", "lmdb"])
+
+    def test_a_failed_configuration_leaves_no_option_behind(self) -> None:
+        self.expect(1, self.configure("-Dtests=true", "-Dwerror=true", lmdb=None))
+        self.expect(0, self.configure("-Dtests=false", catch2=None))
+        self.assertIs(self.option("werror"), False)
+        self.expect(1, self.configure("-Dtests=true", "-Dwerror=true", catch2=None), "catch2")
+        self.expect(0, self.configure(catch2=None))
+        self.assertEqual((self.option("tests"), self.option("werror")), (False, False))
+
+
+if __name__ == "__main__":
+    unittest.main()

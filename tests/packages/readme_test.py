@@ -1,0 +1,60 @@
+#!/usr/bin/env python3
+"""Both commands of the README in a bare Debian 13, on a copy of the source files that git tracks."""
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+from debian import ENVIRONMENT, Debian
+
+SOURCE = Path(__file__).resolve().parents[2]
+SKIPPED = 77  # Meson counts this exit status as a skipped test.
+# The mounts and all processes end with their namespaces. The network is shared, because the commands install packages.
+ISOLATED = ["unshare", "--mount", "--pid", "--fork", "--kill-child"]
+ENTER = """
+mount --bind "$0" "$0"
+mount -t proc proc "$0/proc"
+mount --rbind /dev "$0/dev"
+mount --rbind /sys "$0/sys"
+chroot "$0" env -C /atoll sh -exc "$1"
+"""
+COMMANDS = """
+tools/quickstart
+build/atoll set greeting hello --region eu -t .atoll-dev/topology.toml
+build/atoll digest --wait 60 -t .atoll-dev/topology.toml
+test "$(build/atoll get greeting --region ap -t .atoll-dev/topology.toml)" = hello
+tools/test
+build/atoll dev down --wipe
+"""
+
+
+def copy_source(target: Path) -> None:
+    for name in subprocess.check_output(["git", "-C", SOURCE, "ls-files", "-z"], text=True).split("\0"):
+        if (SOURCE / name).is_file():
+            (target / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(SOURCE / name, target / name, follow_symlinks=False)
+
+
+def run_in(root: Path, script: str) -> int:
+    return subprocess.run([*ISOLATED, "sh", "-ec", ENTER, root, script], env=ENVIRONMENT, stdin=subprocess.DEVNULL,
+                          check=False).returncode
+
+
+class Readme(unittest.TestCase):
+    def test_quickstart_and_tests_succeed_on_debian_13(self) -> None:
+        # Debian 13 keeps /tmp in memory, which is too small for a build.
+        with tempfile.TemporaryDirectory(prefix="atoll-readme-", dir="/var/tmp") as folder:
+            root = Debian(Path(folder) / "root", "trixie").root
+            copy_source(root / "atoll")
+            self.assertEqual(run_in(root, COMMANDS), 0)
+
+
+if __name__ == "__main__":
+    if shutil.which("mmdebstrap") is None or os.geteuid() != 0 or subprocess.call([*ISOLATED, "true"]) != 0:
+        print("skipped: this test needs mmdebstrap, and root with the right to create namespaces")
+        sys.exit(SKIPPED)
+    unittest.main()
