@@ -16,7 +16,7 @@ region_tests = {
   'slow links and large records in one thread': ['slow_links', 'large_records'],
   'increments without a name, and order, in one thread': ['increments', 'order', 'order_faults', 'order_room', 'request_ids'],
   'clears in steps in one thread': ['clears'],
-  'lists in one thread': ['lists'],
+  'lists in one thread': ['lists', 'woken_moves'],
   'backups in one thread': ['backup', 'change_pages', 'partial_expiry'],
   'scripts in one thread': ['script_groups', 'scripts'],
   'transactions in one thread': ['lone_commands', 'set_moves', 'transaction_keys', 'transaction_limits', 'transaction_sizes', 'transactions'],

@@ -19,7 +19,19 @@ KeyBatch::KeyBatch(Term& term, KeyWaits& waits, const Request& first, const KeyD
 
 Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64_t& steps_left) {
   running_ = &waiter;
+  runs_bundle_ = arg::IsBundle::of(waiter.request);
   return batch.run(waiter.request, seed, steps_left);
+}
+
+void KeyBatch::note(const Request& operation) {
+  if (!runs_bundle_) return;
+  const AwaitedKeys& awaited = term_.work.awaited;
+  if (has_trait(operation.op, op_table::kAddsItems)) {
+    if (awaited.has_blocked_move(operation.key)) fed_sources_.insert(operation.key);
+  } else if (!fed_sources_.empty()) {
+    has_overtaken_move_ |=
+        awaited.any_upstream(operation.key, [this](KeyView key) { return fed_sources_.contains(key); });
+  }
 }
 
 bool KeyBatch::add_part(const Request& part) {

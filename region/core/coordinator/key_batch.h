@@ -50,12 +50,14 @@ struct KeyBatch final : private GroupDraft::Gate {
   uint32_t parts = 0;
   // The present request has a place in the line of long scripts once it has paused inside a script.
   std::unique_ptr<ScriptTurns::Place> place;
-  bool feeds_blocked_clients = false;  // A script or transaction has changed a key on which clients block.
+  bool feeds_blocked_clients = false;  // A request may have filled a key on which clients block.
 
  private:
   bool take(KeyView key) override { return key == running_->request.key || waits_.take_key(*running_, key); }
   std::optional<Response> take_and_list(const Request& keys) override;
   crdt::Replica& stored() override { return term_.partition.data(); }
+  void note(const Request& operation) override;
+  bool has_overtaken_move() const override { return has_overtaken_move_; }
 
   Term& term_;
   KeyWaits& waits_;
@@ -63,6 +65,8 @@ struct KeyBatch final : private GroupDraft::Gate {
   const uint64_t syncs_;  // This was Term::syncs when the batch began.
   size_t& node_bytes_;
   size_t bytes_ = 0;
+  bool runs_bundle_ = false, has_overtaken_move_ = false;
+  std::set<Key, KeyLess> fed_sources_;  // A bundle has pushed to these sources of blocked moves.
 };
 
 // Finds the queues whose first requests share a key with a batch. Those requests would have to wait for the

@@ -78,18 +78,19 @@ bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView 
   return false;
 }
 
-// A read also waits for the clients to which the key's item has moved on, because they may bring it back.
+// A read of a chain's origin waits whatever its ticket, because it may have been queued behind the push.
 bool KeyLocks::waits_for_woken(const Asker& asker, const Key& key) const {
   const Request& request = asker.request;
   if (!may_take_from_woken(request) && !is_read_in_group(request, node_.topology.placement)) return false;
   if (canary(Canary::woken_client_overtaken)) return false;
   if (has_items_for_woken(request, key)) return true;
-  const auto has_items = [&](const Key& source) { return has_items_for_woken(request, source); };
-  if (work_.awaited.awaits_move(key, asker.ticket, node_.now.monotonic, has_items) &&
-      !canary(Canary::read_passes_woken_move))
-    return true;
-  const Key* end = reads_key(request.op) ? work_.awaited.end_of_chain(key, node_.now.monotonic) : nullptr;
-  return end != nullptr && (partition_.conditional.waits_for(*end) || has_items_for_woken(request, *end));
+  const auto comes_first = [&](const AwaitedKeys::Move& move, const Key& destination) {
+    const bool is_earlier = move.ticket < asker.ticket || (reads_key(request.op) && move.origin == key);
+    if (!is_earlier || move.until <= node_.now.monotonic) return false;
+    if (!move.has_run) return has_items_for_woken(request, move.source);
+    return partition_.conditional.waits_for(destination) || has_items_for_woken(request, destination);
+  };
+  return work_.awaited.any_move_toward(key, comes_first) && !canary(Canary::read_passes_woken_move);
 }
 
 // The pops of older nodes are not marked, and would wait for their own reservations.

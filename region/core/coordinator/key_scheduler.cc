@@ -369,15 +369,12 @@ Result<Batch::Ran> KeyScheduler::run_request(KeyBatch& open, KeyWaits::Waiter& w
     waits_.release_member(request);
   }
   if (!ran || ran->progress != Batch::Progress::ended || is_uncommitted(request)) return ran;
-  std::optional<Key> fed;
+  const bool may_feed = uses_group(request) || has_trait(request.op, op_table::kAddsItems);
   open.batch.draft().take_changed([&](KeyView key) {
     // A later transaction that watches the key must fail, although this write is not committed yet.
     work.watches.note_change(key, term_.now());
-    if (!uses_group(request) || !work.awaited.has_waits(key)) return;
-    open.feeds_blocked_clients = true;
-    if (key != request.key) fed.emplace(key);
+    open.feeds_blocked_clients |= may_feed && work.awaited.has_waits(key);
   });
-  if (is_woken_pop(request)) work.awaited.note_woken_pop(request.key, fed, term_.now());
   if (arg::IsWoken::of(request))
     for (const DeclaredKey& declared : declared_keys_of(request))
       work.awaited.end_move(request.key, declared.key, term_.now());

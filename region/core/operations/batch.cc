@@ -196,6 +196,9 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
       return {Errc::too_large,
               "the transaction writes more than " + std::to_string(ScriptBudget::kMemoryBytesMax) +
                   " bytes to the keys of one group, and nothing was done to them; send smaller transactions"};
+    // The sender repeats a refused bundle in halves (rule 50), so the move can run between its commands.
+    if (arg::IsBundle::of(transaction) && draft_.has_overtaken_move())
+      return {Errc::refused, "a blocked move has to run between these commands; send them separately"};
     if (draft_.needs_several_updates()) return {Errc::refused, kNeedsSeveralUpdates};
     if (draft_.rows_changed() > limit_of(SizeLimit::draft_rows, LargeUpdates::kRowsMax))
       return {Errc::too_large, "the transaction changes more than " + std::to_string(LargeUpdates::kRowsMax) +

@@ -107,6 +107,7 @@ std::optional<Request> GroupDraft::as_whole_list(const Request& write) const {
 }
 
 Response GroupDraft::perform(const Request& request) {
+  if (gate_ != nullptr) gate_->note(request);
   if (request.op == Op::keys) return list(request);
   KeyDraft* draft = use(request.key);
   if (draft == nullptr) return rejected(Errc::busy, {});
@@ -117,6 +118,7 @@ Response GroupDraft::perform(const Request& request) {
 }
 
 void GroupDraft::apply(const Request& write, crdt::Mutation& mutation) {
+  if (gate_ != nullptr) gate_->note(write);
   latest_->draft->apply(write, mutation);
   note_write(write);
 }

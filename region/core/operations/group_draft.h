@@ -28,6 +28,10 @@ class GroupDraft {
     // busy.
     virtual std::optional<Response> take_and_list(const Request& keys) = 0;
     virtual crdt::Replica& stored() = 0;
+    // Sees each operation on the draft.
+    virtual void note(const Request&) {}
+    // Returns whether an operation has used a list that a blocked move should have changed first (rule 43).
+    virtual bool has_overtaken_move() const { return false; }
 
    protected:
     ~Gate() = default;
@@ -75,6 +79,7 @@ class GroupDraft {
   bool end_savepoint(bool keeps, size_t& rows_left, std::list<Request>& repeated);
   bool has_writes() const { return savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes; }
   bool needs_several_updates() const { return needing_several_ > 0; }
+  bool has_overtaken_move() const { return gate_ != nullptr && gate_->has_overtaken_move(); }
   size_t rows_changed() const { return rows_; }
   // Estimates the size of the buffered values of all keys but the first.
   size_t further_bytes() const { return bytes_ - first_.bytes; }

@@ -60,7 +60,8 @@ void WakeUps::wake(const Key& key, const Send& send) {
   Partition& partition = *partitions_.wake(id);
   if (partition.staging.is_merging() || partition.data().is_half_merged(key)) return;
   partition.tell_time();
-  for (const AwaitedKeys::Place& place : take_ready(work_.awaited, partition.data(), key)) {
+  const std::vector<AwaitedKeys::Place> ready = take_ready(work_.awaited, partition.data(), key);
+  for (const AwaitedKeys::Place& place : ready) {
     const Peer* peer = node_.peers.find(place.node);
     if (place.node == node_.self || (peer != nullptr && peer->up)) {
       work_.awaited.reserve(key, node_.now.monotonic);
@@ -73,6 +74,7 @@ void WakeUps::wake(const Key& key, const Send& send) {
       work_.awaited.note_change(key);  // The waiter's node is down, so the next waiter is woken.
     }
   }
+  if (!ready.empty() || !partition.conditional.waits_for(key)) work_.awaited.end_chains_at(key);
 }
 
 }  // namespace atolldb::region

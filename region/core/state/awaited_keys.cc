@@ -5,13 +5,24 @@
 namespace atolldb::region {
 
 void AwaitedKeys::add(const Key& key, const Place& place, Instant until) {
-  lines_[key].try_emplace(place, Kept{++arrivals_, until}).first->second.until = until;
+  const auto [wait, is_new] = lines_[key].try_emplace(place, Kept{++arrivals_, until});
+  wait->second.until = until;
+  if (is_new && place.destination) ++sources_[Key(KeyView(*place.destination, key.database()))][key];
   changed_.insert(key);
 }
 
 void AwaitedKeys::remove(const Key& key, const Place& place) {
   const auto line = lines_.find(key);
-  if (line != lines_.end() && line->second.erase(place) > 0 && line->second.empty()) lines_.erase(line);
+  if (line == lines_.end() || line->second.erase(place) == 0) return;
+  forget_source(key, place);
+  if (line->second.empty()) lines_.erase(line);
+}
+
+void AwaitedKeys::forget_source(const Key& key, const Place& place) {
+  if (!place.destination) return;
+  const auto at = sources_.find(KeyView(*place.destination, key.database()));
+  if (--at->second.at(key) == 0) at->second.erase(key);
+  if (at->second.empty()) sources_.erase(at);
 }
 
 std::vector<AwaitedKeys::Place> AwaitedKeys::take_first(const Key& key, bool for_sorted_set, uint64_t count) {
@@ -56,44 +67,57 @@ bool AwaitedKeys::is_reserved(const Key& key, bool for_sorted_set, Instant now) 
   return changed_.contains(key) && lines_.contains(key) && std::ranges::any_of(lines_.at(key), is_of_kind);
 }
 
-// A key in the middle of a chain begins no chain of its own. The moves that fill such a key pass its waiting
-// reads, so these reads could starve.
-void AwaitedKeys::note_woken_pop(const Key& source, const std::optional<Key>& fed, Instant now) {
-  std::erase_if(chains_, [&](const auto& one) {
-    return one.second.until <= now || (!fed && one.second.end == source);
-  });
-  if (!fed) return;
-  bool continues = false;
-  for (auto& [origin, chain] : chains_) {
-    if (chain.end != source) continue;
-    chain.end = *fed;
-    continues = true;
-  }
-  if (!continues) chains_[source] = {*fed, now + kReservedFor};
-}
-
-const Key* AwaitedKeys::end_of_chain(const Key& origin, Instant now) const {
-  const auto at = chains_.find(origin);
-  return at != chains_.end() && now < at->second.until ? &at->second.end : nullptr;
-}
-
 void AwaitedKeys::begin_move(const Key& source, KeyView destination, uint64_t ticket, Instant now) {
-  moves_.emplace(Key(destination), Move{source, ticket, now + kReservedFor});
+  Move move{source, source, ticket, now + kReservedFor};
+  for (auto [at, end] = moves_.equal_range(source); at != end; ++at)
+    if (const Move& before = at->second; before.has_run && now < before.until && before.ticket <= move.ticket)
+      move = {source, before.origin, before.ticket, before.until};
+  moves_.emplace(Key(destination), std::move(move));
 }
 
 void AwaitedKeys::end_move(const Key& source, KeyView destination, Instant now) {
   const auto [begin, end] = moves_.equal_range(destination);
-  const auto oldest = std::find_if(
-      begin, end, [&](const auto& one) { return one.second.source == source && now < one.second.until; });
-  if (oldest != end) moves_.erase(oldest);
+  const auto oldest = std::find_if(begin, end, [&](const auto& one) {
+    return !one.second.has_run && one.second.source == source && now < one.second.until;
+  });
+  if (oldest == end) return;
+  oldest->second.has_run = true;
+  if (!has_blocked_move(destination)) moves_.erase(oldest);
+}
+
+void AwaitedKeys::end_chains_at(KeyView key) {
+  for (auto [at, end] = moves_.equal_range(key); at != end;)
+    at = at->second.has_run ? moves_.erase(at) : std::next(at);
+}
+
+bool AwaitedKeys::has_blocked_move(KeyView source) const {
+  const auto line = sources_.empty() ? lines_.end() : lines_.find(source);
+  const auto moves = [](const auto& wait) { return wait.first.destination.has_value(); };
+  return line != lines_.end() && std::ranges::any_of(line->second, moves);
+}
+
+bool AwaitedKeys::any_upstream(KeyView key, const std::function<bool(KeyView)>& test) const {
+  if (test(key)) return true;
+  if (!sources_.contains(key)) return false;
+  std::set<KeyView, KeyLess> seen{key};
+  std::vector<KeyView> destinations{key};
+  for (size_t i = 0; i < destinations.size(); ++i)
+    for (const auto& [source, waits] : sources_.find(destinations[i])->second) {
+      if (test(source)) return true;
+      if (sources_.contains(source) && seen.emplace(source).second) destinations.emplace_back(source);
+    }
+  return false;
 }
 
 void AwaitedKeys::expire(Instant now) {
   std::erase_if(moves_, [now](const auto& one) { return one.second.until <= now; });
-  std::erase_if(chains_, [now](const auto& one) { return one.second.until <= now; });
   std::erase_if(reserved_, [now](const auto& one) { return one.second.until <= now; });
   for (auto line = lines_.begin(); line != lines_.end();) {
-    std::erase_if(line->second, [now](const auto& wait) { return wait.second.until <= now; });
+    std::erase_if(line->second, [&](const auto& wait) {
+      if (now < wait.second.until) return false;
+      forget_source(line->first, wait.first);
+      return true;
+    });
     line = line->second.empty() ? lines_.erase(line) : std::next(line);
   }
 }

@@ -69,32 +69,36 @@ class AwaitedKeys {
   // Returns whether the key's items, if it has any of this kind, go to clients that are or will be woken.
   // The entries of a stream count as items of a list.
   bool is_reserved(const Key& key, bool for_sorted_set, Instant now) const;
-  bool may_reserve_any() const { return !reserved_.empty() || any_changed() || !chains_.empty(); }
+  bool may_reserve_any() const { return !reserved_.empty() || any_changed() || !moves_.empty(); }
 
-  // A *chain* follows an item that woken clients move from one awaited key to the next. `fed` is the awaited
-  // key that has got the item of `source`, if there is one.
-  void note_woken_pop(const Key& source, const std::optional<Key>& fed, Instant now);
-  // Returns the key that the chain from `origin` has reached, or nullptr.
-  const Key* end_of_chain(const Key& origin, Instant now) const;
-
-  // A client has been woken that moves an item. Only requests with a later ticket wait for the move, so a
-  // steady flow of moves starves no request.
+  // -- Moves. A *chain* follows an item that woken clients move from one awaited key to the next.
+  struct Move {
+    Key source;
+    // All moves of a chain share these three fields. Only requests with a later ticket wait for the chain, so
+    // a steady flow of moves starves no request.
+    Key origin;
+    uint64_t ticket = 0;
+    Instant until;
+    bool has_run = false;  // The move stays until the clients that wait at its destination are woken.
+  };
+  // A client has been woken that moves an item. The move continues a chain that has reached `source`.
   void begin_move(const Key& source, KeyView destination, uint64_t ticket, Instant now);
   void end_move(const Key& source, KeyView destination, Instant now);
-  // Returns whether a move to the key precedes the ticket, and its source satisfies `has_items`.
-  bool awaits_move(KeyView key, uint64_t ticket, Instant now, const auto& has_items) const {
-    const auto [begin, end] = moves_.equal_range(key);
-    return std::any_of(begin, end, [&](const auto& one) {
-      return one.second.ticket < ticket && now < one.second.until && has_items(one.second.source);
+  // Forgets the moves to the key that have run.
+  void end_chains_at(KeyView key);
+  bool has_blocked_move(KeyView source) const;
+  // Returns whether the key passes the test, or any key from which blocked moves would bring an item to it.
+  bool any_upstream(KeyView key, const std::function<bool(KeyView)>& test) const;
+  // Returns whether a move whose item may reach the key passes the test, which also gets the move's
+  // destination.
+  bool any_move_toward(KeyView key, const auto& test) const {
+    return !moves_.empty() && any_upstream(key, [&](KeyView destination) {
+      const auto [begin, end] = moves_.equal_range(destination);
+      return std::any_of(begin, end, [&](const auto& one) { return test(one.second, one.first); });
     });
   }
 
  private:
-  struct Move {
-    Key source;
-    uint64_t ticket = 0;
-    Instant until;
-  };
   struct Reservation {
     size_t clients = 0;
     Instant until;
@@ -103,13 +107,12 @@ class AwaitedKeys {
     uint64_t arrival = 0;
     Instant until;
   };
-  struct Chain {
-    Key end;
-    Instant until;
-  };
+
+  void forget_source(const Key& key, const Place& place);
 
   uint64_t arrivals_ = 0;
-  std::map<Key, Chain> chains_;              // by their origins
+  // This counts the waits in `lines_` that would move an item, by destination and source.
+  std::map<Key, std::map<Key, size_t>, KeyLess> sources_;
   std::multimap<Key, Move, KeyLess> moves_;  // by their destinations
   std::map<Key, Reservation> reserved_;
   std::map<Key, std::map<Place, Kept>, KeyLess> lines_;  // No key has an empty queue.
