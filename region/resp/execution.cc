@@ -63,15 +63,13 @@ Bytes error_reply(const region::Response& response) {
   return "-" + text + "\r\n";
 }
 
-// Returns the error with which a dry run stops its transaction, or an empty string. An ordinary error comes
-// from a coordinator that knows no dry runs.
+// Returns the error with which a dry run stops its transaction, or an empty string.
 Bytes error_of_dry_run(const region::Response& response, bool may_split) {
-  if (response.outcome == region::Outcome::done) return {};
+  if (has_passed_dry_run(response)) return {};
   if (response.outcome == region::Outcome::unknown)
     return error_reply(region::rejected(code_after(response), "the coordinator of a key has not replied"));
   if (response.code == Errc::refused) return may_split ? "" : kWatchNeedsOneUpdate;
-  const Bytes error = error_reply(response);
-  return response.code != Errc::invalid || RefusalCheck().refusal_in(error) ? error : Bytes();
+  return error_reply(response);
 }
 
 }  // namespace
@@ -172,8 +170,11 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
   const Step& step = running_.front();
   if (step.kind == Step::Kind::command) {
     const Piece& piece = step.pieces.front();
-    note_reply(reply.front(), may_change_something(*transaction_->commands()[piece.command].command), check,
-               of_script);
+    const QueuedCommand& queued = transaction_->commands()[piece.command];
+    if (is_config_set(queued) && reply.front().starts_with('-'))
+      stop(reply.front());
+    else
+      note_reply(reply.front(), may_change_something(*queued.command), check, of_script);
     if (of_script) messages_.take_from_script(piece.command, reply);
     replies_.set(piece, std::move(reply));
   } else if (step.kind == Step::Kind::combine) {
@@ -216,6 +217,10 @@ void Execution::end_combining(const Step& step) {
   if (outcome.failure && outcome.failure->code == Errc::version)
     return stop("-NOTOFFERED " + outcome.failure->message);
   if (outcome.failure) return stop(error_reply(*outcome.failure));
+  if (!outcome.gave_up && step.needs_dry_run) {
+    steps_.emplace_front(step).needs_dry_run = false;
+    return steps_.push_front({.kind = Step::Kind::unhold});
+  }
   if (!outcome.gave_up) {
     for (auto& [command, reply] : outcome.replies) replies_.set_combined(command, std::move(reply));
     return;
@@ -368,7 +373,7 @@ Routine Execution::run_dry(Conversation& c, uint32_t before) {
     Hold held(*node_.room);
     for (; next < steps_.size() && requests.size() < Conversation::kAskedAtOnce; ++next) {
       Step& step = steps_[next];
-      if (!step.needs_dry_run || step.pieces.front().command >= before) continue;
+      if (!step.needs_dry_run || !step.has_key || step.pieces.front().command >= before) continue;
       step.needs_dry_run = false;
       if (region::Request lookup = lookup_of_texts(plan_, step, node_); !lookup.args.empty())
         co_await c.ask(std::move(lookup));

@@ -8,6 +8,7 @@
 
 #include "region/request/request_codec.h"
 #include "region/resp/dispatch/one_group.h"
+#include "region/resp/dispatch/refusal_check.h"
 #include "region/resp/protocol/script_digest.h"
 
 namespace atolldb::resp {
@@ -78,11 +79,21 @@ region::Request request_of_group(KeyView key, bool writes, GroupCommands&& comma
 region::Request dry_run_of(const TransactionPlan& plan, const Step& group) {
   GroupCommands commands;
   for (const Piece& piece : group.pieces) commands.add(plan.commands()[piece.command], piece);
-  append_command(commands.bytes, std::array<BytesView, 1>{"discard"});
   region::Request request = request_of_group(group.key, group.writes, std::move(commands), {});
+  make_dry(request);
+  return request;
+}
+
+void make_dry(region::Request& request) {
+  append_command(request.value, std::array<BytesView, 1>{"discard"});
   set_flag(request, region::TransactionFlag::uncommitted);
   region::arg::IsDryRun::set(request, true);
-  return request;
+}
+
+// An ordinary error comes from a coordinator that knows no dry runs.
+bool has_passed_dry_run(const region::Response& response) {
+  return response.outcome == region::Outcome::done ||
+         (response.code == Errc::invalid && !RefusalCheck().refusal_in("-" + failure_text(response)));
 }
 
 void open_to_group(region::Request& request, const TransactionPlan& plan, const Step& step,

@@ -38,5 +38,8 @@ void add_scripts(region::Request& request, const TransactionPlan& plan, std::spa
                  const Node& node, const pubsub::Grant& grant);
 // Returns the request that finds out whether the group's commands would be refused (arg::IsDryRun).
 region::Request dry_run_of(const TransactionPlan& plan, const Step& group);
+// Turns a request into a dry run. If the request continues an open draft, the draft and its lock end.
+void make_dry(region::Request& request);
+bool has_passed_dry_run(const region::Response& response);
 
 }  // namespace atolldb::resp

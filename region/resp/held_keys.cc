@@ -58,7 +58,7 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
   }
   for (const Piece& piece : step.pieces) {
     const QueuedCommand& queued = plan_.commands()[piece.command];
-    if (!plan_.is_lone()) node_.statistics->begin(queued.command->number);
+    if (!plan_.is_lone() && !step.needs_dry_run) node_.statistics->begin(queued.command->number);
     Conversation command(std::vector<Bytes>(queued.words), protocol, c.random, *node_.statistics,
                          Hold(*node_.room));
     command.database = plan_.database_of(piece.command);
@@ -100,9 +100,14 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
       rest.push_back(part_of(held.group->key, take_pieces(held, UINT32_MAX), protocol));
     else if (may_have_expired)
       rest.push_back(part_of(held.group->key, {}, protocol));
+  if (step.needs_dry_run) std::ranges::for_each(rest, make_dry);
   const std::vector<region::Response> responses = co_await c.ask_all(std::move(rest));
-  if (std::ranges::all_of(responses, [&](const region::Response& one) { return accept(one, needs_drafts); }))
-    split_groups(later, may_split);
+  const auto is_accepted = [&](const region::Response& one) {
+    return (step.needs_dry_run && has_passed_dry_run(one)) || accept(one, needs_drafts);
+  };
+  if (!std::ranges::all_of(responses, is_accepted)) co_return;
+  if (!step.needs_dry_run) co_return split_groups(later, may_split);
+  for (auto& [group, held] : held_) held.is_unlocked = held.parts > 0;
 }
 
 // Unlocks each key with an empty request that lacks the flag `continues`. If that fails, the lock expires.

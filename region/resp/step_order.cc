@@ -172,35 +172,25 @@ uint32_t last_write_of(const Step& step, const TransactionPlan& plan) {
   return last;
 }
 
-// These reads meet no size limit, and a refused deletion leaves no data at risk.
-bool is_harmless_to_overtake(const Command& command) {
-  return is_named(command, {"del", "unlink", "exists", "get", "hget", "ttl", "pttl", "type"});
-}
-
-// A long series of these commands only loads data. The size of its values is checked when they are queued.
-bool is_bulk_write(const Command& command) {
-  return is_named(command, {"set", "setex", "psetex", "mset", "hset", "hmset", "sadd", "zadd", "lpush",
-                            "rpush", "incr", "incrby", "hincrby", "expire", "pexpire"});
-}
-
-// Sets Step::needs_dry_run, and returns the first command of each such step. A group that combines keys needs
-// no dry run, because its commands run before all commits.
+// Sets Step::needs_dry_run, and returns the first command of each such group. A group that combines keys runs
+// its commands before all commits. Only its update can still be refused, which its `combine` step tries.
 std::vector<uint32_t> mark_overtaken(std::deque<Step>& steps, const TransactionPlan& plan) {
   std::vector<uint32_t> marked;
   uint32_t written_until = 0;
-  const auto is_overtaken = [&](const Piece& piece) {
-    return piece.command < written_until && !is_harmless_to_overtake(*plan.commands()[piece.command].command);
-  };
+  Step* combining = nullptr;
+  const auto is_overtaken = [&](const Piece& piece) { return piece.command < written_until; };
   for (auto first = steps.begin(), end = first; first != steps.end(); first = end) {
     end = std::ranges::find_if_not(first + 1, steps.end(), &Step::joins);
-    if (end - first > 1 && std::ranges::any_of(first, end, &Step::writes)) {
-      const bool is_bulk = is_bulk_write(*plan.commands()[first->position].command);
-      written_until = std::max(written_until, (is_bulk ? first : end - 1)->position);
-    }
+    if (end - first > 1 && std::ranges::any_of(first, end, &Step::writes))
+      written_until = std::max(written_until, (end - 1)->position);
     for (auto step = first; step != end; ++step) {
-      step->needs_dry_run =
-          step->has_key && !has_combined_piece(*step) && std::ranges::any_of(step->pieces, is_overtaken);
-      if (step->needs_dry_run) marked.push_back(step->pieces.front().command);
+      if (step->kind == Step::Kind::combine) combining = &*step;
+      if (!step->has_key || std::ranges::none_of(step->pieces, is_overtaken)) continue;
+      step->needs_dry_run = !has_combined_piece(*step);
+      if (step->needs_dry_run)
+        marked.push_back(step->pieces.front().command);
+      else if (step->writes && combining != nullptr)
+        combining->needs_dry_run = true;
     }
     for (auto step = first; step != end; ++step)
       written_until = std::max(written_until, last_write_of(*step, plan));

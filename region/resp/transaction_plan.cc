@@ -95,7 +95,9 @@ bool takes_several_requests(const Command& command, const std::vector<BytesView>
              : comes_in_portions(words) || pops_in_portions(words);
 }
 
-bool may_join_in_series(const Step& previous, const Step& step) {
+// A write on several groups, such as an MSET, has no dry run, so no later write may run beside it.
+bool may_join_in_series(const Step& previous, const Step& step, Grouping grouping) {
+  if (previous.writes && !previous.has_key && grouping != Grouping::none) return false;
   return !step.is_renamed && (step.entry == EntryKind::none || step.entry == previous.entry);
 }
 
@@ -262,8 +264,8 @@ class Planner {
     } else if (lists_keys(command) || flushes_keys(commands_[index])) {
       (lists_keys(command) ? listings_ : flushes_).push_back({index, steps_.size()});
       ++steps_on_keys_;
-    } else if (is_named(command, {"script"}) && contents_.has_script) {
-      ++steps_on_keys_;  // This keeps add_watches() from moving a watched key's group ahead of SCRIPT.
+    } else if ((is_named(command, {"script"}) && contents_.has_script) || is_config_set(commands_[index])) {
+      ++steps_on_keys_;  // This keeps add_watches() from moving a watched key's group ahead of the command.
     } else if (is_named(command, {"atoll.token"})) {
       tokens_.push_back(steps_.size());
     }
@@ -479,7 +481,7 @@ class Planner {
       }
       if (positions > kOrderedRunMax && !looks_at_all_keys(*command) && !combines_keys(*command))
         for (size_t i = first + 1; i < end; ++i)
-          steps_[i].joins = may_join_in_series(steps_[i - 1], steps_[i]);
+          steps_[i].joins = may_join_in_series(steps_[i - 1], steps_[i], grouping_);
     }
   }
 

@@ -69,9 +69,9 @@ struct Step {
   // all groups before that step.
   bool hides = false;
   bool writes = false;
-  bool needs_dry_run = false;
-  bool joins = false;                            // The step may begin before the previous step has ended.
-  bool passes_holds = false;                     // The step does not wait for locks on its key.
+  bool needs_dry_run = false;  // A `combine` step with this flag drops its drafts, and then runs again.
+  bool joins = false;          // The step may begin before the previous step has ended.
+  bool passes_holds = false;   // The step does not wait for locks on its key.
   bool continues = false, is_continued = false;  // The step has earlier, or later, parts of a split group.
   // The command that has forced the key's commands to be split into several updates, or nullptr.
   const Command* split_by = nullptr;
@@ -123,6 +123,10 @@ class TransactionPlan {
 std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece);
 
 inline bool is_atolls_own(const Command& command) { return BytesView(command.group) == "atoll"; }
+// CONFIG SET refuses settings with the code ERR, which programs expect. All its errors count as refusals.
+inline bool is_config_set(const QueuedCommand& queued) {
+  return is_named(*queued.command, {"config"}) && equals(queued.words[1], "set");
+}
 // Returns whether the command's result depends on keys that it does not name.
 bool looks_at_all_keys(const Command& command);
 

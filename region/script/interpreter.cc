@@ -233,7 +233,8 @@ class LuaInterpreter::Execution final : public Running {
     else if (!ended)
       outcome_.error = resp::kTooLarge +
                        ("the script's reply is larger than " + std::to_string(kReplyBytesMax >> 20)) +
-                       " MiB, or than the memory that is left, and nothing was done: let it return less";
+                       " MiB or than the memory that is left, or is nested too deeply, and nothing was done: "
+                       "let it return less";
     outcome_.ran.wanted = std::move(run_.wanted);
     if (!outcome_.error) pubsub::put_messages_before(outcome_.ran.reply, std::move(run_.messages));
   }

@@ -67,7 +67,7 @@ class ReplyWriter {
     else if (type != LUA_TTABLE)
       reply_.null();
     else if (depth == kReplyDepthMax || lua_checkstack(lua_, 6) == 0)
-      reply_.error("ERR reached lua stack limit");
+      fail(lua_, "the reply is nested too deeply");
     else if (!special(depth + 1))
       array(top, depth + 1);
     lua_settop(lua_, top - 1);

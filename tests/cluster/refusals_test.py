@@ -27,6 +27,29 @@ class Refusals(SharedClusterTest):
                     self.assertRegex(str(client.call("EXEC")), "^EXECABORT nothing was done: TOOLARGE")
                     self.assertEqual(client.call("GET", "inbox"), b"mail")
 
+    def execute(self, client, commands):
+        client.raw(b"".join(Client.encode(*words) for words in (("MULTI",), *commands, ("EXEC",))))
+        return [client.read() for _ in range(len(commands) + 2)][-1]
+
+    def test_rare_errors_discard_a_transaction_unless_redis_has_them(self):
+        for lines, is_discarded in (("SET n -1e40; INCRBYFLOAT n 1e40; INCR n", True),
+                                    ("EVAL local\tt={}for\ti=1,101\tdo\tt={t}end\treturn\tt 1 n", True),
+                                    ("CONFIG SET maxmemory 0", True),
+                                    ("SET n 9e4931; INCRBYFLOAT n 2e4931", True),
+                                    ("SET n 9e4931; INCRBYFLOAT n 9e4931", False)):
+            with self.subTest(lines):
+                client = self.connect()
+                client.call("WATCH", "inbox")
+                reply = self.execute(client, [line.split(" ") for line in (*lines.split("; "), "DEL inbox")])
+                self.assertEqual(str(reply).startswith("EXECABORT nothing was done"), is_discarded)
+                self.assertEqual(client.call("EXISTS", "inbox"), is_discarded)
+
+    def test_no_write_of_a_long_series_overtakes_a_refusal(self):
+        client = self.connect()
+        self.execute(client, [("SET", "sum", "-1e40"), ("INCRBYFLOAT", "sum", "1e40")])
+        self.execute(client, [("INCR", key) for key in ("sum", *(f"count{n}" for n in range(70)))])
+        self.assertEqual(client.call("KEYS", "count*"), [])
+
     def test_a_script_cannot_ignore_a_refusal(self):
         client, words = self.connect(), ["EVAL", MOVE, 2, "inbox", "{inbox}copy"]
         self.assertRegex(str(client.call(*words)), "^TOOLARGE")
@@ -44,8 +67,7 @@ class Refusals(SharedClusterTest):
     def test_a_bulk_load_interleaves_many_groups(self):
         client = self.connect()
         commands = [words for n in range(4200) for words in (("RPUSH", n, "job"), ("SADD", "index", n))]
-        client.raw(b"".join(Client.encode(*words) for words in (("MULTI",), *commands, ("EXEC",))))
-        self.assertEqual([client.read() for _ in range(len(commands) + 2)][-1], [1] * len(commands))
+        self.assertEqual(self.execute(client, commands), [1] * len(commands))
 
     def test_a_read_of_a_stream_is_not_shortened_before_a_delete(self):
         client = self.connect()

@@ -82,7 +82,7 @@ TEST_CASE("decimal increments: a long sum is rounded, unless Redis would be more
   CHECK(add_decimal(site, "1e25").value == "10000000000000000000000000.3333333");
   site.set("k", "-1e25");
   add_decimal(site, "1e25");
-  CHECK(try_decimal(site, "1e-20").error().code == Errc::overflow);
+  CHECK(try_decimal(site, "1e-20").error().code == Errc::too_large);
 }
 
 TEST_CASE("decimal increments: behind text and then overwritten, restored once (G4)", "[crdt]") {

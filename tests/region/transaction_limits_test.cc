@@ -197,6 +197,20 @@ TEST_CASE("limits: one of many concurrent scripts is refused, the later ones do 
   CHECK(world.content() == world.filled);
 }
 
+TEST_CASE("limits: a later write would overtake a refused update, nothing is done", "[region]") {
+  FilledWorld world(0);
+  const Bytes large(9'999, 'v');
+  world.ask(world.client, {"SET", "large", large});
+  const Bytes before = world.content();
+  Bytes sets = "SET copy " + large;
+  for (int key = 0; key < 70; ++key) sets += "; SET " + std::to_string(key) + " v";
+  const LoweredLimit lowered(SizeLimit::update_bytes, 5'000);
+  for (const Bytes& transaction : {Bytes("COPY large copy; DEL text; EXPIRE copy 99"), sets}) {
+    CHECK_THAT(world.run(transaction), Catch::StartsWith(Bytes(kDiscarded) + "TOOLARGE"));
+    CHECK(world.content() == before);
+  }
+}
+
 TEST_CASE("limits: a flush precedes an overtaken command, its dry run sees the flush", "[region]") {
   FilledWorld world(0);
   const LoweredLimit lowered(SizeLimit::taken_items, 2);

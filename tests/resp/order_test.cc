@@ -32,6 +32,8 @@ struct OrderFixture : Fixture {
     }
     if (request.passes_holds && request.value.empty() && !region::stays_open(request))
       response.values = kept[request.key.bytes()];
+    if (region::stays_open(request)) has_dropped_drafts = region::arg::IsDryRun::of(request);
+    if (has_dropped_drafts) kept.clear();
     return response;
   }
   // Answers all requests, and returns their keys. A bar ends each round trip, and a star marks a bundle.
@@ -43,7 +45,7 @@ struct OrderFixture : Fixture {
       for (const Connection::Asked& one : std::exchange(asked, {})) {
         if (has_flag(one.request, region::TransactionFlag::goes_on))
           keys += one.request.key.bytes() + "? ";
-        else if (!region::is_uncommitted(one.request))
+        else if (!region::is_uncommitted(one.request) && !has_dropped_drafts)
           keys += one.request.key.bytes() + (region::arg::IsBundle::of(one.request) ? "* " : " ");
         answer(one, success_of(one.request));
       }
@@ -54,6 +56,7 @@ struct OrderFixture : Fixture {
   }
 
   std::map<Bytes, std::vector<Bytes>> kept;  // the replies that wait for the commit of an open draft
+  bool has_dropped_drafts = false;           // The next requests only end the locks of a dry run.
 };
 
 }  // namespace
@@ -128,6 +131,16 @@ TEST_CASE("order: a transaction deletes and refills many keys, it takes one roun
   OrderFixture f;
   f.send_lines("MULTI\n" + deletes + adds + "EXEC\n");
   CHECK(std::ranges::count(f.rounds(), '|') == 1);
+}
+
+TEST_CASE("order: a transaction has many writes without dry runs, each waits for the previous write",
+          "[resp]") {
+  Bytes lines;
+  for (int number = 0; number < 70; ++number)
+    lines += "MSET a" + std::to_string(number) + " v b" + std::to_string(number) + " v\n";
+  OrderFixture f;
+  f.send_lines("MULTI\n" + lines + "EXEC\n");
+  CHECK(std::ranges::count(f.rounds(), '|') == 70);
 }
 
 TEST_CASE("order: a transaction enqueues jobs, all jobs are committed before the queue", "[resp]") {

@@ -102,6 +102,9 @@ TEST_CASE("RESP transaction: up to 64 neighbours of one name follow each other, 
   commands.push_back({"DEL", "last"});
   at.queue(commands);
   at.send({"EXEC"});
+  size_t dry_runs = 0;
+  for (; region::arg::IsDryRun::of(at.asked.at(0).request); ++dry_runs) at.answer(at.next(), {});
+  CHECK(dry_runs == (count == 65 && at.node.takes_transactions() ? 64 : 0));
   CHECK(at.asked.size() == (count == 64 ? 1 : 65));
   at.answer_all([&](const region::Request& request) {
     CHECK((request.op == region::Op::set || at.asked.empty()));
@@ -451,6 +454,7 @@ TEST_CASE("RESP transaction: a group fails, its commands get the error and later
   Groups at;
   at.queue({{"DEL", "a", "b", "c"}, {"DEL", "a"}, {"DEL", "b"}, {"DEL", "c"}});
   at.send({"EXEC"});
+  at.serve(2);  // These are the dry runs of b and c.
   SECTION("the first one") {
     at.answer(at.next(), Transactions::failed(Errc::full));
     CHECK(at.output() == "-EXECABORT nothing was done: FULL why\r\n");

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <cmath>
 
 #include "crdt/base/canary.h"
 #include "crdt/base/score.h"
@@ -49,12 +50,21 @@ Result<Int128> add_to_decimal_sum(Int128 before, const Decimal& amount, const De
   };
   if (exact.exponent() < last_digit && !(is_kept(earlier) && is_kept(amount)) && !is_precise(shown + amount))
     return {
-        Errc::overflow,
+        Errc::too_large,
         "the increment and the sum of the earlier increments differ too much in size, so one of them would "
         "be rounded away; set the value instead"};
   const Decimal sum = exact.rounded(kDecimalSumDigits);
   if (sum.exponent() <= -kExponentBias || sum.exponent() >= kExponentBias) return overflow();
   return pack_decimal_sum(sum);
+}
+
+// The numbers of Redis end at 1.19e4932. Only a smaller sum is a refusal, which discards its transaction.
+Error beyond_decimal_range(const Decimal& sum) {
+  const Decimal leading = sum.rounded(3);
+  if (std::fabs(Decimal(leading.coefficient(), leading.exponent() - Decimal::kMagnitudeMax).to_double()) >
+      1.19)
+    return {Errc::invalid, "increment would produce NaN or Infinity"};
+  return {Errc::too_large, "the sum would reach 1e4932, which is the limit of decimal counters"};
 }
 
 Result<Incremented> increment_decimal(const Register& shown, Live&& total, const Amount& amount,
@@ -70,8 +80,7 @@ Result<Incremented> increment_decimal(const Register& shown, Live&& total, const
       add_to_decimal_sum(total.sum, amount.decimal.value_or(Decimal(amount.whole)), before);
   if (!sum) return sum.error();
   const Decimal after = before + (unpack_sum(*sum) - unpack_sum(total.sum));
-  if (after.magnitude() > Decimal::kMagnitudeMax)
-    return {Errc::overflow, "increment would produce NaN or Infinity"};
+  if (after.magnitude() > Decimal::kMagnitudeMax) return beyond_decimal_range(after);
   total.sum = *sum;
   return Incremented{std::move(total), after.text()};
 }

@@ -84,7 +84,7 @@ struct Incremented {
 };
 // Returns an actor's total after the increment `dot`. `previous` is the actor's live total, or nullptr, in
 // which case a new total starts (rule 5). Returns Errc::invalid if the register's value is not a number, and
-// Errc::overflow if the value gets too large, or a decimal total has too few digits for the amount.
+// Errc::overflow if an integer exceeds 64 bits. A decimal total with too few digits gives Errc::too_large.
 Result<Incremented> increment(const Register& shown, const Live* previous, const Dot& dot,
                               const Amount& amount, bool in_field);
 // If a script or transaction has written both a value and a total, combines them into one, unless they

@@ -76,7 +76,7 @@ struct Scored {
 Result<Mutation> set(Replica& replica, KeyView name, const std::vector<Scored>& pairs,
                      const Conditions& conditions, bool count_changed, const Dot& dot, Hlc hlc);
 // If the conditions hold, Mutation::found is true, and Mutation::value is the text of the new score.
-// Errc::invalid if the score would be NaN, and Errc::overflow as increment() says.
+// Errc::invalid if the score would be NaN, and other errors as increment() says.
 Result<Mutation> add(Replica& replica, KeyView name, const Scored& amount, const Conditions& conditions,
                      const Dot& dot, Hlc hlc);
 Result<Mutation> remove(Replica& replica, KeyView name, const std::vector<BytesView>& members, const Dot& dot,
