@@ -45,6 +45,7 @@ class WanPort final : public wan::Port {
   const crdt::DotSet& confirmed(PartitionId partition) const override {
     return node_.peek(partition)->backlog.confirmed();
   }
+  uint64_t agreed_time_ms(Now now) const override { return node_.state().peers.time().agreed_ms(now); }
   std::optional<crdt::Hlc> first_stamp(PartitionId partition, const crdt::DotSet& dots) const override;
   std::optional<crdt::Hlc> read_stamp(PartitionId partition,
                                       const storage::Outbox::Entry& entry) const override;

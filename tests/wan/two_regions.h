@@ -85,6 +85,7 @@ class MemoryRegion final : public wan::Port {
   std::optional<crdt::Hlc> committed_stamp(PartitionId) const override { return entered_; }
   const storage::Outbox& outbox(PartitionId) const override { return outbox_; }
   const crdt::DotSet& confirmed(PartitionId) const override { return confirmed_; }
+  uint64_t agreed_time_ms(Now now) const override { return now.wall_ms; }
   std::optional<crdt::Hlc> first_stamp(PartitionId, const crdt::DotSet&) const override { return entered_; }
   std::optional<crdt::Hlc> read_stamp(PartitionId, const storage::Outbox::Entry&) const override {
     return entered_;

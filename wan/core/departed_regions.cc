@@ -93,21 +93,22 @@ bool Streams::holds_departed(PartitionId partition) const {
 // Returns a time such that `region` has acknowledged all earlier writes of this region, or nothing. Updates
 // that are uncommitted here count too, because an earlier coordinator may have acknowledged them to clients.
 std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionId region) const {
+  const uint64_t now_ms = port_.agreed_time_ms(now_);
   const bool is_idle =
       at_rest(partition, region) && port_.committed(partition).covers(port_.entered(partition));
-  if (is_idle || canary(Canary::unsent_writes_are_safe)) return now_.wall_ms;
+  if (is_idle || canary(Canary::unsent_writes_are_safe)) return now_ms;
   const auto at = sending_.find({partition, region});
   crdt::DotSet lacks =
       crdt::minus(of_region(port_.entered(partition), port_.region()), port_.confirmed(partition));
   if (at != sending_.end()) lacks.subtract(at->second.stream.acked());
-  if (lacks.empty()) return now_.wall_ms;
+  if (lacks.empty()) return now_ms;
   const storage::Outbox& outbox = port_.outbox(partition);
   const uint64_t first =
       at == sending_.end() ? outbox.begin() : outbox.end() - at->second.stream.behind(outbox);
   const auto oldest = canary(Canary::estimated_time_is_safe)
                           ? port_.first_stamp(partition, lacks)
                           : read_oldest_stamp(port_, partition, lacks, first);
-  return oldest ? std::optional(std::min(oldest->wall_ms(), now_.wall_ms)) : std::nullopt;
+  return oldest ? std::optional(std::min(oldest->wall_ms(), now_ms)) : std::nullopt;
 }
 
 void Streams::prepare_shipped() {

@@ -63,6 +63,8 @@ class Port {
   // the time is an estimate that may be too late.
   // Requires: `dots` are updates of this region that are not confirmed().
   virtual std::optional<crdt::Hlc> first_stamp(PartitionId partition, const crdt::DotSet& dots) const = 0;
+  // Returns the time on which the cluster has agreed (rule 67).
+  virtual uint64_t agreed_time_ms(Now now) const = 0;
   // Returns the timestamp of an entry, or nothing if its log segment is gone.
   virtual std::optional<crdt::Hlc> read_stamp(PartitionId partition,
                                               const storage::Outbox::Entry& entry) const = 0;

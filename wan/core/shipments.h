@@ -28,8 +28,11 @@ class Shipments {
     std::vector<uint64_t>& until_ms = until_ms_[from];
     const size_t count = std::min(m.partitions.size() * 8, kPartitionsMax);
     if (until_ms.size() < count) until_ms.resize(count);
-    for (size_t p = 0; p < count; ++p)
-      if ((m.partitions[p / 8] >> p % 8 & 1) != 0) until_ms[p] = std::max(until_ms[p], m.until_ms);
+    for (size_t p = 0; p < count; ++p) {
+      // A much earlier moment shows that the clocks were set back, so the known moment would claim too much.
+      const bool replaces = m.until_ms > until_ms[p] || until_ms[p] - m.until_ms > kSetBackMs;
+      if (replaces && (m.partitions[p / 8] >> p % 8 & 1) != 0) until_ms[p] = m.until_ms;
+    }
   }
 
   // Returns the moment for each region that has reported on all of its `partitions`.
@@ -43,6 +46,7 @@ class Shipments {
 
  private:
   static constexpr size_t kPartitionsMax = size_t{1} << 16;
+  static constexpr uint64_t kSetBackMs = 60'000;
 
   std::map<RegionId, std::vector<uint64_t>> until_ms_;  // by partition
 };
