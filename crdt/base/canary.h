@@ -107,6 +107,9 @@ namespace atolldb {
   X(clocks_up_are_majority, "the clocks of the nodes that are up count as a majority")                      \
   X(restart_forgets_time, "a restarted node does not know the time that was agreed")                        \
   X(latest_clock_guessed, "after a reboot, the latest of the clocks that disagree is believed")             \
+  X(guessed_time_serves, "a rebooted node serves by clocks that may all be wrong")                          \
+  X(outage_uses_lead, "an outage of all machines extends TTLs by the lead")                                 \
+  X(outdated_lead_resumed, "a rebooted node brings back a lead that its peers have used up")                \
   X(data_time_stands_still, "TTLs stand still after most clocks were set back")                             \
   X(lead_never_shrinks, "clocks that go back and forward again expire keys")                                \
   X(future_stamp_spreads, "one node's timestamp in the future becomes the time of all regions")             \

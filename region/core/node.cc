@@ -345,17 +345,17 @@ uint64_t Node::expiry_stalled_ms() const {
 }
 
 Result<uint64_t> Node::repair_time() {
-  if (state_.own.joining)
+  if (state_.own.joining && !awaits_time())
     return {Errc::unavailable, "this node is still joining its cluster; try again soon"};
-  if (!state_.compatibility.has_agreed_on(Feature::agreed_time))
+  if (!state_.own.joining && !state_.compatibility.has_agreed_on(Feature::agreed_time))
     return {Errc::refused, state_.why_not_agreed("the time can be repaired")};
   refresh_time();
   if (!state_.peers.time().is_repairable())
     return {Errc::refused, "the clocks of the running nodes disagree; correct the clocks, and try again"};
   const uint64_t before_ms = state_.data_time_ms();
-  state_.peers.time().repair(state_.now, before_ms + expiry_stalled_ms());
+  state_.peers.time().repair(state_.now, state_.own.joining ? 0 : before_ms + expiry_stalled_ms());
   disk_.log_time();
-  return std::max(before_ms, state_.data_time_ms()) - before_ms;
+  return state_.own.joining ? 0 : std::max(before_ms, state_.data_time_ms()) - before_ms;
 }
 
 // Merges one step of a large update. After the last step, the work that waited for the key continues.

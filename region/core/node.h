@@ -129,6 +129,7 @@ class Node {
   Status forget_earlier_disk() { return memory_.forget_earlier_disk(); }
   // Returns how long TTLs will stand still here because of timestamps in the future, or 0 (rule 67).
   uint64_t expiry_stalled_ms() const;
+  bool awaits_time() const { return memory_.awaits_time(); }
   // Carries out `atoll node repair-time`. Returns how many milliseconds the data time has moved forward.
   Result<uint64_t> repair_time();
   size_t in_work() const { return router_.in_work(); }

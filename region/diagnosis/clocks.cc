@@ -19,6 +19,14 @@ Lines find_stalled_expiry(const Reports& nodes) {
 }
 
 Lines find_disputed_time(const Reports& nodes) {
+  for (const Json& node : nodes)
+    if (const std::string name = node.value("node", ""); node.value("time_awaited", false))
+      return {name +
+                  " serves nothing until half of all nodes' clocks agree, because a wrong clock would expire "
+                  "keys",
+              "  Correct the clocks, and start or reconnect the other nodes.",
+              "  If those nodes stay away, run `atoll node repair-time " + name +
+                  "` to declare its clock right."};
   const auto first =
       std::ranges::find_if(nodes, [](const Json& node) { return node.value("time_disputed", false); });
   if (first == nodes.end()) return {};

@@ -15,7 +15,8 @@ void fields(Io& io, FeedCursor& c) {
   io(c.scope, c.done, c.shown, c.time_ms, c.repairs_ms, c.node, c.reordered, c.within.dot, c.within.keys_done,
      c.within.row, c.within.began, c.interrupted, c.large_keys, c.expiries.until_ms, c.expiries.after,
      c.expiries.large_keys);
-  io.behind(c.within.is_of_expiry(), c.expiries.open);
+  io.behind(c.within.is_of_expiry() || c.lead_ms > 0, c.expiries.open);
+  io.behind(c.lead_ms > 0, c.lead_ms);
 }
 
 namespace {
@@ -95,6 +96,8 @@ const char* to_string(ResetCause cause) {
       return "synced";
     case ResetCause::repaired:
       return "repaired";
+    case ResetCause::clock:
+      return "clock";
   }
   return "other";
 }

@@ -64,6 +64,7 @@ enum class ResetCause : uint8_t {
   trimmed = 2,   // The changes are older than the coordinator's index.
   synced = 3,    // The coordinator has received updates through an anti-entropy sync.
   repaired = 4,  // The coordinator has repaired rows since the cursor was issued.
+  clock = 5,     // A correction of the clocks has moved all expiry times (rule 67).
 };
 const char* to_string(ResetCause cause);
 
@@ -117,6 +118,7 @@ struct FeedCursor {
   // The hashes of large keys that were reported whole, each with the updates that the report has included.
   std::vector<std::pair<uint64_t, crdt::DotSet>> large_keys = {};
   Expiries expiries = {};
+  uint64_t lead_ms = 0;  // The reader's expiry times were translated with this lead.
 };
 // Returns FeedCursor::scope.
 uint64_t feed_scope(BytesView cluster_digest, PartitionId partition, BytesView prefix,

@@ -37,8 +37,9 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.scripts = daemon.scripts;
   out.takes_transactions = [&daemon] { return daemon.engine->takes_transactions(); };
   out.keeps_drafts_open = [&daemon] { return daemon.engine->keeps_drafts_open(); };
-  out.copies_keys = [&daemon] { return daemon.engine->copies_keys(); };
-  out.shares_reads = [&daemon] { return daemon.engine->shares_reads(); };
+  out.copies_keys = [&daemon] { return daemon.engine->allows(region::Feature::copies); };
+  out.copies_stored_times = [&daemon] { return daemon.engine->allows(region::Feature::agreed_time); };
+  out.shares_reads = [&daemon] { return daemon.engine->allows(region::Feature::shared_reads); };
   // Clients compute expiry times from TIME, so a wrong clock of this machine must not show there.
   out.wall_us = [&daemon] {
     const auto own_us = static_cast<uint64_t>(read_clock(CLOCK_REALTIME).ns / 1'000);

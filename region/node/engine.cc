@@ -247,6 +247,7 @@ class Engine::Impl {
   void answer_ping(const region::Request& /*request*/, region::Response& response) {
     const region::NodeState& state = node.state();
     response.stamp_ms = state.data_time_ms();
+    if (state.peers.time().lead_ms() > 0) response.value = std::to_string(state.peers.time().lead_ms());
     if (state.revision.has_left(state.self) || region::has_loose_quorums(state.home())) return;
     response.number = static_cast<int64_t>(region::guarding_of(state));
   }
@@ -488,11 +489,8 @@ void Engine::handle_stranger_refused(NodeNumber by) {
 }
 std::string Engine::status() const { return impl_->status(); }
 bool Engine::takes_transactions() const { return impl_->node.state().takes_transactions(); }
-bool Engine::copies_keys() const { return impl_->node.state().compatibility.allows(region::Feature::copies); }
+bool Engine::allows(region::Feature what) const { return impl_->node.state().compatibility.allows(what); }
 uint64_t Engine::agreed_time_ms(Now now) const { return impl_->node.state().peers.time().agreed_ms(now); }
-bool Engine::shares_reads() const {
-  return impl_->node.state().compatibility.allows(region::Feature::shared_reads);
-}
 bool Engine::keeps_drafts_open() const { return impl_->node.state().keeps_drafts_open(); }
 std::optional<Error> Engine::refusal_of_long_key(size_t bytes) const {
   const region::NodeState& state = impl_->node.state();

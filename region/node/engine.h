@@ -18,6 +18,7 @@
 #include "crdt/base/log.h"
 #include "crdt/base/time.h"
 #include "region/core/cluster/protection.h"
+#include "region/core/formats/forms.h"
 #include "region/core/state/host.h"
 #include "region/core/state/reply_to.h"
 #include "region/pubsub/subscriptions.h"
@@ -147,10 +148,8 @@ class Engine {
   bool takes_transactions() const;
   // Returns whether every node of this region can keep the draft of a transaction open.
   bool keeps_drafts_open() const;
-  // Returns whether all nodes know RENAME, COPY and SORT.
-  bool copies_keys() const;
-  // Returns whether all nodes know the messages of Op::get_many.
-  bool shares_reads() const;
+  // Returns whether all nodes know the feature.
+  bool allows(region::Feature what) const;
   // Returns the time on which the cluster has agreed, in milliseconds since 1970 (rule 67).
   uint64_t agreed_time_ms(Now now) const;
   // Returns an error if the cluster has agreed on a format without long keys.

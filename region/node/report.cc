@@ -285,7 +285,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
   const bool has_asked =
       state.joined_at.ns > INT64_MIN && state.now.monotonic - state.joined_at > Duration::seconds(10);
   const auto alone = has_asked ? streams.alone() : wan::Streams::Alone();
-  const uint64_t alone_since_ms = alone.oldest ? alone.oldest->wall_ms() : state.now.wall_ms;
+  const uint64_t alone_since_ms = alone.oldest ? alone.oldest->wall_ms() : now_ms;
   const bool is_leaving =
       state.leaving || state.unneeded || state.host.stopping || state.revision.is_leaving(state.region);
   // A rolling restart must not stop the next node while this one catches up. The wait has a limit, because
@@ -422,6 +422,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"clock_ahead_ms", health.clock_ahead_ms()},
       {"time_confirmed", state.peers.time().is_confirmed()},
       {"time_disputed", state.peers.time().is_disputed() && !state.own.joining},
+      {"time_awaited", node.awaits_time()},
       {"time_lead_ms", state.peers.time().lead_ms()},
       {"expiry_stalled_ms", node.expiry_stalled_ms()},
       {"peers_silent", peers_silent},
@@ -431,7 +432,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"relayed_bytes", detours.relayed().bytes},
       {"relay_drops", detours.relayed().dropped},
       {"only_here", alone.dots},
-      {"only_here_ms", state.now.wall_ms - std::min(state.now.wall_ms, alone_since_ms)},
+      {"only_here_ms", now_ms - std::min(now_ms, alone_since_ms)},
       {"regions", regions}};
   add_suspicions(state, status);
   users.add_to_status(status);

@@ -78,6 +78,8 @@ using OntoSource = Flag<kOntoSource, Op::sreplace, Op::zreplace>;
 // does. Nodes before version 0.6 ignore this flag and the next.
 using SparesExpired = Flag<0x100, Op::set, Op::del, Op::hset>;
 using WithExpired = Flag<1, Op::keys>;  // The page also lists the expired keys that are still stored.
+// Expiry times are data times, which mean the same at nodes with different leads (rule 67, format 15).
+using StoredTimes = Flag<0x1000, Op::type, Op::pieces, Op::add_piece>;
 using RangeInBits = Flag<1, Op::bitcount, Op::bitpos>;
 using FindsOne = Flag<2, Op::bitpos>;
 using OnlyIfListExists = Flag<1, Op::lpush, Op::rpush>;

@@ -38,14 +38,15 @@ inline constexpr uint64_t kExpiryMsMax = (uint64_t{1} << 48) - 1;  // the latest
 struct Expiry {
   // On the wire: never renumber.
   enum class Kind : uint8_t {
-    none = 0,  // never
-    keep = 1,  // at the previous value's expiry time
-    in = 2,    // `ms` milliseconds from now, by the clock of the key's coordinator
-    at = 3,    // milliseconds since 1970
+    none = 0,    // never
+    keep = 1,    // at the previous value's expiry time
+    in = 2,      // `ms` milliseconds from now, by the clock of the key's coordinator
+    at = 3,      // milliseconds since 1970
+    stored = 4,  // at a data time that was read with arg::StoredTimes
   };
   Kind kind = Kind::none;
   uint64_t ms = 0;
-  bool gives_deadline() const { return kind == Kind::in || kind == Kind::at; }
+  bool gives_deadline() const { return kind >= Kind::in; }
   friend bool operator==(const Expiry&, const Expiry&) = default;
 };
 

@@ -148,7 +148,7 @@ static_assert(kExpiryMsMax == crdt::kDeadlineMax);
 Expiry take_expiry(Reader& in) {
   in.array_of(2);
   Expiry out;
-  out.kind = static_cast<Expiry::Kind>(in.uint(static_cast<uint64_t>(Expiry::Kind::at)));
+  out.kind = static_cast<Expiry::Kind>(in.uint(static_cast<uint64_t>(Expiry::Kind::stored)));
   out.ms = in.uint(crdt::kDeadlineMax);
   if (out.kind == Expiry::Kind::none || out.gives_deadline() != (out.ms > 0))
     in.fail("an expiry that says nothing, or too much");

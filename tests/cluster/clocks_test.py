@@ -1,11 +1,15 @@
 #!/usr/bin/env python3
 """The wall clocks of real nodes jump, and TTLs follow the real time (rule 67)."""
 
+import calendar
+import json
 import os
+import re
 import signal
 import struct
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 from cluster import insist, main, wait_until
@@ -22,13 +26,17 @@ class Site(Installation):
             file.write(struct.pack("q", seconds))
 
     def run(self, *names):
+        self.boot("first", *names)
+        self.wait_until_ready(*names)
+
+    def boot(self, boot_id, *names):
+        self.write("boot_id", boot_id)
         for name in names:
             open(self.path(name + ".shift"), "ab").close()
             with mock.patch.dict(os.environ, LD_PRELOAD=os.path.abspath(os.environ["SHIFTED_CLOCK"]),
-                                 ATOLL_CLOCK_SHIFT=self.path(name + ".shift"),
+                                 ATOLL_CLOCK_SHIFT=self.path(name + ".shift"), ATOLL_BOOT_ID=self.path("boot_id"),
                                  ASAN_OPTIONS="verify_asan_link_order=0"):
                 self.start(name, "t.toml")
-        self.wait_until_ready(*names)
 
     def do(self, name, *words):
         with Client(self.port(name)) as client:
@@ -37,6 +45,13 @@ class Site(Installation):
     def write_sessions(self, name):
         for key in SESSIONS:
             self.do(name, "SET", key, 1, "EX", HOUR)
+
+    def say(self, *args):
+        return " ".join(self.atoll(*args, "-t", "t.toml", check=False).stdout.split())
+
+    def await_all(self, field):
+        wait_until("all nodes report " + field,
+                   lambda: all(one.get(field) for one in self.statuses("-t", "t.toml").values()))
 
     def await_time(self, name, ahead):
         wait_until(name + " follows its clock", lambda: abs(
@@ -129,11 +144,97 @@ class ClocksTest(unittest.TestCase):
             self.assertEqual(site.atoll("status", "-t", "t.toml", check=False).returncode, 1)
             self.assertEqual(site.do("us-1", "EXISTS", *SESSIONS), len(SESSIONS))
             site.atoll("node", "repair-time", "eu-1", "-t", "t.toml")
-            wait_until("all nodes have the lead",
-                       lambda: all(one.get("time_lead_ms") for one in site.statuses("-t", "t.toml").values()))
+            site.await_all("time_lead_ms")
             for name in ("eu-1", "us-1"):
                 self.assert_ttls_run(site, name)
             site.atoll("status", "-t", "t.toml")
+
+    def test_a_node_that_reboots_alone_waits_for_the_time(self):
+        with Site() as site:
+            names = ["eu-1", "us-1", "ap-1"]
+            site.topology("t.toml", *names)
+            site.run(*names)
+            site.await_all("time_confirmed")
+            site.write_sessions("eu-1")
+            site.kill(*names)
+            site.shift("eu-1", 2 * HOUR)
+            site.boot("second", "eu-1")
+            self.assertIn("run `atoll node repair-time eu-1` to declare", site.say("status"))
+            self.assertIn("cannot know the time", site.say("get", SESSIONS[0]))
+            site.shift("eu-1", 0)
+            site.atoll("node", "repair-time", "eu-1", "-t", "t.toml")
+            site.wait_until_ready("eu-1")
+            self.assertEqual(site.do("eu-1", "EXISTS", *SESSIONS), len(SESSIONS))
+
+    def test_a_rename_keeps_the_ttl_while_the_lead_changes(self):
+        with Site(replicas=3) as site:
+            names = ["eu-1", "eu-2", "eu-3"]
+            site.topology("t.toml", *names)
+            site.run(*names)
+            client = self.enterContext(Client(site.port("eu-1")))
+            insist(client, "HSETEX", "key:0", "EX", HOUR, "FIELDS", 1, "f", 1)
+            insist(client, "EXPIRE", "key:0", 2 * HOUR)
+            for i in range(600):
+                for name in names * (i % 30 == 0):
+                    site.shift(name, -i * HOUR)
+                insist(client, "RENAME", f"key:{i}", f"key:{i + 1}")
+            self.assertAlmostEqual(insist(client, "TTL", "key:600"), 2 * HOUR, delta=600)
+            self.assertAlmostEqual(insist(client, "HTTL", "key:600", "FIELDS", 1, "f")[0], HOUR, delta=600)
+
+    def test_the_feed_and_backups_get_the_expiry_times_of_a_corrected_clock(self):
+        with Site() as site:
+            with open(site.path(site.topology("t.toml", "eu-1"))) as file:
+                site.write("t.toml", file.read().replace("[defaults]", "[defaults]\nfeed_hours = 24"))
+            site.shift("eu-1", 2 * HOUR)
+            site.run("eu-1")
+            site.write_sessions("eu-1")
+            for shift in (2 * HOUR, 0):
+                site.shift("eu-1", shift)
+                site.await_time("eu-1", shift)
+                site.atoll("backup", "--to", "backups", "-t", "t.toml")
+                lines = site.atoll("changes", "--once", "--cursor", "cursor", "-t", "t.toml").stdout.splitlines()
+            told = {one["key"]: one["expires_ms"] for one in (json.loads(x) for x in lines if "expires_ms" in x)}
+            site.do("eu-1", "FLUSHALL")
+            site.atoll("restore", "backups", "--yes", "-t", "t.toml")
+            self.assertAlmostEqual(site.do("eu-1", "TTL", SESSIONS[0]), HOUR, delta=600)
+            self.assertEqual(told, {key: site.do("eu-1", "PEXPIRETIME", key) for key in SESSIONS})
+
+    def test_backup_notices_a_clock_that_is_ahead_by_less_than_the_lead(self):
+        with Site() as site:
+            site.topology("t.toml", "eu-1")
+            site.run("eu-1")
+            site.shift("eu-1", -2 * HOUR)
+            site.await_all("time_lead_ms")
+            self.assertIn("ahead of the cluster's", site.say("backup", "--to", "backups", "--keep", "1h"))
+
+    def test_a_read_back_does_not_take_the_lead_for_an_expiry(self):
+        with Site() as site, ThreadPoolExecutor() as pool:
+            site.topology("t.toml", "eu-1")
+            site.shift("eu-1", 2 * HOUR)
+            site.run("eu-1")
+            site.shift("eu-1", 0)
+            site.await_all("time_lead_ms")
+            site.write_sessions("eu-1")
+            site.atoll("backup", "--to", "backups", "-t", "t.toml")
+            site.do("eu-1", "DEL", *SESSIONS)
+            restore = pool.submit(site.atoll, "restore", "backups", "--yes", "--rate", "40", "-t", "t.toml")
+            wait_until("a restored key is deleted", lambda: site.do("eu-1", "DEL", *SESSIONS) > 0)
+            self.assertNotIn("expired", restore.result().stdout)
+
+    def test_the_cutoff_time_of_a_dead_region_ignores_its_wrong_clock(self):
+        with Site() as site:
+            site.topology("t.toml", "eu-1", "us-1", "ap-1")
+            site.shift("ap-1", 2 * HOUR)
+            site.run("eu-1", "us-1", "ap-1")
+            # A key is removed only after several reports of each region have arrived.
+            site.do("ap-1", "SET", "key", 1, "PX", 3000)
+            wait_until("the key is removed", lambda: site.statuses("-t", "t.toml")["eu-1"]["expired"] > 0)
+            site.kill("ap-1")
+            wait_until("ap-1 is missed", lambda: all("down peer=ap-1" in site.log(name) for name in site.processes))
+            said = site.say("region", "remove", "ap", "--dead", "--yes")
+            cutoff = re.search(r"acknowledged before (\S+ \d+:\d+)", said)
+            self.assertIsNotNone(cutoff, said)
+            self.assert_now(calendar.timegm(time.strptime(cutoff[1], "%Y-%m-%d %H:%M")))
 
 
 if __name__ == "__main__":

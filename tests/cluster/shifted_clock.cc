@@ -1,13 +1,25 @@
 // A process that preloads this library (LD_PRELOAD) has a wall clock that a test can set. The file that
-// ATOLL_CLOCK_SHIFT names holds the seconds to add, as one 64-bit integer.
+// ATOLL_CLOCK_SHIFT names holds the seconds to add, as one 64-bit integer. If ATOLL_BOOT_ID is set, that file
+// replaces the kernel's boot id, so that a restart looks like a reboot.
 
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cstdint>
+#include <cstdio>
 #include <cstdlib>
+#include <cstring>
 #include <ctime>
+
+// NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name)
+extern "C" FILE* fopen64(const char* path, const char* mode) {
+  const char* other =
+      std::strcmp(path, "/proc/sys/kernel/random/boot_id") == 0 ? std::getenv("ATOLL_BOOT_ID") : nullptr;
+  return reinterpret_cast<decltype(&fopen64)>(dlsym(RTLD_NEXT, "fopen64"))(other != nullptr ? other : path,
+                                                                           mode);
+}
 
 // NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name)
 extern "C" int clock_gettime(clockid_t clock, timespec* time) noexcept {

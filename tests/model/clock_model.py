@@ -10,19 +10,20 @@ import sys
 AGREE, OWN, STALL, HOUR = 10, 20, 60, 3600
 PARTS = ("nodes that are down count", "restarts keep the time", "a confirmed time is inherited", "the earliest guess",
          "the disk refutes guesses", "a step back makes a lead", "a step forward uses the lead", "leads spread",
-         "timestamps everywhere make a lead", "other timestamps make none", "one node makes no lead")
+         "timestamps everywhere make a lead", "other timestamps make none", "one node makes no lead",
+         "a guess does not serve", "half of the clocks suffice", "an outage keeps the lead", "the latest lead counts")
 
 
 class Node:
     def __init__(self) -> None:
-        self.clock = self.agreed = self.lead = self.stamp = 0
+        self.clock = self.agreed = self.lead = self.stamp = self.logged = 0
         self.confirmed = True
 
     def time(self) -> int:
         return (self.clock if abs(self.clock - self.agreed) <= OWN else self.agreed) + self.lead
 
     def write(self) -> int:
-        self.stamp = max(self.stamp, self.time())
+        self.stamp = self.logged = max(self.stamp, self.time())
         return self.stamp
 
 
@@ -34,7 +35,11 @@ class Cluster:
         assert part in PARTS
         return part != self.without
 
+    def is_backed(self, time: int, clocks: list[int]) -> bool:
+        return 2 * sum(abs(clock - time) <= AGREE for clock in clocks) >= len(self.nodes)
+
     def guess(self, node: Node, clocks: list[int]) -> int:
+        clocks = [c for c in clocks if self.is_backed(c, clocks)] or clocks
         plausible = [c for c in clocks if c >= node.stamp - STALL or not self.has("the disk refutes guesses")]
         return plausible[0] if plausible and self.has("the earliest guess") else clocks[-1]
 
@@ -42,18 +47,24 @@ class Cluster:
         """`up` includes the node."""
         clocks, sure = sorted(one.clock for one in up), [one for one in up if one.confirmed and one is not node]
         before = node.agreed + node.lead if node.confirmed else None
+        inherits = bool(sure) and self.has("a confirmed time is inherited")
         if not node.confirmed:
-            node.confirmed = bool(sure) and self.has("a confirmed time is inherited")
+            node.confirmed = inherits
             node.agreed = max(one.agreed for one in sure) if node.confirmed else self.guess(node, clocks)
         majority = len(self.nodes if self.has("nodes that are down count") else up) // 2 + 1
         if len(up) >= majority:
             low, high = clocks[-majority], clocks[majority - 1]
             node.agreed = min(max(node.agreed, low), high)
             node.confirmed |= high - low <= AGREE
+        if self.has("half of the clocks suffice"):
+            node.confirmed |= self.is_backed(node.agreed, clocks)
         if not node.confirmed:
             return
         there = [one for one in sure if abs(one.agreed - node.agreed) <= AGREE]
-        if before is None or (there and before > node.agreed + node.lead and self.has("one node makes no lead")):
+        if before is None and not inherits:
+            latest = max(up, key=lambda one: one.logged) if self.has("the latest lead counts") else node
+            node.lead = latest.lead if self.has("an outage keeps the lead") else 0
+        elif before is None or (there and before > node.agreed + node.lead and self.has("one node makes no lead")):
             node.lead = 0
         elif (node.lead or before - node.agreed > STALL) and self.has("a step back makes a lead"):
             node.lead = max(before - node.agreed, 0 if self.has("a step forward uses the lead") else node.lead)
@@ -71,9 +82,10 @@ class Cluster:
         """These nodes hear only each other for a second. Returns the timestamps of their writes."""
         for node in self.nodes:
             node.stamp -= 1
+            node.logged -= 1
         for node in up + up:
             self.refresh(node, up)
-        return [node.write() for node in up]
+        return [node.write() for node in up if node.confirmed or not self.has("a guess does not serve")]
 
     def set_all(self, clock: int) -> list[int]:
         for node in self.nodes:
@@ -92,18 +104,34 @@ def minority(cluster: Cluster, dice: random.Random) -> None:
         for node in wrong:
             node.clock = dice.choice((0, dice.randint(-90, 90), dice.randint(-9 * HOUR, 9 * HOUR)))
         up = dice.sample(cluster.nodes, dice.randint(1, len(cluster.nodes)))
-        reboots = len(up) > 1 and dice.random() < 0.3
-        up[0].confirmed = not reboots and cluster.has("restarts keep the time")
-        assert all(abs(stamp) <= 30 for stamp in cluster.meet(up)), "a minority has moved the time"
+        for node in cluster.nodes:
+            node.confirmed &= dice.random() < 0.7
+        is_known = any(node.confirmed for node in up) or 2 * sum(n not in wrong for n in up) >= len(cluster.nodes)
+        up[0].confirmed &= cluster.has("restarts keep the time")
+        stamps = cluster.meet(up)
+        assert all(abs(stamp) <= 30 for stamp in stamps), "a minority has moved the time"
+        assert len(stamps) == len(up) or not is_known, "a node waits although the time can be known"
 
 
 def blackout(cluster: Cluster, dice: random.Random) -> None:
-    if len(cluster.nodes) < 3:
-        return
     for node in cluster.nodes:
         node.confirmed = False
-    cluster.nodes[0].clock = dice.choice((-HOUR, HOUR))
-    assert cluster.meet(cluster.nodes[:2]) == [0, 0], "the wrong one of two clocks was believed"
+    clock = dice.choice((-HOUR, HOUR))
+    for node in cluster.nodes[:len(cluster.nodes) // 2]:
+        node.clock = clock
+    assert not any(cluster.meet(cluster.nodes)), "the wrong half of the clocks was believed"
+
+
+def outage(cluster: Cluster, dice: random.Random) -> None:
+    """A minority misses the last correction of the clocks. Then all machines are off for longer than the lead."""
+    cluster.set_all(-2 * HOUR)
+    clock = dice.choice((-3 * HOUR, -HOUR, 0))
+    for node in cluster.nodes:
+        node.clock = clock
+    cluster.meet(cluster.nodes[(len(cluster.nodes) - 1) // 2:])
+    for node in cluster.nodes:
+        node.stamp, node.logged, node.confirmed = node.stamp - 9 * HOUR, node.logged - 9 * HOUR, False
+    assert not any(cluster.meet(cluster.nodes)), "an outage has moved expiry times"
 
 
 def fast_monotonic_clock(cluster: Cluster, dice: random.Random) -> None:
@@ -132,7 +160,7 @@ def future_stamps(cluster: Cluster, dice: random.Random) -> None:
 
 def first_failure(without: str) -> str:
     for seed in range(300):
-        for story in (minority, blackout, fast_monotonic_clock, corrected, future_stamps):
+        for story in (minority, blackout, outage, fast_monotonic_clock, corrected, future_stamps):
             try:
                 story(Cluster(1 + seed % 6, without), random.Random(seed))
             except AssertionError as error:

@@ -148,9 +148,8 @@ void Engine::handle_tick(Now now) {
 }
 
 bool Engine::takes_transactions() const { return false; }
-bool Engine::copies_keys() const { return false; }
+bool Engine::allows(region::Feature) const { return false; }
 uint64_t Engine::agreed_time_ms(Now now) const { return now.wall_ms; }
-bool Engine::shares_reads() const { return false; }
 bool Engine::keeps_drafts_open() const { return false; }
 bool Engine::predates_disks(const region::SeenIn&) const { return false; }
 Result<int64_t> Engine::audience(pubsub::Kind, BytesView) const { return int64_t{0}; }

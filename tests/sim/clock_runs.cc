@@ -10,10 +10,13 @@ namespace {
 
 constexpr int64_t kClockHourMs = 3'600'000;
 
+enum class AfterReboot : uint8_t { waits, guesses };
+
 // A cluster that holds a key with an hour to live. The key's partition is the only one.
 class ClockStage : public Stage {
  public:
-  ClockStage(uint64_t seed, uint32_t regions, uint32_t nodes) : Stage(single(seed, regions, nodes)) {
+  ClockStage(uint64_t seed, uint32_t regions, uint32_t nodes, AfterReboot mode = AfterReboot::waits)
+      : Stage(single(seed, regions, nodes, mode)) {
     put(0, "session", region::Expiry::Kind::in, kClockHourMs);
     session_ends_ms_ = real_ms() + kClockHourMs;
     settle();
@@ -44,6 +47,11 @@ class ClockStage : public Stage {
     expect(found.found && std::abs(real_ms() + found.number - session_ends_ms_) <= 60'000,
            "a key's expiry has moved by more than a minute at " + world.name(machine));
   }
+  void expect_waiting(uint32_t machine) {
+    world.run_for(Duration::seconds(15));
+    expect(what_fails([&] { get(machine, "session"); }).has_value(), "a node serves by a guessed time");
+    expect(status(machine)["time_awaited"] == true, "the status hides that the node waits for the time");
+  }
   void expect_real_speed(uint32_t writer, uint32_t reader) {
     put(writer, "lock", region::Expiry::Kind::in, 3'000);
     put(writer, "token", region::Expiry::Kind::at, real_ms() + 3'000);
@@ -63,9 +71,10 @@ class ClockStage : public Stage {
   }
 
  private:
-  static WorldOptions single(uint64_t seed, uint32_t regions, uint32_t nodes) {
+  static WorldOptions single(uint64_t seed, uint32_t regions, uint32_t nodes, AfterReboot mode) {
     WorldOptions out = options(seed, regions, nodes);
     out.partitions = 1;
+    out.waits_for_clocks = mode == AfterReboot::waits;
     return out;
   }
   int64_t real_ms() const { return MachineClock::kWallBaseMs + world.now().ns / 1'000'000; }
@@ -83,7 +92,7 @@ class ClockStage : public Stage {
 
 void wrong_clock_of_lone_region(uint64_t seed) {
   for (const int64_t hours : {2, -2}) {
-    ClockStage stage(seed, 3, 1);
+    ClockStage stage(seed, 3, 1, AfterReboot::guesses);
     stage.isolate(0, true);
     stage.set_clock(0, hours);
     stage.settle();
@@ -102,7 +111,7 @@ void wrong_clock_of_lone_region(uint64_t seed) {
 void one_clock_against_one(uint64_t seed) {
   for (const int64_t hours : {2, -2})
     for (const bool reboots : {false, true}) {
-      ClockStage stage(seed, 1, 3);
+      ClockStage stage(seed, 1, 3, reboots ? AfterReboot::guesses : AfterReboot::waits);
       stage.world.kill(2, true);
       stage.set_clock(seed % 2, hours);
       stage.restart({0, 1}, reboots);
@@ -141,7 +150,7 @@ void all_clocks_back_and_forward(uint64_t seed) {
 
 // A machine that boots alone with a fast clock cannot tell that from a long outage.
 void future_stamps_of_one_region(uint64_t seed) {
-  ClockStage stage(seed, 3, 1);
+  ClockStage stage(seed, 3, 1, AfterReboot::guesses);
   stage.isolate(0, true);
   stage.set_clock(0, 2);
   stage.restart({0}, true);
@@ -169,6 +178,54 @@ void region_boots_with_wrong_clocks(uint64_t seed) {
   stage.expect_real_speed(0, 3);
 }
 
+void lone_reboot(uint64_t seed) {
+  for (const int64_t hours : {2, -2, 0}) {
+    ClockStage stage(seed, 3, 1);
+    stage.isolate(0, true);
+    stage.world.kill(0, true);
+    stage.set_clock(0, hours);
+    stage.world.start(0);
+    stage.expect_waiting(0);
+    if (hours == 0) stage.call(0, {.op = region::Op::repair_time});
+    stage.isolate(0, hours == 0);
+    stage.expect_session(0);
+    stage.expect_real_speed(0, 0);
+  }
+}
+
+void half_of_the_nodes_reboot(uint64_t seed) {
+  ClockStage stage(seed, 2, 3);
+  for (const uint32_t machine : {3U, 4U, 5U}) stage.world.kill(machine, true);
+  stage.set_clock(0, -2);
+  stage.restart({0, 1, 2}, true);
+  stage.expect_waiting(1);
+  stage.set_clock(0, 0);
+  stage.world.run_for(Duration::seconds(15));
+  stage.expect_session(0);
+  stage.world.kill(2, true);
+  stage.restart({0}, true);
+  stage.expect_session(0);
+}
+
+// One node misses the second step of the clocks. Then all machines are off for longer than the lead.
+void outage_with_lead(uint64_t seed) {
+  for (const int64_t last_offset_ms : {-400'000, -200'000, 0}) {
+    ClockStage stage(seed, 1, 3);
+    const auto set_offsets = [&stage](int64_t offset_ms) {
+      for (const uint32_t machine : {0U, 1U, 2U}) stage.world.clock(machine).set_wall_offset(offset_ms);
+      stage.settle();
+    };
+    set_offsets(-200'000);
+    stage.world.kill(0, true);
+    set_offsets(last_offset_ms);
+    for (const uint32_t machine : {1U, 2U}) stage.world.kill(machine, true);
+    stage.world.run_for(Duration::seconds(600));
+    for (const uint32_t machine : {0U, 1U}) stage.world.start(machine);
+    stage.settle();
+    stage.expect_session(0);
+  }
+}
+
 struct ClockRun {
   std::string_view name;
   void (*run)(uint64_t seed);
@@ -180,6 +237,9 @@ constexpr std::array kClockRuns{
     ClockRun{"clocks: back and forward", all_clocks_back_and_forward},
     ClockRun{"clocks: future timestamps", future_stamps_of_one_region},
     ClockRun{"clocks: region boots", region_boots_with_wrong_clocks},
+    ClockRun{"clocks: lone reboot", lone_reboot},
+    ClockRun{"clocks: half reboots", half_of_the_nodes_reboot},
+    ClockRun{"clocks: outage", outage_with_lead},
 };
 
 }  // namespace

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "crdt/replica/pieces.h"
+#include "region/core/operations/piece_times.h"
 #include "region/request/request_own_keys.h"
 
 namespace atolldb::sim {
@@ -17,6 +18,7 @@ CopiedKey dump_at(crdt::Replica& data, const Key& key, uint64_t time_ms) {
   crdt::DumpedKey part;
   do {
     part = *crdt::dump_key(data, key, part.next);
+    for (crdt::Piece& piece : part.pieces) region::to_real_times(data, piece);
     for (crdt::Piece& piece : part.pieces)
       if (piece.state == crdt::Piece::State::shown)
         out.apply({region::Change::Kind::items, std::move(piece)});
@@ -105,7 +107,7 @@ TrueKeys read_true_keys(const crdt::Replica& data, uint64_t time_ms) {
     const std::optional<Key> key = crdt::find_key(data.rows(), prefix);
     if (!key || region::is_own(*key)) continue;
     TrueKey& truth = out[*key];
-    truth.present = dump_at(view, *key, time_ms);
+    truth.present = dump_at(view, *key, data.lead().to_data(time_ms));
     while (view.passed() > 0 && view.passed() <= view.time())
       truth.aged.emplace_back(dump_at(view, *key, view.passed() - 1)).expire(time_ms);
   }

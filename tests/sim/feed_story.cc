@@ -69,13 +69,6 @@ class FeedStory {
     }
   };
 
-  static bool has_ttl(const CopiedKey& key) {
-    const auto expires = [](const auto& part) { return part.until_ms != 0; };
-    return expires(key) || std::ranges::any_of(key.items, [&](const auto& item) {
-             return expires(item.second) || std::ranges::any_of(item.second.values, expires);
-           });
-  }
-
   // Each region has a counter that tells how fresh a copy is.
   static Bytes tally_of(uint32_t region) { return kFeedGroup + Bytes("tally") + std::to_string(region); }
 
@@ -184,10 +177,7 @@ class FeedStory {
       reader.copy.clear();
       reader.named.clear();
     }
-    for (auto& [key, held] : reader.copy) {
-      if (has_ttl(held)) dated_keys_.insert(key);
-      held.expire(step.time_ms);
-    }
+    for (auto& [key, held] : reader.copy) held.expire(step.time_ms);
     for (const region::Change& change : step.changes) {
       const Key& key = change.piece.key;
       if (!reader.selects(key)) fail(reader, "gets " + key.bytes() + ", which it has not selected");
@@ -213,7 +203,8 @@ class FeedStory {
 
   // A coordinator whose clock is behind does not bring back what has expired in the copy.
   static uint64_t latest_time_ms(const region::ChangePage& page) {
-    return region::decode_feed_cursor(page.cursor)->time_ms;
+    const region::FeedCursor cursor = *region::decode_feed_cursor(page.cursor);
+    return crdt::Lead{cursor.lead_ms}.to_real(cursor.time_ms);
   }
 
   void note_page(const crdt::Replica& data, const region::Response& response) {
@@ -258,6 +249,7 @@ class FeedStory {
     const Actor server = region::decode_feed_cursor(page.cursor)->node;
     if (cause == region::ResetCause::repaired)
       return world_.facts().may_have_repaired(server.node, reader.partition);
+    if (cause == region::ResetCause::clock) return has_seen_lead_ || may_have_wrong_time();
     if (cause == region::ResetCause::trimmed)
       return plan_.world.feed_bytes_max < kAmpleFeedBytes || has_fault(plan_, FaultKind::full_disk) ||
              may_have_wrong_time();
@@ -302,9 +294,7 @@ class FeedStory {
       CopiedKey held = copied;
       held.expire(time_ms);
       const TrueKey& truth = truths[key];
-      if (has_ttl(copied) || has_ttl(truth.present) || !truth.aged.empty()) dated_keys_.insert(key);
-      // When most clocks are set back, the expiry times that readers already have become wrong (rule 67).
-      if (held == truth.present || (has_seen_lead_ && dated_keys_.contains(key))) continue;
+      if (held == truth.present) continue;
       is_equal = false;
       reader.obstacle = "differs in " + key.bytes() + " of database " + std::to_string(key.database()) +
                         " at " + std::to_string(time_ms) + "\n    copy:      " + describe(held) +
@@ -324,7 +314,6 @@ class FeedStory {
   const std::vector<Key> routing_keys_ = region::routing_keys(world_.topology().placement);
   std::deque<Reader> readers_;
   std::map<Bytes, TrueKeys> truths_;  // The keys of this map are the cursors of complete pages.
-  std::set<Key> dated_keys_;          // These keys have had a TTL.
   bool has_seen_lead_ = false;
   RedisClient client_{world_};
   std::map<uint32_t, uint64_t> acknowledged_;  // This counts each region's increments of its tally.

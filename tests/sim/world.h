@@ -61,9 +61,11 @@ struct WorldOptions {
   uint64_t backlog_sync_bytes = wan::kBacklogSyncBytes;  // A larger backlog may travel as a sync (rule 42).
   region::FoldPace folds;
   bool guards_plain_sets = true;  // the nodes' setting `guard_plain_sets`
-  bool keep_facts = true;         // false: nothing is noted for checkers, and facts() knows nothing
-  bool measure = false;           // what the engines' calls cost; see effort()
-  bool clones = false;            // each machine may get a clone, see start_clone()
+  // This is the nodes' setting `wait_for_clocks`. G2 holds for a rebooted, cut-off region only without it.
+  bool waits_for_clocks = false;
+  bool keep_facts = true;  // false: nothing is noted for checkers, and facts() knows nothing
+  bool measure = false;    // what the engines' calls cost; see effort()
+  bool clones = false;     // each machine may get a clone, see start_clone()
   Duration out_after;  // Of all nodes. If it is not zero, stewards change rings, and operators have to agree
                        // with them.
   bool has_joins = false;  // Machines present join tokens, for which nodes propose revisions (join_story.h).

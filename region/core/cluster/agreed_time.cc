@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <utility>
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/hlc.h"
@@ -15,8 +16,16 @@ constexpr int64_t kStallMaxMs = crdt::HybridClock::kDriftMaxMs;
 constexpr int64_t kClockNoiseMs = 2'000;
 // While there is a lead or a wrong clock, the log gets the time this often, for the guess after a reboot.
 constexpr uint64_t kClockRecordEveryMs = 10'000;
+// No outage lasts this long. A longer lead comes from clocks that had lost the date.
+constexpr uint64_t kOutageMaxMs = uint64_t{365} * 86'400'000;
 
 bool is_within(int64_t a, int64_t b, int64_t distance) { return std::abs(a - b) <= distance; }
+
+// Half of all clocks include a right one. Fewer than three clocks have no minority that could be wrong.
+bool is_backed(int64_t time, const std::vector<int64_t>& clocks, size_t nodes) {
+  const auto shows_it = [time](int64_t clock) { return is_within(clock, time, AgreedTime::kAgreeMs); };
+  return nodes < 3 || 2 * static_cast<size_t>(std::ranges::count_if(clocks, shows_it)) >= nodes;
+}
 
 uint64_t time_at(int64_t offset, Now now) {
   return static_cast<uint64_t>(std::max<int64_t>(0, now.monotonic.ns / 1'000'000 + offset));
@@ -53,6 +62,9 @@ void AgreedTime::refresh(Now now, const Survey& survey) {
   clocks.reserve(survey.peers.size() + 1);
   for (const Reading& peer : survey.peers) clocks.push_back(peer.clock);
   std::ranges::sort(clocks);
+  is_joining_ = survey.is_joining;
+  const bool resumes = is_joining_ && !is_confirmed_;
+  if (resumes) data_.reset();
   if (!is_confirmed_) agreed_ = guess(now, survey, clocks);
   inherit(own, survey);
   int64_t agreed = agreed_.value_or(own);
@@ -64,37 +76,37 @@ void AgreedTime::refresh(Now now, const Survey& survey) {
     agreed_ = agreed = std::clamp(agreed, low, high);
     has_majority_ = high - low <= kAgreeMs;
   }
-  is_confirmed_ = is_confirmed_ || has_majority_;
+  if (resumes) resume_lead(now, survey, is_confirmed_);
+  is_backed_ = is_confirmed_ || has_majority_ || is_backed(agreed, clocks, survey.nodes);
+  // Until the node joins, the other half of the clocks can still object.
+  is_confirmed_ = is_confirmed_ || has_majority_ || (is_backed_ && !is_joining_ && survey.nodes >= 3);
   is_unanimous_ = clocks.back() - clocks.front() <= kAgreeMs;
   is_disputed_ = !has_majority_ && std::max(agreed - clocks.front(), clocks.back() - agreed) > kOwnClockMs;
   may_lead_ = survey.may_lead && !canary(Canary::data_time_stands_still);
   if (!is_confirmed_) return;
   if (is_within(own, agreed, kAgreeMs)) steady_ = own;
+  const uint64_t earlier_lead_ms = lead_ms_;
   keep_data_time(survey.peers);
   follow_leads(now, survey);
+  if (lead_ms_ != earlier_lead_ms && !is_joining_) lead_changed_ms_ = data_ms(now);
 }
 
 // Chooses the earliest clock that the disk does not refute, because a time that is too late would destroy
-// keys. A node that has begun to serve keeps its guess.
-int64_t AgreedTime::guess(Now now, const Survey& survey, std::vector<int64_t> clocks) {
+// keys. Clocks that half of all clocks back come first. A node that has begun to serve keeps its guess.
+int64_t AgreedTime::guess(Now now, const Survey& survey, const std::vector<int64_t>& clocks) {
   const uint64_t logged_ms = before_boot_.agreed_ms + before_boot_.lead_ms;
   const uint64_t reached_ms = std::max(logged_ms, survey.stamp_ms);
   if (survey.is_joining) earliest_ms_ = reached_ms - before_boot_.lead_ms;
   const int64_t earliest = offset_of(earliest_ms_, now) - kStallMaxMs;
   if (agreed_ && !survey.is_joining && *agreed_ >= earliest) return *agreed_;
+  std::vector<int64_t> times = clocks;
   // This machine's clock may be as wrong as it was before the reboot.
-  clocks.push_back(offset_of(now.wall_ms, now) - clock_ahead_in(before_boot_));
-  std::ranges::sort(clocks);
-  const auto plausible = std::ranges::lower_bound(clocks, earliest);
-  const bool takes_latest = plausible == clocks.end() || canary(Canary::latest_clock_guessed);
-  const int64_t guessed = takes_latest ? clocks.back() : *plausible;
-  if (before_boot_.lead_ms == 0) return guessed;
-  // An outage that seems as long as the lead may be a slow clock's correction, and so uses the lead up.
-  const int64_t resumed = offset_of(std::min(reached_ms, logged_ms + 2 * kClockRecordEveryMs), now);
-  const int64_t kept = guessed + kStallMaxMs < resumed ? static_cast<int64_t>(before_boot_.lead_ms) : 0;
-  data_ = std::max(resumed, guessed + kept);
-  lead_ms_ = static_cast<uint64_t>(*data_ - guessed);
-  return guessed;
+  times.push_back(offset_of(now.wall_ms, now) - clock_ahead_in(before_boot_));
+  const auto lacks_backing = [&](int64_t time) { return !is_backed(time, clocks, survey.nodes); };
+  if (!std::ranges::all_of(times, lacks_backing)) std::erase_if(times, lacks_backing);
+  std::ranges::sort(times);
+  const auto plausible = std::ranges::lower_bound(times, earliest);
+  return plausible == times.end() || canary(Canary::latest_clock_guessed) ? times.back() : *plausible;
 }
 
 // Takes over a peer's confirmed time. A node whose time is confirmed does so only if its own clock sides with
@@ -116,7 +128,34 @@ bool AgreedTime::is_doubtful(Now now) const {
          std::abs(static_cast<int64_t>(agreed_ms(now) - earliest_ms_)) > kAgreeMs + kOwnClockMs;
 }
 
+// A node that has never known the time founds a cluster, whose only clocks are those that have started.
+bool AgreedTime::is_awaited(bool has_lost_disk) const {
+  if (is_confirmed_ || is_backed_ || !is_joining_ || canary(Canary::guessed_time_serves)) return false;
+  return before_boot_.agreed_ms > 0 || has_lost_disk || !is_unanimous_;
+}
+
 // -- The lead
+
+// An outage leaves the lead as it was. This node may have missed a change, so the latest record of any
+// rebooted node counts. A peer whose time is confirmed supplies the lead instead, in follow_leads().
+void AgreedTime::resume_lead(Now now, const Survey& survey, bool has_inherited) {
+  const uint64_t logged_ms = before_boot_.agreed_ms + before_boot_.lead_ms;
+  std::pair latest(logged_ms, before_boot_.lead_ms);
+  for (const Reading& peer : survey.peers)
+    if (peer.logged_ms > latest.first) latest = {peer.logged_ms, peer.lead_ms};
+  lead_ms_ = has_inherited ? 0 : latest.second;
+  if (canary(Canary::outdated_lead_resumed)) lead_ms_ = before_boot_.lead_ms;
+  if (lead_ms_ == 0 && before_boot_.lead_ms == 0) return;
+  const int64_t agreed = agreed_.value_or(0);
+  const int64_t reached =
+      offset_of(std::clamp(survey.stamp_ms, logged_ms, logged_ms + 2 * kClockRecordEveryMs), now);
+  const bool has_regained_date =
+      lead_ms_ > kOutageMaxMs && agreed + kStallMaxMs >= offset_of(latest.first, now);
+  if (has_regained_date || canary(Canary::outage_uses_lead)) lead_ms_ = 0;
+  const int64_t data = agreed + static_cast<int64_t>(lead_ms_);
+  data_ = reached > data + kClockNoiseMs ? reached : data;
+  lead_ms_ = static_cast<uint64_t>(*data_ - agreed);
+}
 
 void AgreedTime::lead_to(int64_t data) {
   const int64_t agreed = agreed_.value_or(data);
@@ -165,6 +204,7 @@ uint64_t AgreedTime::stall_ms(Now now, uint64_t stamp_ms) const {
 
 void AgreedTime::repair(Now now, uint64_t stamp_ms) {
   if (!has_majority_) agreed_ = offset_of(now.wall_ms, now);
+  if (is_joining_) data_ = agreed_.value_or(0) + static_cast<int64_t>(lead_ms_);
   is_confirmed_ = true;
   is_disputed_ = false;
   keep_data_time({});
@@ -174,6 +214,8 @@ void AgreedTime::repair(Now now, uint64_t stamp_ms) {
 // -- Peers and restarts
 
 ClockReport AgreedTime::report(Now now, uint64_t stamp_ms) const {
+  if (is_joining_ && !is_confirmed_)
+    return {true, 0, before_boot_.lead_ms, 0, before_boot_.agreed_ms + before_boot_.lead_ms};
   const bool is_stalled = stall_ms(now, stamp_ms) > 0;
   if (is_confirmed_ && lead_ms_ == 0 && !is_stalled && std::abs(clock_ahead_ms(now)) <= kClockNoiseMs)
     return {};

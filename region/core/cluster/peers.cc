@@ -39,6 +39,7 @@ void note_clocks(Peer& peer, Now now, const FrameHeader& header) {
     peer.time.agreed = offset_of(bounded_time(agreed_ms), now) + delay_ms;
   peer.time.lead_ms = bounded_time(header.time.lead_ms);
   peer.time.stalled_at_ms = header.time.stalled_at_ms;
+  peer.time.logged_ms = bounded_time(header.time.logged_ms);
 }
 }  // namespace
 

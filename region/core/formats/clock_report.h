@@ -11,6 +11,8 @@ struct ClockReport {
   uint64_t agreed_ms = 0;  // This is 0 unless the sender's time is confirmed.
   uint64_t lead_ms = 0;
   uint64_t stalled_at_ms = 0;  // the sender's highest timestamp if that is far in the future, or 0
+  // A sender that waits to join after a reboot had logged `lead_ms` at this data time. Otherwise this is 0.
+  uint64_t logged_ms = 0;
 };
 
 // The clocks of a node whose time is confirmed, all read at one moment.

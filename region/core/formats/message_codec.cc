@@ -20,6 +20,7 @@ template <typename Io>
   io.behind(hints && (h.disk_full || h.time.is_present), h.disk_full);
   io.behind(hints && h.time.is_present, h.time.is_present, h.time.agreed_ms, h.time.lead_ms,
             h.time.stalled_at_ms);
+  io.behind(hints && h.time.is_present && h.time.logged_ms > 0, h.time.logged_ms);
 }
 template <typename Io>
 [[gnu::flatten]] void fields(Io& io, Append& m) {

@@ -16,6 +16,7 @@
 #include "region/core/replica/origin.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
+#include "region/request/arguments.h"
 #include "region/request/request_backup.h"
 #include "region/request/request_own_keys.h"
 
@@ -357,7 +358,7 @@ Response get_page_of_pieces(crdt::Replica& data, const Request& request) {
     if (piece.state != crdt::Piece::State::shown) continue;
     piece.key = Key();
     keep_shown_values(piece, 0);
-    to_real_times(data, piece);
+    if (!arg::StoredTimes::of(request)) to_real_times(data, piece);
     page.values.push_back(encode(piece));
   }
   return page;
@@ -373,7 +374,7 @@ Result<crdt::Mutation> add_items_of_piece(crdt::Replica& data, const Request& re
     return {Errc::invalid, "found other bytes, expected a piece of a hash or a stream"};
   piece->key = request.key;
   keep_shown_values(*piece, stamp.value);
-  to_data_times(data, *piece);
+  if (!arg::StoredTimes::of(request)) to_data_times(data, *piece);
   return crdt::put_back(data, {.piece = std::move(*piece)}, dot, stamp, data.origin().records_runs);
 }
 

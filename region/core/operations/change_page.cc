@@ -418,6 +418,10 @@ Result<ChangePage> read_changes(const NodeState& node, Partition& partition, con
       crdt::beneath(crdt::minus(cursor.shown, cursor.done), crdt::floors_of(clock));
   cursor.interrupted.join(crdt::minus(unreported, crdt::floors_of(cursor.shown)));
   cursor.shown = clock;
+  // A lead that has come and gone since the last page may have shown in a dump.
+  const uint64_t lead_ms = partition.data().lead().ms, changed_ms = node.peers.time().lead_changed_ms();
+  const bool has_other_times =
+      cursor.lead_ms != lead_ms || (cursor.time_ms < changed_ms && changed_ms <= now_ms);
   cursor.time_ms = std::max(cursor.time_ms, now_ms);
   // Within one epoch, no other node of the region can have served a page or a dump.
   const Actor server{node.self, node.own.start,
@@ -428,6 +432,8 @@ Result<ChangePage> read_changes(const NodeState& node, Partition& partition, con
   ChangeWalk walk(node, partition, query, cursor, page);
   if (query.cursor.empty())
     page.reset = ResetCause::start;
+  else if (has_other_times)
+    page.reset = ResetCause::clock;
   else if (repaired_ms > cursor.repairs_ms && !canary(Canary::feed_ignores_repairs))
     page.reset = ResetCause::repaired;
   else
@@ -441,6 +447,7 @@ Result<ChangePage> read_changes(const NodeState& node, Partition& partition, con
     page.changes.clear();
     cursor = {cursor.scope, clock, clock, cursor.time_ms, std::max(repaired_ms + 1, now_ms) - 1, server};
     cursor.expiries.until_ms = now_ms;
+    cursor.lead_ms = lead_ms;
   }
   if (cursor.done.covers(cursor.reordered)) cursor.reordered.clear();
   cursor.interrupted.subtract(cursor.done);

@@ -285,7 +285,8 @@ Response read_type(crdt::Replica& data, const Request& request) {
   const uint64_t until_ms = response.found ? crdt::life_of(data, request.key).until_ms : crdt::kNever;
   if (until_ms == crdt::kNever) return response;
   response.number = static_cast<int64_t>(until_ms - data.time());
-  response.values.push_back(std::to_string(data.lead().to_real(until_ms)));
+  response.values.push_back(
+      std::to_string(arg::StoredTimes::of(request) ? until_ms : data.lead().to_real(until_ms)));
   return response;
 }
 

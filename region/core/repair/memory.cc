@@ -236,6 +236,10 @@ bool Memory::awaits_word_of_history() const {
       peers_.all(), [this](const auto& one) { return one.second.local && !agreed_.contains(one.first); });
 }
 
+bool Memory::awaits_time() const {
+  return !joined_ && node_.host.waits_for_clocks && peers_.time().is_awaited(lost_);
+}
+
 std::string Memory::waits_for() const {
   if (is_to_be_told())
     return "it is to join a cluster that runs already, and `atoll topology apply` has not told that cluster "
@@ -244,6 +248,9 @@ std::string Memory::waits_for() const {
     if (node_.configurations.disagrees(node) && (disk_start_ == 0 || gives_way_to(peer)))
       return node_.name_of(node) +
              " has another topology file: " + node_.configurations.find(node)->elsewhere;
+  if (awaits_time())
+    return "it cannot know the time; start more nodes, or check its clock and run `atoll node repair-time " +
+           node_.name_of(node_.self) + "`";
   std::string names;
   for (const NodeNumber node : missing_at_first_start())
     names += (names.empty() ? "" : ", ") + node_.name_of(node);
@@ -297,7 +304,7 @@ void Memory::try_join() {
   if (disk_start_ == 0 && !regions_answered() && age < kRegionsWithin) return;
   // The clocks of other regions may yet show that the clocks of this region are wrong (rule 67).
   constexpr Duration kClocksWithin = Duration::seconds(10);
-  if (peers_.time().is_doubtful(node_.now) && age < kClocksWithin) return;
+  if (awaits_time() || (peers_.time().is_doubtful(node_.now) && age < kClocksWithin)) return;
   if (awaits_word_of_history() && age < kRegionsWithin) return;
   if (may_be_of_new_region()) {
     if (awaits_word_of_data() && age < kFarAnswersWithin) return;

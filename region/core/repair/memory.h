@@ -65,6 +65,8 @@ class Memory {
   bool joined() const { return joined_; }
   // The reason why this node does not join yet, in words; empty if it only needs more time.
   std::string waits_for() const;
+  // Returns whether this node does not join because it cannot know the time (rule 67).
+  bool awaits_time() const;
   // Somebody else holds the partition, if not now.
   bool can_regain(const Partition& partition) const {
     return !is_alone(partition) || node_.has_other_regions();

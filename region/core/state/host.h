@@ -26,6 +26,7 @@ struct Host {
   size_t walked_max = kWalkedMax;  // This is at least 1.
   FoldPace folds;
   bool guards_plain_sets = true;  // the setting `guard_plain_sets` (rule 46)
+  bool waits_for_clocks = true;   // the setting `wait_for_clocks` (rule 67)
   // If set, this observer learns which writes an encoded update combines, and in which order (rule 23).
   std::function<void(BytesView update, const std::vector<const Request*>& writes)> on_batch;
   // If set, this observer sees each page of the change feed, with the data from which the page was read.

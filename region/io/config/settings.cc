@@ -148,9 +148,10 @@ uint64_t read_healing(const Section& section) {
 }
 
 void read_replication(const Section& section, Settings& settings) {
-  section.allow({"compression", "guard_plain_sets"});
+  section.allow({"compression", "guard_plain_sets", "wait_for_clocks"});
   settings.compresses = section.flag("compression").value_or(true);
   settings.guard_plain_sets = section.flag("guard_plain_sets").value_or(true);
+  settings.wait_for_clocks = section.flag("wait_for_clocks").value_or(true);
 }
 
 slow::Limits read_slow_log(const Section& section) {

@@ -56,6 +56,7 @@ struct Settings {
   uint64_t out_after_s = 0;      // 0: this node does not take part in automatic re-replication
   bool compresses = true;        // whether traffic with other regions is compressed
   bool guard_plain_sets = true;  // whether a SET without options gets a receipt, too
+  bool wait_for_clocks = true;   // whether a node that cannot know the time refuses to guess it
   std::string text = {};         // the whole file, which the node passes on to machines that join
   slow::Limits slow_log = {};
 };

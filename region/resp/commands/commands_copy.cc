@@ -73,6 +73,14 @@ Request request_to_copy(Op add, KeyView destination, std::vector<Bytes>&& page) 
   return request;
 }
 
+// The two keys' coordinators may have different leads, so a translation to real times could shift a TTL.
+Request with_times(bool are_stored, Request&& request) {
+  if (!are_stored) return std::move(request);
+  if (region::arg::StoredTimes::belongs_to(request.op)) region::arg::StoredTimes::set(request, true);
+  if (request.expiry.gives_deadline()) request.expiry.kind = region::Expiry::Kind::stored;
+  return std::move(request);
+}
+
 region::Expiry expiry_of(const Response& type) {
   if (type.values.empty()) return {};
   return {region::Expiry::Kind::at, static_cast<uint64_t>(parse_number(type.values.front()).value_or(1))};
@@ -87,11 +95,12 @@ void reply_after_copy(Conversation& c, const Copying& how, bool is_copied) {
 }
 
 // The source is deleted last, so it stays if any earlier request fails.
-Routine copy_key(Conversation& c, const Copying how) {
+Routine copy_key(Conversation& c, const Copying how, const bool stored_times) {
   if (how.fault != nullptr) co_return c.reply.error(how.fault);
   c.names_databases = true;
   const KeyView source(c.words[1], c.database), destination(c.words[how.name_at], how.database);
-  std::vector<Request> requests{request_on(Op::type, source), request_on(Op::type, destination)};
+  std::vector<Request> requests{with_times(stored_times, request_on(Op::type, source)),
+                                request_on(Op::type, destination)};
   requests.front().args.emplace_back(region::kCopiedInPieces);
   const std::vector<Response> types = co_await c.ask_all(std::exchange(requests, {}));
   if (c.any_failed(types)) co_return;
@@ -110,7 +119,7 @@ Routine copy_key(Conversation& c, const Copying how) {
     // Even an absent key is deleted, because the pushes after a delete write a whole list (rule 68).
     bool must_delete = true;
     for (ItemPages pages(c, type->read, source); !pages.has_ended();) {
-      Response page = co_await c.ask(pages.next());
+      Response page = co_await c.ask(with_times(stored_times, pages.next()));
       if (c.failed(page)) co_return;
       pages.advance(page);
       if (std::exchange(must_delete, false))
@@ -119,11 +128,12 @@ Routine copy_key(Conversation& c, const Copying how) {
           co_return;
       if (page.values.empty()) continue;
       Request add = write_of_copy(how, request_to_copy(type->add, destination, std::move(page.values)));
-      if (const Response added = co_await c.ask(std::move(add)); c.failed(added)) co_return;
+      if (const Response added = co_await c.ask(with_times(stored_times, std::move(add))); c.failed(added))
+        co_return;
     }
   }
   if (last.op == Op::set || last.expiry.gives_deadline())
-    requests.push_back(write_of_copy(how, std::move(last)));
+    requests.push_back(write_of_copy(how, with_times(stored_times, std::move(last))));
   if (how.renames)
     region::arg::OfRenamedKey::set(requests.emplace_back(sparing_expired(request_on(Op::del, source))), true);
   for (Request& request : requests)
@@ -131,18 +141,21 @@ Routine copy_key(Conversation& c, const Copying how) {
   reply_after_copy(c, how, true);
 }
 
-Routine copy_with_options(Conversation& c, const Node&) { return copy_key(c, options_of_copy(c)); }
+Routine copy_with_options(Conversation& c, const Node& node) {
+  return copy_key(c, options_of_copy(c), node.copies_stored_times());
+}
 
-Routine move_to_database(Conversation& c, const Node&) {
+Routine move_to_database(Conversation& c, const Node& node) {
   Copying how{.name_at = 1, .renames = true};
   how.fault = read_database(c.words[2], how);
   if (how.fault == nullptr) how.fault = fault_of_destination(c, how);
-  return copy_key(c, how);
+  return copy_key(c, how, node.copies_stored_times());
 }
 
 template <bool kReplaces>
-Routine rename_key(Conversation& c, const Node&) {
-  return copy_key(c, {.database = c.database, .renames = true, .replaces = kReplaces});
+Routine rename_key(Conversation& c, const Node& node) {
+  return copy_key(c, {.database = c.database, .renames = true, .replaces = kReplaces},
+                  node.copies_stored_times());
 }
 
 constexpr uint32_t kIsolatedWrite = Command::kWrite | Command::kIsolated;

@@ -1,6 +1,7 @@
 #include "tools/atoll/backup/cluster.h"
 
 #include <algorithm>
+#include <charconv>
 #include <nlohmann/json.hpp>
 #include <set>
 #include <utility>
@@ -105,6 +106,15 @@ std::string Cluster::name_of(NodeNumber number) const {
   const topology::Node* node = topology_.find(number);
   if (node == nullptr) node = revision_.other.find(number);
   return node != nullptr ? node->name : "node " + std::to_string(raw(number));
+}
+
+Result<Cluster::Time> Cluster::ask_time() const {
+  const region::Response pong = client().call({.op = region::Op::ping});
+  if (pong.outcome != region::Outcome::done)
+    return {Errc::unavailable, "no node has reported its time: " + pong.message};
+  uint64_t lead_ms = 0;
+  std::from_chars(pong.value.data(), pong.value.data() + pong.value.size(), lead_ms);
+  return Time{pong.stamp_ms - std::min(pong.stamp_ms, lead_ms), lead_ms};
 }
 
 Error Cluster::failure(const region::Response& response) const {

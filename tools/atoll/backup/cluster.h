@@ -29,6 +29,12 @@ class Cluster {
 
   // Fails with the names of the region's coordinators that are too old for backups.
   Status check_versions() const;
+  // Asks a node for the cluster's time (rule 67). Older nodes report 0.
+  struct Time {
+    uint64_t real_ms = 0;
+    uint64_t lead_ms = 0;  // Response::stamp_ms is this far ahead of the real time.
+  };
+  Result<Time> ask_time() const;
   // Describes a response that is not `done`.
   Error failure(const region::Response& response) const;
   // Returns a sentence for each region whose latest writes this region may lack. Only a user who may see the

@@ -137,6 +137,19 @@ Status ReadBack::count_updates(std::optional<uint64_t> Partition::*into) {
   return calls_.run_until_at_most(0);
 }
 
+// A timestamp that is further ahead than the earlier ones may include a new lead, which expires no key.
+Status ReadBack::note_time_of_node(uint64_t stamp_ms) {
+  constexpr uint64_t kJitterMs = 1'000;
+  const uint64_t now_ms = wall_now_ms();
+  if (stamp_ms > now_ms + lead_ms_ + nodes_ahead_ms_ + kJitterMs) {
+    const auto time = cluster_.ask_time();
+    if (!time) return time.error();
+    lead_ms_ = time->lead_ms;
+  }
+  nodes_ahead_ms_ = std::max(nodes_ahead_ms_, stamp_ms - std::min(stamp_ms, now_ms + lead_ms_));
+  return ok();
+}
+
 void ReadBack::read_page(size_t partition, const region::DumpQuery& query,
                          std::function<Status(region::DumpPage&&)> then) {
   region::Request request = region::dump_request(routing_keys_[partition], query);
@@ -145,8 +158,7 @@ void ReadBack::read_page(size_t partition, const region::DumpQuery& query,
     if (response.outcome != region::Outcome::done) {
       return dump_failure(cluster_, selection_, partition, response);
     }
-    nodes_ahead_ms_ =
-        std::max(nodes_ahead_ms_, response.stamp_ms - std::min(response.stamp_ms, wall_now_ms()));
+    if (Status noted = note_time_of_node(response.stamp_ms); !noted) return noted;
     auto page = region::dump_page_of(response);
     return page ? then(std::move(*page)) : page.error();
   };

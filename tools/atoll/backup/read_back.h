@@ -66,6 +66,7 @@ class ReadBack {
   };
 
   size_t index_of(KeyView key) const { return raw(cluster_.topology().placement.place(key).partition); }
+  Status note_time_of_node(uint64_t stamp_ms);
   Status count_updates(std::optional<uint64_t> Partition::*into);
   void read_page(size_t partition, const region::DumpQuery& query,
                  std::function<Status(region::DumpPage&&)> then);
@@ -81,6 +82,7 @@ class ReadBack {
   CheckPointer next_;                        // the key whose lines are being added
   size_t keys_ = 0, items_ = 0, bytes_ = 0;  // in flight
   uint64_t nodes_ahead_ms_ = 0;              // of this machine's clock
+  uint64_t lead_ms_ = 0;                     // see Cluster::Time
   std::optional<uint64_t> sums_time_ms_;
   Counts counts_;
   Spool different_, failed_;

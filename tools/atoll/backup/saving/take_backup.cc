@@ -164,15 +164,14 @@ void print_backup(std::ostream& out, const Arguments& arguments, const std::stri
 // A file must be old by the cluster's clock too, so that one wrong clock cannot remove it too early.
 void remove_old_files(const Arguments& arguments, const Cluster& cluster, FolderWriter& writer) {
   constexpr uint64_t kAheadMsMax = 60'000;
-  const region::Response pong = cluster.client().call({.op = region::Op::ping});
-  if (pong.outcome != region::Outcome::done)
-    return arguments.warn("removed no old backups, because no node has reported its time: " + pong.message);
+  const auto time = cluster.ask_time();
+  if (!time) return arguments.warn("removed no old backups, because " + time.error().message);
   const uint64_t now_ms = wall_now_ms();
   uint64_t trusted_ms = now_ms;
-  if (pong.stamp_ms != 0 && now_ms > pong.stamp_ms + kAheadMsMax) {  // Older nodes report no time.
-    arguments.warn("this machine's clock is " + span_text(now_ms - pong.stamp_ms) +
+  if (time->real_ms != 0 && now_ms > time->real_ms + kAheadMsMax) {  // Older nodes report no time.
+    arguments.warn("this machine's clock is " + span_text(now_ms - time->real_ms) +
                    " ahead of the cluster's, so --keep uses the cluster's clock; run NTP on all machines");
-    trusted_ms = pong.stamp_ms;
+    trusted_ms = time->real_ms;
   }
   const auto keep_from_ms = remove_pages_before(
       writer.folder(), trusted_ms - std::min(trusted_ms, arguments.keep_ms), now_ms, arguments.follow);
