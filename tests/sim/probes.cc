@@ -76,6 +76,8 @@ std::string_view Probes::name(Probe probe) {
       return "change of users acknowledged";
     case Probe::machine_joined:
       return "machine joined with a token";
+    case Probe::time_repaired:
+      return "time of a waiting node repaired";
     case Probe::put_back:
       return "piece of a backup restored";
     case Probe::count_:

@@ -45,6 +45,7 @@ enum class Probe : uint8_t {
   users_changed,      // a change of the users was acknowledged
   machine_joined,     // a machine that had presented a token began to vote
   put_back,           // a piece of a backup was restored
+  time_repaired,      // the operator acted on a node that waited for clocks
   count_
 };
 

@@ -8,6 +8,7 @@
 
 #include "tests/sim/backup_story.h"
 #include "tests/sim/clock_jumps.h"
+#include "tests/sim/clock_operator.h"
 #include "tests/sim/driver.h"
 #include "tests/sim/feed_story.h"
 #include "tests/sim/field_key.h"
@@ -508,6 +509,7 @@ class Runner {
   Faults faults_;
   Driver driver_;
   ClockJumps clock_jumps_{world_, plan_};
+  ClockOperator clock_operator_{world_};
   std::optional<BackupStory> backup_;
   std::vector<std::string> unequal_, left_behind_;
   std::vector<Operation> expiring_;

@@ -61,7 +61,7 @@ struct WorldOptions {
   uint64_t backlog_sync_bytes = wan::kBacklogSyncBytes;  // A larger backlog may travel as a sync (rule 42).
   region::FoldPace folds;
   bool guards_plain_sets = true;  // the nodes' setting `guard_plain_sets`
-  // This is the nodes' setting `wait_for_clocks`. G2 holds for a rebooted, cut-off region only without it.
+  // This is the nodes' setting `wait_for_clocks`. A rebooted, cut-off region then needs a ClockOperator.
   bool waits_for_clocks = false;
   bool keep_facts = true;  // false: nothing is noted for checkers, and facts() knows nothing
   bool measure = false;    // what the engines' calls cost; see effort()
