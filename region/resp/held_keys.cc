@@ -102,10 +102,8 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
       rest.push_back(part_of(held.group->key, {}, protocol));
   if (step.needs_dry_run) std::ranges::for_each(rest, make_dry);
   const std::vector<region::Response> responses = co_await c.ask_all(std::move(rest));
-  const auto is_accepted = [&](const region::Response& one) {
-    return (step.needs_dry_run && has_passed_dry_run(one)) || accept(one, needs_drafts);
-  };
-  if (!std::ranges::all_of(responses, is_accepted)) co_return;
+  for (const region::Response& response : responses)
+    if (!(step.needs_dry_run && has_passed_dry_run(response)) && !accept(response, needs_drafts)) co_return;
   if (!step.needs_dry_run) co_return split_groups(later, may_split);
   for (auto& [group, held] : held_) held.is_unlocked = held.parts > 0;
 }
