@@ -1,6 +1,8 @@
 #include "storage/tables/row_format.h"
 
 #define XXH_INLINE_ALL  // with sizes that are known, most of it goes away
+// By default, xxHash reads its input in a way that breaks strict aliasing, and GCC computes wrong checksums.
+#define XXH_FORCE_MEMORY_ACCESS 0
 #include <xxhash.h>
 
 namespace atolldb::storage {
