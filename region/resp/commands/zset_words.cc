@@ -65,7 +65,7 @@ std::optional<Bytes> parse_increment_word(BytesView word) {
   if (!number || word.size() > Decimal::kTextBytesMax) return std::nullopt;
   if (std::isinf(*number)) return "inf";
   // A long double is more precise on arm64 than on x86-64, so both round to the precision of x86-64.
-  constexpr int kBits = 64, kDigits = 20;
+  constexpr int kBits = 64, kDigits = 40;
   int exponent = 0;
   const long double mantissa = std::nearbyint(std::ldexp(std::frexp(*number, &exponent), kBits));
   const long double rounded = std::ldexp(mantissa, exponent - kBits);
