@@ -166,6 +166,21 @@ class ClocksTest(unittest.TestCase):
             site.wait_until_ready("eu-1")
             self.assertEqual(site.do("eu-1", "EXISTS", *SESSIONS), len(SESSIONS))
 
+    def test_every_node_that_waits_for_the_time_tells_its_clients_why(self):
+        with Site(replicas=3) as site, ThreadPoolExecutor(len(SESSIONS)) as pool:
+            names = ["eu-1", "eu-2", "eu-3"]
+            site.topology("t.toml", *names)
+            site.run(*names)
+            site.write_sessions("eu-1")
+            site.kill(*names)
+            site.shift("eu-1", 2 * HOUR)
+            site.boot("second", *names[:2])
+            wait_until("the nodes hear each other", lambda: "ahead of the others" in site.say("status"))
+            for reply in pool.map(lambda name, key: site.call(name, "TTL", key), names[:2] * len(SESSIONS), SESSIONS):
+                self.assertIn("cannot know the time", str(reply))
+            site.shift("eu-1", 0)
+            self.assertEqual(site.do("eu-2", "EXISTS", *SESSIONS), len(SESSIONS))
+
     def test_a_rename_keeps_the_ttl_while_the_lead_changes(self):
         with Site(replicas=3) as site:
             names = ["eu-1", "eu-2", "eu-3"]

@@ -262,6 +262,9 @@ Placed Router::place(Job& job) {
            known_.likely(job.partition).value_or(NodeNumber{}));
     return Placed::yes;
   }
+  // The peers wait for the time too, so a forwarded request would time out without naming that cause.
+  if (node_.own.joining && node_.host.waits_for_clocks && node_.peers.time().is_awaited(false))
+    return Placed::nobody;
   const auto to = known_.next_to_ask(job.partition);
   return to ? forward(job, *to) : Placed::nobody;
 }
