@@ -103,16 +103,31 @@ ItemsHeld walk_to_clear(const Replica& replica, BytesView prefix, size_t items_m
   return ItemsHeld::none;
 }
 
+// Notes the delete marks that drop_baselines() has left in place for a timer which is now removed.
+void release_marks(Rows& rows, BytesView prefix, const Timer& timer) {
+  if (!timer.scope || !timer.scope->trusts_marks) return;
+  const auto visit = [&](BytesView key, BytesView bytes) {
+    const RowName name = name_in(key);
+    if (const Row row = decode_stored(name, bytes); needs_baseline(timer, name, row))
+      rows.note_old_baselines(key, old_baselines(row));
+    return true;
+  };
+  rows.walk(tag_begin(prefix, RowTag::total), tag_end(prefix, RowTag::total), std::cref(visit));
+}
+
 // Merges the part's timers (EXPIRE records) into the row, by the same rules as values.
 void merge_timers(HeldRow& held, const Part& part, const Seen& seen,
-                  const std::function<bool(const Dot&)>& is_gone) {
+                  const std::function<bool(const Dot&)>& is_gone,
+                  const std::function<void(const Timer&)>& on_removal) {
   std::vector<Timer>& timers = held.row.timers;
   const auto stands = [&](const Dot& dot) {
     return find(part.live, dot) != nullptr || find(part.timers, dot) != nullptr;
   };
-  if (std::erase_if(timers,
-                    [&](const Timer& timer) { return seen.contains(timer.dot) && !stands(timer.dot); }) > 0)
-    held.changed = true;
+  std::erase_if(timers, [&](const Timer& timer) {
+    if (!seen.contains(timer.dot) || stands(timer.dot)) return false;
+    on_removal(timer);
+    return held.changed = true;
+  });
   held.left_timers = !timers.empty() && part.timers.empty();
   for (const Timer& timer : part.timers) {
     if (find(timers, timer.dot) != nullptr || is_gone(timer.dot)) continue;
@@ -319,8 +334,11 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
              (excluded != nullptr && excluded->contains(l.dot)))) ||
            (pull_ && pull_->clock.contains(l.dot) && has_arrived(at.prefix, part.name, pull_->cursor));
   };
-  if (!row.timers.empty() || !part.timers.empty())
-    merge_timers(held, part, seen, [&](const Dot& dot) { return gone({.dot = dot}); });
+  const auto is_timer_gone = [&](const Dot& dot) { return gone({.dot = dot}); };
+  const auto on_removal = [&](const Timer& timer) {
+    if (!is_copy_) release_marks(rows_, at.prefix, timer);
+  };
+  if (!row.timers.empty() || !part.timers.empty()) merge_timers(held, part, seen, is_timer_gone, on_removal);
   for (const Live& l : part.live) {
     const bool overrides = l.superseded && std::erase_if(row.live, std::bind_front(&Live::overrides, &l)) > 0;
     if (!overrides && (l.standing || find_like(row.live, l) != nullptr || gone(l))) continue;
@@ -424,7 +442,7 @@ void Replica::store(const At& at, HeldRow& held) {
     index_deadline(rows_, at.prefix, held);
   }
   // A busy queue raises its delete mark again and again, so the mark is noted once, and then by
-  // drop_baselines().
+  // drop_baselines() or release_marks().
   const bool is_noted = held.old_baselines != 0 && row.baseline && row.baseline->is_delete_mark();
   if (const uint64_t old = old_baselines(row); old != 0 && old != held.old_baselines && !is_noted)
     rows_.note_old_baselines(held.row_key, old);
@@ -436,12 +454,16 @@ void Replica::drop_baselines(BytesView row_key, uint64_t which) {
   ensure(parts.has_value(), "baselines are noted with their row key");
   const At at{parts->key, Bytes(parts->prefix), placement_.leaf_of(parts->place.hash)};
   HeldRow held = hold(at, parts->name);
-  if (held.old_baselines != which && held.row.baseline && held.row.baseline->is_delete_mark())
-    return rows_.note_old_baselines(row_key, held.old_baselines);
+  const bool is_mark = held.row.baseline && held.row.baseline->is_delete_mark();
+  if (held.old_baselines != which && is_mark) return rows_.note_old_baselines(row_key, held.old_baselines);
   if (!held.present || held.old_baselines != which) return;
   const auto needs_it = [&held](const Timer& timer) { return needs_baseline(timer, held.name, held.row); };
-  if (dated() && std::ranges::any_of(stored_row(rows_, at.prefix, string_row()).timers, needs_it))
-    return rows_.note_old_baselines(row_key, which);  // The baseline waits until the timer is gone.
+  if (dated() && std::ranges::any_of(stored_row(rows_, at.prefix, string_row()).timers, needs_it)) {
+    // The baseline waits until the timer is gone. Every emptied collection with a TTL has such a mark, so
+    // marks wait for release_marks() instead of being polled.
+    if (!is_mark) rows_.note_old_baselines(row_key, which);
+    return;
+  }
   remembered_.reset();
   drop_old_baselines(held.row);
   held.changed = true;

@@ -72,6 +72,9 @@ class WholeKeysTest(FeedTest):
             found.setdefault(conflict["key"], []).append(conflict)
         return found
 
+    def marks(self):
+        return sum(status["baselines_waiting"] for status in self.cluster.statuses().values())
+
     def items(self, key):
         items = self.eu.call("LRANGE", key, 0, -1)
         self.assertEqual((self.us.call("LRANGE", key, 0, -1), self.us.call("LLEN", key)), (items, len(items)), key)
@@ -175,21 +178,26 @@ class WholeKeysTest(FeedTest):
             self.assertEqual([story for key, story in stories.items() if client.call("TTL", key) == -1], spared)
 
     def test_delete_marks_are_invisible_and_go_when_the_regions_meet(self):
-        def marks():
-            return sum(status["baselines_waiting"] for status in self.cluster.statuses().values())
-
         self.cut()
         for key in ["absent", *TYPES]:
             run(self.eu, "SADD K a; DEL K; RPUSH K a; LPOP K", key)
         pipeline(self.eu, [write.format(kind, NEW).split() for kind, (write, _) in TYPES.items()])
-        self.assertEqual(marks(), len(TYPES) + 1)
+        self.assertEqual(self.marks(), len(TYPES) + 1)
         self.assertEqual([numbers(self.eu, kind, kind) for kind in TYPES], [[NEW]] * len(TYPES))
         self.assertEqual((self.eu.call("DBSIZE"), self.eu.call("KEYS", "a*")), (len(TYPES), []))
         self.by_command()
         self.assert_equal_to("eu-1")
         self.heal()
         self.assertEqual(self.conflicts(), {})
-        wait_until("the marks are gone", lambda: marks() == 0)
+        wait_until("the marks are gone", lambda: self.marks() == 0)
+
+    def test_the_mark_of_an_emptied_queue_is_not_polled_while_its_ttl_stays(self):
+        for command in ("RPUSH queue a", "EXPIRE queue 3600", "LPOP queue"):
+            run(self.eu, command)
+        wait_until("no node polls the mark", lambda: self.marks() == 0)
+        self.cut()
+        self.assertEqual(run(self.eu, "RPUSH queue b; TTL queue"), -1)
+        self.assertGreater(self.marks(), 0)
 
     def test_two_regions_create_a_member_and_the_increment_counts_last(self):
         self.cut()

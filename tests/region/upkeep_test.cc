@@ -139,7 +139,8 @@ TEST_CASE("upkeep: a baseline that found no room in the list is noted as soon as
   scrub.tick();  // The next round is hours away.
   region::OldBaselines& waiting = at.node.held.old_baselines;
   const Bytes other_row = crdt::row_key(crdt::key_prefix({}, "other"), crdt::total_row(at.dot.actor));
-  while (waiting.size() < region::OldBaselines::kMax) waiting.note(other_row, 1);
+  while (waiting.size() < region::OldBaselines::kMax)
+    waiting.note(other_row + std::to_string(waiting.size()), 1);
   at.merge(*crdt::counters::add(at.own().data(), "n", 1, {at.dot.actor, 1}, {})->delta);
   at.merge(*at.own().data().del("n", {at.dot.actor, 2}, {})->delta);
   const uint64_t checked = at.node.work.counted.rows_checked;
@@ -154,12 +155,21 @@ TEST_CASE("upkeep: a baseline that found no room in the list is noted as soon as
   CHECK(waiting.size() == 1);
 }
 
+TEST_CASE("upkeep: a row's baseline is noted twice, only the latest note waits", "[region]") {
+  region::OldBaselines waiting;
+  for (const uint64_t which : {1U, 2U}) waiting.note(crdt::partition_begin({}), which);
+  waiting.gather({}, {});
+  REQUIRE(waiting.size() == 1);
+  REQUIRE(waiting.note_horizon({}, {}, {}, {}));
+  CHECK(waiting.take({}, 1).at(0).which == 2);
+}
+
 TEST_CASE("upkeep: the search of a partition whose baselines must wait leaves room for other partitions",
           "[region]") {
   region::OldBaselines waiting;
   const auto note = [&](PartitionId partition, size_t count) {
     const Bytes row = crdt::partition_begin(partition);
-    for (size_t i = 0; i < count; ++i) waiting.note(row, 1);
+    for (size_t i = 0; i < count; ++i) waiting.note(row + std::to_string(i), 1);
   };
   constexpr PartitionId kBlocked{1}, kOther{2};
   constexpr size_t kOfBlocked = region::OldBaselines::kMax / 3;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <unordered_set>
 #include <utility>
 
 #include "crdt/base/canary.h"
@@ -29,7 +30,13 @@ std::vector<PartitionId> OldBaselines::partitions() const {
 void OldBaselines::gather(PartitionId partition, const crdt::DotSet& clock) {
   const auto at = partitions_.find(partition);
   if (at == partitions_.end() || !at->second.gathered.empty() || at->second.noted.empty()) return;
-  at->second.gathered = std::exchange(at->second.noted, {});
+  // Only a row's latest note counts. Each note of a busy queue's delete mark would otherwise renew itself.
+  const std::vector<One> noted = std::exchange(at->second.noted, {});
+  std::unordered_set<BytesView> rows(noted.size());
+  std::copy_if(noted.rbegin(), noted.rend(), std::back_inserter(at->second.gathered),
+               [&rows](const One& one) { return rows.insert(one.row_key).second; });
+  std::ranges::reverse(at->second.gathered);
+  size_ -= noted.size() - rows.size();
   at->second.seen = clock;
 }
 
