@@ -29,6 +29,7 @@ namespace {
 constexpr uint64_t kMapBytesUsual = uint64_t{256} << 30;  // address space, not memory
 constexpr uint64_t kReservedWrites = 2;
 constexpr uint64_t kReserveStep = 1u << 20;
+constexpr uint64_t kAmpleFreeBytes = 1u << 30;
 constexpr uint64_t kEmptyTableShare = 64;  // A table below this part of a memtable counts as nearly empty.
 constexpr uint64_t kFileMapBytes = 64u << 10;  // A file's block count includes its extent metadata.
 
@@ -406,8 +407,9 @@ bool LmdbTable::reserve(uint64_t largest) {
   if (!has_space(impl_->path, more - std::min(reserved, more))) return false;
   mdb_filehandle_t file;
   if (mdb_env_get_fd(impl_->env, &file) != 0) return true;
-  // Deletes could free nothing in a nearly empty table, so its reserve must only fit on the disk.
-  const uint64_t allocated = end < largest / kEmptyTableShare ? kReserveStep : more;
+  // A nearly empty table leaves its reserve unallocated, as long as the disk is far from full.
+  const bool defers = end < largest / kEmptyTableShare && has_space(impl_->path, more + kAmpleFreeBytes);
+  const uint64_t allocated = defers ? kReserveStep : more;
   const bool taken =
       ::fallocate(file, FALLOC_FL_KEEP_SIZE, static_cast<off_t>(end), static_cast<off_t>(allocated)) == 0;
   if (taken) impl_->reserved_end = std::max(impl_->reserved_end, end + allocated);
