@@ -1,10 +1,13 @@
 #include "region/http/protocol/head.h"
 
 #include <algorithm>
+#include <boost/version.hpp>
 #include <cstdio>
 #include <span>
 
+#if BOOST_VERSION < 108100  // In later versions, Beast's own views convert to std::string_view.
 #define BOOST_BEAST_USE_STD_STRING_VIEW
+#endif
 #include <boost/beast/http/empty_body.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/status.hpp>
