@@ -25,6 +25,12 @@ LARGE = 16 << 20
 BEGUN = b"\x16\x03\x01\x02\x00\x01\x00"
 
 
+def sign_as_expired(certificate, key):
+    """OpenSSL 3.5 refuses a negative number of days, so the certificate is signed in the past."""
+    subprocess.run(["faketime", "-f", "-2d", "openssl", "x509", "-in", certificate, "-signkey", key, "-days", "1",
+                    "-out", certificate], check=True, capture_output=True, timeout=60)
+
+
 def openssl(*words):
     subprocess.run(["openssl", *words], check=True, capture_output=True, timeout=60)
 
@@ -209,11 +215,11 @@ class EncryptedTest(ClusterTest):
         with self.assertRaisesRegex(ssl.SSLError, "(?i)no.application.protocol"):
             self.connect(context=page)
         over = self.make_certificate("over")
-        openssl("x509", "-in", over[0], "-signkey", over[1], "-days", "-1", "-out", over[0])
+        sign_as_expired(over[0], over[1])
         with self.redis(ssl_certfile=over[0], ssl_keyfile=over[1], username="dev", password=self.password()) as client:
             self.assertTrue(client.ping())
         expired = self.make_certificate("expired", key=self.shop[1])
-        openssl("x509", "-in", expired[0], "-signkey", expired[1], "-days", "-1", "-out", expired[0])
+        sign_as_expired(expired[0], expired[1])
         self.assertIn("NOAUTH", self.redis_cli("--cert", expired[0], "--key", expired[1], "get", "shop:a"))
         stranger = self.make_certificate("stranger")
         with self.redis(ssl_certfile=stranger[0], ssl_keyfile=stranger[1]) as client:
