@@ -60,6 +60,12 @@ class Help:
             yield from subcommand.tree()
 
 
+def with_plain_default(line: str) -> str:
+    """CLI11 2.4 prints a default as "UINT [3] ", and 2.1 as "UINT=3". Returns the line in the notation of 2.1."""
+    line = re.sub(r"^(  \S+(?: \S+)+?) \[(\S+)\](?=  | $)", r"\1=\2", line)
+    return re.sub(r"(?<=\S)  (?=Excludes:|Needs:|REQUIRED|\.\.\.)", " ", line)
+
+
 def parse(command: str, text: str) -> Help:
     """Entries are indented by two blanks. Their text follows on the line or, deeper, on the next ones."""
     page = Help(command)
@@ -74,7 +80,7 @@ def parse(command: str, text: str) -> Help:
         if re.fullmatch(r"[A-Z][a-z]+:", line):
             entries = page.sections.setdefault(line[:-1], [])
         elif re.match(r" {2}\S", line):
-            name, _, explained = line.strip().partition("  ")
+            name, _, explained = with_plain_default(line).strip().partition("  ")
             entries.append(Entry(name.removesuffix("="), explained.strip()))
         elif line.startswith("   ") and entries:
             entries[-1] = Entry(entries[-1].name, (entries[-1].text + " " + line.strip()).strip())
