@@ -39,8 +39,8 @@ Result<std::unique_ptr<DiskStore>> DiskStore::open(const DiskStoreOptions& optio
                  "the cluster's digest has to be a printable word, found \"" + options.cluster + "\""};
   Result<Directory> directory = Directory::open(options.directory, {options.cluster, options.node});
   if (!directory) return directory.error();
-  auto table =
-      LmdbTable::open(directory->rows_path(), {options.map_bytes, options.memtable_bytes, options.faults});
+  auto table = LmdbTable::open(directory->rows_path(), {options.map_bytes, options.memtable_bytes,
+                                                        options.faults, options.defers_reserve});
   if (!table) return table.error();
   const Result<uint64_t> incarnation = random_number();
   if (!incarnation) return incarnation.error();

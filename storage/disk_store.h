@@ -23,6 +23,8 @@ struct DiskStoreOptions : LoggedStoreOptions {
   NodeNumber node{};
   uint64_t map_bytes = 0;              // address space of LMDB to begin with; 0 = as much as is sensible
   const DiskFaults* faults = nullptr;  // tests only
+  // A nearly empty store then allocates no reserve, so deletes may fail if other programs fill the disk.
+  bool defers_reserve = false;
 };
 
 class DiskStore final : public LoggedStore {

@@ -1,5 +1,6 @@
 // Reads the daemon's settings, keys, users and certificates, and opens its store.
 
+#include <cstdlib>
 #include <filesystem>
 
 #include "region/io/config/kept_users.h"
@@ -145,6 +146,7 @@ Refusal open_store(const DaemonOptions& options, Daemon& daemon) {
                          : storage::Durability::strict;
   store.memtable_bytes = daemon.topology.memtable_bytes;
   store.staggers_checkpoints = true;
+  store.defers_reserve = std::getenv("ATOLL_DEV_NODE") != nullptr;  // `atoll dev` sets this variable.
   // Unreachable nodes and regions catch up from the log, so it is as large as the replication backlog.
   store.log_bytes_max = daemon.topology.outbox_bytes_max;
   auto opened = storage::DiskStore::open(store);

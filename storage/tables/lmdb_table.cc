@@ -71,7 +71,7 @@ struct LmdbTable::Impl {
   // This mask gives the page of an address. It is 0 if the map may not be aligned to the file's pages.
   uintptr_t page_mask = 0;
   uint64_t reserved_end = 0;  // the file offset up to which disk space is allocated
-  bool is_reserve_known = false;
+  bool is_reserve_known = false, defers_reserve = false;
   LogPosition checkpoint;
   std::string path;
   const DiskFaults* faults = nullptr;
@@ -215,6 +215,7 @@ Result<std::unique_ptr<LmdbTable>> LmdbTable::open(const std::string& directory,
   auto impl = std::make_unique<Impl>();
   impl->path = directory;
   impl->faults = options.faults;
+  impl->defers_reserve = options.defers_reserve;
   impl->runs_bytes = options.runs_bytes;
   impl->compactor =
       std::make_unique<LmdbCompactor>(directory, impl->tables, options.runs_bytes, options.faults);
@@ -407,8 +408,9 @@ bool LmdbTable::reserve(uint64_t largest) {
   if (!has_space(impl_->path, more - std::min(reserved, more))) return false;
   mdb_filehandle_t file;
   if (mdb_env_get_fd(impl_->env, &file) != 0) return true;
-  // A nearly empty table leaves its reserve unallocated, as long as the disk is far from full.
-  const bool defers = end < largest / kEmptyTableShare && has_space(impl_->path, more + kAmpleFreeBytes);
+  // A nearly empty table may leave its reserve unallocated, as long as the disk is far from full.
+  const bool defers = impl_->defers_reserve && end < largest / kEmptyTableShare &&
+                      has_space(impl_->path, more + kAmpleFreeBytes);
   const uint64_t allocated = defers ? kReserveStep : more;
   const bool taken =
       ::fallocate(file, FALLOC_FL_KEEP_SIZE, static_cast<off_t>(end), static_cast<off_t>(allocated)) == 0;

@@ -17,6 +17,7 @@ class LmdbTable final : public Table {
     uint64_t map_bytes = 0;              // address space to begin with; 0 = as much as is sensible
     size_t runs_bytes = 8u << 20;        // rows in memory before they go into the tree, and as many meanwhile
     const DiskFaults* faults = nullptr;  // tests only
+    bool defers_reserve = false;         // See DiskStoreOptions.
   };
   // Opens or creates the environment in an existing directory. Syncs it: what an earlier process had written
   // and not synced counts from now on.

@@ -143,6 +143,7 @@ TEST_CASE("disk store: an empty table gets rows, only then is its whole reserve 
   TemporaryDirectory dir;
   DiskStoreOptions options = small_options(dir.path());
   options.memtable_bytes = 8U << 20;
+  options.defers_reserve = true;
   const auto allocated_mib = [&] {
     struct stat file {};
     REQUIRE(::stat((dir.path() + "/rows/data.mdb").c_str(), &file) == 0);

@@ -222,6 +222,9 @@ int run_command(const std::vector<std::string>& words, ShellState* shell) {
 
 int main(int argc, char** argv) {
   atolldb::region::fill_standard_descriptors();
+  // This command starts only development nodes. They get no option for that, which older versions would
+  // refuse.
+  setenv("ATOLL_DEV_NODE", "1", 0);
   const atolldb::tools::PlainStream messages(std::cerr);
   std::optional<atolldb::tools::PlainStream> shown;
   if (isatty(STDOUT_FILENO) == 1) shown.emplace(std::cout);
