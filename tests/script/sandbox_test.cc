@@ -18,7 +18,11 @@ TEST_CASE("sandbox: a script would never end, it is told so and has written noth
       GENERATE(from_range(std::begin(testing::kEndlessScripts), std::end(testing::kEndlessScripts)));
   INFO(script);
   rig.slice = GENERATE(uint64_t{1'000}, UINT64_MAX);
-  CHECK_THAT(rig.run(script), StartsWith("-TOOLARGE the script has used up its 100000 steps"));
+  const bool returns_cycle =
+      BytesView(script).ends_with("t, t return t") || BytesView(script).ends_with("{t, t} return t");
+  CHECK_THAT(rig.run(script),
+             StartsWith(returns_cycle ? "-TOOLARGE the script's reply"
+                                      : "-TOOLARGE the script has used up its 100000 steps"));
   CHECK(rig.site.rows.rows.empty());
   CHECK(rig.run("return 1") == ":1\r\n");
 }

@@ -397,7 +397,9 @@ bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits:
   if (may_be_cancelled(term_, last) || may_be_cancelled(term_, request)) return false;
   if (wants_further_copies(term_, last) || wants_further_copies(term_, request)) return false;
   if (batch.draft().has_writes() && waits_.must_wake_between(last, request)) return false;
-  if (open.feeds_blocked_clients && (may_take_from_woken(request) || reads_key(request.op))) return false;
+  if (open.feeds_blocked_clients && (may_take_from_woken(request) || reads_key(request.op)) &&
+      !canary(Canary::batch_hides_pushed_item))
+    return false;
   // Each update of a bitmap writes the whole value, so reads of bits and renewals of the TTL do not end a
   // batch.
   if (has_trait(earlier.front().waiter.request.op, op_table::kOnStringBytes))
