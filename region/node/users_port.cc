@@ -60,10 +60,16 @@ void UsersPort::read(const region::Request& request, region::Response& response)
 }
 
 void UsersPort::change(const region::ReplyTo& to, const region::Request& request) {
-  replica_.handle_request(node_.state().now.monotonic, request, [this, to](region::Response&& response) {
+  const auto reply = [this, to](region::Response&& response) {
     response.node = node_.state().self;
     node_.work().out.reply(to, std::move(response));
-  });
+  };
+  // A region that does not serve can leave the cluster at any moment, with the only copies of the change.
+  if (!node_.state().region_serves())
+    return reply(region::rejected(Errc::unavailable,
+                                  "region " + node_.state().home().name +
+                                      " is being added or removed; change the users in another region"));
+  replica_.handle_request(node_.state().now.monotonic, request, reply);
 }
 
 Status UsersPort::handle_message(NodeNumber from, BytesView message) {

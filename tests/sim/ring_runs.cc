@@ -466,6 +466,24 @@ void departure_with_revocation(uint64_t seed) {
   expect(digits_of_shop(region::decode_users(users).value()) == "b", "a revoked password is valid");
 }
 
+// Undoing an arrival waits for nothing, so the new region must not hold an acknowledged change alone.
+void arrival_with_revocation(uint64_t seed) {
+  WorldOptions options = ReplicaStage::options(seed, 2);
+  options.spare_regions = 1;
+  ReplicaStage s(options);
+  s.call(s.x,
+         {.op = region::Op::merge_users, .value = region::UserSet::founded(shop_with("ab"), 1).encode()});
+  expect(s.world.apply(s.world.topology(), 0), "the file with the new region is refused");
+  s.world.apply_again();
+  s.world.run_for(Duration::seconds(5));
+  const auto revoke = [&] {
+    s.call(s.world.machine(1, 0), change_users_request(shop_with("ab"), shop_with("b")));
+  };
+  expect(what_fails(revoke).has_value(), "a region that has not opened acknowledges a revocation");
+  expect(follow_steps(s.world, {}), "the new region does not open");
+  revoke();
+}
+
 using RingRun = void (*)(uint64_t);
 const std::map<std::string, RingRun, std::less<>>& all_ring_runs() {
   static const std::map<std::string, RingRun, std::less<>> kRuns{
@@ -487,6 +505,7 @@ const std::map<std::string, RingRun, std::less<>>& all_ring_runs() {
       {"ring: arrival after a lost update", arrival_after_lost_update},
       {"ring: departure with a restart", departure_with_restart},
       {"ring: departure with a damaged row", departure_with_damaged_row},
+      {"ring: arrival with a revocation", arrival_with_revocation},
       {"ring: departure with a revocation", departure_with_revocation},
       {"ring: departure with hints", departure_with_hints}};
   return kRuns;
