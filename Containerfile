@@ -24,8 +24,10 @@ RUN ninja -C /build atolld atoll -j "${JOBS:-$(awk -v cores="$(nproc)" \
 
 FROM toolchain AS assembled
 COPY --from=compiled /build/atolld /build/atoll /programs/
-COPY LICENSE tools/container/assemble tools/container/atoll-entrypoint tools/container/atoll-health /container/
-RUN bash /container/assemble /programs /image
+COPY LICENSE /src/
+COPY tools/bundle /src/tools/bundle
+COPY tools/container /src/tools/container
+RUN bash /src/tools/container/assemble /programs /image
 
 FROM scratch
 COPY --from=assembled /image /
