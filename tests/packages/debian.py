@@ -1,6 +1,7 @@
 """A bare Debian in a folder, for tests of the packages."""
 
 import os
+import platform
 import shutil
 import subprocess
 from pathlib import Path
@@ -17,6 +18,21 @@ def build_packages(source: Path, revision: str, out: Path) -> None:
     version = subprocess.check_output([programs / "atoll", "--version"], text=True).split()[1]
     out.mkdir()
     subprocess.run([source / "tools/debian/pack", out.parent, version + "-" + revision, out, programs], check=True)
+
+
+def build_archive(source: Path, out: Path, arch: str = "") -> Path:
+    """ATOLL_PROGRAMS applies unless `arch` is given. The archive needs glibc 2.34 only if Debian 12 builds it."""
+    options = ["--arch", arch] if arch else []
+    if not arch and "ATOLL_PROGRAMS" in os.environ:
+        options += ["--programs", os.environ["ATOLL_PROGRAMS"]]
+    if not runs_on_debian_12():
+        options += ["--glibc", platform.libc_ver()[1]]
+    subprocess.run([str(source / "tools/archive"), *options, str(out)], check=True)
+    return next(out.glob("*.tar.gz"))
+
+
+def runs_on_debian_12() -> bool:
+    return platform.freedesktop_os_release().get("VERSION_CODENAME") == "bookworm"
 
 
 class Debian:

@@ -9,3 +9,9 @@ test('packages booted', python3, args: [files('booted_test.py'), meson.project_s
   suite: 'long', is_parallel: false, timeout: 3600)
 test('packages in three regions', python3, args: [files('three_regions_test.py'), meson.project_source_root()],
   suite: 'long', is_parallel: false, timeout: 3600)
+
+# These tests run the archives of tools/archive.
+test('archive', python3, args: [files('archive_test.py'), meson.project_source_root()],
+  suite: 'long', is_parallel: false, timeout: 3600)
+test('arm64', python3, args: [files('arm64_test.py'), meson.project_source_root()],
+  env: {'PYTHONPATH': meson.project_source_root() / 'tests/cluster'}, suite: 'long', is_parallel: false, timeout: 10800)
