@@ -268,7 +268,11 @@ class FeedStory {
         const uint32_t machine = world_.machine(reader.region, i);
         holders += has(machine) || (plan_.world.clones && has(world_.clone_of(machine))) ? 1 : 0;
       }
-      if (holders < world_.least_w() && world_.facts().find(reader.partition, dot) != nullptr)
+      // A fold also covers the updates that were lost with a given-up region (rule 38). No page shows them.
+      const Update* update = world_.facts().find(reader.partition, dot);
+      const bool is_lost = update == nullptr || (holders == 0 && faults_.lost(update->region) &&
+                                                 !world_.has_region(update->region));
+      if (holders < world_.least_w() && !is_lost)
         fail(reader, "sees the uncommitted update " + to_string(dot));
       return true;
     });
