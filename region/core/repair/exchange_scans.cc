@@ -246,9 +246,7 @@ bool Exchanges::is_late(const Serving& serving) const {
 
 // Gives up a scan whose updates do not commit, so that no receiver waits for a region without a quorum.
 bool Exchanges::give_up_if_late(const Partition& partition, const Serving& serving) {
-  // A newcomer that stands for election needs this sync before anything commits. It asks again as a member.
-  const bool awaits_receiver = serving.told && !serving.lost && partition.highest().node == serving.to;
-  if ((!is_late(serving) && !awaits_receiver) || may_end(partition, serving)) return false;
+  if (!is_late(serving) || may_end(partition, serving)) return false;
   told_uncommitted_.insert_or_assign(partition.id, *serving.told);
   if (serving.lost)
     node_.note(LogLevel::warn,
