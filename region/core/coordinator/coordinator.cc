@@ -299,7 +299,13 @@ void Coordinator::on_room() {
 }
 
 void Coordinator::on_merged() {
-  if (!term_.active || deposed()) return;
+  if (deposed()) return;
+  if (!term_.active) {
+    // The candidate has had to skip the key's further updates, so it asks for them without delay.
+    for (Follower& follower : term_.quorum.followers())
+      if (follower.open_promise) prepare(follower);
+    return;
+  }
   scheduler_.waits().release_held_back();
   commit_held();
 }
