@@ -77,6 +77,13 @@ TEST_CASE("simulator: W disks of a region are lost at once, all votes come back"
   run_until_reached({"lost disks", "kill"}, {Probe::too_few_kept_theirs});
 }
 
+// These seeds reach an undated feed index, an undone arrival with changed users, and a lagging candidate.
+TEST_CASE("simulator: seeds that have found faults, they stay clean", "[sim]") {
+  const uint64_t seed = GENERATE(1480361, 1481047, 1481698);
+  INFO("seed " << seed);
+  CHECK(run(draw_swarm(seed)).violation.value_or(Violation{}).what == "");
+}
+
 // The plan ends right after the invitations, so most machines join later.
 TEST_CASE("simulator: machines join after the faults, the joins end and new regions get their readers",
           "[sim]") {
