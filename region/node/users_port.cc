@@ -68,7 +68,8 @@ void UsersPort::change(const region::ReplyTo& to, const region::Request& request
   if (!node_.state().region_serves())
     return reply(region::rejected(Errc::unavailable,
                                   "region " + node_.state().home().name +
-                                      " is being added or removed; change the users in another region"));
+                                      " is being added or removed; change the users in another region"
+                                      " (`atoll access` takes --region)"));
   replica_.handle_request(node_.state().now.monotonic, request, reply);
 }
 
