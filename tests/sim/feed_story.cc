@@ -270,8 +270,9 @@ class FeedStory {
       }
       // A fold also covers the updates that were lost with a given-up region (rule 38). No page shows them.
       const Update* update = world_.facts().find(reader.partition, dot);
-      const bool is_lost = update == nullptr || (holders == 0 && faults_.lost(update->region) &&
-                                                 !world_.has_region(update->region));
+      const bool is_lost =
+          update == nullptr || (holders == 0 && world_.probes().count(Probe::fold) > 0 &&
+                                faults_.lost(update->region) && !world_.has_region(update->region));
       if (holders < world_.least_w() && !is_lost)
         fail(reader, "sees the uncommitted update " + to_string(dot));
       return true;
