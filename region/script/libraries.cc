@@ -96,6 +96,12 @@ uint64_t of_each_entry(lua_State* lua) {
   return lua_istable(lua, 1) ? shape_of(lua, 1).entries * kValueSteps : 0;
 }
 
+// The division takes a round for each bit by which the two numbers differ in magnitude.
+uint64_t of_remainder(lua_State* lua) {
+  const double bits = std::logb(lua_tonumber(lua, 1)) - std::logb(lua_tonumber(lua, 2));
+  return std::isfinite(bits) ? as_steps(bits) : 0;
+}
+
 // Lua's own function is the first upvalue, and has none itself.
 int call_original(lua_State* lua) { return lua_tocfunction(lua, lua_upvalueindex(1))(lua); }
 
@@ -304,6 +310,9 @@ void open_standard(lua_State* lua) {
              {"sort", sort_priced}});
   open_own(lua, luaopen_math, {});
   wrap(lua, {{"random", random_number}, {"randomseed", seed_random}});
+  wrap(lua, {{"fmod", priced<of_remainder>}});
+  lua_getfield(lua, -1, "fmod");
+  lua_setfield(lua, -2, "mod");  // Lua 5.1 also offers the function under this name.
   for (const char* name : {"acos", "asin", "atan", "atan2", "cos", "cosh", "exp", "log", "log10", "pow",
                            "sin", "sinh", "tan", "tanh"})
     wrap(lua, {{name, transcendental}});

@@ -22,7 +22,6 @@ OF_LUA = {"luaD_call", "luaD_poscall", "luaD_precall", "luaF_findupval", "luaH_g
           "luaS_newlstr", "luaX_next"}
 # Functions of the C library, by the file whose calls are metered, with the name that follows "metered_".
 OF_LIBC = {
-    "lmathlib": {"fmod": "fmod"},
     "lobject": {"strtod": "strtod"},
     "lstring": {"memcmp": "memcmp"},
     "lvm": {"__sprintf_chk": "sprintf", "pow": "pow", "strcoll": "strcoll"},

@@ -147,13 +147,6 @@ double metered_pow(double base, double exponent) {
   return std::pow(base, exponent);
 }
 
-// The division takes a round for each bit by which the two numbers differ in magnitude.
-double metered_fmod(double dividend, double divisor) {
-  const double bits = std::logb(dividend) - std::logb(divisor);
-  charge(kPowerSteps + (std::isfinite(bits) && bits > 0 ? static_cast<uint64_t>(bits) : 0));
-  return std::fmod(dividend, divisor);
-}
-
 }  // extern "C"
 
 }  // namespace atolldb::script
