@@ -396,10 +396,10 @@ bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits:
   // finish() refuses the whole batch of a cancelled write, so such a write runs alone.
   if (may_be_cancelled(term_, last) || may_be_cancelled(term_, request)) return false;
   if (wants_further_copies(term_, last) || wants_further_copies(term_, request)) return false;
-  if (batch.draft().has_writes() && waits_.must_wake_between(last, request)) return false;
-  if (open.feeds_blocked_clients && (may_take_from_woken(request) || reads_key(request.op)) &&
-      !canary(Canary::batch_hides_pushed_item))
-    return false;
+  const bool must_wake =
+      (batch.draft().has_writes() && waits_.must_wake_between(last, request)) ||
+      (open.feeds_blocked_clients && (may_take_from_woken(request) || reads_key(request.op)));
+  if (must_wake && !canary(Canary::batch_hides_pushed_item)) return false;
   // Each update of a bitmap writes the whole value, so reads of bits and renewals of the TTL do not end a
   // batch.
   if (has_trait(earlier.front().waiter.request.op, op_table::kOnStringBytes))

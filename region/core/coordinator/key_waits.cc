@@ -70,8 +70,7 @@ bool KeyWaits::stays_ahead_of_woken(const Waiter& waiter) const {
 bool KeyWaits::must_wake_between(const Request& last, const Request& next) const {
   const bool is_awaited =
       work_.awaited.has_waits(next.key) || (next.op == Op::del && work_.awaited.has_readers(next.key));
-  return is_awaited && !removes(last) && may_take_from_woken(next) &&
-         !canary(Canary::batch_hides_pushed_item);
+  return is_awaited && !removes(last) && may_take_from_woken(next);
 }
 
 bool KeyWaits::try_open() {
