@@ -11,7 +11,7 @@ namespace {
 
 constexpr size_t kShownBytesMax = 48;
 
-std::string quoted(std::string_view text) {
+std::string quoted_text(std::string_view text) {
   // Cut between characters, never inside one: UTF-8 continuation bytes are 10xxxxxx.
   const size_t shown = utf8_beginning(text, kShownBytesMax).size();
   std::string out = "\"";
@@ -45,7 +45,7 @@ std::string number_between(Range range) {
 std::string describe(const Value& value) {
   switch (value.kind) {
     case Value::Kind::text:
-      return quoted(value.text);
+      return quoted_text(value.text);
     case Value::Kind::integer:
       return std::to_string(value.integer);
     case Value::Kind::boolean:
@@ -91,7 +91,7 @@ void Section::allow(std::initializer_list<std::string_view> keys) const {
     std::string expected = listed(keys);
     if (const auto meant = nearest(entry.key, std::span(keys.begin(), keys.size())))
       expected += "; did you mean \"" + std::string(*meant) + "\"?";
-    fail(entry.place, "unknown key " + quoted(entry.key) + " in " + title_, expected);
+    fail(entry.place, "unknown key " + quoted_text(entry.key) + " in " + title_, expected);
   }
 }
 
