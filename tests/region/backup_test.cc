@@ -238,16 +238,48 @@ TEST_CASE("backup: a put-back comes back with its failed coordinator, only a con
   CHECK(world.call(other, {.op = Op::scard, .key = "k"}).number == (op == Op::put_back ? 2 : 1));
 }
 
-TEST_CASE("backup: the scrub has found rows missing, a dump of their partition is refused", "[region]") {
-  WorldOptions options = one_region(1);
+namespace {
+WorldOptions one_small_node(uint32_t partitions) {
+  WorldOptions options = one_region(partitions);
   options.nodes = options.n = options.r = options.w = 1;
   options.memtable_bytes = 16U << 10;
-  World world(options);
-  start(world);
-  const NodeNumber node = world.node(0, 0);
+  return options;
+}
+
+void write_until_checkpoint(World& world, NodeNumber node) {
   for (int i = 0; world.disk(node).row_keys().empty(); ++i)
     REQUIRE(world.set(node, std::to_string(i), Bytes(2'000, 'v')).outcome == Outcome::done);
   world.run_for(Duration::seconds(5));
+}
+}  // namespace
+
+TEST_CASE("backup: a key of version 0.4 has the name of a reply record, it never looks absent", "[region]") {
+  World world(one_small_node(2));
+  start(world);
+  const NodeNumber node = world.node(0, 0);
+  const Placement& placement = world.topology().placement;
+  Key key;
+  KeyPlace old;
+  for (int i = 0; i == 0 || placement.place(key).hash == old.hash; ++i) {
+    key = unmarked_record_of(Key(std::to_string(i)), "\200ghijklmnopqrstu");
+    old = {placement.partition_of_key(key), siphash24(placement.seed, key.bytes())};
+  }
+  write_until_checkpoint(world, node);
+  REQUIRE(world.call(node, {.op = Op::get, .key = key}).outcome == Outcome::done);
+  world.disk(node).copy_row(world.disk(node).row_keys().front(),
+                            crdt::row_key(crdt::key_prefix(old, key), crdt::string_row()));
+  const region::Request get{.op = Op::get, .key = key};
+  region::Request local = get;
+  local.local = true;
+  for (const region::Request& request : {get, local, dump_of(world, {}, raw(old.partition))})
+    CHECK_THAT(world.call(node, request).message, Catch::Contains("a key of version 0.4"));
+}
+
+TEST_CASE("backup: the scrub has found rows missing, a dump of their partition is refused", "[region]") {
+  World world(one_small_node(1));
+  start(world);
+  const NodeNumber node = world.node(0, 0);
+  write_until_checkpoint(world, node);
   world.kill(node);
   REQUIRE(world.disk(node).lose_row(world.disk(node).row_keys().front()));
   start(world);

@@ -161,6 +161,10 @@ bool VirtualDisk::damage_row_key(BytesView row_key, size_t bit) {
   return true;
 }
 
+void VirtualDisk::copy_row(const Bytes& from, const Bytes& to) {
+  table_bytes_ += row_bytes(to.size(), rows_.emplace(to, rows_.at(from)).first->second.value.size());
+}
+
 bool VirtualDisk::lose(Rows& rows, BytesView key) {
   const auto row = rows.find(key);
   if (row == rows.end()) return false;

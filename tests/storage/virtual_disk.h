@@ -52,6 +52,8 @@ class VirtualDisk {
   bool damage_row_key(BytesView row_key, size_t bit);
   // Rows with from <= key < to are gone, and the table says so from the next start on: Store::rows_damaged().
   void lose_rows(const Bytes& from, const Bytes& to);
+  // Stores a row under a second key, too.
+  void copy_row(const Bytes& from, const Bytes& to);
   // A row is gone without a trace.
   bool lose_row(BytesView row_key);
   // The same of what stands beside the rows.

@@ -9,6 +9,7 @@
 #include "region/core/coordinator/move_steps.h"
 #include "region/core/coordinator/retries.h"
 #include "region/core/coordinator/watch_tokens.h"
+#include "region/core/operations/checked_write.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/reads.h"
 #include "region/request/dispatch.h"
@@ -79,6 +80,9 @@ void Coordinator::execute(const Request& request, const ReplyTo& to, Instant dea
                                     " was asked for, but a key has " + std::to_string(n) + " replicas");
   if (has_condition(request) && runs_on_draft(request.op))
     return term_.replies.send(to, rejected(takes_no_condition(request.op)));
+  if (has_record_shape(request.key))
+    if (const Status placed = check_not_displaced(term_.partition.data(), request.key); !placed)
+      return term_.replies.send(to, rejected(placed.error()));
   if (has_receipt_id(request))
     if (auto refusal = check_receipt_id(term_, request)) return term_.replies.send(to, std::move(*refusal));
   if (!request.seen.empty() && session_waits_.hold(request, to, deadline)) return;

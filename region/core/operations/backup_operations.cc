@@ -105,6 +105,7 @@ class DumpWalk {
       from = crdt::key_end(from);
     }
     while (!from.empty() && !has_ended()) from = walk(from);
+    if (!placed_) return placed_.error();
     if (lacks_name_)
       return {Errc::unavailable,
               "the name of a long key is missing, and no other replica has supplied it yet"};
@@ -182,6 +183,7 @@ class DumpWalk {
     rows_of_key_ = 1;
     work_ += key_weight(key) - 1;
     if (!selected) return true;
+    if (placed_) placed_ = check_not_displaced(partition_.data(), key);
     single_row_ = crdt::dump_single_row(data_, first, row);
     if (!single_row_) look_up_whole(key);
     return !has_ended();
@@ -274,6 +276,7 @@ class DumpWalk {
   Response page_;  // Its `value` is the next cursor, which is set when the page ends.
   size_t work_ = 0, bytes_ = 0;
   Bytes jump_to_;
+  Status placed_ = ok();
   bool lacks_name_ = false, has_long_key_ = false;
   // These fields describe the key that the walk is visiting.
   Bytes prefix_;

@@ -184,6 +184,23 @@ bool is_unmarked_record(crdt::Replica& data, KeyView key) {
   return rest.front() == kRecordHasReply || (rest.size() == 1 && rest.front() == kRecordLacksReply);
 }
 
+Status check_not_displaced(crdt::Replica& data, KeyView key) {
+  if (!has_record_shape(key) || data.placement().by_slots) return ok();
+  const KeyPlace old{data.partition(), siphash24(data.placement().seed, key.bytes())};
+  if (data.placement().place_stored(old.partition, key).hash == old.hash) return ok();
+  const crdt::KeyBounds bounds(old, key);
+  bool has_rows = false;
+  data.rows().walk(bounds.prefix(), bounds.end(), [&has_rows](BytesView, BytesView) {
+    has_rows = true;
+    return false;
+  });
+  if (!has_rows) return ok();
+  return {
+      Errc::version,
+      "found a key of version 0.4 that begins with \\xffatoll:reply:, which is now reserved; return to the "
+      "data from before the upgrade, and rename the key there"};
+}
+
 void add_written_context(const Request& transaction, const Dot& update, Response& response) {
   if (check_result_of(response) == CheckResult::ran)
     response.values[kCheckedContextAt] = context_of_one(update, transaction.key);

@@ -17,6 +17,9 @@ std::unique_ptr<TransactionCommands> begin_checked_write(std::unique_ptr<Transac
 
 // Returns whether a stored key is a reply record of format 12, which listings and backups omit.
 bool is_unmarked_record(crdt::Replica& data, KeyView key);
+// Fails if version 0.4 has stored the key by its own hash, although the key now has the place of a reply
+// record. The key would otherwise look absent.
+Status check_not_displaced(crdt::Replica& data, KeyView key);
 
 // Gives the response of a checked write that has just run the context of the string that `update` writes.
 void add_written_context(const Request& transaction, const Dot& update, Response& response);

@@ -53,7 +53,7 @@ void PartReader::read(ReplyTo&& from, const ReadKeys& asked, bool is_weak) {
 
 // Any outcome but `done` declines the key.
 Response PartReader::read_key(KeyView key, bool is_weak, Answer& answer) {
-  if (is_long(key) || is_own(key)) return declined();
+  if (is_long(key) || is_own(key) || has_record_shape(key)) return declined();
   Bytes memory = std::move(get_.key).bytes();
   get_.key = Key(std::move(memory.assign(key.bytes())), key.database());
   const KeyPlace place = node_.topology.placement.place(key);

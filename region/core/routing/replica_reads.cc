@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "region/core/operations/checked_write.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/core/state/cut_off.h"
@@ -84,7 +85,8 @@ std::optional<ReplicaReads::Refusal> ReplicaReads::read_here(const Job& job, boo
     partitions_.acceptor(job.partition).ask_for_lacking(node_.now.monotonic);
     return Refusal{Errc::unavailable, "this replica is behind its coordinator", *coordinator};
   }
-  Response response = execute_read(node_, *partition, job.request);
+  const Status placed = check_not_displaced(partition->data(), job.request.key);
+  Response response = placed ? execute_read(node_, *partition, job.request) : rejected(placed.error());
   if (node_.held.damaged.contains(job.partition)) return Refusal{Errc::unavailable, kBeingRepaired};
   const bool is_pinned = job.request.local && !job.request.forwarded;
   if (job.request.session && !is_pinned && response.outcome == Outcome::done)
