@@ -126,7 +126,7 @@ class Node {
   const HintStore& hints() const { return hints_.store(); }
   const Folding& folding() const { return folding_; }
   const Fitness& fitness() const { return fitness_; }
-  Status forget_earlier_disk() { return memory_.forget_earlier_disk(); }
+  Result<bool> forget_earlier_disk() { return memory_.forget_earlier_disk(); }
   // Returns how long TTLs will stand still here because of timestamps in the future, or 0 (rule 67).
   uint64_t expiry_stalled_ms() const;
   bool awaits_time() const { return memory_.awaits_time(); }

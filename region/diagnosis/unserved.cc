@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <span>
 #include <utility>
 
 #include "region/diagnosis/checks.h"
@@ -86,6 +87,16 @@ std::string find_unwritable(const topology::Topology& topology, const topology::
          joined(missing) + ", or lower w (`atoll topology apply` with --dead)";
 }
 
+// Returns whether all these replicas run, but cannot join until an operator acts.
+bool are_kept_from_joining(const topology::Topology& topology, std::span<const NodeNumber> replicas,
+                           const Reports& nodes) {
+  return std::ranges::all_of(replicas, [&](NodeNumber replica) {
+    return std::ranges::any_of(nodes, [&](const Json& node) {
+      return node.value("node", "") == topology.find(replica)->name && !node.value("why_joining", "").empty();
+    });
+  });
+}
+
 }  // namespace
 
 Unserved find_unserved(const topology::Topology& file, const Reports& nodes) {
@@ -100,7 +111,8 @@ Unserved find_unserved(const topology::Topology& file, const Reports& nodes) {
     for (uint32_t p = 0; p < topology.placement.partitions; ++p) {
       size_t answered = 0, say_so = 0;
       std::string why;
-      for (const NodeNumber replica : ring.replicas(PartitionId{static_cast<uint16_t>(p)})) {
+      const auto replicas = ring.replicas(PartitionId{static_cast<uint16_t>(p)});
+      for (const NodeNumber replica : replicas) {
         const auto answer = answers.find(topology.find(replica)->name);
         if (answer == answers.end() || !answer->second.has_reported) continue;
         ++answered;
@@ -108,7 +120,7 @@ Unserved find_unserved(const topology::Topology& file, const Reports& nodes) {
         if (const auto reason = answer->second.why.find(p); reason != answer->second.why.end())
           why = reason->second;
       }
-      if (answered == 0 || say_so < answered) continue;
+      if (answered == 0 ? !are_kept_from_joining(topology, replicas, nodes) : say_so < answered) continue;
       unserved.insert(p);
       if (!why.empty()) reasons[why].insert(p);
     }

@@ -302,8 +302,9 @@ class Engine::Impl {
     refuse_if_damaged(response);
   }
   void forget_disk(const region::Request& /*request*/, region::Response& response) {
-    response.found = node.state().own.earlier_disk_may_return;
-    if (const Status forgotten = node.forget_earlier_disk(); !forgotten)
+    if (const Result<bool> forgotten = node.forget_earlier_disk())
+      response.found = *forgotten;
+    else
       response = region::rejected(forgotten.error());
   }
   void repair_time(const region::Request& /*request*/, region::Response& response) {

@@ -6,8 +6,10 @@ lost memory and comes back from the others, and every acknowledged write is on a
 import os
 import random
 import re
+import subprocess
 
-from cluster import Cluster, ClusterTest, main
+from cluster import Cluster, ClusterTest, insist, main, wait_until
+from resp_client import Client
 
 MARKER = b"value of "  # in every text that the load writes (load.cc)
 SEED = 7
@@ -66,6 +68,24 @@ class Damage(ClusterTest):
             load.wait(200)
             self.assert_untouched(load.finish(), "us")
             self.assertEqual(self.count_in_log(cluster, "eu-2", "standing=lost"), 1)
+
+    def test_a_node_without_replicas_serves_older_values_only_with_consent(self):
+        with Cluster(regions="eu", nodes=1, partitions=4) as cluster:
+            with Client(cluster.port("eu-1")) as client:
+                for version in range(9):
+                    insist(client, "SET", "key", MARKER + b"%d" % version)
+            cluster.kill("eu-1")
+            segment = last_segment(cluster, "eu-1")
+            flip(segment, places(segment, MARKER + b"(?=4)"))
+            with subprocess.Popen([cluster.program, "dev", "start", "eu-1", "--dir", cluster.dir]):
+                wait_until("the node asks for consent", lambda: self.count_in_log(cluster, "eu-1", "forget-disk eu-1"))
+                status = cluster.run("status", "-t", cluster.topology, check=False)
+                self.assertEqual(status.returncode, 1)
+                self.assertIn("atoll node forget-disk eu-1", status.stdout + status.stderr)
+                with Client(cluster.port("eu-1")) as client:
+                    self.assertIsInstance(client.call("GET", "key"), Exception)
+                    cluster.run("node", "forget-disk", "eu-1", "-t", cluster.topology)
+                    self.assertEqual(insist(client, "GET", "key"), MARKER + b"3")
 
     @staticmethod
     def some(found, count):

@@ -110,8 +110,21 @@ void Memory::look_for_skipped_starts(const Partition& partition) {
   node_.note(LogLevel::warn, "this node has started from an outdated disk, and fetches its later writes");
 }
 
-Status Memory::forget_earlier_disk() {
-  if (!own_.earlier_disk_may_return) return ok();
+// Returns whether the disk has lost writes that no other node can supply. The node would answer with older
+// values, so it does not join, and leaves its log unchanged, until an operator accepts the loss.
+bool Memory::awaits_consent_to_loss() const {
+  if (joined_ || !lost_ || is_loss_accepted_ || !node_.held.damaged.empty()) return false;
+  return std::ranges::any_of(partitions_(), [this](const Partition* one) {
+    return !can_regain(*one) && !node_.rings.moves(one->id);
+  });
+}
+
+Result<bool> Memory::forget_earlier_disk() {
+  if (awaits_consent_to_loss()) {
+    is_loss_accepted_ = true;
+    return true;
+  }
+  if (!own_.earlier_disk_may_return) return false;
   if (own_.joining || own_.standing != Standing::vote)
     return {Errc::unavailable,
             "the node is still fetching its data, and may yet need its earlier disk; try again when `atoll "
@@ -119,7 +132,7 @@ Status Memory::forget_earlier_disk() {
   if (!node_.store.has_reserve()) return {Errc::full, "the node's disk is full; give the disk more space"};
   log_earlier_disk(EarlierDisk::forgotten);
   node_.note(LogLevel::info, "an operator has ruled out that an earlier disk of this node comes back");
-  return ok();
+  return true;
 }
 
 // Returns the region's highest watermark, including those learned from other coordinators of this region.
@@ -248,6 +261,10 @@ std::string Memory::waits_for() const {
     if (node_.configurations.disagrees(node) && (disk_start_ == 0 || gives_way_to(peer)))
       return node_.name_of(node) +
              " has another topology file: " + node_.configurations.find(node)->elsewhere;
+  if (awaits_consent_to_loss())
+    return "its disk has lost writes that no other node has; bring back an intact disk, or accept the loss "
+           "with `atoll node forget-disk " +
+           node_.name_of(node_.self) + "` and restore a backup";
   if (awaits_time())
     return "it cannot know the time; start more nodes, or check its clock and run `atoll node repair-time " +
            node_.name_of(node_.self) + "`";
@@ -280,7 +297,7 @@ void Memory::try_join() {
   if (!own_.joining || joined_) return;
   const Duration since = node_.now.monotonic - std::exchange(looked_, node_.now.monotonic);
   if (since > kAsleepAfter) began_ = began_ + since;  // Time spent suspended does not count as waiting.
-  if (!node_.store.has_reserve() || is_to_be_told()) return;
+  if (!node_.store.has_reserve() || is_to_be_told() || awaits_consent_to_loss()) return;
   const Duration age = node_.now.monotonic - began_;
   size_t witnesses = 0, against = 0;
   for (const auto& [node, peer] : peers_.all()) {
@@ -313,7 +330,7 @@ void Memory::try_join() {
       node_.note(LogLevel::info, "this node is of a new region, and fetches the data before it serves");
   }
   start_above_floors();
-  own_.earlier_disk_may_return = own_.earlier_disk_may_return || is_outdated_;
+  own_.earlier_disk_may_return = own_.earlier_disk_may_return || (is_outdated_ && !is_loss_accepted_);
   join(std::exchange(on_joining_, {}));
 }
 

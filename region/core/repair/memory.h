@@ -56,8 +56,9 @@ class Memory {
   bool regaining() const { return own_.standing == Standing::lost && !regaining_done_; }
   // More damaged rows were found while regaining(): these partitions are fetched from the beginning.
   void fetch_again(const std::set<PartitionId>& partitions, storage::Batch&& batch);
-  // An operator has ruled out that an earlier disk of this node comes back. Errc::unavailable, Errc::full.
-  Status forget_earlier_disk();
+  // An operator has ruled out that an earlier disk of this node comes back. Returns whether anything has
+  // waited for that disk. Errc::unavailable, Errc::full.
+  Result<bool> forget_earlier_disk();
   // After a jump of its start, a node learns of an outdated disk only by the updates of starts that it
   // skipped.
   void look_for_skipped_starts(const Partition& partition);
@@ -90,6 +91,7 @@ class Memory {
   bool gives_way_to(const Peer& peer) const;
   bool is_awaited_when_down(NodeNumber node) const;
   bool may_be_of_new_region() const;
+  bool awaits_consent_to_loss() const;
   bool awaits_word_of_data() const;
   bool awaits_word_of_history() const;
   std::vector<NodeNumber> missing_at_first_start() const;
@@ -126,7 +128,7 @@ class Memory {
   storage::Batch on_joining_;
   bool lost_ = false;
   bool is_outdated_ = false;  // A peer knows more of this node than its disk does.
-  bool is_vouched_for_ = false;
+  bool is_vouched_for_ = false, is_loss_accepted_ = false;
   uint32_t jumped_to_ = 0;
   crdt::Hlc marked_;               // the highest watermark of this region that another region has reported
   bool others_have_data_ = false;  // another region has said so

@@ -164,9 +164,7 @@ Status NodeDisk::recover() {
   // Partitions that the replay found corrupt are reset once this incarnation has joined (Node::check_news).
   const bool lost = standing_ == Standing::lost || node_.store.log_damaged() || !held_.damaged.empty();
   if (node_.store.log_damaged())
-    node_.note(LogLevel::warn,
-               "the write-ahead log is damaged, and writes that no other node has are lost remedy=\"check "
-               "the disk; without other replicas, restore a backup\"");
+    node_.note(LogLevel::warn, "the write-ahead log is damaged remedy=\"check the disk\"");
   own_.logged.start = start_;
   own_.logged.standing = lost ? Standing::lost : standing_;  // A checkpoint must not hide the corruption.
   // Peers detect an outdated disk by where its log ends (rule 15), so nothing is logged before joining.

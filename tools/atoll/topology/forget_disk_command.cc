@@ -48,7 +48,8 @@ void register_forget_disk(CLI::App& node, Globals& globals) {
   CLI::App& command = add_command(
       node, globals, "forget-disk",
       "Declare that a node's lost or replaced disk will never be used again, so that the cluster can shorten "
-      "its version vectors. Writes that only that disk holds are given up");
+      "its version vectors. Writes that only that disk holds are given up, and a node without replicas "
+      "serves again");
   const auto name = std::make_shared<std::string>();
   command.add_option("NAME", *name, "Name of the node")->required();
   command.callback([&globals, name] { globals.exit_status = run_forget_disk(globals, *name); });
