@@ -3,6 +3,7 @@ crdt_with_canaries = files(
   'replica/expiry.cc',
   'replica/expiry_anchors.cc',
   'replica/expiry_basis.cc',
+  'replica/expiry_closing.cc',
   'replica/expiry_removal.cc',
   'replica/key_rows.cc',
   'replica/key_state.cc',

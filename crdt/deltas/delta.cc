@@ -61,8 +61,11 @@ void keep_live(const Part& from, const Delta& other, const Part& part, std::vect
 void keep_timers(const Part& from, const Delta& other, const Part& part, std::vector<Timer>& timers) {
   for (const Timer& timer : from.timers) {
     const bool stands = find(part.live, timer.dot) != nullptr || find(part.timers, timer.dot) != nullptr;
-    if ((stands || !has_seen(other, part, timer.dot)) && find(timers, timer.dot) == nullptr)
+    if (!stands && has_seen(other, part, timer.dot)) continue;
+    if (const auto held = std::ranges::find(timers, timer.dot, &Timer::dot); held == timers.end())
       insert_sorted(timers, timer);
+    else if (timer.is_closed())
+      *held = timer;
   }
 }
 
@@ -176,7 +179,7 @@ bool journals(const std::vector<Part>& parts) { return std::ranges::any_of(parts
 bool only_removes(const Delta& delta) {
   return !delta.any_part([](const Part& part) {
     return part.name.tag != RowTag::journal &&
-           (!part.timers.empty() || std::ranges::any_of(part.live, &Live::is_added));
+           (part.adds_timer() || std::ranges::any_of(part.live, &Live::is_added));
   });
 }
 

@@ -37,12 +37,13 @@ void read_fold(Reader& reader, Delta& delta) {
 
 bool has_deadlines(const Part& part) { return Deadlines(part.live, part.timers).any(); }
 
-// A delta adds only its own values: its dots name every value that it brings, except superseded anchors.
+// A delta adds only its own values: its dots name every value that it brings, except superseded anchors
+// and closed timers.
 bool has_own_dots(const Delta& delta, const Part& part) {
   for (const Live& l : part.live)
     if (l.is_added() && !delta.dots.contains(l.dot)) return false;
   for (const Timer& timer : part.timers)
-    if (!delta.dots.contains(timer.dot)) return false;
+    if (!timer.is_closed() && !delta.dots.contains(timer.dot)) return false;
   return true;
 }
 

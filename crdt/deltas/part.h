@@ -2,6 +2,7 @@
 // A part of a delta: what one update does to one row (rule 1 of docs/internals/data-model.md). What was seen
 // and is not live in the part is void in the row.
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <vector>
@@ -29,6 +30,11 @@ struct Part {
   std::vector<Dot> after;  // of an item: its actors' adds before these, where they still count; sorted
   std::vector<Timer> timers;  // of a string; those that it leaves standing are named in `live`
 
+  bool adds_timer() const { return !std::ranges::all_of(timers, &Timer::is_closed); }
+  bool closes_timer() const {
+    return std::ranges::any_of(timers, &Timer::is_closed) ||
+           std::ranges::any_of(live, &Live::is_closed_timer);
+  }
   std::optional<Baseline> baseline_of(const Actor& actor) const {
     return baseline ? baseline : crdt::baseline_of(baselines, actor);
   }

@@ -13,6 +13,18 @@ namespace {
 // Indexing this many members takes about a millisecond. Each member reads and writes about so many nodes.
 constexpr size_t kUnindexedMembersMax = 256, kNodesOfIndexedMember = 4;
 constexpr size_t kFirstStoredBytesMax = 1024;
+
+// The draft may have closed its own timers, which cannot keep their provisional dots. The update therefore
+// omits the timers that the draft has closed, and then closes the stored timers again.
+void drop_newly_closed(const KeyRows& key, const RowName& name, Row& row) {
+  const Row stored = key.stored(name);
+  std::erase_if(row.live, [&](const Live& l) {
+    return l.is_closed_timer() && std::ranges::count(stored.live, l) == 0;
+  });
+  std::erase_if(row.timers, [&](const Timer& timer) {
+    return timer.is_closed() && std::ranges::count(stored.timers, timer) == 0;
+  });
+}
 }  // namespace
 
 Draft::Draft(const Replica& replica, KeyView key, const Dot& dot, DotSharing sharing, Meter meter)
@@ -36,6 +48,7 @@ void Draft::begin() {
   seen_.clear();
   after_.clear();
   writes_ = 0;
+  closes_timers_ = false;
   Rows& rows = *this;
   data_ = std::make_unique<Replica>(replica_.partition_, replica_.placement_, rows, 0);
   data_->copy_for_key(replica_, stored_.prefix());
@@ -190,6 +203,7 @@ void Draft::apply(const Delta& delta) {
     return true;
   });
   for (const Part& part : delta.parts) {
+    closes_timers_ = closes_timers_ || part.closes_timer();
     Part& seen = seen_[part.name];
     seen.name = part.name;
     if (part.context != Part::kNoContext) seen.context = 0;  // Context 0 is always the version vector.
@@ -258,13 +272,14 @@ Part Draft::part_for(const Part& seen) const {
     if (const auto before = before_own_adds(seen)) join_baseline(part.baselines, dot_.actor, *before);
 
   Row row = data_->hold({key_, stored_.prefix(), 0}, part.name).row;
+  if (closes_timers_) drop_newly_closed(stored_, part.name, row);
   const bool has_siblings = part.name.tag == RowTag::string || is_item_with_value(part.name.tag);
   const auto let_stand = [&](const Dot& dot) {
     const bool is_seen = part.extra.contains(dot) || (part.context == 0 && replica_.clock_.contains(dot));
     if (is_seen && has_siblings) crdt::let_stand(part, dot);
   };
   for (const Live& l : row.live)
-    if (l.superseded)
+    if (l.superseded && !l.is_field_timer)
       insert_sorted(part.live, l);
     else if (!is_own(l.dot) && (!l.is_total() || part.context == 0))
       let_stand(l.dot);
@@ -319,6 +334,7 @@ void give_final_dot(Delta& delta, const Dot& first, const Dot& dot) {
       if (part.name.tag != RowTag::scored) std::erase(l.basis, BasisWrite{dot});
     }
     for (Timer& timer : part.timers) {
+      if (!is_provisional(timer.dot)) continue;
       timer.dot = dot;
       if (!std::ranges::all_of(timer.names, is_provisional)) std::erase_if(timer.names, is_provisional);
       if (!timer.scope) continue;
@@ -344,6 +360,7 @@ std::optional<Delta> Draft::update(const Dot& dot) {
   for (Part& part : delta.parts)
     if (type_of(part.name.tag) != Type::none) data_type(part.name.tag).share_dot(writes, part, delta.parts);
   give_final_dot(delta, dot_, dot);
+  if (closes_timers_) close_early_timers(stored_, stored_.stored(string_row()), delta);
   unmark_beside_longer_timer(replica_, delta);
   delta.after = after_;
   return delta;

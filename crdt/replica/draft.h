@@ -98,7 +98,8 @@ class Draft final : private Rows {
   std::unique_ptr<Replica> data_;
   std::map<RowName, Part> seen_;  // for each row, the dots and baselines that the writes had seen
   std::vector<Part> prepared_;    // the parts that prepare_update() has built and taken out of `seen_`
-  DotSet after_;                  // the updates that the writes must follow
+  bool closes_timers_ = false;
+  DotSet after_;  // the updates that the writes must follow
   uint64_t writes_ = 0, passed_ = 0;
 };
 

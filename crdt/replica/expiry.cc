@@ -35,7 +35,7 @@ void leave_timers_of_rest(const KeyState& key, Delta& delta) {
   });
   const Lifetimes& of_key = key.lifetimes();
   for (const Timer& timer : of_key.timers())
-    if (timer.names.empty() && of_key.is_in_force(timer) && (counts || timer.of_items))
+    if ((timer.names.empty() || timer.is_closed()) && of_key.is_in_force(timer) && (counts || timer.of_items))
       let_stand(*find_part(delta, string_row()), timer.dot);
 }
 
@@ -233,28 +233,21 @@ bool would_end_next_life(const KeyState& key, const Timer& timer) {
 void leave_early_timers(const KeyState& key, Part& string) {
   const auto keeps_no_ttl = [](const Live& l) { return !l.basis.empty() && l.until_ms == kNever; };
   if (std::ranges::none_of(string.live, keeps_no_ttl)) return;
-  for (const Timer& timer : key.lifetimes().timers())
-    if (timer.names.empty() && !timer.of_items && has_overtaken_anchor(key, timer))
-      let_stand(string, timer.dot);
+  for (const Timer& timer : key.lifetimes().timers()) {
+    if (!timer.names.empty() || timer.of_items || !has_overtaken_anchor(key, timer)) continue;
+    std::erase_if(string.timers, [&](const Timer& closed) { return closed.dot == timer.dot; });
+    let_stand(string, timer.dot);
+  }
 }
 
-// Returns the timers that a write removes when it creates the key, because they would end the new data. If
-// items that a timer has seen may still arrive, the timer stays, and a delete mark protects the new data.
-std::vector<Dot> end_earlier_life(const KeyState& key, const Row& string, bool increments, Delta& delta) {
+// Returns the timers that a write removes when it creates the key, because they would end the new data.
+std::vector<Dot> timers_of_earlier_life(const KeyState& key, const Row& string, bool increments,
+                                        bool renews) {
   const bool has_marks = key.replica().origin().records_basis;
-  const bool renews = !deletes_key(delta) && key.replica().read_time().keeps_expired();
   std::vector<Dot> replaced;
   for (const Timer& timer : string.timers) {
     const bool reaches = timer.names.empty() ? would_end_next_life(key, timer) : increments && !has_marks;
-    if (!reaches || (renews && !key.lifetimes().is_in_force(timer))) continue;
-    // Beside a passed timer, a mark would bring that timer's dependents back.
-    if (!has_marks || !renews || !timer.scope || key.clock().covers(timer.scope->seen) ||
-        has_passed_timers(key)) {
-      replaced.push_back(timer.dot);
-    } else if (std::ranges::none_of(delta.parts, is_delete_mark)) {
-      delta.parts.push_back(delete_mark(delta.dot()));
-      sort_parts(delta.parts);
-    }
+    if (reaches && (!renews || key.lifetimes().is_in_force(timer))) replaced.push_back(timer.dot);
   }
   return replaced;
 }
@@ -274,6 +267,8 @@ TimerScope scope_of_timer(const KeyState& key, const std::vector<const Timer*>& 
     if (scope.renews && key.lifetimes().timers_have_ended(RowTag::total, key.stored(total.name).live.front()))
       scope.renews = false;
   }
+  for (const Timer* timer : replaced)
+    if (timer->scope && key.replica().origin().records_basis) scope.seen.join(awaited_by(key, *timer->scope));
   if (key.string().live.empty()) choose_anchor(key, own, scope);
   return scope;
 }
@@ -318,9 +313,10 @@ void keep_timers(const KeyRows& key, const Row& string, const std::vector<Dot>& 
   };
   std::vector<Dot> stand;
   for (const Timer& timer : string.timers) {
+    const bool stands = find(part->live, timer.dot) != nullptr;
     const bool waits = timer.names.empty()
-                           ? find(part->live, timer.dot) != nullptr || (!string.context.empty() && !ends)
-                           : !std::ranges::all_of(timer.names, is_void);
+                           ? stands || (!string.context.empty() && !ends)
+                           : (stands && timer.is_closed()) || !std::ranges::all_of(timer.names, is_void);
     if (waits && !std::ranges::binary_search(replaced, timer.dot)) stand.push_back(timer.dot);
   }
   for (const Timer& timer : string.timers)
@@ -380,7 +376,7 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
   const bool renews = !deletes_key(delta) && replica.read_time().keeps_expired();
   if (with_context) leave_timers_of_rest(key, delta);
   const std::vector<Dot> replaced =
-      begins ? end_earlier_life(key, string, increments, delta) : std::vector<Dot>();
+      begins ? timers_of_earlier_life(key, string, increments, renews) : std::vector<Dot>();
   if (renews) {
     renew(key, string, begins, delta);
   } else if (!deletes_key(delta)) {
@@ -390,6 +386,8 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
   if (with_context && overwrites) leave_extensions(key, string, *find_part(delta, string_row()));
   if (overwrites) leave_early_timers(key, *find_part(delta, string_row()));
   if (renews) keep_anchors(key, string, delta);
+  if (replica.origin().records_basis && (!string.timers.empty() || key.has_item_rows()))
+    close_early_timers(key, string, delta);
 }
 
 // A string that has never had a TTL gets no mark, and at most a basis.
@@ -403,7 +401,7 @@ void mark_kept_ttl(const Replica& replica, Delta& delta) {
   for (const Live& l : key.string().live)
     if (l.keeps_ttl()) since_ms = std::min(since_ms, l.since_ms);
   for (const Timer& timer : key.lifetimes().timers())
-    if (key.has_value() && !timer.of_items && key.lifetimes().is_in_force(timer))
+    if (key.has_value() && !timer.of_items && !timer.is_closed() && key.lifetimes().is_in_force(timer))
       since_ms = std::min(since_ms, timer.since.wall_ms());
   if (since_ms != kNever) value->since_ms = since_ms;
   give_basis_to_string(key, *value);
@@ -418,7 +416,8 @@ void unmark_beside_longer_timer(const Replica& replica, Delta& delta) {
   if (value == part->live.end() || !value->keeps_ttl()) return;
   const Row string = KeyState(replica, delta.key, KeyState::to_read).stored_string();
   for (const Timer& timer : string.timers)
-    if (!timer.of_items && timer.until_ms > value->until_ms && find(part->live, timer.dot) != nullptr)
+    if (!timer.of_items && !timer.is_closed() && timer.until_ms > value->until_ms &&
+        find(part->live, timer.dot) != nullptr)
       value->since_ms = 0;
 }
 
@@ -449,7 +448,7 @@ void add_timer(const Replica& replica, Delta& delta, uint64_t until_ms, Hlc hlc)
   auto string = std::ranges::lower_bound(delta.parts, string_row(), {}, &Part::name);
   if (string == delta.parts.end() || string->name != string_row())
     string = delta.parts.insert(string, Part{.name = string_row()});
-  string->timers.push_back(std::move(timer));
+  insert_sorted(string->timers, std::move(timer));
 }
 
 // The update changes only the string row, and keeps all visible values. The new timer replaces the unexpired
@@ -480,6 +479,9 @@ Result<Mutation> set_deadline(const Replica& replica, KeyView name, uint64_t unt
     if (!key.lifetimes().is_in_force(before) || before.of_items != timer.of_items ||
         (siblings.empty() && !std::ranges::all_of(before.names, is_seen)))
       continue;
+    // With the `since` of a closed timer, the new timer would revive values that have expired after the
+    // delete.
+    if (before.is_closed() && (key.expired() || has_passed_timers(key))) continue;
     replaced.push_back(before.dot);
     predecessors.push_back(&before);
     part.extra.insert(before.dot);

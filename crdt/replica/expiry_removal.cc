@@ -52,7 +52,8 @@ std::optional<Delta> remove_portion_of_totals(const KeyState& key, RowTag tag, c
 // have not arrived, is polled, because it can go once the missing updates arrive or turn out to be lost.
 uint64_t next_look(const KeyState& key, const Timer& timer, uint64_t now_ms) {
   const bool is_alone = key.type() == Type::none;
-  if (!key.lifetimes().is_in_force(timer) || (is_alone && !timer.names.empty())) return now_ms + kLookAgainMs;
+  if (!key.lifetimes().is_in_force(timer) || (is_alone && (!timer.names.empty() || timer.is_closed())))
+    return now_ms + kLookAgainMs;
   // The timer of an overwritten value goes with the key's last item, whose removal adds no index entry.
   const auto is_held = [&](const Dot& named) { return key.string().find(named) != nullptr; };
   if (timer.names.empty() || std::ranges::any_of(timer.names, is_held)) return timer.until_ms;
@@ -133,7 +134,7 @@ class Removal {
     const Part* part = find_part(delta_, string_row());
     for (const Timer& timer : string_.timers) {
       const bool is_seen = part != nullptr && (part->context == 0 || part->extra.contains(timer.dot));
-      if (is_seen && find(part->live, timer.dot) == nullptr)
+      if (is_seen && find(part->live, timer.dot) == nullptr && find(part->timers, timer.dot) == nullptr)
         removes_any_ = true;
       else
         next_ms_ = std::min(next_ms_, next_look(key_, timer, replica_.time()));
@@ -310,6 +311,7 @@ class Removal {
                    });
     Delta whole = key_.remove_all(delta_.dot());
     keep_timers(key_, string_, {}, false, whole);
+    if (replica_.origin().records_basis) close_early_timers(key_, string_, whole);
     // All timers of the expired life have arrived, so only a timer that stays needs a mark.
     if (find_part(whole, string_row())->live.empty()) std::erase_if(whole.parts, is_delete_mark);
     for (Part& part : delta_.parts)

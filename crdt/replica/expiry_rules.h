@@ -50,6 +50,16 @@ void release_anchors(Delta& delta);
 void give_basis_to_string(const KeyState& key, Live& value);
 void give_basis_to_field(const KeyState& key, const Row& stored, const Row& shown, Live& value);
 
+// -- expiry_closing.cc
+
+// Returns the updates that the timer has seen, and that may still arrive here.
+DotSet awaited_by(const KeyRows& key, const TimerScope& scope);
+// Whether `l` is a field timer that gives an expiry time to a value which may still arrive.
+bool is_early_field_timer(const KeyRows& key, const Row& stored, const Live& l);
+// Makes the delta close each timer that it would remove although the timer's values may still arrive.
+// Requires: all nodes read format 15, and the parts are sorted.
+void close_early_timers(const KeyRows& key, const Row& string, Delta& delta);
+
 // -- expiry_removal.cc
 
 void remove_expired_with(const KeyState& key, Delta& delta);

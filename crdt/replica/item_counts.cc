@@ -70,7 +70,8 @@ bool extends_all(const Lifetimes& of_key, uint64_t first_deadline) {
   for (const Timer& timer : of_key.timers())
     if (timer.of_items) first_end = std::min(first_end, timer.until_ms);
   return std::ranges::any_of(of_key.timers(), [&](const Timer& timer) {
-    return timer.of_items && of_key.is_in_force(timer) && timer.since.wall_ms() < first_end;
+    return timer.of_items && of_key.is_in_force(timer) && !timer.is_closed() &&
+           timer.since.wall_ms() < first_end;
   });
 }
 
@@ -85,7 +86,8 @@ void ItemCounts::Count::add(const Row& row) {
   may_have_field_ttls = may_have_field_ttls || any_field_ttl(row.live);
   first_deadline = std::min(first_deadline, row.first_deadline());
   // No timer extends a superseded value, which therefore counts as expired before all timers.
-  if (std::ranges::any_of(row.live, &Live::superseded)) first_deadline = 0;
+  if (std::ranges::any_of(row.live, [](const Live& l) { return l.superseded && !l.is_field_timer; }))
+    first_deadline = 0;
 }
 
 // -- reading

@@ -262,7 +262,7 @@ Part KeyRows::seen_part(const RowName& row_name, const Row& row) const {
 void KeyRows::leave_timers(Part& string) const {
   const Lifetimes& of_key = lifetimes();
   for (const Timer& timer : of_key.timers())
-    if (timer.names.empty() && of_key.is_in_force(timer)) let_stand(string, timer.dot);
+    if ((timer.names.empty() || timer.is_closed()) && of_key.is_in_force(timer)) let_stand(string, timer.dot);
 }
 
 }  // namespace atolldb::crdt

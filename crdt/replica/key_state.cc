@@ -183,7 +183,7 @@ void KeyState::clear_items(const Dot& dot, Delta& delta) const {
 
 // A clear removes items through the causal context in the header row's part. An item needs its own part only
 // if it retains a context, which applies to that row alone (rule 7), or has totals, which contexts do not
-// remove (rule 4).
+// remove (rule 4), or has a timer that the clear must close.
 //
 // The clear must read a collection in full if another type hides it, or if rows hold dots that the version
 // vector lacks. Otherwise, it reads only a set's rows with a retained context, which the replica lists. For
@@ -205,12 +205,15 @@ void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const
     if (!clearing.in_full && clearing.type->is_plain(bytes)) return true;
     const RowName item = name_in(row_key);
     Row row = decode_stored(item, bytes);
+    const bool has_early_timer =
+        std::ranges::any_of(row.live, [&](const Live& l) { return is_early_field_timer(*this, row, l); });
     strip(item, row);
     header.extra.join(uncovered({}, row.live));
     if (canary(Canary::contexts_of_rows_merged) && !clearing.collection->has_values)
       header.extra.join(std::exchange(row.context, {}));
     Part part = clearing.type->remove_row(*this, item, row, dot, delta.parts);
-    if (!row.context.empty() || !part.baselines.empty()) delta.parts.push_back(std::move(part));
+    if (!row.context.empty() || !part.baselines.empty() || has_early_timer)
+      delta.parts.push_back(std::move(part));
     return true;
   };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/replica/data_type.h"
+#include "crdt/rows/field_ttls.h"
 #include "crdt/rows/row_codec.h"
 
 namespace atolldb::crdt {
@@ -19,6 +20,10 @@ bool is_rare_sample(BytesView row_key) { return sample_bits(row_key) % 1024 == 0
 
 bool must_be_named(const Row& row) {
   const auto has_basis = [](const Live& l) { return !l.basis.empty(); };
+  const auto is_absent = [&](const Dot& named) { return row.find(named) == nullptr; };
+  // A clear may have to close a timer whose value is absent.
+  for (const Live& l : row.live)
+    if (l.is_field_timer && std::ranges::any_of(names_in(l), is_absent)) return true;
   return !row.empty() && (std::ranges::count(row.live, false, &Live::is_field_timer) != 1 ||
                           std::ranges::any_of(row.live, &Live::is_total) || !row.context.empty() ||
                           !row.baselines.empty() || std::ranges::any_of(row.live, has_basis));

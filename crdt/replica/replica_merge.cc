@@ -128,10 +128,17 @@ void merge_timers(HeldRow& held, const Part& part, const Seen& seen,
     on_removal(timer);
     return held.changed = true;
   });
-  held.left_timers = !timers.empty() && part.timers.empty();
+  held.left_timers = !timers.empty() && !part.adds_timer();
   for (const Timer& timer : part.timers) {
-    if (find(timers, timer.dot) != nullptr || is_gone(timer.dot)) continue;
-    insert_sorted(timers, timer);
+    if (const auto same = std::ranges::find(timers, timer.dot, &Timer::dot); same != timers.end()) {
+      if (!timer.is_closed() || same->is_closed()) continue;
+      on_removal(*same);
+      *same = timer;
+    } else {
+      if (is_gone(timer.dot)) continue;
+      insert_sorted(timers, timer);
+      held.left_timers = held.left_timers || timer.is_closed();
+    }
     held.changed = true;
   }
 }
@@ -393,9 +400,11 @@ void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const
   }
   const auto adds = [](const Part& part) { return !part.live.empty(); };
   if (canary(Canary::remove_without_dot) && std::none_of(parts.begin(), parts.end(), adds)) joins = nullptr;
-  // A superseded anchor can arrive before the update that has added it.
-  const auto has_anchor = [](const Part& part) { return std::ranges::any_of(part.live, &Live::superseded); };
-  if (joins == nullptr || std::ranges::any_of(parts, has_anchor)) ahead_.add(clock_, at.leaf, parts);
+  // A superseded anchor or a closed timer can arrive before the update that has added it.
+  const auto has_older_dot = [](const Part& part) {
+    return part.closes_timer() || std::ranges::any_of(part.live, &Live::superseded);
+  };
+  if (joins == nullptr || std::ranges::any_of(parts, has_older_dot)) ahead_.add(clock_, at.leaf, parts);
   // This comes later, so that `ahead_` still has the update's dot when a further section is merged.
   if (joins != nullptr) clock_.join(*joins);
   if (!is_copy_ && !parts.empty() && (joins == nullptr || parts.front().name.tag != RowTag::header))

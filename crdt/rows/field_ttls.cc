@@ -25,7 +25,7 @@ std::optional<uint64_t> latest_that_names(const Row& row, const Dot& dot) {
 
 // Whether `giver`, a timer or sibling, has given a TTL to the root of `l`, which has none itself (rule 12).
 bool reaches_by_root(const Live& giver, const Live& l) {
-  if (l.basis.empty() || l.field_until_ms != kNever) return false;
+  if (l.basis.empty() || l.field_until_ms != kNever || giver.is_closed_timer()) return false;
   const auto is_named = [&](const BasisWrite& root) { return is_named_by(giver, root.dot); };
   return giver.is_field_timer ? std::ranges::any_of(l.basis, is_named)
                               : giver.field_until_ms != kNever && l.shares_root_with(giver);
@@ -83,7 +83,7 @@ bool repeats_ttl(const Live& l) { return l.is_total() || l.keeps_ttl(); }
 
 // A sibling that has kept a TTL stands for the timers that it has replaced. Other values return kNever.
 uint64_t extends_from(const Live& l) {
-  if (l.is_field_timer) return l.hlc.wall_ms();
+  if (l.is_field_timer) return l.is_closed_timer() ? kNever : l.hlc.wall_ms();
   return l.keeps_ttl() ? l.since_ms : kNever;
 }
 
@@ -187,7 +187,7 @@ bool has_only_concurrent_ttl(const Row& row, const Live& l) {
 uint64_t since_of_sibling(const Row& row, uint64_t now_ms) {
   uint64_t since_ms = kNever;
   for (const Live& l : row.live)
-    if ((has_field_ttl(l) || l.keeps_ttl()) && field_deadline(row, l) > now_ms)
+    if ((has_field_ttl(l) || l.keeps_ttl()) && !l.is_closed_timer() && field_deadline(row, l) > now_ms)
       since_ms = std::min({since_ms, now_ms, extends_from(l)});
   return since_ms == kNever ? 0 : since_ms;
 }

@@ -47,7 +47,7 @@ void raise_baseline(RowTag tag, Row& row, const Actor& actor, const Baseline& ob
 bool timers_outlive_writes() { return canary(Canary::timer_outlives_write); }
 
 bool depends_on_anchor(const Timer& timer, const Live& l) {
-  return timer.scope && l.renewed_ms < timer.until_ms && timer.until_ms < l.until_ms &&
+  return timer.scope && !timer.is_closed() && l.renewed_ms < timer.until_ms && timer.until_ms < l.until_ms &&
          lived_at(timer.since, l) && !timer.scope->seen.contains(l.dot);
 }
 
@@ -106,7 +106,7 @@ bool Lifetimes::name_by_root(const Row& string, const Live& l) {
     const auto has_seen = [&](const BasisWrite& root) {
       return is_of_counter ? timer.scope->seen.contains(root.dot) : names(timer, root.dot);
     };
-    if (!names_it(timer) && std::ranges::any_of(l.basis, has_seen))
+    if (!timer.is_closed() && !names_it(timer) && std::ranges::any_of(l.basis, has_seen))
       timers_.emplace_back(timer).names = {l.dot};
   }
   for (const Live& other : string.live) {
@@ -125,6 +125,7 @@ Lifetimes::Reach Lifetimes::reach(size_t index, RowTag tag, const Live& l) const
   const Timer& timer = timers_[index];
   if (!is_about(timer, tag, l)) return Reach::none;
   const bool has_seen = timer.scope && timer.scope->seen.contains(l.dot);
+  if (timer.is_closed()) return has_seen ? Reach::known : Reach::none;
   const auto is_named = [&](const Sibling& one) {
     return (has_seen || lived_at(one.hlc, l)) && names(timer, one.dot);
   };
@@ -191,6 +192,7 @@ Lifetimes::Expiry Lifetimes::expiry_by_timers(RowTag tag, const Live& l) const {
     return {l.until_ms};
   const auto is_nameless = [](const Timer& timer) { return timer.names.empty(); };
   if (is_item(tag) || (timers_outlive_writes() && std::ranges::all_of(timers_, is_nameless))) return *given;
+  if (std::ranges::all_of(timers_, &Timer::is_closed)) return *given;
   // A total lasts as long as a sibling that no timer had seen, but no longer than by itself. Otherwise the
   // EXPIRE of a counter would take increments from a concurrent SET for which TTL answers no expiry time.
   const uint64_t by_timers = given->until_ms;
@@ -213,7 +215,8 @@ uint64_t Lifetimes::extended_end(const Sibling& sibling) const {
   for (uint64_t before = 0; before != until_ms && (keeps || sibling.is_sketch);) {
     before = until_ms;
     for (const Timer& timer : timers_)
-      if ((keeps ? !timer.of_items : !timer.names.empty()) && is_before(timer.since, until_ms))
+      if ((keeps ? !timer.of_items : !timer.names.empty()) && !timer.is_closed() &&
+          is_before(timer.since, until_ms))
         until_ms = std::max(until_ms, timer.until_ms);
     for (const Sibling& other : siblings_) {
       const bool is_united = sibling.is_sketch && other.is_sketch && is_before(other.hlc, until_ms) &&

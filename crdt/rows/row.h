@@ -58,6 +58,7 @@ struct Live {
   bool timed = false;
   // True for an expired member or sibling that a write has replaced, and that stays only as a timer's anchor.
   // No timer extends it. A delta carries such a value under the value's own dot.
+  // On a field timer, the flag means that the timer is closed (see TimerScope).
   bool superseded = false;
   ScoreBound bound = ScoreBound::none;
   // A field stores each HEXPIRE or HPERSIST like a sibling, which no reader sees (field_ttls.h).
@@ -91,6 +92,7 @@ struct Live {
     return !basis.empty() && basis.front().sum > 0 && basis.front().sum < end_ms;
   }
   bool is_total() const { return started > 0; }
+  bool is_closed_timer() const { return is_field_timer && superseded; }
   bool keeps_ttl() const { return since_ms != 0 && !is_total() && !is_field_timer && !superseded; }
   // Whether a delta's part adds the value, as opposed to keeping an older one.
   bool is_added() const { return !standing && !superseded; }
@@ -112,6 +114,9 @@ struct TimerScope {
   // If this is set, every concurrent delete leaves a mark, and the timer needs its anchor only beside such a
   // mark.
   bool trusts_marks = false;
+  // A closed timer has outlived a delete or overwrite, and reaches only the values that it has seen (rule
+  // 14). It has no anchor. A delta carries it under the timer's own dot, and merges prefer the closed state.
+  bool is_closed = false;
   friend bool operator==(const TimerScope&, const TimerScope&) = default;
 };
 
@@ -124,6 +129,7 @@ struct Timer {
   bool of_items = false;                 // about a set or map, not a string or counter
   std::vector<Dot> names;                // the siblings that it is about; a counter, set or map has none
   std::optional<TimerScope> scope = {};  // Timers from before format 8 have none, and reach every value.
+  bool is_closed() const { return scope && scope->is_closed; }
   friend bool operator==(const Timer&, const Timer&) = default;
 };
 const Timer* find(const std::vector<Timer>& timers, const Dot& dot);

@@ -21,7 +21,6 @@ void read_own_deadline(Reader& reader, RowTag tag, Live& l) {
   const bool may_have_bit = tag == RowTag::string || (is_item(tag) && !l.is_total());
   const uint64_t coded = reader.uint(may_have_bit ? kDeadlineMax | kTimedBit : kDeadlineMax);
   (is_item(tag) ? l.superseded : l.timed) = (coded & kTimedBit) != 0;
-  if (l.superseded && coded == kTimedBit) reader.fail("a superseded value without a deadline");
   l.until_ms = (coded & kDeadlineMax) == 0 ? kNever : coded & kDeadlineMax;
 }
 
@@ -44,6 +43,7 @@ Timer read_timer(Reader& reader) {
   return out;
 }
 
+bool has_own_deadline(const Live& l) { return l.until_ms != kNever || l.timed || l.superseded; }
 bool has_scope(const Timer& timer) { return timer.scope.has_value(); }
 
 // A basis shares an array with the renewal time.
@@ -83,7 +83,8 @@ void read_field_time(Reader& reader, Live& l) {
   const uint64_t coded = reader.uint(kDeadlineMax | kTimedBit);
   l.is_field_timer = (coded & kTimedBit) != 0;
   l.field_until_ms = (coded & kDeadlineMax) == 0 ? kNever : coded & kDeadlineMax;
-  if (l.is_field_timer && (l.is_total() || l.superseded || l.value.size() % kDotBytes != 0))
+  if (l.is_field_timer &&
+      (l.is_total() || (l.superseded && l.until_ms != kNever) || l.value.size() % kDotBytes != 0))
     reader.fail("an invalid TTL of a field");
 }
 
@@ -113,10 +114,11 @@ void read_life(Reader& reader, Live& l) {
 void write_scope(Writer& writer, const std::optional<TimerScope>& scope) {
   if (!scope) return writer.nil();
   const bool has_anchor = scope->anchor.counter != 0;
-  writer.array((has_anchor ? kAnchoredScopeFields : kScopeFields) + (scope->trusts_marks ? 1 : 0));
+  const bool has_flag = scope->trusts_marks || scope->is_closed;
+  writer.array((has_anchor ? kAnchoredScopeFields : kScopeFields) + (has_flag ? 1 : 0));
   write(writer, scope->seen);
   writer.boolean(scope->renews);
-  if (scope->trusts_marks) writer.boolean(true);
+  if (has_flag) writer.boolean(scope->trusts_marks);
   if (!has_anchor) return;
   writer.uint(static_cast<uint64_t>(scope->anchor_row.tag));
   writer.bin({scope->anchor_row.id.data(), scope->anchor_row.id.size()});
@@ -126,13 +128,16 @@ void write_scope(Writer& writer, const std::optional<TimerScope>& scope) {
 std::optional<TimerScope> read_scope(Reader& reader) {
   if (reader.try_nil()) return std::nullopt;
   const size_t fields = reader.array();
-  TimerScope scope{.trusts_marks = fields == kScopeFields + 1 || fields == kAnchoredScopeFields + 1};
-  if (!scope.trusts_marks && fields != kScopeFields && fields != kAnchoredScopeFields)
+  const bool has_flag = fields == kScopeFields + 1 || fields == kAnchoredScopeFields + 1;
+  if (!has_flag && fields != kScopeFields && fields != kAnchoredScopeFields)
     reader.fail("a scope has 2, 3, 5 or 6 fields");
+  TimerScope scope;
   scope.seen = read_dot_set(reader);
   scope.renews = reader.boolean();
-  if (scope.trusts_marks && !reader.boolean()) reader.fail("a scope has a flag that is not set");
+  scope.trusts_marks = has_flag && reader.boolean();
+  scope.is_closed = has_flag && !scope.trusts_marks;
   if (fields < kAnchoredScopeFields) return scope;
+  if (scope.is_closed) reader.fail("a closed timer has an anchor");
   const uint64_t tag = reader.uint(UINT8_MAX);
   const BytesView id = reader.bin();
   scope.anchor = read_dot(reader);
@@ -167,7 +172,7 @@ const char* take_deadlines(BytesView bytes, RowTag tag, std::vector<Live>& live,
       if (l.standing) continue;
       if (left-- == 0) return "values without a deadline beside others";
       read_own_deadline(reader, tag, l);
-      any = any || l.until_ms != kNever || l.timed;
+      any = any || has_own_deadline(l);
     }
     if (left > 0 || !any) return "deadlines without their values";
   }
@@ -181,6 +186,9 @@ const char* take_deadlines(BytesView bytes, RowTag tag, std::vector<Live>& live,
   }
   const bool has_lives = sections == 3 && read_lives(reader, live, timers);
   if (!reader.done() || has_lives != (sections == 3)) return "deadlines that cannot be read";
+  for (const Live& l : live)
+    if (l.superseded && l.until_ms == kNever && !l.is_field_timer)
+      return "a superseded value without a deadline";
   if (has_lives && tag != RowTag::field && tag != RowTag::journal && any_field_ttl(live))
     return "the TTL of a field outside a hash";
   return any || has_lives || !timers.empty() ? nullptr : "deadlines that say nothing";
@@ -190,7 +198,7 @@ const char* take_deadlines(BytesView bytes, RowTag tag, std::vector<Live>& live,
 
 void Deadlines::write(Writer& writer) const {
   const auto of_value = [](const Live& l) { return !l.standing; };
-  const bool own = std::ranges::any_of(live_, [](const Live& l) { return l.until_ms != kNever || l.timed; });
+  const bool own = std::ranges::any_of(live_, has_own_deadline);
   const bool has_lives =
       std::ranges::any_of(live_, has_life_fields) || std::ranges::any_of(timers_, has_scope);
   const auto values = static_cast<size_t>(std::ranges::count_if(live_, of_value));

@@ -53,6 +53,24 @@ constexpr auto kHashTtlStories = std::to_array<FirstTtlStory>({
     {"f", "E", "SDf", false},
 });
 
+// The third region receives the EXPIRE, but not the `late` value, and then runs `in_ap`.
+struct ClosingStory {
+  bool of_field;
+  BytesView before, late, in_ap, in_eu = "E";
+};
+constexpr auto kClosingStories = std::to_array<ClosingStory>({
+    {false, "f", "g", "D"},    {false, "f", "g", "Dh"},      {false, "", "g", "hDhDh"},
+    {false, "", "g", "S"},     {false, "f", "g", "[Dh]"},    {false, "f", "g", "D[hDh]"},
+    {false, "f", "g", "EDh"},  {false, "f", "g", "[DhE]Dh"}, {false, "f", "g", "[EFh]Dh"},
+    {false, "f", "g", "FhDh"}, {false, "I", "I", "DI"},      {false, "", "I", "SI"},
+    {false, "", "I", "[SE]S"}, {false, "S", "I", "DI"},      {false, "S", "I", "SK"},
+    {false, "S", "S", "DS"},   {true, "", "S", "S"},         {true, "", "S", "SSK"},
+    {true, "S", "S", "F"},     {true, "S", "S", "FI"},       {true, "", "I", "S"},
+    {true, "g", "S", "D"},     {true, "g", "S", "DhDS"},     {true, "g", "S", "[DS]"},
+    {true, "", "S", "S[DS]"},  {true, "S", "S", "[ES]"},     {true, "", "S", "SES"},
+    {true, "", "S", "[SE]D"},  {true, "", "S", "D", "[gE]"}, {true, "", "S", "[Dh]", "[gE]"},
+});
+
 class MergeHistory {
  public:
   explicit MergeHistory(uint64_t seed) : dice_(seed), is_field_(seed % 2 == 0) {
@@ -137,6 +155,38 @@ class MergeHistory {
     return fault_;
   }
 
+  std::string run_closing(const ClosingStory& story) {
+    is_field_ = story.of_field;
+    Region &eu = regions_[0], &us = regions_[1], &ap = regions_[2];
+    run(eu, story.before);
+    converge();
+    run(us, story.late);
+    const Delta late = updates_.back();
+    merge(eu, late);
+    run(eu, story.in_eu);
+    const Delta expire = updates_.back();
+    merge(ap, expire);
+    run(ap, story.in_ap);
+    const Delta last = updates_.back();
+    const bool is_present = life_of(ap.replica, "k").present;
+    expect(life(ap).until_ms == kNever, "a TTL outlives a delete or overwrite");
+    remove_all_expired(ap);
+    merge(us, last);  // The closed timer overtakes the EXPIRE.
+    converge();
+    expect(end_of_value(us, late) == 1 + kShortMs, "a late value has lost its TTL");
+    expect(end_of_value(us, last) == (is_present ? kNever : 0), "a closed timer ends a later value");
+    expect(end_of_value(us, expire) == 0, "a value with the dot of a closed timer survives a delete");
+    set_time(1 + kShortMs);
+    remove_all_expired(eu);
+    converge();
+    const KeyRows key(us.replica, "k");
+    expect(end_of_value(us, late) == 0 && life_of(us.replica, "k").present == is_present,
+           "the removal takes the wrong values");
+    expect(key.stored(string_row()).timers.empty() && !any_field_ttl(key.stored(field_row("f")).live),
+           "a closed timer stays");
+    return fault_.empty() ? "" : fault_ + " after " + Bytes(story.in_ap) + "; ";
+  }
+
   // The hash looks empty in the third region, which lacks the only field that is left.
   std::string run_early_ttl_without_anchor() {
     Region &eu = regions_[0], &us = regions_[1], &ap = regions_[2];
@@ -187,8 +237,8 @@ class MergeHistory {
       const char command = "SKKKKKELPD"[dice_.below(10)];
       run(region, {&command, 1});
       const Life after = life(region);
-      // An EXPIRE that has overtaken its value may take effect with this write.
-      if (command == 'K' && (before.until_ms != kNever || !has_early_timer(region)))
+      // A value without a TTL may gain that of an EXPIRE which the region has received before the write (G5).
+      if (command == 'K' && (before.until_ms != kNever || !has_open_early_timer(region, after.until_ms)))
         expect(after.present && after.until_ms == before.until_ms, "a write changes the TTL");
       if (command == 'S' || command == 'P') expect(after.until_ms == kNever, "a TTL stays");
     }
@@ -201,6 +251,31 @@ class MergeHistory {
       expect(life(eu).present == before.present && life(eu).until_ms == before.until_ms,
              "a removal changes the TTL");
     }
+    return fault_;
+  }
+
+  // No command is a PERSIST, so a value that an EXPIRE has found must have a TTL for as long as it exists.
+  std::string run_random_deletes() {
+    // A concurrent write that keeps "no TTL" may extend increments (rule 11), so a run has only one of the
+    // two.
+    const std::vector<BytesView> of_field{"S",   dice_.chance(1, 2) ? "K" : "I", "g", "D", "[DS]", "[SE]",
+                                          "[gE]"},
+        of_hash{"f", "g", "h", "D", "[Dg]", "[DfE]", "[fF]"}, of_counter{"I", "I", "D", "[DI]", "[IE]"};
+    const std::vector<BytesView>& writes = is_field_ ? of_field : dice_.chance(1, 2) ? of_hash : of_counter;
+    std::vector<Delta> found;
+    for (int step = 0; step < kSteps / 2; ++step) {
+      Region& region = regions_[dice_.below(3)];
+      for (const Delta& update : updates_)
+        if (dice_.chance(1, 3)) merge(region, update);
+      const bool expires = dice_.chance(1, 3);
+      run(region, expires ? "E" : writes[dice_.below(writes.size())]);
+      for (const Delta& update : updates_)
+        if (expires && update.parts.size() == 1 && end_of_value(region, update) == 1 + kShortMs)
+          found.push_back(update);
+    }
+    converge();
+    for (const Delta& update : found)
+      expect(end_of_value(regions_[0], update) != kNever, "a value has lost its TTL");
     return fault_;
   }
 
@@ -307,13 +382,26 @@ class MergeHistory {
     expect(score(region.replica) == wanted, "a command gives another score than in Redis");
   }
 
-  static bool has_early_timer(const Region& region) {
-    const auto has_arrived = [&](const Dot& dot) { return region.replica.clock().contains(dot); };
-    for (const Row field = KeyRows(region.replica, "k").stored(field_row("f")); const Live& l : field.live)
-      if (l.is_field_timer && !std::ranges::all_of(names_in(l), has_arrived)) return true;
-    const Row string = KeyRows(region.replica, "k").stored(string_row());
-    return std::ranges::any_of(
-        string.timers, [&](const Timer& timer) { return !std::ranges::all_of(timer.names, has_arrived); });
+  static bool has_open_early_timer(const Region& region, uint64_t until_ms) {
+    const KeyRows key(region.replica, "k");
+    const auto is_missing = [&](const Dot& dot) { return !key.clock().contains(dot); };
+    for (const Row field = key.stored(field_row("f")); const Live& l : field.live)
+      if (l.is_field_timer && !l.is_closed_timer() && l.field_until_ms == until_ms &&
+          std::ranges::any_of(names_in(l), is_missing))
+        return true;
+    return std::ranges::any_of(key.stored(string_row()).timers, [&](const Timer& timer) {
+      return !timer.is_closed() && timer.until_ms == until_ms && std::ranges::any_of(timer.names, is_missing);
+    });
+  }
+
+  // Returns the expiry time of the value that the update has written, or 0 if the value is not stored.
+  static uint64_t end_of_value(const Region& region, const Delta& update) {
+    const KeyRows key(region.replica, "k");
+    for (const Part& part : update.parts)
+      for (const Row row = key.stored(part.name); const Live& l : row.live)
+        if (l.dot == update.dot() && part.name.tag != RowTag::journal && !l.is_field_timer)
+          return key.lifetimes().expiry_of(part.name.tag, row, l).until_ms;
+    return 0;
   }
 
   Life life(Region& region) const {
@@ -349,6 +437,10 @@ class MergeHistory {
   }
 
   void run(Region& region, BytesView commands) {
+    if (const size_t open = commands.find('['); open != 0 && open != BytesView::npos) {
+      run(region, commands.substr(0, open));
+      commands.remove_prefix(open);
+    }
     if (!commands.starts_with('[')) {
       for (const char command : commands)
         if (command == 'R')
@@ -361,6 +453,7 @@ class MergeHistory {
     for (const char command : commands.substr(1, commands.find(']') - 1)) {
       draft.data().set_origin(region.replica.origin());
       const Delta write = update_of(draft.data(), command, draft.next_dot()).value_or(Delta());
+      if (write.dots.empty()) continue;
       (command == 'D' || (!is_field_ && command == 'K')) ? draft.replace(write) : draft.apply(write);
     }
     commit(region, draft.update());
@@ -386,6 +479,7 @@ std::string run_overtaking_stories() {
       for (const BytesView writes : {"I", "KK", "[KK]"})
         faults += MergeHistory(kind).run_early_ttl(value, writes);
   }
+  for (const ClosingStory& story : kClosingStories) faults += MergeHistory(kOfKey).run_closing(story);
   return faults;
 }
 
@@ -398,6 +492,8 @@ std::string run_merge_history(uint64_t seed) {
     return history.run_first_ttl(kFirstTtlStories.at(story));
   if (const uint64_t story = seed - 2 * (kFirstTtlStories.size() + 1); story < kHashTtlStories.size())
     return history.run_hash_ttl(kHashTtlStories.at(story));
+  if (seed % 4 < 2)
+    if (std::string fault = MergeHistory(seed).run_random_deletes(); !fault.empty()) return fault;
   return seed % 4 < 2 ? history.run_random_ttls() : history.run_random_scores(seed % 2 == 0 ? 1 : -1);
 }
 

@@ -11,6 +11,10 @@ TEST_CASE("merges: concurrent TTLs, bounds and increments, no TTL is lost and no
   }
 }
 
+TEST_CASE("merges: a closed timer names a late PERSIST, a later value gets no TTL", "[crdt]") {
+  CHECK(atolldb::crdt::run_merge_history(840).empty());
+}
+
 TEST_CASE("merges: a bound overtakes the increments that it includes, no score moves back", "[crdt]") {
   CHECK(atolldb::crdt::run_merge_history(1'118).empty());
 }

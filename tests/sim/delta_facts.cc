@@ -18,8 +18,8 @@ bool names_timers(const crdt::Part& part) {
 
 // The write of an item may give a timer again, with another anchor. That changes no deadline.
 bool gives_deadline(const crdt::Delta& delta) {
-  return std::ranges::any_of(
-      delta.parts, [](const crdt::Part& part) { return !part.timers.empty() && !names_timers(part); });
+  return std::ranges::any_of(delta.parts,
+                             [](const crdt::Part& part) { return part.adds_timer() && !names_timers(part); });
 }
 
 UpdateKind kind_of_write(region::Op op) {
@@ -72,7 +72,7 @@ void classify(const crdt::Delta& delta, Update& update) {
   for (const crdt::Part& part : delta.parts) {
     switch (part.name.tag) {
       case crdt::RowTag::string:
-        if (!part.timers.empty()) break;
+        if (part.adds_timer()) break;
         string = true;
         for (const crdt::Live& l : part.live)
           if (!l.standing) {
@@ -100,7 +100,7 @@ void classify(const crdt::Delta& delta, Update& update) {
       case crdt::RowTag::field:
         string = true;
         for (const crdt::Live& l : part.live) {
-          if (l.standing) continue;
+          if (l.standing || l.is_closed_timer()) continue;
           if (l.is_total()) {
             string = false;
             added = true;

@@ -47,7 +47,7 @@ Part field_timer_part(const KeyState& key, const RowName& name, const Row& shown
       return find_like(shown.live, l) == nullptr && decides_about(before, stored, l);
     };
     if (before.field_until_ms > key.replica().time()) {
-      timer.hlc = std::min(timer.hlc, before.hlc);
+      if (!before.is_closed_timer()) timer.hlc = std::min(timer.hlc, before.hlc);
       if (names_roots && before.field_until_ms == kNever) overwritten.push_back(before.dot);
       for (const Dot& named : names_in(before)) {
         if (holds_value_or_sum(stored, named) || may_arrive(named))

@@ -11,10 +11,12 @@ namespace atolldb::region {
 
 namespace {
 
-// Returns whether the part changes a string or counter, clears a collection, or only removes timers.
+// Returns whether the part changes a string or counter, clears a collection, or only removes or closes
+// timers.
 bool changes_whole_key(const crdt::Part& part) {
   if (crdt::is_item(part.name.tag) || part.name.tag == crdt::RowTag::journal) return false;
-  return part.timers.empty() || !std::ranges::all_of(part.timers, &crdt::Timer::of_items) ||
+  return part.timers.empty() || part.closes_timer() ||
+         !std::ranges::all_of(part.timers, &crdt::Timer::of_items) ||
          std::ranges::any_of(part.live, &crdt::Live::is_added);
 }
 

@@ -115,7 +115,8 @@ class PartTimes {
     size_t bytes_read = 0;
     // While a timer extends every own time since `after_ms_`, further rows can end only with a timer.
     const auto extends_own_times = [this](const crdt::Timer& timer) {
-      return timer.of_items && key_.lifetimes().is_in_force(timer) && timer.since.wall_ms() <= after_ms_;
+      return timer.of_items && !timer.is_closed() && key_.lifetimes().is_in_force(timer) &&
+             timer.since.wall_ms() <= after_ms_;
     };
     const bool goes_on = reads_all_ && std::ranges::none_of(key_.lifetimes().timers(), extends_own_times);
     key_.walk_stored(tag, [&](BytesView row_key, BytesView bytes) {

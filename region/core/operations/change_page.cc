@@ -182,7 +182,8 @@ class ChangeWalk {
   bool has_only_known_timer(const crdt::KeyState& key) const {
     if (!key.altered() || key.expired() || key.lifetimes().timers().size() != 1) return false;
     const crdt::Timer& timer = key.lifetimes().timers().front();
-    return timer.of_items && timer.until_ms > cursor_.time_ms && cursor_.done.contains(timer.dot);
+    return timer.of_items && !timer.is_closed() && timer.until_ms > cursor_.time_ms &&
+           cursor_.done.contains(timer.dot);
   }
 
   bool report_expiries() {

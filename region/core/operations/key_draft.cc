@@ -26,7 +26,7 @@ bool replaces_key(const Request& request, const crdt::Delta& delta) {
   // A DEL that spares expired values removes the other values one by one.
   if (request.op == Op::del) return delta.parts.front().name.tag == crdt::RowTag::header;
   if (!has_trait(request.op, op_table::kChangesTtl)) return has_trait(request.op, op_table::kReplacesKey);
-  return std::ranges::all_of(delta.parts, [](const crdt::Part& part) { return part.timers.empty(); });
+  return std::ranges::none_of(delta.parts, &crdt::Part::adds_timer);
 }
 
 // Returns the first time after `now_ms` at which a stored value expires to whose field the delta adds a

@@ -29,7 +29,7 @@ bool is_blocking(const NodeState& node, const Partition& partition, const Entry&
 bool is_still_fresh(const Partition& partition, const ConditionalWrites::Pending& write,
                     const crdt::Delta& delta) {
   const auto is_other = [](const crdt::Part& part) {
-    return !crdt::is_item(part.name.tag) && (part.timers.empty() || !part.live.empty());
+    return !crdt::is_item(part.name.tag) && (!part.adds_timer() || !part.live.empty());
   };
   if (write.receipts.empty() || write.epoch != partition.epochs.entered() || delta.contexts.size() != 1 ||
       delta.omitted > 0 || delta.any_part(is_other) || !partition.data().is_quiet())

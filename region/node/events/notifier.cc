@@ -26,7 +26,7 @@ bool has_no_events(KeyView key) {
 
 bool extends_ttl(const std::vector<crdt::Part>& parts, uint64_t until_ms) {
   const auto extends = [until_ms](const crdt::Timer& timer) {
-    return timer.since.wall_ms() < until_ms && timer.until_ms > until_ms;
+    return !timer.is_closed() && timer.since.wall_ms() < until_ms && timer.until_ms > until_ms;
   };
   return std::ranges::any_of(parts,
                              [&](const auto& part) { return std::ranges::any_of(part.timers, extends); });
