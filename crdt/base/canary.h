@@ -169,6 +169,7 @@ namespace atolldb {
   X(kept_ttl_not_extended, "a write that keeps a TTL cancels a concurrent extension")                       \
   X(first_ttl_ignored, "a write that keeps a TTL cancels a concurrent first TTL")                           \
   X(created_value_ignores_ttl, "a string that APPEND has created outlives a concurrent value's TTL")        \
+  X(early_timer_removed, "a delete takes the TTL from a value that has not arrived")                        \
   X(delete_mark_ignored, "an EXPIRE ends a collection that was deleted and created concurrently")           \
   X(kept_anchor_extended, "a deleted item that stays as an anchor comes back with an extended TTL")         \
   X(heard_life_removed, "a life whose TTL a region may have extended is removed as surplus")                \

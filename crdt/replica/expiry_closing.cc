@@ -3,6 +3,7 @@
 // carries the timer again as *closed*, and the timer then applies only to the values that it has seen.
 #include <algorithm>
 
+#include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
@@ -89,6 +90,7 @@ bool is_early_field_timer(const KeyRows& key, const Row& stored, const Live& l) 
 }
 
 void close_early_timers(const KeyRows& key, const Row& string, Delta& delta) {
+  if (canary(Canary::early_timer_removed)) return;
   DotSet in_fields;
   for (Part& part : delta.parts) {
     if (part.name.tag == RowTag::string) close_key_timers(key, string, delta, part);

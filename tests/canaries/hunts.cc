@@ -164,6 +164,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::kept_ttl_not_extended, "expiry: kept TTL", 1, 1},
       {Canary::first_ttl_ignored, "merge model", 1, 3},
       {Canary::created_value_ignores_ttl, "merge model", 1, 60},
+      {Canary::early_timer_removed, "merge model", 1, 1},
       {Canary::delete_mark_ignored, "merge model", 1, 100},
       {Canary::kept_anchor_extended, "expiry: anchor written again", 1, 3},
       {Canary::sketch_of_winner_alone, "expiry: concurrent sketches", 1, 1},
