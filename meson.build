@@ -137,18 +137,14 @@ if get_option('b_sanitize') == 'none'
   jemalloc_dep = dependency('jemalloc', required: get_option('jemalloc'))
 endif
 
-# One static library a layer, lowest first; tests/house checks that includes point the same way.
+# The static libraries of the layers, lowest first; tests/house checks that includes point the same way.
 subdir('crdt')
 subdir('topology')
 subdir('storage')
 subdir('region/request')
-subdir('region/feed')
-subdir('region/audit')
+subdir('region')
 subdir('region/rdb')
 subdir('region/diagnosis')
-subdir('region/pubsub')
-subdir('region/users')
-subdir('region/slow')
 subdir('wan/core')
 subdir('region/core')
 subdir('region/resp')

@@ -11,9 +11,9 @@ node_config_lib = static_library('node_config',
   'security/tls_stream.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [request_dep, users_dep, topology_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep])
+  dependencies: [request_dep, services_dep, topology_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep])
 node_config_dep = declare_dependency(link_with: node_config_lib, include_directories: root_inc,
-  dependencies: [request_dep, users_dep, topology_dep, openssl_dep, openssl_tls_dep])
+  dependencies: [request_dep, services_dep, topology_dep, openssl_dep, openssl_tls_dep])
 region_io_lib = static_library('region_io',
   'config/kept_topology.cc',
   'config/kept_users.cc',
@@ -76,7 +76,7 @@ region_io_lib = static_library('region_io',
   dependencies: [node_config_dep, request_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, uring_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep, spdlog_dep, fmt_dep, json_dep,
                  threads_dep])
 region_io_dep = declare_dependency(link_with: region_io_lib, include_directories: root_inc,
-  dependencies: [request_dep, users_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, threads_dep])
+  dependencies: [request_dep, services_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, threads_dep])
 
 # The executable is declared in the top-level meson.build, so that it lands at build/atolld.
 atolld_sources = files('main.cc')

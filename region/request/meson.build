@@ -20,8 +20,4 @@ request_lib = static_library('request',
 request_with_canaries = files(
   'region_progress.cc',
 )
-region_progress_lib = static_library('region_progress', request_with_canaries,
-  include_directories: root_inc,
-  dependencies: [crdt_dep, topology_dep])
-region_progress_dep = declare_dependency(link_with: region_progress_lib, dependencies: [crdt_dep, topology_dep])
 request_dep = declare_dependency(link_with: request_lib, include_directories: root_inc, dependencies: [crdt_dep])

@@ -82,7 +82,7 @@ resp_lib = static_library('resp',
   'waits/write_effects.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [request_dep, audit_dep, pubsub_dep, rdb_dep, slow_dep, users_dep, json_dep, openssl_dep])
+  dependencies: [request_dep, services_dep, rdb_dep, json_dep, openssl_dep])
 # These hold canaries: tests/canaries compiles all of them once more, and takes none from here.
 resp_with_canaries = files(
   'dispatch/refusal_check.cc',
@@ -91,6 +91,7 @@ resp_with_canaries = files(
 )
 resp_with_canaries_lib = static_library('resp_with_canaries', resp_with_canaries,
   include_directories: root_inc,
-  dependencies: [request_dep, pubsub_dep])
+  override_options: batch_options,
+  dependencies: [request_dep, services_dep])
 resp_dep = declare_dependency(link_with: [resp_lib, resp_with_canaries_lib],
-  include_directories: root_inc, dependencies: [request_dep, audit_dep, pubsub_dep, rdb_dep, slow_dep, users_dep])
+  include_directories: root_inc, dependencies: [request_dep, services_dep, rdb_dep])

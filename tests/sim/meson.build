@@ -100,8 +100,8 @@ sim_lib = static_library('sim',
   'trail_runs.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [feed_dep, node_dep, node_config_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep, zmq_dep])
-sim_dep = declare_dependency(link_with: sim_lib, dependencies: [feed_dep, node_dep, script_dep, virtual_storage_dep, json_dep])
+  dependencies: [services_dep, node_dep, node_config_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep, zmq_dep])
+sim_dep = declare_dependency(link_with: sim_lib, dependencies: [services_dep, node_dep, script_dep, virtual_storage_dep, json_dep])
 
 atoll_sim_sources = files('main.cc')
 

@@ -75,7 +75,7 @@ commands_lib = static_library('commands',
   cpp_args: '-DATOLL_VERSION="@0@"'.format(meson.project_version()),
   dependencies: [cli11_dep, client_dep, diagnosis_dep, json_dep, libedit_dep, node_config_dep, zmq_dep])
 # What `atoll access`, `bench`, `dev`, `drill` and `topology` are made of, apart from their command lines: tests link it too.
-dev_tools_deps = [audit_dep, client_dep, diagnosis_dep, json_dep, node_config_dep, region_progress_dep, sodium_dep, topology_dep, zmq_dep]
+dev_tools_deps = [services_dep, client_dep, diagnosis_dep, json_dep, node_config_dep, sodium_dep, topology_dep, zmq_dep]
 dev_tools_lib = static_library('dev_tools',
   'access/access_edit.cc',
   'access/access_limits.cc',
@@ -145,7 +145,7 @@ joining_lib = static_library('joining',
   override_options: command_batch_options + ['optimization=g'],
   dependencies: dev_tools_dep)
 # `atoll backup`, `restore`, `export` and `import`, apart from their command lines.
-backup_deps = [dev_tools_dep, feed_dep, openssl_dep, openssl_tls_dep, rdb_dep, sodium_dep, zstd_dep]
+backup_deps = [dev_tools_dep, services_dep, openssl_dep, openssl_tls_dep, rdb_dep, sodium_dep, zstd_dep]
 backup_lib = static_library('backup',
   'backup/choose_source.cc',
   'backup/cluster.cc',
