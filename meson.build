@@ -95,8 +95,8 @@ root_inc = include_directories('.')
 batches = get_option('batch') or meson.is_subproject()
 batch_options = batches ? ['unity=on', 'unity_size=40'] : []
 if batches and meson.get_compiler('cpp').get_id() == 'gcc'
-  # GCC collects its own garbage only above 1 GiB, which saves compile time and does not change the generated code.
-  add_project_arguments('--param=ggc-min-heapsize=1048576', language: 'cpp')
+  # GCC collects its own garbage only above 1.7 GiB, which saves compile time and does not change the generated code.
+  add_project_arguments('--param=ggc-min-heapsize=1048576', '--param=ggc-min-expand=70', language: 'cpp')
 endif
 # Each batch costs five to fifteen seconds for its headers and templates, so each library of the command is one batch.
 # The daemon's batches stay smaller, because their size changes what GCC inlines.
@@ -165,7 +165,7 @@ atolld_exe = executable('atolld', atolld_sources,
 # Of the copies of an inline function, the linker keeps the first. The most optimized libraries therefore come first.
 atoll_exe = executable('atoll',
   link_whole: [client_lib, request_lib, topology_lib, crdt_lib, crdt_with_canaries_lib, rdb_lib, backup_lib, dev_tools_lib,
-               commands_lib, joining_lib],
+               commands_lib],
   dependencies: [backup_dep, libedit_dep],
   install: true)
 

@@ -74,7 +74,7 @@ commands_lib = static_library('commands',
   override_options: command_batch_options + ['optimization=g'],
   cpp_args: '-DATOLL_VERSION="@0@"'.format(meson.project_version()),
   dependencies: [cli11_dep, client_dep, diagnosis_dep, json_dep, libedit_dep, node_config_dep, zmq_dep])
-# What `atoll access`, `bench`, `dev`, `drill` and `topology` are made of, apart from their command lines: tests link it too.
+# What `atoll access`, `bench`, `dev`, `drill`, `node` and `topology` are made of, apart from their command lines: tests link it too.
 dev_tools_deps = [services_dep, client_dep, diagnosis_dep, json_dep, node_config_dep, sodium_dep, topology_dep, zmq_dep]
 dev_tools_lib = static_library('dev_tools',
   'access/access_edit.cc',
@@ -116,6 +116,10 @@ dev_tools_lib = static_library('dev_tools',
   'drill/package_index.cc',
   'drill/verification.cc',
   'drill/verifier.cc',
+  'joining/invite.cc',
+  'joining/join.cc',
+  'joining/join_files.cc',
+  'joining/token_holder.cc',
   'setup/dev_cluster.cc',
   'setup/dev_files.cc',
   'setup/dev_members.cc',
@@ -136,14 +140,6 @@ dev_tools_lib = static_library('dev_tools',
   override_options: command_options,
   dependencies: dev_tools_deps)
 dev_tools_dep = declare_dependency(link_with: dev_tools_lib, include_directories: root_inc, dependencies: dev_tools_deps)
-# `atoll node invite` and `atoll node join`, apart from their command lines.
-joining_lib = static_library('joining',
-  'joining/invite.cc',
-  'joining/join.cc',
-  'joining/join_files.cc',
-  'joining/token_holder.cc',
-  override_options: command_batch_options + ['optimization=g'],
-  dependencies: dev_tools_dep)
 # `atoll backup`, `restore`, `export` and `import`, apart from their command lines.
 backup_deps = [dev_tools_dep, services_dep, openssl_dep, openssl_tls_dep, rdb_dep, sodium_dep, zstd_dep]
 backup_lib = static_library('backup',
@@ -184,6 +180,15 @@ backup_lib = static_library('backup',
   'backup/saving/take_backup.cc',
   'backup/witnesses.cc',
   'base/backup_key.cc',
+  'export/atoll_target.cc',
+  'export/claim.cc',
+  'export/key_content.cc',
+  'export/mirror.cc',
+  'export/named_keys.cc',
+  'export/redis_target.cc',
+  'export/run_export.cc',
+  'export/run_follow.cc',
+  'export/session.cc',
   'feed/cursor_file.cc',
   'feed/feed_reader.cc',
   'feed/run_changes.cc',
@@ -215,18 +220,4 @@ backup_lib = static_library('backup',
   include_directories: root_inc,
   override_options: command_options,
   dependencies: [backup_deps, resp_dep])
-export_lib = static_library('export',
-  'export/atoll_target.cc',
-  'export/claim.cc',
-  'export/key_content.cc',
-  'export/mirror.cc',
-  'export/named_keys.cc',
-  'export/redis_target.cc',
-  'export/run_export.cc',
-  'export/run_follow.cc',
-  'export/session.cc',
-  include_directories: root_inc,
-  override_options: command_options,
-  link_with: backup_lib,
-  dependencies: backup_deps)
-backup_dep = declare_dependency(link_with: [export_lib, backup_lib], dependencies: backup_deps)
+backup_dep = declare_dependency(link_with: backup_lib, dependencies: backup_deps)
