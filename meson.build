@@ -157,12 +157,14 @@ subdir('region/io')
 subdir('tools')
 
 # The two programs land in the build folder itself: build/atolld and build/atoll.
-atolld_exe = executable('atolld', atolld_sources,
-  include_directories: root_inc,
-  dependencies: [jemalloc_dep, region_io_dep, node_dep, cli11_dep],
-  cpp_args: '-DATOLL_VERSION="@0@"'.format(meson.project_version()),
-  install: true)
 # Of the copies of an inline function, the linker keeps the first. The most optimized libraries therefore come first.
+atolld_exe = executable('atolld',
+  link_whole: [region_io_lib, node_config_lib, request_lib, crdt_lib, crdt_with_canaries_lib, topology_lib, services_lib,
+               services_with_canaries_lib, resp_lib, resp_with_canaries_lib, rdb_lib, script_lib, http_lib, storage_lib,
+               storage_with_canaries_lib, wan_io_lib, node_lib, events_lib, region_core_lib, region_core_with_canaries_lib,
+               region_forms_lib, wan_core_lib, wan_forms_lib, diagnosis_lib, atolld_main_lib],
+  dependencies: jemalloc_dep,
+  install: true)
 atoll_exe = executable('atoll',
   link_whole: [client_lib, request_lib, topology_lib, crdt_lib, crdt_with_canaries_lib, rdb_lib, backup_lib, dev_tools_lib,
                commands_lib],

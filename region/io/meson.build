@@ -79,4 +79,8 @@ region_io_dep = declare_dependency(link_with: region_io_lib, include_directories
   dependencies: [request_dep, services_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, threads_dep])
 
 # The executable is declared in the top-level meson.build, so that it lands at build/atolld.
-atolld_sources = files('main.cc')
+# Its command line is parsed once, so CLI11 needs no optimization.
+atolld_main_lib = static_library('atolld_main', 'main.cc',
+  override_options: ['optimization=g'],
+  cpp_args: '-DATOLL_VERSION="@0@"'.format(meson.project_version()),
+  dependencies: [region_io_dep, node_dep, cli11_dep])
