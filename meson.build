@@ -97,6 +97,11 @@ batch_options = batches ? ['unity=on', 'unity_size=40'] : []
 if batches and meson.get_compiler('cpp').get_id() == 'gcc'
   # GCC collects its own garbage only above 1.7 GiB, which saves compile time and does not change the generated code.
   add_project_arguments('--param=ggc-min-heapsize=1048576', '--param=ggc-min-expand=70', language: 'cpp')
+  # These passes take a twelfth of the compile time. They mostly repeat the work of earlier passes, or of the processor.
+  if host_machine.cpu_family() == 'x86_64'
+    add_project_arguments('-fno-schedule-insns2', '-fno-ipa-icf', '-fno-devirtualize-speculatively', '-fno-gcse',
+      '-fno-rerun-cse-after-loop', language: 'cpp')
+  endif
 endif
 # Each batch costs five to fifteen seconds for its headers and templates, so each library of the command is one batch.
 # The daemon's batches stay smaller, because their size changes what GCC inlines.
