@@ -107,8 +107,9 @@ std::optional<uint64_t> ItemCounts::count(const Replica& replica, BytesView pref
   if (!none_has_expired(replica, collection, count)) return std::nullopt;
   const auto items = static_cast<uint64_t>(count.items);
   if (!count.may_have_field_ttls || !replica.dated()) return items;
-  if (replica.sweeps().find(prefix) != nullptr)
-    return has_due_fields(replica, prefix) ? std::nullopt : std::optional(items);
+  // A clear that spares a concurrent timer leaves a row without values, which the index does not show yet.
+  if (const Sweep* sweep = replica.sweeps().find(prefix))
+    return !sweep->live || has_due_fields(replica, prefix) ? std::nullopt : std::optional(items);
   const std::optional<FieldIndex::Absent> absent = FieldIndex(replica.rows(), prefix).absent(replica.time());
   if (!absent || absent->fields > items) return std::nullopt;
   replica.read_time().note_passed(absent->latest_ms);
