@@ -11,6 +11,7 @@
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/journal.h"
 #include "crdt/rows/field_ttls.h"
+#include "crdt/rows/row_codec.h"
 #include "crdt/rows/totals.h"
 
 namespace atolldb::crdt {
@@ -252,6 +253,31 @@ std::vector<Dot> timers_of_earlier_life(const KeyState& key, const Row& string, 
   return replaced;
 }
 
+// Returns whether a stored value or sum would have expired by now without the closed timers in force.
+bool depends_on_closed_timers(const KeyState& key, Row string) {
+  const Lifetimes with = key.lifetimes();
+  std::erase_if(string.timers,
+                [&](const Timer& timer) { return timer.is_closed() && with.is_in_force(timer); });
+  const Lifetimes without(string, key.replica().time(), [&key](const TimerScope& scope) {
+    return is_anchored(key.replica(), key.prefix(), scope);
+  });
+  bool depends = false;
+  const auto visit = [&](BytesView row_key, BytesView bytes) {
+    const RowName name = name_in(row_key);
+    Row row = decode_stored(name, bytes);
+    key.replica().sweeps().strip(key.prefix(), name, row);
+    for (const Live& l : row.live) {
+      const auto before = with.expiry_of(name.tag, row, l), after = without.expiry_of(name.tag, row, l);
+      depends = depends || with.has_passed(before.until_ms) != with.has_passed(after.until_ms) ||
+                before.expired_sum != after.expired_sum;
+    }
+    return !depends;
+  };
+  key.walk_stored(RowTag::total, std::cref(visit));
+  for (const Collection& one : kCollections) key.walk_stored(one.tag, std::cref(visit));
+  return depends;
+}
+
 // Computes which totals and items a new timer applies to. The new timer supersedes the timers in `replaced`.
 TimerScope scope_of_timer(const KeyState& key, const std::vector<const Timer*>& replaced, const Actor& own) {
   TimerScope scope;
@@ -480,12 +506,17 @@ Result<Mutation> set_deadline(const Replica& replica, KeyView name, uint64_t unt
         (siblings.empty() && !std::ranges::all_of(before.names, is_seen)))
       continue;
     // With the `since` of a closed timer, the new timer would revive values that have expired after the
-    // delete.
-    if (before.is_closed() && (key.expired() || has_passed_timers(key))) continue;
+    // delete. The closed timer then goes only if it would overrule the new one, and no value needs its
+    // `since`.
+    if (!before.is_closed() || (!key.expired() && !has_passed_timers(key))) {
+      predecessors.push_back(&before);
+      timer.since = std::min(timer.since, before.since);
+    } else if (before.until_ms <= until_ms || !awaited_by(key, *before.scope).empty() ||
+               depends_on_closed_timers(key, string)) {
+      continue;
+    }
     replaced.push_back(before.dot);
-    predecessors.push_back(&before);
     part.extra.insert(before.dot);
-    timer.since = std::min(timer.since, before.since);
     if (siblings.empty()) continue;
     if (before.until_ms == kNever && replica.origin().records_basis) overwritten.push_back(before.dot);
     for (const Dot& named : before.names) {

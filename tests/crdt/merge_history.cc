@@ -187,6 +187,42 @@ class MergeHistory {
     return fault_.empty() ? "" : fault_ + " after " + Bytes(story.in_ap) + "; ";
   }
 
+  // An earlier life of the key still awaits its removal. `before` may give that value an own TTL.
+  std::string run_expire_beside_closed(BytesView before, BytesView late, uint64_t end_ms) {
+    Region &eu = regions_[0], &us = regions_[1], &ap = regions_[2];
+    run(us, late);
+    merge(eu, updates_.back());
+    run(eu, "E");
+    merge(us, updates_.back());
+    merge(ap, updates_.back());
+    set_time(1 + kShortMs);
+    run(us, before);
+    run(us, late);
+    const Delta value = updates_.back();
+    for (const Delta& update : updates_) merge(eu, update);
+    run(eu, "L");
+    merge(ap, updates_.back());
+    run(ap, Bytes(late) + "D");
+    converge();
+    set_time(1 + 2 * kShortMs);
+    run(ap, "E");
+    expect(end_of_value(ap, value) == 1 + end_ms, "an EXPIRE beside a closed timer gives the wrong TTL");
+    return fault_;
+  }
+
+  std::string run_count_during_clear() {
+    run(regions_[0], "S");
+    converge();
+    run(regions_[0], "gE");
+    run(regions_[1], "D");
+    MapRows rows;
+    Replica sweeping(PartitionId{0}, {{1, 2}, 1}, rows, 0);
+    sweeping.set_time(1);
+    for (const Delta& update : updates_) sweeping.apply(update);
+    expect(KeyRows(sweeping, "k").count_items(RowTag::field) == 1, "a deleted field with a timer is counted");
+    return fault_;
+  }
+
   // The hash looks empty in the third region, which lacks the only field that is left.
   std::string run_early_ttl_without_anchor() {
     Region &eu = regions_[0], &us = regions_[1], &ap = regions_[2];
@@ -470,9 +506,9 @@ class MergeHistory {
 
 std::string run_overtaking_stories() {
   constexpr uint64_t kOfKey = 1, kOfField = 2;
-  std::string faults = MergeHistory(kOfKey).run_early_ttl("f", "g") +
-                       MergeHistory(kOfKey).run_early_ttl_without_anchor() +
-                       MergeHistory(kOfField).run_idle_timer(500);
+  std::string faults =
+      MergeHistory(kOfKey).run_early_ttl("f", "g") + MergeHistory(kOfKey).run_early_ttl_without_anchor() +
+      MergeHistory(kOfField).run_idle_timer(500) + MergeHistory(kOfField).run_count_during_clear();
   for (const uint64_t kind : {kOfKey, kOfField}) {
     faults += MergeHistory(kind).run_idle_timer(1'001);
     for (const BytesView value : {"S", "I"})
@@ -480,6 +516,9 @@ std::string run_overtaking_stories() {
         faults += MergeHistory(kind).run_early_ttl(value, writes);
   }
   for (const ClosingStory& story : kClosingStories) faults += MergeHistory(kOfKey).run_closing(story);
+  for (const BytesView late : {"g", "I"})
+    faults += MergeHistory(kOfKey).run_expire_beside_closed("", late, 3'000) +
+              MergeHistory(kOfKey).run_expire_beside_closed(Bytes(late) + "E", late, 4'000);
   return faults;
 }
 

@@ -111,7 +111,7 @@ void Memory::look_for_skipped_starts(const Partition& partition) {
 }
 
 // Returns whether the disk has lost writes that no other node can supply. The node would answer with older
-// values, so it does not join, and leaves its log unchanged, until an operator accepts the loss.
+// values, so it does not join until an operator accepts the loss.
 bool Memory::awaits_consent_to_loss() const {
   if (joined_ || !lost_ || is_loss_accepted_ || !node_.held.damaged.empty()) return false;
   return std::ranges::any_of(partitions_(), [this](const Partition* one) {
