@@ -1,21 +1,18 @@
 #!/usr/bin/env python3
 """An ordinary user runs three regions from the release archive in bare Debian 12 and 13, and root runs its units.
 
-    [ATOLL_PROGRAMS=BUILD_DIR] archive_test.py SOURCE_ROOT"""
+    [ATOLL_PROGRAMS=BUILD_DIR] archive_test.py"""
 
 import os
 import shutil
 import subprocess
-import sys
-import tempfile
 import unittest
 from pathlib import Path
 
 from booted import BootedTest
 from debian import ENVIRONMENT, Debian, build_archive, runs_on_debian_12
+from fixture import SOURCE, require_root_and
 
-SOURCE = Path(sys.argv.pop()).resolve()
-SKIPPED = 77  # Meson reports this exit status as a skipped test.
 AS_USER = 'ip link set lo up && mount -t proc proc "$0/proc" && exec chroot --userspec=1000:1000 "$0" sh -exc "$1"'
 MAIN_JOB = """
 cd /download
@@ -51,14 +48,11 @@ atoll import rediss://127.0.0.1:6391
 
 
 class Archive(BootedTest):
-    folder: Path
     archive: Path
 
     @classmethod
     def setUpClass(cls) -> None:
-        made = tempfile.TemporaryDirectory(prefix="atoll-archive-")
-        cls.addClassCleanup(made.cleanup)
-        cls.folder = Path(made.name)
+        super().setUpClass()
         cls.archive = build_archive(SOURCE, cls.folder / "download")
 
     def run_main_job(self, release: str) -> Debian:
@@ -109,7 +103,5 @@ class Archive(BootedTest):
 
 
 if __name__ == "__main__":
-    if os.geteuid() != 0 or not all(map(shutil.which, ("mmdebstrap", "systemd-nspawn"))):
-        print("skipped: this test needs root, mmdebstrap and systemd-nspawn")
-        sys.exit(SKIPPED)
+    require_root_and("mmdebstrap", "systemd-nspawn")
     unittest.main()

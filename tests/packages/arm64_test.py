@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Cross-compiles Atoll for arm64, and runs it under qemu-user: the unit tests, a cluster, and a cluster with x86-64.
 
-    [ATOLL_PROGRAMS=BUILD_DIR] PYTHONPATH=tests/cluster arm64_test.py [TEST] SOURCE_ROOT
+    [ATOLL_PROGRAMS=BUILD_DIR] PYTHONPATH=tests/cluster arm64_test.py [TEST]
 
 qemu has no io_uring, and keeps the page size and the stronger memory ordering of its host. Without a binfmt handler, an
 arm64 program can start another one only through a script."""
@@ -12,17 +12,14 @@ import platform
 import shlex
 import struct
 import subprocess
-import sys
-import tempfile
 import unittest
 from pathlib import Path
 
 from cluster import Cluster, insist
 from debian import build_archive
+from fixture import SOURCE, FolderTest, require
 from resp_client import Client
 
-SOURCE = Path(sys.argv.pop()).resolve()
-SKIPPED = 77  # Meson reports this exit status as a skipped test.
 WORK = SOURCE / "build-archive/arm64"
 QEMU = ["qemu-aarch64", "-cpu", "neoverse-n1", "-L", str(WORK / "sysroot")]
 UNIT_TESTS = ("access_test", "audit_test", "client_test", "crdt_test", "diagnosis_test", "health_test", "http_test",
@@ -74,15 +71,11 @@ def page_bytes(cluster: Cluster, node: str) -> int:
         return struct.unpack("<40xI", file.read(44))[0]
 
 
-class Arm64(unittest.TestCase):
-    folder: Path
-
+class Arm64(FolderTest):
     @classmethod
     def setUpClass(cls) -> None:
         """Each archive's atolld becomes a script that starts the daemon that the variable DAEMON names."""
-        made = tempfile.TemporaryDirectory(prefix="atoll-arm64-")
-        cls.addClassCleanup(made.cleanup)
-        cls.folder = Path(made.name)
+        super().setUpClass()
         for arch in ("amd64", "arm64"):
             top = cls.folder / arch
             archive = build_archive(SOURCE, top, arch if arch == "arm64" else "")
@@ -185,7 +178,5 @@ class Arm64(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    if platform.machine() != "x86_64":
-        print("skipped: this test emulates arm64 on x86-64")
-        sys.exit(SKIPPED)
+    require(platform.machine() == "x86_64", "x86-64, on which it emulates arm64")
     unittest.main()

@@ -2,14 +2,14 @@
 
 import subprocess
 import time
-import unittest
 from pathlib import Path
 from typing import Callable
 
 from debian import ENVIRONMENT
+from fixture import FolderTest
 
 
-class BootedTest(unittest.TestCase):
+class BootedTest(FolderTest):
     root: Path
 
     def boot(self) -> None:

@@ -2,20 +2,15 @@
 """The Debian packages under a real systemd, in a container with loopback alone: a machine that is not configured yet,
 one node, three, a backup, an upgrade of one after the other under load, wrong settings, and the end.
 
-    booted_test.py SOURCE_ROOT"""
+    [ATOLL_PROGRAMS=BUILD_DIR] booted_test.py"""
 
-import os
 import shutil
-import sys
-import tempfile
 import unittest
-from pathlib import Path
 
 from booted import BootedTest
 from debian import Debian, build_packages
+from fixture import SOURCE, require_root_and
 
-SOURCE = Path(sys.argv.pop()).resolve()
-SKIPPED = 77  # what Meson takes for it
 NODES = ("eu-1", "eu-2", "eu-3")
 UNITS = ["atoll@" + node for node in NODES]
 TOPOLOGY = "/etc/atoll/topology.toml"
@@ -25,15 +20,12 @@ LOAD = "while [ ! -e /stop ]; do echo incr visits; done | atoll shell >/sums 2>/
 
 class Booted(BootedTest):
     def setUp(self) -> None:
-        made = tempfile.TemporaryDirectory(prefix="atoll-booted-")
-        self.addCleanup(made.cleanup)
-        folder = Path(made.name)
-        build_packages(SOURCE, "1", folder / "1")
-        build_packages(SOURCE, "2", folder / "2")
-        debian = Debian(folder / "root")
+        build_packages(SOURCE, "1", self.folder / "1")
+        build_packages(SOURCE, "2", self.folder / "2")
+        debian = Debian(self.folder / "root")
         debian.run("apt-get", "install", "-y", "--no-install-recommends", "systemd-sysv", "redis-tools")
-        debian.install(folder / "1")
-        shutil.copytree(folder / "2", debian.root / "packages/2")
+        debian.install(self.folder / "1")
+        shutil.copytree(self.folder / "2", debian.root / "packages/2")
         self.root = debian.root
         self.boot()
 
@@ -110,8 +102,5 @@ class Booted(BootedTest):
 
 
 if __name__ == "__main__":
-    missing = [name for name in ("mmdebstrap", "systemd-nspawn") if shutil.which(name) is None]
-    if missing or os.geteuid() != 0:
-        print("skipped: found no {}, expected it".format(", ".join(missing) or "root"))
-        sys.exit(SKIPPED)
+    require_root_and("mmdebstrap", "systemd-nspawn")
     unittest.main()

@@ -1,32 +1,23 @@
 #!/usr/bin/env python3
-"""The Debian packages in a bare Debian 12: installed, upgraded, removed and purged. lintian finds no errors in them.
-
-    install_test.py SOURCE_ROOT"""
+"""The Debian packages in a bare Debian: installed, upgraded, removed and purged. lintian finds no errors."""
 
 import os
 import shutil
 import subprocess
-import sys
-import tempfile
 import unittest
-from pathlib import Path
 
 from debian import Debian, build_packages
+from fixture import SOURCE, FolderTest, require_root_and
 
-SOURCE = Path(sys.argv.pop()).resolve()
-SKIPPED = 77  # what Meson takes for it
 DATA = "var/lib/atoll/eu-1/identity"
 
 
-class Packages(unittest.TestCase):
-    folder: Path
+class Packages(FolderTest):
     debian: Debian
 
     @classmethod
     def setUpClass(cls) -> None:
-        made = tempfile.TemporaryDirectory(prefix="atoll-packages-")
-        cls.addClassCleanup(made.cleanup)
-        cls.folder = Path(made.name)
+        super().setUpClass()
         for revision in ("1", "2"):
             build_packages(SOURCE, revision, cls.folder / revision)
         cls.debian = Debian(cls.folder / "root")
@@ -38,7 +29,7 @@ class Packages(unittest.TestCase):
         data.write_text("data")
 
     def tearDown(self) -> None:
-        self.debian.run("apt-get", "purge", "-y", "atoll-*", "libatoll*")
+        self.debian.run("apt-get", "purge", "-y", "?name(atoll)")
         for folder in ("var/lib/atoll", "etc/atoll", "usr/local/bin", "etc/systemd/system"):
             shutil.rmtree(self.debian.root / folder, ignore_errors=True)
 
@@ -47,7 +38,7 @@ class Packages(unittest.TestCase):
 
     def test_lintian_finds_no_errors(self) -> None:
         packages = [str(path) for path in (self.folder / "1").glob("*.deb")]
-        self.assertEqual(len(packages), 4)
+        self.assertEqual(len(packages), 2 if "ATOLL_PROGRAMS" in os.environ else 4)
         done = subprocess.run(["lintian", "--allow-root", "--fail-on=error", *packages], capture_output=True, text=True,
                               check=False)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
@@ -94,8 +85,5 @@ class Packages(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    missing = [name for name in ("mmdebstrap", "lintian") if shutil.which(name) is None]
-    if missing or os.geteuid() != 0:
-        print("skipped: found no {}, expected it".format(", ".join(missing) or "root"))
-        sys.exit(SKIPPED)
+    require_root_and("mmdebstrap", "lintian")
     unittest.main()

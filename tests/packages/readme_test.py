@@ -1,18 +1,14 @@
 #!/usr/bin/env python3
 """Both commands of the README in a bare Debian 13, on a copy of the source files that git tracks."""
 
-import os
 import shutil
 import subprocess
-import sys
-import tempfile
 import unittest
 from pathlib import Path
 
 from debian import ENVIRONMENT, Debian
+from fixture import SOURCE, FolderTest, require, require_root_and
 
-SOURCE = Path(__file__).resolve().parents[2]
-SKIPPED = 77  # Meson counts this exit status as a skipped test.
 # The mounts and all processes end with their namespaces. The network is shared, because the commands install packages.
 ISOLATED = ["unshare", "--mount", "--pid", "--fork", "--kill-child"]
 ENTER = """
@@ -44,17 +40,14 @@ def run_in(root: Path, script: str) -> int:
                           check=False).returncode
 
 
-class Readme(unittest.TestCase):
+class Readme(FolderTest):
     def test_quickstart_and_tests_succeed_on_debian_13(self) -> None:
-        # Debian 13 keeps /tmp in memory, which is too small for a build.
-        with tempfile.TemporaryDirectory(prefix="atoll-readme-", dir="/var/tmp") as folder:
-            root = Debian(Path(folder) / "root", "trixie").root
-            copy_source(root / "atoll")
-            self.assertEqual(run_in(root, COMMANDS), 0)
+        root = Debian(self.folder / "root", "trixie").root
+        copy_source(root / "atoll")
+        self.assertEqual(run_in(root, COMMANDS), 0)
 
 
 if __name__ == "__main__":
-    if shutil.which("mmdebstrap") is None or os.geteuid() != 0 or subprocess.call([*ISOLATED, "true"]) != 0:
-        print("skipped: this test needs mmdebstrap, and root with the right to create namespaces")
-        sys.exit(SKIPPED)
+    require_root_and("mmdebstrap")
+    require(subprocess.call([*ISOLATED, "true"]) == 0, "the right to create namespaces")
     unittest.main()

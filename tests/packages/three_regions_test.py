@@ -3,7 +3,7 @@
 Then a fourth region is added and given up. Each machine is a container with its own files and its own systemd. The
 containers share a network that has only loopback addresses.
 
-    [ATOLL_PROGRAMS=BUILD_DIR] [ATOLL_PARTITIONS=N] three_regions_test.py SOURCE_ROOT
+    [ATOLL_PROGRAMS=BUILD_DIR] [ATOLL_PARTITIONS=N] three_regions_test.py
 
 ATOLL_PARTITIONS shortens the test, because each join then moves fewer partitions."""
 
@@ -14,17 +14,16 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 import unittest
 from pathlib import Path
 
 from debian import ENVIRONMENT, Debian, build_packages
+from fixture import SOURCE, FolderTest, require_root_and
 
-SOURCE = Path(sys.argv.pop()).resolve()
 sys.path.append(str(SOURCE / "tests/cluster"))
 
 import walkthrough  # noqa: E402
-from cluster import SKIPPED, wait_until  # noqa: E402
+from cluster import wait_until  # noqa: E402
 
 
 def own_cgroups() -> list[Path]:
@@ -40,9 +39,8 @@ def remove_cgroup(group: Path) -> None:
         os.rmdir(folder)
 
 
-class ThreeRegions(unittest.TestCase):
+class ThreeRegions(FolderTest):
     def setUp(self) -> None:
-        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="atoll-regions-")))
         build_packages(SOURCE, "1", self.folder / "packages")
         debian = Debian(self.folder / "image")
         debian.run("apt-get", "install", "-y", "--no-install-recommends", "systemd-sysv", "redis-tools")
@@ -112,8 +110,5 @@ class ThreeRegions(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    missing = [name for name in ("mmdebstrap", "systemd-nspawn") if shutil.which(name) is None]
-    if missing or os.geteuid() != 0:
-        print("skipped: found no {}, expected it".format(", ".join(missing) or "root"))
-        sys.exit(SKIPPED)
+    require_root_and("mmdebstrap", "systemd-nspawn")
     unittest.main()
