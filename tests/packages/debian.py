@@ -7,6 +7,8 @@ import subprocess
 from pathlib import Path
 
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C.UTF-8", "HOME": "/tmp", "TERM": "dumb"}
+# Packages install only on the release that has built them.
+RELEASE = platform.freedesktop_os_release().get("VERSION_CODENAME", "")
 
 
 def build_packages(source: Path, revision: str, out: Path) -> None:
@@ -32,11 +34,11 @@ def build_archive(source: Path, out: Path, arch: str = "") -> Path:
 
 
 def runs_on_debian_12() -> bool:
-    return platform.freedesktop_os_release().get("VERSION_CODENAME") == "bookworm"
+    return RELEASE == "bookworm"
 
 
 class Debian:
-    def __init__(self, root: Path, release: str = "bookworm") -> None:
+    def __init__(self, root: Path, release: str = RELEASE) -> None:
         """Uses this machine's settings for apt, and its names of hosts."""
         self.root = root
         dumped = subprocess.run(["apt-config", "dump"], capture_output=True, text=True, check=True).stdout
