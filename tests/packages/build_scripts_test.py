@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The build scripts on systems that lack apt, programs or libraries. Nothing is installed or built."""
+"""The build scripts after failures, and without apt, programs or libraries. Nothing is installed or built."""
 
 import json
 import os
@@ -72,6 +72,51 @@ class BuildScripts(unittest.TestCase):
         self.expect(1, self.configure("-Dtests=true", "-Dwerror=true", catch2=None), "catch2")
         self.expect(0, self.configure(catch2=None))
         self.assertEqual((self.option("tests"), self.option("werror")), (False, False))
+
+
+class SecondAttempts(unittest.TestCase):
+    """The scripts run in a copy, in which stubs replace the programs that install, build and start Atoll."""
+
+    def setUp(self) -> None:
+        self.root = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="atoll scripts "))).resolve()
+        for name in ("tools", "build"):
+            (self.root / name).mkdir()
+        for name in ("packages", "quickstart", "steps.sh"):
+            shutil.copy(SOURCE / "tools" / name, self.root / "tools")
+        for name in ("apt-get", "dpkg", "dpkg-query", "meson", "ninja"):
+            self.stub(name, "")
+        self.stub("sudo", 'shift; exec "$@"')
+        self.stub("atoll", 'echo "called with $# words: $*"')
+
+    def stub(self, name: str, script: str) -> None:
+        (self.root / "build" / name).write_text(f"#!/bin/sh\ncd '{self.root}'\n{script}\n")
+        (self.root / "build" / name).chmod(0o755)
+
+    def shell(self, command: str, status: int = 0) -> str:
+        done = run("env", "-C", self.root, "bash", "-ec", command, PATH=f"{self.root}/build:{os.environ['PATH']}")
+        self.assertEqual(done.returncode, status, done.stdout)
+        return done.stdout
+
+    def test_an_interrupted_installation_is_completed(self) -> None:
+        self.stub("dpkg", "case $* in --audit) echo unpacked ;; *--configure*) touch configured; exit 1 ;; esac")
+        self.stub("apt-get", "case $* in *--fix-broken*) mv configured whole ;; *meson*) test -e whole ;; esac")
+        self.shell("tools/packages build")
+
+    def test_a_broken_package_source_is_passed_over(self) -> None:
+        self.stub("apt-get", "case $* in *update) exit 100 ;; esac")
+        self.assertIn("==> installing", self.shell("tools/packages build"))
+
+    def test_the_quickstart_resumes_a_cluster_but_never_removes_it(self) -> None:
+        self.shell("mkdir .atoll-dev; touch .atoll-dev/topology.toml")
+        self.assertIn("words: dev up", self.shell("tools/quickstart"))
+        self.assertNotIn("called with", self.shell("tools/quickstart --once", status=1))
+
+    def test_the_suggested_commands_work_in_a_path_with_spaces(self) -> None:
+        lines = self.shell("tools/quickstart --dir 'my data'").splitlines()
+        pasted = [line for line in lines if line.lstrip().startswith(("cd ", "export ", "build/atoll dev heal"))]
+        data = self.root / "my data"
+        self.assertEqual(self.shell("\n".join([*pasted, "printenv ATOLL_TOPOLOGY"])),
+                         f"called with 4 words: dev heal --dir {data}\n{data}/topology.toml\n")
 
 
 if __name__ == "__main__":
