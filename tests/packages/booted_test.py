@@ -14,8 +14,8 @@ from fixture import SOURCE, require_root_and
 NODES = ("eu-1", "eu-2", "eu-3")
 UNITS = ["atoll@" + node for node in NODES]
 TOPOLOGY = "/etc/atoll/topology.toml"
-# One client that retries: a line of output for each increment.
-LOAD = "while [ ! -e /stop ]; do echo incr visits; done | atoll shell >/sums 2>/problems"
+# One client that retries prints a line for each increment. With the padding, few commands wait in the pipe at the end.
+LOAD = "while [ ! -e /stop ]; do printf '%-4000s\\n' 'incr visits'; done | atoll shell >/sums 2>/problems"
 
 
 class Booted(BootedTest):
@@ -70,6 +70,7 @@ class Booted(BootedTest):
 
         # An upgrade restarts nothing, and says what to restart.
         load = self.start("sh", "-c", LOAD)
+        self.addCleanup(load.kill)  # A running nsenter would hold up the shutdown.
         before = [self.show(unit, "MainPID") for unit in UNITS]
         said = self.done("sh", "-c", "dpkg --install /packages/2/*.deb")
         self.assertEqual([self.show(unit, "MainPID") for unit in UNITS], before)
