@@ -30,7 +30,13 @@ bin/atoll dev heal
 bin/atoll digest --wait 120
 test "$(bin/atoll get visits --region ap)" = 42
 bin/atoll drill --input /var/lib/dpkg/status
-bin/atoll dev down --wipe
+bin/atoll dev down
+mv "$PWD" /tmp/moved
+cd /tmp/moved
+ln -s /tmp/moved/bin/atoll /tmp/link
+/tmp/link dev up
+test "$(/tmp/link get visits --region us)" = 42
+/tmp/link dev down --wipe
 """
 # The trusted certificates lie where RHEL has them, and Debian's paths do not exist.
 OTHER_AUTHORITIES = """
