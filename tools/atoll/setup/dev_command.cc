@@ -12,6 +12,7 @@
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/ports_in_use.h"
 #include "tools/atoll/base/progress.h"
+#include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "tools/atoll/setup/dev_cluster.h"
@@ -102,9 +103,10 @@ Status wait_with_progress(DevCluster& cluster, const NodeList& nodes) {
 Status name_running(const DevCluster& cluster, const Status& failed) {
   if (failed) return ok();
   const NodeList running = cluster.running();
-  const std::string left = running.empty() ? "no node runs"
-                                           : names_of(running) + (running.size() == 1 ? " runs" : " run") +
-                                                 "; to stop: atoll dev down --dir " + cluster.paths().dir();
+  const std::string left = running.empty()
+                               ? "no node runs"
+                               : names_of(running) + (running.size() == 1 ? " runs" : " run") +
+                                     "; to stop: atoll dev down --dir " + shell_word(cluster.paths().dir());
   return {failed.error().code, failed.error().message + "\n" + left};
 }
 
@@ -128,15 +130,16 @@ std::string next_steps(const DevCluster& cluster) {
   if (cluster.spec().secure) {
     const DevPaths& paths = cluster.paths();
     const Node& first = cluster.topology().nodes.front();
-    const std::string user = std::string(kDevUser), password = "\"$(cat " + paths.password() + ")\"";
-    text += "  Redis: redis-cli --tls --cacert " + paths.certificate() + " -p " +
+    const std::string user = std::string(kDevUser),
+                      password = "\"$(cat " + shell_word(paths.password()) + ")\"";
+    text += "  Redis: redis-cli --tls --cacert " + shell_word(paths.certificate()) + " -p " +
             std::to_string(first.resp.port) + " --user " + user + " --pass " + password +
-            "\n  HTTP:  curl --cacert " + paths.certificate() + " -u " + user + ":" + password +
+            "\n  HTTP:  curl --cacert " + shell_word(paths.certificate()) + " -u " + user + ":" + password +
             " https://localhost:" + std::to_string(first.http.port) + "/v1/kv/greeting\n";
   }
   const std::string host = cluster.spec().secure ? "https://localhost:" : "http://127.0.0.1:";
   text += "  console: " + host + std::to_string(cluster.topology().nodes.front().http.port) + "/console\n";
-  return text + "  next: atoll status -t " + cluster.paths().topology();
+  return text + "  next: atoll status -t " + shell_word(cluster.paths().topology());
 }
 
 // Returns the first port that the kernel gives to outgoing connections, or Linux's default if it is unknown.

@@ -71,8 +71,10 @@ region::Settings::Tls NodeService::tls(region::Settings::Tls usual) const {
 
 Result<Descriptor> NodeService::lock() const {
   if (std::error_code ignored; !fs::is_directory(data, ignored))
-    return {Errc::refused, "there is no directory " + data +
-                               ": install atoll-server first, or name another one with --data"};
+    return {
+        Errc::refused,
+        "there is no directory " + data +
+            ": install atoll-server or the archive's systemd units first, or name another one with --data"};
   if (::access(data.c_str(), W_OK) != 0)
     return {Errc::refused, "cannot write to " + data + ": run this as root"};
   Descriptor folder(::open(data.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
