@@ -1,10 +1,16 @@
 // Keys that expire, in whole clusters.
 
+#include "crdt/replica/expiry.h"
+
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
+#include "crdt/types/sets/sets.h"
+#include "region/core/operations/handlers.h"
+#include "region/core/operations/mutate_expiry.h"
 #include "region/request/arguments.h"
 #include "region/request/request_conflict.h"
+#include "tests/crdt/map_rows.h"
 #include "tests/region/conditional.h"
 #include "tests/region/serving.h"
 
@@ -291,4 +297,28 @@ TEST_CASE("expiry: a region gets new disks, it takes no live key for expired (ha
     CHECK(at.get("session", region).value == "alice");
     CHECK_FALSE(at.get("short", region).found);
   }
+}
+
+TEST_CASE("expiry: an EXPIRE into the past precedes a late member, that member keeps its TTL", "[region]") {
+  crdt::MapRows eu_rows, ap_rows;
+  const Placement placement{{1, 2}, 1};
+  crdt::Replica eu(PartitionId{0}, placement, eu_rows), ap(PartitionId{0}, placement, ap_rows);
+  for (crdt::Replica* replica : {&eu, &ap}) {
+    replica->set_origin({.regions = 3, .records_basis = true});
+    replica->set_time(10);
+  }
+  const crdt::Hlc stamp = crdt::Hlc::from_wall(10);
+  const auto dot = [](uint16_t node) { return Dot{{NodeNumber{node}, 1, 1}, 1}; };
+  const crdt::Delta late = crdt::sets::add(eu, "k", {"late"}, dot(1), stamp)->update();
+  eu.apply(late);
+  ap.apply(crdt::sets::add(ap, "k", {"deleted"}, dot(2), stamp)->update());
+  ap.apply(crdt::set_deadline(eu, "k", 1'000, dot(3), stamp)->update());
+  region::Request expire{.op = Op::expire, .key = "k"};
+  expire.expiry = {Expiry::Kind::stored, 1};
+  auto deletion = region::mutate_expiry(ap, expire, dot(4), stamp);
+  region::give_deadline(ap, expire, stamp, *deletion);
+  ap.apply(deletion->update());
+  CHECK_FALSE(crdt::life_of(ap, "k").present);
+  ap.apply(late);
+  CHECK(crdt::life_of(ap, "k").until_ms == 1'000);
 }

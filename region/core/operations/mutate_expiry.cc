@@ -216,7 +216,12 @@ void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp,
     if (needs_ttl_basis(data, request, mutation)) crdt::mark_kept_ttl(data, mutation.update());
     return;
   }
-  if (has_trait(request.op, op_table::kChangesTtl)) return;
+  if (has_trait(request.op, op_table::kChangesTtl)) {
+    // An expiry time in the past deletes the key. Like DEL, it must keep the TTLs of values in flight.
+    if (request.expiry.gives_deadline() && crdt::only_removes(mutation.update()))
+      crdt::date(data, mutation.update(), crdt::kNever, false);
+    return;
+  }
   std::optional<uint64_t> until_ms = mutation.until_ms;
   if (request.expiry.gives_deadline() && !has_trait(request.op, op_table::kExpiresFields))
     until_ms = expiry_time_of(request.expiry, stamp, data.lead());
