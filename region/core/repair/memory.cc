@@ -114,9 +114,7 @@ void Memory::look_for_skipped_starts(const Partition& partition) {
 // values, so it does not join until an operator accepts the loss.
 bool Memory::awaits_consent_to_loss() const {
   if (joined_ || !lost_ || is_loss_accepted_ || !node_.held.damaged.empty()) return false;
-  return std::ranges::any_of(partitions_(), [this](const Partition* one) {
-    return !can_regain(*one) && !node_.rings.moves(one->id);
-  });
+  return std::ranges::any_of(partitions_(), [this](const Partition* one) { return !can_regain(*one); });
 }
 
 Result<bool> Memory::forget_earlier_disk() {
