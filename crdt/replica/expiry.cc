@@ -295,6 +295,12 @@ TimerScope scope_of_timer(const KeyState& key, const std::vector<const Timer*>& 
   }
   for (const Timer* timer : replaced)
     if (timer->scope && key.replica().origin().records_basis) scope.seen.join(awaited_by(key, *timer->scope));
+  // The new timer overrules the closed timers that it has seen, if they stay in the row.
+  for (const Timer& timer : key.lifetimes().timers()) {
+    const auto overlaps = [&](const Timer* before) { return before->since.wall_ms() < timer.until_ms; };
+    if (timer.is_closed() && (key.lifetimes().is_in_force(timer) || std::ranges::any_of(replaced, overlaps)))
+      scope.seen.insert(timer.dot);
+  }
   if (key.string().live.empty()) choose_anchor(key, own, scope);
   return scope;
 }
@@ -500,14 +506,17 @@ Result<Mutation> set_deadline(const Replica& replica, KeyView name, uint64_t unt
   if (siblings.empty()) key.leave_timers(part);
   std::vector<Dot> replaced, overwritten;
   std::vector<const Timer*> predecessors;
+  // A sibling from a transaction of SET and EXPIRE counts as a timer only until another timer names it.
+  for (const Timer& implied : key.lifetimes().timers())
+    if (find(siblings, implied.dot) != nullptr && std::ranges::binary_search(implied.names, implied.dot))
+      predecessors.push_back(&implied);
   for (const Timer& before : string.timers) {
     const auto is_seen = [&](const Dot& named) { return !is_awaited(key, string, named); };
     if (!key.lifetimes().is_in_force(before) || before.of_items != timer.of_items ||
         (siblings.empty() && !std::ranges::all_of(before.names, is_seen)))
       continue;
     // With the `since` of a closed timer, the new timer would revive values that have expired after the
-    // delete. The closed timer then goes only if it would overrule the new one, and no value needs its
-    // `since`.
+    // delete. The closed timer then goes only if it ends later, and no value needs its `since`.
     if (!before.is_closed() || (!key.expired() && !has_passed_timers(key))) {
       predecessors.push_back(&before);
       timer.since = std::min(timer.since, before.since);

@@ -223,9 +223,11 @@ bool relies_on_expired(const KeyState& key, const Timer& timer) {
   const Lifetimes& of_key = key.lifetimes();
   if (!timer.scope || !timer.names.empty() || timer.until_ms == kNever || !of_key.is_in_force(timer))
     return false;
+  // A timer of an earlier life may have ended the anchor, too.
   const auto has_passed_beside_it = [&](const Timer& other) {
     return other.of_items == timer.of_items && !of_key.is_in_force(other) &&
-           timer.since.wall_ms() < other.until_ms;
+           (timer.since.wall_ms() < other.until_ms ||
+            holds_anchor(key.replica(), key.prefix(), *timer.scope));
   };
   // A large key whose TTL is refreshed again and again must not wait for ever.
   const auto is_unseen = [&](const Timer& other) {

@@ -136,6 +136,8 @@ class Removal {
       const bool is_seen = part != nullptr && (part->context == 0 || part->extra.contains(timer.dot));
       if (is_seen && find(part->live, timer.dot) == nullptr && find(part->timers, timer.dot) == nullptr)
         removes_any_ = true;
+      else if (kept_timers_.contains(timer.dot))  // Each look walks the key, so the timer is not polled.
+        next_ms_ = std::min(next_ms_, (replica_.time() / kLookAtFieldsMs + 2) * kLookAtFieldsMs);
       else
         next_ms_ = std::min(next_ms_, next_look(key_, timer, replica_.time()));
     }
@@ -270,6 +272,20 @@ class Removal {
            });
   }
 
+  // Keeps each closed timer through which a timer in force extends a value beyond `own_ms` (rule 14).
+  void keep_closed_timers(RowTag tag, const Dot& value, uint64_t own_ms) {
+    const Lifetimes& of_key = key_.lifetimes();
+    for (const Timer& closed : string_.timers) {
+      if (!closed.is_closed() || closed.of_items != is_item(tag) || !closed.scope->seen.contains(value))
+        continue;
+      const auto needs_it = [&](const Timer& timer) {
+        return timer.of_items == closed.of_items && of_key.is_in_force(timer) &&
+               own_ms <= timer.since.wall_ms() && timer.since.wall_ms() < closed.until_ms;
+      };
+      if (std::ranges::any_of(of_key.timers(), needs_it)) kept_timers_.insert(closed.dot);
+    }
+  }
+
   // Adds a part that removes only the row's expired values and expired increments.
   void take_row(const RowName& name, const Row& row) {
     Part part{.name = name};
@@ -287,8 +303,11 @@ class Removal {
         if (l.keeps_ttl() && l.until_ms <= to_ms_)
           next_ms_ = std::min(next_ms_, (to_ms_ / kLookAtFieldsMs + 2) * kLookAtFieldsMs);
         if (from_ms_ == 0 && expiry.expired_sum) part.raise_baseline(l.dot.actor, *expiry.expired_sum);
-        for (const EarlierSum& earlier : l.earlier)
+        keep_closed_timers(name.tag, l.dot, l.until_ms);
+        for (const EarlierSum& earlier : l.earlier) {
           if (earlier.until_ms > to_ms_) next_ms_ = std::min(next_ms_, earlier.until_ms);
+          keep_closed_timers(name.tag, {l.dot.actor, earlier.counter}, earlier.until_ms);
+        }
         continue;
       }
       const bool continues_life = !l.earlier.empty() && l.earlier.front().until_ms <= from_ms_;
@@ -336,6 +355,7 @@ class Removal {
                 (l.until_ms < timer.until_ms && key_.string().find(l.dot) != nullptr));
       };
       if (!timer.of_items && std::ranges::any_of(string_.live, may_extend)) continue;
+      if (kept_timers_.contains(timer.dot)) continue;
       const bool goes =
           timer.names.empty()
               ? is_due(timer.until_ms) && (from_ms_ != 0 || string_.context.empty())
@@ -355,6 +375,7 @@ class Removal {
   // Rows with a timer's anchor go in the last batch, because the timer needs them to expire the other items.
   std::vector<std::pair<RowName, Row>> anchors_;
   std::vector<RowId> due_fields_;
+  DotSet kept_timers_;
   uint64_t next_ms_ = kNever;
   size_t record_bytes_ = 0;
   bool removes_any_ = false, may_be_extended_ = false, has_more_ = false;

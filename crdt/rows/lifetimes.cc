@@ -31,6 +31,32 @@ Timer timer_of(const Live& timed) {
   return {timed.dot, timed.hlc, timed.until_ms, false, {timed.dot}, std::move(scope)};
 }
 
+// Whether the writer of `timer` had seen the closed timer, and had to leave it in place (rule 14).
+bool follows(const Timer& timer, const Timer& closed) {
+  return closed.is_closed() && timer.dot != closed.dot && timer.of_items == closed.of_items && timer.scope &&
+         timer.scope->seen.contains(closed.dot);
+}
+
+// Returns the time that a closed timer gives to a total or item. An EXPIRE that has seen both shortens that
+// time, unless a concurrent timer ends later. A timer that began while the closed timer kept the value
+// alive extends the time, because that timer cannot reach the value by itself. `timers` is sorted by `since`.
+uint64_t end_by_closed(const std::vector<Timer>& timers, const Timer& closed, const Live& l) {
+  const auto overrules = [&](const Timer& timer) {
+    return follows(timer, closed) && timer.scope->seen.contains(l.dot);
+  };
+  uint64_t until_ms = closed.until_ms;
+  for (const Timer& timer : timers)
+    if (overrules(timer)) until_ms = std::min(until_ms, timer.until_ms);
+  uint64_t extended_ms = 0;
+  for (const Timer& timer : timers) {
+    if (timer.of_items != closed.of_items || !is_before(timer.since, until_ms)) continue;
+    if (timer.is_closed() && !overrules(timer)) continue;
+    until_ms = std::clamp(timer.until_ms, until_ms, closed.until_ms);
+    if (!lived_at(timer.since, l)) extended_ms = std::max(extended_ms, timer.until_ms);
+  }
+  return std::max(until_ms, extended_ms);
+}
+
 bool is_removed(const EarlierSum& earlier, const std::optional<Baseline>& baseline) {
   return baseline && earlier.counter <= baseline->counter;
 }
@@ -144,18 +170,26 @@ bool Lifetimes::is_anchored(size_t index) const {
   return *anchored;
 }
 
-// The latest time wins. A timer of a new life skips the values that earlier timers had ended by then. An
-// unanchored timer counts only if it ends after `shortened_to_ms`.
+// The latest time wins. A timer of a new life skips the values that earlier timers had ended by then, unless
+// a later timer revives them. An unanchored timer counts only if it ends after `shortened_to_ms`.
 std::optional<Lifetimes::Expiry> Lifetimes::latest_timer(RowTag tag, const Live& l,
                                                          uint64_t shortened_to_ms) const {
   std::optional<Expiry> given;
+  const auto renews = [](const Timer& timer) { return timer.scope && timer.scope->renews; };
+  const auto counts = [&](size_t i, Reach how) {
+    return how != Reach::none && (how != Reach::unanchored || timers_[i].until_ms > shortened_to_ms);
+  };
+  size_t revived_by = timers_.empty() ? 0 : timers_.size() - 1;
+  while (revived_by > 0 && (renews(timers_[revived_by]) || !counts(revived_by, reach(revived_by, tag, l))))
+    --revived_by;
   for (size_t i = 0; i < timers_.size(); ++i) {
     const Timer& timer = timers_[i];
-    if (given && timer.scope && timer.scope->renews && !is_before(timer.since, given->until_ms)) continue;
+    if (given && i > revived_by && !is_before(timer.since, given->until_ms)) break;
     const Reach how = reach(i, tag, l);
-    if (how == Reach::none || (how == Reach::unanchored && timer.until_ms <= shortened_to_ms)) continue;
+    if (!counts(i, how)) continue;
     if (!given) given = Expiry{0, true};
-    given->until_ms = std::max(given->until_ms, timer.until_ms);
+    given->until_ms =
+        std::max(given->until_ms, timer.is_closed() ? end_by_closed(timers_, timer, l) : timer.until_ms);
     given->is_concurrent = given->is_concurrent && how == Reach::concurrent;
   }
   return given;
@@ -178,8 +212,11 @@ bool Lifetimes::timers_have_ended(RowTag tag, const Live& l) const {
 
 uint64_t Lifetimes::named_end(const Dot& sibling, uint64_t own_ms) const {
   std::optional<uint64_t> latest;
-  for (const Timer& timer : timers_)
-    if (names(timer, sibling)) latest = std::max(latest.value_or(0), timer.until_ms);
+  for (const Timer& timer : timers_) {
+    const auto overrules = [&](const Timer& other) { return follows(other, timer) && names(other, sibling); };
+    if (names(timer, sibling) && std::ranges::none_of(timers_, overrules))
+      latest = std::max(latest.value_or(0), timer.until_ms);
+  }
   return latest.value_or(own_ms);
 }
 
@@ -192,7 +229,10 @@ Lifetimes::Expiry Lifetimes::expiry_by_timers(RowTag tag, const Live& l) const {
     return {l.until_ms};
   const auto is_nameless = [](const Timer& timer) { return timer.names.empty(); };
   if (is_item(tag) || (timers_outlive_writes() && std::ranges::all_of(timers_, is_nameless))) return *given;
-  if (std::ranges::all_of(timers_, &Timer::is_closed)) return *given;
+  for (size_t i = 0; i < timers_.size(); ++i)
+    if (timers_[i].is_closed() && reach(i, tag, l) == Reach::known &&
+        end_by_closed(timers_, timers_[i], l) == given->until_ms)
+      return *given;
   // A total lasts as long as a sibling that no timer had seen, but no longer than by itself. Otherwise the
   // EXPIRE of a counter would take increments from a concurrent SET for which TTL answers no expiry time.
   const uint64_t by_timers = given->until_ms;

@@ -2,6 +2,7 @@
 
 #include <array>
 #include <deque>
+#include <sstream>
 
 #include "crdt/base/prng.h"
 #include "crdt/replica/conflicts.h"
@@ -69,6 +70,26 @@ constexpr auto kClosingStories = std::to_array<ClosingStory>({
     {true, "g", "S", "D"},     {true, "g", "S", "DhDS"},     {true, "g", "S", "[DS]"},
     {true, "", "S", "S[DS]"},  {true, "S", "S", "[ES]"},     {true, "", "S", "SES"},
     {true, "", "S", "[SE]D"},  {true, "", "S", "D", "[gE]"}, {true, "", "S", "[Dh]", "[gE]"},
+});
+
+// A digit selects a region, "<n" delivers update n to it, "*" delivers all updates everywhere, and "+" lets
+// 500 ms pass. The value of the given update must then expire at `end_ms`, before and after a removal.
+struct LivesStory {
+  const char* steps;
+  size_t update;
+  uint64_t end_ms;
+};
+constexpr auto kLivesStories = std::to_array<LivesStory>({
+    {"1 IE + 0 [SE] + 1 I + E 0 I", 5, 2'501},     // An earlier life's timer ends the anchor.
+    {"1 [SE] + + IL 0 [SE] I", 4, 4'001},          // One timer skips a total that another revives.
+    {"1 fE + + gL 0 hE", 4, 4'001},                // The same happens to a field.
+    {"2 IE + + 1 [SE] * E", 0, 2'001},             // EXPIRE follows a transaction that revives a total.
+    {"1 gEgL 2 <3 hD 0 hE + + * E", 2, 2'001},     // A closed timer keeps a field alive.
+    {"1 IEIL 2 <3 ID 0 IE + + * E", 2, 2'001},     // A closed timer keeps a total alive.
+    {"1 gfL 2 <2 hD 0 hE + + <0 <4 E", 0, 2'001},  // The closed timer is still early.
+    {"1 gEgL 2 <3 hD 0 hE + + * L", 2, 4'001},     // EXPIRE extends a field through a closed timer.
+    {"1 IEIL 2 <3 ID 0 IE + + * P + + + + L", 2, 6'001},
+    {"2 IL 0 <1 S 1 SE", 0, 3'001},  // An open timer must not lift a closed timer's TTL.
 });
 
 class MergeHistory {
@@ -188,7 +209,7 @@ class MergeHistory {
   }
 
   // An earlier life of the key still awaits its removal. `before` may give that value an own TTL.
-  std::string run_expire_beside_closed(BytesView before, BytesView late, uint64_t end_ms) {
+  std::string run_expire_beside_closed(BytesView before, BytesView late) {
     Region &eu = regions_[0], &us = regions_[1], &ap = regions_[2];
     run(us, late);
     merge(eu, updates_.back());
@@ -206,8 +227,35 @@ class MergeHistory {
     converge();
     set_time(1 + 2 * kShortMs);
     run(ap, "E");
-    expect(end_of_value(ap, value) == 1 + end_ms, "an EXPIRE beside a closed timer gives the wrong TTL");
+    expect(end_of_value(ap, value) == 1 + 3 * kShortMs,
+           "an EXPIRE beside a closed timer gives the wrong TTL");
     return fault_;
+  }
+
+  std::string run_lives(const LivesStory& story) {
+    Region* region = &regions_[0];
+    std::istringstream steps(story.steps);
+    for (std::string step; steps >> step;) {
+      if (step == "+")
+        set_time(region->replica.time() + kShortMs / 2);
+      else if (step == "*")
+        converge();
+      else if (step[0] == '<')
+        merge(*region, updates_.at(std::stoul(step.substr(1))));
+      else if (step[0] <= '2')
+        region = &regions_[std::stoul(step)];
+      else
+        run(*region, step);
+    }
+    converge();
+    expect(end_of_value(*region, updates_.at(story.update)) == story.end_ms, "the TTL is wrong");
+    set_time(story.end_ms - 1);
+    remove_all_expired(*region);
+    expect(end_of_value(*region, updates_[story.update]) == story.end_ms, "a removal changes the TTL");
+    set_time(story.end_ms);
+    remove_all_expired(*region);
+    expect(end_of_value(*region, updates_[story.update]) == 0, "an expired value stays");
+    return fault_.empty() ? "" : fault_ + " after " + story.steps + "; ";
   }
 
   std::string run_count_during_clear() {
@@ -517,8 +565,9 @@ std::string run_overtaking_stories() {
   }
   for (const ClosingStory& story : kClosingStories) faults += MergeHistory(kOfKey).run_closing(story);
   for (const BytesView late : {"g", "I"})
-    faults += MergeHistory(kOfKey).run_expire_beside_closed("", late, 3'000) +
-              MergeHistory(kOfKey).run_expire_beside_closed(Bytes(late) + "E", late, 4'000);
+    faults += MergeHistory(kOfKey).run_expire_beside_closed("", late) +
+              MergeHistory(kOfKey).run_expire_beside_closed(Bytes(late) + "E", late);
+  for (const LivesStory& story : kLivesStories) faults += MergeHistory(kOfKey).run_lives(story);
   return faults;
 }
 

@@ -160,15 +160,17 @@ class Oracle:
     def reaching(self, live: Standing, op: Op, shortened_to: int) -> list[Op]:
         string = frozenset(s for s in self.of(live, *SETS) if self.lived_at(self.ops[s].time, op.until))
         out: list[Op] = []
+        reached: list[Op] = []
         for e in sorted(self.timers_about(live, op), key=lambda e: (e.since, e.stamp, e.dot)):
             ended_before = out and e.renews and e.since >= max(g.until for g in out)
             same_key = e.names or e.anchor in live.anchors or bug("a timer outlives a delete that it had not seen")
             prolongs = e.until >= op.until or e.until > shortened_to
             reaches = op.dot in e.saw or e.until > op.renewed and (prolongs or same_key)
             named = e.names & (live if op.dot in e.saw else string)
-            if reaches and (not e.names or named and not bug("EXPIRE leaves out what was added to a string")) and \
-                    (not ended_before or bug("a new life's timer revives the old life")):
-                out.append(e)
+            if reaches and (not e.names or named and not bug("EXPIRE leaves out what was added to a string")):
+                reached.append(e)
+                if not ended_before or bug("a new life's timer revives the old life"):
+                    out = list(reached)
         return out
 
     def expiry(self, live: Standing, op: Op) -> tuple[int, bool]:

@@ -179,24 +179,25 @@ class Region(Replica):
         return given, concurrent
 
     def reaching(self, rid: Any, dot: Dot, payload: Any, shortened_to: int) -> tuple[list[int], bool]:
-        """The timers of a new life skip what had expired before them."""
+        """The timers of a new life skip what had expired before them, unless a later timer revives it."""
         siblings = {d for d, v in self.siblings(rid[1]).items() if self.lived_at(v[1], payload)}
         given: list[int] = []
+        reached: list[tuple[int, bool]] = []
         concurrent = True
         for t in sorted(self.about(rid, payload), key=lambda t: t.since):
             named = t.names & (self.siblings(rid[1]).keys() if dot in t.seen else siblings)
             if t.names and (not named or bug("EXPIRE leaves out what was added to a string")):
                 continue
             renews = t.renews and not bug("a new life's timer revives the old life")
-            if given and renews and t.since >= hlc(max(given), 0):
-                continue
             if dot not in t.seen and t.until <= getattr(payload, "renewed", 0):
                 continue
             known = dot in t.seen or t.until >= own(payload)
             same_key = t.names or self.holds_anchor(t) or bug("a timer outlives a delete that it had not seen")
             if known or same_key or t.until > shortened_to:
-                given.append(t.until)
-                concurrent = concurrent and not known
+                reached.append((t.until, known))
+                if not (given and renews and t.since >= hlc(max(given), 0)):
+                    given = [until for until, _ in reached]
+                    concurrent = not any(knew for _, knew in reached)
         return given, concurrent
 
     def first_dot(self, rid: Any, dot: Dot, payload: Any) -> Dot:
@@ -534,7 +535,8 @@ class Region(Replica):
         """Whether a timer in force may reach a value only through a passed timer, or through an expired anchor."""
         timers = self.timers(k).values()
         return any(not t.names and time < t.until < NEVER and not view.anchor_values(t) and self.has_dependents(k, t)
-                   and any(p.string == t.string and p.until <= time and t.since < hlc(p.until, 0) for p in timers)
+                   and any(p.string == t.string and p.until <= time
+                           and (t.since < hlc(p.until, 0) or self.holds_anchor(t)) for p in timers)
                    for t in timers)
 
     def removal(self, k: str, time: int) -> Optional[Parts]:
