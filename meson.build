@@ -172,7 +172,7 @@ atolld_exe = executable('atolld',
   install: true)
 atoll_exe = executable('atoll',
   link_whole: [client_lib, request_lib, topology_lib, crdt_lib, crdt_with_canaries_lib, rdb_lib, backup_lib, dev_tools_lib,
-               commands_lib],
+               commands_lib, joining_lib],
   dependencies: [backup_dep, libedit_dep],
   install: true)
 

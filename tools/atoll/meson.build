@@ -74,7 +74,7 @@ commands_lib = static_library('commands',
   override_options: command_batch_options + ['optimization=g'],
   cpp_args: '-DATOLL_VERSION="@0@"'.format(meson.project_version()),
   dependencies: [cli11_dep, client_dep, diagnosis_dep, json_dep, libedit_dep, node_config_dep, zmq_dep])
-# What `atoll access`, `bench`, `dev`, `drill`, `node` and `topology` are made of, apart from their command lines: tests link it too.
+# What `atoll access`, `bench`, `dev`, `drill` and `topology` are made of, apart from their command lines: tests link it too.
 dev_tools_deps = [services_dep, client_dep, diagnosis_dep, json_dep, node_config_dep, sodium_dep, topology_dep, zmq_dep]
 dev_tools_lib = static_library('dev_tools',
   'access/access_edit.cc',
@@ -116,10 +116,6 @@ dev_tools_lib = static_library('dev_tools',
   'drill/package_index.cc',
   'drill/verification.cc',
   'drill/verifier.cc',
-  'joining/invite.cc',
-  'joining/join.cc',
-  'joining/join_files.cc',
-  'joining/token_holder.cc',
   'setup/dev_cluster.cc',
   'setup/dev_files.cc',
   'setup/dev_members.cc',
@@ -140,6 +136,14 @@ dev_tools_lib = static_library('dev_tools',
   override_options: command_options,
   dependencies: dev_tools_deps)
 dev_tools_dep = declare_dependency(link_with: dev_tools_lib, include_directories: root_inc, dependencies: dev_tools_deps)
+# `atoll node invite` and `atoll node join` call into the commands' library, which tests do not link.
+joining_lib = static_library('joining',
+  'joining/invite.cc',
+  'joining/join.cc',
+  'joining/join_files.cc',
+  'joining/token_holder.cc',
+  override_options: command_batch_options + ['optimization=g'],
+  dependencies: dev_tools_dep)
 # `atoll backup`, `restore`, `export` and `import`, apart from their command lines.
 backup_deps = [dev_tools_dep, services_dep, openssl_dep, openssl_tls_dep, rdb_dep, sodium_dep, zstd_dep]
 backup_lib = static_library('backup',
