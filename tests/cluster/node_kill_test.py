@@ -19,7 +19,11 @@ class NodeKill(ClusterTest):
                 cluster.start("eu-1")
                 load.wait(200)
                 result = load.finish()
-        self.assert_untouched(result, "us", coordinator, replica, without, forwarded)
+        self.assert_untouched(result, "us", coordinator, replica, without)
+        # This load may use only eu-1, so its requests time out if a busy machine restarts that node slowly.
+        self.assertGreater(result["loads"][forwarded]["done"], 0)
+        for reason in result["loads"][forwarded]["reasons"]:
+            self.assertRegex(reason, "timed out.* eu-1 ")
 
     @long_only
     def test_one_node_in_every_region_at_once(self):

@@ -63,7 +63,9 @@ class WaysOut(ClusterTest):
                 self.wait_until_begun(cluster, first)
                 cluster.kill("eu-4")
                 wait_until("eu-4 is waited for", lambda: "eu-4 does not answer" in self.status(cluster))
-                fifth.topology("apply", "--resume", "--dead", "eu-4")
+                resumed = fifth.topology("apply", "--resume", "--dead", "eu-4", check=False)
+                if resumed.returncode != 0:  # The first command can complete the change at the same moment.
+                    self.assertIn("have begun to agree on another file", resumed.stderr)
                 self.assertEqual(first.wait(timeout=WAIT_SECONDS_MAX), 0)
             fifth.leave_out("eu-4")
             fifth.topology("apply", fifth.file)
