@@ -21,6 +21,10 @@ extern "C" FILE* fopen64(const char* path, const char* mode) {
                                                                            mode);
 }
 
+// The file streams of Debian 13 call fopen(), which the headers would rename to fopen64() here.
+extern "C" FILE* plain_fopen(const char* path, const char* mode) __asm__("fopen");
+FILE* plain_fopen(const char* path, const char* mode) { return fopen64(path, mode); }
+
 // NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name)
 extern "C" int clock_gettime(clockid_t clock, timespec* time) noexcept {
   const auto status = static_cast<int>(syscall(SYS_clock_gettime, clock, time));

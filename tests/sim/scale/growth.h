@@ -2,6 +2,7 @@
 // How a figure grows with the size of a cluster: exponents of power laws, fitted by least squares to the
 // logarithms of what was measured.
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
