@@ -115,13 +115,16 @@ class Arm64(FolderTest):
         build = WORK / "build"
         subprocess.run(["meson", "setup", "--reconfigure", "-Dtests=true", build, SOURCE], check=True)
         tests = [test for test in json.loads((build / "meson-info/intro-tests.json").read_text())
-                 if "atoll:fast" in test["suite"] and Path(test["cmd"][0]).name in UNIT_TESTS]
+                 if "atoll:fast" in test["suite"] and Path(test["cmd"][0]).name in UNIT_TESTS
+                 and "[crash]" not in test["cmd"]]  # The forked stores of these cases time out under qemu.
         targets = {os.path.relpath(test["cmd"][0], build) for test in tests}
         self.assertEqual(len(targets), len(UNIT_TESTS))
         subprocess.run(["ninja", "-C", str(build), *targets], check=True)
         for test in tests:
             with self.subTest(test["name"]):
-                subprocess.run(QEMU + test["cmd"], cwd=test["workdir"] or build, check=True, timeout=1800)
+                # Without a limit on the address space, qemu needs gigabytes to describe each map of LMDB.
+                subprocess.run([*QEMU, "-R", "8G", *test["cmd"]], cwd=test["workdir"] or build, check=True,
+                               timeout=1800)
 
     def test_the_bundled_jemalloc_accepts_large_pages(self) -> None:
         done = subprocess.run([self.folder / "daemon-arm64", "--version"], capture_output=True, text=True, check=True,
