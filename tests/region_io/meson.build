@@ -29,7 +29,7 @@ foreach name, tags : {
   test(name, region_io_test, args: only_file + tags, suite: ['fast', 'region'], timeout: 120, workdir: meson.project_source_root())
 endforeach
 
-shell_exe = executable('atolld_shell', objects: atolld_exe.extract_all_objects(recursive: false),
+shell_exe = executable('atolld_shell', objects: atolld_main_lib.extract_all_objects(recursive: false),
   dependencies: [region_io_dep], link_with: fake_engine_lib)
 daemon_rig_lib = static_library('daemon_rig', 'child_process.cc', 'daemon_rig.cc', include_directories: root_inc,
   dependencies: [transport_rig_dep, topology_dep, catch2_dep, unoptimized_dep], override_options: batch_options)
