@@ -254,26 +254,45 @@ class FeedStory {
       return plan_.world.feed_bytes_max < kAmpleFeedBytes || has_fault(plan_, FaultKind::full_disk) ||
              may_have_wrong_time();
     return cause == region::ResetCause::synced &&
-           !done.covers(world_.facts().brought_by_syncs(reader.region, reader.partition));
+           (!done.covers(world_.facts().brought_by_syncs(reader.region, reader.partition)) ||
+            has_lost_update(reader, done));
+  }
+
+  uint32_t count_holders(const Reader& reader, const Dot& dot) const {
+    uint32_t holders = 0;
+    const auto has = [&](uint32_t machine) {
+      return world_.facts().synced(machine, reader.partition).contains(dot);
+    };
+    for (uint32_t i = 0; i < plan_.world.nodes; ++i) {
+      const uint32_t machine = world_.machine(reader.region, i);
+      holders += has(machine) || (plan_.world.clones && has(world_.clone_of(machine))) ? 1 : 0;
+    }
+    return holders;
+  }
+
+  // A fold also covers the updates that were lost with a given-up region (rule 38). No page shows them.
+  bool is_folded_away(const Reader& reader, const Dot& dot) const {
+    const Update* update = world_.facts().find(reader.partition, dot);
+    return update != nullptr && world_.probes().count(Probe::fold) > 0 && faults_.lost(update->region) &&
+           !world_.has_region(update->region) && count_holders(reader, dot) == 0;
+  }
+
+  // A reader that has seen a lost update in its region needs a reset, or its copy would keep that update.
+  bool has_lost_update(const Reader& reader, const crdt::DotSet& done) const {
+    bool found = false;
+    done.each([&](const Dot& dot) {
+      found = found || is_folded_away(reader, dot);
+      return !found;
+    });
+    return found;
   }
 
   void judge_commit(const Reader& reader, const crdt::DotSet& shown) {
     if (faults_.memory_was_lost() || has_damage()) return;
     shown.each([&](const Dot& dot) {
-      uint32_t holders = 0;
-      const auto has = [&](uint32_t machine) {
-        return world_.facts().synced(machine, reader.partition).contains(dot);
-      };
-      for (uint32_t i = 0; i < plan_.world.nodes; ++i) {
-        const uint32_t machine = world_.machine(reader.region, i);
-        holders += has(machine) || (plan_.world.clones && has(world_.clone_of(machine))) ? 1 : 0;
-      }
-      // A fold also covers the updates that were lost with a given-up region (rule 38). No page shows them.
-      const Update* update = world_.facts().find(reader.partition, dot);
       const bool is_lost =
-          update == nullptr || (holders == 0 && world_.probes().count(Probe::fold) > 0 &&
-                                faults_.lost(update->region) && !world_.has_region(update->region));
-      if (holders < world_.least_w() && !is_lost)
+          world_.facts().find(reader.partition, dot) == nullptr || is_folded_away(reader, dot);
+      if (count_holders(reader, dot) < world_.least_w() && !is_lost)
         fail(reader, "sees the uncommitted update " + to_string(dot));
       return true;
     });
