@@ -41,6 +41,9 @@ struct Region {
   RegionId id{};
   uint32_t n = 3, r = 2, w = 2;
   std::vector<NodeNumber> nodes;  // in file order
+  bool stretched = false;         // The zones are distant sites, and every operation is linearizable.
+  std::string home_zone = {};     // Replicas in this zone are preferred as coordinators. It may be empty.
+  uint32_t zone_delay_ms = 0;     // Development clusters add this delay in each direction between zones.
 };
 
 struct Link {
@@ -68,10 +71,12 @@ struct Topology {
   std::string digest;       // a hexadecimal hash of the immutable settings: name, placement and first format
   uint32_t feed_hours = 0;  // The change feed reaches back this far. It is off at 0.
   uint64_t feed_bytes_max = kFeedBytesDefault;  // This limits the size of each node's change index.
-  // A further field here or in Placement needs a new ABI version of libatoll (client/meson.build).
+  // A further field here, in Region or in Placement needs a new ABI version of libatoll (client/meson.build).
 
   // Programs before format 13 cannot read a topology with these settings.
   bool has_feed_settings() const { return feed_hours != 0 || feed_bytes_max != kFeedBytesDefault; }
+  // A stretched region is the only region of its cluster.
+  bool is_stretched() const { return !regions.empty() && regions.front().stretched; }
   const Node* find(std::string_view node_name) const;
   const Node* find(NodeNumber number) const;
   const Region* find_region(std::string_view name) const;
