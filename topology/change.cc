@@ -23,7 +23,7 @@ constexpr std::array<Door, 5> kDoors{{{"resp", &Node::resp},
                                       {"client", &Node::client},
                                       {"ring", &Node::ring}}};
 
-std::string zone_of(const Node& node) { return node.zone.empty() ? "none" : node.zone; }
+std::string zone_or_none(const std::string& zone) { return zone.empty() ? "none" : zone; }
 
 class Comparison {
  public:
@@ -64,6 +64,8 @@ class Comparison {
     if (!has_region(to_, before.id)) return done("removes region " + before.name);
     const Region& after = to_.region(before.id);
     compare("region " + before.name + ":", quorums_of(before), quorums_of(after));
+    compare("home_zone", zone_or_none(before.home_zone), zone_or_none(after.home_zone));
+    compare("zone_delay_ms", std::to_string(before.zone_delay_ms), std::to_string(after.zone_delay_ms));
     if (from_.digest != to_.digest) return;
     const Ring old_ring(from_, before.id), new_ring(to_, before.id);
     if (placement_of(from_, before.id, old_ring) == placement_of(to_, before.id, new_ring)) return;
@@ -92,7 +94,7 @@ class Comparison {
            ": right only if it is the same machine, or one that replaces it");
     for (const Door& door : kDoors)
       compare(name + ": " + door.name, (before->*door.address).text(), (node.*door.address).text());
-    compare(name + ": zone", zone_of(*before), zone_of(node));
+    compare(name + ": zone", zone_or_none(before->zone), zone_or_none(node.zone));
     if (before->public_key != node.public_key) done(name + ": another public key");
   }
 

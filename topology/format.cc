@@ -35,6 +35,9 @@ void write_region(std::ostream& out, const Region& region, bool defaults) {
   if (defaults || region.n != usual.n) out << "n = " << region.n << "\n";
   if (defaults || region.r != majority) out << "r = " << region.r << "\n";
   if (defaults || region.w != majority) out << "w = " << region.w << "\n";
+  if (region.stretched) out << "stretched = true\n";
+  if (!region.home_zone.empty()) out << "home_zone = \"" << region.home_zone << "\"\n";
+  if (region.zone_delay_ms != 0) out << "zone_delay_ms = " << region.zone_delay_ms << "\n";
 }
 
 void write_node(std::ostream& out, const Region& region, const Node& node) {
@@ -107,6 +110,10 @@ std::string describe_placement(const Placement& placement) {
 }
 
 std::string why_another_cluster(const Topology& cluster, const Topology& file) {
+  if (cluster.is_stretched() != file.is_stretched())
+    return std::string("the cluster was created ") + (cluster.is_stretched() ? "with" : "without") +
+           " stretched = true, which cannot change: undo the edit, or copy the data into a new cluster "
+           "(docs/operations/leaving.md#moving-to-another-cluster)";
   const Placement &has = cluster.placement, &found = file.placement;
   const std::string remedy =
       " of [cluster] stay for the cluster's life: undo the edit, or copy the data into a new cluster "

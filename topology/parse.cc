@@ -12,6 +12,7 @@
 #include "topology/format.h"
 #include "topology/names.h"
 #include "topology/section.h"
+#include "topology/sites.h"
 #include "topology/topology.h"
 #include "topology/wording.h"
 
@@ -59,6 +60,7 @@ class Parser {
     for (const Section& section : document_.tables("node")) read_node(section);
     for (const Section& section : document_.tables("link")) read_link(section);
     check_replicas();
+    check_sites();
     std::ranges::sort(topology_.nodes, {}, &Node::number);
     topology_.digest = digest();
     return std::move(topology_);
@@ -71,9 +73,11 @@ class Parser {
     section->allow(
         {"name", "seed", "partitions", "placement", "whole_databases", "first_format", "strict_disks"});
     topology_.cluster = name_of(*section);
-    topology_.placement = placement_in(*section);
-    topology_.first_format =
-        static_cast<uint8_t>(section->number("first_format", Range{11, kFirstFormatMax}).value_or(0));
+    const bool stretched = std::ranges::any_of(document_.tables("region"), says_stretched);
+    topology_.placement = placement_in(*section, stretched);
+    const Range formats{stretched ? kFirstStretchedFormat : 11, kFirstFormatMax};
+    topology_.first_format = static_cast<uint8_t>(
+        section->number("first_format", formats).value_or(stretched ? kFirstStretchedFormat : 0));
     if (topology_.first_format != 0 && !topology_.placement.by_slots)
       section->fail(section->at("first_format"), "first_format without placement = \"slots\" in [cluster]",
                     "both keys, or no first_format");
@@ -96,7 +100,7 @@ class Parser {
   }
 
   void read_region(Section section) {
-    section.allow({"name", "n", "r", "w"});
+    section.allow({"name", "n", "r", "w", "stretched", "home_zone", "zone_delay_ms"});
     if (topology_.regions.size() == kRegionsMax)
       section.fail(section.at(), "more than " + std::to_string(kRegionsMax) + " regions",
                    "at most that many");
@@ -104,9 +108,35 @@ class Parser {
     region.name = claim_name(section);
     region.id = RegionId{static_cast<uint16_t>(topology_.regions.size())};
     section.rename("[[region]] " + in_quotes(region.name));
+    read_sites(section, region);
     region_settings_.push_back(replica_settings(section));
     region_places_.push_back(section.at());
     topology_.regions.push_back(std::move(region));
+  }
+
+  static bool says_stretched(const Section& region) { return region.flag("stretched").value_or(false); }
+
+  static void read_sites(const Section& section, Region& region) {
+    region.stretched = says_stretched(section);
+    for (const std::string_view key : {"home_zone", "zone_delay_ms"})
+      if (!region.stretched && section.has(key))
+        section.fail(section.at(key), std::string(key) + " without stretched = true in " + section.title(),
+                     "this key only in a stretched region");
+    if (section.has("home_zone")) region.home_zone = checked(section, "home_zone", kNameRule, is_name);
+    region.zone_delay_ms = static_cast<uint32_t>(section.number("zone_delay_ms", kDelayMs).value_or(0));
+  }
+
+  void check_sites() const {
+    if (const auto mistake = find_site_mistake(topology_))
+      document_.fail(place_of(*mistake), mistake->found, mistake->expected);
+  }
+
+  Place place_of(const SiteMistake& mistake) const {
+    if (mistake.node != NodeNumber{}) return numbers_.at(raw(mistake.node));
+    if (mistake.key == "region") return region_places_[1];
+    const Section region = document_.tables("region").front();
+    const auto defaults = document_.section("defaults");
+    return defaults && !region.has(mistake.key) ? defaults->at(mistake.key) : region.at(mistake.key);
   }
 
   void read_node(Section section) {
@@ -302,20 +332,23 @@ class Parser {
                  known.empty() ? "a region of this file, which has none" : "one of " + known);
   }
 
-  static Placement placement_in(const Section& section) {
+  static Placement placement_in(const Section& section, bool stretched) {
     Placement placement{seed_of(section)};
     placement.partitions =
         static_cast<uint32_t>(section.number("partitions", kPartitions).value_or(placement.partitions));
     constexpr std::string_view kForm = R"("slots" or "hash")";
-    const std::string kind = section.text("placement", kForm).value_or("hash");
+    const std::string kind = section.text("placement", kForm).value_or(stretched ? "slots" : "hash");
     if (kind != "slots" && kind != "hash") section.fail_value("placement", kForm);
     placement.by_slots = kind == "slots";
+    if (stretched && !placement.by_slots)
+      section.fail_value("placement", "\"slots\" in a stretched cluster, so that transactions are atomic");
     if (placement.by_slots && placement.partitions > kSlots)
       section.fail_value("partitions",
                          "at most " + std::to_string(kSlots) +
                              " with placement = \"slots\", because each partition needs a slot");
     if (placement.by_slots)
-      placement.whole_databases = whole_databases_of(section);
+      placement.whole_databases =
+          whole_databases_of(section, stretched ? kAllDatabases : kUsualWholeDatabases);
     else if (section.has("whole_databases"))
       section.fail(section.at("whole_databases"),
                    "whole_databases without placement = \"slots\" in [cluster]",
@@ -323,9 +356,9 @@ class Parser {
     return placement;
   }
 
-  static uint16_t whole_databases_of(const Section& section) {
+  static uint16_t whole_databases_of(const Section& section, uint16_t usual) {
     const Value* list = section.find("whole_databases");
-    if (list == nullptr) return kUsualWholeDatabases;
+    if (list == nullptr) return usual;
     if (list->kind != Value::Kind::array)
       section.fail_value("whole_databases", "an array of database numbers, such as [1, 2]");
     uint16_t whole = 0;
@@ -371,6 +404,7 @@ class Parser {
       hashed += static_cast<char>(topology_.placement.partitions >> shift);
     if (topology_.placement.by_slots) hashed += "slots" + hex_word(topology_.placement.whole_databases);
     if (topology_.first_format != 0) hashed += "format" + std::to_string(topology_.first_format);
+    if (topology_.is_stretched()) hashed += "stretched";
     const SipKey& seed = topology_.placement.seed;
     return hex_word(siphash24(seed, hashed + '\1')) + hex_word(siphash24(seed, hashed + '\2'));
   }

@@ -48,6 +48,9 @@ class FlatSettings {
     add("n of region " + region.name, std::to_string(region.n));
     add("r of region " + region.name, std::to_string(region.r));
     add("w of region " + region.name, std::to_string(region.w));
+    if (!region.stretched) return;
+    add("home_zone", region.home_zone);
+    add("zone_delay_ms", std::to_string(region.zone_delay_ms));
   }
 
   void add_link(const Region& a, const Region& b, const Link* link) {

@@ -8,6 +8,7 @@
 #include "topology/region_steps.h"
 #include "topology/ring.h"
 #include "topology/ring_needs.h"
+#include "topology/sites.h"
 
 namespace atolldb::topology {
 namespace {
@@ -28,6 +29,8 @@ bool has_other_owner(const Revision& now, const Node& node) {
 
 // Says which rule for all topology changes the file violates, or returns "" if there is none.
 std::string never_changes(const Revision& now, const Topology& file) {
+  if (const auto mistake = find_site_mistake(file))
+    return "found " + mistake->found + ", expected " + mistake->expected;
   for (const Region& after : file.regions)
     if (!is_gone(after) && after.nodes.size() < after.n)
       return "region " + after.name + " has " + std::to_string(after.nodes.size()) +

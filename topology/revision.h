@@ -180,6 +180,7 @@ void fields(Io& io, Node& n) {
 template <typename Io>
 void fields(Io& io, Region& r) {
   io(r.name, r.id, r.n, r.r, r.w, r.nodes);
+  io.behind(r.stretched, r.stretched, r.home_zone, r.zone_delay_ms);
 }
 template <typename Io>
 void fields(Io& io, Link& l) {

@@ -131,7 +131,8 @@ TEST_CASE("refused topology: wrong defaults and regions, place and remedy named"
        "t.toml:12:8: found the name \"eu\" for a second time in [[region]], expected another name: line 9 "
        "has this one"},
       {"name = \"eu\"\n", "name = \"eu\"\nnodes = 3\n",
-       "t.toml:10:1: found unknown key \"nodes\" in [[region]], expected name, n, r or w"},
+       "t.toml:10:1: found unknown key \"nodes\" in [[region]], expected name, n, r, w, stretched, home_zone "
+       "or zone_delay_ms"},
       {"[[region]]\nname = \"us\"\n", "[[region]]\nname = \"us\"\n[[region]]\nname = \"ap\"\n",
        "t.toml:13:1: found region \"ap\" without a node, expected at least one [[node]] with region = "
        "\"ap\""},
