@@ -58,6 +58,7 @@ namespace atolldb {
   X(request_id_not_kept, "an increment is committed without its request id")                                \
   X(request_ids_not_exchanged, "a complete exchange brings no request ids")                                 \
   X(retry_runs_early, "a retry runs before every replica has reported")                                     \
+  X(digest_runs_as_source, "a coordinator runs a forwarded script whose source it lacks")                   \
   X(forwarded_twice, "a forwarded frame that comes twice runs twice")                                       \
   X(old_disk_votes, "a disk that is not the latest is not asked about")                                     \
   X(actor_kept, "the actor is kept over a restart")                                                         \

@@ -131,6 +131,8 @@ using IsDryRun = Flag<1 << 25, Op::transaction, Op::transaction_read>;
 using UsesGroup = ProgramFlag<2048>;
 // A script begins in this database minus 1. With 0, the script begins in the database of the request's key.
 using FirstDatabasePlusOne = Field<uint8_t, 31 << 12, Op::script, Op::script_read>;
+// Unless this is 0, the script belongs to a bundle, whose argument with this index is the script's source.
+using SourceIndex = Field<uint32_t, ~int64_t{UINT32_MAX}, Op::script, Op::script_read>;
 // This counts the earlier requests that have run commands on the open draft.
 using PartsBefore = Field<uint32_t, ~int64_t{UINT32_MAX}, Op::transaction, Op::transaction_read>;
 

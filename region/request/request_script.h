@@ -18,6 +18,12 @@ inline constexpr uint64_t kScriptStepsDefault = 500'000'000;
 inline constexpr size_t kScriptBytesMax = 64u << 10;  // the limit for a script's source
 inline constexpr const char* kNoInterpreter = "this node runs no scripts";
 
+// Returns whether a source is so long that a reference to an earlier copy is cheaper than another copy.
+inline bool is_worth_omitting(BytesView source) {
+  constexpr size_t kBytesMin = 256;
+  return source.size() >= kBytesMin && source.size() <= kScriptBytesMax;
+}
+
 // The remaining work budget of one script run. All kinds of work are counted in steps, so a script ends in
 // the same way on every machine, however busy. tests/script/script_bench.cc measures the weights.
 class ScriptBudget {
@@ -114,6 +120,8 @@ class Interpreter {
   virtual std::unique_ptr<Running> begin_script(const Request& script, const Context& context) = 0;
   // Reads the commands of one transaction. The result does not outlive the interpreter.
   virtual std::unique_ptr<TransactionCommands> begin_transaction(uint64_t seed) = 0;
+  // Returns the name by which EVALSHA calls a script.
+  virtual Bytes digest_of(BytesView source) const = 0;
 };
 
 // Builds the response for a script's client. Response::found says whether the source compiled. A wanted

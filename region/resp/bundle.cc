@@ -8,6 +8,7 @@
 #include "region/request/request_codec.h"
 #include "region/request/request_move.h"
 #include "region/request/request_own_keys.h"
+#include "region/request/request_script.h"
 #include "region/resp/group_request.h"
 #include "region/resp/protocol/parser.h"
 
@@ -21,6 +22,16 @@ constexpr size_t kItemsOfProgram = 64;  // A script or transaction weighs as muc
 // Returns the sources of a transaction's scripts, and the channels on which they may publish.
 std::span<const Bytes> texts_of(const Request& transaction) {
   return std::span(transaction.args).subspan(region::kTransactionTextsFrom + region::kGroupArgs);
+}
+
+// Moves the script's source to the bundle's arguments, unless they already have it.
+Request with_source_in(Request& bundle, Request script) {
+  Bytes source = std::exchange(script.value, {});
+  const auto texts = texts_of(bundle);
+  const auto from_end = static_cast<size_t>(texts.end() - std::ranges::find(texts, source));
+  region::arg::SourceIndex::set(script, static_cast<uint32_t>(bundle.args.size() - from_end));
+  if (from_end == 0) bundle.args.push_back(std::move(source));
+  return script;
 }
 
 size_t replies_to(const Request& request) {
@@ -137,7 +148,7 @@ bool Bundle::try_add(const Asked& asked) {
 }
 
 // The bundle names the key of its first write, because its update has a section for that key in any case.
-Asked Bundle::encode() const {
+Asked Bundle::encode(bool shares_sources) const {
   const Asked& first = *members_.front();
   Request bundle{.op = Op::transaction_read,
                  .key = first.request.key,
@@ -148,16 +159,15 @@ Asked Bundle::encode() const {
                  .by_user = true};
   bundle.args.resize(region::kTransactionTextsFrom);
   region::use_group(bundle, rights_);
-  if (transaction_ != nullptr) {
-    std::ranges::copy(texts_of(transaction_->request), std::back_inserter(bundle.args));
-    bundle.amount = transaction_->request.amount;
-  }
   GroupCommands commands;
   std::unordered_set<KeyView, KeyHash, KeyEqual> named;
   for (const Asked* member : members_) {
     const Request& request = member->request;
     if (region::is_transaction(request.op))
       commands.bytes += request.value;
+    else if (shares_sources && region::arg::SourceIndex::belongs_to(request.op) &&
+             region::is_worth_omitting(request.value))
+      commands.add(with_source_in(bundle, request));
     else
       commands.add(request);
     if (!region::uses_group(request)) region::declare_key(bundle, request.key);
@@ -168,6 +178,10 @@ Asked Bundle::encode() const {
       bundle.key = request.key;
     bundle.deadline_ms = std::max(bundle.deadline_ms, request.deadline_ms);
     region::join(bundle.seen, request.seen);
+  }
+  if (transaction_ != nullptr) {
+    std::ranges::copy(texts_of(transaction_->request), std::back_inserter(bundle.args));
+    bundle.amount = transaction_->request.amount;
   }
   bundle.value = std::move(commands.bytes);
   region::arg::IsBundle::set(bundle, true);

@@ -33,7 +33,8 @@ class Bundle {
   // Returns false if the request has to travel without the earlier ones. It outlives the bundle.
   bool try_add(const Asked& asked);
   size_t size() const { return members_.size(); }
-  Asked encode() const;
+  // With `shares_sources`, the source of a long script is an argument of the bundle, and appears only once.
+  Asked encode(bool shares_sources) const;
   // Returns the response for each member.
   static std::vector<Response> split(const std::list<Asked>& members, Response&& response);
 

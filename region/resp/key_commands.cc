@@ -187,6 +187,10 @@ Status KeyCommands::begin_encoded(const region::Request& transaction, const std:
     return malformed_transaction("a request that is not on the key's value");
   if (transaction.op == region::Op::transaction_read && !region::reads_key(request.op))
     return malformed_transaction("a write among reads");
+  if (const size_t source = region::arg::SourceIndex::of(request); source != 0) {
+    if (source >= transaction.args.size()) return malformed_transaction("a script without a source");
+    request.value = transaction.args[source];
+  }
   render_ = nullptr;
   expected_digest_ = words.size() == 3 ? words[2] : BytesView();
   asked_.push_back({0, std::move(request)});

@@ -307,4 +307,6 @@ std::unique_ptr<region::TransactionCommands> LuaInterpreter::begin_transaction(u
   return commands_->begin_transaction(seed);
 }
 
+Bytes LuaInterpreter::digest_of(BytesView source) const { return resp::script_digest(source); }
+
 }  // namespace atolldb::script

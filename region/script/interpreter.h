@@ -28,6 +28,7 @@ class LuaInterpreter final : public region::Interpreter {
 
   std::unique_ptr<Running> begin_script(const region::Request& script, const Context& context) override;
   std::unique_ptr<region::TransactionCommands> begin_transaction(uint64_t seed) override;
+  Bytes digest_of(BytesView source) const override;
   // Sets the function that counts subscribers for PUBLISH in scripts. By default, the count is 0.
   void set_audience(pubsub::Audience audience);
   using FlushObserver = std::function<void(uint8_t database, BytesView sender)>;

@@ -352,6 +352,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::cancelled_script_writes, "commit: paused scripts", 1, 3},
       {Canary::arrival_enters_busy_key, "commit: busy key", 1, 1},
       {Canary::arrival_blocks_other_keys, "commit: busy key", 1, 1},
+      {Canary::digest_runs_as_source, "scripts", 1, 100},
       {Canary::failed_script_writes, "scripts", 1, 20},
       {Canary::script_sum_in_value, "scripts", 1, 100},
       {Canary::batch_without_verdict, "late_pushes", 1, 200},

@@ -87,6 +87,35 @@ TEST_CASE("scripts: a pipeline mixes them with plain commands of their key, all 
   CHECK(answers[7].value == ":1\r\n");
 }
 
+TEST_CASE("scripts: a long source travels once, and again when the coordinator has dropped it", "[region]") {
+  ScriptWorld world;
+  const Bytes padding = " --" + Bytes(60'000, 'x');
+  size_t bytes = 0, ticket = 0;
+  world.loses = [&](NodeNumber, NodeNumber, BytesView frame) {
+    bytes += frame.size();
+    return false;
+  };
+  // The short scripts need no cached source, and must not overtake the long ones.
+  const auto sources_sent_for_pipeline = [&] {
+    bytes = 0;
+    std::vector<uint64_t> sent(20);
+    for (size_t i = 0; i < sent.size(); ++i)
+      sent[i] = world.send(world.other, script_on("k", kNextTicket + (i % 2 == 0 ? padding : "")), "client1");
+    for (const Response& answer : world.answers(sent))
+      REQUIRE(answer.value == ":" + std::to_string(++ticket) + "\r\n");
+    return bytes / padding.size();
+  };
+  CHECK(sources_sent_for_pipeline() == 1);
+  CHECK(sources_sent_for_pipeline() == 0);
+
+  std::vector<NodeNumber> rest = world.all();
+  std::erase(rest, world.coordinator);
+  std::erase(rest, world.other);
+  for (size_t i = 0; i <= region::KnownScripts::kBytesMax / padding.size(); ++i)
+    REQUIRE(world.call(rest.front(), script_on("k", "return " + std::to_string(i) + padding)).found);
+  CHECK(sources_sent_for_pipeline() == 1);
+}
+
 TEST_CASE("scripts: many wait for one key, they share round trips and each gets its own ticket", "[region]") {
   ScriptWorld world;
   world.set_sync_time(Duration::millis(10));

@@ -59,6 +59,7 @@ enum class Feature : uint8_t {
   // Version 0.6
   // A script that could flush a database names its user for the audit trail (rule 63).
   script_senders = 15,
+  omitted_sources = 15,  // Forwarded requests and bundles do not repeat the sources of scripts (rule 23).
   // Nodes refuse a topology from a command that would drop the settings of the change feed (rule 22).
   checked_proposals = 15,
   list_versions = 15,  // Reads show one of the lists that regions have written whole (rule 68).

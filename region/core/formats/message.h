@@ -132,7 +132,7 @@ struct FrameHeader {
 inline constexpr size_t kHintBytesMax = 64U << 20;
 
 // A Forward or a ForwardReply needs at most this many bytes in addition to its request or response.
-inline constexpr size_t kForwardFixedBytes = 80;
+inline constexpr size_t kForwardFixedBytes = 96;
 
 struct Append {  // The coordinator asks a replica to log these updates under its epoch (rule 6).
   PartitionId partition{};
@@ -322,6 +322,7 @@ struct Forward {
   bool weak = false;         // The write does not need a quorum (rules 35 and 36).
   // A forwarded read carries the epoch that the sender has durably promised, as a confirmation (rule 37).
   Epoch promised = {};
+  uint64_t omitted_sources = 0;  // Each bit marks a string of the request that holds a script's digest.
 };
 struct ForwardReply {
   uint64_t token = 0;

@@ -118,11 +118,13 @@ void fields(Io& io, PullGone& m) {
 template <typename Io>
 [[gnu::flatten]] void fields(Io& io, Forward& m) {
   io(m.token, m.request);
-  const bool promised = m.promised.number != 0, weak = promised || m.weak, alone = weak || m.nobody_else;
+  const bool omits = m.omitted_sources != 0, promised = omits || m.promised.number != 0;
+  const bool weak = promised || m.weak, alone = weak || m.nobody_else;
   io.behind(alone || m.refused != 0, m.refused);
   io.behind(alone, m.nobody_else);
   io.behind(weak, m.weak);
   io.behind(promised, m.promised);
+  io.behind(omits, m.omitted_sources);
 }
 template <typename Io>
 void fields(Io& io, Hint& m) {

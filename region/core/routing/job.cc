@@ -4,6 +4,7 @@
 
 #include "crdt/base/ensure.h"
 #include "crdt/rows/row_key.h"
+#include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 
 namespace atolldb::region {
@@ -17,6 +18,14 @@ constexpr size_t kWaitingJobBytesMax = 64u << 20;  // The limit applies to the w
 // with shorter ids need not keep any order.
 bool is_ordered(const Job& job) {
   return job.to.token == 0 && job.to.client.size() > kDoorBytes + kRequestBytes;
+}
+
+KeyPlace locate_request(const Placement& placement, const Request& request) {
+  const bool by_cursor = has_trait(request.op, op_table::kByCursor) ||
+                         (has_trait(request.op, op_table::kByCursorWithoutKey) && request.key.empty());
+  if (!by_cursor) return placement.place(request.key);
+  const auto hash = place_of(request);
+  return {placement.partition_of(hash ? *hash : 0), 0};
 }
 
 ConnectionKey connection_key(const Job& job) {

@@ -39,6 +39,9 @@ struct Job {
   Instant again;         // when the next attempt is due
 };
 
+// Returns the request's partition and key hash. The hash is 0 for a request that is routed by its cursor.
+KeyPlace locate_request(const Placement& placement, const Request& request);
+
 // The connection and the key of a request. Requests that have both in common are carried out in their order.
 using ConnectionKey = std::pair<Bytes, Key>;
 ConnectionKey connection_key(const Job& job);

@@ -13,6 +13,7 @@
 #include "region/core/election/coordinators.h"
 #include "region/core/replica/held_partitions.h"
 #include "region/core/routing/forward_window.h"
+#include "region/core/routing/forwarded_scripts.h"
 #include "region/core/routing/key_order.h"
 #include "region/core/routing/known_coordinators.h"
 #include "region/core/routing/parked_requests.h"
@@ -131,6 +132,7 @@ class Router {
   uint64_t next_token_;      // Starts at random, so that replies to an earlier process match no request.
   ReplicaReads replica_reads_;
   KeyOrder key_order_;
+  ForwardedScripts scripts_{node_, work_};
   SharedReads shared_reads_{node_, work_, partitions_, coordinators_, known_, replica_reads_, next_token_};
 };
 

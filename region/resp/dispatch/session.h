@@ -120,6 +120,8 @@ struct Node {
   std::function<bool()> copies_keys = [] { return true; };
   // Returns whether all nodes know arg::StoredTimes.
   std::function<bool()> copies_stored_times = [] { return true; };
+  // Returns whether all nodes know arg::SourceIndex.
+  std::function<bool()> shares_sources = [] { return true; };
   // Returns whether several keys can be read with one request.
   std::function<bool()> shares_reads = [] { return false; };
   // Returns an error while the cluster uses a format without long keys.
