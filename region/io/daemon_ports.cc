@@ -25,6 +25,7 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.n = region.n;
   out.r = region.r;
   out.w = region.w;
+  out.stretched = region.stretched;
   out.placement = daemon.topology.placement;
   out.region_id = daemon.self->region;
   out.make_token = [&tokens = *daemon.tokens](const Seen& seen) { return tokens.make(seen); };

@@ -105,6 +105,7 @@ struct Node {
   uint32_t n = 0, r = 0, w = 0;
   Placement placement{{}, 1};
   bool strict = true;      // an acknowledged write is synced
+  bool stretched = false;  // The cluster refuses weak quorums.
   std::string sockets_by;  // the system interface for socket I/O, such as "epoll"
   std::function<NodeFigures()> figures;
   std::function<uint64_t()> wall_us = [] { return uint64_t{0}; };  // microseconds since 1970
