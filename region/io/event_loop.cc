@@ -362,6 +362,7 @@ void EventLoop::carry_out(Now now) {
     parts_.transport.set_cut(cut_);
     ready_.transport = true;  // The transport now has link changes to report.
   }
+  if (parts_.engine.cut_sites() != parts_.ring.cut_sites()) parts_.ring.set_cut(parts_.engine.cut_sites());
   // If the node is alone in its region, the loop may sync the log itself instead of waking a thread.
   const bool syncs = parts_.ring.is_empty() && parts_.store.syncs_quickly();
   if (!syncs) parts_.store.flush();

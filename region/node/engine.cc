@@ -334,12 +334,8 @@ class Engine::Impl {
     response.found = node.state().store.compaction().state == storage::Compaction::State::running;
     node.state().journal.store.cancel_compaction();
   }
-  void cut_links(const region::Request& request, region::Response& response) {
-    set_cut(request, true, response);
-  }
-  void heal_links(const region::Request& request, region::Response& response) {
-    set_cut(request, false, response);
-  }
+  void cut_links(const region::Request& request, region::Response& response) { set_cut(request, response); }
+  void heal_links(const region::Request& request, region::Response& response) { set_cut(request, response); }
 
   // Returns the id of the peer's process, unless the peer is down, or is joining and so drops WAN messages.
   std::optional<uint32_t> listens(NodeNumber number) {
@@ -381,29 +377,12 @@ class Engine::Impl {
     response.value = region::encode_revision(node.state().revision);
   }
 
-  void set_cut(const region::Request& request, bool cut_now, region::Response& response) {
-    std::vector<RegionId> named;
-    for (const Bytes& name : request.args) {
-      const topology::Region* region = node.state().topology.find_region(name);
-      if (region == nullptr || region->id == node.state().region) {
-        response = region::rejected(Errc::invalid, region == nullptr
-                                                       ? "there is no region '" + name + "' in the topology"
-                                                       : "this node is in region '" + name + "' itself");
-        return;
-      }
-      named.push_back(region->id);
-    }
-    if (named.empty())
-      for (const topology::Region& region : node.state().topology.regions)
-        if (region.id != node.state().region) named.push_back(region.id);
-    for (const RegionId region : named) {
-      if (cut_now)
-        cuts.cut(region, region::arg::LinkOnly::of(request));
-      else
-        cuts.heal(region);
-    }
-    node.state().note(LogLevel::info, std::string(cut_now ? "links cut" : "links healed") +
-                                          " regions=" + std::to_string(named.size()));
+  void set_cut(const region::Request& request, region::Response& response) {
+    const auto done = cuts.apply(request, node.state());
+    if (done)
+      node.state().note(LogLevel::info, *done);
+    else
+      response = region::rejected(done.error());
   }
 
   region::Node node;
@@ -513,6 +492,7 @@ void Engine::begin_drain(Now now) { impl_->node.begin_drain(now); }
 void Engine::end_notice(Now now) { impl_->node.end_notice(now); }
 bool Engine::drained() const { return impl_->node.drained() && !impl_->copy_waits.has_clients(); }
 const std::vector<RegionId>& Engine::cut_regions() const { return impl_->cuts.links(); }
+const std::vector<std::string>& Engine::cut_sites() const { return impl_->cuts.sites(); }
 
 void Engine::handle_request(Now now, const ClientId& client, region::Admitted&& admitted) {
   region::Request&& request = std::move(admitted).take();

@@ -179,6 +179,7 @@ class Engine {
 
   // For /status and tests: cut links are decided in the engine and enforced by the transport.
   const std::vector<RegionId>& cut_regions() const;
+  const std::vector<std::string>& cut_sites() const;
 
  private:
   class Impl;

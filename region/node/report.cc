@@ -434,6 +434,10 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"only_here", alone.dots},
       {"only_here_ms", now_ms - std::min(now_ms, alone_since_ms)},
       {"regions", regions}};
+  if (state.topology.is_stretched()) {
+    status["home_site"] = state.home().home_zone;
+    status["cut_sites"] = cuts.sites();
+  }
   add_suspicions(state, status);
   users.add_to_status(status);
   return status.dump();

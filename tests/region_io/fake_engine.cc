@@ -167,6 +167,10 @@ Output Engine::take_output() {
 }
 
 const std::vector<RegionId>& Engine::cut_regions() const { return impl_->cut; }
+const std::vector<std::string>& Engine::cut_sites() const {
+  static const std::vector<std::string> none;
+  return none;
+}
 std::optional<Error> Engine::refusal_of_long_key(size_t) const { return std::nullopt; }
 
 }  // namespace atolldb::node

@@ -29,7 +29,7 @@ std::optional<Need> need_of_report(const audit::Report& report) {
 std::string links_named_by(const Request& request) {
   std::string names;
   for (const Bytes& name : request.args) names += (names.empty() ? "" : ", ") + name;
-  return " the node's links to " + (names.empty() ? "all other regions" : names);
+  return " the node's links to " + (names.empty() ? "all other regions or sites" : names);
 }
 
 // A write whose context names one value is an application's routine.

@@ -97,6 +97,7 @@ RingLinks::RingLinks(const topology::Topology& topology, const topology::Node& s
       who_(" region=" + topology.region(self.region).name + " node=" + self.name),
       input_(std::make_unique_for_overwrite<char[]>(kReadAtOnceBytes)) {
   ensure_epoll_ctl(epoll_, EPOLL_CTL_ADD, resolver_.fd(), {EPOLLIN, {.ptr = &resolver_}});
+  shaper_.adopt(topology, self);
   for (const topology::Node& node : topology.nodes)
     if (node.region == self.region && node.number != self.number) links_[node.number].node = node;
 }
@@ -107,6 +108,7 @@ void RingLinks::adopt(const topology::Topology& topology, const topology::Node& 
                       const std::string& secret_key) {
   const std::lock_guard lock(mutex_);
   keys_.adopt(topology, self, secret_key);
+  shaper_.adopt(topology, self);
   const auto is_other = [&](const topology::Node& node) {
     return node.region == self.region && node.number != self.number;
   };
@@ -169,6 +171,7 @@ bool RingLinks::receive(Instant now, size_t frames_max, std::vector<Received>& f
         handle(*connection, events[static_cast<size_t>(i)].events);
     }
     tick(now);  // Timeouts are checked after reading, because this node may have been too busy to read.
+    shaper_.release(now, arrived_, changes_);
     ended_.clear();
   }
   size_t bytes = 0;
@@ -189,7 +192,7 @@ void RingLinks::tick(Instant now) {
   if (!accepting_ && accept_again_ <= now) watch_listener();
   if (!accepting_) due(accept_again_);
   for (auto& [number, link] : links_) {
-    if (link.up || link.finding) continue;
+    if (link.up || link.finding || shaper_.is_cut(number)) continue;
     if (link.due <= now && link.connection)
       end(*link.connection, "no answer");
     else if (link.due <= now)
@@ -323,10 +326,12 @@ void RingLinks::take_frames(Connection& connection) {
 void RingLinks::deliver(Connection& connection) {
   const NodeNumber from = connection.session.peer();
   Bytes body = std::exchange(connection.body, {});
+  if (shaper_.is_cut(from)) return;
   const auto head = wan::read_head({connection.head.data() + kLengthBytes, wan::kFrameHeadBytes});
   if (*head == wan::FrameHead{}) {
     ++stats_.frames_received;
     stats_.bytes_received += body.size();
+    if (shaper_.delays(from)) return shaper_.hold(now_, Received{from, std::move(body)});
     arrived_.push_back({from, std::move(body)});
     return;
   }
@@ -341,12 +346,17 @@ void RingLinks::deliver(Connection& connection) {
             " expected=" + std::to_string(wan::kFrameVersion) + "/1 held_back=" + std::to_string(*held_back));
 }
 
+void RingLinks::report(const LinkChange& change) {
+  if (shaper_.delays(change.peer)) return shaper_.hold(now_, change);
+  changes_.push_back(change);
+}
+
 void RingLinks::opened(Connection& connection) {
   if (Link* const link = connection.link) {
     link->up = true;
     link->pause = kPause;
     log(LogLevel::info, "peer link up", "peer=" + link->node.name);
-    changes_.push_back({link->node.number, true});
+    report({link->node.number, true});
     return;
   }
   const auto same = [&](const auto& one) {
@@ -416,7 +426,7 @@ void RingLinks::send_in_portions(Connection& connection, BytesView frame) {
 void RingLinks::send_keepalive(BytesView frame) {
   const std::lock_guard lock(mutex_);
   for (auto& [number, link] : links_) {
-    if (!link.up) continue;
+    if (!link.up || shaper_.is_cut(number)) continue;
     if (link.connection->unsent() == 0) begin_frame(*link.connection, frame.size(), frame);
     send_output(*link.connection);
   }
@@ -432,7 +442,8 @@ bool RingLinks::send(NodeNumber to, BytesView frame) {
       log(LogLevel::error, "a frame is too large to be sent",
           "to=" + link->node.name + " bytes=" + std::to_string(frame.size()) + " at_most=" +
               std::to_string(wan::kPeerFrameBytesMax) + " held_back=" + std::to_string(*held_back));
-  if (link == nullptr || !link->up || !fits || link->connection->unsent() + frame.size() > kQueueBytesMax) {
+  if (link == nullptr || !link->up || !fits || shaper_.is_cut(to) ||
+      link->connection->unsent() + frame.size() > kQueueBytesMax) {
     ++stats_.dropped;
     return false;
   }
@@ -447,6 +458,17 @@ bool RingLinks::send(NodeNumber to, BytesView frame) {
   ++stats_.frames_sent;
   stats_.bytes_sent += frame.size();
   return true;
+}
+
+// A connection that has lost frames is closed when the cut ends, so that its sender learns of the loss.
+void RingLinks::set_cut(const std::vector<std::string>& sites) {
+  const std::lock_guard lock(mutex_);
+  for (const NodeNumber peer : shaper_.set_cut(sites)) {
+    if (const Link& link = links_.at(peer); link.connection) end(*link.connection, "its cut has ended");
+    for (size_t i = incoming_.size(); i-- > 0;)
+      if (incoming_[i]->session.peer() == peer) end(*incoming_[i], "its cut has ended");
+  }
+  next_deadline_ = Instant{INT64_MIN};
 }
 
 void RingLinks::renew(NodeNumber peer) {
@@ -502,8 +524,7 @@ void RingLinks::end(Connection& connection, const std::string& why) {
     incoming_.erase(place);
   } else {
     ended_.push_back(std::move(connection.link->connection));
-    if (connection.session.is_unknown_there())
-      changes_.push_back({connection.link->node.number, false, true});
+    if (connection.session.is_unknown_there()) report({connection.link->node.number, false, true});
     // A failed attempt is not logged if the peer is merely down or has not started yet.
     end_link(*connection.link, why, connection.session.broken() ? "peer handshake failed" : nullptr);
   }
@@ -517,7 +538,7 @@ void RingLinks::end_link(Link& link, const std::string& why, const char* problem
   due(link.due);
   if (std::exchange(link.up, false)) {
     log(LogLevel::info, "peer link down", "peer=" + link.node.name + " reason=\"" + why + "\"");
-    changes_.push_back({link.node.number, false});
+    report({link.node.number, false});
     return;
   }
   if (problem == nullptr) return;

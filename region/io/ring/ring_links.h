@@ -26,6 +26,7 @@
 #include "region/io/net/listener.h"
 #include "region/io/os/epoll.h"
 #include "region/io/ring/ring_session.h"
+#include "region/io/ring/site_shaper.h"
 #include "topology/resolver.h"
 #include "topology/topology.h"
 #include "wan/io/log_limit.h"
@@ -57,6 +58,9 @@ class RingLinks {
   // Sends a frame to all nodes, or more of the frames that wait for them. It may be called on any thread, and
   // leaves every failure for the loop to find.
   void send_keepalive(BytesView frame);
+  // Drops all frames to and from these sites. The connections fall silent, as they do when a route fails.
+  void set_cut(const std::vector<std::string>& sites);
+  const std::vector<std::string>& cut_sites() const { return shaper_.cut_sites(); }
   // Replaces a connection that seems to be up but delivers nothing.
   void renew(NodeNumber peer);
   // Appends up to `frames_max` received frames and the link changes, and continues pending I/O. Call this
@@ -73,7 +77,7 @@ class RingLinks {
   // Calls `tell` with the number of unsent bytes for each peer.
   void each_unsent(const std::function<void(NodeNumber, size_t)>& tell) const;
   // Returns when receive() must be called even if fd() is not readable.
-  Instant next_deadline() const { return next_deadline_; }
+  Instant next_deadline() const { return std::min(next_deadline_, shaper_.next_deadline()); }
   wan::TransportStats stats() const { return stats_; }
 
  private:
@@ -93,6 +97,7 @@ class RingLinks {
   void take(Connection& connection, BytesView bytes);
   void take_frames(Connection& connection);
   void deliver(Connection& connection);
+  void report(const LinkChange& change);
   void opened(Connection& connection);
   void begin_frame(Connection& connection, size_t size, BytesView first);
   void send_in_portions(Connection& connection, BytesView frame);
@@ -117,6 +122,7 @@ class RingLinks {
   std::map<NodeNumber, Link> links_;
   std::vector<std::unique_ptr<Connection>> incoming_;  // oldest first
   std::vector<std::unique_ptr<Connection>> ended_;     // closed, but pending events may refer to them
+  SiteShaper shaper_;
   std::deque<Received> arrived_;
   std::vector<LinkChange> changes_;
   std::vector<NodeNumber> arriving_;
