@@ -9,6 +9,7 @@
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "topology/places.h"
+#include "topology/site_distance.h"
 
 namespace atolldb::client {
 namespace {
@@ -29,9 +30,10 @@ Duration doubled(Duration base, uint32_t times, Duration max) {
 
 // The node times out slightly before the client, so that its last response still arrives. The node may know
 // that the request had no effect, whereas the client would have to report an unknown outcome.
-uint32_t node_deadline_ms(Duration left) {
+uint32_t node_deadline_ms(Duration left, Duration distance) {
   const int64_t ms = left.as_millis();
-  return static_cast<uint32_t>(std::max<int64_t>(1, ms - std::min<int64_t>(kAnswerMarginMs, ms / 5)));
+  return static_cast<uint32_t>(
+      std::max<int64_t>(1, ms - std::min<int64_t>(kAnswerMarginMs + distance.as_millis(), ms / 5)));
 }
 
 Routes::Ask whom_to_ask(const region::Request& request) {
@@ -247,7 +249,8 @@ void Core::enqueue(Instant now, uint32_t index, uint32_t link) {
   slot.state = State::queued;
   slot.link = link;
   links_[link].queue.push_back(index);
-  slot.attempt_due = now + config_.attempt_timeout;
+  // A request may travel to a node, be forwarded, wait for an earlier commit, and then need its own quorum.
+  slot.attempt_due = now + config_.attempt_timeout + site_distance(*topology_) * 4;
   const auto delay = hedges_.delay(slot.region);
   slot.may_hedge = delay && config_.hedge_reads && slot.tries == 0 && !slot.target.node && !slot.question &&
                    region::reads_key(slot.request.op);
@@ -419,7 +422,8 @@ void Core::begin_attempt(Instant now, uint32_t index) {
   // A session's read may block at the node, but no longer than the client waits for this attempt.
   const bool may_wait = !request.token.empty() && region::reads_key(request.op);
   request.deadline_ms =
-      node_deadline_ms((may_wait ? std::min(slot.attempt_due, slot.deadline) : slot.deadline) - now);
+      node_deadline_ms((may_wait ? std::min(slot.attempt_due, slot.deadline) : slot.deadline) - now,
+                       site_distance(*topology_));
   if (guard_attempt(now, slot) || !region::takes_request_id(request.op)) return;
   if (request.id && slot.maybe_happened) {
     ++request.attempt;

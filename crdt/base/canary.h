@@ -30,6 +30,8 @@ namespace atolldb {
   X(rewrite_hides_expiry, "a write before the handover of events arrives hides its key's expiry")           \
   X(successor_repeats_expired, "a new coordinator reports the expiries that its predecessor has reported")  \
   X(extended_ttl_not_awaited, "a key whose TTL was extended is not looked at again when it falls due")      \
+  X(home_zone_ignored, "the replicas of the home zone are not preferred as coordinators")                   \
+  X(distance_ignored, "a stretched region has the timers of a local network")                               \
   X(unknown_is_nobody, "a node whose subscriptions are not known gets no messages")                         \
   X(outdated_copy_is_current, "the subscriptions of a node that was down count as known")                   \
   X(pause_outdates_no_copy, "a node trusts its copies of subscriptions after its own pause")                \

@@ -18,7 +18,7 @@ void HotSurvey::begin(const ReplyTo& to) {
   const auto at = open_.try_emplace(++last_token_).first;
   Round& survey = at->second;
   survey.to = to;
-  survey.until = node_.now.monotonic + kPatience;
+  survey.until = node_.now.monotonic + kPatience + node_.peers.distance();
   survey.reports.push_back(own_report());
   ++work_.load.waiting;
   for (const auto& [number, peer] : node_.peers.all()) {

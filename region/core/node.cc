@@ -321,7 +321,7 @@ void Node::handle_tick(Now now) {
   upkeep_.tick();
   checkpoint();
   partitions_.missed().ask_where_there_is_room();
-  partitions_.missed().repeat();
+  partitions_.missed().repeat(state_.peers.distance());
   state_.journal.store.request_sync(state_.store.log_end());  // No sync is deferred for more than a tick.
   signs_.beat();
   versions_.tell();
@@ -444,7 +444,7 @@ void Node::end_notice(Now now) {
 bool Node::drained() const {
   // Two heartbeats must have told the peers that this node leaves, and no output may wait for a log sync.
   return state_.leaving && router_.in_work() == 0 && state_.work.out.gates_empty() &&
-         state_.now.monotonic - drain_began_ > Peers::kHeartbeatLocal * 2;
+         state_.now.monotonic - drain_began_ > Peers::kHeartbeatLocal * 2 + state_.peers.distance();
 }
 
 void Node::checkpoint() {

@@ -42,7 +42,7 @@ bool BrokerPort::is_starting() const {
 pubsub::Port::Peer BrokerPort::describe(const region::Peer& peer) const {
   const uint64_t name = process_name(peer.start, peer.random);
   return {peer.node, name, peer.local, peer.up && !peer.joining && name != 0,
-          peer.delay.round_trip(node_.state().now.monotonic)};
+          peer.delay.round_trip(node_.state().now.monotonic) + node_.state().peers.distance()};
 }
 
 std::vector<pubsub::Port::Peer> BrokerPort::peers() const {

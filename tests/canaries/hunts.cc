@@ -214,6 +214,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::timeout_without_floor, "failover: one stall", 1, 1},
       {Canary::own_pause_counts, "failover: all stall", 1, 1},
       {Canary::increment_waits_for_all, "failover: frozen, old clients", 1, 1},
+      {Canary::home_zone_ignored, "failover: sites, home", 1, 1},
+      {Canary::distance_ignored, "failover: sites, busy key", 1, 1},
       {Canary::cut_off_node_waits, "failover: cut off", 1, 1},
       {Canary::receipt_not_kept, "failover: pipelines", 1, 20},
       {Canary::superseded_receipt_counts, "failover: missed write", 1, 1},

@@ -8,6 +8,7 @@
 #include "crdt/causality/hlc.h"
 #include "region/core/cluster/compatibility.h"
 #include "region/core/formats/forms.h"
+#include "topology/site_distance.h"
 
 namespace atolldb::region {
 
@@ -65,7 +66,10 @@ void Peers::adopt(const topology::Topology& topology, NodeNumber self) {
   const auto remote = static_cast<int64_t>(peers_.size()) - local;
   const Duration near = std::max(kHeartbeatLocal, Duration::millis(1000 * local / kLocalBeatsPerSecond));
   const Duration far = std::max(kHeartbeatRemote, Duration::millis(1000 * remote / kRemoteBeatsPerSecond));
-  local_ = {near, std::max(kSuspectAfterMin, near * 3), std::max(kSuspectAfter, near * 4)};
+  distance_ = canary(Canary::distance_ignored) ? Duration{} : topology::site_distance(topology);
+  // Each retransmission of a lost packet holds up its connection for more than a round trip.
+  local_ = {near, std::max(kSuspectAfterMin, near * 3) + distance_ * 2,
+            std::max(kSuspectAfter, near * 4) + distance_};
   remote_ = {far, std::max(kRemoteTimeoutMin, far * 3), std::max(kRemoteTimeoutMax, far * 4)};
 }
 
@@ -152,13 +156,13 @@ void Peers::note_unsent(Now now, NodeNumber node, Duration waited) {
 Duration Peers::delay(Now now, NodeNumber node) const {
   const Peer* peer = find(node);
   if (peer == nullptr) return {};
-  return peer->delay.round_trip(now.monotonic) + (peer->local ? Duration{} : merge_pause(now));
+  return peer->delay.round_trip(now.monotonic) + (peer->local ? distance_ : merge_pause(now));
 }
 
 Duration Peers::timeout(Now now, const Peer& peer) const {
   const Suspicion::Rhythm& rhythm = rhythm_of(peer);
-  // If a broken link does not come back within three heartbeats, the peer's process has died.
-  if (!peer.linked) return peer.local ? rhythm.heartbeat * 3 : rhythm.timeout_min;
+  // If a broken link does not come back within three heartbeats and a handshake, the peer's process has died.
+  if (!peer.linked) return peer.local ? rhythm.heartbeat * 3 + distance_ * 3 : rhythm.timeout_min;
   const Duration merging = peer.up ? merge_pause(now) : Duration{};
   // Older versions send no heartbeats while a large command holds their event loop.
   if (!has_feature(peer, Feature::adaptive_timeouts))

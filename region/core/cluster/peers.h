@@ -95,7 +95,9 @@ class Peers {
   void keep_up(Now now, NodeNumber node);
   // Data for the peer has waited so long on a link that is making progress.
   void note_unsent(Now now, NodeNumber node, Duration waited);
-  // The time that a request and its reply may be queued on a slow link. Resend timeouts add this time.
+  // The round trip that timers allow for inside this region. It is zero unless the region is stretched.
+  Duration distance() const { return distance_; }
+  // The time that a request and its reply may spend on a slow or long link. Resend timeouts add this time.
   Duration delay(Now now, NodeNumber node) const;
   // An update of so many rows is on its way, and any node may be silent while it merges that update.
   void expect_large_update(Now now, uint64_t rows) { large_updates_.note(now.monotonic, rows); }
@@ -154,7 +156,7 @@ class Peers {
   Suspicion::Rhythm local_, remote_;
   std::optional<Instant> began_;  // when this process first listened
   Instant ran_, next_timeout_ = Instant::never();
-  Duration paused_;
+  Duration paused_, distance_;
   uint64_t suspicions_ = 0;
   bool is_any_gone_ = false, has_heard_of_full_disk_ = false;
   LargeUpdates large_updates_;

@@ -48,6 +48,7 @@ Coordinator::Coordinator(const NodeState& node, Work& work, Partition& partition
       scheduler_(term_, reads_, writes_, [this](const auto&... request) { execute(request...); }),
       incoming_(term_, committer_, scheduler_.waits()),
       progress_(term_),
+      handover_(node.peers.distance()),
       horizons_(term_),
       has_lone_clients_(alone) {
   if (term_.epoch != term_.partition.promised()) term_.partition.promise(term_.epoch);

@@ -176,7 +176,7 @@ void KeyLocks::begin_hold(const Request& transaction, std::shared_ptr<KeyClaim> 
   claim->holder = name_of_transaction(transaction);
   claim->blocks_reads = !is_uncommitted(transaction) && !canary(Canary::hidden_key_is_read);
   claim->set_state(KeyClaim::State::held);
-  holds_[transaction.key] = {node_.now.monotonic + kHeldFor, std::move(claim), std::move(open)};
+  holds_[transaction.key] = {held_until(), std::move(claim), std::move(open)};
 }
 
 KeyLocks::Hold KeyLocks::end_hold(const Request& transaction) {

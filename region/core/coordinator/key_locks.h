@@ -37,6 +37,8 @@ class KeyLocks {
  public:
   // A lock on a key or member expires this long after its holder's latest request.
   static constexpr Duration kHeldFor = Duration::seconds(2);
+  // Returns when a lock expires that is taken now. A distant holder needs a round trip for each further lock.
+  Instant held_until() const { return node_.now.monotonic + kHeldFor + node_.peers.distance() * 6; }
 
   struct Asker {
     const Request& request;

@@ -125,9 +125,7 @@ class KeyWaits {
 
   // These three manage SMOVE's lock on a set member. hold_member() requires that hold() has let the step run.
   bool holds_member(const Request& step) const { return locks_.members.is_holder(step); }
-  void hold_member(const Request& step) {
-    locks_.members.hold(step, node_.now.monotonic + KeyLocks::kHeldFor);
-  }
+  void hold_member(const Request& step) { locks_.members.hold(step, locks_.held_until()); }
   void release_member(const Request& step) {
     locks_.members.release(step);
     locks_.claims.has_freed |= !locks_.claims.empty();

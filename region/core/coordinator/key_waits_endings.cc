@@ -62,6 +62,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
   locks_.expire(due, released_);
   const Instant usual_deadline = node_.now.monotonic + Duration::millis(kDeadlineDefaultMs);
   const Duration merge_pause = work_.large_updates.pause(node_.now.monotonic);
+  const bool commits_slowly = merge_pause + node_.peers.distance() > Duration{};
   const bool serves = verdicts_.all_were_held() && !partition_.staging.is_merging();
   const bool may_extend = !waiting_.empty() && quorum_.reaches() && !is_cut_off(node_, partition_.id);
   for (auto at = waiting_.begin(); at != waiting_.end();) {
@@ -71,13 +72,12 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
     const bool is_idle =
         serves && !in_turn_.contains(at->first) && !partition_.conditional.waits_for(at->first);
     if ((is_idle || held_back_.contains(at->first)) && !must_wait(first)) released_.push_back(at->first);
-    const bool awaits_large_update =
-        partition_.awaits_merge(first.request) ||
-        (merge_pause > Duration{} && partition_.conditional.waits_for(at->first));
+    const bool awaits_slow_update = partition_.awaits_merge(first.request) ||
+                                    (commits_slowly && partition_.conditional.waits_for(at->first));
     const bool is_claimed =
         !first.batch && locks_.claims.any_on(at->first, [](const KeyClaim&) { return true; });
     const bool has_holder = is_claimed || locks_.members.holds_any_of(at->first);
-    const bool makes_progress = may_extend && (first.batch || has_holder || awaits_large_update);
+    const bool makes_progress = may_extend && (first.batch || has_holder || awaits_slow_update);
     const bool at_turn = in_turn_.contains(at->first) && !is_batched(at->second.front().request.op);
     const bool of_transaction = is_transaction(at->second.front().request.op);
     const auto lacks_quorum = [this](const Request& request) {

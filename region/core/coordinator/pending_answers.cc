@@ -89,7 +89,7 @@ void PendingAnswers::shorten_deadlines() {
 void PendingAnswers::expire() {
   const Instant now = node_.now.monotonic;
   for (auto at = answers_.begin(); at != answers_.end();) {
-    if (at->confirm && now - at->since > kConfirmPatience) {
+    if (at->confirm && now - at->since > kConfirmPatience + node_.peers.distance()) {
       ask_everybody_ = true;
       at->since = now;
       work_.effects.want_confirmation(partition_.id);
@@ -125,7 +125,8 @@ void PendingAnswers::assign_round(uint64_t round) {
 Confirmers PendingAnswers::confirmers() const {
   uint32_t r = 0;
   for (const PendingAnswer& answer : answers_) r = std::max(r, answer.r);
-  return quorum_.confirmers(r, ask_everybody_);
+  // In a stretched region, the nearest replicas answer first, whichever they are.
+  return quorum_.confirmers(r, ask_everybody_ || node_.topology.is_stretched());
 }
 
 }  // namespace atolldb::region

@@ -33,6 +33,9 @@ void CatchUpWatch::note_return(NodeNumber peer) {
 }
 
 void CatchUpWatch::tick_second() {
+  // Even a current replica acknowledges a guarded write only after two round trips and a progress report.
+  if (node_.now.monotonic < next_count_) return;
+  next_count_ = node_.now.monotonic + node_.peers.distance() * 4;
   const storage::LogPosition due = std::exchange(log_end_, node_.store.log_end());
   const auto lags = [&](const Coordinator& coordinator, const Follower& follower) {
     if (canary(Canary::catch_up_ends_early)) return false;

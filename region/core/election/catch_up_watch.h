@@ -22,7 +22,7 @@ class CatchUpWatch {
 
   // Records that the peer is up again. It lags wherever it has not acknowledged every update.
   void note_return(NodeNumber peer);
-  // Counts the partitions in which each such peer still lacks updates from before the previous call.
+  // Counts the partitions in which each such peer still lacks updates from before the previous count.
   // That includes the peers which only another node reports, because this node may succeed that node.
   void tick_second();
 
@@ -31,7 +31,8 @@ class CatchUpWatch {
   const Coordinators& coordinators_;
   const Fitness& fitness_;
   Peers& peers_;
-  storage::LogPosition log_end_;  // the end of this node's log at the previous tick_second() or return
+  storage::LogPosition log_end_;  // the end of this node's log at the previous count or return
+  Instant next_count_{INT64_MIN};
 };
 
 }  // namespace atolldb::region

@@ -27,13 +27,16 @@ std::optional<Trouble> said_of(NodeNumber node, const Hearing& report) {
 
 // -- what is known
 
-bool Fitness::is_settled() const { return began_ && node_.now.monotonic - *began_ > kHeardWithin; }
+bool Fitness::is_settled() const {
+  return began_ && node_.now.monotonic - *began_ > kHeardWithin + peers_.distance() * 4;
+}
 
 bool Fitness::note_report(NodeNumber from, const Hearing& report) {
   Peer* peer = peers_.find(from);
   if (peer == nullptr || !peer->local || canary(Canary::heartbeats_suffice)) return false;
   const Hearing said{report.troubles, {}, report.catching_up};
   const bool news = std::exchange(reports_[from], said) != said;
+  if (news) reports_changed_ = node_.now.monotonic;
   peer->deaf = is_settled() && said_of(node_.self, report) == Trouble::silent;
   return news;
 }
@@ -164,11 +167,34 @@ bool Fitness::has_room(NodeNumber node) const {
   return node == node_.self ? !node_.full : !peers_.find(node)->full;
 }
 
+// A replica that is leaving the ring gains nothing from its zone, because it could not complete the change.
+Fitness::Preference Fitness::by_preference(const Members& members) const {
+  const std::string& home = node_.home().home_zone;
+  const auto is_at_home = [&](NodeNumber replica) {
+    if (home.empty() || canary(Canary::home_zone_ignored)) return false;
+    const topology::Node* node = node_.topology.find(replica);
+    return node != nullptr && node->zone == home && members.rings().front().has(replica);
+  };
+  Preference order;
+  size_t at_home = 0;
+  for (const NodeNumber replica : members.all())
+    order.insert(is_at_home(replica) ? order.begin() + at_home++ : order.end(), replica);
+  return order;
+}
+
+// A peer with another revision may prefer another zone, and would hand the partition back.
+bool Fitness::may_be_heir(NodeNumber node) const {
+  const Peer* peer = peers_.find(node);
+  return fit(node) && !peer->full && !peer->withdraws &&
+         node_.now.monotonic - peer->up_since > kReturnAfter &&
+         (!node_.topology.is_stretched() || node_.full || peer->revision == node_.revision.number);
+}
+
 std::optional<NodeNumber> Fitness::first(const Members& members) const {
   const std::vector<NodeNumber>& replicas = members.all();
   std::optional<NodeNumber> best;
   std::tuple<uint32_t, bool, bool, uint32_t> most;
-  for (const NodeNumber node : replicas) {
+  for (const NodeNumber node : by_preference(members)) {
     if (!fit(node)) continue;
     if (all_well_) return node;
     const std::tuple rank{links(node, replicas), has_room(node), !is_catching_up(node),
@@ -225,16 +251,18 @@ std::optional<NodeNumber> Fitness::better(const Members& members) const {
   // A node of an older version would hand the partition back.
   const bool withdraws =
       node_.host.withdraws && !node_.leaving && node_.compatibility.allows(Feature::cluster_port);
-  for (const NodeNumber node : replicas) {
+  // The links to a distant site fail and return one by one, so the reports disagree for a moment.
+  if (has_quorum && !node_.full && !withdraws &&
+      node_.now.monotonic - reports_changed_ < peers_.distance() * 8)
+    return std::nullopt;
+  for (const NodeNumber node : by_preference(members)) {
     if (node == node_.self && withdraws) continue;
     if (node == node_.self && all_well_) return std::nullopt;
     if (node == node_.self) {
       earlier = false;
       continue;
     }
-    const Peer* peer = peers_.find(node);
-    if (!fit(node) || peer->full || peer->withdraws || node_.now.monotonic - peer->up_since <= kReturnAfter)
-      continue;
+    if (!may_be_heir(node)) continue;
     if (all_well_) return node;
     const uint32_t theirs = links(node, replicas, least);
     const bool steady = !is_shaky(node) && !is_catching_up(node) &&

@@ -2,14 +2,15 @@
 // Judges which replica of a partition is to coordinate it (rule 20 of docs/internals/replication.md). A node
 // that sends heartbeats may hear nobody, or be heard by some and not by others. So the nodes of a region tell
 // each other whom they cannot work with, and a partition belongs to the replica that most others can work
-// with; among equals, to the first of its preference list. A coordinator that enough others can work with is
-// left alone.
+// with; among equals, to the first of its preference list, in which the replicas of the home zone come first
+// (rule 71). A coordinator that enough others can work with is left alone.
 //
 // Owned by Node. Nothing here bears on safety: a wrong judgement costs a takeover.
 
 #include <map>
 #include <optional>
 
+#include "crdt/base/small_vector.h"
 #include "region/core/cluster/members.h"
 #include "region/core/formats/message.h"
 #include "region/core/state/node_state.h"
@@ -52,6 +53,9 @@ class Fitness {
   std::optional<NodeNumber> better(const Members& members) const;
 
  private:
+  using Preference = SmallVector<NodeNumber, 8>;
+  Preference by_preference(const Members& members) const;
+  bool may_be_heir(NodeNumber node) const;
   bool is_settled() const;
   bool fit(NodeNumber node) const;
   bool has_room(NodeNumber node) const;
@@ -74,6 +78,7 @@ class Fitness {
   };
   std::map<NodeNumber, Record> records_;
   std::optional<Instant> began_;
+  Instant reports_changed_{INT64_MIN / 2};
   bool all_well_ = false;  // nobody has any trouble: the preference list decides
 };
 

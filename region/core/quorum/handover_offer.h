@@ -10,11 +10,14 @@ namespace atolldb::region {
 
 class HandoverOffer {
  public:
+  // Draining takes up to three round trips of `distance`, and the offer and its acceptance take a fourth.
+  explicit HandoverOffer(Duration distance = {}) : within_(kWithin + distance * 4) {}
+
   // Begins or continues the offer. Returns false if the offer has timed out, and during the pause after that.
   bool stand(Instant now) {
     if (now < not_before_) return false;
     if (!std::exchange(stands_, true)) since_ = now;
-    if (now - since_ <= kWithin) return true;
+    if (now - since_ <= within_) return true;
     stands_ = false;
     not_before_ = now + kPause;
     return false;
@@ -34,6 +37,7 @@ class HandoverOffer {
   static constexpr Duration kEvery = Duration::millis(200), kWithin = Duration::seconds(1),
                             kPause = Duration::seconds(10);
   static constexpr Duration kSlowAfter = Duration::millis(300);
+  Duration within_;
   bool stands_ = false;
   Instant since_, told_{INT64_MIN / 2}, not_before_{INT64_MIN / 2};
 };

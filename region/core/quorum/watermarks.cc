@@ -83,7 +83,7 @@ void Watermarks::complete() {
 }
 
 void Watermarks::tick() {
-  if (making_ && term_.now() - making_->asked > kRaiseEvery) ask();
+  if (making_ && term_.now() - making_->asked > kRaiseEvery + term_.node.peers.distance()) ask();
   if (!making_ && latest_ < wanted_) begin();
 }
 

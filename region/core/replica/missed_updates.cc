@@ -6,7 +6,7 @@
 namespace atolldb::region {
 
 namespace {
-constexpr Duration kAskAgainEvery = Duration::millis(200);  // This is well above the latency within a region.
+constexpr Duration kAskAgainEvery = Duration::millis(200);  // This is well above a local round trip.
 constexpr uint32_t kAsksMax = 6;                            // The pause doubles after each request.
 constexpr Duration kRemovesEvery = Duration::seconds(1), kRemovesEveryMax = Duration::seconds(16);
 }  // namespace
@@ -76,13 +76,13 @@ void MissedUpdates::ask(First& first) {
 
 // The request may be lost, and so may the resent updates. The pause grows, because frequent requests would
 // make a slow sender even slower.
-void MissedUpdates::repeat() {
+void MissedUpdates::repeat(Duration distance) {
   if (!store_.has_room()) return;
   std::erase_if(asked_,
                 [](const auto& asked) { return asked.second.asks == kAsksMax || !is_missing(asked.second); });
   for (auto& [id, first] : asked_)
     if (!missed_.contains(id) &&
-        now_.monotonic - first.asked >= kAskAgainEvery * (int64_t{1} << (first.asks - 1)))
+        now_.monotonic - first.asked >= (kAskAgainEvery + distance) * (int64_t{1} << (first.asks - 1)))
       ask(first);
 }
 

@@ -36,7 +36,7 @@ class MissedUpdates {
   // Repeats the partition's request at once, after the merge of a large update has stopped blocking a key.
   void ask_again(PartitionId id);
   // Repeats the requests that have had no effect. It is called in each tick.
-  void repeat();
+  void repeat(Duration distance = {});
   // Requests the missed updates although the disk is full, as deletes still fit. It is called once a second.
   void ask_for_removes();
   bool none() const { return missed_.empty() && asked_.empty(); }

@@ -27,7 +27,7 @@ void PartReader::append_key(Bytes& keys, BytesView key, const Epoch& promised) {
 
 void PartReader::read(ReplyTo&& from, const ReadKeys& asked, bool is_weak) {
   const Instant now = node_.now.monotonic;
-  Answer answer{std::move(from), now + kRoundAwaitedFor, coordinators_.next_round()};
+  Answer answer{std::move(from), now + kRoundAwaitedFor + node_.peers.distance(), coordinators_.next_round()};
   answer.to.trace.arrived = now;
   if (work_.answers.are_many(now, answer.to.via, work_.out.bytes())) return send(answer, {});
   findings_.clear();

@@ -119,8 +119,9 @@ void ReplicaReads::answer_local(const Job& job) {
   // A busy coordinator delays its report of the commit, unless a replica asks for a report.
   work_.out.send(partition->promised().node, ProgressLost{job.partition, partition->promised()});
   const Duration half_of_timeout{(job.deadline - node_.now.monotonic).ns / 2};
-  behind_writes_.push_back({job, latest_pending_write(partition->conditional, job.request.key),
-                            node_.now.monotonic + std::min(kVerdictAwaitedFor, half_of_timeout)});
+  behind_writes_.push_back(
+      {job, latest_pending_write(partition->conditional, job.request.key),
+       node_.now.monotonic + std::min(kVerdictAwaitedFor + node_.peers.distance(), half_of_timeout)});
 }
 
 bool ReplicaReads::awaits_verdict(const LocalRead& read) const {
@@ -197,8 +198,8 @@ void ReplicaReads::send(Read&& read, NodeNumber to, bool insists) {
   work_.out.forward(to, {++last_token_, {}, 0, insists}, job.request);
   job.sent_to = to;
   job.to.trace.wait_for(slow::Cause::replica, node_.now.monotonic);
-  job.again =
-      node_.now.monotonic + kReplicaPatience * (int64_t{1} << std::min(job.tries - 1, kPatienceDoublingsMax));
+  job.again = node_.now.monotonic + (kReplicaPatience + node_.peers.distance()) *
+                                        (int64_t{1} << std::min(job.tries - 1, kPatienceDoublingsMax));
   sent_.emplace(last_token_, std::move(read));
 }
 

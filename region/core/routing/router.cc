@@ -471,11 +471,13 @@ void Router::tick() {
 
 void Router::expire_forwarded() {
   const Instant now = node_.now.monotonic;
+  const Duration distance = node_.peers.distance(), grace = Duration::millis(200) + distance;
   // The coordinator replies by itself when the request times out. This later timeout covers lost replies.
-  const auto is_overdue = [now](const Job& job) { return now >= job.deadline + Duration::millis(200); };
+  const auto is_overdue = [&](const Job& job) { return now >= job.deadline + grace; };
   give_up(
       [&](const Job& job) {
-        return window_of(channel_of(job)).is_stuck(now) || (is_overdue(job) && unsure_.may_get_overtime(job));
+        return window_of(channel_of(job)).is_stuck(now, distance) ||
+               (is_overdue(job) && unsure_.may_get_overtime(job));
       },
       "the node that was to coordinate the key does not answer, and another one takes over; the write may "
       "have happened");

@@ -21,7 +21,10 @@ void ScriptLookups::begin(const ReplyTo& to, const Request& request) {
     if (!forgets && digest.size() == kDigestLetters && asked.digests.size() < kDigestsMax)
       asked.digests.push_back(digest);
   const auto lookup =
-      open_.emplace(asked.token, Lookup{to, node_.now.monotonic + kPatience, asked.digests, {}}).first;
+      open_
+          .emplace(asked.token,
+                   Lookup{to, node_.now.monotonic + kPatience + node_.peers.distance(), asked.digests, {}})
+          .first;
   ++work_.load.waiting;
   for (const auto& [number, peer] : node_.peers.all()) {
     if (!peer.local || !peer.up || !has_feature(peer, Feature::script_lookups) ||

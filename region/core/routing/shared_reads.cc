@@ -40,7 +40,7 @@ void SharedReads::begin(const ReplyTo& to, Request&& request, size_t room, HotKe
       std::ranges::none_of(read.parts, &Part::is_awaited))
     return respond(node_, work_, to, {});
 
-  read.deadline = node_.now.monotonic + kPartAwaitedFor;
+  read.deadline = node_.now.monotonic + kPartAwaitedFor + node_.peers.distance() * 2;
   read.to.trace = {.arrived = node_.now.monotonic, .cause = slow::Cause::replica};
   keys_in_flight_ += read.part_of_key.size();
   ReadKeys message{++last_token_, to.correlation, read.database, {}};

@@ -61,14 +61,16 @@ void WakeUps::wake(const Key& key, const Send& send) {
   if (partition.staging.is_merging() || partition.data().is_half_merged(key)) return;
   partition.tell_time();
   const std::vector<AwaitedKeys::Place> ready = take_ready(work_.awaited, partition.data(), key);
+  // The pop arrives after one round trip, and may then wait for one commit.
+  const Duration travel = node_.peers.distance() * 2;
   for (const AwaitedKeys::Place& place : ready) {
     const Peer* peer = node_.peers.find(place.node);
     if (place.node == node_.self || (peer != nullptr && peer->up)) {
-      work_.awaited.reserve(key, node_.now.monotonic);
+      work_.awaited.reserve(key, node_.now.monotonic, travel);
       if (place.destination)
         work_.awaited.begin_move(key, {*place.destination, key.database()},
                                  partition.coordinator()->scheduler().waits().last_ticket(),
-                                 node_.now.monotonic);
+                                 node_.now.monotonic, travel);
       send(place.node, {ItemWait::Step::ready, key, place.connection, place.since_us, place.for_sorted_set});
     } else {
       work_.awaited.note_change(key);  // The waiter's node is down, so the next waiter is woken.

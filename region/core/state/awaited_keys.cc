@@ -51,9 +51,9 @@ std::vector<AwaitedKeys::Place> AwaitedKeys::take_readers(const Key& key, const 
   return taken;
 }
 
-void AwaitedKeys::reserve(const Key& key, Instant now) {
+void AwaitedKeys::reserve(const Key& key, Instant now, Duration travel) {
   Reservation& reservation = reserved_[key];
-  reservation = {now < reservation.until ? reservation.clients + 1 : 1, now + kReservedFor};
+  reservation = {now < reservation.until ? reservation.clients + 1 : 1, now + kReservedFor + travel};
 }
 
 void AwaitedKeys::end_reservation(const Key& key) {
@@ -67,8 +67,9 @@ bool AwaitedKeys::is_reserved(const Key& key, bool for_sorted_set, Instant now) 
   return changed_.contains(key) && lines_.contains(key) && std::ranges::any_of(lines_.at(key), is_of_kind);
 }
 
-void AwaitedKeys::begin_move(const Key& source, KeyView destination, uint64_t ticket, Instant now) {
-  Move move{source, source, ticket, now + kReservedFor};
+void AwaitedKeys::begin_move(const Key& source, KeyView destination, uint64_t ticket, Instant now,
+                             Duration travel) {
+  Move move{source, source, ticket, now + kReservedFor + travel};
   for (auto [at, end] = moves_.equal_range(source); at != end; ++at)
     if (const Move& before = at->second; before.has_run && now < before.until && before.ticket <= move.ticket)
       move = {source, before.origin, before.ticket, before.until};

@@ -21,7 +21,7 @@ namespace atolldb::region {
 
 class AwaitedKeys {
  public:
-  // A key's items are kept for its woken clients at most this long.
+  // A key's items are kept for its woken clients at most this long, plus the time of their `travel`.
   static constexpr Duration kReservedFor = Duration::millis(250);
 
   struct Place {
@@ -64,7 +64,7 @@ class AwaitedKeys {
     return line != lines_.end() && line->second.begin()->first.reader.empty();
   }
   // A client has been woken. Its reservation ends when it pops, reads or declines.
-  void reserve(const Key& key, Instant now);
+  void reserve(const Key& key, Instant now, Duration travel);
   void end_reservation(const Key& key);
   // Returns whether the key's items, if it has any of this kind, go to clients that are or will be woken.
   // The entries of a stream count as items of a list.
@@ -82,7 +82,7 @@ class AwaitedKeys {
     bool has_run = false;  // The move stays until the clients that wait at its destination are woken.
   };
   // A client has been woken that moves an item. The move continues a chain that has reached `source`.
-  void begin_move(const Key& source, KeyView destination, uint64_t ticket, Instant now);
+  void begin_move(const Key& source, KeyView destination, uint64_t ticket, Instant now, Duration travel);
   void end_move(const Key& source, KeyView destination, Instant now);
   // Forgets the moves to the key that have run.
   void end_chains_at(KeyView key);
