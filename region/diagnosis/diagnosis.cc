@@ -4,6 +4,7 @@
 
 #include "region/diagnosis/checks.h"
 #include "region/diagnosis/incidents.h"
+#include "region/diagnosis/races.h"
 
 namespace atolldb::diagnosis {
 namespace {
@@ -55,6 +56,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
       "Replace that file with the output of `atoll topology show`.");
 
   add(Severity::warning, find_weak_writes(nodes));
+  add(Severity::warning, find_races(nodes));
 
   add(Severity::warning, find_lagging(nodes), kWatchLag);
   add(Severity::warning, find_failed_waits(nodes), "Bring the other regions back, or require fewer regions.");
@@ -77,6 +79,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
 
   add(Severity::warning, find_healing(topology, nodes));
   add(Severity::note, find_catching_up(nodes));
+  add(Severity::note, find_open_conflicts(nodes));
   add(Severity::note, find_orders(nodes));
   add(Severity::note, find_compactions(nodes));
   add(Severity::note, find_fold_obstacles(nodes));

@@ -477,6 +477,25 @@ void add_conflicts(Families& families, const Figures& figures, const json& statu
     Families::set(family, {{"state", labels[0]}, {"type", labels[1]}, {"regions", labels[2]}}, count);
 }
 
+// The series with an empty key counts the races of all keys that the status does not name.
+void add_races(Families& families, const json& status) {
+  std::map<std::array<std::string, 3>, double> counts;  // by kind, database and key
+  MetricFamily& total = families.add(MetricType::Counter, "atoll_races_total",
+                                     "Pops, locks and stream deliveries that another region duplicated.");
+  for (const char* kind : {"pop", "lock", "delivery"}) {
+    Families::set(total, {{"kind", kind}}, number(status.value("races", json::object()), kind));
+    counts[{kind, "", ""}] = 0;
+  }
+  for (const json& one : status.value("recent_races", json::array())) {
+    const std::string database = one.contains("database") ? one["database"].dump() : "";
+    counts[{one.value("kind", ""), database, one.value("key", "")}] += number(one, "count");
+  }
+  MetricFamily& recent = families.add(MetricType::Gauge, "atoll_recent_races",
+                                      "Races of each key that has had a race within 15 minutes.");
+  for (const auto& [labels, count] : counts)
+    Families::set(recent, {{"kind", labels[0]}, {"database", labels[1]}, {"key", labels[2]}}, count);
+}
+
 void add_info(Families& families, const Figures& figures, const json& status) {
   Families::set(families.add(MetricType::Gauge, "atoll_node_info", "Always 1. The labels describe the node."),
                 {{"node", status.value("node", "")},
@@ -529,6 +548,7 @@ std::string metrics_text(const Figures& figures, BytesView status_text) {
   Families families;
   add_info(families, figures, status);
   add_conflicts(families, figures, status);
+  add_races(families, status);
   add_latencies(families, figures.counts);
   add_slow_waits(families, figures.counts);
   add_outcomes(families, figures.counts);

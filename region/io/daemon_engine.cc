@@ -47,6 +47,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.host.scripts = daemon.scripts;
   config.host.slot_map = daemon.slot_map;
   config.answer_join = join_handler_of(daemon);
+  config.reports_races = true;
   config.subscriptions = daemon.subscriptions;
   daemon.interpreter->set_audience(
       [&daemon](auto... channel) { return daemon.engine->audience(channel...); });

@@ -15,9 +15,17 @@
 #include <vector>
 
 #include "region/core/node.h"
+#include "region/request/request_own_keys.h"
+#include "region/request/request_transaction.h"
 #include "wan/core/confirmations.h"
 
 namespace atolldb::node {
+
+// A transaction waits once, when it has committed. Topology changes must work while regions are down.
+inline bool waits_for_regions(const region::Request& request) {
+  return request.regions > 1 && region::info_of(request.op).effect == region::OpEffect::write &&
+         !region::is_uncommitted(request) && !region::is_own(request.key);
+}
 
 class CopyWaits {
  public:

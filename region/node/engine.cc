@@ -18,6 +18,7 @@
 #include "region/node/events/notifier.h"
 #include "region/node/health.h"
 #include "region/node/key_scan.h"
+#include "region/node/races/race_detector.h"
 #include "region/node/region_report.h"
 #include "region/node/report.h"
 #include "region/node/users_port.h"
@@ -43,12 +44,6 @@ auto declared_state(const region::NodeState& state) {
   return std::tuple(state.own.start, state.own.standing, state.own.joining, state.leaving, state.unneeded,
                     state.full, state.revision.number);
 }
-
-// A transaction waits once, when it has committed. Topology changes must work while regions are down.
-bool waits_for_regions(const region::Request& request) {
-  return request.regions > 1 && region::info_of(request.op).effect == region::OpEffect::write &&
-         !region::is_uncommitted(request) && !region::is_own(request.key);
-}
 }  // namespace
 
 class Engine::Impl {
@@ -64,7 +59,8 @@ class Engine::Impl {
         users(node, config.users, config.seed),
         subscriptions(config.subscriptions),
         broker_port(node),
-        broker(broker_port, *subscriptions) {
+        broker(broker_port, *subscriptions),
+        races(node, streams, config.reports_races) {
     node.host() = config.host;
     if (config.trail != nullptr) audit_port = std::make_unique<AuditPort>(node, *config.trail);
     node.work().out.set_tracer(config.host.tracer);
@@ -129,6 +125,7 @@ class Engine::Impl {
                                ? audit_port->handle_message(message.from, message.bytes)
                            : EventSetting::is_own(message.bytes)
                                ? event_setting.handle_message(message.from, message.bytes)
+                           : RaceDetector::is_own(message.bytes) ? races.handle_message(message)
                            : wan::is_of_confirmations(message.bytes)
                                ? confirmations.handle_message(now.monotonic, message.from, message.bytes)
                                : streams.handle_message(now, message.from, message.bytes);
@@ -213,7 +210,8 @@ class Engine::Impl {
 
   std::string status() {
     return status_json(node, streams, reach, detours, health, departures, cuts, broker, users,
-                       copy_waits.recent_fault(), audit_port ? audit_port->last_backup_ms() : 0);
+                       races.records(), copy_waits.recent_fault(),
+                       audit_port ? audit_port->last_backup_ms() : 0);
   }
 
   // Some clients ask for the key counts whenever they connect, so the counts are cached for a second.
@@ -404,6 +402,7 @@ class Engine::Impl {
   const std::shared_ptr<const pubsub::Subscriptions> subscriptions;
   BrokerPort broker_port;
   pubsub::Broker broker;
+  RaceDetector races;
   EventSetting event_setting{node, broker_port};
   Notifier notifier{node, broker};
   std::unique_ptr<AuditPort> audit_port;
@@ -523,6 +522,7 @@ void Engine::handle_tick(Now now) {
   impl_->detours.handle_tick(now);
   impl_->broker.handle_tick(now.monotonic);
   impl_->notifier.handle_tick();
+  impl_->races.handle_tick();
   impl_->check_links(now);
   impl_->health.tick();
   if (impl_->audit_port) impl_->audit_port->handle_tick();

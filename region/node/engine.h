@@ -98,6 +98,7 @@ struct EngineConfig {
   // A larger replication backlog may travel as a sync. The value must be at least 1.
   uint64_t backlog_sync_bytes = wan::kBacklogSyncBytes;
   audit::Trail* trail = nullptr;  // If there is an audit trail, it outlives the engine.
+  bool reports_races = false;
 };
 
 // The protections that these rights give.

@@ -228,7 +228,7 @@ json conflicts_of(const region::NodeState& state) {
 std::string status_json(region::Node& node, const wan::Streams& streams, const wan::Reach& reach,
                         const wan::Detours& detours, const Health& health, Departures& departures,
                         const Cuts& cuts, const pubsub::Broker& broker, const UsersPort& users,
-                        const std::string& wait_fault, uint64_t last_backup_ms) {
+                        const RaceRecords& races, const std::string& wait_fault, uint64_t last_backup_ms) {
   const region::NodeState& state = node.state();
   const uint64_t now_ms = state.agreed_time_ms();
   uint64_t held = 0, coordinated = 0, expired_waiting = 0, conflicts_open = 0, uncommitted = 0,
@@ -440,6 +440,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
   }
   add_suspicions(state, status);
   users.add_to_status(status);
+  races.add_to_status(state.now.monotonic, status);
   return status.dump();
 }
 

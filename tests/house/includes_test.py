@@ -56,7 +56,7 @@ SUB_FOLDERS = {
     "storage": ["interface", "files", "log", "tables"],
     "region/core": ["formats", "cluster", "state", "feed", "replica", "operations", "quorum", "coordinator", "election",
                     "routing", "repair", "folding", "healing"],
-    "region/node": ["events"],
+    "region/node": ["events", "races"],
     "region/request": ["reads"],
     "region/resp": ["protocol", "dispatch", "cluster", "commands", "commands/bits", "commands/geo", "waits", "audit",
                     "reads"],

@@ -28,6 +28,7 @@ struct WorldOptions {
   region::ClearSteps clears;
   bool datagrams = false;  // frames may be doubled; see rates()
   bool clones = false;     // see start_clone()
+  bool reports_races = false;
 };
 
 // Names for the first regions of a world.

@@ -69,6 +69,7 @@ struct WorldOptions {
   Duration out_after;  // Of all nodes. If it is not zero, stewards change rings, and operators have to agree
                        // with them.
   bool has_joins = false;  // Machines present join tokens, for which nodes propose revisions (join_story.h).
+  bool reports_races = false;
 
   bool nodes_propose() const { return out_after > Duration{} || has_joins; }
 };

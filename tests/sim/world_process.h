@@ -24,6 +24,7 @@ struct World::Process final : EventLog {
   }
   static node::EngineConfig config_of(World& world, uint32_t machine, uint64_t seed, audit::Trail& trail) {
     node::EngineConfig config{world.node(machine), seed, world.options_.clears};
+    config.reports_races = world.options_.reports_races;
     config.backlog_sync_bytes = world.options_.backlog_sync_bytes;
     config.host.folds = world.options_.folds;
     config.host.walked_max = world.options_.walked_max;

@@ -108,6 +108,11 @@ class Streams final : private MessageHandler {
     ConvergenceTimes convergence;  // replication times since the process began
   };
   Lag lag(RegionId region) const;
+  // Returns the updates that the region has acknowledged to this node's stream, if there is such a stream.
+  crdt::DotSet acknowledged(PartitionId partition, RegionId region) const {
+    const auto at = sending_.find({partition, region});
+    return at == sending_.end() ? crdt::DotSet() : at->second.stream.acked();
+  }
 
   // The committed updates that no other region is known to have. They would be lost with this region.
   struct Alone {

@@ -15,7 +15,9 @@ KeyBatch::KeyBatch(Term& term, KeyWaits& waits, const Request& first, const KeyD
       term_(term),
       waits_(waits),
       syncs_(term.syncs),
-      node_bytes_(term.work.load.open_draft_bytes) {}
+      node_bytes_(term.work.load.open_draft_bytes) {
+  if (term.work.grant_observer != nullptr) batch.draft().collect_grants();
+}
 
 Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64_t& steps_left) {
   running_ = &waiter;

@@ -268,7 +268,7 @@ void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> fini
   }
   // With no commit to wait for, the next batch would run at once, so a full batch yields the event loop.
   const bool yields = !update && batch.is_full() && is_batched(last.request.op);
-  finish(finished, std::move(update));
+  finish(finished, std::move(update), &batch.draft().grants());
   yields ? waits_.pause(key) : waits_.end_turn(key);
 }
 
@@ -448,7 +448,7 @@ void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& o
 
 // Hands a batch's update to the Committer, and answers its requests. A request that has only read waits for
 // the update, too, because it may have seen the writes of the other requests.
-void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& update) {
+void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, GrantList* grants) {
   const auto refuse_all = [&](const Error& error) {
     for (const Finished& one : all) waits_.refuse(one.waiter, error);
   };
@@ -510,6 +510,7 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
     return refuse_all(committed.error());
   if (KeyObserver* observer = term_.work.key_observer)
     observer->after_writes(term_.partition, update->dot(), writes());
+  if (grants != nullptr) writes_.report_grants(update->dot(), *grants);
   if (has_several) keep_read_keys(all, update->dot());
 }
 

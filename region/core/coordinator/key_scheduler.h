@@ -70,7 +70,7 @@ class KeyScheduler {
   bool may_follow(std::span<const Finished> earlier, const KeyWaits::Waiter& next, KeyBatch& open) const;
   void pause(const Key& key, KeyWaits::Waiter& first);
   void keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open);
-  void finish(std::span<Finished> all, std::optional<crdt::Delta>&& update);
+  void finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, GrantList* grants = nullptr);
   void forget_committed_parts();
   void read_snapshot(const Key& key);
 

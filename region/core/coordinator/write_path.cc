@@ -15,6 +15,7 @@
 #include "crdt/types/zsets/zsets.h"
 #include "region/core/coordinator/retries.h"
 #include "region/core/operations/conditions.h"
+#include "region/core/operations/grant_list.h"
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
@@ -235,10 +236,16 @@ bool WritePath::try_plain_set(Write& write) {
   const bool ends_watches = !canary(Canary::watch_misses_plain_set);
   const Bytes receipt = is_guarded(request) ? Receipts::short_receipt(request, {}) : Bytes();
   const Entry entry = with_verdict({write.stamp, receipt, delta}, request, term_.epoch);
-  commit(write,
-         {request.key, write.dot, entry, &*set, ends_watches,
-          set->may_name_row || !entry.pending() ? hints : SetHints()},
-         {.number = 1});
+  const Merged merged = commit(write,
+                               {request.key, write.dot, entry, &*set, ends_watches,
+                                set->may_name_row || !entry.pending() ? hints : SetHints()},
+                               {.number = 1});
+  if (request.condition == Condition::absent && merged == Merged::merged &&
+      term_.work.grant_observer != nullptr) {
+    GrantList grants(term_.partition.data());
+    grants.note_creation(request, write.stamp);
+    report_grants(write.dot, grants);
+  }
   return true;
 }
 
@@ -279,6 +286,8 @@ bool WritePath::write_delta(Write& write) {
                   mutation ? response_of(request, *mutation) : rejected(mutation.error()));
     return true;
   }
+  GrantList grants(partition.data());
+  if (term_.work.grant_observer != nullptr) grants.note_write(request, *mutation, write.stamp);
   give_deadline(partition.data(), request, write.stamp, *mutation);
   crdt::Delta& delta = mutation->update();
   if (delta.rows() > kPartsMax)
@@ -308,6 +317,7 @@ bool WritePath::write_delta(Write& write) {
   ensure(merged == Merged::merged || merged == Merged::no_room, "a new delta merges");
   if (KeyObserver* observer = term_.work.key_observer)
     observer->after_writes(partition, write.dot, std::array{&request});
+  if (merged == Merged::merged) report_grants(write.dot, grants);
   // Without a guard, such a write would have been merged from this object, too.
   if (entry.pending() && !has_condition(request) && !has_trait(request.op, op_table::kReadsFirst))
     partition.conditional.keep_decoded(std::move(delta));
@@ -322,6 +332,11 @@ Merged WritePath::commit(Write& write, const Update& update, Response&& response
   answer.acked = write.acked;
   if (write.to.weak && is_sloppy(write.request)) answer.sloppy_copies = weak_.copies(write.request);
   return committer_.commit(update, {&answer, 1});
+}
+
+void WritePath::report_grants(const Dot& update, GrantList& grants) {
+  if (GrantObserver* observer = term_.work.grant_observer; observer != nullptr && grants.size() > 0)
+    observer->after_grants(term_.partition, term_.epoch, update, grants.take());
 }
 
 PendingAnswer WritePath::answer_to(const Request& request, const ReplyTo& to, Instant deadline,

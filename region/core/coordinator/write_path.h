@@ -10,6 +10,8 @@
 
 namespace atolldb::region {
 
+class GrantList;
+
 class WritePath {
  public:
   WritePath(Term& term, Committer& committer, PendingAnswers& answers, WeakWrites& weak, ReadPath& reads)
@@ -32,6 +34,8 @@ class WritePath {
   // The caller has ended the watches of the changed keys.
   Status commit_draft(const crdt::Delta& delta, BytesView encoded, BytesView receipts,
                       std::span<PendingAnswer> answers);
+  // Passes the grants of an update that has just been logged to the node's GrantObserver.
+  void report_grants(const Dot& update, GrantList& grants);
   const char* why_no_room() const;
 
  private:

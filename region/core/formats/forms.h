@@ -65,6 +65,7 @@ enum class Feature : uint8_t {
   list_versions = 15,  // Reads show one of the lists that regions have written whole (rule 68).
   agreed_time = 15,    // Nodes report and log the agreed time and its lead (rule 67).
   sibling_basis = 15,  // A sibling names the increments or the TTL on which it builds (rules 54 and 69).
+  race_reports = 15,   // Regions compare their pops and locks, and a node's status names the keys of races.
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

@@ -112,13 +112,15 @@ Response GroupDraft::perform(const Request& request) {
   KeyDraft* draft = use(request.key);
   if (draft == nullptr) return rejected(Errc::busy, {});
   const std::optional<Request> whole = as_whole_list(request);
-  Response response = draft->perform(whole ? *whole : request);
+  Response response = draft->perform(whole ? *whole : request, collects_grants_ ? &grants_ : nullptr);
+  if (collects_grants_ && reads_key(request.op)) grants_.note_read(request, response);
   reads_key(request.op) ? account(*latest_) : note_write(request);
   return response;
 }
 
 void GroupDraft::apply(const Request& write, crdt::Mutation& mutation) {
   if (gate_ != nullptr) gate_->note(write);
+  if (collects_grants_) grants_.note_write(write, mutation, latest_->draft->stamp());
   latest_->draft->apply(write, mutation);
   note_write(write);
 }
@@ -238,6 +240,8 @@ void GroupDraft::expect_releases() {
 
 void GroupDraft::pop_savepoint(bool keeps) {
   const bool has_written = keeps && has_writes();
+  if (!keeps) grants_.roll_back_to(savepoints_.back().grants_before);
+  grants_.forget_read();
   savepoints_.pop_back();
   (savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes) |= has_written;
 }

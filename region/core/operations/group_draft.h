@@ -52,11 +52,18 @@ class GroupDraft {
   KeyDraft::Meter* set_meter(KeyDraft::Meter* meter) { return std::exchange(meter_, meter); }
 
   // Begins a script, a transaction or an independent request, which the earlier deletes do not concern.
-  void begin_program() { ++program_; }
+  void begin_program() {
+    ++program_;
+    grants_.forget_read();
+  }
   // Returns the write with the flag WholeList if it adds items to a list that the running program has
   // deleted. The flag is part of the request, so it lasts when a KeyDraft repeats the write. Requires: the
   // write is on the key of the latest use().
   std::optional<Request> as_whole_list(const Request& write) const;
+
+  // The list of grants stays empty without this call.
+  void collect_grants() { collects_grants_ = true; }
+  GrantList& grants() { return grants_; }
 
   // The response is meaningless if is_blocked().
   Response perform(const Request& request);
@@ -69,7 +76,7 @@ class GroupDraft {
   void unblock() { is_blocked_ = false; }
 
   // These work like the functions of KeyDraft.
-  void savepoint() { savepoints_.emplace_back(); }
+  void savepoint() { savepoints_.emplace_back().grants_before = grants_.size(); }
   void release() { end_savepoint(true); }
   void roll_back() { end_savepoint(false); }
   void expect_releases();
@@ -119,6 +126,7 @@ class GroupDraft {
   struct Savepoint {
     std::vector<Used*> keys;  // These keys have opened the savepoint.
     bool has_writes = false;
+    size_t grants_before = 0;
   };
   using Further = std::map<Key, Used, KeyLess>;
 
@@ -138,6 +146,8 @@ class GroupDraft {
   KeyDraft::Setting setting_;
   Gate* const gate_;
   KeyDraft::Meter* meter_ = nullptr;
+  GrantList grants_{stored_};
+  bool collects_grants_ = false;
   Used first_;
   Further further_;
   Used* latest_ = &first_;

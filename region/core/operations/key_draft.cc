@@ -110,7 +110,7 @@ size_t KeyDraft::value_bytes() const {
 
 // A read of siblings returns a context, which identifies updates by their dots. The writes of a draft have no
 // final dots yet, so siblings cannot be read after a write.
-Response KeyDraft::perform(const Request& request) {
+Response KeyDraft::perform(const Request& request, GrantList* grants) {
   if (uses_buffer(request)) return perform_on_buffer(request);
   Siblings& siblings = layers_.back()->siblings;
   if (request.op == Op::siblings && siblings != Siblings::unwritten) siblings = Siblings::impossible;
@@ -122,6 +122,7 @@ Response KeyDraft::perform(const Request& request) {
   }
   auto mutation = prepare(request);
   if (!mutation) return rejected(mutation.error());
+  if (grants != nullptr) grants->note_write(request, *mutation, stamp());
   apply(request, *mutation);
   return response_of(request, *mutation);
 }

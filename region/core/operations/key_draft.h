@@ -16,6 +16,7 @@
 
 #include "crdt/replica/draft.h"
 #include "region/core/operations/bit_operations.h"
+#include "region/core/operations/grant_list.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {
@@ -50,7 +51,8 @@ class KeyDraft {
   // Returns a view of the replica that includes the draft's writes so far.
   crdt::Replica& data();
 
-  Response perform(const Request& request);
+  // If `grants` is given, it sees the result of a write.
+  Response perform(const Request& request, GrantList* grants = nullptr);
   // These are the two halves of perform() for a write. prepare() changes nothing.
   Result<crdt::Mutation> prepare(const Request& write);
   void apply(const Request& write, crdt::Mutation& mutation);

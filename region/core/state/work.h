@@ -22,6 +22,7 @@
 
 namespace atolldb::region {
 
+class GrantObserver;
 struct KeyBatch;
 class KeyObserver;
 
@@ -69,6 +70,7 @@ struct Work {
   Watches watches;
   AwaitedKeys awaited;
   KeyObserver* key_observer = nullptr;  // This is set only while keyspace notifications have a subscriber.
+  GrantObserver* grant_observer = nullptr;  // This is set only in a cluster of several regions.
   KeptReplies kept_replies;
   LargeUpdates large_updates;  // the large updates that this node holds
   // Only one transaction at a time may let its draft (its write buffer) grow large. This is that transaction.

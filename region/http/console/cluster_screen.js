@@ -91,7 +91,7 @@ function findingView(finding, index, all) {
   const next = all[index + 1];
   const details = finding.details.map((detail) => h("p.small", null, withCode(detail)));
   // A finding may begin with the name of a node or a region, which keeps its case.
-  const text = /^(the|these|everybody|partitions|region|topology|all|some) /.test(finding.text)
+  const text = /^(the|these|everybody|partitions|region|topology|all|some|several|concurrent) /.test(finding.text)
     ? capital(finding.text)
     : finding.text;
   return h(

@@ -1,15 +1,31 @@
 #include "region/io/ports/gate.h"
 
+#include "region/diagnosis/races.h"
 #include "region/io/log/log_line.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/ports/http_server.h"
 #include "region/io/ports/resp_server.h"
+#include "region/request/node_report.h"
 #include "region/request/request_transaction.h"
 
 namespace atolldb::region {
 
 namespace {
 constexpr Duration kAddressStaysFor = Duration::seconds(10);  // an address may move to another machine
+
+bool returns_status(Op op) { return op == Op::status || op == Op::cluster; }
+
+// The right to see a node's status does not include the names of keys.
+void hide_in_status(const Access& access, Who who, Op op, Response& response) {
+  if (access.may(who, Need::all_read)) return;
+  const auto may_read = [&](BytesView key) { return access.may(who, Need::read, key); };
+  if (op == Op::status) return diagnosis::hide_keys_of_races(response.value, may_read);
+  for (Bytes& encoded : response.values)
+    if (Result<NodeReport> report = decode_node_report(encoded)) {
+      diagnosis::hide_keys_of_races(report->json, may_read);
+      encoded = encode_node_report(*report);
+    }
+}
 }  // namespace
 
 // Only the port for C++ clients without keys says where they come from.
@@ -81,7 +97,7 @@ Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted& accepted) {
   // The Redis port waits once for each command, and not for each of its requests.
   if (!access_->is_open() && !RespServer::is_own(accepted.client))
     accepted.request.regions = std::max(accepted.request.regions, access_->regions_of(accepted.who));
-  if (admitted && !access_->is_open() && has_trait(op, op_table::kListsKeys))
+  if (admitted && !access_->is_open() && (has_trait(op, op_table::kListsKeys) || returns_status(op)))
     lists_[accepted.client.route] = {accepted.who, op};
   return admitted;
 }
@@ -106,7 +122,10 @@ void Gate::answered(const node::ClientId& to, Response& response) {
   if (lists_.empty()) return;
   const auto asked = lists_.find(to.route);
   if (asked == lists_.end()) return;
-  access_->hide(asked->second.who, asked->second.op, response);
+  if (returns_status(asked->second.op))
+    hide_in_status(*access_, asked->second.who, asked->second.op, response);
+  else
+    access_->hide(asked->second.who, asked->second.op, response);
   // The Redis port paces its walks by these counts of what was passed, and does not show them to its client.
   if (!RespServer::is_own(to) && !access_->may(asked->second.who, Need::all_read)) {
     response.hidden = 0;

@@ -227,10 +227,10 @@ Response HttpServer::ask(Request&& request, Who who, http::Figures* figures, std
   return read || not_begun ? rejected(Errc::timeout, why) : uncertain(Errc::timeout, why);
 }
 
-std::string HttpServer::metrics() {
+std::string HttpServer::metrics(Who who) {
   const auto revision = latest_revision();
   const auto figures = std::make_unique<http::Figures>();
-  const Response response = ask({.op = Op::status}, kNodeItself, figures.get());
+  const Response response = ask({.op = Op::status}, who, figures.get());
   if (response.outcome != Outcome::done) return {};
   figures->users = access()->figures_of_limited();
   if (const topology::Node* self = revision->file.find(node_)) figures->zone = self->zone;
@@ -335,29 +335,31 @@ http::Answer HttpServer::answer(Connection& connection) {
   const auto note_default = [&] {
     if (!access->is_open() && caller.who == Who{}) note_unknown(connection);
   };
-  const http::Door door{
-      [&](Request&& request) {
-        note_default();
-        return ask(std::move(request), caller.who, nullptr, connection.from);
-      },
-      [&] {
-        note_default();
-        return metrics();
-      },
-      [this](RegionId id) { return latest_revision()->file.region(id).name; },
-      [this](NodeNumber node) { return latest_revision()->region_name_of(node); },
-      [&](Need need, KeyView key) { return access->may(caller.who, need, key); },
-      [this] { return ask({.op = Op::status}, kNodeItself, nullptr); },
-      [this](const std::function<void(http::ListedConflicts&)>& use) {
-        const std::lock_guard lock(listed_mutex_);
-        use(listed_);
-      },
-      [this](const std::function<http::Answer()>& make) { return cluster_answer_.get(make); },
-      access->user_of(caller.who),
-      !access->is_open(),
-      sites_.has_console,
-      [this] { return latest_revision()->file.placement; },
-      [this] { return latest_revision()->file.digest; }};
+  const http::Door door{[&](Request&& request) {
+                          note_default();
+                          return ask(std::move(request), caller.who, nullptr, connection.from);
+                        },
+                        [&] {
+                          note_default();
+                          return metrics(caller.who);
+                        },
+                        [this](RegionId id) { return latest_revision()->file.region(id).name; },
+                        [this](NodeNumber node) { return latest_revision()->region_name_of(node); },
+                        [&](Need need, KeyView key) { return access->may(caller.who, need, key); },
+                        [this] { return ask({.op = Op::status}, kNodeItself, nullptr); },
+                        [this](const std::function<void(http::ListedConflicts&)>& use) {
+                          const std::lock_guard lock(listed_mutex_);
+                          use(listed_);
+                        },
+                        [&](const std::function<http::Answer()>& make) {
+                          return cluster_answer_.get(
+                              access->may(caller.who, Need::all_read) ? kNodeItself : caller.who, make);
+                        },
+                        access->user_of(caller.who),
+                        !access->is_open(),
+                        sites_.has_console,
+                        [this] { return latest_revision()->file.placement; },
+                        [this] { return latest_revision()->file.digest; }};
   http::Answer answer = http::answer(connection.call, door);
   const size_t size = answer.body.size();
   const size_t small = is_free ? kSmallNodeAnswer : kSmallAnswer;

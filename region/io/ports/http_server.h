@@ -146,7 +146,7 @@ class HttpServer {
   bool may_send_much(const Connection& connection) const;
   void refuse_unknown(Connection& connection);
   Response ask(Request&& request, Who who, http::Figures* figures, std::string_view from = {});
-  std::string metrics();
+  std::string metrics(Who who);
 
   const std::string node_;
   std::shared_ptr<const topology::Revision> latest_revision() const;

@@ -3,10 +3,12 @@
 // the number of open consoles. Nobody waits for another worker: two workers may make the answer at once.
 
 #include <functional>
+#include <map>
 #include <mutex>
 
 #include "region/http/protocol/call.h"
 #include "region/io/os/clock.h"
+#include "region/request/request_access.h"
 
 namespace atolldb::region {
 
@@ -14,22 +16,30 @@ class SharedAnswer {
  public:
   static constexpr Duration kSharedFor = Duration::millis(500);
 
-  // Returns the latest successful answer if it is recent, and otherwise what `make` returns.
-  http::Answer get(const std::function<http::Answer()>& make) {
+  // Returns the latest successful answer if it is recent, and otherwise what `make` returns. An answer
+  // may name keys, so only callers with the same `reader` share it.
+  http::Answer get(Who reader, const std::function<http::Answer()>& make) {
     const Instant now = system_now().monotonic;
-    if (const std::lock_guard lock(mutex_); now < until_) return answer_;
+    {
+      const std::lock_guard lock(mutex_);
+      std::erase_if(recent_, [now](const auto& one) { return now >= one.second.until; });
+      if (const auto at = recent_.find(reader.number); at != recent_.end()) return at->second.answer;
+    }
     http::Answer made = make();
     if (made.status != 200) return made;
     const std::lock_guard lock(mutex_);
-    answer_ = made;
-    until_ = now + kSharedFor;
+    recent_[reader.number] = {made, now + kSharedFor};
     return made;
   }
 
  private:
+  struct Recent {
+    http::Answer answer;
+    Instant until;
+  };
+
   std::mutex mutex_;
-  http::Answer answer_;
-  Instant until_{INT64_MIN};
+  std::map<uint32_t, Recent> recent_;
 };
 
 }  // namespace atolldb::region

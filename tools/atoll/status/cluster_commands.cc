@@ -15,6 +15,7 @@
 #include "crdt/base/human_bytes.h"
 #include "region/diagnosis/checks.h"
 #include "region/diagnosis/diagnosis.h"
+#include "region/diagnosis/races.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"
@@ -174,6 +175,8 @@ int run_status(const Globals& globals) {
                       {"unserved", found.unserved},
                       {"backup_age_ms", found.backup_age_ms ? Json(*found.backup_age_ms) : Json()},
                       {"differences", diagnosis::find_lasting_differences(nodes)},
+                      {"races", diagnosis::recent_races(nodes)},
+                      {"conflicts_open", diagnosis::open_conflicts(nodes)},
                       {"nodes", nodes}}
                      .dump()
               << "\n";
