@@ -23,9 +23,26 @@ from resp_client import Client
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/operations/connecting.md"
 RATE = os.environ.get("ATOLL_APPLICATION_RATE", "50")
+# These tests run each row of the manual's table of applications at several sites, in the way that the row recommends.
+TESTS_OF_ROWS = {
+    "Job queues": ["site_queues_test.SiteQueues"],
+    "Caches": ["expiry_test.ExpiryTest", "expiry_node_test.ExpiryNodeTest"],
+    "Web sessions": ["expiry_test.ExpiryTest", "expiry_node_test.ExpiryNodeTest", "site_libraries_test.Locks"],
+    "Leaderboards": ["zsets_test.TwoRegions"],
+    "Rate limiters": ["site_libraries_test.Locks", "site_libraries_test.NodeLocks", "locks_cut_test.LocksCutTest"],
+    "Locks": ["site_libraries_test.Locks", "site_libraries_test.NodeLocks", "site_libraries_test.Programs"],
+    "Pub/sub": ["pubsub_programs_test.PubsubPrograms"],
+}
 
 
 class Manual(unittest.TestCase):
+    def test_every_row_of_the_table_of_applications_has_its_tests(self):
+        table = (PAGE.parents[1] / "concepts/differences.md").read_text().split("\n## ")[1]
+        self.assertEqual(re.findall(r"(?m)^\| \[?([\w /]+)[]:]", table), list(TESTS_OF_ROWS))
+        for name in sum(TESTS_OF_ROWS.values(), []):
+            module, case = name.split(".")
+            self.assertIn("class {}(".format(case), pathlib.Path(__file__).with_name(module + ".py").read_text())
+
     def test_the_snippets_are_parts_of_the_tested_programs(self):
         files = [pathlib.Path(__file__), *pathlib.Path(applications.FOLDER).glob("*.*")]
         programs = " ".join(word for file in files for word in file.read_text().split())

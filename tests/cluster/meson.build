@@ -226,6 +226,11 @@ test('cluster queue programs', python, args: [files('queue_programs_test.py')], 
 test('cluster group programs', python, args: [files('group_programs_test.py')], env: {'ATOLL': atoll_exe.full_path()},
   depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
 
+foreach name : ['site_queues', 'site_libraries']
+  test('cluster ' + name.replace('_', ' '), python, args: [files(name + '_test.py')], env: {'ATOLL': atoll_exe.full_path()},
+    depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
+endforeach
+
 foreach name : ['LostQuorum', 'Failovers']
   test('cluster outages ' + name, python, args: [files('outages_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},
     depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 900)
