@@ -2,11 +2,13 @@
 """Every example of the tutorials runs as written, and prints what the page shows."""
 
 import shutil
+import subprocess
 import unittest
 
 from cluster import main
 from installed import Installed
 from pages import BUILD, PageTest
+from ports import free_ports
 
 NEEDED = ("redis-cli", "curl", "g++", "pkg-config", "meson")
 
@@ -36,6 +38,20 @@ class GuideTest(PageTest):
 
     def test_undo_flushall(self):
         self.run_page("docs/tutorials/undo-flushall.md")
+
+
+@unittest.skipIf(shutil.which("redis-cli") is None, "needs redis-cli")
+class TwoClustersTest(PageTest):
+    MUST_SUCCEED = True
+
+    def port_for(self, port):
+        return super().port_for(port) if port < 7500 else port - 7500 + self.second.base
+
+    def test_three_sites(self):
+        self.second = free_ports()
+        self.addCleanup(self.second.close)
+        self.addCleanup(subprocess.run, "build/atoll dev down --dir orders".split(), cwd=self.dir, capture_output=True)
+        self.run_page("docs/tutorials/three-sites.md")
 
 
 if __name__ == "__main__":

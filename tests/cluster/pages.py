@@ -94,10 +94,15 @@ class PageTest(unittest.TestCase):
             file.write("#!/bin/bash\n" + script + "\n")
             os.chmod(file.fileno(), 0o755)
 
+    def port_for(self, port):
+        return port - 7000 + self.base
+
     def here(self, text):
         """Returns the page's text with the ports of this test's cluster."""
-        text = PORT.sub(lambda match: str(int(match.group(1)) - 7000 + self.base), text)
-        options = " --wan-delay {} --base-port {}".format(self.WAN_DELAY, self.base)
+        text = PORT.sub(lambda match: str(self.port_for(int(match.group(1)))), text)
+        options = " --wan-delay " + self.WAN_DELAY
+        if "--base-port" not in text:
+            options += " --base-port {}".format(self.base)
         return text.replace("atoll dev up", "atoll dev up" + options)
 
     def run_command(self, command, typed, expected):
