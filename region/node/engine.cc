@@ -160,8 +160,12 @@ class Engine::Impl {
       if (peer == nullptr) return wan::Reach::Signs{};
       // Frames that are relayed through a third region prove nothing about the direct connections.
       const bool heard = peer->up || peer->delay.is_receiving(now.monotonic);
-      return wan::Reach::Signs{heard && !detours.is_silent(number),
-                               peer->delay.is_sending(now.monotonic) && !detours.forwarder_of(number)};
+      // The complaints that a site has sent during a cut arrive after it. Replacing the connections then
+      // would cut the site off a second time, so they get a new period of patience.
+      const bool has_returned = now.monotonic - peer->up_since < node.state().peers.distance() * 5;
+      return wan::Reach::Signs{
+          heard && !detours.is_silent(number),
+          has_returned || (peer->delay.is_sending(now.monotonic) && !detours.forwarder_of(number))};
     });
     if (unheard.empty()) return;
     Bytes message;

@@ -17,6 +17,9 @@ constexpr Duration kLeaveAfter = Duration::seconds(6);
 // A failed node's report on who is catching up counts for this long, until its successors can judge.
 constexpr Duration kReportOutlives = Duration::seconds(3);
 
+// The links to a distant site fail and return one by one, so the reports may disagree for this long.
+Duration settling_time(const Peers& peers) { return peers.distance() * 8; }
+
 // The worst that a report says of a node.
 std::optional<Trouble> said_of(NodeNumber node, const Hearing& report) {
   for (const auto& [other, trouble] : report.troubles)
@@ -230,8 +233,14 @@ bool Fitness::holds(const Members& members, const Epoch& epoch) const {
   return !others_do_without && std::ranges::any_of(members.all(), works);
 }
 
+// A site that has just returned may not have heard yet of the coordinator that the other sites have elected.
 bool Fitness::may_take_over(const Members& members) const {
-  const auto is_there = [this](NodeNumber node) { return node == node_.self || peers_.up(node); };
+  const auto has_just_returned = [this](NodeNumber node) {
+    return node_.now.monotonic - peers_.find(node)->up_since < settling_time(peers_) && is_shaky(node);
+  };
+  const auto is_there = [&](NodeNumber node) {
+    return node == node_.self || (peers_.up(node) && !has_just_returned(node));
+  };
   return std::ranges::all_of(members.rings(), [&](const RingMembers& ring) {
     const auto counts = [&](NodeNumber node) { return ring.counts(node) && is_there(node); };
     return std::ranges::count_if(ring.nodes, counts) >= ring.promises();
@@ -251,9 +260,8 @@ std::optional<NodeNumber> Fitness::better(const Members& members) const {
   // A node of an older version would hand the partition back.
   const bool withdraws =
       node_.host.withdraws && !node_.leaving && node_.compatibility.allows(Feature::cluster_port);
-  // The links to a distant site fail and return one by one, so the reports disagree for a moment.
   if (has_quorum && !node_.full && !withdraws &&
-      node_.now.monotonic - reports_changed_ < peers_.distance() * 8)
+      node_.now.monotonic - reports_changed_ < settling_time(peers_))
     return std::nullopt;
   for (const NodeNumber node : by_preference(members)) {
     if (node == node_.self && withdraws) continue;

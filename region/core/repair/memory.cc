@@ -297,8 +297,7 @@ void Memory::try_join() {
   if (since > kAsleepAfter) began_ = began_ + since;  // Time spent suspended does not count as waiting.
   if (!node_.store.has_reserve() || is_to_be_told() || awaits_consent_to_loss()) return;
   const Duration age = node_.now.monotonic - began_;
-  // A witness at another site may be the only one that knows of a rollback, and its links take longer to
-  // open.
+  // Only a witness at another site may know of a rollback, and its links take longer to open.
   const bool links_may_open = age < peers_.distance() * 8;
   size_t witnesses = 0, against = 0;
   for (const auto& [node, peer] : peers_.all()) {
