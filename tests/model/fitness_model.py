@@ -10,6 +10,9 @@ where safety is checked with takeovers by anybody at any moment: a judgement tha
 A replica that has returned may be catching up, which only the coordinator can see and reports. Checked: that the above
 holds meanwhile, that such a replica does not take over in a region whose links all work, although its disk says that it
 was the last coordinator, and that it gets its partition back afterwards.
+
+The replicas of a home zone lead the preference list (rule 71), which only renumbers the cases above. Checked:
+that a new home gets the partition by one handover, in whatever order the replicas learn of it.
 """
 import argparse
 import itertools
@@ -32,6 +35,7 @@ class Region:
         self.role: list[Optional[tuple[int, int]]] = [None] * self.n  # the epoch under which a replica coordinates
         self.takeovers = 0
         self.catching_up: dict[int, int] = {}  # Maps each such replica to the node that reports it.
+        self.home: list[frozenset[int]] = [frozenset()] * self.n  # The home's replicas, by each node's revision.
 
     def works(self, a: int, b: int) -> bool:
         return self.hears[a][b] and self.hears[b][a]
@@ -62,9 +66,13 @@ class Region:
         return self.catching_up[node] != me and not self.works(me, self.catching_up[node])
 
     # --- who is to coordinate
+    def place(self, me: int, node: int) -> int:
+        """Returns the position of `node` in the order of preference that `me` uses."""
+        return node - self.n * (node in self.home[me] and "the home is ignored" not in self.off)
+
     def first(self, me: int) -> int:
         up = [node for node in self.all if node == me or self.works(me, node)]
-        return max(up, key=lambda node: (self.links(me, node), self.is_current(me, node), -node))
+        return max(up, key=lambda node: (self.links(me, node), self.is_current(me, node), -self.place(me, node)))
 
     def holds(self, me: int, holder: int) -> bool:
         if "who is not heard does not serve" in self.off:
@@ -78,7 +86,9 @@ class Region:
 
     def better(self, me: int) -> Optional[int]:
         best = self.first(me)
-        is_due = best < me and self.is_current(me, best)
+        if self.home[best] != self.home[me] and "heirs may have another revision" not in self.off:
+            return None
+        is_due = self.place(me, best) < self.place(me, me) and self.is_current(me, best)
         return best if (self.links(me, best), is_due) > (self.links(me, me), False) else None
 
     # --- epochs
@@ -163,6 +173,22 @@ def judge_return(n: int, w: int, dice: random.Random, off: frozenset[str]) -> Op
     return None if region.role[0] else "a replica that has caught up does not get its partition back"
 
 
+def judge_new_home(n: int, w: int, off: frozenset[str]) -> Optional[str]:
+    """The home moves from replica 0 to the last two replicas."""
+    for order in itertools.permutations(range(n)):
+        region = Region(tuple(tuple(a != b for b in range(n)) for a in range(n)), w, off)
+        region.take_over(0)
+        for informed in order:
+            region.home[informed] = frozenset([n - 2, n - 1])
+            for node in region.all:
+                region.turn(node)
+        if not region.role[n - 2]:
+            return "the new home does not coordinate"
+        if region.takeovers > 2:
+            return "the partition goes back and forth between two homes"
+    return None
+
+
 def states(n: int, count: int, dice: random.Random) -> Iterator[Hears]:
     """All of them where there are no more than that, or so many drawn ones."""
     pairs = [(a, b) for a in range(n) for b in range(n) if a != b]
@@ -174,7 +200,7 @@ def states(n: int, count: int, dice: random.Random) -> Iterator[Hears]:
 
 def explore(n: int, w: int, count: int, off: frozenset[str]) -> tuple[int, Optional[str]]:
     dice, runs = random.Random(n * 100 + w), 1
-    if wrong := judge_return(n, w, dice, off):
+    if wrong := judge_return(n, w, dice, off) or judge_new_home(n, w, off):
         return runs, wrong
     for hears in states(n, count, dice):
         for begins in range(n):
@@ -200,7 +226,8 @@ def main() -> int:
         bad += wrong is not None
     print("\nRules switched off, one at a time")
     for n, w, rule in ((3, 2, "all that are heard are equal"), (5, 3, "who is not heard does not serve"),
-                       (3, 2, "a returned node ignores reports")):
+                       (3, 2, "a returned node ignores reports"), (3, 2, "the home is ignored"),
+                       (3, 2, "heirs may have another revision")):
         runs, wrong = explore(n, w, count, frozenset([rule]))
         print("%-34s %8d runs  %s" % (rule, runs, wrong or "MISSED"))
         bad += wrong is None

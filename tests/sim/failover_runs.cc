@@ -5,6 +5,7 @@
 #include "tests/sim/checked_write_runs.h"
 #include "tests/sim/receipt_runs.h"
 #include "tests/sim/return_runs.h"
+#include "tests/sim/site_runs.h"
 #include "tests/sim/slot_runs.h"
 #include "tests/sim/stage.h"
 
@@ -293,6 +294,11 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: far behind", node_returns_far_behind},
       {"failover: client of returned node", returned_node_has_clients},
       {"failover: during return", coordinator_fails_during_return},
+      {"failover: sites", sites_survive_faults},
+      {"failover: sites, home", home_moves_under_load},
+      {"failover: sites, latency", sites_need_few_round_trips},
+      {"failover: sites, busy key", busy_key_serves_all_sites},
+      {"failover: sites, loss", packet_loss_causes_no_election},
       {"failover: slot map", slot_maps_follow},
       {"failover: pipelines", pipelines_survive_failovers},
       {"failover: missed write", missed_write_returns},

@@ -32,6 +32,12 @@ TEST_CASE("failovers: pipelines under random faults, each request gets its true 
   CHECK(run_failover("failover: pipelines", seed).value_or("") == "");
 }
 
+TEST_CASE("failovers: distant sites in other layouts, connected sites are served in order (G7)", "[sim]") {
+  const uint64_t seed = GENERATE(range(uint64_t{2}, uint64_t{9}));
+  INFO("seed " << seed);
+  CHECK(run_failover("failover: sites", seed).value_or("") == "");
+}
+
 TEST_CASE("waits: cuts, failovers and lost regions, no write is acknowledged too early (G16)", "[sim]") {
   const std::string name = GENERATE(from_range(wait_runs()));
   INFO(name);

@@ -98,6 +98,8 @@ sim_lib = static_library('sim',
   'zset_load.cc',
   'zset_reads.cc',
   'trail_runs.cc',
+  'site_load.cc',
+  'site_runs.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [services_dep, node_dep, node_config_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep, zmq_dep])

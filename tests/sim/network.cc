@@ -21,12 +21,21 @@ Network::Network(const NetworkOptions& options, std::vector<uint32_t> region_of,
       if (region_of_[from] != region_of_[to]) set_rate(from, to, options.far_bytes_per_second);
 }
 
+Duration Network::site_delay(uint32_t from, uint32_t to) const {
+  const size_t sites = options_.site_delays.size();
+  return sites == 0 ? Duration{} : options_.site_delays[from % sites][to % sites];
+}
+
 Duration Network::delay(uint32_t from, uint32_t to) {
   const uint32_t a = region_of_[from], b = region_of_[to];
   Duration out = a == b ? options_.local_delay : Duration::micros(options_.distance_us[a][b]);
   if (options_.jitter_max.ns > 0)
     out = out + Duration{static_cast<int64_t>(prng_.below(static_cast<uint64_t>(options_.jitter_max.ns)))};
-  return out + clogged_[from] + clogged_[to];
+  // TCP notices a loss when the next heartbeat is acknowledged. The retransmission can be lost, too.
+  const Duration far = site_delay(from, to);
+  while (far > Duration{} && prng_.chance(rates.retransmitted, 1000))
+    out = out + far * 2 + Duration::millis(100);
+  return out + far + clogged_[from] + clogged_[to];
 }
 
 void Network::put(Instant at, uint32_t from, uint32_t to, uint32_t connection, Bytes&& frame) {
@@ -109,7 +118,9 @@ void Network::arm(Instant at, uint32_t from, uint32_t to) {
 }
 
 void Network::connect_later(Instant now, uint32_t from, uint32_t to) {
-  arm(now + Duration::millis(1 + static_cast<int64_t>(prng_.below(200))), from, to);
+  const Duration handshake = site_delay(from, to) * 6;
+  const uint64_t pause_ms = prng_.below(handshake > Duration{} ? 1'000 : 200);
+  arm(now + handshake + Duration::millis(1 + static_cast<int64_t>(pause_ms)), from, to);
 }
 
 void Network::disconnect(uint32_t from, uint32_t to, bool tell) {

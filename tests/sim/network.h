@@ -16,6 +16,8 @@
 //
 // A slow direction loses nothing. It transmits one frame after the other at its rate, and a frame arrives
 // when its last byte does.
+//
+// Between the sites of a stretched region, a lost packet is retransmitted, and holds up the frames behind it.
 
 #include <cstdint>
 #include <deque>
@@ -36,10 +38,13 @@ struct NetworkOptions {
   std::vector<std::vector<int64_t>> distance_us;  // by region and region, one way
   bool datagrams = false;
   uint64_t far_bytes_per_second = 0;  // of each connection between regions; 0: no limit
+  // This is the one-way delay by site and site. Machines belong to the sites in turn, as they do to zones.
+  std::vector<std::vector<Duration>> site_delays = {};
 };
 
 struct NetworkRates {  // of a thousand frames
   uint32_t lost = 0, doubled = 0, reordered = 0;
+  uint32_t retransmitted = 0;  // This applies only between sites.
 };
 
 struct NetworkCounts {
@@ -130,6 +135,7 @@ class Network {
   };
   Link& link(uint32_t from, uint32_t to) { return links_[size_t{from} * machines_ + to]; }
   const Link& link(uint32_t from, uint32_t to) const { return links_[size_t{from} * machines_ + to]; }
+  Duration site_delay(uint32_t from, uint32_t to) const;
   Duration delay(uint32_t from, uint32_t to);
   void put(Instant at, uint32_t from, uint32_t to, uint32_t connection, Bytes&& frame);
   static Instant transmit(Instant now, Link& link, size_t bytes);

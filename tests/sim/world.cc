@@ -63,6 +63,8 @@ topology::Topology make_topology(const WorldOptions& options) {
     region.n = options.n;
     region.r = options.r;
     region.w = options.w;
+    region.stretched = options.stretched;
+    if (options.stretched) region.home_zone = "0";
     for (uint32_t j = 0; j < options.nodes; ++j) {
       topology::Node node;
       node.number = NodeNumber{static_cast<uint16_t>(r * stride + j + 1)};

@@ -47,6 +47,7 @@ struct WorldOptions {
   uint32_t spare_regions = 0;       // likewise, the last regions
   uint32_t n = 3, r = 2, w = 2;
   uint32_t zones = 3;
+  bool stretched = false;  // The zones are sites, and zone 0 is the first home.
   uint32_t partitions = 4;
   bool by_slots = false;
   uint16_t whole_databases = kUsualWholeDatabases;  // This counts only with `by_slots`.
