@@ -197,6 +197,8 @@ void home_moves_under_load(uint64_t seed) {
 void sites_need_few_round_trips(uint64_t seed) {
   for (const uint32_t round_trip_ms : {80U, 300U}) {
     SiteStage at(distant_sites(seed, round_trip_ms, round_trip_ms));
+    // A node without a replica learns of the coordinator from its first request.
+    for (uint32_t machine = 0; machine < at.world.machines(); ++machine) at.load.ask(machine, "GET id");
     for (uint32_t machine = 0; machine < at.world.machines(); ++machine)
       for (const char* lines :
            {"INCR id", "SET name value", "MGET id name", "RPUSH jobs job", "LMOVE jobs done LEFT RIGHT",

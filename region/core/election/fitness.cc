@@ -185,12 +185,9 @@ Fitness::Preference Fitness::by_preference(const Members& members) const {
   return order;
 }
 
-// A peer with another revision may prefer another zone, and would hand the partition back.
 bool Fitness::may_be_heir(NodeNumber node) const {
   const Peer* peer = peers_.find(node);
-  return fit(node) && !peer->full && !peer->withdraws &&
-         node_.now.monotonic - peer->up_since > kReturnAfter &&
-         (!node_.topology.is_stretched() || node_.full || peer->revision == node_.revision.number);
+  return fit(node) && !peer->full && !peer->withdraws && node_.now.monotonic - peer->up_since > kReturnAfter;
 }
 
 std::optional<NodeNumber> Fitness::first(const Members& members) const {
@@ -260,7 +257,8 @@ std::optional<NodeNumber> Fitness::better(const Members& members) const {
   // A node of an older version would hand the partition back.
   const bool withdraws =
       node_.host.withdraws && !node_.leaving && node_.compatibility.allows(Feature::cluster_port);
-  if (has_quorum && !node_.full && !withdraws &&
+  // A handover inside a returning site would raise the epoch, and depose the coordinator of the other sites.
+  if (!all_well_ && !node_.full && !withdraws &&
       node_.now.monotonic - reports_changed_ < settling_time(peers_))
     return std::nullopt;
   for (const NodeNumber node : by_preference(members)) {
@@ -271,6 +269,10 @@ std::optional<NodeNumber> Fitness::better(const Members& members) const {
       continue;
     }
     if (!may_be_heir(node)) continue;
+    // A peer with another revision may prefer another zone, and would hand the partition back.
+    if (node_.topology.is_stretched() && !node_.full && (all_well_ || has_quorum) &&
+        peers_.find(node)->revision != node_.revision.number)
+      return std::nullopt;
     if (all_well_) return node;
     const uint32_t theirs = links(node, replicas, least);
     const bool steady = !is_shaky(node) && !is_catching_up(node) &&
