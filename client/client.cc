@@ -9,6 +9,7 @@
 #include "client/loop.h"
 #include "crdt/base/ensure.h"
 #include "region/request/refusals.h"
+#include "topology/sites.h"
 #include "topology/wording.h"
 
 namespace atolldb::client {
@@ -63,11 +64,14 @@ Result<std::unique_ptr<Client>> Client::open(const topology::Topology& topology,
                                    joined(topology.nodes, &topology::Node::name)};
     node = found->number;
     home = found->region;
+  } else if (topology.is_stretched() && has_location(topology, options.region) &&
+             topology.find_region(options.region) == nullptr) {
+    config.site = options.region;
   } else if (!options.region.empty()) {
     const topology::Region* found = topology.find_region(options.region);
     if (found == nullptr)
-      return {Errc::not_found, "no region '" + options.region + "' in the topology; it has " +
-                                   joined(topology.regions, &topology::Region::name)};
+      return {Errc::not_found, "no " + location_noun(topology) + " '" + options.region +
+                                   "' in the topology; it has " + joined(locations_of(topology))};
     home = found->id;
   }
   config.regions = by_declared_distance(topology, home.value_or(RegionId{}));

@@ -173,6 +173,15 @@ uint32_t Core::first_link_of(NodeNumber node) const { return first_links_[raw(no
 
 void Core::mark_tried(Slot& slot, NodeNumber node) { slot.tried |= uint64_t{1} << (places_[raw(node)] & 63); }
 
+// If the order has no node of the client's site, it stays as it is, because all sites serve the same data.
+void Core::prefer_site() {
+  const auto is_near = [this](NodeNumber node) { return topology_->find(node)->zone == config_.site; };
+  auto end = order_.begin();
+  for (auto at = order_.begin(); at != order_.end(); ++at)
+    if (is_near(*at)) std::rotate(end++, at, at + 1);
+  if (!config_.any_region && end != order_.begin()) order_.erase(end, order_.end());
+}
+
 // Picks the link for the next attempt in the order of Routes. Skips nodes that failed in this round or cannot
 // be connected to now. Nodes that left an attempt unanswered come last.
 std::optional<uint32_t> Core::pick(Instant now, const Slot& slot, uint32_t lane) {
@@ -182,6 +191,7 @@ std::optional<uint32_t> Core::pick(Instant now, const Slot& slot, uint32_t lane)
     order_ = topology_->region(slot.region).nodes;
   else
     routes_.order(slot.region, slot.partition, whom_to_ask(slot.request), order_);
+  if (!config_.site.empty()) prefer_site();
   std::optional<uint32_t> second_best;
   for (const NodeNumber node : order_) {
     const uint32_t index = first_link_of(node) + lane;

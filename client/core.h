@@ -65,6 +65,8 @@ struct CoreConfig {
   uint32_t in_flight_max = 65'536;    // at most kSlotsMax
   uint32_t connections_per_node = 1;  // lanes; a request keeps to one
   uint64_t seed = 0;                  // of nonces and jitter; from the system's entropy
+  // In a stretched cluster, only this site's nodes are asked. With any_region, they are asked first.
+  std::string site = {};
 };
 
 // One DEALER: a lane to a node.
@@ -198,6 +200,7 @@ class Core {
   std::string last_words(const Slot& slot) const;
   std::string describe(NodeNumber node) const;
 
+  void prefer_site();
   std::optional<uint32_t> pick(Instant now, const Slot& slot, uint32_t lane);
   void route(Instant now, uint32_t index);
   void end_round(Instant now, uint32_t index);

@@ -51,8 +51,9 @@ void Core::fail(uint32_t index, Errc code, std::string message) {
 }
 
 std::string Core::last_words(const Slot& slot) const {
-  return slot.last_error.empty() ? "no node of region " + topology_->region(slot.region).name + " answers"
-                                 : slot.last_error;
+  if (!slot.last_error.empty()) return slot.last_error;
+  if (!config_.site.empty()) return "no node of site " + config_.site + " answers";
+  return "no node of region " + topology_->region(slot.region).name + " answers";
 }
 
 void Core::expire(uint32_t index) {

@@ -19,6 +19,13 @@ inline constexpr const char* kWhyOneRegion =
 
 // Returns the zones of the nodes, in the order of the nodes' numbers.
 std::vector<std::string> sites_of(const Topology& topology);
+// A location is a site of a stretched cluster, or a region of any other cluster.
+std::vector<std::string> locations_of(const Topology& topology);
+const std::string& location_of(const Topology& topology, const Node& node);
+bool has_location(const Topology& topology, const std::string& name);
+inline std::string location_noun(const Topology& topology) {
+  return topology.is_stretched() ? "site" : "region";
+}
 
 struct SiteMistake {
   std::string key;  // The setting that is wrong, or "region" if there are several regions.

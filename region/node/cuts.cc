@@ -3,17 +3,18 @@
 #include <set>
 
 #include "region/request/arguments.h"
+#include "topology/sites.h"
 
 namespace atolldb::node {
 
 Result<std::string> Cuts::apply(const region::Request& request, const region::NodeState& state) {
   const topology::Topology& topology = state.topology;
   const bool by_site = topology.is_stretched(), cuts = request.op == region::Op::cut;
-  const std::string kind = by_site ? "site" : "region";
+  const std::string kind = location_noun(topology);
   std::string own = by_site ? "" : state.home().name;
   std::set<std::string> others(sites_.begin(), sites_.end());
   for (const topology::Node& node : topology.nodes) {
-    others.insert(by_site ? node.zone : topology.region(node.region).name);
+    others.insert(location_of(topology, node));
     if (by_site && node.number == state.self) own = node.zone;
   }
   others.erase(own);

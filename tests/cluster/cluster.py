@@ -41,13 +41,17 @@ class Failed(AssertionError):
 
 
 class Cluster:
-    def __init__(self, regions="eu,us,ap", nodes=3, wan_delay="5ms", environment=None, secure=False, program=ATOLL,
-                 partitions=None, room_for=ports.REGIONS_MAX, placement=None, whole=None, **defaults):
+    def __init__(self, regions="eu,us,ap", nodes=None, wan_delay="5ms", environment=None, secure=False, program=ATOLL,
+                 partitions=None, room_for=ports.REGIONS_MAX, placement=None, whole=None, sites=None, **defaults):
         """`environment`: what the nodes have in theirs on top. `secure`: with a user and certificates. `defaults`: what the topology's section of that name is
         to say instead. `program`: the `atoll` that runs commands, and starts the `atolld` beside it.
         `partitions`: how many the cluster has outside the suite long. A busy node moves four a second.
         `room_for`: how many regions the cluster may have at a time.
-        `placement`, `whole`: the options of `atoll dev up`. A released `program` always places keys by hash."""
+        `placement`, `whole`: the options of `atoll dev up`. A released `program` always places keys by hash.
+        `sites`: makes a stretched cluster, whose sites take the place of `regions`. `nodes` may then be a list."""
+        self.layout, regions = ("--stretched", sites) if sites else ("--regions", regions)
+        if nodes is None:
+            nodes = 1 if sites else 3
         self.placement = (["--placement", placement] if placement else []) + (["--whole", whole] if whole else [])
         if partitions and not LONG_RUN and program == ATOLL:
             self.placement += ["--partitions", str(partitions)]
@@ -79,7 +83,8 @@ class Cluster:
     def _up(self):
         self.ports = ports.free_ports(self.room_for)
         self.base_port = self.ports.base
-        self.dev("up", "--regions", ",".join(self.regions), "--nodes", str(self.nodes), "--base-port",
+        nodes = ",".join(map(str, self.nodes)) if isinstance(self.nodes, list) else str(self.nodes)
+        self.dev("up", self.layout, ",".join(self.regions), "--nodes", nodes, "--base-port",
                  str(self.base_port), "--wan-delay", self.wan_delay, *self.secure, *self.placement)
         self._change_defaults()
 
@@ -125,7 +130,9 @@ class Cluster:
             print("---- {}\n{}".format(name, "".join(lines)), flush=True)
 
     def names(self, region=None):
-        return ["{}-{}".format(r, j) for r in self.regions if region in (None, r) for j in range(1, self.nodes + 1)]
+        counts = self.nodes if isinstance(self.nodes, list) else [self.nodes] * len(self.regions)
+        return ["{}-{}".format(r, j + 1) for r, count in zip(self.regions, counts) if region in (None, r)
+                for j in range(count)]
 
     def port(self, node):
         """The port on which this node takes Redis clients."""
@@ -188,8 +195,9 @@ class Cluster:
             path = os.path.join(self.node_dir(node), name)
             (shutil.rmtree if os.path.isdir(path) else os.remove)(path)
 
-    def cut(self, a, b):
-        return self.dev("cut", a, b)
+    def cut(self, *ends):
+        """Cuts the link between two regions or sites, or all links of one site."""
+        return self.dev("cut", *ends)
 
     def heal(self, *pair):
         return self.dev("heal", *pair)
@@ -340,6 +348,7 @@ class SharedClusterTest(ClusterTest):
     regions, nodes = "eu", 3
     placement, whole = "", ""
     partitions = None
+    sites = ""
     cluster = None
     any_failed = False
 
@@ -360,7 +369,7 @@ class SharedClusterTest(ClusterTest):
     def setUp(self):
         if self.cluster is None:
             type(self).cluster = Cluster(regions=self.regions, nodes=self.nodes, placement=self.placement,
-                                         whole=self.whole, partitions=self.partitions).__enter__()
+                                         whole=self.whole, partitions=self.partitions, sites=self.sites).__enter__()
             self.prepare()
         self.began = time.time()
 

@@ -138,6 +138,7 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll dev", "kill ap"},
     {"atoll dev", "down --wipe"},
     {"atoll dev up", "--regions eu,us --nodes 1 --wan-delay 80ms"},
+    {"atoll dev up", "--stretched eu,us,ap --dir .atoll-sites --base-port 7500"},
     {"atoll dev status", "--json"},
     {"atoll dev kill", "ap"},
     {"atoll dev kill", "eu-2"},

@@ -20,6 +20,7 @@
 #include "tools/atoll/bench/load.h"
 #include "tools/atoll/bench/report.h"
 #include "tools/atoll/connect/connect.h"
+#include "topology/sites.h"
 
 namespace atolldb::tools {
 namespace {
@@ -47,10 +48,7 @@ Result<std::vector<LoadConfig>> configs_of(const BenchArgs& args, const topology
   auto mix = parse_mix(args.setting.mix);
   if (!mix) return mix.error();
   std::vector<std::string> regions = args.regions;
-  if (regions == std::vector<std::string>{"all"}) {
-    regions.clear();
-    for (const topology::Region& region : topology.regions) regions.push_back(region.name);
-  }
+  if (regions == std::vector<std::string>{"all"}) regions = locations_of(topology);
   if (regions.empty()) regions.emplace_back();
   std::vector<LoadConfig> configs;
   for (const std::string& region : regions) {

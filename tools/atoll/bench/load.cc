@@ -26,8 +26,8 @@ constexpr Duration kPacerStep = Duration::millis(1);  // the longest time that t
 Result<std::unique_ptr<Load>> Load::open(const topology::Topology& topology, const LoadConfig& config) {
   auto client = client::Client::open(topology, config.client);
   if (!client) return client.error();
-  std::string name =
-      config.client.node.empty() ? topology.region((*client)->region()).name : config.client.node;
+  std::string name = config.client.node.empty() ? config.client.region : config.client.node;
+  if (name.empty()) name = topology.region((*client)->region()).name;
   return std::unique_ptr<Load>(new Load(config, std::move(name), std::move(*client)));
 }
 

@@ -11,8 +11,8 @@
 namespace atolldb::tools {
 
 void add_whom_options(CLI::App& command, Whom& whom, bool reads) {
-  CLI::Option* region = command.add_option("--region", whom.region,
-                                           "Send the request to this region (default: the nearest region)");
+  CLI::Option* region = command.add_option(
+      "--region", whom.region, "Send the request to this region or site (default: the nearest region)");
   CLI::Option* node = command.add_option("--node", whom.node, "Send the request to this node only");
   node->excludes(region);
   command

@@ -13,6 +13,7 @@ constexpr uint32_t kPortMin = 1024;
 constexpr uint32_t kRegionPorts = 100;  // the distance between the first ports of consecutive regions
 constexpr uint32_t kDelayMaxMs = 60'000;
 constexpr size_t kRegionNameBytesMax = 32;
+constexpr const char* kStretchedRegion = "sites";
 
 bool is_lower_or_digit(char c) { return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9'); }
 
@@ -38,6 +39,51 @@ std::string zone_name(uint32_t node) {
 size_t highest_offset(const DevSpec& spec) {
   return kRegionPorts * (spec.regions.size() - 1) + spec.nodes + kDevRingOffset;
 }
+
+Status check_sites(const DevSpec& spec) {
+  if (spec.site_nodes.size() != spec.regions.size())
+    return {Errc::invalid, "found " + counted(spec.site_nodes.size(), "number") +
+                               " in --nodes, expected one number, or one for each of the " +
+                               counted(spec.regions.size(), "site")};
+  if (std::ranges::count(spec.regions, kStretchedRegion) == 0) return ok();
+  return {Errc::invalid, "found the site name '" + std::string(kStretchedRegion) +
+                             "', expected another name, because the cluster's region has that name"};
+}
+
+// Five replicas survive the loss of a site only if no site needs to hold three of them.
+uint32_t replicas_over_sites(const DevSpec& spec) {
+  if (spec.has_fixed_home()) return std::min(3U, spec.site_nodes.front());
+  uint32_t room = 0;
+  for (const uint32_t nodes : spec.site_nodes) room += std::min(2U, nodes);
+  return room >= 5 ? 5 : 3;
+}
+
+topology::Topology make_stretched_topology(const DevSpec& spec) {
+  topology::Topology made;
+  made.cluster = "dev-stretched";
+  made.placement = spec.placement;
+  const uint32_t n = replicas_over_sites(spec), majority = n / 2 + 1;
+  made.regions.push_back({kStretchedRegion,
+                          RegionId{},
+                          n,
+                          majority,
+                          majority,
+                          {},
+                          true,
+                          spec.regions.front(),
+                          spec.wan_delay_ms});
+  for (size_t site = 0; site < spec.regions.size(); ++site) {
+    for (uint32_t j = 1; j <= spec.site_nodes[site]; ++j) {
+      topology::Node& node = made.nodes.emplace_back(make_node(spec, site, j));
+      node.number = NodeNumber{static_cast<uint16_t>(made.nodes.size())};
+      node.region = RegionId{};
+      node.zone = spec.regions[site];
+      made.regions.front().nodes.push_back(node.number);
+    }
+  }
+  return made;
+}
+
 }  // namespace
 
 std::string port_warning(const DevSpec& spec, uint32_t ephemeral_from) {
@@ -50,22 +96,27 @@ std::string port_warning(const DevSpec& spec, uint32_t ephemeral_from) {
 }
 
 Status check(const DevSpec& spec) {
-  if (spec.regions.empty() || spec.regions.size() > kDevRegionsMax) {
-    return {Errc::invalid, "found " + std::to_string(spec.regions.size()) + " regions, expected 1 to " +
-                               std::to_string(kDevRegionsMax)};
+  const std::string noun = spec.is_stretched() ? "site" : "region";
+  const size_t fewest = spec.is_stretched() ? 2 : 1;
+  if (spec.regions.size() < fewest || spec.regions.size() > kDevRegionsMax) {
+    return {Errc::invalid, "found " + counted(spec.regions.size(), noun) + ", expected " +
+                               std::to_string(fewest) + " to " + std::to_string(kDevRegionsMax)};
   }
   for (const std::string& name : spec.regions) {
     if (!is_region_name(name)) {
       return {Errc::invalid,
-              "found the region name '" + name +
+              "found the " + noun + " name '" + name +
                   "', expected 1 to 32 of a-z, 0-9 and '-' inside, and not ending in a number after '-'"};
     }
   }
   const std::set<std::string> names(spec.regions.begin(), spec.regions.end());
-  if (names.size() != spec.regions.size()) return {Errc::invalid, "found a region named twice"};
-  if (spec.nodes < 1 || spec.nodes > kDevNodesMax) {
-    return {Errc::invalid, "found " + std::to_string(spec.nodes) + " nodes, expected 1 to " +
-                               std::to_string(kDevNodesMax) + " in each region"};
+  if (names.size() != spec.regions.size()) return {Errc::invalid, "found a " + noun + " named twice"};
+  if (spec.is_stretched())
+    if (Status valid = check_sites(spec); !valid) return valid;
+  for (size_t i = 0; i < spec.regions.size(); ++i) {
+    if (spec.nodes_in(i) >= 1 && spec.nodes_in(i) <= kDevNodesMax) continue;
+    return {Errc::invalid, "found " + std::to_string(spec.nodes_in(i)) + " nodes, expected 1 to " +
+                               std::to_string(kDevNodesMax) + " in each " + noun};
   }
   const size_t highest = highest_offset(spec);
   if (spec.base_port < kPortMin || spec.base_port + highest > UINT16_MAX) {
@@ -98,9 +149,13 @@ std::vector<std::string> split_names(std::string_view text) {
 }
 
 std::string describe(const DevSpec& spec) {
-  return joined(spec.regions, {}, ",") + " with " + std::to_string(spec.nodes) +
-         (spec.nodes == 1 ? " node" : " nodes") + " each from port " + std::to_string(spec.base_port) + ", " +
-         std::to_string(spec.wan_delay_ms) + " ms apart";
+  const bool is_even = std::ranges::count(spec.site_nodes, spec.nodes) == std::ssize(spec.site_nodes);
+  const auto digits = [](uint32_t count) { return std::to_string(count); };
+  const std::string nodes =
+      is_even ? counted(spec.nodes, "node") + " each" : joined(spec.site_nodes, digits, ",") + " nodes";
+  return (spec.is_stretched() ? "the sites " : "") + joined(spec.regions, {}, ",") + " with " + nodes +
+         " from port " + std::to_string(spec.base_port) + ", " + std::to_string(spec.wan_delay_ms) +
+         " ms apart";
 }
 
 std::string node_name(std::string_view region, uint32_t node) {
@@ -126,6 +181,7 @@ topology::Node make_node(const DevSpec& spec, size_t region, uint32_t j) {
 }
 
 topology::Topology make_topology(const DevSpec& spec) {
+  if (spec.is_stretched()) return make_stretched_topology(spec);
   topology::Topology made;
   made.cluster = "dev";
   made.placement = spec.placement;

@@ -5,7 +5,7 @@
 //   DIR/dev.json          the options that it was made with; marks DIR as made by `atoll dev up`
 //   DIR/topology.toml     for the daemons and for every other command's -t
 //   DIR/token.key         what session tokens are authenticated with
-//   DIR/cuts.json         links between regions that are cut now
+//   DIR/cuts.json         links between regions or sites that are cut now
 //   DIR/eu-1/             the node's data directory, with node.key, pid and log.txt
 
 #include <cstdint>
@@ -34,13 +34,21 @@ inline constexpr const char* kDevUser = "dev";
 
 struct DevSpec {
   std::vector<std::string> regions = {"eu", "us", "ap"};
-  uint32_t nodes = 3;  // in each region
+  uint32_t nodes = 3;  // in each region, or at the largest site
   uint32_t base_port = 7000;
   uint32_t wan_delay_ms = 40;  // in each direction
   bool secure = false;         // with users and certificates
   // This is the placement for a new cluster. An existing cluster keeps its placement in the topology file.
   Placement placement = kPlacementOfNewClusters;
   uint32_t feed_hours = 0;  // This applies only to a new cluster, too.
+  // A stretched cluster has this many nodes at each site, and `regions` names the sites. Otherwise it is
+  // empty.
+  std::vector<uint32_t> site_nodes = {};
+
+  bool is_stretched() const { return !site_nodes.empty(); }
+  // Two sites cannot fail over, so the first site stores all data, and the second site forwards requests.
+  bool has_fixed_home() const { return site_nodes.size() == 2; }
+  uint32_t nodes_in(size_t region) const { return is_stretched() ? site_nodes[region] : nodes; }
   friend bool operator==(const DevSpec&, const DevSpec&) = default;
 };
 
@@ -63,7 +71,9 @@ topology::Node make_node(const DevSpec& spec, size_t region, uint32_t j);
 
 // The whole topology but its keys: node j (from 1) of region i (from 0) listens on 127.0.0.1, RESP on base +
 // 100 i + j, HTTP, peers, clients and the ring on +1000 to +4000. Every node is a zone of its own; N is the
-// number of nodes up to 3, R and W a majority of that. `check(spec)` holds.
+// number of nodes up to 3, R and W a majority of that. `check(spec)` holds. The sites of a stretched cluster
+// get the names and ports that regions would get. They are the zones of one region, and the first is its
+// home.
 topology::Topology make_topology(const DevSpec& spec);
 
 // Where things stand inside DIR.

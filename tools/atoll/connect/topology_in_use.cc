@@ -8,6 +8,7 @@
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "topology/known_nodes.h"
+#include "topology/sites.h"
 
 namespace atolldb::tools {
 namespace {
@@ -64,7 +65,7 @@ Result<topology::Topology> load_topology_in_use(const Globals& globals) {
 
 Result<topology::Topology> load_topology_for(const Globals& globals, const Whom& whom) {
   auto known = load_topology(globals);
-  if (!known || ((whom.region.empty() || known->find_region(whom.region) != nullptr) &&
+  if (!known || ((whom.region.empty() || has_location(*known, whom.region)) &&
                  (whom.node.empty() || known->find(whom.node) != nullptr)))
     return known;
   return find_topology_in_use(topology_path(globals), *known).value_or(*known);

@@ -18,6 +18,10 @@
 namespace atolldb::tools {
 namespace {
 
+constexpr const char* kNeedsRegions =
+    "found a stretched cluster, expected a cluster of regions; `atoll dev cut SITE` and `atoll dev kill "
+    "SITE` test the loss of a site";
+
 struct DrillCommand {
   std::string dir = ".atoll-dev";
   std::string topology_file;
@@ -63,6 +67,7 @@ Result<DrillReport> run(DrillCommand& command, Progress& progress) {
                                       "; only a region of a dev cluster can be killed, any "
                                       "other cluster takes --no-kill"};
   }
+  if (kills && cluster->topology().is_stretched()) return {Errc::refused, kNeedsRegions};
   return run_drill(cluster->topology(), kills ? &*cluster : nullptr, *index, command.drill, progress);
 }
 
@@ -103,6 +108,7 @@ void register_members(CLI::App& drill, std::string& dir, Globals& globals) {
   members.callback([&dir, options, &globals] {
     globals.exit_status = execute("drill members", globals, [&](Progress& progress) {
       auto cluster = DevCluster::open(dir);
+      if (cluster && cluster->topology().is_stretched()) cluster = Error{Errc::refused, kNeedsRegions};
       return cluster ? run_members_drill(*cluster, *options, progress) : cluster.error();
     });
   });

@@ -18,6 +18,7 @@
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
+#include "topology/sites.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {
@@ -47,7 +48,7 @@ class Shell {
   Shell(const Globals& globals, const topology::Topology& topology) : topology_(topology) {
     state_.topology_file = globals.topology_file;
     state_.context = globals.context;
-    for (const topology::Region& region : topology.regions) places_.push_back(region.name);
+    places_ = locations_of(topology);
     for (const topology::Node& node : topology.nodes) places_.push_back(node.name);
     places_.push_back("any");
     CLI::App app;
@@ -127,7 +128,7 @@ class Shell {
       return wrong("use", (words.size() == 2 ? "found \"" + place + "\", " : "") + "expected one of " +
                               joined(places_));
     }
-    state_.region = topology_.find_region(place) != nullptr ? place : "";
+    state_.region = has_location(topology_, place) ? place : "";
     state_.node = topology_.find(place) != nullptr ? place : "";
     state_.any_region = place == "any";
     return 0;

@@ -12,6 +12,7 @@
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/ports_in_use.h"
 #include "tools/atoll/connect/node_calls.h"
+#include "topology/sites.h"
 #include "topology/topology.h"
 #include "topology/wording.h"
 
@@ -55,6 +56,10 @@ Status check_new(const DevSpec& spec) {
   NodeList nodes;
   for (const Node& node : planned.nodes) nodes.push_back(&node);
   return check_ports(nodes);
+}
+
+bool is_between(const Cut& cut, const std::string& a, const std::string& b) {
+  return cut.a == std::min(a, b) && cut.b == std::max(a, b);
 }
 
 Status wait_until_killed(const ProcessId& process) {
@@ -117,14 +122,12 @@ NodeList DevCluster::running() const {
 
 Result<NodeList> DevCluster::select(const std::string& target) const {
   if (const Node* node = topology_.find(target)) return NodeList{node};
-  if (const topology::Region* region = topology_.find_region(target)) {
-    NodeList nodes;
-    for (const NodeNumber number : region->nodes) nodes.push_back(topology_.find(number));
-    return nodes;
-  }
-  return {Errc::not_found, "found no region or node '" + target + "'; regions are " +
-                               joined(topology_.regions, &topology::Region::name) + ", nodes are " +
-                               names_of(all())};
+  NodeList nodes = all();
+  std::erase_if(nodes, [&](const Node* node) { return location_of(topology_, *node) != target; });
+  if (!nodes.empty()) return nodes;
+  const std::string noun = location_noun(topology_);
+  return {Errc::not_found, "found no " + noun + " or node '" + target + "'; " + noun + "s are " +
+                               joined(locations_of(topology_)) + ", nodes are " + names_of(all())};
 }
 
 std::optional<ProcessId> DevCluster::process_of(const Node& node) const {
@@ -172,7 +175,19 @@ Result<NodeList> DevCluster::start_with(const NodeList& nodes, const std::vector
   return missing;
 }
 
+bool DevCluster::reaches_quorum(const std::string& site) const {
+  const auto cuts = read_cuts(paths_);
+  if (!cuts) return true;  // apply_cuts_to() reports the error.
+  const topology::Region& region = topology_.regions.front();
+  const auto counts = [&](const Node* node) {
+    return (!spec_.has_fixed_home() || node->zone == region.home_zone) &&
+           std::ranges::none_of(*cuts, [&](const Cut& cut) { return is_between(cut, site, node->zone); });
+  };
+  return std::ranges::count_if(running(), counts) >= region.w;
+}
+
 bool DevCluster::is_alone(const Node& node) const {
+  if (topology_.is_stretched()) return !reaches_quorum(node.zone);
   const NodeList running = running_in(topology_.region(node.region).name);
   return topology_.region(node.region).nodes.size() > 1 && running.size() <= 1;
 }
@@ -258,23 +273,26 @@ Result<size_t> DevCluster::stop(const NodeList& nodes, Duration limit) {
   return forced;
 }
 
-Status DevCluster::check_regions(const std::string& a, const std::string& b) const {
-  for (const std::string& name : {a, b}) {
-    if (topology_.find_region(name)) continue;
-    return {Errc::not_found, "found no region '" + name + "'; a cut is between two regions, such as " +
-                                 topology_.regions.front().name + " " + topology_.regions.back().name};
-  }
-  if (a == b) return {Errc::invalid, "found '" + a + "' twice; a cut is between two regions"};
+Status DevCluster::check_ends(const std::vector<std::string>& ends) const {
+  const std::vector<std::string> known = locations_of(topology_);
+  const std::string noun = location_noun(topology_);
+  const std::string rule = "; a cut is between two " + noun + "s, such as " + known.front() + " " +
+                           known.back() + (topology_.is_stretched() ? ", or around one site" : "");
+  for (const std::string& name : ends)
+    if (!has_location(topology_, name))
+      return {Errc::not_found, "found no " + noun + " '" + name + "'" + rule};
+  if (ends.size() == 1 && !topology_.is_stretched())
+    return {Errc::invalid, "found only '" + ends[0] + "'" + rule};
+  if (ends.size() == 2 && ends[0] == ends[1]) return {Errc::invalid, "found '" + ends[0] + "' twice" + rule};
   return ok();
 }
 
-NodeList DevCluster::running_in(const std::string& region) const {
-  NodeList running;
-  for (const NodeNumber number : topology_.find_region(region)->nodes) {
-    const Node* node = topology_.find(number);
-    if (process_of(*node)) running.push_back(node);
-  }
-  return running;
+NodeList DevCluster::running_in(const std::string& location) const {
+  NodeList nodes = all();
+  std::erase_if(nodes, [&](const Node* node) {
+    return location_of(topology_, *node) != location || !process_of(*node);
+  });
+  return nodes;
 }
 
 Status DevCluster::tell(const NodeList& nodes, region::Op op, const std::vector<std::string>& regions,
@@ -294,26 +312,36 @@ Status DevCluster::tell(const NodeList& nodes, region::Op op, const std::vector<
   return ok();
 }
 
-Status DevCluster::change_link(const std::string& a, const std::string& b, region::Op op, bool link_only) {
-  if (Status valid = check_regions(a, b); !valid) return valid;
+Status DevCluster::change_links(const std::vector<std::string>& ends, region::Op op, bool link_only) {
+  if (Status valid = check_ends(ends); !valid) return valid;
+  const std::string& a = ends.front();
+  std::vector<std::string> others = ends.size() == 1 ? locations_of(topology_) : ends;
+  std::erase(others, a);
   const auto lock = lock_directory(paths_);
   if (!lock) return lock.error();
   auto cuts = read_cuts(paths_);
   if (!cuts) return cuts.error();
+  NodeList far;
+  for (const std::string& b : others) {
+    std::erase_if(*cuts, [&](const Cut& cut) { return is_between(cut, a, b); });
+    if (op == region::Op::cut) cuts->push_back({std::min(a, b), std::max(a, b), link_only});
+    std::ranges::copy(running_in(b), std::back_inserter(far));
+  }
   // The cut is recorded before the nodes are notified, so that a node that starts meanwhile also gets it.
-  std::erase_if(*cuts, [&](const Cut& cut) { return cut.a == std::min(a, b) && cut.b == std::max(a, b); });
-  if (op == region::Op::cut) cuts->push_back({std::min(a, b), std::max(a, b), link_only});
   if (Status written = write_cuts(paths_, *cuts); !written) return written;
-  if (Status told = tell(running_in(a), op, {b}, link_only); !told) return told;
-  return tell(running_in(b), op, {a}, link_only);
+  if (Status told = tell(running_in(a), op, others, link_only); !told) return told;
+  return tell(far, op, {a}, link_only);
 }
 
-Status DevCluster::cut(const std::string& a, const std::string& b, bool link_only) {
-  return change_link(a, b, region::Op::cut, link_only);
+Status DevCluster::cut(const std::vector<std::string>& ends, bool link_only) {
+  if (link_only && topology_.is_stretched())
+    return {Errc::invalid,
+            "found --link, expected it only for regions: no site relays the traffic of other sites"};
+  return change_links(ends, region::Op::cut, link_only);
 }
 
-Status DevCluster::heal(const std::string& a, const std::string& b) {
-  return change_link(a, b, region::Op::heal, false);
+Status DevCluster::heal(const std::vector<std::string>& ends) {
+  return change_links(ends, region::Op::heal, false);
 }
 
 Status DevCluster::heal_all() {
@@ -326,7 +354,7 @@ Status DevCluster::heal_all() {
 Status DevCluster::apply_cuts_to(const Node& node) const {
   const auto cuts = read_cuts(paths_);
   if (!cuts) return cuts.error();
-  const std::string& region = topology_.region(node.region).name;
+  const std::string& region = location_of(topology_, node);
   for (const Cut& cut : *cuts) {
     if (cut.a != region && cut.b != region) continue;
     const std::string& other = cut.a == region ? cut.b : cut.a;

@@ -42,7 +42,8 @@ class DevCluster {
   // Returns the nodes that an interrupted command has set up, but that the topology file does not list yet.
   // Only their names are filled in.
   std::vector<topology::Node> unlisted() const;
-  // Returns the named node, or the named region's nodes. Otherwise Errc::not_found lists the valid names.
+  // Returns the named node, or the nodes of the named region or site. Otherwise Errc::not_found lists the
+  // valid names.
   Result<NodeList> select(const std::string& target) const;
 
   std::optional<ProcessId> process_of(const topology::Node& node) const;  // nullopt if the node is down
@@ -51,7 +52,8 @@ class DevCluster {
   // that no other process uses one of their ports.
   Result<NodeList> start(const NodeList& nodes);
   // Waits until all `nodes` serve, and sends them the recorded link cuts. A node whose region is otherwise
-  // down need only answer. Fails after `limit`, or with the end of a node's log if that node exits.
+  // down, or whose site reaches no quorum, need only answer. Fails after `limit`, or with the end of a node's
+  // log if that node exits.
   Status wait_until_serving(const NodeList& nodes, Duration limit, const OnWait& on_wait);
 
   // Kills the nodes with SIGKILL, and returns those that were running.
@@ -59,9 +61,10 @@ class DevCluster {
   // Sends SIGTERM, and SIGKILL to nodes that still run after `limit`. Returns how many nodes needed SIGKILL.
   Result<size_t> stop(const NodeList& nodes, Duration limit);
 
-  // Records a cut of the traffic between two regions, replacing an earlier cut, and notifies their nodes.
-  Status cut(const std::string& a, const std::string& b, bool link_only);
-  Status heal(const std::string& a, const std::string& b);
+  // Records a cut of the traffic between two regions or sites, replacing an earlier cut, and notifies their
+  // nodes. A single site stands for its links to all other sites.
+  Status cut(const std::vector<std::string>& ends, bool link_only);
+  Status heal(const std::vector<std::string>& ends);
   Status heal_all();
 
   // Like stop(), for all nodes including the unlisted ones.
@@ -81,6 +84,8 @@ class DevCluster {
   Status add_region(const std::string& name, Progress& progress);
   // With `is_dead`, the region is removed without waiting for its unsent writes. Its nodes must then be down.
   Status remove_region(const std::string& name, bool is_dead, Progress& progress);
+  // Takes the second of two sites out of the ring, unless the cluster's topology has been changed before.
+  Status fix_home(Progress& progress);
 
  private:
   DevCluster(DevPaths paths, DevSpec spec, topology::Topology topology)
@@ -92,11 +97,12 @@ class DevCluster {
                           const std::vector<std::string>& how) const;
   Result<topology::Topology> with_region(const std::string& name) const;
   Status apply_next(std::vector<std::string> dead, Progress& progress);
-  Status check_regions(const std::string& a, const std::string& b) const;
+  Status check_ends(const std::vector<std::string>& ends) const;
   bool is_alone(const topology::Node& node) const;
-  NodeList running_in(const std::string& region) const;
+  bool reaches_quorum(const std::string& site) const;
+  NodeList running_in(const std::string& location) const;
   Status apply_cuts_to(const topology::Node& node) const;
-  Status change_link(const std::string& a, const std::string& b, region::Op op, bool link_only);
+  Status change_links(const std::vector<std::string>& ends, region::Op op, bool link_only);
   Status tell(const NodeList& nodes, region::Op op, const std::vector<std::string>& regions,
               bool link_only = false) const;
 

@@ -1,6 +1,7 @@
 // `atoll dev` runs a whole cluster on this machine (docs/tutorials/region-failure.md).
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
@@ -16,6 +17,7 @@
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "tools/atoll/setup/dev_cluster.h"
+#include "topology/sites.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {
@@ -27,7 +29,8 @@ using topology::Node;
 struct DevOptions {
   std::string dir = ".atoll-dev";
   std::string regions = "eu,us,ap";
-  uint32_t nodes = 3;
+  std::string sites;
+  std::vector<uint32_t> nodes;
   uint32_t base_port = 7000;
   uint32_t feed_hours = 0;
   std::string wan_delay = "40ms";
@@ -52,18 +55,38 @@ void say(const Globals& globals, const nlohmann::json& machine, const std::strin
   std::cout << (globals.json ? machine.dump() : person) << "\n";
 }
 
+// Turns the options of an ordinary cluster into those of a stretched cluster.
+Status stretch(DevSpec& spec, const DevOptions& options) {
+  if (!spec.placement.by_slots)
+    return {Errc::invalid, "found --placement hash with --stretched, expected slots"};
+  if (options.placement.whole.empty()) spec.placement.whole_databases = topology::kAllDatabases;
+  // A whole database occupies one partition, so further partitions would stay empty.
+  if (options.placement.partitions == 0 && spec.placement.whole_databases == topology::kAllDatabases)
+    spec.placement.partitions = kDatabases;
+  spec.regions = split_names(options.sites);
+  spec.site_nodes.assign(spec.regions.size(), options.nodes.empty() ? 1 : options.nodes.front());
+  if (options.nodes.size() > 1) spec.site_nodes = options.nodes;
+  if (options.nodes.empty() && spec.has_fixed_home()) spec.site_nodes.front() = DevSpec().nodes;
+  spec.nodes = std::ranges::max(spec.site_nodes);
+  return ok();
+}
+
 Result<DevSpec> spec_from(const DevOptions& options) {
+  if (options.nodes.size() > 1 && options.sites.empty())
+    return {Errc::invalid, "found several numbers in --nodes, expected them only with --stretched"};
   const auto delay = parse_delay(options.wan_delay);
   if (!delay) return delay.error();
   const auto placement = options.placement.applied_to();
   if (!placement) return placement.error();
   DevSpec spec{split_names(options.regions),
-               options.nodes,
+               options.nodes.empty() ? DevSpec().nodes : options.nodes.front(),
                options.base_port,
                *delay,
                options.secure,
                *placement,
                options.feed_hours};
+  if (!options.sites.empty())
+    if (Status stretched = stretch(spec, options); !stretched) return stretched.error();
   if (Status valid = check(spec); !valid) return valid.error();
   return spec;
 }
@@ -71,8 +94,16 @@ Result<DevSpec> spec_from(const DevOptions& options) {
 // An existing cluster keeps its layout, so an option that contradicts the layout is refused.
 Status check_same(const DevOptions& options, const DevSpec& asked, const DevCluster& cluster) {
   const DevSpec& made = cluster.spec();
-  const bool differs = (*options.regions_given && asked.regions != made.regions) ||
-                       (*options.nodes_given && asked.nodes != made.nodes) ||
+  const bool has_names = *options.regions_given || asked.is_stretched();
+  if (has_names && asked.is_stretched() != made.is_stretched())
+    return {Errc::refused,
+            cluster.paths().dir() + " holds a cluster of " + describe(made) +
+                "; to run a second cluster beside it, choose another --dir, and add --base-port " +
+                std::to_string(made.base_port + 100 * std::max<size_t>(5, made.regions.size()))};
+  const bool has_other_nodes =
+      asked.nodes != made.nodes || (asked.is_stretched() && asked.site_nodes != made.site_nodes);
+  const bool differs = (has_names && asked.regions != made.regions) ||
+                       (*options.nodes_given && has_other_nodes) ||
                        (*options.base_port_given && asked.base_port != made.base_port) ||
                        (*options.wan_delay_given && asked.wan_delay_ms != made.wan_delay_ms);
   if (asked.secure && !made.secure)
@@ -120,9 +151,9 @@ Result<NodeList> start_and_wait(DevCluster& cluster, const NodeList& nodes) {
 
 std::string next_steps(const DevCluster& cluster) {
   std::string text;
-  for (const topology::Region& region : cluster.topology().regions) {
-    const Node* first = cluster.topology().find(region.nodes.front());
-    text += "  " + region.name + ": RESP 127.0.0.1:" + std::to_string(first->resp.port) + ", C++ clients " +
+  for (const std::string& location : locations_of(cluster.topology())) {
+    const Node* first = cluster.select(location)->front();
+    text += "  " + location + ": RESP 127.0.0.1:" + std::to_string(first->resp.port) + ", C++ clients " +
             first->client.endpoint() + "\n";
   }
   if (const auto at = announced_cluster_port(cluster.paths().settings(), cluster.topology().nodes.front()))
@@ -160,6 +191,10 @@ Status up(const DevOptions& options, const Globals& globals) {
   const NodeList nodes = cluster->all();
   const auto started = start_and_wait(*cluster, nodes);
   if (!started) return started.error();
+  if (cluster->spec().has_fixed_home()) {
+    Progress progress(stderr);
+    if (Status fixed = name_running(*cluster, cluster->fix_home(progress)); !fixed) return fixed;
+  }
   std::string person;
   if (started->empty()) {
     person = "the cluster in " + cluster->paths().dir() + " was running: " + describe(cluster->spec());
@@ -257,13 +292,17 @@ Status start_target(DevCluster& cluster, const DevOptions& options, const Global
   return ok();
 }
 
+std::string far_end(const DevOptions& options) {
+  return options.pair.size() == 2 ? options.pair[1] : "the other sites";
+}
+
 Status cut_regions(DevCluster& cluster, const DevOptions& options, const Globals& globals) {
-  if (Status done = cluster.cut(options.pair[0], options.pair[1], options.link_only); !done) return done;
+  if (Status done = cluster.cut(options.pair, options.link_only); !done) return done;
   if (options.link_only)
     say(globals, {{"cut", options.pair}, {"link", true}},
         "cut the direct link between " + options.pair[0] + " and " + options.pair[1]);
   else
-    say(globals, {{"cut", options.pair}}, "cut " + options.pair[0] + " from " + options.pair[1]);
+    say(globals, {{"cut", options.pair}}, "cut " + options.pair[0] + " from " + far_end(options));
   return ok();
 }
 
@@ -273,9 +312,8 @@ Status heal(DevCluster& cluster, const DevOptions& options, const Globals& globa
     say(globals, {{"healed", "all"}}, "healed every link");
     return ok();
   }
-  if (options.pair.size() != 2) return {Errc::invalid, "heal takes two regions, or none for every link"};
-  if (Status done = cluster.heal(options.pair[0], options.pair[1]); !done) return done;
-  say(globals, {{"healed", options.pair}}, "healed " + options.pair[0] + " and " + options.pair[1]);
+  if (Status done = cluster.heal(options.pair); !done) return done;
+  say(globals, {{"healed", options.pair}}, "healed " + options.pair[0] + " and " + far_end(options));
   return ok();
 }
 
@@ -323,16 +361,28 @@ void add_up(CLI::App& dev, Globals& globals, const Options& options) {
   options->regions_given =
       command.add_option("--regions", options->regions, "The names of the regions, separated by commas")
           ->capture_default_str();
-  options->nodes_given = command.add_option("--nodes", options->nodes, "The number of nodes in each region")
-                             ->capture_default_str();
+  command
+      .add_option(
+          "--stretched", options->sites,
+          "Stretch one linearizable region over these sites, with 16 partitions and all databases whole; the "
+          "first site is the home, and the second of only two sites just forwards requests")
+      ->type_name("SITES")
+      ->excludes(options->regions_given);
+  options->nodes_given = command
+                             .add_option("--nodes", options->nodes,
+                                         "The number of nodes in each region (default: 3) or site (default: "
+                                         "1, or 3,1 for two sites); sites may differ, as in 2,2,1")
+                             ->delimiter(',')
+                             ->allow_extra_args(false);
   options->base_port_given =
       command
           .add_option("--base-port", options->base_port,
-                      "The base port; node j of region i serves Redis clients on base + 100 i + j")
+                      "The base port; node j of region or site i serves Redis clients on base + 100 i + j")
           ->capture_default_str();
-  options->wan_delay_given =
-      command.add_option("--wan-delay", options->wan_delay, "The simulated one-way delay between regions")
-          ->capture_default_str();
+  options->wan_delay_given = command
+                                 .add_option("--wan-delay", options->wan_delay,
+                                             "The simulated one-way delay between regions or sites")
+                                 ->capture_default_str();
   options->placement.add_options(command);
   options->feed_hours_given = command
                                   .add_option("--feed-hours", options->feed_hours,
@@ -362,18 +412,22 @@ void register_dev(CLI::App& app, Globals& globals) {
     });
   };
   command("status", status, "Show each node's process and ports; the exit status is 0 if all nodes serve");
-  command("kill", kill, "Kill a node, or all nodes of a region, with SIGKILL")
-      ->add_option("TARGET", options->target, "A region or a node, such as eu or eu-1")
+  command("kill", kill, "Kill a node, or all nodes of a region or site, with SIGKILL")
+      ->add_option("TARGET", options->target, "A region, a site or a node, such as eu or eu-1")
       ->required();
-  command("start", start_target, "Start a region or a node, and wait until it serves")
-      ->add_option("TARGET", options->target, "A region or a node, such as eu or eu-1")
+  command("start", start_target, "Start a region, a site or a node, and wait until it serves")
+      ->add_option("TARGET", options->target, "A region, a site or a node, such as eu or eu-1")
       ->required();
-  CLI::App* cutting = command("cut", cut_regions, "Stop all traffic between two regions");
-  cutting->add_option("REGIONS", options->pair, "Two regions, such as eu us")->required()->expected(2);
+  CLI::App* cutting =
+      command("cut", cut_regions, "Stop all traffic between two regions or sites, or cut one site off");
+  cutting->add_option("REGIONS", options->pair, "Two regions or sites, such as eu us, or one site")
+      ->required()
+      ->expected(1, 2);
   cutting->add_flag("--link", options->link_only,
                     "Cut only the direct link, so that a third region can carry the traffic");
-  command("heal", heal, "Restore the links between two regions, or all links")
-      ->add_option("REGIONS", options->pair, "Two regions, such as eu us (default: all links)")
+  command("heal", heal, "Restore the links between two regions or sites, or all links")
+      ->add_option("REGIONS", options->pair,
+                   "Two regions or sites, such as eu us, or one site (default: all links)")
       ->expected(0, 2);
   command("add", change_regions<true>, "Add a region to the running cluster")
       ->add_option("REGION", options->target, "The name of the new region")

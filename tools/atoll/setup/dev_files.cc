@@ -126,6 +126,7 @@ Result<DevSpec> spec_of(const json& manifest, const std::string& path) {
     spec.base_port = manifest.at("base_port").get<uint32_t>();
     spec.wan_delay_ms = manifest.at("wan_delay_ms").get<uint32_t>();
     spec.secure = manifest.value("secure", false);
+    spec.site_nodes = manifest.value("site_nodes", std::vector<uint32_t>());
     if (const Status valid = check(spec); !valid) {
       return {Errc::corrupt, path + ": " + valid.error().message};
     }
@@ -191,9 +192,10 @@ Result<std::string> make_node_key(const DevPaths& paths, const std::string& node
 }
 
 Status write_manifest(const DevPaths& paths, const DevSpec& spec) {
-  const json manifest = {
+  json manifest = {
       {"version", kManifestVersion}, {"regions", spec.regions},           {"nodes", spec.nodes},
       {"base_port", spec.base_port}, {"wan_delay_ms", spec.wan_delay_ms}, {"secure", spec.secure}};
+  if (spec.is_stretched()) manifest["site_nodes"] = spec.site_nodes;
   return replace_file(paths.manifest(), manifest.dump(2) + "\n", 0644);
 }
 

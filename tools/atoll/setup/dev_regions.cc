@@ -13,6 +13,10 @@ namespace {
 using topology::Node;
 using topology::Topology;
 
+constexpr const char* kKeepsItsSites =
+    "a stretched development cluster keeps its sites; `atoll dev kill SITE` stops a site, and `atoll dev "
+    "down --wipe` makes room for a cluster with other sites";
+
 // Returns the cluster's options with `name` at the first position whose ports no region uses.
 DevSpec with_free_ports_for(const std::string& name, DevSpec spec, const Topology& present) {
   spec.regions.clear();
@@ -55,6 +59,7 @@ Result<Topology> DevCluster::with_region(const std::string& name) const {
 }
 
 Status DevCluster::add_region(const std::string& name, Progress& progress) {
+  if (topology_.is_stretched()) return {Errc::refused, kKeepsItsSites};
   if (topology_.find_region(name) != nullptr)
     return {Errc::refused, "the cluster already has a region '" + name + "'"};
   const auto next = with_region(name);
@@ -64,6 +69,7 @@ Status DevCluster::add_region(const std::string& name, Progress& progress) {
 }
 
 Status DevCluster::remove_region(const std::string& name, bool is_dead, Progress& progress) {
+  if (topology_.is_stretched()) return {Errc::refused, kKeepsItsSites};
   const topology::Region* region = topology_.find_region(name);
   if (region == nullptr) return {Errc::not_found, "found no region '" + name + "'"};
   if (topology_.regions.size() == 1)
@@ -75,6 +81,19 @@ Status DevCluster::remove_region(const std::string& name, bool is_dead, Progress
   return apply_next(is_dead ? std::vector{name} : std::vector<std::string>(), progress);
 }
 
+Status DevCluster::fix_home(Progress& progress) {
+  const auto now = ask_revision(topology_);
+  if (!now) return now.error();
+  if (now->number > 0) return ok();
+  NodeOrder order;
+  for (const Node& node : topology_.nodes)
+    if (node.zone != spec_.regions.front()) order.names.push_back(node.name);
+  ApplyOptions options;
+  options.order = std::move(order);
+  const auto applied = apply_topology(topology_, options, progress);
+  return applied ? ok() : Status(applied.error());
+}
+
 Status DevCluster::apply_next(std::vector<std::string> dead, Progress& progress) {
   ApplyOptions options;
   options.file = paths_.next_topology();
@@ -83,7 +102,7 @@ Status DevCluster::apply_next(std::vector<std::string> dead, Progress& progress)
   if (Status adopted = adopt_next(); !adopted) return adopted;
   auto cuts = read_cuts(paths_);
   if (!cuts) return cuts.error();
-  std::erase_if(*cuts, [&](const auto& cut) { return !check_regions(cut.a, cut.b); });
+  std::erase_if(*cuts, [&](const auto& cut) { return !check_ends({cut.a, cut.b}); });
   if (Status written = write_cuts(paths_, *cuts); !written) return written;
   spec_.regions.clear();
   for (const topology::Region& region : topology_.regions) spec_.regions.push_back(region.name);

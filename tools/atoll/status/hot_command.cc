@@ -150,7 +150,7 @@ int run_hot(const Globals& globals, const HotOptions& given) {
   const char* gap = "";
   for (const RegionId id : topology::present_regions(*topology)) {
     const std::string& name = topology->region(id).name;
-    if (!given.region.empty() && name != given.region) continue;
+    if (!given.region.empty() && id != (*client)->region()) continue;
     auto hot = ask_for_hot_keys(**client, *topology, id);
     if (!hot) {
       status = report("hot", hot.error());
