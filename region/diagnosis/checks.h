@@ -3,6 +3,7 @@
 // line for each finding. docs/operations/monitoring.md and troubleshooting.md explain the findings.
 
 #include <nlohmann/json.hpp>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -41,8 +42,9 @@ topology::Topology ring_topology(const topology::Topology& file, const Reports& 
 // Reports what automatic re-replication does or waits for, and which nodes it has taken out of the ring
 // (docs/operations/self-healing.md).
 Lines find_healing(const topology::Topology& file, const Reports& nodes);
-// Names the nodes for which an operator has run `atoll node out` or `atoll node hold`.
-Lines find_orders(const Reports& nodes);
+// Names the nodes for which an operator has run `atoll node out` or `atoll node hold`. The `forwarders` of a
+// fixed home are meant to stay out of the ring.
+Lines find_orders(const Reports& nodes, const std::set<std::string>& forwarders = {});
 
 // Names the nodes that run with different topology files or versions.
 Lines find_differing(const Reports& nodes);

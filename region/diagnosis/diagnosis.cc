@@ -22,6 +22,13 @@ std::optional<uint64_t> find_backup_age(const Reports& nodes) {
   return least;
 }
 
+std::set<std::string> forwarders_of(const SiteSurvey& survey) {
+  std::set<std::string> names;
+  for (const Site& site : survey.sites)
+    if (!site.stores_data && site.name != survey.home) names.insert(site.nodes.begin(), site.nodes.end());
+  return names;
+}
+
 // A line that begins with spaces is a detail of the line before it.
 void add_finding(std::vector<Finding>& findings, Finding&& next) {
   const auto has_it = [&](const Finding& one) { return std::ranges::count(one.details, next.text) > 0; };
@@ -41,7 +48,10 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   out.fails = unserved.partitions > 0 ||
               std::ranges::any_of(nodes, [](const auto& node) { return node.contains("unreachable"); });
   out.backup_age_ms = find_backup_age(nodes);
-  out.findings = take_incidents(topology, nodes, absences, unserved);
+  const SiteSurvey survey = survey_sites(topology, nodes);
+  out.stretched = sites_json(survey);
+  out.fails |= std::ranges::count(survey.sites, Site::State::cut_off, &Site::state) > 0;
+  out.findings = take_incidents(topology, nodes, absences, unserved, survey);
   const auto add = [&out](Severity severity, const Lines& lines, const char* advice = "") {
     for (const std::string& line : lines) add_finding(out.findings, {severity, line, advice});
     out.fails |= severity == Severity::failure && !lines.empty();
@@ -80,7 +90,8 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   add(Severity::warning, find_healing(topology, nodes));
   add(Severity::note, find_catching_up(nodes));
   add(Severity::note, find_open_conflicts(nodes));
-  add(Severity::note, find_orders(nodes));
+  add(Severity::note, find_away_from_home(survey));
+  add(Severity::note, find_orders(nodes, forwarders_of(survey)));
   add(Severity::note, find_compactions(nodes));
   add(Severity::note, find_fold_obstacles(nodes));
   add(Severity::warning, changes);

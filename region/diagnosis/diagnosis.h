@@ -46,6 +46,7 @@ struct Diagnosis {
   size_t unserved = 0;  // The number of partitions that no node serves, summed over the regions.
   std::optional<uint64_t> backup_age_ms;  // This is the age of the latest backup of all keys.
   bool fails = false;                     // Whether `atoll status` exits with an error.
+  nlohmann::ordered_json stretched;       // See sites_json().
 };
 
 // `nodes` holds one report for each node of `topology`. `changes` describes a topology change that is in

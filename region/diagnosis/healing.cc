@@ -66,11 +66,11 @@ Lines find_healing(const topology::Topology& file, const Reports& nodes) {
   return lines;
 }
 
-Lines find_orders(const Reports& nodes) {
+Lines find_orders(const Reports& nodes, const std::set<std::string>& forwarders) {
   Lines lines;
   const auto out = latest_of(nodes, "nodes_out");
   for (const auto& [name, by] : out.items())
-    if (by == "by_hand")
+    if (by == "by_hand" && !forwarders.contains(name))
       lines.push_back(name + " was taken out of the ring by hand: `atoll node in " + name +
                       "` brings it back");
   const auto held = latest_of(nodes, "nodes_held");

@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "topology/sites.h"
 #include "topology/wording.h"
 
 namespace atolldb::diagnosis {
@@ -12,8 +13,9 @@ namespace {
 
 constexpr const char* kRestoreQuorum =
     "Start the region's stopped nodes. If you cannot do that quickly, send the clients to another region.";
+constexpr const char* kRestoreSites = "Start the stopped nodes, and repair the network between the sites.";
 
-using Link = std::pair<std::string, std::string>;  // The names of its regions are sorted.
+using Link = std::pair<std::string, std::string>;  // The names of its regions or sites are sorted.
 
 struct Incident {
   Finding finding;
@@ -113,6 +115,57 @@ std::vector<Incident> find_causes(const topology::Topology& topology, const Repo
   return causes;
 }
 
+Incident incident_of_site(const Site& site, const SiteSurvey& survey) {
+  Incident incident{.finding = {Severity::failure, "site " + site.name}, .is_cut = !survey.links.empty()};
+  for (const SiteLink& link : survey.links) {
+    if (!link.touches(site.name)) continue;
+    incident.links.insert(std::minmax(link.a, link.b));
+    incident.is_cut &= link.state == SiteLink::State::cut;
+  }
+  if (site.state == Site::State::unheard) incident.nodes = site.nodes;
+  Finding& finding = incident.finding;
+  finding.text += site.state == Site::State::cut_off ? " is cut off, so its clients get errors"
+                  : incident.is_cut                  ? " is cut off"
+                                                     : " is down or cut off";
+  if (survey.has_quorum) finding.text += "; the rest of the cluster has a quorum";
+  if (incident.is_cut)
+    finding.details.emplace_back("`atoll dev heal` restores its links");
+  else
+    finding.advice = kRestoreSites;
+  return incident;
+}
+
+// Puts the incidents of sites before `causes`. Absent nodes of unheard sites are no cause of their own.
+void add_site_causes(const std::string& region, const SiteSurvey& survey, std::vector<Incident>& causes) {
+  std::vector<Incident> found;
+  for (const Site::State state : {Site::State::cut_off, Site::State::unheard})
+    for (const Site& site : survey.sites)
+      if (site.state == state) found.push_back(incident_of_site(site, survey));
+  std::set<std::string> unheard;
+  std::set<Link> explained;
+  for (const Incident& incident : found) {
+    unheard.insert(incident.nodes.begin(), incident.nodes.end());
+    explained.insert(incident.links.begin(), incident.links.end());
+  }
+  for (const SiteLink& link : survey.links) {
+    const Link ends = std::minmax(link.a, link.b);
+    const bool is_cut = link.state == SiteLink::State::cut;
+    if ((is_cut || link.state == SiteLink::State::down) && !explained.contains(ends))
+      found.push_back(incident_of_link(ends, {is_cut, "", {}}));
+  }
+  if (found.empty()) return;
+  found.front().region = region;
+  for (Incident& cause : causes) {
+    if (cause.nodes.empty() || !std::ranges::includes(unheard, cause.nodes)) {
+      found.push_back(std::move(cause));
+      continue;
+    }
+    const auto has_node = [&](const Incident& one) { return one.nodes.contains(*cause.nodes.begin()); };
+    std::ranges::find_if(found, has_node)->finding.details.push_back(cause.finding.text);
+  }
+  causes = std::move(found);
+}
+
 // Moves entries of an object, or items with a "peer" of an array, to the same field of `to`.
 template <typename Explains>
 void move_entries(Json& from, Json& to, const char* field, const Explains& explains) {
@@ -131,13 +184,15 @@ void move_entries(Json& from, Json& to, const char* field, const Explains& expla
 Json take_evidence(const topology::Topology& topology, const Incident& incident, Json& node) {
   const std::string home = node.value("region", "");
   Json evidence{{"node", node.value("node", "")}, {"region", home}, {"standing", node.value("standing", "")}};
+  const topology::Node* self = topology.find(node.value("node", ""));
+  const std::string& location = self != nullptr && topology.is_stretched() ? self->zone : home;
   const auto explains_region = [&](const std::string& name) {
-    return incident.links.contains(std::minmax(home, name));
+    return incident.links.contains(std::minmax(location, name));
   };
   const auto explains_node = [&](const std::string& name) {
     const topology::Node* peer = topology.find(name);
     return incident.nodes.contains(name) ||
-           (peer != nullptr && explains_region(topology.region(peer->region).name));
+           (peer != nullptr && explains_region(location_of(topology, *peer)));
   };
   move_entries(node, evidence, "regions", explains_region);
   move_entries(node, evidence, "peers", explains_node);
@@ -167,7 +222,7 @@ void add_details(const topology::Topology& topology, Incident& incident, Reports
 }
 
 // Requests that fail matter more than their cause, so they come first.
-void add_unserved(const Unserved::OfRegion& unserved, std::vector<Incident>& incidents) {
+void add_unserved(const Unserved::OfRegion& unserved, const char* advice, std::vector<Incident>& incidents) {
   Lines lines;
   for (const std::string& line : unserved.lines) lines.push_back(line.substr(line.find_first_not_of(' ')));
   auto cause = std::ranges::find(incidents, unserved.region, &Incident::region);
@@ -177,7 +232,7 @@ void add_unserved(const Unserved::OfRegion& unserved, std::vector<Incident>& inc
     lines.insert(lines.begin() + (unserved.refuses_requests ? 1 : 0), cause->finding.text);
     lines.insert(lines.end(), cause->finding.details.begin(), cause->finding.details.end());
   }
-  if (unserved.refuses_requests) cause->finding = {Severity::failure, "", kRestoreQuorum};
+  if (unserved.refuses_requests) cause->finding = {Severity::failure, "", advice};
   cause->finding.text = lines.front();
   cause->finding.details.assign(lines.begin() + 1, lines.end());
 }
@@ -200,10 +255,13 @@ std::vector<Absence> find_absences(const Reports& nodes) {
 }
 
 std::vector<Finding> take_incidents(const topology::Topology& topology, Reports& nodes,
-                                    const std::vector<Absence>& absences, const Unserved& unserved) {
+                                    const std::vector<Absence>& absences, const Unserved& unserved,
+                                    const SiteSurvey& survey) {
   std::vector<Incident> incidents = find_causes(topology, nodes, absences);
+  if (topology.is_stretched()) add_site_causes(topology.regions.front().name, survey, incidents);
   for (Incident& incident : incidents) add_details(topology, incident, nodes);
-  for (const Unserved::OfRegion& region : unserved.regions) add_unserved(region, incidents);
+  for (const Unserved::OfRegion& region : unserved.regions)
+    add_unserved(region, topology.is_stretched() ? kRestoreSites : kRestoreQuorum, incidents);
   std::vector<Finding> findings;
   findings.reserve(incidents.size() + 1);
   for (Incident& incident : incidents) findings.push_back(std::move(incident.finding));

@@ -2,10 +2,11 @@
 // Groups symptoms by their cause, so that one incident is one finding. A cause is a region's absent nodes, a
 // broken link, or a region that is cut off from all others. Each incident takes the evidence that it explains
 // out of the reports. The ordinary checks turn that evidence into the incident's details, and report whatever
-// remains as findings of its own.
+// remains as findings of its own. In a stretched cluster, the links are between sites.
 
 #include "region/diagnosis/checks.h"
 #include "region/diagnosis/diagnosis.h"
+#include "region/diagnosis/sites.h"
 
 namespace atolldb::diagnosis {
 
@@ -14,6 +15,7 @@ inline constexpr const char* kCheckLink =
 
 // The findings include every line of `unserved`.
 std::vector<Finding> take_incidents(const topology::Topology& topology, Reports& nodes,
-                                    const std::vector<Absence>& absences, const Unserved& unserved);
+                                    const std::vector<Absence>& absences, const Unserved& unserved,
+                                    const SiteSurvey& survey);
 
 }  // namespace atolldb::diagnosis

@@ -84,7 +84,8 @@ std::string find_unwritable(const topology::Topology& topology, const topology::
   if (count == 0) return {};
   return region.name + ": " + std::to_string(count) + " of " + std::to_string(topology.placement.partitions) +
          " partitions take no writes, which need w = " + std::to_string(region.w) + " replicas: start " +
-         joined(missing) + ", or lower w (`atoll topology apply` with --dead)";
+         joined(missing) +
+         (region.stretched ? ", or repair the network" : ", or lower w (`atoll topology apply` with --dead)");
 }
 
 // Returns whether all these replicas run, but cannot join until an operator acts.

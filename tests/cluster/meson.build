@@ -89,6 +89,11 @@ test('cluster contexts', python, args: [files('contexts_test.py')], env: cluster
 test('cluster contexts and removals, full size', python, args: [files('contexts_test.py')], env: full_size_environment,
   depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 900)
 
+foreach name, suite : {'Commands': 'cluster', 'Applications': 'long', 'Cuts': 'long'}
+  test('cluster sites ' + name, python, args: [files('sites_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},
+    depends: [atoll_exe, atolld_exe], suite: suite, timeout: 900)
+endforeach
+
 test('cluster shared reads', python, args: [files('shared_reads_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster refusals', python, args: [files('refusals_test.py')], env: cluster_environment,

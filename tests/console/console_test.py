@@ -447,6 +447,18 @@ class Acceptance(BrowserTest):
             self.browser.wait_for("eu-2, eu-3, us-1, us-2, us-3: up, too old to report")
             self.assertEqual(self.browser.texts(".key pre"), ["value"])
 
+    def test_a_stretched_cluster_shows_its_sites(self):
+        with Cluster(sites="eu,us,ap") as self.cluster:
+            self.open(node="us-1")
+            self.browser.wait_for("The cluster survives the loss of any one site")
+            self.assertEqual(len(self.browser.texts(".ring")), 3)
+            self.cluster.cut("eu")
+            self.browser.wait_for("Site eu is cut off", ".finding")
+            self.browser.wait_for("The cluster would stop if it lost site us or ap")
+            self.assertNotIn("region", self.browser.texts("main")[0])
+            self.browser.press("Nodes")
+            self.browser.wait_for("0 of 1 up \u00b7 home")
+
     def test_other_sites_cannot_frame_the_console_and_a_setting_turns_it_off(self):
         with Cluster(regions="eu", nodes=1) as self.cluster, Proxy(0) as other_site:
             other_site.answer = lambda _: (200, {"Content-Type": "text/html"}, (

@@ -120,6 +120,49 @@ TEST_CASE("ring links: frame that takes long to arrive, its sender is known to b
   CHECK(b.links().take_arriving().empty());
 }
 
+Cluster two_sites() {
+  Cluster cluster({3});
+  for (topology::Node& node : cluster.topology.nodes) node.zone = node.number == NodeNumber{3} ? "us" : "eu";
+  cluster.topology.regions[0].zone_delay_ms = 5;
+  return cluster;
+}
+
+TEST_CASE("site shaper: events from another site, they leave in order after the delay", "[region]") {
+  const Cluster cluster = two_sites();
+  SiteShaper shaper;
+  shaper.adopt(cluster.topology, cluster.topology.nodes[0]);
+  CHECK_FALSE(shaper.delays(NodeNumber{2}));
+  CHECK(shaper.delays(NodeNumber{3}));
+  const auto at = [](int64_t ms) { return Instant{} + Duration::millis(ms); };
+  shaper.hold(at(0), SiteShaper::Received{NodeNumber{3}, "last words"});
+  shaper.hold(at(1), SiteShaper::LinkChange{NodeNumber{3}, false});
+  std::deque<SiteShaper::Received> frames;
+  std::vector<SiteShaper::LinkChange> changes;
+  for (const int64_t ms : {4, 5, 6}) {
+    shaper.release(at(ms), frames, changes);
+    CHECK(frames.empty() == (ms < 5));
+    CHECK(changes.empty() == (ms < 6));
+  }
+  CHECK((shaper.next_deadline() == Instant::never()));
+}
+
+TEST_CASE("ring links: a cut from a site ends, the sender learns that frames were lost", "[region]") {
+  const Cluster cluster = two_sites();
+  Member a(cluster, 1), far(cluster, 3);
+  REQUIRE(connected(a, far));
+  a.links().set_cut({"us"});
+  CHECK_FALSE(a.send(far, "refused"));
+  REQUIRE(far.send(a, "lost"));
+  a.pump();
+  far.changes.clear();
+  a.links().set_cut({});
+  REQUIRE(connected(a, far));
+  CHECK_FALSE(far.changes.front().up);
+  REQUIRE(far.send(a, "after"));
+  REQUIRE(eventually({&a, &far}, [&] { return !a.received.empty(); }));
+  CHECK(a.received[0].frame == "after");
+}
+
 TEST_CASE("ring links: no such node, itself, one of another region or too large, refused", "[region]") {
   const Cluster cluster({2, 1});
   Member a(cluster, 1), b(cluster, 2);

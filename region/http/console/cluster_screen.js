@@ -28,12 +28,12 @@ async function pollCluster() {
 }
 
 /**
- * Offers one node of each region, for a user whose node has failed.
+ * Offers one node of each region or site, for a user whose node has failed.
  * @param {Cluster} cluster
  */
 function otherConsoles(cluster) {
-  const others = cluster.regions.flatMap(({ name }) =>
-    nodesOf(cluster, name)
+  const others = locationsOf(cluster).flatMap(({ name }) =>
+    nodesAt(cluster, name)
       .filter((node) => node.node !== cluster.node && node.report)
       .slice(0, 1),
   );
@@ -91,7 +91,7 @@ function findingView(finding, index, all) {
   const next = all[index + 1];
   const details = finding.details.map((detail) => h("p.small", null, withCode(detail)));
   // A finding may begin with the name of a node or a region, which keeps its case.
-  const text = /^(the|these|everybody|partitions|region|topology|all|some|several|concurrent) /.test(finding.text)
+  const text = /^(the|these|everybody|partitions|region|site|topology|all|some|several|concurrent) /.test(finding.text)
     ? capital(finding.text)
     : finding.text;
   return h(
@@ -158,7 +158,7 @@ function findingsView(cluster, links) {
         null,
         [
           `${countUp(cluster.nodes)} of ${plural(cluster.nodes.length, "node")} up`,
-          plural(cluster.regions.length, "region"),
+          plural(locationsOf(cluster).length, cluster.stretched ? "site" : "region"),
           plural(cluster.partitions, "partition"),
           backupText(cluster),
         ].join(" \u00b7 "),
@@ -230,11 +230,13 @@ const clusterScreen = {
           "div.overview",
           null,
           card(
-            "Regions",
+            cluster.stretched ? "Sites" : "Regions",
             legend.map(([level, text]) => h(`span.legend.${level}`, null, text)),
             mapView(cluster, links),
           ),
-          card("Links between regions", null, linksView(cluster, links)),
+          cluster.stretched
+            ? card("Home and quorum", null, sitesView(cluster.stretched))
+            : card("Links between regions", null, linksView(cluster, links)),
         ),
         chartsView(cluster),
       ];

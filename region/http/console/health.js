@@ -6,6 +6,14 @@ const STANDINGS = { joining: "Joining", unsure: "Confirming its disk", lost: "Re
 
 /** @param {Cluster} cluster @param {string} region */
 const nodesOf = (cluster, region) => cluster.nodes.filter((node) => node.region === region);
+/**
+ * A location is a site of a stretched cluster, or a region of any other cluster.
+ * @param {Cluster} cluster @returns {{name: string}[]}
+ */
+const locationsOf = (cluster) => (cluster.stretched ? cluster.stretched.sites : cluster.regions);
+/** @param {Cluster} cluster @param {string} name */
+const nodesAt = (cluster, name) =>
+  cluster.stretched ? cluster.nodes.filter((node) => node.zone === name) : nodesOf(cluster, name);
 /** @param {ClusterNode[]} nodes */
 const reportsOf = (nodes) => nodes.flatMap((node) => (node.report ? [node.report] : []));
 /** @param {Cluster} cluster */
@@ -27,7 +35,7 @@ function healthOf(cluster, node) {
   if (report.leaving) return ["warning", "Leaving"];
   if (report.standing !== "vote") return ["warning", STANDINGS[report.standing] || report.standing];
   if (report.region_step === "arriving") return ["warning", "Fetching data"];
-  if (whyOut(cluster, node)) return ["warning", "Out of the ring"];
+  if (whyOut(cluster, node) && !onlyForwards(cluster, node)) return ["warning", "Out of the ring"];
   if (report.unserved) return ["failure", "Not serving"];
   if (report.disk_low) return ["warning", "Disk almost full"];
   return report.ready ? ["ok", "Healthy"] : ["warning", "Not ready"];
@@ -64,6 +72,7 @@ function linkBetween(cluster, a, b) {
 
 /** @param {Cluster} cluster */
 function linksOf(cluster) {
+  if (cluster.stretched) return siteLinks(cluster.stretched);
   const names = cluster.regions.map((region) => region.name);
   return names.flatMap((a, index) => names.slice(index + 1).map((b) => linkBetween(cluster, a, b)));
 }

@@ -1,4 +1,4 @@
-// Draws the regions as rings of their nodes, and the links between the regions.
+// Draws the regions or sites as rings of their nodes, and the links between them.
 
 /** @typedef {{x: number, y: number}} Point */
 
@@ -10,13 +10,13 @@ const LINK_LENGTH_MIN = 76; // It leaves room for a label between two rings.
  * @param {Cluster} cluster @param {number} room
  */
 function mapLayout(cluster, room) {
-  const most = Math.max(...cluster.regions.map((region) => nodesOf(cluster, region.name).length));
+  const most = Math.max(...locationsOf(cluster).map((region) => nodesAt(cluster, region.name).length));
   const radius = Math.min(100, Math.max(room > 480 ? 58 : 52, (most * (room > 480 ? 28 : 25)) / (2 * Math.PI)));
   const dot = Math.min(DOT_RADIUS_MAX, Math.max(2, (Math.PI * radius) / most - 1.5)),
     margin = radius + dot + 4;
-  const count = cluster.regions.length;
+  const count = locationsOf(cluster).length;
   const circle = count > 1 ? (2 * (radius + dot) + LINK_LENGTH_MIN) / (2 * Math.sin(Math.PI / count)) : 0;
-  const angles = cluster.regions.map((_, index) => ((2 * index - 1) * Math.PI) / count - Math.PI / 2);
+  const angles = locationsOf(cluster).map((_, index) => ((2 * index - 1) * Math.PI) / count - Math.PI / 2);
   const xs = angles.map((angle) => circle * Math.cos(angle)),
     ys = angles.map((angle) => circle * Math.sin(angle));
   const [left, top] = [Math.min(...xs), Math.min(...ys)];
@@ -27,13 +27,14 @@ function mapLayout(cluster, room) {
     dot,
     width: Math.round(Math.max(...points.map((point) => point.x)) + margin),
     height: Math.round(Math.max(...points.map((point) => point.y)) + margin),
-    centres: new Map(cluster.regions.map((region, index) => [region.name, points[index]])),
+    centres: new Map(locationsOf(cluster).map((region, index) => [region.name, points[index]])),
   };
 }
 
 /** @param {Link} link */
 function linkText(link) {
   if (link.state !== "direct" && link.state !== "lagging") return link.state;
+  if (link.lag === null) return "connected";
   return link.lag ? durationText(link.lag) : "in sync";
 }
 
@@ -96,7 +97,7 @@ function nodeDot(cluster, node, { x, y }, radius) {
 
 /** @param {Cluster} cluster @param {string} name @param {Point} centre @param {{radius: number, dot: number}} sizes */
 function ringShape(cluster, name, { x, y }, { radius, dot }) {
-  const nodes = nodesOf(cluster, name),
+  const nodes = nodesAt(cluster, name),
     up = countUp(nodes),
     rate = rateOf(nodes, "requests");
   const lettersMax = Math.floor((radius - dot) / 4.2);
@@ -124,8 +125,8 @@ function mapView(cluster, links) {
   const page = Math.min(document.documentElement.clientWidth, 1280);
   const layout = mapLayout(cluster, page > 900 ? page * 0.6 - 130 : page - 58);
   const shapes = links.map((link) => linkShapes(link, links, layout));
-  const description = cluster.regions.map(({ name }) => {
-    const nodes = nodesOf(cluster, name);
+  const description = locationsOf(cluster).map(({ name }) => {
+    const nodes = nodesAt(cluster, name);
     return `${name}: ${countUp(nodes)} of ${nodes.length} nodes up`;
   });
   const { width, height } = layout;

@@ -19,7 +19,7 @@ function suspicionsOf(cluster, node) {
 function remarksOn(cluster, node) {
   const report = node.report,
     suspicions = suspicionsOf(cluster, node),
-    out = whyOut(cluster, node);
+    out = !onlyForwards(cluster, node) && whyOut(cluster, node);
   const held = (ownReport(cluster).nodes_held || {})[node.node];
   const weak = report && report.weak;
   return [
@@ -88,8 +88,10 @@ function nodeRow(cluster, node) {
 function nodesTable(cluster) {
   const isShown = (/** @type {ClusterNode} */ node) =>
     nodeFilter.show === "all" || healthOf(cluster, node)[0] !== "ok" || remarksOn(cluster, node).length > 0;
-  const groups = cluster.regions.map(({ name, n, r, w }) => {
-    const nodes = nodesOf(cluster, name);
+  const groups = locationsOf(cluster).map(({ name }, index) => {
+    const nodes = nodesAt(cluster, name),
+      site = siteOf(cluster, name),
+      { n, r, w } = cluster.regions[site ? 0 : index];
     return (
       nodes.some(isShown) &&
       h(
@@ -102,7 +104,7 @@ function nodesTable(cluster) {
             "th",
             { colspan: NODE_COLUMNS.length, scope: "rowgroup" },
             name,
-            h("span", null, `${countUp(nodes)} of ${nodes.length} up \u00b7 N=${n} R=${r} W=${w}`),
+            h("span", null, `${countUp(nodes)} of ${nodes.length} up \u00b7 ${site ? site.role : `N=${n} R=${r} W=${w}`}`),
           ),
         ),
         nodes.filter(isShown).map((node) => nodeRow(cluster, node)),
@@ -190,7 +192,7 @@ function nodeView(cluster, name) {
       levelView(...healthOf(cluster, node)),
       facts([
         ["Region", node.region],
-        ["Zone", node.zone || DASH],
+        [cluster.stretched ? "Site" : "Zone", node.zone || DASH],
         ["Version", node.version || DASH],
         ["HTTP address", node.http],
       ]),

@@ -64,6 +64,14 @@ type ClusterNode = {
   report: NodeReport | null;
 };
 type Finding = { severity: Level; text: string; details: string[]; advice: string };
+type Site = { name: string; role: string; state: string; nodes: number; nodes_up: number; coordinates: number };
+type Stretched = {
+  has_quorum: boolean;
+  survives_site_loss: boolean;
+  resilience: string;
+  sites: Site[];
+  links: { a: string; b: string; state: string }[];
+};
 type Cluster = {
   cluster: string;
   node: string;
@@ -73,6 +81,7 @@ type Cluster = {
   findings: Finding[];
   regions: { name: string; n: number; r: number; w: number }[];
   nodes: ClusterNode[];
+  stretched?: Stretched;
 };
 
 type KeyPage = { keys: { key: Bytes; type: string }[]; cursor: string | null; searched: number };

@@ -143,6 +143,7 @@ Answer cluster_answer(Gathered& cluster) {
       {"findings", findings_json(found.findings)},
       {"regions", regions_json(cluster.topology)},
       {"nodes", OrderedJson::array()}};
+  if (!found.stretched.is_null()) out["stretched"] = found.stretched;
   for (Gathered::Node& node : cluster.nodes) {
     const bool has_reported = node.state == ReportState::reported;
     out["nodes"].push_back({{"node", node.place.name},

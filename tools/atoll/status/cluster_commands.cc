@@ -71,6 +71,7 @@ std::vector<Json> ask_all(Client& client, const Topology& topology, region::Op o
     const Node& node = topology.nodes[out.size()];
     one["node"] = node.name;
     one["region"] = topology.region(node.region).name;
+    if (topology.is_stretched()) one["site"] = node.zone;
     out.push_back(std::move(one));
   }
   return out;
@@ -112,34 +113,57 @@ std::string regions_lag(const Json& status) {
   return out.empty() ? "-" : out;
 }
 
-void print_status(const std::vector<Json>& nodes) {
+void print_status(const std::vector<Json>& nodes, bool by_site) {
   using Align = Table::Align;
-  Table table({{"node"},
-               {"region"},
-               {"up"},
-               {"start", Align::right},
-               {"standing"},
-               {"coordinates", Align::right},
-               {"unsettled", Align::right},
-               {"peers", Align::right},
-               {"lag of regions"},
-               {"outbox", Align::right},
-               {"memtable", Align::right},
-               {"log", Align::right}});
+  const char* location = by_site ? "site" : "region";
+  // A stretched cluster has no use for the two columns about other regions.
+  const auto shown = [by_site](auto row) {
+    if (by_site) row.erase(row.end() - 4, row.end() - 2);
+    return row;
+  };
+  Table table(shown(std::vector<Table::Column>{{"node"},
+                                               {location},
+                                               {"up"},
+                                               {"start", Align::right},
+                                               {"standing"},
+                                               {"coordinates", Align::right},
+                                               {"unsettled", Align::right},
+                                               {"peers", Align::right},
+                                               {"lag of regions"},
+                                               {"outbox", Align::right},
+                                               {"memtable", Align::right},
+                                               {"log", Align::right}}));
   for (const Json& node : nodes) {
-    const std::string name = text_of(node, "node"), region = text_of(node, "region");
+    const std::string name = text_of(node, "node"), region = text_of(node, location);
     if (!reachable(node)) {
       table.add({name, region, node.contains("forbidden") ? "yes" : "NO"});
       continue;
     }
-    table.add({name, region, "yes", text_of(node, "start"), text_of(node, "standing"),
-               text_of(node, "epochs_held"), text_of(node, "unsettled"), peers_up(node), regions_lag(node),
-               text_of(node, "outbox_entries"), bytes_of(node, "memtable_bytes"),
-               bytes_of(node, "log_bytes")});
+    table.add(shown(std::vector<std::string>{
+        name, region, "yes", text_of(node, "start"), text_of(node, "standing"), text_of(node, "epochs_held"),
+        text_of(node, "unsettled"), peers_up(node), regions_lag(node), text_of(node, "outbox_entries"),
+        bytes_of(node, "memtable_bytes"), bytes_of(node, "log_bytes")}));
   }
   table.print(std::cout);
   for (const Json& node : nodes)
     if (!reachable(node)) std::cerr << text_of(node, "node") << ": " << text_of(node, "unreachable") << "\n";
+}
+
+void print_sites(const Json& stretched) {
+  Table table({{"site"},
+               {"role"},
+               {"state"},
+               {"nodes up", Table::Align::right},
+               {"coordinates", Table::Align::right}});
+  for (const Json& site : stretched["sites"]) {
+    std::string state = text_of(site, "state");
+    std::ranges::replace(state, '_', ' ');
+    table.add({text_of(site, "name"), text_of(site, "role"), state,
+               text_of(site, "nodes_up") + "/" + text_of(site, "nodes"), text_of(site, "coordinates")});
+  }
+  std::cout << "\n";
+  table.print(std::cout);
+  std::cout << "\n" << text_of(stretched, "resilience") << "\n";
 }
 
 // Returns whether any node reports a peer that `topology` does not list.
@@ -172,6 +196,7 @@ int run_status(const Globals& globals) {
     std::cout << Json{{"cluster", topology->cluster},
                       {"placement", topology->placement.by_slots ? "slots" : "hash"},
                       {"whole_databases", topology::whole_databases_in(topology->placement)},
+                      {"stretched", found.stretched},
                       {"unserved", found.unserved},
                       {"backup_age_ms", found.backup_age_ms ? Json(*found.backup_age_ms) : Json()},
                       {"differences", diagnosis::find_lasting_differences(nodes)},
@@ -181,7 +206,8 @@ int run_status(const Globals& globals) {
                      .dump()
               << "\n";
   } else {
-    print_status(nodes);
+    print_status(nodes, topology->is_stretched());
+    if (!found.stretched.is_null()) print_sites(found.stretched);
     const std::string file = topology->file_digest();
     if (std::ranges::any_of(nodes, [&](const Json& node) { return text_of(node, "topology") == file; }))
       std::cout << "cluster " << topology->cluster << ": "
