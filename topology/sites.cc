@@ -15,22 +15,6 @@ std::vector<std::string> sites_of(const Topology& topology) {
   return sites;
 }
 
-std::vector<std::string> locations_of(const Topology& topology) {
-  if (topology.is_stretched()) return sites_of(topology);
-  std::vector<std::string> names;
-  for (const Region& region : topology.regions)
-    if (!region.nodes.empty()) names.push_back(region.name);
-  return names;
-}
-
-const std::string& location_of(const Topology& topology, const Node& node) {
-  return topology.is_stretched() ? node.zone : topology.region(node.region).name;
-}
-
-bool has_location(const Topology& topology, const std::string& name) {
-  return std::ranges::count(locations_of(topology), name) > 0;
-}
-
 std::optional<SiteMistake> find_site_mistake(const Topology& topology) {
   const auto region = std::ranges::find_if(topology.regions, &Region::stretched);
   if (region == topology.regions.end()) return std::nullopt;
@@ -74,6 +58,22 @@ std::vector<VitalSite> find_vital_sites(const Topology& topology) {
     if (region.n - most < std::max(region.r, region.w)) vital.push_back({site, most >= region.w});
   }
   return vital;
+}
+
+std::vector<std::string> locations_of(const Topology& topology) {
+  if (topology.is_stretched()) return sites_of(topology);
+  std::vector<std::string> names;
+  for (const Region& region : topology.regions)
+    if (!region.nodes.empty()) names.push_back(region.name);
+  return names;
+}
+
+const std::string& location_of(const Topology& topology, const Node& node) {
+  return topology.is_stretched() ? node.zone : topology.region(node.region).name;
+}
+
+bool has_location(const Topology& topology, const std::string& name) {
+  return std::ranges::count(locations_of(topology), name) > 0;
 }
 
 }  // namespace atolldb::topology

@@ -19,13 +19,6 @@ inline constexpr const char* kWhyOneRegion =
 
 // Returns the zones of the nodes, in the order of the nodes' numbers.
 std::vector<std::string> sites_of(const Topology& topology);
-// A location is a site of a stretched cluster, or a region of any other cluster.
-std::vector<std::string> locations_of(const Topology& topology);
-const std::string& location_of(const Topology& topology, const Node& node);
-bool has_location(const Topology& topology, const std::string& name);
-inline std::string location_noun(const Topology& topology) {
-  return topology.is_stretched() ? "site" : "region";
-}
 
 struct SiteMistake {
   std::string key;  // The setting that is wrong, or "region" if there are several regions.
@@ -43,5 +36,13 @@ struct VitalSite {
 // Returns the sites of a stretched cluster without which some partition has no quorum. Pass
 // Revision::ring_file() to take account of the nodes that are out of the ring.
 std::vector<VitalSite> find_vital_sites(const Topology& topology);
+
+// A location is a site of a stretched cluster, or a region of any other cluster.
+std::vector<std::string> locations_of(const Topology& topology);
+const std::string& location_of(const Topology& topology, const Node& node);
+bool has_location(const Topology& topology, const std::string& name);
+inline std::string location_noun(const Topology& topology) {
+  return topology.is_stretched() ? "site" : "region";
+}
 
 }  // namespace atolldb::topology

@@ -42,11 +42,12 @@ void PlacementChoice::add_options(CLI::App& command) {
                      "versions 0.3 and 0.4 can use");
   command.add_option("--whole", whole,
                      "All databases whose keys change together as in one Redis, such as 0-15, 0,3 or none; "
-                     "this cannot change (default: 1-15)");
+                     "this cannot change (default: 1-15, or 0-15 if stretched)");
   command
       .add_option("--partitions", partitions,
                   "The number of partitions, which cannot change (default: " +
-                      std::to_string(kPlacementOfNewClusters.partitions) + ")")
+                      std::to_string(kPlacementOfNewClusters.partitions) + ", or " +
+                      std::to_string(kPlacementOfStretchedClusters.partitions) + " if stretched)")
       ->check(CLI::Range(uint32_t{1}, kSlots));
 }
 

@@ -15,6 +15,7 @@ namespace atolldb::tools {
 
 // docs/operations/sizing.md gives the reasons for the number of partitions.
 inline constexpr Placement kPlacementOfNewClusters{{}, 256, true, kUsualWholeDatabases};
+inline constexpr Placement kPlacementOfStretchedClusters{{}, 16, true, UINT16_MAX};
 
 // An empty text or a 0 means that the option was not given.
 struct PlacementChoice {

@@ -59,10 +59,6 @@ void say(const Globals& globals, const nlohmann::json& machine, const std::strin
 Status stretch(DevSpec& spec, const DevOptions& options) {
   if (!spec.placement.by_slots)
     return {Errc::invalid, "found --placement hash with --stretched, expected slots"};
-  if (options.placement.whole.empty()) spec.placement.whole_databases = topology::kAllDatabases;
-  // A whole database occupies one partition, so further partitions would stay empty.
-  if (options.placement.partitions == 0 && spec.placement.whole_databases == topology::kAllDatabases)
-    spec.placement.partitions = kDatabases;
   spec.regions = split_names(options.sites);
   spec.site_nodes.assign(spec.regions.size(), options.nodes.empty() ? 1 : options.nodes.front());
   if (options.nodes.size() > 1) spec.site_nodes = options.nodes;
@@ -76,7 +72,8 @@ Result<DevSpec> spec_from(const DevOptions& options) {
     return {Errc::invalid, "found several numbers in --nodes, expected them only with --stretched"};
   const auto delay = parse_delay(options.wan_delay);
   if (!delay) return delay.error();
-  const auto placement = options.placement.applied_to();
+  const auto placement = options.placement.applied_to(options.sites.empty() ? kPlacementOfNewClusters
+                                                                            : kPlacementOfStretchedClusters);
   if (!placement) return placement.error();
   DevSpec spec{split_names(options.regions),
                options.nodes.empty() ? DevSpec().nodes : options.nodes.front(),
@@ -362,10 +359,9 @@ void add_up(CLI::App& dev, Globals& globals, const Options& options) {
       command.add_option("--regions", options->regions, "The names of the regions, separated by commas")
           ->capture_default_str();
   command
-      .add_option(
-          "--stretched", options->sites,
-          "Stretch one linearizable region over these sites, with 16 partitions and all databases whole; the "
-          "first site is the home, and the second of only two sites just forwards requests")
+      .add_option("--stretched", options->sites,
+                  "Stretch one linearizable region over these sites; the first site is the home, and the "
+                  "second of only two sites just forwards requests")
       ->type_name("SITES")
       ->excludes(options->regions_given);
   options->nodes_given = command
