@@ -1,6 +1,7 @@
 # Alert rules for Prometheus; docs/operations/troubleshooting.md#alerts explains each rule. The packages install the manual in
 # /usr/share/doc/atoll-server.
 # critical: clients see errors, or one more fault can lose data. warning: handle the alert the same day.
+# info: the state is normal for some applications.
 groups:
 - name: atoll
   rules:
@@ -190,6 +191,23 @@ groups:
       summary: 'Node {{ $labels.instance }} rejects {{ $value | humanize }} requests per second with BUSY'
       action: 'Reduce the load, spread the clients over all nodes of the region, or add nodes. See
         docs/operations/troubleshooting.md#atollbusy.'
+
+  # The label `key` is empty unless the user of Prometheus may read the key.
+  - alert: AtollRaces
+    expr: atoll_recent_races > 0
+    labels: {severity: warning}
+    annotations:
+      summary: 'Regions have duplicated a {{ $labels.kind }} of the key "{{ $labels.key }}"'
+      action: 'Use the key in one region, or move it to a stretched cluster (docs/operations/stretched.md). See
+        docs/operations/troubleshooting.md#atollraces.'
+
+  - alert: AtollConflictsOpen
+    expr: atoll_conflicts_open > 0 and sum without (state, type, regions) (increase(atoll_conflicts_total[1h])) > 0
+    for: 15m
+    labels: {severity: info}
+    annotations:
+      summary: 'Node {{ $labels.instance }} has {{ $value }} open conflicts'
+      action: 'Review them with `atoll conflicts`. See docs/operations/troubleshooting.md#atollconflictsopen.'
 
   - alert: AtollCertificateEnds
     expr: atoll_certificate_ends_seconds > 0 and atoll_certificate_ends_seconds - time() < 14 * 86400

@@ -20,6 +20,7 @@ region_tests = {
   'backups in one thread': ['backup', 'change_pages', 'partial_expiry'],
   'scripts in one thread': ['script_groups', 'scripts'],
   'transactions in one thread': ['lone_commands', 'set_moves', 'transaction_keys', 'transaction_limits', 'transaction_sizes', 'transactions'],
+  'races in one thread': ['races'],
 }
 region_test_files = []
 foreach name, files : region_tests

@@ -6,6 +6,9 @@ tests:
   interval: 30s
   input_series:
   - {series: 'up{job="atoll",instance="well"}', values: '1x240'}
+  - {series: 'atoll_recent_races{instance="well"}', values: '0x240'}
+  - {series: 'atoll_conflicts_open{instance="well"}', values: '3x240'}  # These conflicts are old.
+  - {series: 'atoll_conflicts_total{instance="well",state="open"}', values: '3x240'}
   - {series: 'atoll_ready{instance="well"}', values: '1x240'}
   - {series: 'atoll_disk_full{instance="well"}', values: '0x240'}
   - {series: 'atoll_has_reserve{instance="well"}', values: '1 0 1x238'}  # a checkpoint
@@ -70,6 +73,9 @@ tests:
   - {series: 'atoll_partitions_lacking{instance="AtollUpdatesMissing"}', values: '1x90'}
   - {series: 'atoll_differences_found_total{instance="AtollDifferencesFound"}', values: '0 1x89'}
   - {series: 'atoll_requests_total{instance="AtollUnknownOutcomes",outcome="unknown"}', values: '0+1x90'}
+  - {series: 'atoll_recent_races{instance="AtollRaces",kind="pop",key="jobs"}', values: '0 1x89'}
+  - {series: 'atoll_conflicts_open{instance="AtollConflictsOpen"}', values: '0 1x89'}
+  - {series: 'atoll_conflicts_total{instance="AtollConflictsOpen",state="open"}', values: '0 1x89'}
   - {series: 'atoll_busy_total{instance="AtollBusy"}', values: '0+1x90'}
   - {series: 'atoll_certificate_ends_seconds{instance="AtollCertificateEnds"}', values: '90000x90'}
   - {series: 'atoll_backup_last_success_timestamp_seconds{instance="AtollBackupOverdue"}', values: '60x90'}
@@ -110,6 +116,8 @@ tests:
     - {value: 1, labels: '{alertname="AtollUpdatesMissing",instance="AtollUpdatesMissing"}'}
     - {value: 1, labels: '{alertname="AtollDifferencesFound",instance="AtollDifferencesFound"}'}
     - {value: 1, labels: '{alertname="AtollUnknownOutcomes",instance="AtollUnknownOutcomes"}'}
+    - {value: 1, labels: '{alertname="AtollRaces",instance="AtollRaces"}'}
+    - {value: 1, labels: '{alertname="AtollConflictsOpen",instance="AtollConflictsOpen"}'}
     - {value: 1, labels: '{alertname="AtollBusy",instance="AtollBusy"}'}
     - {value: 1, labels: '{alertname="AtollCertificateEnds",instance="AtollCertificateEnds"}'}
     - {value: 1, labels: '{alertname="AtollBackupNotFollowing",instance="AtollBackupNotFollowing"}'}
