@@ -59,6 +59,7 @@ class Parser {
     for (const Section& section : document_.tables("region")) read_region(section);
     for (const Section& section : document_.tables("node")) read_node(section);
     for (const Section& section : document_.tables("link")) read_link(section);
+    if (topology_.regions.size() > 1) check_sites();  // A second region is wrong, however many nodes it has.
     check_replicas();
     check_sites();
     std::ranges::sort(topology_.nodes, {}, &Node::number);

@@ -72,6 +72,20 @@ std::string find_short_ring(const Topology& file, const OutNodes& out) {
   return {};
 }
 
+// A new node at the forwarding site of a fixed home forwards too. Otherwise, it would draw replicas there.
+OutNodes with_new_forwarders(const Revision& now, const Topology& file, OutNodes out) {
+  if (!file.is_stretched() || sites_in_ring(now.ring_file()).size() > 1) return out;
+  const std::string home = sites_in_ring(now.ring_file()).front();
+  std::vector<std::string> sites;
+  for (const OutNode& one : now.out)
+    if (one.by_hand) sites.push_back(now.file.find(one.node)->zone);
+  const Topology known = now.with_leaving();
+  for (const Node& node : file.nodes)
+    if (known.find(node.number) == nullptr && node.zone != home && std::ranges::count(sites, node.zone) > 0)
+      out.push_back({node.number, true});
+  return out;
+}
+
 void end_change(Revision& revision) {
   revision.base = revision.change;
   revision.other = {};
@@ -164,11 +178,11 @@ Result<Revision> next_revision_with(const Revision& now, const Topology& file, c
   if (!next.moves()) next.bytes_per_second = kNoMoveLimit;  // An operator's limit ends with its change.
   ++next.number;
   if (std::string why = never_changes(now, *placed); !why.empty()) return refuse(std::move(why));
-  if (std::string why = find_short_ring(*placed, out); !why.empty()) return refuse(std::move(why));
+  next.out = with_new_forwarders(now, *placed, out);
+  if (std::string why = find_short_ring(*placed, next.out); !why.empty()) return refuse(std::move(why));
   auto stepped = step_regions(next, std::move(*placed), dead);
   if (!stepped) return stepped.error();
   next.file = std::move(*stepped);
-  next.out = out;
   if (regions_that_move(now.ring_file(), next.ring_file()).empty()) {
     note_left(now, next);
     return next;

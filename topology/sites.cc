@@ -15,6 +15,15 @@ std::vector<std::string> sites_of(const Topology& topology) {
   return sites;
 }
 
+std::vector<std::string> sites_in_ring(const Topology& topology) {
+  std::vector<std::string> sites = sites_of(topology);
+  std::erase_if(sites, [&](const std::string& site) {
+    return std::ranges::none_of(topology.regions.front().nodes,
+                                [&](NodeNumber node) { return topology.find(node)->zone == site; });
+  });
+  return sites;
+}
+
 std::optional<SiteMistake> find_site_mistake(const Topology& topology) {
   const auto region = std::ranges::find_if(topology.regions, &Region::stretched);
   if (region == topology.regions.end()) return std::nullopt;

@@ -19,6 +19,8 @@ inline constexpr const char* kWhyOneRegion =
 
 // Returns the zones of the nodes, in the order of the nodes' numbers.
 std::vector<std::string> sites_of(const Topology& topology);
+// Returns the sites that have nodes in the ring of a stretched cluster. Pass Revision::ring_file().
+std::vector<std::string> sites_in_ring(const Topology& topology);
 
 struct SiteMistake {
   std::string key;  // The setting that is wrong, or "region" if there are several regions.

@@ -79,6 +79,13 @@ inline Topology one_region(std::string_view zones, uint32_t n, uint64_t seed = 7
   return topology;
 }
 
+inline Topology stretched_over(std::string_view sites, uint32_t n) {
+  Topology topology = one_region(sites, n);
+  topology.regions[0].stretched = true;
+  topology.regions[0].r = topology.regions[0].w = n / 2 + 1;
+  return topology;
+}
+
 // Regions of one node each, named by letters ("abd"). The node of region "a" has the number 1, and so on.
 inline Topology small_regions(std::string_view names) {
   Topology topology;

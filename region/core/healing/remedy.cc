@@ -8,6 +8,7 @@
 #include "topology/known_nodes.h"
 #include "topology/ring.h"
 #include "topology/ring_needs.h"
+#include "topology/sites.h"
 
 namespace atolldb::region {
 namespace {
@@ -175,10 +176,24 @@ class Doctor {
       return Obstacle{"too_few_nodes", "the region needs n = " + std::to_string(home_.n) +
                                            " other nodes for its partitions. Start or replace the node"};
     const std::string by_hand = ". Start the nodes, or use `atoll node out`";
-    if (3 * out > home_.nodes.size() && !canary(Canary::out_beyond_a_third))
+    // The forwarding nodes of a fixed home do not count.
+    const auto forwarding = static_cast<size_t>(
+        home_.stretched ? std::ranges::count_if(now_.out, &topology::OutNode::by_hand) : 0);
+    if (3 * (out - forwarding) > home_.nodes.size() - forwarding && !canary(Canary::out_beyond_a_third))
       return Obstacle{"too_many_out", "more than a third of the region would be out" + by_hand};
     if (const std::string& zone = now_.file.find(node)->zone; is_zone_down(zone))
       return Obstacle{"zone_down", "all nodes of zone " + zone + " are down" + by_hand};
+    return std::nullopt;
+  }
+
+  // If one site held a write quorum, the writes that it acknowledged alone would be lost with that site.
+  std::optional<Obstacle> find_new_vital_site(const topology::OutNodes& out) const {
+    if (!home_.stretched) return std::nullopt;
+    const auto before = topology::find_vital_sites(now_.ring_file());
+    for (const topology::VitalSite& site : topology::find_vital_sites(without_out(now_.file, out)))
+      if (std::ranges::count(before, site) == 0)
+        return Obstacle{"vital_site", "the cluster would not survive the loss of site " + site.name +
+                                          ". Start or replace the node"};
     return std::nullopt;
   }
 
@@ -209,6 +224,7 @@ class Doctor {
     if (std::erase_if(out, [node](const topology::OutNode& one) { return one.node == node; }) == 0) {
       if (const auto limit = find_limit(node)) return wait(node, *limit);
       out.push_back({node, false});
+      if (const auto vital = find_new_vital_site(out)) return wait(node, *vital);
     }
     const auto obstacle = find_obstacle(out);
     return obstacle ? wait(node, *obstacle) : propose(out);
