@@ -52,6 +52,10 @@ Client::~Client() {
 }
 
 Result<std::unique_ptr<Client>> Client::open(const topology::Topology& topology, const Options& options) {
+  if (topology.is_stretched() && options.retry_unknown_writes)
+    return {
+        Errc::invalid,
+        "a stretched cluster refuses retry_unknown_writes, because a repeated write can take effect twice"};
   CoreConfig config = core_config(options);
   auto key = options.key_file.empty() ? Result<ClientKey>(ClientKey{}) : read_client_key(options.key_file);
   if (!key) return key.error();

@@ -38,6 +38,8 @@ void Core::learn_guarding(Instant now, LinkId link, const region::Response& resp
   if (response.correlation != kGuardingCorrelation && !has_refused_frame) return;
   const bool is_known = response.number >= 0 && response.number <= static_cast<int64_t>(Guarding::all);
   guards = {is_known ? static_cast<Guarding>(response.number) : Guarding::nothing, response.stamp_ms, now};
+  // A stretched cluster with one replica needs no guards, but may have grown before the next write.
+  if (topology_->is_stretched()) guards.guarding = Guarding::all;
   for (uint32_t index = 0; index < links_.size(); ++index) mark_ready(index);
 }
 

@@ -239,6 +239,8 @@ void Node::handle_request(Now now, const ReplyTo& to, Request&& request) {
   hurry();
   if (const Op op = request.op; info_of(op).site == OpSite::node)
     return call_member_handler<OpSite::node>(op, Handlers{*this}, to, std::move(request));
+  // A restored value must not become a late write in a stretched cluster.
+  if (request.op == Op::put_back && state_.topology.is_stretched()) request.op = Op::put_back_conditionally;
   hot_.keys().count(request);
   router_.handle(to, std::move(request));
 }

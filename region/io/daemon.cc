@@ -31,6 +31,10 @@ Refusal start(const DaemonOptions& options, Signals& signals, EventLog& log, Dae
   daemon.descriptors = raise_descriptor_limit();  // before the store opens files
   if (auto refusal = find_settings(options, daemon)) return refusal;
   if (auto refusal = find_self(options, daemon)) return refusal;
+  if (daemon.topology.is_stretched() && !daemon.settings.guard_plain_sets)
+    return {{ExitCode::usage, options.settings_file +
+                                  ": found guard_plain_sets = false in a stretched cluster, expected true, "
+                                  "because a failover can apply an unguarded SET after later writes"}};
   log.write(LogLevel::info,
             "starting" + where(daemon) + " version=" + options.version +
                 " cluster=" + daemon.topology.cluster + " topology=" + daemon.topology.file_digest() +

@@ -3,6 +3,7 @@
 #include "region/request/file_vote.h"
 #include "region/request/request_own_keys.h"
 #include "region/request/request_revision.h"
+#include "region/request/stretched_quorums.h"
 #include "topology/reverts.h"
 
 namespace atolldb::node {
@@ -27,12 +28,26 @@ std::optional<Error> refusal_of_proposal(const region::NodeState& state, BytesVi
       "this `atoll` command is too old to know the change feed, and would turn the feed off: upgrade "
       "the command"};
 }
+
+// The operations of the engine, such as `inspect`, describe one node on purpose. The router guards the writes
+// of the Redis and HTTP ports, and the C++ library guards its own writes (rule 46).
+std::optional<Error> refusal_when_stretched(const topology::Region& home, const region::Request& request) {
+  if (region::info_of(request.op).site == region::OpSite::engine) return std::nullopt;
+  if (auto refusal = region::refusal_of_weak_quorums(request, home.r, home.w)) return refusal;
+  if (request.op != region::Op::set || request.by_user || request.id || region::is_own(request.key))
+    return std::nullopt;
+  return Error{Errc::invalid,
+               "a stretched cluster refuses an unguarded SET, which a failover can apply after later writes: "
+               "use the current client library"};
+}
 }  // namespace
 
 std::optional<Error> refusal_at_node(const region::NodeState& state, const UsersPort& users,
                                      const region::Request& request) {
   if (users.refuses_clients() && !only_asks_for_state(request))
     return Error{Errc::unavailable, users.why_refusing()};
+  if (state.topology.is_stretched())
+    if (auto refusal = refusal_when_stretched(state.home(), request)) return refusal;
   if (request.condition == region::Condition::absent && region::is_own(request.key))
     return refusal_of_proposal(state, request.value);
   if (request.op != region::Op::file || request.args.empty()) return std::nullopt;

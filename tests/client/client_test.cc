@@ -272,6 +272,12 @@ TEST_CASE("client: a call's own deadline instead of the client's", "[client]") {
   CHECK(seen.get_future().get() > region::kDeadlineDefaultMs);
 }
 
+TEST_CASE("client: blind retries in a stretched cluster, are refused", "[client]") {
+  topology::Topology topology = small_cluster(1);
+  topology.regions.front().stretched = true;
+  CHECK(!Client::open(topology, {.region = "eu", .retry_unknown_writes = true}));
+}
+
 TEST_CASE("client: more requests than it may have under way, refused at once", "[client]") {
   const topology::Topology topology = small_cluster(1);
   Options options{.region = "eu"};

@@ -176,9 +176,10 @@ void cluster_replicas(Call& call) {
   call.reply.error("ERR Unknown node " + Bytes(call.words[2].substr(0, 128)));
 }
 
+// Some libraries send READONLY on every connection, so a stretched cluster accepts it and keeps its quorum.
 template <uint8_t kReadQuorum>
 void set_read_quorum(Call& call) {
-  call.session.r = kReadQuorum;
+  call.session.r = call.node.stretched ? uint8_t{0} : kReadQuorum;
   call.reply.ok();
 }
 

@@ -1,5 +1,6 @@
 // The ATOLL.* commands, for features that Redis lacks, such as siblings and quorums.
 
+#include "region/request/stretched_quorums.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/conflicts.h"
 
@@ -58,8 +59,13 @@ void quorum(Call& call) {
   const auto n = std::min<int64_t>(call.node.n, region::kSloppy - 1);
   if (!r || !w || *r < 0 || *w < 0 || *r > n || *w > n)
     return call.reply.error("ERR r and w are numbers from 0 (the topology's) to " + std::to_string(n));
-  call.session.r = static_cast<uint8_t>(*r);
-  call.session.w = static_cast<uint8_t>(*w + (sloppy ? region::kSloppy : 0));
+  const region::Request wanted{.r = static_cast<uint8_t>(*r),
+                               .w = static_cast<uint8_t>(*w + (sloppy ? region::kSloppy : 0))};
+  if (call.node.stretched)
+    if (const auto refusal = region::refusal_of_weak_quorums(wanted, call.node.r, call.node.w))
+      return call.reply.error("ERR " + refusal->message);
+  call.session.r = wanted.r;
+  call.session.w = wanted.w;
   call.reply.ok();
 }
 
