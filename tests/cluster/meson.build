@@ -322,6 +322,10 @@ foreach name : ['backup', 'backup_faults', 'backup_upgrade']
     is_parallel: name != 'backup_upgrade',
     timeout: 1800)
 endforeach
+foreach name, suite : {'ThreeSites': 'cluster', 'TwoSites': 'long'}
+  test('cluster stretched setup ' + name, python, args: [files('stretched_setup_test.py'), name],
+    env: {'ATOLL': atoll_exe.full_path()}, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 900)
+endforeach
 foreach name, suite : {'Joins': 'cluster', 'Faults': 'long'}
   test('cluster join ' + name, python, args: [files('join_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},
     depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: suite != 'long', timeout: 1800)

@@ -55,6 +55,26 @@ class Files(unittest.TestCase):
     def commands(self, *options):
         return re.findall(r"(?m)^  (kubectl .*)", self.done("kubernetes", "shop", *options))
 
+    def test_each_site_of_a_stretched_cluster_is_deployed_like_a_region(self):
+        said = self.done("kubernetes", "shop", "--stretched", "eu,us,ap", "--domain", "{region}.example.com",
+                         "--backup", "1Gi", "--clients", "shop", "--peers", "127.0.0.0/8")
+        self.assertIn("survives the loss of any one site", said)
+        self.assertIn("kubectl --context ap apply -f shop/manifests/ap.secret.yaml", said)
+        objects = self.objects()
+        nodes = objects["StatefulSet", "stretched-us"]["spec"]
+        self.assertEqual((nodes["replicas"], nodes["updateStrategy"]["type"]), (1, "OnDelete"))
+        self.assertIn('name = "sites"\nstretched = true\nhome_zone = "eu"',
+                      objects["ConfigMap", "stretched-us"]["data"]["topology.toml"])
+        self.assertIn({"port": 11000}, objects["NetworkPolicy", "stretched-us"]["spec"]["ingress"][1]["ports"])
+        self.assertNotIn("--region", str(objects["CronJob", "stretched-us-backup"]))
+        self.refused("only one region", "--regions", "eu,us")
+        self.refused("zones are its sites", "--zones", "a,b,c")
+        self.assertIn("adds node stretched-ap-1", self.done("kubernetes", "shop", "--nodes", "2"))
+        self.done("kubernetes", "shop", "--applied")
+        self.assertEqual(self.objects()["StatefulSet", "stretched-us"]["spec"]["replicas"], 2)
+        for outcome in ("Created", "Nothing was changed"):
+            self.assertIn(outcome, self.done("topology", "init", "plain", "--stretched", "eu,us,ap"))
+
     def test_a_second_run_keeps_secrets_and_options(self):
         self.assertIn("has no users", self.done("kubernetes", "shop", "--regions", "eu,us", "--image", "mine:1"))
         before = self.files()

@@ -54,6 +54,17 @@ class Booted(BootedTest):
         self.done("atoll", "del", "greeting")
         self.done("atoll", "restore", "/var/lib/atoll-backup/backups")
 
+    def add_stretched_cluster(self) -> None:
+        chosen = "--topology=/etc/atoll-stretched/topology.toml"
+        self.assertIn(":7500", self.done("atoll", "node", "init", "eu-1", "--stretched", "--address", "127.0.1.1"))
+        self.done("atoll", "set", "greeting", "other", chosen)
+        self.done("sh", "-c", f"atoll node invite us-1 {chosen} | atoll node join 127.0.1.1 --address 127.0.1.2")
+        self.assertEqual(self.done("redis-cli", "-h", "127.0.1.2", "-p", "7500", "get", "greeting"), "other")
+        self.done("atoll", "topology", "home", "us", chosen)
+        self.wait_until(lambda: 'home_zone = "us"' in (self.root / "etc/atoll-stretched/topology.toml").read_text())
+        self.done("systemctl", "start", "atoll-stretched-backup.service")
+        self.done("atoll", "backup", "verify", "/var/lib/atoll-stretched-backup/backups")
+
     def test_a_machine_from_its_first_node_to_the_removed_package(self) -> None:
         # Not configured yet: the unit waits.
         self.done("systemctl", "enable", "--now", UNITS[0])
@@ -67,6 +78,7 @@ class Booted(BootedTest):
         self.wait_for_votes()
 
         self.back_up_and_restore()
+        self.add_stretched_cluster()
 
         # An upgrade restarts nothing, and says what to restart.
         load = self.start("sh", "-c", LOAD)
@@ -98,6 +110,7 @@ class Booted(BootedTest):
 
         self.done("dpkg", "--remove", "atoll-server")
         self.assertEqual(self.show(UNITS[1], "ActiveState"), "inactive")
+        self.assertEqual(self.show("atoll-stretched@us-1", "ActiveState"), "inactive")
         self.assertEqual(self.show("atoll-backup.timer", "ActiveState"), "inactive")
         self.assertTrue((self.root / "var/lib/atoll/eu-2/identity").exists())
 

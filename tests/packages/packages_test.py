@@ -34,10 +34,16 @@ class Parts(unittest.TestCase):
             self.skipTest("found no systemd-analyze")
         with tempfile.TemporaryDirectory() as folder:
             # The programs that the units start are installed with them.
-            units = [shutil.copy(DEBIAN / name, folder)
-                     for name in ("atoll@.service", "atoll-backup.service", "atoll-backup.timer",
-                                  "atoll-topology@.path", "atoll-topology@.service")]
-            self.run_quietly("systemd-analyze", "verify", "--man=no", *units)
+            self.run_quietly(str(DEBIAN / "units"), folder)
+            self.run_quietly("systemd-analyze", "verify", "--man=no", *map(str, Path(folder).iterdir()))
+
+    def test_the_units_of_a_stretched_cluster_share_only_the_programs_and_the_user(self) -> None:
+        with tempfile.TemporaryDirectory() as folder:
+            self.run_quietly(str(DEBIAN / "units"), folder)
+            text = "".join(path.read_text() for path in Path(folder).glob("atoll-stretched*"))
+        self.assertIn("--topology /etc/atoll-stretched/topology.toml", text)
+        text = re.sub(r"(?m)^(#|User|Group|Documentation|InaccessiblePaths).*|/usr/bin/atoll", "", text)
+        self.assertNotRegex(text, r"\batoll\b(?!-stretched)")
 
     def test_needrestart_leaves_nodes_alone(self) -> None:
         asked = "our %nrconf; do $ARGV[0]; print grep { 'atoll@eu-1.service' =~ /$_/ } keys %{$nrconf{override_rc}}"

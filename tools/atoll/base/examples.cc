@@ -87,6 +87,7 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll topology plan", "-t /etc/atoll/topology.toml new.toml"},
     {"atoll topology apply", "-t /etc/atoll/topology.toml new.toml --rate 50"},
     {"atoll topology apply", "--resume"},
+    {"atoll topology home", "us -t /etc/atoll-stretched/topology.toml"},
     {"atoll topology keygen", "--out node.key"},
     {"atoll topology init", "shop --regions eu,us --address '{node}.example.com'"},
     {"atoll kubernetes", "shop --regions eu,us --image registry.example.com/atoll:1"},

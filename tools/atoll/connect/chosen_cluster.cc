@@ -1,5 +1,6 @@
 #include "tools/atoll/connect/chosen_cluster.h"
 
+#include <algorithm>
 #include <cstdlib>
 #include <filesystem>
 #include <iostream>
@@ -32,7 +33,8 @@ ClusterNames given_cluster_names(const Globals& globals) {
 }
 
 std::vector<std::string> existing_default_files() {
-  std::vector<std::string> files{"topology.toml", ".atoll-dev/topology.toml", system_topology_file()};
+  std::vector<std::string> files{"topology.toml", ".atoll-dev/topology.toml"};
+  for (std::string& file : system_topology_files()) files.push_back(std::move(file));
   std::error_code ignored;
   std::erase_if(files, [&](const std::string& file) { return !std::filesystem::exists(file, ignored); });
   return files;
@@ -40,7 +42,9 @@ std::vector<std::string> existing_default_files() {
 
 bool is_system_file(const std::string& file) {
   std::error_code ignored;
-  return std::filesystem::equivalent(file, system_topology_file(), ignored);
+  return std::ranges::any_of(system_topology_files(), [&](const std::string& one) {
+    return std::filesystem::equivalent(file, one, ignored);
+  });
 }
 
 Result<ChosenCluster> choose_context(const std::string& name) {
@@ -76,7 +80,7 @@ Result<ChosenCluster> choose_default() {
   if (!chosen || files.empty()) return chosen;
   const std::string& file = files.front();
   const auto own = load_copy(chosen->file),
-             other = is_system_file(file) ? load_system_topology() : load_copy(file);
+             other = is_system_file(file) ? load_system_topology(file) : load_copy(file);
   if (own && other && is_same_cluster(own->topology, other->topology)) return chosen;
   return {Errc::refused, "which cluster? The current context is " + current + ", but " + file +
                              " does not describe the same cluster. Nothing was done. Pass --context " +
@@ -162,7 +166,7 @@ Result<topology::Topology> load_topology(const Globals& globals) {
     if (file && key_file().empty()) key_file() = find_root_key(*file);
     return file;
   }
-  const auto copy = load_system_topology();
+  const auto copy = load_system_topology(chosen->file);
   if (!copy) return copy.error();
   if (key_file().empty()) key_file() = find_root_key(copy->topology);
   const auto secret_key = secret_key_in(key_file());

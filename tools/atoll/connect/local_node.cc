@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "client/client_key.h"
+#include "tools/atoll/connect/instance.h"
 #include "topology/copies/stamped_file.h"
 
 namespace atolldb::tools {
@@ -14,16 +15,21 @@ namespace {
 
 constexpr uint32_t kRootProbeWithinMs = 2'000;
 
-std::string below_atoll_root(const char* path) {
+std::string below_atoll_root(const std::string& path) {
   const char* root = std::getenv("ATOLL_ROOT");
   return std::string(root == nullptr ? "" : root) + path;
 }
 
-std::vector<std::string> local_data_directories() {
+// With a `topology_file`, this returns only the directories of that file's instance.
+std::vector<std::string> local_data_directories(const std::string& topology_file = {}) {
   std::vector<std::string> found;
   std::error_code ignored;
-  for (const auto& entry : std::filesystem::directory_iterator(below_atoll_root("/var/lib/atoll"), ignored))
-    found.push_back(entry.path());
+  for (const Instance& instance : kInstances)
+    if (topology_file.empty() ||
+        std::filesystem::equivalent(topology_file, below_atoll_root(instance.topology_file()), ignored))
+      for (const auto& entry :
+           std::filesystem::directory_iterator(below_atoll_root(instance.data()), ignored))
+        found.push_back(entry.path());
   std::ranges::sort(found);
   return found;
 }
@@ -47,12 +53,15 @@ bool is_accepted_as_root(const topology::Topology& topology, const topology::Nod
 
 }  // namespace
 
-std::string system_topology_file() { return below_atoll_root("/etc/atoll/topology.toml"); }
+std::vector<std::string> system_topology_files() {
+  return {below_atoll_root(kUsualInstance.topology_file()),
+          below_atoll_root(kStretchedInstance.topology_file())};
+}
 
-Result<TopologyCopy> load_system_topology() {
-  const auto file = topology::load(system_topology_file());
+Result<TopologyCopy> load_system_topology(const std::string& path) {
+  const auto file = topology::load(path);
   std::vector<TopologyCopy> copies;
-  for (const std::string& directory : local_data_directories())
+  for (const std::string& directory : local_data_directories(path))
     if (auto copy = load_copy(directory + "/" + topology::kCurrentTopologyFile);
         copy && (!file || copy->topology.digest == file->digest))
       copies.push_back(std::move(*copy));

@@ -3,16 +3,17 @@
 // directory finds the current topology there, and the node's key, which the cluster accepts as root.
 
 #include <string>
+#include <vector>
 
 #include "tools/atoll/connect/latest_revision.h"
 
 namespace atolldb::tools {
 
-// Returns /etc/atoll/topology.toml, below the directory that ATOLL_ROOT names.
-std::string system_topology_file();
+// Returns the topology file of each Instance, below the directory that ATOLL_ROOT names.
+std::vector<std::string> system_topology_files();
 
-// Returns the latest copy that a node of this machine keeps of that file's cluster, or else the file itself.
-Result<TopologyCopy> load_system_topology();
+// Returns the latest copy that a node of this machine keeps of the file's cluster, or else the file itself.
+Result<TopologyCopy> load_system_topology(const std::string& path);
 
 // Returns the key file of a node of `topology` on this machine, if the cluster accepts that key as root.
 // Otherwise, returns an empty text.

@@ -5,6 +5,7 @@
 
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/connect/dev_layout.h"
+#include "tools/atoll/deploy/site_view.h"
 #include "tools/atoll/setup/dev_files.h"
 #include "tools/atoll/setup/node_files.h"
 #include "topology/format.h"
@@ -28,13 +29,17 @@ std::string stand_in_key(NodeNumber number) {
 }
 
 // The number of replicas follows the number of nodes, unless the operator has chosen another one.
-void resize_region(topology::Topology& cluster, topology::Region& region, size_t size,
-                   const NodeNaming& naming, uint16_t& highest) {
+void adapt_replicas(topology::Region& region, size_t size) {
   if (region.nodes.empty() ||
       (region.n == usual_replicas(region.nodes.size()) && region.n != usual_replicas(size))) {
     region.n = usual_replicas(size);
     region.r = region.w = region.n / 2 + 1;
   }
+}
+
+void resize_region(topology::Topology& cluster, topology::Region& region, size_t size,
+                   const NodeNaming& naming, uint16_t& highest) {
+  adapt_replicas(region, size);
   for (size_t position = size; position < region.nodes.size(); ++position) {
     const std::string name = naming.node(region.name, position).name;
     std::erase_if(cluster.nodes, [&](const topology::Node& node) { return node.name == name; });
@@ -66,6 +71,7 @@ Status ClusterShape::check() const {
 }
 
 bool ClusterShape::is_shape_of(const topology::Topology& cluster) const {
+  if (cluster.is_stretched()) return is_shape_of(sites_as_regions(cluster));
   const auto fits = [this](const topology::Region& region) {
     return (nodes == 0 || region.nodes.size() == nodes) &&
            (regions.empty() || std::ranges::count(regions, region.name) > 0);
@@ -82,7 +88,10 @@ topology::Node NodeNaming::node(const std::string& region, size_t position) cons
 
 Result<topology::Topology> reshape(topology::Topology cluster, const ClusterShape& shape,
                                    const NodeNaming& naming, NodeNumber highest) {
-  const DevSpec usual;
+  DevSpec usual;
+  topology::Region first = cluster.regions.empty() ? topology::Region() : cluster.regions.front();
+  if (first.stretched) usual.nodes = 1;
+  cluster = sites_as_regions(std::move(cluster));
   const size_t size_of_new = cluster.regions.empty() ? usual.nodes : cluster.regions.back().nodes.size();
   for (const std::string& name :
        shape.regions.empty() && cluster.regions.empty() ? usual.regions : shape.regions)
@@ -102,6 +111,12 @@ Result<topology::Topology> reshape(topology::Topology cluster, const ClusterShap
     if (!topology::is_host(node.resp.host))
       return {Errc::invalid, "found the address \"" + node.resp.host + "\" for " + node.name +
                                  ", expected a host name of at most 253 characters"};
+  if (first.stretched) {
+    adapt_replicas(first, cluster.nodes.size());
+    if (shape.stretched && cluster.find_region(first.home_zone) == nullptr)
+      first.home_zone = cluster.region_of(cluster.nodes.front().number);
+    cluster = regions_as_sites(std::move(cluster), std::move(first));
+  }
   return topology::parse(topology::format(cluster), "the new topology");
 }
 
@@ -112,10 +127,12 @@ Result<topology::Topology> plan_cluster(const std::string& name, const ClusterSh
             "found the cluster name \"" + name + "\", expected letters, digits, '-', '_' and '.'"};
   const auto seed = random_hex(sizeof(SipKey));
   if (!seed) return seed.error();
-  const auto placement = shape.placement.applied_to();
+  const auto placement =
+      shape.placement.applied_to(shape.stretched ? kPlacementOfStretchedClusters : kPlacementOfNewClusters);
   if (!placement) return placement.error();
   topology::Topology cluster;
   cluster.cluster = name;
+  if (shape.stretched) cluster.regions.push_back({"sites", {}, 0, 0, 0, {}, true});
   cluster.placement = *placement;
   cluster.first_format = topology::first_format_of_new(*placement);
   cluster.placement.seed = {std::stoull(seed->substr(0, 16), nullptr, 16),

@@ -27,6 +27,7 @@ struct ClusterShape {
   std::vector<std::string> regions;
   uint32_t nodes = 0;  // in each region
   PlacementChoice placement;
+  bool stretched = false;  // `regions` names the sites of a stretched cluster.
 
   // Errc::invalid names the wrong option.
   Status check() const;

@@ -8,6 +8,7 @@
 #include "tools/atoll/deploy/kubernetes_files.h"
 #include "tools/atoll/deploy/kubernetes_steps.h"
 #include "tools/atoll/deploy/kubernetes_zones.h"
+#include "tools/atoll/deploy/site_view.h"
 #include "tools/atoll/setup/dev_files.h"
 #include "topology/change.h"
 #include "topology/format.h"
@@ -24,7 +25,8 @@ bool is_there(const std::string& path) {
 
 std::string summary_of(const topology::Topology& cluster) {
   std::string regions;
-  for (const topology::Region& region : cluster.regions)
+  const topology::Topology view = sites_as_regions(cluster);
+  for (const topology::Region& region : view.regions)
     regions += (regions.empty() ? "" : ", ") + region.name + " (" + std::to_string(region.nodes.size()) +
                (region.nodes.size() == 1 ? " node)" : " nodes)");
   return "cluster " + cluster.cluster + " with " + regions;
@@ -35,6 +37,13 @@ Result<std::optional<topology::Topology>> load_requested(const ClusterFolder& fo
   if (const Status valid = request.shape.check(); !valid) return valid.error();
   auto known = folder.load();
   if (!known || !*known) return known;
+  if (!request.shape.regions.empty() && request.shape.stretched != (*known)->is_stretched())
+    return {
+        Errc::refused,
+        folder.dir() +
+            (request.shape.stretched
+                 ? " holds a cluster that is not stretched, which cannot change; choose another folder"
+                 : " holds a stretched cluster, which has only one region; name its sites with --stretched")};
   if (const Status same = request.shape.placement.check_same((*known)->placement, folder.dir()); !same)
     return same.error();
   if (request.cluster.empty() || request.cluster == (*known)->cluster) return known;
@@ -229,7 +238,7 @@ Result<std::string> init_cluster_folder(const DeployRequest& request) {
   if (*known) {
     const topology::Topology& cluster = **known;
     const std::string holds = folder.dir() + " already holds " + summary_of(cluster);
-    const topology::Node first = naming.node(cluster.regions.front().name, 0);
+    const topology::Node first = naming.node(sites_as_regions(cluster).regions.front().name, 0);
     const topology::Node* found = cluster.find(first.name);
     if (request.shape.is_shape_of(cluster) &&
         (request.address.empty() || (found != nullptr && found->resp.host == first.resp.host)))
@@ -256,8 +265,10 @@ Result<std::string> update_kubernetes_folder(const DeployRequest& request) {
   const ClusterFolder folder(request.dir);
   auto known = load_requested(folder, request);
   if (!known) return known.error();
-  const auto kept = kept_options(folder);
+  auto kept = kept_options(folder);
   if (!kept) return kept.error();
+  // Kubernetes would update the StatefulSets of all sites at the same time.
+  if (request.shape.stretched && !*known) kept->updates = "manual";
   auto options = choose_options(*kept, request);
   if (!options) return options.error();
   const auto zones = parse_zone_lists(request.zones);

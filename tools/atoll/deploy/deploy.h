@@ -20,7 +20,9 @@ struct DeployRequest {
   std::vector<std::string> zones;
   bool applied = false, recreate = false;
 
-  std::string name_of_new_cluster() const { return cluster.empty() ? "atoll" : cluster; }
+  std::string name_of_new_cluster() const {
+    return !cluster.empty() ? cluster : shape.stretched ? "stretched" : "atoll";
+  }
 };
 
 Result<std::string> init_cluster_folder(const DeployRequest& request);

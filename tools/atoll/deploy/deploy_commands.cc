@@ -25,7 +25,17 @@ DeployRequest& add_deploy_options(CLI::App& command, const std::string& name, De
   command.add_option_function<std::string>(
       "--regions", [request](const std::string& names) { request->shape.regions = split_names(names); },
       "Names of all regions, separated by commas (default: eu,us,ap)");
-  command.add_option("--nodes", request->shape.nodes, "Nodes in each region (default: 3)")
+  command
+      .add_option_function<std::string>(
+          "--stretched",
+          [request](const std::string& names) {
+            request->shape.regions = split_names(names);
+            request->shape.stretched = true;
+          },
+          "Names of all sites of a stretched cluster, which are deployed like regions")
+      ->excludes("--regions");
+  command
+      .add_option("--nodes", request->shape.nodes, "Nodes in each region (default: 3) or site (default: 1)")
       ->check(CLI::Range(uint32_t{1}, kDevNodesMax));
   request->shape.placement.add_options(command);
   command.callback([&globals, request, name, action] {
@@ -68,7 +78,7 @@ void register_deploy(CLI::App& app, Globals& globals) {
   command
       ->add_flag("--applied", request.applied,
                  "The cluster has applied the pending change: make topology.next.toml the current file")
-      ->excludes("--regions", "--nodes", "--zones");
+      ->excludes("--regions", "--stretched", "--nodes", "--zones");
 }
 
 }  // namespace atolldb::tools

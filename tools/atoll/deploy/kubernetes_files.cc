@@ -10,6 +10,7 @@
 #include "region/io/security/access_rules.h"
 #include "region/io/security/certificate.h"
 #include "tools/atoll/base/words.h"
+#include "tools/atoll/deploy/site_view.h"
 #include "tools/atoll/setup/dev_files.h"
 #include "topology/format.h"
 
@@ -136,7 +137,8 @@ Status add_users(const ClusterFolder& folder, const KubernetesOptions& options, 
 Status check_protection(const ClusterFolder& folder, const KubernetesCluster& cluster,
                         const SharedFiles& shared) {
   if (cluster.options.allows_unprotected) return ok();
-  for (const topology::Region& region : cluster.current.regions) {
+  const topology::Topology view = sites_as_regions(cluster.current);
+  for (const topology::Region& region : view.regions) {
     const std::string secret = read_whole(folder.file("manifests/" + region.name + ".secret.yaml"));
     for (const auto& [name, is_kept] : {std::pair(std::string("access.toml"), shared.has_users()),
                                         std::pair(std::string("tls.pem"), shared.has_tls())})
@@ -222,24 +224,29 @@ Result<std::vector<RegionObjects>> collect_regions(const ClusterFolder& folder,
                                                    const SharedFiles& shared) {
   MountedFiles config{{"atolld.toml", shared.settings},
                       {"topology.toml", topology::format_to_edit(cluster.current)}};
-  std::vector<const topology::Topology*> files{&cluster.current};
+  std::vector<topology::Topology> files{sites_as_regions(cluster.current)};
   if (cluster.next) {
     config[kNextTopology] = topology::format_to_edit(*cluster.next);
-    files.push_back(&*cluster.next);
+    files.push_back(sites_as_regions(*cluster.next));
   }
   std::vector<RegionObjects> regions;
-  for (const topology::Topology* file : files)
-    for (const topology::Region& region : file->regions) {
+  for (const topology::Topology& file : files)
+    for (const topology::Region& region : file.regions) {
       auto objects = std::ranges::find(regions, region.name, &RegionObjects::region);
       if (objects == regions.end())
-        objects = regions.insert(
-            objects,
-            {file->cluster, region.name, {}, shared.has_tls(), config, shared.secrets, shared.backup_key});
+        objects = regions.insert(objects, {file.cluster,
+                                           region.name,
+                                           {},
+                                           shared.has_tls(),
+                                           config,
+                                           shared.secrets,
+                                           shared.backup_key,
+                                           cluster.current.is_stretched()});
       objects->pods.resize(std::max(objects->pods.size(), region.nodes.size()));
       for (size_t ordinal = 0; ordinal < region.nodes.size(); ++ordinal) {
-        const std::string name = cluster.options.naming(file->cluster).node(region.name, ordinal).name;
-        const topology::Node& node = *file->find(name);
-        objects->pods[ordinal] = {name, node.http.host, node.zone};
+        const std::string name = cluster.options.naming(file.cluster).node(region.name, ordinal).name;
+        const topology::Node& node = *file.find(name);
+        objects->pods[ordinal] = {name, node.http.host, objects->is_site ? region.name : node.zone};
         auto key = read_key_of(folder, cluster, name);
         if (!key) return key.error();
         objects->secrets[name + ".key"] = *std::move(key);

@@ -188,7 +188,7 @@ constexpr std::string_view kAnchorAffinity = R"(
 constexpr std::string_view kScrapeTemplate =
     R"(# Name this file under scrape_config_files in prometheus.yml, or copy the job into that file.
 scrape_configs:
-  - job_name: atoll@ACCESS@
+  - job_name: @JOB@@ACCESS@
     # Unlike discovered pods, a fixed list keeps a missing pod visible to the alert AtollNodeDown.
     static_configs:
       - targets:@TARGETS@
@@ -231,6 +231,7 @@ Placeholders shared_placeholders(const RegionObjects& objects, const KubernetesO
           {"CLUSTER", yaml_string(objects.cluster)},
           {"NAMESPACE", yaml_string(options.name_space)},
           {"LABELS", labels_of(objects, "atoll")},
+          {"PEER_PORT", objects.is_site ? "11000" : "9000"},
           {"IMAGE", yaml_string(options.image)},
           {"ZONE_LABEL", yaml_string(options.zone_label)},
           {"POD_SECURITY", kPodSecurity},
@@ -300,7 +301,13 @@ std::string scrape_configuration(const std::vector<RegionObjects>& regions, bool
   if (has_users) access += "\n    basic_auth: {username: prometheus, password_file: atoll-password}";
   for (const RegionObjects& objects : regions)
     for (const PodPlace& pod : objects.pods) targets += "\n          - " + pod.host + ":8000";
-  return std::string(kManifestMark) + fill_in(kScrapeTemplate, {{"ACCESS", access}, {"TARGETS", targets}});
+  // Prometheus refuses two jobs with one name, and the alerts expect the label job="atoll".
+  const bool is_stretched = regions.front().is_site;
+  if (is_stretched) targets += "\n        labels: {job: atoll}";
+  return std::string(kManifestMark) +
+         fill_in(
+             kScrapeTemplate,
+             {{"JOB", is_stretched ? "atoll-stretched" : "atoll"}, {"ACCESS", access}, {"TARGETS", targets}});
 }
 
 }  // namespace atolldb::tools

@@ -34,6 +34,7 @@ struct RegionObjects {
   bool uses_tls = false;
   MountedFiles config, secrets;
   std::string backup_key;  // empty unless the cluster has users and backups
+  bool is_site = false;    // `region` names a site of a stretched cluster.
 
   std::string name() const { return cluster + "-" + region; }
   // Whether each pod is kept in the zone that the topology gives its node.

@@ -10,6 +10,7 @@
 
 #include "tools/atoll/base/backup_key.h"
 #include "tools/atoll/connect/dev_layout.h"
+#include "tools/atoll/deploy/site_view.h"
 #include "tools/atoll/setup/dev_files.h"
 #include "topology/names.h"
 
@@ -146,6 +147,7 @@ NodeNaming KubernetesOptions::naming(const std::string& cluster) const {
 }
 
 Status KubernetesOptions::check_nodes(const topology::Topology& cluster) const {
+  if (cluster.is_stretched()) return check_nodes(sites_as_regions(cluster));
   for (const topology::Region& region : cluster.regions) {
     const std::string set = cluster.cluster + "-" + region.name;
     if (!is_dns_label(set) || set.size() > kStatefulSetBytesMax || set.front() < 'a' ||

@@ -4,6 +4,8 @@
 
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/deploy/kubernetes_zones.h"
+#include "tools/atoll/deploy/site_view.h"
+#include "tools/atoll/topology/survival.h"
 #include "topology/change.h"
 
 namespace atolldb::tools {
@@ -12,7 +14,10 @@ namespace {
 class KubectlSteps {
  public:
   KubectlSteps(const ClusterFolder& folder, const KubernetesCluster& cluster, const SharedFiles& shared)
-      : folder_(folder), cluster_(cluster), options_(cluster.options), shared_(shared) {}
+      : folder_(folder),
+        cluster_{cluster.options, sites_as_regions(cluster.current), sites_as_regions(cluster.target())},
+        options_(cluster.options),
+        shared_(shared) {}
 
   std::string start() const {
     std::string text = "\nTo start the cluster:\n";
@@ -25,10 +30,10 @@ class KubectlSteps {
 
   std::string update() const { return "\nTo update the cluster:\n" + apply({&cluster_.current}); }
 
-  std::string change() const {
+  std::string change(const topology::Change& pending) const {
     const topology::Topology &current = cluster_.current, &next = cluster_.target();
     std::string text = "\nThis change is pending:\n";
-    for (const std::string& line : topology::change_of(current, next).done) text += "  " + line + "\n";
+    for (const std::string& line : pending.done) text += "  " + line + "\n";
     return text +
            "\nTo carry it out, run these commands in order. Pods see the new file after about a minute.\n" +
            apply({&current, &next}) +
@@ -146,10 +151,22 @@ class KubectlSteps {
   }
 
   const ClusterFolder& folder_;
-  const KubernetesCluster& cluster_;
+  const KubernetesCluster cluster_;  // Its sites appear as regions.
   const KubernetesOptions& options_;
   const SharedFiles& shared_;
 };
+
+std::string site_warnings(const KubernetesCluster& cluster) {
+  std::string text;
+  if (!cluster.options.has_separate_clusters() && cluster.options.zone_label == kOptionOff)
+    text =
+        "The pods are not tied to their sites. Pass --domain with {region}, or a --zone-label whose values "
+        "are the sites.\n";
+  else
+    for (const std::string& line : describe_survival(cluster.target()))
+      text += "With all nodes in the ring, " + line + ".\n";
+  return text + "Kubernetes guards each site separately, so update or drain only one site at a time.\n";
+}
 
 }  // namespace
 
@@ -160,9 +177,12 @@ std::string kubernetes_warnings(const KubernetesCluster& cluster, const SharedFi
     text +=
         "The cluster has no users, so every pod that reaches it can read and delete all data: see "
         "docs/operations/kubernetes.md#users-and-tls\n";
-  for (const topology::Region& region : cluster.target().regions)
-    if (const std::string weakness = weakness_of(cluster.target(), region, options); !weakness.empty())
-      text += weakness + "\n";
+  if (cluster.current.is_stretched())
+    text += site_warnings(cluster);
+  else
+    for (const topology::Region& region : cluster.target().regions)
+      if (const std::string weakness = weakness_of(cluster.target(), region, options); !weakness.empty())
+        text += weakness + "\n";
   if (options.allows_unprotected)
     text +=
         "The pods may serve with less protection than the cluster had. When all pods have been replaced, run "
@@ -195,7 +215,8 @@ std::string kubernetes_steps(const ClusterFolder& folder, const KubernetesCluste
            steps.start();
   return steps.wait_for_guard(news.manifests) +
          (news.has_other_volumes ? steps.recreate(news.has_larger_volumes) : "") +
-         (cluster.next ? steps.change() : steps.update()) + steps.remove(news.manifests);
+         (cluster.next ? steps.change(topology::change_of(cluster.current, *cluster.next)) : steps.update()) +
+         steps.remove(news.manifests);
 }
 
 }  // namespace atolldb::tools

@@ -61,6 +61,10 @@ Result<ZoneLists> parse_zone_lists(const std::vector<std::string>& values) {
 
 Status assign_zones(topology::Topology& cluster, const ZoneLists& lists, const KubernetesOptions& options,
                     NodeNumber highest) {
+  if (cluster.is_stretched())
+    return lists.empty()
+               ? ok()
+               : Status(Errc::invalid, "found --zones for a stretched cluster, whose zones are its sites");
   for (const auto& [name, zones] : lists)
     if (!name.empty() && cluster.find_region(name) == nullptr)
       return {Errc::invalid,

@@ -95,7 +95,8 @@ std::string backup_objects(const RegionObjects& objects, const KubernetesOptions
                ".backup, defaultMode: 288}");
   std::string encryption;
   for (const std::string& key : entries_of(options.backup_recipients)) encryption += ", --encrypt-to, " + key;
-  values["COMMAND"] = "[atoll, backup, --to, /backups/atoll, --region, " + yaml_string(objects.region) +
+  values["COMMAND"] = "[atoll, backup, --to, /backups/atoll" +
+                      (objects.is_site ? "" : ", --region, " + yaml_string(objects.region)) +
                       ", --keep, 14d" + encryption + "]";
   values["BACKUP_POD"] = fill_in(kBackupPodTemplate, values);
   values["COMMAND"] = R"([sleep, "2147483647"])";

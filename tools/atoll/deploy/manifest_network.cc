@@ -30,7 +30,7 @@ spec:
         - podSelector:
             matchLabels: {app.kubernetes.io/instance: @CLUSTER@}
             matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [atoll, atoll-backup]}]@PEERS@
-      ports: [{port: 8000}, {port: 9000}, {port: 10000}, {port: 12000}]
+      ports: [{port: 8000}, {port: @PEER_PORT@}, {port: 10000}, {port: 12000}]
     # Applications and monitoring.
     - from:@CLIENTS@
       ports: [{port: 7000}, {port: 8000}, {port: 10000}, {port: 12000}, {port: 13000}]

@@ -10,8 +10,10 @@
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/connect/first_contact.h"
+#include "tools/atoll/setup/node_service.h"
 #include "tools/atoll/topology/topology_agreement.h"
 #include "topology/joining/invitations.h"
+#include "topology/sites.h"
 
 namespace atolldb::tools {
 namespace {
@@ -21,8 +23,19 @@ using topology::Revision;
 
 constexpr Duration kInviteWithin = Duration::seconds(20), kInviteAgainAfter = Duration::millis(300);
 
-// Returns "eu" for "eu-4".
-std::string stem_of(const std::string& name) { return name.substr(0, name.rfind('-')); }
+// A name gives the site only if the names of all members do, because a wrong site would misplace replicas.
+Result<Invitation> at_its_site(const topology::Topology& file, const InviteOptions& options,
+                               Invitation invitation) {
+  invitation.region = file.regions.front().name;
+  if (!options.new_regions.empty() || (!options.region.empty() && options.region != invitation.region))
+    return {Errc::invalid, std::string(topology::kWhyOneRegion) + ". Name the node's site with --zone"};
+  if (!invitation.zone.empty()) return invitation;
+  invitation.zone = stem_of(invitation.name);
+  const auto is_named_by_site = [](const topology::Node& node) { return stem_of(node.name) == node.zone; };
+  if (invitation.zone != invitation.name && std::ranges::all_of(file.nodes, is_named_by_site))
+    return invitation;
+  return {Errc::invalid, "a stretched cluster needs the site of " + invitation.name + ": pass --zone SITE"};
+}
 
 // A new region has to be named explicitly, so that a typing error cannot found one.
 Result<std::string> region_for(const Revision& now, const InviteOptions& options, const std::string& name) {
@@ -44,6 +57,7 @@ Result<Invitation> invitation_for(const Revision& now, const InviteOptions& opti
                         .replicas = options.replicas,
                         .expires_ms = wall_now_ms() + options.valid_ms};
   if (options.replaces.empty()) {
+    if (now.file.is_stretched()) return at_its_site(now.file, options, std::move(invitation));
     auto region = region_for(now, options, name);
     if (!region) return region.error();
     invitation.region = *std::move(region);
@@ -113,9 +127,10 @@ Result<std::vector<Invited>> invite_nodes(const topology::Topology& known, const
     if (!pair) return pair.error();
     invitation->token_key = region::public_key_of_token(pair->secret_key);
     invitations.push_back(*invitation);
+    const std::string extra = name + (file.is_stretched() ? kStretchedTokenMark : "");
     invited.push_back(
         {*invitation,
-         format_credential({file.cluster, cluster->cluster_key, pair->secret_key, name}, kJoinToken)});
+         format_credential({file.cluster, cluster->cluster_key, pair->secret_key, extra}, kJoinToken)});
   }
   for (const std::string& region : options.new_regions)
     if (std::ranges::count(invitations, region, &Invitation::region) == 0)

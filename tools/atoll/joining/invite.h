@@ -11,6 +11,10 @@
 
 namespace atolldb::tools {
 
+// In the token of a stretched cluster, this follows the node's name. The machine has to choose its folders
+// before it asks the cluster.
+inline constexpr const char* kStretchedTokenMark = " stretched";
+
 struct InviteOptions {
   std::vector<std::string> names;
   std::string region, zone, replaces;

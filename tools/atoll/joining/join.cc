@@ -180,6 +180,8 @@ class Join {
     auto begun = edit_with_retries(cluster_, begin);
     if (!begun) return begun;
     if (is_being_added(*begun) && !await_peers(*begun)) return withdraw(*begun);
+    // A forwarding node holds no partitions, so the cluster does not depend on it.
+    if (begun->is_out(node_.number) && !await_peers(*begun)) return {Errc::unavailable, why_unconnected()};
     auto own = ask_revision(begun->file, {node_.number});
     if (!own) return own;
     if (own->number == 0) return {Errc::unavailable, node_.name + " has not stored the cluster's topology"};
@@ -243,13 +245,16 @@ class Join {
                             "waiting for the other nodes to connect", is_connected);
   }
 
+  std::string why_unconnected() const {
+    return node_.name + " and the other nodes did not connect within " +
+           span_text(options_.connect_within_ms) + ". Check the address " + node_.peer.host +
+           " and the firewall rules for the ports " + std::to_string(node_.peer.port) + " and " +
+           std::to_string(node_.ring.port) + " (docs/operations/ports.md)";
+  }
+
   Error withdraw(const Revision& begun) {
     is_final_ = true;
-    const std::string cause = node_.name + " and the other nodes did not connect within " +
-                              span_text(options_.connect_within_ms) + ". Check the address " +
-                              node_.peer.host + " and the firewall rules for the ports " +
-                              std::to_string(node_.peer.port) + " and " + std::to_string(node_.ring.port) +
-                              " (docs/operations/ports.md)";
+    const std::string cause = why_unconnected();
     progress_.line("no other node answers " + node_.name + "; taking the change back");
     auto now = ask_revision(begun.file);
     if (now && is_being_added(*now))

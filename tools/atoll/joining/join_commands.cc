@@ -14,6 +14,7 @@
 #include "tools/atoll/connect/first_contact.h"
 #include "tools/atoll/joining/invite.h"
 #include "tools/atoll/joining/join.h"
+#include "tools/atoll/topology/survival.h"
 #include "tools/atoll/topology/topology_answers.h"
 #include "topology/joining/invitations.h"
 #include "topology/names.h"
@@ -92,17 +93,21 @@ Status run_invite(const Globals& globals, const InviteCommand& command) {
   return ok();
 }
 
+std::string node_in_token(const Credential& token) {
+  return token.extra.substr(0, token.extra.find(kStretchedTokenMark));
+}
+
 // The line may begin with the node's name, as `atoll node invite` prints it.
 Result<Credential> read_join_token(const std::string& file) {
   const auto line = read_secret_line("Token: ", file);
   if (!line) return line.error();
   const size_t start = line->find(kJoinToken.prefix);
   auto token = parse_credential(line->substr(start == std::string::npos ? 0 : start), kJoinToken);
-  if (!token || topology::is_name(token->extra)) return token;
+  if (!token || topology::is_name(node_in_token(*token))) return token;
   return {Errc::invalid, "the token names no node. Make a new token with `atoll node invite`"};
 }
 
-Status run_join(JoinCommand command) {
+Status run_join(JoinCommand command, const CLI::App& given) {
   const auto contact = parse_node_address(command.contact_text);
   if (!contact) return contact.error();
   if (!command.address.empty() && !topology::is_host(command.address))
@@ -112,7 +117,12 @@ Status run_join(JoinCommand command) {
   if (!token) return token.error();
   command.contact = *contact;
   command.token = *token;
-  command.service.name = token->extra;
+  command.service.name = command.token.extra = node_in_token(*token);
+  if (token->extra.ends_with(kStretchedTokenMark)) {
+    command.service.use_stretched_defaults(given);
+    if (!command.contact_text.ends_with(":" + std::to_string(contact->port)))
+      command.contact = node_at({}, contact->host, kStretchedInstance.base_port).client;
+  }
   std::optional<Progress> progress(stderr);
   const auto now = join_cluster(command, *progress);
   progress.reset();
@@ -125,6 +135,7 @@ Status run_join(JoinCommand command) {
             << " has " << counted(region.nodes.size(), "node") << ", and " << counted(region.n, "replica")
             << " of each key.\n";
   if (region.w == region.n) std::cout << "While one node of this region is down, some writes fail there.\n";
+  for (const std::string& line : describe_survival(now->file, now->out)) std::cout << "Now " << line << ".\n";
   std::cout << "\n";
   command.service.print_ports(*node);
   return ok();
@@ -138,7 +149,9 @@ void register_invite(CLI::App& node, Globals& globals) {
   command.add_option("--new-region", options->new_regions, "Regions that these nodes found, such as us,ap")
       ->delimiter(',')
       ->allow_extra_args(false);
-  command.add_option("--zone", options->zone, "The nodes' rack or availability zone");
+  command.add_option(
+      "--zone", options->zone,
+      "The nodes' rack or availability zone, or their site (in a stretched cluster, eu for eu-4)");
   command
       .add_option("--replace", options->replaces, "Remove this node, dead or alive, when the new node joins")
       ->excludes("--region", "--new-region");
@@ -179,8 +192,8 @@ void register_join(CLI::App& node, Globals& globals) {
       ->allow_extra_args(false);
   add_span_option(command, "--connect-within", options->connect_within_ms,
                   "Undo the join if the other nodes do not connect within this time (default: 60s)");
-  command.callback([&globals, options] {
-    if (const Status done = run_join(*options); !done)
+  command.callback([&globals, options, &command] {
+    if (const Status done = run_join(*options, command); !done)
       globals.exit_status = report("node join", done.error());
   });
 }

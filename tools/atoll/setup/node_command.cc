@@ -29,10 +29,10 @@ constexpr const char* kLoopback = "127.0.0.1";
 constexpr const char* kAnySeed = "00000000000000000000000000000001";
 
 struct InitOptions : NodeService {
-  std::string cluster = "atoll", region, address;
+  std::string cluster = "atoll", region, zone, address;
   uint16_t number = 0;  // 0: the command chooses the node's number
   PlacementChoice placement;
-  bool section = false, no_start = false, users = false, usual_tls = false;
+  bool section = false, no_start = false, users = false, usual_tls = false, stretched = false;
 
   bool wants_tls() const { return usual_tls || !certificate.empty(); }
 };
@@ -85,9 +85,8 @@ void tell_how_to_join(const InitOptions& options, const topology::Topology& know
          "2. Give the node the settings, users file and token.key of the other nodes, and a certificate if "
          "they use TLS.\n   Start the node with --join: "
       << (options.has_unit()
-              ? "put ATOLL_OPTIONS=--join into /etc/default/atoll, and run\n   systemctl enable --now "
-                "atoll@" +
-                    options.name
+              ? "put ATOLL_OPTIONS=--join into /etc/default/" + std::string(options.instance().name) +
+                    ", and run\n   systemctl enable --now " + options.instance().unit(options.name)
               : "\n   " + options.daemon_command() + " --join")
       << "\n3. atoll topology apply " << file << "\n4. Copy the file to the other machines.\n";
   if (region.n < 3)
@@ -117,11 +116,12 @@ int print_section(const InitOptions& options, const topology::Topology* known) {
     return refuse("expected the address of this machine where the other nodes reach it: --address HOST");
   topology::Node node = node_at(options.name, options.address, options.base_port);
   node.number = choose_number(options, known);
+  node.zone = options.zone;
   // Names and addresses are validated before a key is created.
   node.public_key = std::string(topology::kPublicKeyBytes, '0');
   const std::string others =
       known != nullptr ? read_whole(options.topology) + "\n" + region_text + topology::format(region, node)
-                       : cluster_of_one(options.cluster, region.name, kAnySeed, {}, node);
+                       : cluster_of_one(options.cluster, region.name, kAnySeed, {}, node, false);
   if (const auto valid = topology::parse(others, "the topology with this section"); !valid)
     return report("node init", valid.error());
   auto key = keep_node_key(options.files());
@@ -151,6 +151,9 @@ int start_known(const InitOptions& options, const topology::Node& node) {
   if (!options.address.empty() && options.address != node.resp.host)
     return refuse(options.topology + " has " + node.name + " at " + node.resp.host +
                   ". To change the address, see docs/operations/nodes.md#changing-an-address");
+  if (!options.zone.empty() && options.zone != node.zone)
+    return refuse(options.topology + " does not have " + node.name + " in zone " + options.zone +
+                  ". Correct --zone, or change the zone with `atoll topology apply`");
   if (options.number != 0 && options.number != raw(node.number))
     return refuse(options.topology + " gives " + node.name + " the number " +
                   std::to_string(raw(node.number)) + ", and a node's number cannot change");
@@ -201,16 +204,20 @@ int make_cluster(const InitOptions& options) {
                   " is missing: put that file back, or choose another name");
   topology::Node node =
       node_at(options.name, options.address.empty() ? kLoopback : options.address, options.base_port);
+  node.zone = options.zone;
   if (options.number != 0) node.number = NodeNumber{options.number};
   if (const Status free = options.check_ports(node); !free) return report("node init", free.error());
   const auto settings = first_settings(options);
   if (!settings) return report("node init", settings.error());
-  const auto placement = options.placement.applied_to();
+  const auto placement = options.placement.applied_to(options.stretched ? kPlacementOfStretchedClusters
+                                                                        : kPlacementOfNewClusters);
   if (!placement) return report("node init", placement.error());
   const auto seed = random_hex(sizeof(SipKey));
   if (!seed) return report("node init", seed.error());
-  const std::string region = options.region.empty() ? "main" : options.region;
-  const auto text = [&] { return cluster_of_one(options.cluster, region, *seed, *placement, node); };
+  const std::string region = !options.region.empty() ? options.region : options.stretched ? "sites" : "main";
+  const auto text = [&] {
+    return cluster_of_one(options.cluster, region, *seed, *placement, node, options.stretched);
+  };
   // Names and addresses are validated before the first file is created.
   node.public_key = std::string(topology::kPublicKeyBytes, '0');
   if (const auto valid = topology::parse(text(), "the new topology"); !valid)
@@ -248,11 +255,22 @@ int init(const InitOptions& options) {
     return options.section ? print_section(options, nullptr) : make_cluster(options);
   const auto known = topology::load(options.topology);
   if (!known) return report("node init", known.error());
+  if (options.stretched && !known->is_stretched())
+    return refuse(options.topology + " holds a cluster that is not stretched, which cannot change");
   if (const Status same = options.placement.check_same(known->placement, options.topology); !same)
     return report("node init", same.error());
   if (const Status has = check_has_protections(options); !has) return report("node init", has.error());
   const topology::Node* node = known->find(options.name);
   return node == nullptr ? print_section(options, &*known) : start_known(options, *node);
+}
+
+int init_stretched(InitOptions options, const CLI::App& command) {
+  options.use_stretched_defaults(command);
+  if (command.count("--cluster") == 0) options.cluster = "stretched";
+  if (options.zone.empty() && (command.count("NAME") == 0 || stem_of(options.name) == options.name))
+    return refuse("a stretched cluster needs the node's site: name the node like eu-1, or pass --zone SITE");
+  if (options.zone.empty()) options.zone = stem_of(options.name);
+  return init(options);
 }
 
 }  // namespace
@@ -278,6 +296,11 @@ void register_node(CLI::App& app, Globals& globals) {
           "--number", options->number,
           "Number of the node, which no other node may ever have had (default: chosen automatically)")
       ->check(CLI::Range(1, UINT16_MAX));
+  command->add_flag(
+      "--stretched", options->stretched,
+      "Create a stretched cluster, by default in /etc/atoll-stretched and with the base port 7500");
+  command->add_option("--zone", options->zone,
+                      "The node's zone, or its site (with --stretched, eu for a node named eu-1)");
   command->add_flag("--users", options->users,
                     "Require users from the start, and print the credential of the administrator ops");
   command->add_flag(
@@ -291,7 +314,9 @@ void register_node(CLI::App& app, Globals& globals) {
                  "topology file")
       ->excludes("--placement", "--whole", "--partitions", "--users", "--tls", "--tls-certificate");
   command->add_flag("--no-start", options->no_start, "Create the files without starting the node");
-  command->callback([&globals, options] { globals.exit_status = init(*options); });
+  command->callback([&globals, options, command] {
+    globals.exit_status = options->stretched ? init_stretched(*options, *command) : init(*options);
+  });
   register_node_joining(*node, globals);
   register_node_orders(*node, globals);
   register_compact(*node, globals);

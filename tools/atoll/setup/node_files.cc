@@ -113,11 +113,12 @@ std::string region_of_one(const std::string& region) {
 }
 
 std::string cluster_of_one(const std::string& cluster, const std::string& region, const std::string& seed,
-                           const Placement& placement, const topology::Node& node) {
+                           const Placement& placement, const topology::Node& node, bool stretched) {
   return "# Every node and every client of the cluster reads the same file.\n[cluster]\nname = \"" + cluster +
          "\"\nseed = \"" + seed + "\"\n" +
          topology::format_placement(placement, topology::first_format_of_new(placement)) +
-         region_of_one(region) + topology::format(topology::Region{region, {}, 1, 1, 1, {}}, node);
+         region_of_one(region) + (stretched ? "stretched = true\nhome_zone = \"" + node.zone + "\"\n" : "") +
+         topology::format(topology::Region{region, {}, 1, 1, 1, {}}, node);
 }
 
 Status write_new_settings(const NodeFiles& files, const topology::Node& node) {

@@ -64,6 +64,12 @@ void NodeService::add_options(CLI::App& command) {
           ->needs(chain));
 }
 
+void NodeService::use_stretched_defaults(const CLI::App& command) {
+  if (command.count("--topology") == 0) topology = kStretchedInstance.topology_file();
+  if (command.count("--data") == 0) data = kStretchedInstance.data();
+  if (command.count("--base-port") == 0) base_port = kStretchedInstance.base_port;
+}
+
 region::Settings::Tls NodeService::tls(region::Settings::Tls usual) const {
   if (certificate.empty()) return usual;
   return {certificate, certificate_key, usual.oldest};
@@ -98,7 +104,8 @@ Status NodeService::check_ports(const topology::Node& node) const {
 }
 
 bool NodeService::has_unit() const {
-  return topology == kUnitTopology && data == kUnitData && fs::exists("/run/systemd/system");
+  return topology == instance().topology_file() && data == instance().data() &&
+         fs::exists("/run/systemd/system");
 }
 
 std::string NodeService::daemon_command() const {
@@ -114,7 +121,7 @@ Status NodeService::start() const {
     std::cout << "To start it:\n  " << daemon_command() << "\n\n" << std::flush;
     return ok();
   }
-  const std::string unit = "atoll@" + name;
+  const std::string unit = instance().unit(name);
   std::cerr << "Starting " << unit << "\n";
   if (run_program({"systemctl", "enable", "--quiet", "--now", unit}) != 0) {
     run_program({"journalctl", "--unit", unit, "--lines", "5", "--output", "cat", "--no-pager"});
@@ -126,7 +133,7 @@ Status NodeService::start() const {
 }
 
 void NodeService::stop() const {
-  if (has_unit()) run_program({"systemctl", "disable", "--quiet", "--now", "atoll@" + name});
+  if (has_unit()) run_program({"systemctl", "disable", "--quiet", "--now", instance().unit(name)});
 }
 
 void NodeService::print_ports(const topology::Node& node) const {
@@ -147,7 +154,7 @@ void NodeService::print_ports(const topology::Node& node) const {
       {"HTTP clients", node.http.text(), (has_users ? "curl -u USER " : "curl ") + site + "/v1/kv/greeting"});
   table.add({"web console", node.http.text(), site + "/console"});
   table.add({"atoll, C++ clients", node.client.text(),
-             "atoll status" + (topology == kUnitTopology ? "" : " -t " + topology)});
+             "atoll status" + (topology == kUsualInstance.topology_file() ? "" : " -t " + topology)});
   table.add({"other nodes", node.peer.text() + ", " + std::to_string(node.ring.port)});
   table.print(std::cout);
   if (has_loopback_address(node) || has_users) return;

@@ -9,16 +9,19 @@
 #include "region/io/config/settings.h"
 #include "region/io/os/descriptor.h"
 #include "tools/atoll/base/command.h"
+#include "tools/atoll/connect/instance.h"
 #include "tools/atoll/setup/node_files.h"
 
 namespace atolldb::tools {
 
-inline constexpr const char* kUnitTopology = "/etc/atoll/topology.toml";
-inline constexpr const char* kUnitData = "/var/lib/atoll";
-
 struct NodeService {
   // Adds the options that set the fields other than `name`.
   void add_options(CLI::App& command);
+  // Takes the paths and ports of a stretched cluster, unless the command line names others.
+  void use_stretched_defaults(const CLI::App& command);
+  const Instance& instance() const {
+    return topology == kStretchedInstance.topology_file() ? kStretchedInstance : kUsualInstance;
+  }
   NodeFiles files() const { return {topology, data + "/" + name}; }
   // Returns `usual`, with the files that the command line names.
   region::Settings::Tls tls(region::Settings::Tls usual) const;
@@ -37,12 +40,14 @@ struct NodeService {
   void print_ports(const topology::Node& node) const;
 
   std::string name = "node-1";
-  std::string topology = kUnitTopology;
-  std::string data = kUnitData;  // the parent of the node's data directory
-  uint16_t base_port = 7000;
+  std::string topology = kUsualInstance.topology_file();
+  std::string data = kUsualInstance.data();  // the parent of the node's data directory
+  uint16_t base_port = kUsualInstance.base_port;
   std::string certificate, certificate_key;  // These are empty unless the command line names them.
 };
 
+// Returns "eu" for "eu-4".
+inline std::string stem_of(const std::string& name) { return name.substr(0, name.rfind('-')); }
 // Returns whether a process of this machine holds one of the node's ports.
 bool is_listening(const topology::Node& node);
 bool has_loopback_address(const topology::Node& node);

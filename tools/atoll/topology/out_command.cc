@@ -1,5 +1,7 @@
 // `atoll node out NAME`, `atoll node in NAME` and `atoll node hold NAME --for 2h`
-// (docs/operations/self-healing.md).
+// (docs/operations/self-healing.md), and `atoll topology home SITE`.
+
+#include "tools/atoll/topology/out_command.h"
 
 #include <CLI/CLI.hpp>
 #include <iostream>
@@ -46,7 +48,11 @@ int run_order(const Globals& globals, const std::string& command, const ApplyOpt
   const auto now = apply_topology(*known, ordered, *progress);
   progress.reset();
   if (!now) return report(command, now.error());
+  remember_topology(globals, *now);
   if (!globals.json) {
+    if (order.kind == NodeOrder::Kind::home)
+      std::cout << "The home of cluster " << now->file.cluster << " is " << order.site
+                << ". The replicas there coordinate whenever they are reachable and up to date.\n";
     for (const std::string& name : order.names)
       std::cout << name << " " << outcome_of(*now, order, name) << ".\n";
     return 0;
@@ -111,6 +117,19 @@ void register_hold(CLI::App& node, Globals& globals) {
 }
 
 }  // namespace
+
+void register_home(CLI::App& parent, Globals& globals) {
+  const auto order = std::make_shared<NodeOrder>();
+  order->kind = NodeOrder::Kind::home;
+  CLI::App& command =
+      add_command(parent, globals, "home", "Move the home of a stretched cluster, where writes are fastest");
+  command.add_option("SITE", order->site, "The new home")->required();
+  command.add_flag(
+      "--fixed", order->fixed,
+      "Keep all replicas at the home, and let the other sites forward requests until `atoll node in`");
+  command.callback(
+      [&globals, order] { globals.exit_status = run_order(globals, "topology home", {}, *order); });
+}
 
 void register_node_orders(CLI::App& node, Globals& globals) {
   register_move(node, globals, NodeOrder::Kind::out, "out",

@@ -11,6 +11,7 @@
 
 #include "tools/atoll/base/prompt.h"
 #include "tools/atoll/connect/connect.h"
+#include "tools/atoll/connect/instance.h"
 #include "tools/atoll/connect/local_node.h"
 #include "tools/atoll/topology/removal.h"
 #include "tools/atoll/topology/topology_apply.h"
@@ -78,9 +79,11 @@ void print_removed(const Globals& globals, const RemoveArguments& arguments, con
               << "\n";
     return;
   }
+  const Instance& instance = now.file.is_stretched() ? kStretchedInstance : kUsualInstance;
   std::cout << "Cluster " << now.file.cluster << " no longer has " << joined(arguments.names)
-            << ". On each removed machine, run `systemctl disable atoll@NODE`, and delete the node's data "
-               "directory. /etc/atoll still holds the cluster's secrets.\n";
+            << ". On each removed machine, run `systemctl disable " << instance.unit("NODE")
+            << "`, and delete the node's data directory. " << instance.folder()
+            << " still holds the cluster's secrets.\n";
 }
 
 Status run_removal(const Globals& globals, const RemoveArguments& arguments) {

@@ -138,7 +138,8 @@ class Applying {
 
   // Returns the topology that the command asks for, without the placeholders of removed regions.
   Result<Topology> wanted_file() const {
-    if (options_.resume || options_.order) return without_empty_places(now_.target());
+    if (options_.order) return file_after(now_, *options_.order);
+    if (options_.resume) return without_empty_places(now_.target());
     if (!options_.undo) {
       auto loaded = topology::load(options_.file);
       if (!loaded) return loaded;

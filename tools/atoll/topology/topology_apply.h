@@ -27,7 +27,7 @@ struct ApplyOptions {
   bool undo = false;    // back to the file before the last change, as long as that is in progress
   bool resume = false;  // goes on with what somebody has begun and not handed over
   bool no_wait = false;
-  std::optional<NodeOrder> order;     // `atoll node out`, `in` or `hold`; the file then stays as it is
+  std::optional<NodeOrder> order;     // `atoll node out`, `in` or `hold`, or `atoll topology home`
   std::vector<std::string> dead;      // names of nodes or regions that do not run, and are not waited for
   uint64_t megabytes_per_second = 0;  // 0: as the change under way has it, or no limit for a new one
 };

@@ -24,6 +24,8 @@
 #include "tools/atoll/base/output.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/connect/connect.h"
+#include "tools/atoll/topology/out_command.h"
+#include "tools/atoll/topology/survival.h"
 #include "tools/atoll/topology/topology_answers.h"
 #include "tools/atoll/topology/topology_apply.h"
 #include "tools/atoll/topology/topology_plan.h"
@@ -31,6 +33,7 @@
 #include "topology/copies/stamped_file.h"
 #include "topology/format.h"
 #include "topology/ring.h"
+#include "topology/sites.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {
@@ -77,6 +80,7 @@ std::vector<std::string> remarks_on(const Topology& topology) {
     if (region.r + region.w <= region.n)
       remark(region, "r + w is not above n, so a read may miss the latest write");
     if (region.w == region.n && region.n > 1) remark(region, "w = n, so one node that is down stops writes");
+    if (region.stretched) continue;
     if (region.n == 1)
       remark(region, "n = 1, so the loss of a disk loses what other regions do not have yet");
     const size_t zones = zones_of(topology, region);
@@ -102,7 +106,17 @@ Json node_json(const Node& node, const Share& share) {
           {"first_of_partitions", share.first}};
 }
 
-Json topology_json(const Topology& topology) {
+Json stretched_json(const Topology& file, const topology::OutNodes& out) {
+  Json vital = Json::array();
+  for (const topology::VitalSite& site : topology::find_vital_sites(without_out(file, out)))
+    vital.push_back({{"name", site.name}, {"loses_data", site.loses_data}});
+  return {{"home_zone", file.regions.front().home_zone},
+          {"zone_delay_ms", file.regions.front().zone_delay_ms},
+          {"sites", topology::sites_of(file)},
+          {"vital_sites", vital}};
+}
+
+Json topology_json(const Topology& topology, const topology::OutNodes& nodes_out) {
   Json out = {{"valid", true},
               {"cluster", topology.cluster},
               {"digest", topology.file_digest()},
@@ -119,8 +133,9 @@ Json topology_json(const Topology& topology) {
               {"regions", Json::array()},
               {"links", Json::array()},
               {"remarks", remarks_on(topology)}};
+  if (topology.is_stretched()) out["stretched"] = stretched_json(topology, nodes_out);
   for (const Region& region : topology.regions) {
-    auto shares = shares_of(topology, region);
+    auto shares = shares_of(without_out(topology, nodes_out), region);
     Json nodes = Json::array();
     for (const NodeNumber number : region.nodes)
       nodes.push_back(node_json(*topology.find(number), shares[number]));
@@ -134,7 +149,7 @@ Json topology_json(const Topology& topology) {
   return out;
 }
 
-void print_topology(const Topology& topology) {
+void print_topology(const Topology& topology, const topology::OutNodes& nodes_out) {
   std::cout << "cluster " << topology.cluster << ": " << counted(topology.regions.size(), "region") << ", "
             << counted(topology.nodes.size(), "node") << ", "
             << topology::describe_placement(topology.placement) << ", durability "
@@ -146,7 +161,7 @@ void print_topology(const Topology& topology) {
     columns.push_back({name});
   Table table(columns);
   for (const Region& region : topology.regions) {
-    auto shares = shares_of(topology, region);
+    auto shares = shares_of(without_out(topology, nodes_out), region);
     for (const NodeNumber number : region.nodes) {
       const Node& node = *topology.find(number);
       const Share share = shares[number];
@@ -158,21 +173,40 @@ void print_topology(const Topology& topology) {
     }
   }
   table.print(std::cout);
+  if (const Region& region = topology.regions.front(); region.stretched)
+    std::cout << "\nstretched over " << joined(topology::sites_of(topology))
+              << (region.home_zone.empty() ? ", without a home" : ", with its home at " + region.home_zone)
+              << "\n";
+  for (const std::string& line : describe_survival(topology, nodes_out)) std::cout << line << "\n";
   for (const std::string& remark : remarks_on(topology)) std::cout << "\nremark: " << remark;
   if (!remarks_on(topology).empty()) std::cout << "\n";
 }
 
-int check(const std::string& file, bool json) {
+// No file says which nodes are out of the ring, and those nodes decide what a stretched cluster survives.
+topology::OutNodes ask_nodes_out(const Globals& globals, const Topology& file) {
+  if (!file.is_stretched() || file.nodes.size() == file.regions.front().n) return {};
+  const auto known = load_topology(globals);
+  auto revision = known ? ask_revision(*known) : Result<topology::Revision>(known.error());
+  if (revision) revision = topology::next_revision(*revision, file, true);
+  if (revision) return revision->out;
+  std::cerr << "atoll: this summary assumes that all nodes are in the ring (" << revision.error().message
+            << ")\n";
+  return {};
+}
+
+int check(const Globals& globals, const std::string& file) {
+  const bool json = globals.json;
   const auto topology = topology::load(file);
   if (!topology) {
     std::cerr << topology.error().message << "\n";
     if (json) std::cout << Json{{"valid", false}, {"error", topology.error().message}}.dump(2) << "\n";
     return 1;
   }
+  const topology::OutNodes out = ask_nodes_out(globals, *topology);
   if (json)
-    std::cout << topology_json(*topology).dump(2) << "\n";
+    std::cout << topology_json(*topology, out).dump(2) << "\n";
   else
-    print_topology(*topology);
+    print_topology(*topology, out);
   return 0;
 }
 
@@ -224,7 +258,7 @@ int show(const Globals& globals) {
   if (!now) return report("topology show", now.error());
   const Topology file = without_empty_places(now->target());
   if (globals.json) {
-    Json out = topology_json(file);
+    Json out = topology_json(file, file.is_stretched() ? now->out : topology::OutNodes());
     out["given_up"] = given_up_json(*now);
     std::cout << out.dump(2) << "\n";
     return 0;
@@ -274,8 +308,7 @@ void register_topology(CLI::App& app, Globals& globals) {
     const bool names_file = !globals.topology_file.empty() && globals.context.empty();
     const auto chosen =
         names_file ? Result<ChosenCluster>(ChosenCluster{globals.topology_file}) : choose_cluster(globals);
-    globals.exit_status =
-        chosen ? check(chosen->file, globals.json) : report("topology check", chosen.error());
+    globals.exit_status = chosen ? check(globals, chosen->file) : report("topology check", chosen.error());
   });
 
   CLI::App& show_command =
@@ -327,6 +360,8 @@ void register_topology(CLI::App& app, Globals& globals) {
                   "found " + std::string(how->file.empty() ? "no file" : "a file and --undo or --resume") +
                       ", expected a changed topology file, --undo or --resume"});
   });
+
+  register_home(*topology, globals);
 
   CLI::App* keygen_command = topology->add_subcommand(
       "keygen", "Generate a CURVE key pair: print the public key, and write the secret key to a new file");

@@ -4,8 +4,11 @@
 #include <string_view>
 
 #include "region/core/formats/forms.h"
+#include "tools/atoll/topology/survival.h"
 #include "topology/known_nodes.h"
 #include "topology/names.h"
+#include "topology/sites.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -38,9 +41,46 @@ uint64_t median_wall_ms(const Statuses& statuses) {
   return clocks.empty() ? 0 : clocks[(clocks.size() - 1) / 2];
 }
 
+// A fixed home stays fixed, so its replicas move with it.
+Result<topology::OutNodes> out_around_home(const topology::Revision& now, const NodeOrder& order) {
+  const auto storing = topology::sites_in_ring(now.ring_file());
+  if (!order.fixed && std::ranges::count(storing, order.site) > 0) return now.out;
+  if (!order.fixed && storing.size() > 1)
+    return {Errc::refused,
+            "all nodes of site " + order.site + " are out of the ring: bring them back with `atoll node in`"};
+  const auto nodes =
+      static_cast<uint32_t>(std::ranges::count(now.file.nodes, order.site, &topology::Node::zone));
+  if (const uint32_t n = now.file.regions.front().n; nodes < n)
+    return {Errc::refused, "a fixed home holds all " + counted(n, "replica") + ", but site " + order.site +
+                               " has " + counted(nodes, "node") + ": add nodes there, or lower n"};
+  topology::OutNodes out;
+  for (const topology::Node& node : now.file.nodes) {
+    const topology::OutNode* before = find_out(now.out, node.number);
+    if (node.zone != order.site)
+      out.push_back({node.number, true});
+    else if (before != nullptr && (!before->by_hand || std::ranges::count(storing, order.site) > 0))
+      out.push_back(*before);
+  }
+  return out;
+}
+
 }  // namespace
 
+Result<topology::Topology> file_after(const topology::Revision& now, const NodeOrder& order) {
+  topology::Topology file = without_empty_places(now.target());
+  if (order.kind != NodeOrder::Kind::home) return file;
+  if (!file.is_stretched())
+    return {Errc::invalid,
+            "cluster " + file.cluster +
+                " is not stretched, so it has no home: choose a stretched cluster with -t or --context"};
+  if (const auto sites = topology::sites_of(file); std::ranges::count(sites, order.site) == 0)
+    return {Errc::invalid, "found the site \"" + order.site + "\", expected one of " + joined(sites)};
+  file.regions.front().home_zone = order.site;
+  return file;
+}
+
 Result<topology::OutNodes> out_after(const topology::Revision& now, const NodeOrder& order) {
+  if (order.kind == NodeOrder::Kind::home) return out_around_home(now, order);
   const auto named = numbers_named(now.file, order.names);
   if (!named) return named.error();
   topology::OutNodes out = now.out;
@@ -98,6 +138,8 @@ topology::Change change_in_rings(const topology::Revision& now, const topology::
       lines.push_back("node " + node.name + (is_out ? " goes out of the ring" : " comes back into the ring"));
   }
   change.done.insert(change.done.begin(), lines.begin(), lines.end());
+  if (const auto after = describe_survival(file, out); after != describe_survival(now.file, now.out))
+    for (const std::string& line : after) change.done.push_back("afterwards, " + line);
   return change;
 }
 

@@ -1,5 +1,6 @@
 #pragma once
-// Computes the revisions for `atoll node out`, `in` and `hold` (docs/operations/self-healing.md).
+// Computes the revisions for `atoll node out`, `in` and `hold` (docs/operations/self-healing.md), and for
+// `atoll topology home`.
 
 #include <cstdint>
 #include <string>
@@ -11,13 +12,17 @@
 namespace atolldb::tools {
 
 struct NodeOrder {
-  enum class Kind : uint8_t { out, in, hold };
+  enum class Kind : uint8_t { out, in, hold, home };
   Kind kind = Kind::out;
   std::vector<std::string> names;
-  uint64_t hold_ms = 0;  // 0 ends a hold.
+  uint64_t hold_ms = 0;   // 0 ends a hold.
+  std::string site = {};  // the new home
+  bool fixed = false;     // Only the nodes of the new home stay in the ring.
 };
 
-// Returns the nodes that are out after an `out` or an `in`. Errc::invalid: a name is unknown.
+// Returns the topology after the order. Errc::invalid: the cluster has no such site.
+Result<topology::Topology> file_after(const topology::Revision& now, const NodeOrder& order);
+// Returns the nodes that are out after the order. Errc::invalid: a name is unknown.
 Result<topology::OutNodes> out_after(const topology::Revision& now, const NodeOrder& order);
 // Returns the revision that follows a `hold`. The hold ends by the clocks of the nodes in `statuses`.
 Result<topology::Revision> revision_with_holds(const topology::Revision& now, const NodeOrder& order,
