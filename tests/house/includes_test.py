@@ -63,9 +63,8 @@ SUB_FOLDERS = {
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "joining", "net", "ring", "ports"],
     "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "joining", "deploy", "keys",
-                    "status", "bench",
-                    "drill", "backup/format", "backup", "feed", "backup/saving", "import/source", "import/follow",
-                    "import", "export"],
+                    "status", "bench", "drill", "transfer/files", "transfer/cluster", "transfer/backup",
+                    "transfer/redis", "transfer/mirror"],
 }
 
 # Library header -> files that may include it. Tests and benchmarks may include any.
@@ -77,7 +76,7 @@ LIBRARIES = [
     (r"liburing", r"region/io/os/socket_batch\.cc"),
     (r"openssl", r"(wan|region)/io/.*|tools/.*|region/resp/protocol/script_digest\.cc"),
     (r"lua", r"region/script/run\.h"),
-    (r"zstd", r"tools/atoll/backup/format/(backup_file|backup_writer|page_file)\.cc|wan/io/zstd_stream\.cc"),
+    (r"zstd", r"tools/atoll/transfer/files/(backup_file|backup_writer|page_file)\.cc|wan/io/zstd_stream\.cc"),
     (r"lzf", r"region/rdb/input\.cc"),
     (r"CLI/", r"(region/io|tools)/.*"),
     (r"histedit", r"tools/atoll/base/line_editor\.cc"),

@@ -8,13 +8,13 @@
 #include <map>
 
 #include "crdt/base/prng.h"
-#include "tools/atoll/backup/format/backup_writer.h"
-#include "tools/atoll/backup/format/folder.h"
-#include "tools/atoll/backup/format/import_file.h"
-#include "tools/atoll/backup/format/json_writer.h"
-#include "tools/atoll/backup/format/line_parser.h"
-#include "tools/atoll/backup/plan.h"
 #include "tools/atoll/base/times.h"
+#include "tools/atoll/transfer/cluster/plan.h"
+#include "tools/atoll/transfer/files/backup_writer.h"
+#include "tools/atoll/transfer/files/folder.h"
+#include "tools/atoll/transfer/files/import_file.h"
+#include "tools/atoll/transfer/files/json_writer.h"
+#include "tools/atoll/transfer/files/line_parser.h"
 
 namespace atolldb::tools::backup {
 namespace {

@@ -5,8 +5,8 @@
 #include <map>
 
 #include "crdt/base/prng.h"
-#include "tools/atoll/backup/format/backup_writer.h"
 #include "tools/atoll/base/whole_file.h"
+#include "tools/atoll/transfer/files/backup_writer.h"
 
 namespace atolldb::tools::backup::encrypted {
 namespace {

@@ -2,10 +2,10 @@
 
 #include <catch2/catch.hpp>
 
-#include "tools/atoll/import/follow/large_keys.h"
-#include "tools/atoll/import/follow/loss_ledger.h"
-#include "tools/atoll/import/source/address.h"
-#include "tools/atoll/import/source/backlog.h"
+#include "tools/atoll/transfer/mirror/large_keys.h"
+#include "tools/atoll/transfer/mirror/loss_ledger.h"
+#include "tools/atoll/transfer/redis/address.h"
+#include "tools/atoll/transfer/redis/backlog.h"
 
 namespace atolldb::tools::migration {
 

@@ -6,10 +6,10 @@
 
 #include "crdt/base/prng.h"
 #include "region/feed/changes.h"
-#include "tools/atoll/backup/format/backup_writer.h"
-#include "tools/atoll/backup/format/change_sorter.h"
-#include "tools/atoll/backup/format/replay.h"
-#include "tools/atoll/backup/format/timeline.h"
+#include "tools/atoll/transfer/files/backup_writer.h"
+#include "tools/atoll/transfer/files/change_sorter.h"
+#include "tools/atoll/transfer/files/replay.h"
+#include "tools/atoll/transfer/files/timeline.h"
 
 namespace atolldb::tools::backup::point_in_time {
 namespace {

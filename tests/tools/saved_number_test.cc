@@ -1,6 +1,6 @@
 // The check with which a restore's read-back judges counters, against real replicas.
 
-#include "tools/atoll/backup/saved_number.h"
+#include "tools/atoll/transfer/backup/saved_number.h"
 
 #include <catch2/catch.hpp>
 

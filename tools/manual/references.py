@@ -19,7 +19,7 @@ from commands_page import commands_page
 
 ROOT = Path(__file__).resolve().parents[2]
 NOTE = "\0"  # Marks the place of the note in a generated entry.
-METRIC_SOURCES = ["region/http/metrics.cc", "tools/atoll/backup/saving/metrics_file.cc"]
+METRIC_SOURCES = ["region/http/metrics.cc", "tools/atoll/transfer/backup/metrics_file.cc"]
 LITERAL = r'"(?:[^"\\]|\\.)*"'
 
 # Each pattern matches a whole entry of a page, and captures its name.

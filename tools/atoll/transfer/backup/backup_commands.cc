@@ -1,0 +1,149 @@
+// The command lines of `atoll backup` and `atoll restore`.
+
+#include <unistd.h>
+
+#include "tools/atoll/transfer/cluster/backup_command.h"
+
+namespace atolldb::tools {
+namespace {
+
+constexpr uint64_t kFollowerBacksUpEveryMs = 3'600'000;
+
+void check_backup_target(const backup::Arguments& arguments) {
+  if (arguments.path.empty()) throw CLI::RequiredError("--to");
+  if (arguments.path != "-") return;
+  if (arguments.follow) throw CLI::ValidationError("--to", "found \"-\", expected a folder for --follow");
+  if (arguments.every_ms > 0 || arguments.keep_ms > 0)
+    throw CLI::ValidationError("--to", "found \"-\", expected a folder for --every and --keep");
+  if (isatty(STDOUT_FILENO) == 1)
+    throw CLI::ValidationError("--to", "found a terminal as standard output, expected a pipe or a file");
+}
+
+void register_backup_inspection(CLI::App& parent, Globals& globals) {
+  BackupCommand list(parent, globals, "backup list",
+                     "List the backups in a folder, and the times that can be restored", backup::run_list);
+  list.app.add_option("DIR", list.arguments().path, "The folder of the backups")->required();
+  list.add_span("--newer-than", list.arguments().newer_than_ms,
+                "Fail unless a complete backup has ended within this time, such as 15m");
+  list.app.add_flag("--json", globals.json, "Print JSON instead of text");
+
+  BackupCommand verify(parent, globals, "backup verify", "Check every byte of backups, without a cluster",
+                       backup::run_verify);
+  verify.app
+      .add_option("BACKUP", verify.arguments().path, "A folder of backups, one file, or - for standard input")
+      ->required();
+  verify.add_decrypt_with();
+  verify.app.add_flag("--json", globals.json, "Print JSON instead of text");
+}
+
+void register_backup_encryption(BackupCommand& parent, Globals& globals) {
+  const auto take = [&recipients = parent.arguments().recipients](const std::vector<std::string>& texts) {
+    for (const std::string& text : texts) {
+      const auto key = BackupPublicKey::parse(text);
+      if (!key) throw CLI::ValidationError("--encrypt-to", key.error().message);
+      recipients.push_back(*key);
+    }
+    if (texts.empty()) throw CLI::ValidationError("--encrypt-to", "found nothing, expected a public key");
+  };
+  parent.app
+      .add_option_function<std::vector<std::string>>(
+          "--encrypt-to", take, "Encrypt to this public key from `atoll backup keygen`; may be repeated")
+      ->type_name("KEY")
+      ->allow_extra_args(false);
+
+  BackupCommand keygen(parent.app, globals, "backup keygen",
+                       "Create a secret key for encrypted backups, and print its public key",
+                       backup::run_keygen);
+  keygen.app.add_option("FILE", keygen.arguments().path, "The new file for the secret key")->required();
+
+  BackupCommand decrypt(parent.app, globals, "backup decrypt",
+                        "Print the JSON lines of one encrypted backup file, beginning with its header",
+                        backup::run_decrypt);
+  decrypt.app.add_option("FILE", decrypt.arguments().path, "A backup file, or - for standard input")
+      ->required();
+  decrypt.add_decrypt_with();
+}
+
+void register_backup_command(CLI::App& app, Globals& globals) {
+  BackupCommand command(app, globals, "backup",
+                        "Back up a running cluster: in full at first, then incrementally",
+                        backup::run_backup);
+  backup::Arguments& arguments = command.arguments();
+  command.app.require_subcommand(0, 1);
+  command.app.add_option("--to", arguments.path, "The folder of the backups, or - for standard output")
+      ->type_name("DIR");
+  command.app.add_flag("--full", arguments.full, "Take a full backup, even if an increment is possible");
+  command.app.add_flag("--users", arguments.with_users,
+                       "Include the users that the cluster keeps; needs the permission backup-users");
+  command.app.add_flag("--follow", arguments.follow,
+                       "Keep running, and save the changes of every second for `atoll restore --at`");
+  command.add_span("--every", arguments.every_ms,
+                   "Keep running, and take a backup at this interval, such as 5m (with --follow: 1h)");
+  command.add_span("--keep", arguments.keep_ms,
+                   "Remove backups that are older than this, such as 14d, unless a newer backup needs them");
+  CLI::Option* const metrics = command.app
+                                   .add_option("--metrics-file", arguments.metrics_file,
+                                               "Write the outcome to this file, for node_exporter")
+                                   ->type_name("FILE");
+  command
+      .add_span("--overdue-after", arguments.overdue_after_ms,
+                "The age at which the alert calls a backup overdue (default: three intervals, or else 26h)")
+      ->needs(metrics);
+  command.app
+      .add_option("--nice", arguments.nice,
+                  "Run with at least this nice value, so that nodes on this machine go first")
+      ->check(CLI::Range(0, 19))
+      ->capture_default_str();
+  command.app
+      .add_option("--page-keys", arguments.page_keys,
+                  "Read about this many keys with one request; other clients wait during each request")
+      ->check(CLI::Range(uint32_t{1}, region::kDumpKeysMax))
+      ->capture_default_str();
+  command.add_cluster_options();
+  command.check_with([&arguments] {
+    check_backup_target(arguments);
+    if (arguments.follow && arguments.every_ms == 0) arguments.every_ms = kFollowerBacksUpEveryMs;
+  });
+  register_backup_inspection(command.app, globals);
+  register_backup_encryption(command, globals);
+}
+
+void register_restore(CLI::App& app, Globals& globals) {
+  BackupCommand command(app, globals, "restore", "Write back the keys of a backup that the cluster lacks",
+                        backup::run_restore);
+  backup::Arguments& arguments = command.arguments();
+  command.app.add_option("BACKUP", arguments.path, "A folder of backups, one file, or - for standard input")
+      ->required();
+  command.add_before();
+  command.add_at();
+  command.add_decrypt_with();
+  command.app.add_flag("--delete", arguments.deletes, "Also delete the selected keys that the backup lacks");
+  command.app.add_flag("--users", arguments.with_users,
+                       "Also restore the users, without undoing any revocation");
+  command.app.add_flag("--only-users", arguments.only_users, "Restore the users, and no keys")
+      ->excludes("--delete", "--before", "--at");
+  command.add_writing_options("Also overwrite the keys that differ from the backup");
+  command.app
+      .add_option("--lost-region", arguments.lost_regions,
+                  "Do not wait for the increments of this region, whose disks are lost; may be repeated")
+      ->type_name("NAME")
+      ->allow_extra_args(false);
+  command.app
+      .add_option("--lost-node", arguments.lost_nodes,
+                  "Do not wait for the increments of this node, whose disk is lost; may be repeated")
+      ->type_name("NAME")
+      ->allow_extra_args(false);
+  command.app.add_flag(
+      "--rebuilt", arguments.rebuilt,
+      "All regions have lost their disks since the backup, so add the saved numbers that nodes refuse");
+  command.add_cluster_options();
+}
+
+}  // namespace
+
+void register_backup(CLI::App& app, Globals& globals) {
+  register_backup_command(app, globals);
+  register_restore(app, globals);
+}
+
+}  // namespace atolldb::tools

@@ -1,0 +1,264 @@
+#include "tools/atoll/transfer/backup/continuous_backup.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <future>
+#include <utility>
+
+#include "region/request/request_token.h"
+#include "tools/atoll/base/times.h"
+#include "tools/atoll/transfer/backup/feed_changes.h"
+#include "tools/atoll/transfer/backup/metrics_file.h"
+#include "tools/atoll/transfer/backup/take_backup.h"
+#include "tools/atoll/transfer/cluster/audit.h"
+#include "tools/atoll/transfer/files/json_writer.h"
+#include "tools/atoll/transfer/files/timeline.h"
+
+namespace atolldb::tools::backup {
+namespace {
+
+// A mark is written when the oldest complete page has become so much newer, which spares most syncs.
+constexpr Duration kMarkStep = Duration::millis(250), kFeedWait = Duration::millis(100);
+constexpr Duration kMetricsEvery = Duration::seconds(5), kLagWarningAfter = Duration::seconds(5);
+constexpr Duration kAuditEvery = Duration::seconds(600);
+constexpr uint64_t kFirstPauseMs = 1'000, kPauseMsMax = 60'000;
+constexpr int64_t kClockJumpMsMin = 1'000;
+
+Duration duration_of_ms(uint64_t ms) { return Duration::millis(static_cast<int64_t>(ms)); }
+
+void publish_metrics(const Arguments& arguments, const BackupMetrics& metrics) {
+  if (const Status written = write_metrics_file(arguments, metrics); !written)
+    arguments.warn(written.error().message);
+}
+
+Header page_header_for(const Arguments& arguments, const Cluster& cluster, std::string link) {
+  Header header = header_for(arguments, cluster);
+  header.parent = std::move(link);
+  header.from_feed = true;
+  header.partitions = cluster.topology().placement.partitions;
+  return header;
+}
+
+// One unbroken reading of one region's feed. Each page file begins before its backup does, and names that
+// backup as its base only when every partition has had a complete page since the backup's end. The file's
+// changes then cover whatever the backup may or may not have seen.
+class Recording {
+ public:
+  Recording(const Arguments& arguments, const Cluster& cluster, FolderWriter& folder, BackupMetrics& metrics,
+            feed::FeedReader reader, PageWriter pages)
+      : arguments_(arguments),
+        cluster_(cluster),
+        folder_(folder),
+        metrics_(metrics),
+        reader_(std::move(reader)),
+        pages_(std::move(pages)),
+        read_ms_(reader_.partitions(), UINT64_MAX) {}
+
+  Error run() {
+    const feed::FeedSink sink = [this](region::FeedStep&& step) { return append(std::move(step)); };
+    for (;;) {
+      Status status = reader_.poll(sink, kFeedWait);
+      if (status) status = reader_.check_progress();
+      if (status) status = backup_.valid() ? collect_backup() : begin_backup_if_due();
+      if (status) status = mark_if_due();
+      if (!status) return status.error();
+      report();
+    }
+  }
+
+ private:
+  Status append(region::FeedStep&& step) {
+    const uint32_t partition = raw(step.partition);
+    if (!step.reset.empty()) {
+      pages_.add_reset(partition);
+      ++resets_;
+    }
+    for (region::Change& change : step.changes)
+      if (Status added = pages_.add(line_of_change(std::move(change), step.time_ms)); !added) return added;
+    if (!step.complete) return ok();
+    if (!step.is_idle) pages_.add_complete(partition);
+    read_ms_[partition] = step.time_ms;
+    auto token = region::join_tokens(token_, step.token);
+    if (!token) return token.error();
+    token_ = std::move(*token);
+    return ok();
+  }
+
+  Status begin_backup_if_due() {
+    if (monotonic_now() < backup_due_ || !next_base_.empty()) return ok();
+    if (std::exchange(file_has_base_, false)) {
+      auto link = pages_.finish();
+      if (!link) return link.error();
+      auto next = PageWriter::create(arguments_.path, page_header_for(arguments_, cluster_, *link),
+                                     arguments_.recipients);
+      if (!next) return next.error();
+      pages_ = std::move(*next);
+    }
+    backup_due_ = monotonic_now() + duration_of_ms(arguments_.every_ms);
+    // A new connection gives the backup the cluster's present topology.
+    backup_ = std::async(std::launch::async, [this, region = cluster_.region().name]() -> Result<Envelope> {
+      lower_priority(arguments_.nice);
+      if (Status refreshed = folder_.refresh(); !refreshed) return refreshed.error();
+      const auto cluster = arguments_.connect_to(region);
+      return cluster ? back_up_to_folder(arguments_, *cluster, folder_) : cluster.error();
+    });
+    return ok();
+  }
+
+  Status collect_backup() {
+    if (backup_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) return ok();
+    const Result<Envelope> backup = backup_.get();
+    metrics_.note(backup);
+    metrics_due_ = {};
+    if (backup) {
+      next_base_ = backup->summary.sha256;
+      base_ended_ = monotonic_now();
+      reader_.hurry();
+      return ok();
+    }
+    if (!has_base_) return backup.error();
+    const uint64_t pause_ms = std::min(arguments_.every_ms, kPauseMsMax);
+    arguments_.warn(backup.error().message + "; trying again in " + span_text(pause_ms));
+    backup_due_ = monotonic_now() + duration_of_ms(pause_ms);
+    return ok();
+  }
+
+  // A suspended machine looks like a jump ahead, so the pages from before a jump have an unknown age.
+  void watch_clock() {
+    const Instant before = monotonic_now();
+    const int64_t offset_ms = static_cast<int64_t>(wall_now_ms()) - (before - Instant()).as_millis();
+    if (monotonic_now() - before > kFeedWait) return;  // The process has stalled between the two clocks.
+    const int64_t jump_ms = offset_ms - std::exchange(clock_offset_ms_, offset_ms).value_or(offset_ms);
+    if (std::abs(jump_ms) < kClockJumpMsMin) return;
+    jumped_at_ = before;
+    // A backup begins a new file, whose name tells readers that times repeat.
+    if (jump_ms < 0) backup_due_ = before;
+    arguments_.warn("this machine's clock has jumped " + std::string(jump_ms < 0 ? "back" : "ahead") +
+                    " to " + time_of(wall_now_ms()) + " from " +
+                    time_of(wall_now_ms() - static_cast<uint64_t>(jump_ms)) +
+                    "; `atoll restore --at` uses the times that the clock has shown");
+  }
+
+  Status mark_if_due() {
+    watch_clock();
+    const std::optional<Instant> asked_at = reader_.complete_until();
+    if (!asked_at || *asked_at < jumped_at_) return ok();
+    if (!next_base_.empty() && *asked_at >= base_ended_) {
+      if (Status added = pages_.add_base(std::exchange(next_base_, {})); !added) return added;
+      has_base_ = file_has_base_ = true;
+    } else if (!has_base_ || *asked_at < marked_ + kMarkStep) {
+      return ok();
+    }
+    marked_ = *asked_at;
+    // Both times are rounded so that the mark claims too little.
+    const uint64_t now_ms = wall_now_ms();
+    const auto age_ms = static_cast<uint64_t>((monotonic_now() - marked_).as_millis()) + 1;
+    const Mark mark{now_ms + 1, now_ms - age_ms, std::ranges::min(read_ms_), token_};
+    if (Status added = pages_.add_mark(mark); !added) return added;
+    if (age_ms < kRestoreLagMsMax) note_restorable(mark.time_ms);
+    return ok();
+  }
+
+  void note_restorable(uint64_t time_ms) {
+    metrics_.restorable_ms = time_ms;
+    restorable_at_ = monotonic_now();
+    resets_ = 0;
+    if (restorable_at_ >= audit_due_) {
+      audit_due_ = restorable_at_ + kAuditEvery;
+      record_deed(cluster_, arguments_.selection, audit::Kind::backup,
+                  "continuous backup to " + arguments_.path, ok());
+    }
+    if (std::exchange(keeps_up_, true)) return;
+    publish_metrics(arguments_, metrics_);
+    const std::string& region = cluster_.region().name;
+    std::string text;
+    if (arguments_.json)
+      JsonObject(text).text("region", region).number("restorable_from_ms", time_ms).close();
+    else
+      text =
+          "following region " + region + ": times from " + precise_time_of(time_ms) + " on can be restored";
+    std::cout << text + "\n" << std::flush;
+  }
+
+  std::string cause_of_lag() const {
+    if (const std::optional<Error> trouble = reader_.trouble({})) return trouble->message;
+    if (resets_ > 0)
+      return "the feed had a gap, and " + counted(resets_, "partition") + " must be read again";
+    return "the cluster, the network or this machine's disk is too slow for the changes";
+  }
+
+  void report() {
+    const Instant now = monotonic_now();
+    if (keeps_up_ && now - restorable_at_ > kLagWarningAfter) {
+      keeps_up_ = false;
+      arguments_.warn("not keeping up, so the times since " +
+                      precise_time_of(metrics_.restorable_ms.value_or(0)) +
+                      " cannot be restored: " + cause_of_lag());
+    }
+    if (now < metrics_due_) return;
+    metrics_due_ = now + kMetricsEvery;
+    publish_metrics(arguments_, metrics_);
+  }
+
+  const Arguments& arguments_;
+  const Cluster& cluster_;
+  FolderWriter& folder_;  // Only the backup's thread uses it.
+  BackupMetrics& metrics_;
+  feed::FeedReader reader_;
+  PageWriter pages_;
+  std::vector<uint64_t> read_ms_;  // This is the coordinator's time of each partition's last complete page.
+  Bytes token_;
+  std::string next_base_;  // This backup has ended at `base_ended_`, and is not yet named in the file.
+  Instant base_ended_, backup_due_, marked_, restorable_at_, metrics_due_, audit_due_, jumped_at_;
+  std::optional<int64_t> clock_offset_ms_;  // This is the wall clock minus the monotonic clock.
+  bool has_base_ = false, file_has_base_ = false, keeps_up_ = false;
+  uint64_t resets_ = 0;
+  std::future<Result<Envelope>> backup_;  // It comes last, because its destructor waits for the thread.
+};
+
+Error record_feed(const Arguments& arguments, FolderWriter& folder, BackupMetrics& metrics) {
+  const auto cluster = arguments.connect();
+  if (!cluster) return cluster.error();
+  Status checked = folder.refresh();
+  if (checked) checked = check_same_source(folder.folder(), *cluster, arguments);
+  if (!checked) return checked.error();
+  region::ReaderOptions options = feed_options_of(arguments);
+  // A recording stays in one region, which falls behind its own pages only if it has lost disks.
+  options.behind_limit = kLagWarningAfter;
+  const auto cursors = feed::FeedReader::present_cursors(*cluster, options);
+  if (!cursors) return cursors.error();
+  auto reader = feed::FeedReader::open(*cluster, options, *cursors);
+  if (!reader) return reader.error();
+  auto pages =
+      PageWriter::create(arguments.path, page_header_for(arguments, *cluster, {}), arguments.recipients);
+  if (!pages) return pages.error();
+  return Recording(arguments, *cluster, folder, metrics, std::move(*reader), std::move(*pages)).run();
+}
+
+void tidy_up_pages(const Arguments& arguments) {
+  const auto tidied = tidy_page_files(arguments.path);
+  if (!tidied) return arguments.warn(tidied.error().message);
+  if (const std::optional<std::string>& tear = *tidied) arguments.warn(*tear + "; the torn page was removed");
+}
+
+}  // namespace
+
+Status run_continuous_backup(const Arguments& arguments) {
+  auto folder = FolderWriter::lock(arguments.path);
+  if (!folder) return folder.error();
+  tidy_up_pages(arguments);
+  BackupMetrics metrics;
+  for (uint64_t pause_ms = kFirstPauseMs;; pause_ms = std::min(2 * pause_ms, kPauseMsMax)) {
+    const Instant began = monotonic_now();
+    const Error error = record_feed(arguments, *folder, metrics);
+    tidy_up_pages(arguments);
+    metrics.has_failed = true;
+    publish_metrics(arguments, metrics);
+    if (!metrics.last_success) return error;
+    if (monotonic_now() - began > duration_of_ms(kPauseMsMax)) pause_ms = kFirstPauseMs;
+    arguments.warn(error.message + "; changes are not being saved; trying again in " + span_text(pause_ms));
+    sleep_for(duration_of_ms(pause_ms));
+  }
+}
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,100 @@
+#include "tools/atoll/transfer/backup/metrics_file.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <filesystem>
+#include <fstream>
+
+#include "tools/atoll/transfer/files/file.h"
+
+namespace atolldb::tools::backup {
+namespace {
+
+// Without --every, the interval is unknown. A daily backup that is two hours late is overdue.
+constexpr uint64_t kOverdueAfterMs = uint64_t{26} * 3'600'000;
+constexpr uint64_t kIntervalsUntilOverdue = 3;
+// node_exporter runs as another user.
+constexpr unsigned kWorldReadable = 0644;
+
+// The label keeps the files of several folders from colliding.
+std::string label_of(const Arguments& arguments) {
+  std::error_code ignored;
+  const std::string target =
+      arguments.path == "-" ? "-" : std::filesystem::absolute(arguments.path, ignored).lexically_normal();
+  std::string label = "{target=\"";
+  for (const char c : printable(target)) (c == '"' || c == '\\' ? label += '\\' : label) += c;
+  return label + "\"} ";
+}
+
+std::string seconds_text(uint64_t ms) {
+  return std::to_string(ms / 1000) + "." + std::to_string(1000 + ms % 1000).substr(1);
+}
+
+// Returns the value that the file has for the series, or "0".
+std::string earlier_value(const std::string& path, const std::string& series) {
+  std::ifstream file(path);
+  for (std::string line; std::getline(file, line);) {
+    const bool is_number = line.find_first_not_of("0123456789.", series.size()) == std::string::npos;
+    if (line.starts_with(series) && line.size() > series.size() && is_number)
+      return line.substr(series.size());
+  }
+  return "0";
+}
+
+Status replace_file(const std::string& path, const std::string& text) {
+  const std::string partial = path + "." + std::to_string(::getpid());
+  ::unlink(partial.c_str());
+  auto file = File::create(partial, kWorldReadable);
+  if (!file) return file.error();
+  Status status = file->write(text);
+  if (status) status = file->sync();
+  if (status &&
+      (::chmod(partial.c_str(), kWorldReadable) != 0 || ::rename(partial.c_str(), path.c_str()) != 0))
+    status = system_error("write", path);
+  if (!status) ::unlink(partial.c_str());
+  return status;
+}
+
+}  // namespace
+
+Status write_metrics_file(const Arguments& arguments, const BackupMetrics& metrics) {
+  const std::string& path = arguments.metrics_file;
+  if (path.empty()) return ok();
+  const std::string label = label_of(arguments);
+  std::string text;
+  const auto gauge = [&](const std::string& name, const char* help, const std::string& value) {
+    text += "# HELP " + name + " " + help + "\n# TYPE " + name + " gauge\n" + name + label + value + "\n";
+  };
+  const auto if_known = [&](bool is_known, const std::string& name, const char* help,
+                            const std::string& value) {
+    gauge(name, help, is_known ? value : earlier_value(path, name + label));
+  };
+  const auto of_success = [&](const std::string& name, const char* help, const std::string& value) {
+    if_known(metrics.last_success.has_value(), name, help, value);
+  };
+  const Envelope last = metrics.last_success.value_or(Envelope());
+  const uint64_t ended_ms = last.summary.ended_ms;
+  of_success("atoll_backup_last_success_timestamp_seconds", "When the last successful backup ended, or 0.",
+             seconds_text(ended_ms));
+  of_success("atoll_backup_duration_seconds", "How long the last successful backup took.",
+             seconds_text(ended_ms - std::min(ended_ms, last.header.began_ms)));
+  if_known(last.summary.keys.has_value(), "atoll_backup_keys",
+           "Keys in the last backup that has read all keys.", std::to_string(last.summary.keys.value_or(0)));
+  of_success("atoll_backup_file_bytes", "Size of the file that the last successful backup wrote.",
+             std::to_string(last.file_bytes));
+  gauge("atoll_backup_last_attempt_failed", "1 if the last attempt to take a backup failed.",
+        metrics.has_failed ? "1" : "0");
+  const uint64_t by_default =
+      arguments.every_ms > 0 ? kIntervalsUntilOverdue * arguments.every_ms : kOverdueAfterMs;
+  gauge("atoll_backup_overdue_after_seconds", "The age at which the last successful backup is overdue.",
+        seconds_text(arguments.overdue_after_ms > 0 ? arguments.overdue_after_ms : by_default));
+  if (arguments.follow)
+    if_known(metrics.restorable_ms.has_value(), "atoll_backup_restorable_timestamp_seconds",
+             "The latest time that `atoll restore --at` can restore, or 0.",
+             seconds_text(metrics.restorable_ms.value_or(0)));
+  return replace_file(path, text);
+}
+
+}  // namespace atolldb::tools::backup

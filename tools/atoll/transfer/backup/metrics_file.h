@@ -1,0 +1,28 @@
+#pragma once
+// The file from which node_exporter's textfile collector reads the state of backups
+// (docs/reference/metrics.md).
+
+#include <cstdint>
+#include <optional>
+
+#include "tools/atoll/transfer/cluster/arguments.h"
+#include "tools/atoll/transfer/files/envelope.h"
+
+namespace atolldb::tools::backup {
+
+// Where a value is absent, the file keeps its earlier figures.
+struct BackupMetrics {
+  std::optional<Envelope> last_success;
+  bool has_failed = false;
+  std::optional<uint64_t> restorable_ms;  // This is the latest time that the follower has made restorable.
+
+  void note(const Result<Envelope>& attempt) {
+    has_failed = !attempt;
+    if (attempt) last_success = *attempt;
+  }
+};
+
+// Replaces the file of --metrics-file atomically, if that option is given.
+Status write_metrics_file(const Arguments& arguments, const BackupMetrics& metrics);
+
+}  // namespace atolldb::tools::backup

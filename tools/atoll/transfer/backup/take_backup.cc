@@ -1,0 +1,256 @@
+#include "tools/atoll/transfer/backup/take_backup.h"
+
+#include <sys/resource.h>
+
+#include <fstream>
+#include <utility>
+
+#include "crdt/base/human_bytes.h"
+#include "tools/atoll/base/times.h"
+#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/transfer/backup/feed_changes.h"
+#include "tools/atoll/transfer/backup/saved_users.h"
+#include "tools/atoll/transfer/cluster/audit.h"
+#include "tools/atoll/transfer/cluster/dump.h"
+#include "tools/atoll/transfer/files/backup_writer.h"
+#include "tools/atoll/transfer/files/json_writer.h"
+#include "tools/atoll/transfer/files/timeline.h"
+#include "topology/format.h"
+
+namespace atolldb::tools::backup {
+namespace {
+
+constexpr size_t kIncrementsBetweenChecks = 10;
+constexpr uint64_t kMsOfDay = 86'400'000;
+// However small the full backup is, this many bytes of changes are read from the feed.
+constexpr uint64_t kFeedBytesMin = 16U << 20;
+
+// Only somebody who could read the cluster with this command's credential can compute an index.
+Result<Encryption> encryption_of_dump(const Arguments& arguments, const Cluster& cluster,
+                                      const Chain* parent) {
+  if (arguments.recipients.empty()) return Encryption();
+  Result<Bytes> index = parent != nullptr ? parent->newest().read_index() : Bytes();
+  if (!index) return index.error();
+  std::string secret;
+  std::ifstream(key_file()) >> secret;
+  for (const BytesView half : {"backup index 1", "backup index 2"})
+    secret += hex_word(siphash24(cluster.topology().placement.seed, half));
+  return Encryption{arguments.recipients, std::move(secret), std::move(*index)};
+}
+
+Result<Envelope> write_dump(const Arguments& arguments, const Cluster& cluster, File& out, Header header,
+                            const Chain* parent) {
+  auto encryption = encryption_of_dump(arguments, cluster, parent);
+  if (!encryption) return encryption.error();
+  BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), parent, arguments.path,
+                      std::move(*encryption));
+  Meter meter("backing up", arguments.rate);
+  auto token = dump(cluster, arguments.selection, meter, [&writer](Line&& line) { return writer.add(line); },
+                    {arguments.page_keys, arguments.path == "-" ? "" : arguments.path,
+                     [&arguments](const std::string& text) { arguments.warn(text); }, true});
+  if (!token) return token.error();
+  return writer.finish(wall_now_ms(), std::move(*token));
+}
+
+// Fails with Errc::not_found before it writes anything if the feed cannot serve.
+Result<Envelope> write_from_feed(const Arguments& arguments, const Cluster& cluster, File& out, Header header,
+                                 const Envelope& parent, uint64_t full_bytes) {
+  ChangeSorter sorter(arguments.path);
+  auto read =
+      read_changes_since(arguments, cluster, parent.header.cursors, kFeedBytesMin + full_bytes, sorter);
+  if (!read) return read.error();
+  const uint64_t ended_ms = wall_now_ms();
+  header.parent = parent.summary.sha256;
+  header.from_feed = true;
+  BackupWriter writer(out, std::move(header), topology::format(cluster.topology()), nullptr, {},
+                      {arguments.recipients});
+  if (Status written = sorter.drain([&writer](Line&& line) { return writer.add(line); }); !written)
+    return written.error();
+  return writer.finish(ended_ms, std::move(read->token), read->read_ms);
+}
+
+// An increment from the feed does not read its chain, but backups must not pile up on a damaged file. Damage
+// by a program shows in the file's times. Damage by the disk shows only in the periodic checks.
+bool is_due_for_check(const Folder& folder, size_t first, uint64_t now_ms) {
+  return folder.was_touched(first) || (folder.entries().size() - first) % kIncrementsBetweenChecks == 0 ||
+         folder.entries().back().envelope->header.began_ms / kMsOfDay != now_ms / kMsOfDay;
+}
+
+// All files of a chain have the same recipients, so that each of them can restore the chain.
+Status check_same_recipients(const Arguments& arguments, const Folder::Entry& newest) {
+  const std::string now = key_ids_of(arguments.recipients);
+  if (!newest.envelope || newest.envelope->header.seal.key_ids == now) return ok();
+  const std::string earlier = newest.is_encrypted()
+                                  ? "encrypted to " + printable(newest.envelope->header.seal.key_ids)
+                                  : "unencrypted";
+  return {Errc::invalid, "backups are now encrypted to " + now + ", and the earlier backups stay " + earlier};
+}
+
+// A damaged chain is not continued, and does not prevent further backups either.
+Result<Envelope> write_next(const Arguments& arguments, const Cluster& cluster, File& out,
+                            const Folder& folder, const Header& header) {
+  const auto full = [&] { return write_dump(arguments, cluster, out, header, nullptr); };
+  const auto full_because = [&](const Error& error) {
+    arguments.warn(error.message + "; taking a full backup");
+    return full();
+  };
+  if (const Status whole = folder.check_newest(); !whole) return full_because(whole.error());
+  if (folder.entries().empty()) return full();
+  if (const Status same = check_same_recipients(arguments, folder.entries().back()); !same)
+    return full_because(same.error());
+  if (arguments.full) return full();
+  const size_t last = folder.entries().size() - 1;
+  const auto first = folder.first_of_chain(last);
+  if (!first) return full_because(first.error());
+  if (folder.is_worn_out(*first)) return full();
+  const auto parent = BackupFile::read_envelope(folder.entries()[last].path);
+  if (!parent) return full_because(parent.error());
+  // The parent may hold writes that are newer than its cursors, and only its own region is sure to have them.
+  if (!header.cursors.empty() && !parent->header.cursors.empty() && parent->header.region == header.region) {
+    if (is_due_for_check(folder, *first, header.began_ms))
+      if (const auto chain = folder.open_chain(last); !chain) return full_because(chain.error());
+    auto written = write_from_feed(arguments, cluster, out, header, *parent,
+                                   folder.entries()[*first].envelope->summary.bytes);
+    if (written || written.error().code != Errc::not_found || out.size() > 0) return written;
+    arguments.warn(written.error().message + "; reading all keys");
+  }
+  if (parent->header.is_encrypted() && parent->header.from_feed) return full();  // The parent has no index.
+  const auto chain = folder.open_chain(last);
+  return chain ? write_dump(arguments, cluster, out, header, &*chain) : full_because(chain.error());
+}
+
+std::string text_of_backup(const std::string& path, const Envelope& backup) {
+  const Summary& summary = backup.summary;
+  std::string text = backup.header.is_full() ? "full backup" : "incremental backup";
+  text += summary.keys ? " of " + counted(*summary.keys, "key") : " from the change feed";
+  if (backup.header.names_kept_keys())
+    text += " (" + std::to_string(summary.changed) + " saved again)";
+  else if (!backup.header.is_full())
+    text +=
+        " (" + std::to_string(summary.changed) + " changed, " + std::to_string(summary.deleted) + " deleted)";
+  text += ": " + (path == "-" ? "standard output" : path) + ", " +
+          human_bytes(static_cast<double>(backup.file_bytes));
+  if (!backup.header.users.empty()) text += ", with users";
+  if (backup.header.is_encrypted()) text += ", encrypted to " + backup.header.seal.key_ids;
+  return text;
+}
+
+void record_backup(const Arguments& arguments, const Cluster& cluster, const std::string& path,
+                   const Result<Envelope>& backup) {
+  record_deed(cluster, arguments.selection, audit::Kind::backup,
+              backup ? text_of_backup(path, *backup) : "backup to " + path, backup);
+}
+
+// Each line is printed in one piece, because a follower prints from two threads.
+void print_backup(std::ostream& out, const Arguments& arguments, const std::string& path,
+                  const Envelope& backup) {
+  const Summary& summary = backup.summary;
+  if (arguments.json) {
+    std::string text;
+    JsonObject object(text);
+    object.bytes("file", path).flag("full", backup.header.is_full());
+    summary.keys ? object.number("keys", *summary.keys) : object.null("keys");
+    object.number("changed", summary.changed);
+    backup.header.names_kept_keys() ? object.null("deleted") : object.number("deleted", summary.deleted);
+    if (backup.header.is_encrypted()) object.text("encrypted_to", backup.header.seal.key_ids);
+    object.number("file_bytes", backup.file_bytes).number("began_ms", backup.header.began_ms);
+    object.number("ended_ms", summary.ended_ms).text("sha256", summary.sha256).close();
+    out << text + "\n" << std::flush;
+    return;
+  }
+  out << text_of_backup(path, backup) + "\n" << std::flush;
+}
+
+// A file must be old by the cluster's clock too, so that one wrong clock cannot remove it too early.
+void remove_old_files(const Arguments& arguments, const Cluster& cluster, FolderWriter& writer) {
+  constexpr uint64_t kAheadMsMax = 60'000;
+  const auto time = cluster.ask_time();
+  if (!time) return arguments.warn("removed no old backups, because " + time.error().message);
+  const uint64_t now_ms = wall_now_ms();
+  uint64_t trusted_ms = now_ms;
+  if (time->real_ms != 0 && now_ms > time->real_ms + kAheadMsMax) {  // Older nodes report no time.
+    arguments.warn("this machine's clock is " + span_text(now_ms - time->real_ms) +
+                   " ahead of the cluster's, so --keep uses the cluster's clock; run NTP on all machines");
+    trusted_ms = time->real_ms;
+  }
+  const auto keep_from_ms = remove_pages_before(
+      writer.folder(), trusted_ms - std::min(trusted_ms, arguments.keep_ms), now_ms, arguments.follow);
+  const auto removed = keep_from_ms ? writer.remove_chains_before(*keep_from_ms) : keep_from_ms.error();
+  if (!removed)
+    arguments.warn(removed.error().message);
+  else if (*removed > 0 && !arguments.json)
+    std::cout << "removed " + counted(*removed, "old backup") + "\n" << std::flush;
+}
+
+}  // namespace
+
+Header header_for(const Arguments& arguments, const Cluster& cluster) {
+  const topology::Topology& topology = cluster.topology();
+  return {topology.cluster, topology.digest, cluster.region().name, wall_now_ms(), {}, arguments.selection};
+}
+
+Status check_same_source(const Folder& folder, const Cluster& cluster, const Arguments& arguments) {
+  const Selection& selection = arguments.selection;
+  for (const Folder::Entry& entry : folder.entries()) {
+    if (!entry.envelope) continue;
+    const Header& header = entry.envelope->header;
+    if (header.cluster_id != cluster.topology().digest)
+      return {Errc::invalid, entry.path + " is a backup of another cluster (" + header.cluster + ", id " +
+                                 header.cluster_id +
+                                 "), expected only backups of this cluster: use another folder"};
+    if (header.is_encrypted() && arguments.recipients.empty())
+      return {Errc::invalid, entry.path +
+                                 " is encrypted, but this backup would not be: pass --encrypt-to, or "
+                                 "use another folder for unencrypted backups"};
+    if (header.selection != selection)
+      return {Errc::invalid, entry.path + " holds " + header.selection.text() +
+                                 ", but this backup would hold " + selection.text() + ": use another folder"};
+  }
+  return ok();
+}
+
+Result<Envelope> back_up_to_folder(const Arguments& arguments, const Cluster& cluster, FolderWriter& writer) {
+  if (Status same = check_same_source(writer.folder(), cluster, arguments); !same) return same.error();
+  if (!arguments.recipients.empty())
+    if (Status barred = writer.bar_older_versions(); !barred) return barred.error();
+  for (const std::string& sentence : cluster.cut_off_regions()) arguments.warn(sentence);
+  auto added = writer.add([&](File& file) -> Result<Envelope> {
+    Header header = header_for(arguments, cluster);
+    auto users = users_for_header(arguments, cluster);
+    if (!users) return users.error();
+    header.users = std::move(*users);
+    auto cursors = cursors_for_header(arguments, cluster);
+    if (!cursors) return cursors.error();
+    header.cursors = std::move(*cursors);
+    return write_next(arguments, cluster, file, writer.folder(), header);
+  });
+  record_backup(arguments, cluster, added ? added->path : arguments.path,
+                added ? added->envelope : added.error());
+  if (!added) return {added.error().code, added.error().message + "; no backup was written"};
+  print_backup(std::cout, arguments, added->path, *added->envelope);
+  if (arguments.keep_ms > 0) remove_old_files(arguments, cluster, writer);
+  return added->envelope;
+}
+
+Result<Envelope> back_up_to_output(const Arguments& arguments) {
+  auto out = File::standard_output();
+  if (!out) return out.error();
+  const auto cluster = arguments.connect();
+  if (!cluster) return cluster.error();
+  for (const std::string& sentence : cluster->cut_off_regions()) arguments.warn(sentence);
+  Header header = header_for(arguments, *cluster);
+  auto users = users_for_header(arguments, *cluster);
+  if (!users) return users.error();
+  header.users = std::move(*users);
+  auto backup = write_dump(arguments, *cluster, *out, std::move(header), nullptr);
+  record_backup(arguments, *cluster, out->name(), backup);
+  if (!backup) return {backup.error().code, backup.error().message + "; the output is not a complete backup"};
+  print_backup(std::cerr, arguments, arguments.path, *backup);
+  return backup;
+}
+
+void lower_priority(int nice) {
+  if (::getpriority(PRIO_PROCESS, 0) < nice) ::setpriority(PRIO_PROCESS, 0, nice);
+}
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,62 @@
+#include "tools/atoll/transfer/cluster/cursor_file.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+
+#include "tools/atoll/transfer/files/file.h"
+
+namespace atolldb::tools::feed {
+namespace {
+
+// The cursor of a reset can hold a key's name.
+constexpr unsigned kCursorPermissions = 0600;
+constexpr off_t kCursorFileBytesMax = off_t{1} << 30;
+
+}  // namespace
+
+Result<CursorFile> CursorFile::open(const std::string& path) {
+  struct stat status {};
+  const bool exists = ::stat(path.c_str(), &status) == 0;
+  if (path == "-" ||
+      (exists && (!S_ISREG(status.st_mode) || status.st_size == 0 || status.st_size > kCursorFileBytesMax)))
+    return {Errc::invalid,
+            "found no cursor in " + path + ", expected a file that `atoll changes` has saved, or a new name"};
+  const std::string lock_path = path + ".lock";
+  CursorFile out(path,
+                 Descriptor(::open(lock_path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, kCursorPermissions)));
+  if (!out.lock_.valid()) return backup::system_error("create", lock_path);
+  if (::flock(out.lock_.get(), LOCK_EX | LOCK_NB) != 0)
+    return errno == EWOULDBLOCK ? Error{Errc::busy, "another reader is using " + path +
+                                                        ": give each reader its own cursor file"}
+                                : backup::system_error("lock", lock_path);
+  const auto file = backup::File::open(path);
+  if (!file && file.error().code == Errc::not_found) return out;
+  if (!file) return file.error();
+  if (Status read = file->read(0, file->size(), out.content_); !read) return read.error();
+  return out;
+}
+
+Status CursorFile::save(Bytes content) {
+  if (content == content_) return ok();
+  const std::string partial = path_ + ".partial";
+  ::unlink(partial.c_str());
+  auto file = backup::File::create(partial, kCursorPermissions);
+  if (!file) return file.error();
+  Status status = file->write(content);
+  if (status) status = file->sync();
+  if (status && ::rename(partial.c_str(), path_.c_str()) != 0) status = backup::system_error("write", path_);
+  if (!status) {
+    ::unlink(partial.c_str());
+    return status;
+  }
+  content_ = std::move(content);
+  const size_t slash = path_.rfind('/');
+  return backup::sync_folder(slash == std::string::npos ? "." : path_.substr(0, slash + 1));
+}
+
+}  // namespace atolldb::tools::feed

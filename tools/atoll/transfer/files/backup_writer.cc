@@ -1,0 +1,166 @@
+#include "tools/atoll/transfer/files/backup_writer.h"
+
+#include <zstd.h>
+
+#include <utility>
+
+#include "tools/atoll/transfer/files/json_writer.h"
+
+namespace atolldb::tools::backup {
+namespace {
+
+// Keys come in the order of their hashes, so a higher level finds few further matches.
+constexpr int kCompressionLevel = 1;
+constexpr size_t kCompressAfterBytes = 128u << 10;
+
+}  // namespace
+
+BackupWriter::BackupWriter(File& out, Header header, const std::string& topology, const Chain* parent,
+                           const std::string& spool_folder, Encryption encryption)
+    : out_(out), context_(ZSTD_createCCtx(), ZSTD_freeCCtx), held_(spool_folder) {
+  for (const auto& [parameter, value] :
+       {std::pair(ZSTD_c_compressionLevel, kCompressionLevel), std::pair(ZSTD_c_windowLog, kWindowLog),
+        std::pair(ZSTD_c_checksumFlag, 1)})
+    ensure(context_ && ZSTD_isError(ZSTD_CCtx_setParameter(context_.get(), parameter, value)) == 0,
+           "zstd can compress");
+  if (parent != nullptr) {
+    if (encryption.recipients.empty()) parent_ = std::make_unique<ChainCursor>(*parent);
+    header.parent = parent->newest().envelope().summary.sha256;
+  }
+  header.seal = {};
+  plain_ = header_line(header, topology) + '\n';
+  envelope_.header = std::move(header);
+  if (encryption.recipients.empty()) return;
+  begin_encryption(encryption.recipients);
+  if (!envelope_.header.from_feed)
+    segments_ = std::make_unique<SegmentFilter>(encryption.index_secret, std::move(encryption.parent_index),
+                                                spool_folder, [this](BytesView text) { return write(text); });
+}
+
+void BackupWriter::begin_encryption(const Recipients& recipients) {
+  CipherStream& stream = stream_.emplace(CipherStream::create(recipients, envelope_.header.seal));
+  std::string line = header_line(envelope_.header, {});
+  stream.bind_to(line);
+  line += '\n';
+  readable_header_.resize(ZSTD_compressBound(line.size()));
+  const size_t bytes = ZSTD_compress2(context_.get(), readable_header_.data(), readable_header_.size(),
+                                      line.data(), line.size());
+  ensure(ZSTD_isError(bytes) == 0, "zstd can compress");
+  readable_header_.resize(bytes);
+  envelope_.summary.header_bytes = bytes;
+}
+
+Status BackupWriter::add(const Line& line) {
+  if (!within_key_)
+    if (Status begun = begin_key(line); !begun) return begun;
+  within_key_ = line.more;
+  counter_.add(line);
+  text_.clear();
+  append_line(text_, line, LineForm::backup);
+  if (segments_) return segments_->add(line, text_);
+  return unchanged_ ? compare(text_) : write(text_);
+}
+
+Status BackupWriter::begin_key(const Line& line) {
+  Place place{line.piece.hash, line.piece.key};
+  if (place_ >= place)
+    return {Errc::corrupt, "the cluster has returned the key " + key_text(place.key) + " out of order"};
+  if (Status deleted = delete_keys_before(&place); !deleted) return deleted;
+  unchanged_ = parent_ && parent_->place() != nullptr && *parent_->place() == place;
+  place_ = std::move(place);
+  parent_must_move_ = unchanged_;
+  if (!unchanged_) ++(line.deleted ? envelope_.summary.deleted : envelope_.summary.changed);
+  return ok();
+}
+
+Status BackupWriter::delete_keys_before(const Place* place) {
+  for (; parent_; parent_must_move_ = true) {
+    if (std::exchange(parent_must_move_, false))
+      if (Status moved = parent_->next_key(); !moved) return moved;
+    const Place* const old = parent_->place();
+    if (old == nullptr || (place != nullptr && *old >= *place)) break;
+    text_.clear();
+    append_line(text_, {.piece = {.key = old->key, .hash = old->hash}, .deleted = true}, LineForm::backup);
+    ++envelope_.summary.deleted;
+    if (Status written = write(text_); !written) return written;
+  }
+  return ok();
+}
+
+// Equal lines agree on `more`, so both versions of the key end with the same line. A patch equals no line of
+// a dump, so a patched key is written again.
+Status BackupWriter::compare(BytesView text) {
+  const auto old = parent_->next_line();
+  if (!old) return old.error();
+  if (*old == text) {
+    if (within_key_) return held_.add(text);
+    held_.clear();
+    return ok();
+  }
+  unchanged_ = false;
+  ++envelope_.summary.changed;
+  if (Status written = held_.drain([this](BytesView held) { return write(held); }); !written) return written;
+  return write(text);
+}
+
+Status BackupWriter::write(BytesView text) {
+  plain_.append(text) += '\n';
+  envelope_.summary.bytes += text.size() + 1;
+  return plain_.size() < kCompressAfterBytes ? ok() : compress(false);
+}
+
+Status BackupWriter::compress(bool is_last) {
+  compressed_.resize(ZSTD_CStreamOutSize());
+  ZSTD_inBuffer in{plain_.data(), plain_.size(), 0};
+  for (bool done = false; !done;) {
+    ZSTD_outBuffer out{compressed_.data(), compressed_.size(), 0};
+    const size_t left =
+        ZSTD_compressStream2(context_.get(), &out, &in, is_last ? ZSTD_e_end : ZSTD_e_continue);
+    if (ZSTD_isError(left) != 0)
+      return {Errc::io, std::string("cannot compress: ") + ZSTD_getErrorName(left)};
+    done = is_last ? left == 0 : in.pos == in.size;
+    if (Status written = encrypt_and_emit({compressed_.data(), out.pos}, is_last && done); !written)
+      return written;
+  }
+  out_.start_write_back();
+  plain_.clear();
+  return ok();
+}
+
+Status BackupWriter::encrypt_and_emit(BytesView compressed, bool is_last) {
+  if (!stream_) return emit(compressed);
+  Bytes out = std::exchange(readable_header_, {});
+  BytesView rest = unencrypted_.append(compressed);
+  for (; rest.size() > kMessageBytes; rest.remove_prefix(kMessageBytes))
+    out += stream_->encrypt(rest.substr(0, kMessageBytes), {});
+  if (is_last) out += stream_->encrypt(rest, claims_of(envelope_.summary));
+  unencrypted_.erase(0, unencrypted_.size() - rest.size());
+  return emit(out);
+}
+
+Status BackupWriter::emit(BytesView bytes) {
+  checksum_.add(bytes);
+  return out_.write(bytes);
+}
+
+Result<Envelope> BackupWriter::finish(uint64_t ended_ms, Bytes token, uint64_t read_ms) {
+  ensure(!within_key_, "the last line of a key has no `more`");
+  if (!envelope_.header.from_feed) envelope_.summary.keys = counter_.keys();
+  envelope_.summary.read_ms = read_ms;
+  envelope_.summary.ended_ms = ended_ms;
+  envelope_.summary.token = std::move(token);
+  Status status = segments_ ? segments_->finish() : delete_keys_before(nullptr);
+  if (segments_) {
+    envelope_.summary.changed = segments_->written_keys();
+    envelope_.summary.index_bytes = segments_->index().size();
+  }
+  if (status) status = compress(true);
+  if (status && segments_) status = emit(segments_->index());
+  if (status) status = out_.write(end_frame(envelope_.summary, checksum_));
+  if (status) status = out_.sync();
+  if (!status) return status.error();
+  envelope_.file_bytes = out_.size();
+  return envelope_;
+}
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,181 @@
+#include "tools/atoll/transfer/files/file.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/stat.h>
+
+#include <cerrno>
+#include <cstdlib>
+#include <cstring>
+
+#include "crdt/base/big_endian.h"
+
+namespace atolldb::tools::backup {
+namespace {
+
+constexpr size_t kCopyBytes = 256u << 10, kWriteBackBytes = 256u << 10;
+constexpr size_t kSpoolBlockBytes = 4u << 20;
+constexpr int kRecordLengthBytes = 4;
+
+// Whether the failed call is to be repeated. An inherited pipe may be non-blocking.
+bool may_repeat_call(int fd, short event) {
+  if (errno != EAGAIN) return errno == EINTR;
+  pollfd waiting{fd, event, 0};
+  return ::poll(&waiting, 1, -1) >= 0 || errno == EINTR;
+}
+
+Status visit_records(BytesView block, const std::function<Status(BytesView)>& visit) {
+  while (!block.empty()) {
+    const size_t length = read_big_endian(block.substr(0, kRecordLengthBytes));
+    if (Status visited = visit(block.substr(kRecordLengthBytes, length)); !visited) return visited;
+    block.remove_prefix(kRecordLengthBytes + length);
+  }
+  return ok();
+}
+
+}  // namespace
+
+Error system_error(const std::string& verb, const std::string& name) {
+  const int number = errno;
+  const Errc code = number == ENOSPC || number == EDQUOT ? Errc::full
+                    : number == ENOENT                   ? Errc::not_found
+                                                         : Errc::io;
+  return {code, "cannot " + verb + " " + name + ": " + std::strerror(number)};
+}
+
+Result<File> File::open(const std::string& path) {
+  const std::string name = path == "-" ? "standard input" : path;
+  Descriptor descriptor(path == "-" ? ::fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
+                                    : ::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  struct stat status {};
+  if (!descriptor.valid() || ::fstat(descriptor.get(), &status) != 0) return system_error("open", name);
+  File file(std::move(descriptor), name);
+  if (!S_ISREG(status.st_mode) || ::lseek(file.descriptor_.get(), 0, SEEK_CUR) != 0) return file.copy();
+  file.size_ = static_cast<uint64_t>(status.st_size);
+  return file;
+}
+
+Result<File> File::copy() const {
+  auto copied = temporary({});
+  if (!copied) return copied;
+  Bytes chunk(kCopyBytes, '\0');
+  for (;;) {
+    const ssize_t got = ::read(descriptor_.get(), chunk.data(), chunk.size());
+    if (got == 0) break;
+    if (got < 0 && may_repeat_call(descriptor_.get(), POLLIN)) continue;
+    if (got < 0) return system_error("read", name_);
+    if (Status written = copied->write({chunk.data(), static_cast<size_t>(got)}); !written)
+      return written.error();
+  }
+  copied->name_ = name_;
+  return copied;
+}
+
+Result<File> File::create(const std::string& path, unsigned permissions) {
+  Descriptor descriptor(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, permissions));
+  if (!descriptor.valid()) return system_error("create", path);
+  return File(std::move(descriptor), path);
+}
+
+Result<File> File::temporary(const std::string& folder) {
+  const char* const from_environment = std::getenv("TMPDIR");
+  const bool has_default = from_environment != nullptr && *from_environment != '\0';
+  const std::string in = !folder.empty() ? folder : has_default ? from_environment : "/tmp";
+  const std::string name = "a temporary file in " + in + (folder.empty() ? " (TMPDIR names the folder)" : "");
+  std::string path = in + "/.atoll-" + std::string(6, 'X');
+  Descriptor descriptor(::mkostemp(path.data(), O_CLOEXEC));
+  if (!descriptor.valid() || ::unlink(path.c_str()) != 0) return system_error("create", name);
+  File file(std::move(descriptor), name);
+  file.cipher_.emplace();
+  return file;
+}
+
+Result<File> File::standard_output() {
+  Descriptor descriptor(::fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0));
+  if (!descriptor.valid()) return system_error("open", "standard output");
+  return File(std::move(descriptor), "standard output");
+}
+
+Status File::read(uint64_t offset, size_t bytes, Bytes& out) const {
+  out.resize(bytes);
+  for (size_t have = 0; have < bytes;) {
+    const ssize_t got =
+        ::pread(descriptor_.get(), &out[have], bytes - have, static_cast<off_t>(offset + have));
+    if (got < 0 && errno == EINTR) continue;
+    if (got < 0) return system_error("read", name_);
+    if (got == 0) return {Errc::io, name_ + " was truncated while it was being read"};
+    have += static_cast<size_t>(got);
+  }
+  if (cipher_) cipher_->apply(offset, out);
+  return ok();
+}
+
+Status File::write(BytesView bytes) {
+  Bytes encrypted;
+  if (cipher_) {
+    cipher_->apply(size_, encrypted.assign(bytes));
+    bytes = encrypted;
+  }
+  while (!bytes.empty()) {
+    const ssize_t written = ::write(descriptor_.get(), bytes.data(), bytes.size());
+    if (written < 0 && may_repeat_call(descriptor_.get(), POLLOUT)) continue;
+    if (written < 0) return system_error("write", name_);
+    bytes.remove_prefix(static_cast<size_t>(written));
+    size_ += static_cast<uint64_t>(written);
+  }
+  return ok();
+}
+
+// A pipe refuses the call, and sync() reports the errors of a disk.
+void File::start_write_back() {
+  if (size_ - written_back_ < kWriteBackBytes) return;
+  written_back_ = size_;
+  ::sync_file_range(descriptor_.get(), 0, 0, SYNC_FILE_RANGE_WRITE);
+}
+
+Status File::sync() {
+  if (::fsync(descriptor_.get()) == 0 || errno == EINVAL) return ok();
+  return system_error("sync", name_);
+}
+
+Status sync_folder(const std::string& path) {
+  const Descriptor folder(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (folder.valid() && (::fsync(folder.get()) == 0 || errno == EINVAL)) return ok();
+  return system_error("sync", path);
+}
+
+Status Spool::add(BytesView record) {
+  append_big_endian(block_, record.size(), kRecordLengthBytes);
+  block_.append(record);
+  if (block_.size() < kSpoolBlockBytes) return ok();
+  if (!file_) {
+    auto file = File::temporary(folder_);
+    if (!file) return file.error();
+    file_.emplace(std::move(*file));
+  }
+  if (Status written = file_->write(block_); !written) return written;
+  blocks_.push_back(block_.size());
+  block_.clear();
+  return ok();
+}
+
+Status Spool::drain(const std::function<Status(BytesView)>& visit) {
+  Status status = ok();
+  Bytes block;
+  uint64_t offset = 0;
+  for (size_t i = 0; status && file_ && i < blocks_.size(); offset += blocks_[i++]) {
+    status = file_->read(offset, blocks_[i], block);
+    if (status) status = visit_records(block, visit);
+  }
+  if (status) status = visit_records(block_, visit);
+  clear();
+  return status;
+}
+
+void Spool::clear() {
+  file_.reset();
+  blocks_.clear();
+  block_.clear();
+}
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,86 @@
+#pragma once
+// An open file whose errors name it, and a buffer that overflows into a temporary file.
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "crdt/base/bytes.h"
+#include "crdt/base/key.h"
+#include "crdt/base/result.h"
+#include "region/io/os/descriptor.h"
+#include "tools/atoll/transfer/files/encryption.h"
+
+namespace atolldb::tools::backup {
+
+// Describes the failure in `errno`, as in "cannot write NAME: No space left on device".
+Error system_error(const std::string& verb, const std::string& name);
+
+class File {
+ public:
+  // "-" is standard input. A pipe is first copied to a temporary file, so that it can be read repeatedly.
+  static Result<File> open(const std::string& path);
+  // Fails if the path exists.
+  static Result<File> create(const std::string& path, unsigned permissions);
+  // The file has no name, and only this process can decrypt it. An empty `folder` means TMPDIR, or /tmp.
+  static Result<File> temporary(const std::string& folder);
+  static Result<File> standard_output();
+
+  const std::string& name() const { return name_; }
+  void set_name(std::string name) { name_ = std::move(name); }
+  // Returns the size at the time of opening, plus the bytes that were written since.
+  uint64_t size() const { return size_; }
+  // Replaces the content of `out` with exactly `bytes` bytes.
+  Status read(uint64_t offset, size_t bytes, Bytes& out) const;
+  Status write(BytesView bytes);
+  // Starts writing back what was written so far, and does not wait. Otherwise sync() would write everything
+  // at once, and stall the log of a node on the same disk.
+  void start_write_back();
+  // Succeeds for pipes and devices, which have nothing to sync.
+  Status sync();
+
+ private:
+  File(Descriptor descriptor, std::string name)
+      : descriptor_(std::move(descriptor)), name_(std::move(name)) {}
+  Result<File> copy() const;
+
+  Descriptor descriptor_;
+  std::string name_;
+  uint64_t size_ = 0, written_back_ = 0;
+  std::optional<ScratchCipher> cipher_;  // Only a temporary file has it.
+};
+
+// A backup may hold all data unencrypted.
+inline constexpr unsigned kOwnerOnly = 0600;
+
+// Makes the creation, renaming or removal of a folder's files durable.
+Status sync_folder(const std::string& path);
+
+// A queue of records that holds a few megabytes in memory, and the rest in a temporary file.
+class Spool {
+ public:
+  explicit Spool(std::string folder = {}) : folder_(std::move(folder)) {}
+
+  Status add(BytesView record);
+  // Visits the records in their order, and empties the spool.
+  Status drain(const std::function<Status(BytesView)>& visit);
+  void clear();
+
+  // The same for a spool whose records are keys.
+  Status add_key(KeyView key) { return add(static_cast<char>(key.database()) + Bytes(key.bytes())); }
+  Status drain_keys(const std::function<Status(KeyView)>& visit) {
+    return drain([&visit](BytesView record) {
+      return visit({record.substr(1), static_cast<uint8_t>(record[0])});
+    });
+  }
+
+ private:
+  std::string folder_;
+  std::optional<File> file_;
+  std::vector<size_t> blocks_;  // The sizes of the blocks in the file. A block holds whole records.
+  Bytes block_;
+};
+
+}  // namespace atolldb::tools::backup

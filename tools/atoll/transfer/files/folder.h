@@ -1,0 +1,112 @@
+#pragma once
+// A folder of backups. A file is named like 000042-20261225T214000Z-incr.jsonl.zst. The number orders the
+// files, so a clock that jumps cannot reorder them. Each increment follows the file with the next lower
+// number. A file gets its name only when it is complete and synced, and never changes afterwards. An empty
+// file such as .newest-000042 then records its number, so that the loss of the newest files shows.
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "tools/atoll/transfer/files/chain.h"
+
+namespace atolldb::tools::backup {
+
+// The backups that a folder held when it was read. Readers need no lock.
+class Folder {
+ public:
+  struct Entry {
+    std::string name, path;
+    uint64_t number = 0;
+    Result<Envelope> envelope;  // The checksum is unchecked, and the cursors and users are left out.
+
+    bool is_encrypted() const { return envelope && envelope->header.is_encrypted(); }
+  };
+
+  static Result<Folder> read(const std::string& path);
+
+  const std::string& path() const { return path_; }
+  // The oldest backup comes first.
+  const std::vector<Entry>& entries() const { return entries_; }
+  // Fails if the folder has no backup, has backups of several clusters, or has a backup under another name. A
+  // restore could then silently use the wrong data.
+  Status check() const;
+  // Fails if the folder has had a newer backup than its last entry.
+  Status check_newest() const;
+  // Fails unless the entry is a full backup, or an increment of the entry before it.
+  Status check_link(size_t index) const;
+  // Checks the links of the entry's chain, and returns the index of its full backup.
+  Result<size_t> first_of_chain(size_t index) const;
+  Result<Chain> open_chain(size_t index) const;
+  // Returns whether the newest chain, which begins at `first`, is long or has increments that outweigh its
+  // full backup. The next backup should then be a full one.
+  bool is_worn_out(size_t first) const;
+  // Returns whether a file of that chain has been written to or replaced since the newest backup ended.
+  bool was_touched(size_t first) const;
+  uint64_t next_number() const;
+  // The paths of the files that record the newest backup. An interruption or a copy can leave several.
+  const std::vector<std::string>& markers() const { return markers_; }
+  // Returns the newest backup that ended before the time.
+  Result<size_t> last_before(uint64_t time_ms) const;
+
+ private:
+  void read_markers();
+  uint64_t last_number() const { return entries_.empty() ? 0 : entries_.back().number; }
+
+  std::string path_;
+  std::vector<Entry> entries_;
+  std::vector<std::string> misnamed_, markers_;
+  uint64_t marked_number_ = 0;
+};
+
+// The right to add and remove the backups of a folder, which one process has at a time.
+class FolderWriter {
+ public:
+  // Creates the folder if necessary. Errc::busy: another process writes to the folder.
+  static Result<FolderWriter> lock(const std::string& path);
+
+  // Reads the folder again.
+  Status refresh();
+  // Returns the backups from the time of locking or refreshing.
+  const Folder& folder() const { return folder_; }
+  // Makes the backups of versions without encryption fail in this folder.
+  Status bar_older_versions() const;
+  // Lets `write` fill a new file, and returns the file's path. A failure leaves no file behind.
+  Result<Folder::Entry> add(const std::function<Result<Envelope>(File&)>& write);
+  // Removes each chain whose newest backup ended before the time, except for the newest chain. Returns the
+  // number of removed files.
+  Result<size_t> remove_chains_before(uint64_t time_ms);
+
+ private:
+  FolderWriter(Descriptor lock, Folder folder) : lock_(std::move(lock)), folder_(std::move(folder)) {}
+  void mark_newest(uint64_t number) const;
+
+  Descriptor lock_;
+  Folder folder_;
+};
+
+// The backup that a command line names, and the backups that precede it in its folder.
+struct ChosenBackup {
+  Chain chain;
+  std::vector<Folder::Entry> earlier;
+};
+
+// `path` is a folder, one backup file, or "-". In a folder, chooses the newest backup, or the newest one that
+// ended before `before_ms`.
+Result<ChosenBackup> choose_backup(const std::string& path, std::optional<uint64_t> before_ms);
+
+bool is_folder(const std::string& path);
+// Creates a folder that only its owner may read, unless the folder exists.
+Status create_folder(const std::string& path);
+
+// Returns a name such as 000042-20261225T214000Z, followed by `suffix`.
+std::string numbered_name(uint64_t number, uint64_t time_ms, std::string_view suffix);
+// Returns the number in such a name, or nothing for any other name.
+std::optional<uint64_t> number_in(const std::string& name, std::string_view suffix);
+// Returns the time in such a name, as text that sorts by time. It is known even if the file is unreadable.
+std::string time_in_name(const std::string& path);
+bool is_named_after(const std::string& path, uint64_t time_ms);
+
+}  // namespace atolldb::tools::backup

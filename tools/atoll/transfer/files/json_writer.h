@@ -1,0 +1,24 @@
+#pragma once
+// Writes the lines of backups and exports. Equal content always yields equal text, because an increment
+// finds the changed keys by comparing lines.
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "region/feed/piece_json.h"
+#include "tools/atoll/transfer/files/line.h"
+
+namespace atolldb::tools::backup {
+
+using region::append_json_bytes;
+using region::JsonObject;
+
+// An export leaves out the hash, the contexts and the positions of a list's items, which only mean something
+// in the cluster that made them.
+enum class LineForm : uint8_t { backup, exported };
+
+// Appends the line without a line feed.
+void append_line(std::string& out, const Line& line, LineForm form);
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,113 @@
+#pragma once
+// The files to which `atoll backup --follow` appends the pages of the change feed
+// (docs/internals/formats/backup.md). A file is a sequence of checksummed blocks. Each block is synced before
+// the next one is written, so a crash can tear only the last block. This format is stored data.
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "tools/atoll/transfer/files/envelope.h"
+#include "tools/atoll/transfer/files/file.h"
+
+namespace atolldb::tools::backup {
+
+// Describes the latest complete pages of all partitions.
+struct Mark {
+  uint64_t time_ms = 0;   // All of these pages had arrived by this time of the follower's clock.
+  uint64_t asked_ms = 0;  // None of them was requested before this time of the follower's clock.
+  uint64_t read_ms = 0;   // None of them was read before this time of its coordinator's clock.
+  Bytes token = {};       // This session token covers them.
+};
+
+// Returns the paths of the page files of a folder of backups, the oldest first.
+Result<std::vector<std::string>> page_files_in(const std::string& folder);
+
+struct PageBlock {
+  // These numbers are stored, and must not change.
+  enum class Kind : uint8_t { header = 1, changes = 2, base = 3, mark = 4 };
+
+  Kind kind = Kind::header;
+  uint64_t offset = 0, bytes = 0, checksum = 0;  // These fields describe the compressed lines.
+  uint64_t time_ms = 0, asked_ms = 0;            // These fields repeat the Mark, if the block ends with one.
+};
+
+// One line of a block.
+struct PageRecord {
+  enum class Kind : uint8_t { change, reset, complete, base, mark };
+
+  Kind kind = Kind::change;
+  uint32_t partition = 0;  // A change, a reset and the end of a complete page belong to a partition.
+  BytesView line = {};     // This is the text of a change.
+  std::string base = {};   // This is the checksum of the backup that began after the file did.
+  Mark mark = {};
+};
+
+class PageWriter {
+ public:
+  // Adds a file to the folder of backups. Header::parent is the link() of the file that it continues, if any.
+  static Result<PageWriter> create(const std::string& folder, Header header,
+                                   const Recipients& recipients = {});
+
+  Status add(const Line& change);
+  // The changes that follow replace the whole partition.
+  void add_reset(uint32_t partition);
+  void add_complete(uint32_t partition);
+  // The marks from now on can be restored from this backup and the changes since the file's beginning.
+  Status add_base(const std::string& sha256);
+  Status add_mark(const Mark& mark);
+  // Writes what is buffered, and returns the file's link().
+  Result<std::string> finish();
+
+ private:
+  explicit PageWriter(File file) : file_(std::move(file)) {}
+  Status write_block(PageBlock::Kind kind, const Mark& mark = {});
+
+  File file_;
+  std::string lines_;
+  std::optional<CipherStream> stream_;
+  uint64_t link_ = 0;
+};
+
+// Every error of this class names the file.
+class PageReader {
+ public:
+  // With `keys`, an encrypted file is decrypted, and all blocks must be read in their order. Without `keys`,
+  // read() checks only the checksum of an encrypted block. The keys must outlive the reader.
+  static Result<PageReader> open(const std::string& path, const Keyring* keys = nullptr);
+
+  // Visits the whole blocks without reading their lines. No block behind `last_offset` is looked at.
+  Status walk(const std::function<Status(const PageBlock&)>& visit, uint64_t last_offset = UINT64_MAX);
+  Status read(const PageBlock& block, const std::function<Status(const PageRecord&)>& visit);
+  // The header is empty until walk() has found a block.
+  const Header& header() const { return header_; }
+  // Identifies all blocks that walk() has visited.
+  std::string link() const { return std::to_string(link_); }
+  uint64_t whole_bytes() const { return offset_; }
+  // Returns a sentence if the file ends with a torn block. Requires: walk() has reached the end.
+  std::optional<std::string> tear() const;
+  Error damage(uint64_t offset, const std::string& reason) const;
+
+ private:
+  PageReader(File file, const Keyring* keys) : file_(std::move(file)), keys_(keys) {}
+  Result<std::optional<PageBlock>> next();
+  Result<Bytes> content_of(const PageBlock& block) const;
+  Result<Bytes> lines_of(const PageBlock& block);
+  Status read_header(const PageBlock& block);
+  Status check_that_no_block_follows() const;
+
+  File file_;
+  const Keyring* keys_;
+  std::optional<CipherStream> stream_;
+  Header header_;
+  uint64_t offset_ = 0, link_ = 0;
+};
+
+// Cuts a torn block off the folder's newest page file, and returns PageReader::tear(). Removes that file if
+// its follower has ended before its first backup. Requires: the caller has locked the folder.
+Result<std::optional<std::string>> tidy_page_files(const std::string& folder);
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,126 @@
+#include "tools/atoll/transfer/files/timeline.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace atolldb::tools::backup {
+namespace {
+
+// Returns how many of the page files began by the time. A file that a wrong clock has dated in the future
+// counts as soon as a later file does.
+size_t count_begun_by(const std::vector<std::string>& paths, uint64_t time_ms, uint64_t now_ms) {
+  size_t count = 0;
+  for (size_t file = 0; file < paths.size(); ++file) {
+    if (is_named_after(paths[file], now_ms)) continue;
+    if (is_named_after(paths[file], time_ms)) break;
+    count = file + 1;
+  }
+  return count;
+}
+
+}  // namespace
+
+Timeline::Timeline(const Folder& folder, std::vector<std::string> paths) : paths_(std::move(paths)) {
+  for (size_t file = 0; file < paths_.size(); ++file)
+    if (const Status read = read_file(folder, file); !read) problems_.push_back(read.error());
+}
+
+Status Timeline::read_file(const Folder& folder, size_t file) {
+  auto reader = PageReader::open(paths_[file]);
+  if (!reader) return reader.error();
+  const auto find_base = [&](const PageRecord& record) {
+    if (record.kind == PageRecord::Kind::base) take_base(folder, record.base, file);
+    return ok();
+  };
+  Status walked = reader->walk([&](const PageBlock& block) {
+    if (block.kind == PageBlock::Kind::header) begin_file(reader->header(), file);
+    if (block.kind == PageBlock::Kind::mark) take_mark(block, file);
+    return block.kind == PageBlock::Kind::base ? reader->read(block, find_base) : ok();
+  });
+  if (!walked) return walked;
+  link_ = reader->link();
+  if (auto tear = reader->tear()) tears_.push_back(std::move(*tear));
+  return ok();
+}
+
+void Timeline::begin_file(const Header& header, size_t file) {
+  if (!header.parent.empty() && header.parent == link_) return;
+  basis_.reset();
+  fresh_until_ms_ = 0;
+  if (!header.parent.empty() && file > 0)
+    problems_.push_back({Errc::corrupt, paths_[file] + " does not continue " + paths_[file - 1] +
+                                            ": that file is incomplete, or a file between them is missing"});
+}
+
+// If the backup is gone, the earlier base still serves, because the changes since then are complete.
+void Timeline::take_base(const Folder& folder, const std::string& sha256, size_t file) {
+  for (size_t index = 0; index < folder.entries().size(); ++index) {
+    const Result<Envelope>& envelope = folder.entries()[index].envelope;
+    if (envelope && envelope->summary.sha256 == sha256 && folder.first_of_chain(index))
+      basis_ = Span{.base = index, .first_file = file};
+  }
+}
+
+void Timeline::take_mark(const PageBlock& mark, size_t file) {
+  const uint64_t earlier_serves_until_ms = std::exchange(fresh_until_ms_, 0);
+  const bool follows = earlier_serves_until_ms != 0 && mark.time_ms > spans_.back().until_ms;
+  if (follows) spans_.back().until_ms = std::min(earlier_serves_until_ms, mark.time_ms - 1);
+  if (!basis_ || mark.time_ms > mark.asked_ms + kRestoreLagMsMax) return;
+  fresh_until_ms_ = mark.asked_ms + kRestoreLagMsMax;
+  if (!follows || spans_.back().until_ms + 1 < mark.time_ms || spans_.back().file != file ||
+      spans_.back().base != basis_->base)
+    spans_.push_back({mark.time_ms, 0, basis_->base, basis_->first_file, file, mark.offset});
+  spans_.back().until_ms = mark.time_ms;
+  spans_.back().last_offset = mark.offset;
+}
+
+std::vector<Timeline::Span> Timeline::find(uint64_t time_ms) const {
+  std::vector<Span> found;
+  uint64_t earlier_until_ms = 0;
+  for (const Span& span : spans_) {
+    // Two marks within one millisecond are no jump of the clock.
+    const uint64_t from_ms = span.from_ms + (span.from_ms == earlier_until_ms ? 1 : 0);
+    if (from_ms <= time_ms && time_ms <= span.until_ms) found.push_back(span);
+    earlier_until_ms = span.until_ms;
+  }
+  return found;
+}
+
+std::vector<Timeline::Interval> Timeline::intervals() const {
+  std::vector<Span> sorted = spans_;
+  std::ranges::sort(sorted, {}, &Span::from_ms);
+  std::vector<Interval> joined;
+  for (const Span& span : sorted) {
+    if (joined.empty() || joined.back().until_ms + 1 < span.from_ms) joined.push_back({span.from_ms});
+    joined.back().until_ms = std::max(joined.back().until_ms, span.until_ms);
+  }
+  return joined;
+}
+
+Result<uint64_t> remove_pages_before(const Folder& folder, uint64_t time_ms, uint64_t now_ms,
+                                     bool keeps_newest) {
+  auto paths = page_files_in(folder.path());
+  if (!paths) return paths.error();
+  if (paths->empty()) return time_ms;
+  const size_t begun = count_begun_by(*paths, time_ms, now_ms);
+  size_t old_files = std::min(begun, paths->size() - (keeps_newest ? 1 : 0));
+  // The first marks of the next file still rest on an earlier file.
+  paths->resize(std::min(begun + 1, paths->size()));
+  const Timeline timeline(folder, *paths);
+  // A file that cannot be read now may be needed.
+  for (const Error& problem : timeline.problems())
+    if (problem.code != Errc::corrupt) return problem;
+  uint64_t keep_from_ms = time_ms;
+  for (const Timeline::Span& span : timeline.spans()) {
+    if (span.until_ms < time_ms || (span.until_ms > now_ms && span.file + 1 < begun)) continue;
+    old_files = std::min(old_files, span.first_file);
+    keep_from_ms = std::min(keep_from_ms, folder.entries()[span.base].envelope->summary.ended_ms);
+  }
+  for (size_t file = 0; file < old_files; ++file)
+    if (::unlink((*paths)[file].c_str()) != 0) return system_error("remove", (*paths)[file]);
+  return keep_from_ms;
+}
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,280 @@
+// `atoll import redis://HOST`: checks all keys of a running server, and then copies them once, or follows the
+// server until the cut-over.
+
+#include <algorithm>
+#include <utility>
+
+#include "region/rdb/payload_reader.h"
+#include "region/rdb/repeats.h"
+#include "tools/atoll/transfer/backup/run_import.h"
+#include "tools/atoll/transfer/cluster/audit.h"
+#include "tools/atoll/transfer/mirror/census.h"
+#include "tools/atoll/transfer/mirror/follower.h"
+#include "tools/atoll/transfer/mirror/imports.h"
+#include "tools/atoll/transfer/redis/listener.h"
+#include "topology/wording.h"
+
+namespace atolldb::tools::migration {
+namespace {
+
+constexpr uint64_t kMissingShown = 10;
+
+void warn_of_servers(const backup::Arguments& arguments, RedisSource& source) {
+  if (source.servers().front().info().is_replica())
+    arguments.warn(source.name() +
+                   " is a replica; the import cannot see the writes that have not reached it yet");
+  if (!std::ranges::all_of(source.servers(), &Server::tells_sizes))
+    arguments.warn(
+        source.name() +
+        " refuses MEMORY USAGE, so the import cannot tell whether a key fits below maxmemory, and reads one "
+        "key at a time if memory is short; the ACL rule +memory|usage allows the command");
+}
+
+std::string losses_in(const Overlap& overlap) {
+  const std::string text =
+      "the source lacks " + std::to_string(overlap.lacking) + " of these " + counted(overlap.keys(), "key");
+  return overlap.cut_short == 0
+             ? text
+             : text + ", and has much shorter TTLs for " + std::to_string(overlap.cut_short) + " others";
+}
+
+class LiveImport {
+ public:
+  LiveImport(const backup::Arguments& arguments, const ImportOptions& options, RedisSource& source,
+             const Cluster& cluster)
+      : arguments_(arguments), options_(options), source_(source), cluster_(cluster) {
+    source.retry_for(Duration::millis(cluster.retry_limit_ms()));
+  }
+
+  Status copy_once() {
+    const auto before = count_writes();
+    if (!before) return backup::unwritten(before.error());
+    Status status =
+        backup::import_lines(arguments_, cluster_, source_.name(), lines(), [this] { return judge(); });
+    if (!status || arguments_.dry_run) return status;
+    if (const auto after = count_writes(); after && after->have_happened_since(*before))
+      arguments_.warn("clients wrote to " + source_.name() +
+                      " during the import, and the cluster may lack these writes; --follow copies them too");
+    if (status = audit(); status) return status;
+    return {status.error().code,
+            status.error().message +
+                "\nThe cluster is not known to be a complete copy. Run the import again, with --follow if "
+                "clients keep writing."};
+  }
+
+  Status follow() {
+    backup::Survey survey(cluster_);
+    const auto overlap = prepare_to_follow(survey);
+    if (!overlap) return backup::unwritten(overlap.error());
+    if (arguments_.dry_run)
+      return backup::finish_dry_run(arguments_, source_.name(), survey.keys(), findings_.keys());
+    const std::string deed = "import that follows " + source_.name();
+    backup::record_deed(cluster_, source_.selection(), audit::Kind::imported, "start of an " + deed, ok());
+    LossGuard guard(cluster_, source_, *overlap, options_.allows_mass_deletion);
+    const auto outcome =
+        Follower(arguments_, options_.skips_unsupported, cluster_, source_, guard, survey.witnesses).run();
+    backup::record_deed(cluster_, source_.selection(), audit::Kind::imported,
+                        outcome ? "cut-over of an " + deed : deed, outcome);
+    if (!outcome)
+      return {outcome.error().code,
+              outcome.error().message +
+                  "\nThe import has stopped following, and the cluster is no complete copy."};
+    if (Status judged = outcome->skipped.judge(arguments_, source_.name(), true); !judged) return judged;
+    const bool replicated = backup::await_other_regions(arguments_, cluster_, survey);
+    std::string json;
+    backup::JsonObject object(json);
+    object.text("state", "done").number("keys", outcome->equal).number("skipped", outcome->skipped.keys());
+    object.flag("replicated", replicated).close();
+    const std::string text = "the cluster equals " + source_.name() + " in " +
+                             counted(outcome->equal, "key") + "; switch your application to Atoll now";
+    std::cout << (arguments_.json ? json : text) << "\n";
+    return ok();
+  }
+
+ private:
+  // A server counts its writes from its latest snapshot on.
+  struct Writes {
+    uint64_t count = 0, snapshot_times = 0;
+
+    bool have_happened_since(const Writes& before) const {
+      return snapshot_times == before.snapshot_times ? count != before.count : count > 0;
+    }
+  };
+
+  Result<Writes> count_writes() {
+    Writes writes;
+    for (Server& server : source_.servers()) {
+      const auto info = server.ask_info("persistence");
+      if (!info) return info.error();
+      writes.count += info->number("rdb_changes_since_last_save");
+      writes.snapshot_times += info->number("rdb_last_save_time");
+    }
+    return writes;
+  }
+
+  // Checks that the cluster has every key of the source. The cluster may have kept its own values.
+  Status audit() {
+    uint64_t missing = 0;
+    std::string names;
+    const ComparisonVisitor visitor{.missing =
+                                        [&](uint64_t database, Names found) {
+                                          for (const Bytes& name : found)
+                                            if (missing++ < kMissingShown)
+                                              names += "\n  " + rdb::Entry{database, name}.text();
+                                          return ok();
+                                        },
+                                    .unfit =
+                                        [this](const rdb::Entry& entry, const rdb::Unfit& unfit) {
+                                          return options_.skips_unsupported ? ok()
+                                                                            : appeared_unfit(entry, unfit);
+                                        },
+                                    .progress = [](uint64_t) { return ok(); }};
+    const auto census = take_census(cluster_, source_, Purpose::audit, visitor);
+    if (!census && census.error().code == Errc::forbidden) {
+      arguments_.warn("cannot check that the cluster has all keys: " + census.error().message);
+      return ok();
+    }
+    if (!census) return census.error();
+    for (const std::string& warning : census->warnings) arguments_.warn(warning);
+    if (missing > 0)
+      return {Errc::corrupt, "the cluster lacks " + counted(missing, "key") + " of " + source_.name() + ":" +
+                                 names + census->shortfall};
+    if (!census->shortfall.empty())
+      return {Errc::corrupt,
+              "the import has not seen all keys of " + source_.name() + ":" + census->shortfall};
+    // A source that has lost its keys in the middle of the import lacks the same keys as the cluster.
+    if (2 * lasting_keys_ >= checked_lasting_keys_) return ok();
+    return {Errc::corrupt, source_.name() + " has lost most of its keys during the import: " +
+                               std::to_string(lasting_keys_) + " of " +
+                               std::to_string(checked_lasting_keys_) + " keys were left to copy"};
+  }
+
+  backup::Source lines() {
+    return [this](const backup::LineVisitor& visit) { return walk(visit); };
+  }
+
+  // The first walk collects the findings. SCAN may return a key again soon after the first time.
+  Status walk(const backup::LineVisitor& visit) {
+    const auto all = source_.count_keys();
+    if (!all) return all.error();
+    backup::Meter meter("checking", 0, is_checked_ ? backup::Meter::Shown::no : backup::Meter::Shown::yes);
+    rdb::Repeats repeats;
+    uint64_t keys = 0;
+    lasting_keys_ = 0;
+    Status walked = source_.scan([&](uint64_t database, Names names) {
+      return source_.fetch(database, names, [&](size_t, const rdb::Entry& entry, BytesView payload) {
+        if (payload.empty() || repeats.add(database, entry.name)) return ok();
+        lasting_keys_ += is_about_to_expire(entry.until_ms) ? 0 : 1;
+        meter.count_key();
+        meter.advance(++keys, *all);
+        return visit_key(entry, payload, visit);
+      });
+    });
+    if (walked) meter.finish();
+    if (!walked && walked.error().code == Errc::behind)
+      return {Errc::behind, walked.error().message + "; run the import again when the source has settled"};
+    return walked;
+  }
+
+  Status visit_key(const rdb::Entry& entry, BytesView payload, const backup::LineVisitor& visit) {
+    const auto unfit =
+        rdb::read_dump(payload, entry, limits_of(cluster_), [&](crdt::Piece&& piece, bool more) {
+          return visit({std::move(piece), more});
+        });
+    if (!unfit) return unfit.error();
+    const std::optional<rdb::Unfit>& reason = *unfit;
+    if (!reason) return ok();
+    if (!is_checked_) findings_.add(&entry, *reason);
+    return is_checked_ && !options_.skips_unsupported ? appeared_unfit(entry, *reason) : ok();
+  }
+
+  Result<uint64_t> judge() {
+    is_checked_ = true;
+    checked_lasting_keys_ = lasting_keys_;
+    const uint64_t libraries = source_.servers().front().info().number("number_of_libraries");
+    for (uint64_t i = 0; i < libraries && source_.selection().is_everything(); ++i)
+      findings_.add(nullptr, {rdb::Obstacle::functions});
+    if (Status judged = findings_.judge(arguments_, source_.name(), options_.skips_unsupported); !judged)
+      return judged.error();
+    return findings_.keys();
+  }
+
+  Status check_tracking() {
+    Backlog backlog;
+    backlog.reset(1);
+    for (const Server& server : source_.servers())
+      if (const auto listener = Listener::start(server, source_.selection().prefix, backlog, 0); !listener)
+        return listener.error();
+    return ok();
+  }
+
+  Result<Overlap> prepare_to_follow(backup::Survey& survey) {
+    const backup::Selection& selection = source_.selection();
+    Status status = check_tracking();
+    if (status) status = cluster_.check_versions();
+    if (status) status = backup::check_right_to_delete(cluster_, selection.prefix, "--follow");
+    if (status)
+      status = walk([&survey](backup::Line&& line) {
+        survey.add(line);
+        return ok();
+      });
+    if (!status) return status.error();
+    if (const auto judged = judge(); !judged) return judged.error();
+    if (status = backup::check_write_rights(cluster_, survey, lines()); !status) return status.error();
+    auto overlap = find_overlap(cluster_, source_);
+    if (!overlap) return overlap;
+    if (!arguments_.json)
+      std::cout << selection.text() << " of cluster " << cluster_.topology().cluster
+                << " will be kept equal to " << source_.name() << ", which has "
+                << counted(survey.keys(), "key") << "\n";
+    if (overlap->is_occupied && !arguments_.json)
+      std::cout
+          << "the keys that the cluster has now will be overwritten, or deleted if the source lacks them; "
+          << losses_in(*overlap) << "\n";
+    std::cout << std::flush;
+    status = overlap->is_occupied && !arguments_.dry_run ? confirm(*overlap) : ok();
+    return status ? overlap : status.error();
+  }
+
+  // --yes does not confirm a mass deletion, because a script always passes that flag, and a supervisor reruns
+  // the script after the guard against mass deletions has stopped it.
+  Status confirm(const Overlap& overlap) const {
+    if (!arguments_.yes || options_.allows_mass_deletion || !overlap.is_mass_loss())
+      return backup::confirm(arguments_);
+    return {Errc::refused,
+            "the import would delete most of the cluster's keys, which --yes does not confirm: " +
+                losses_in(overlap) + ". If " + source_.name() +
+                " has lost them by accident, take a backup of the cluster now. Otherwise run the import "
+                "without --yes and confirm at the prompt, delete the keys in the cluster first, or pass "
+                "--allow-mass-deletion"};
+  }
+
+  const backup::Arguments& arguments_;
+  const ImportOptions& options_;
+  RedisSource& source_;
+  const Cluster& cluster_;
+  Findings findings_;
+  bool is_checked_ = false;
+  // The keys that were not about to expire in the latest walk, and in the first walk.
+  uint64_t lasting_keys_ = 0, checked_lasting_keys_ = 0;
+};
+
+}  // namespace
+
+Status run_live_import(const backup::Arguments& arguments, const ImportOptions& options) {
+  if (options.follows) await_cut_over_signal();
+  auto source = open_server(arguments.command, arguments.path, options.server,
+                            {.selection = arguments.selection,
+                             .may_evict = options.allows_eviction,
+                             .reads_keys = !options.checks_commands});
+  if (options.checks_commands) return source ? run_command_check(arguments, *source) : source.error();
+  if (!source) return backup::unwritten(source.error());
+  warn_of_commands(arguments, *source);
+  warn_of_servers(arguments, *source);
+  const auto cluster = arguments.connect();
+  if (!cluster) return backup::unwritten(cluster.error());
+  LiveImport live(arguments, options, *source, *cluster);
+  return options.follows ? live.follow() : live.copy_once();
+}
+
+}  // namespace atolldb::tools::migration
