@@ -9,6 +9,9 @@ storage_with_canaries_lib = static_library('storage_with_canaries', storage_with
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [crdt_dep, lmdb_dep, xxhash_dep, threads_dep])
+# The `atoll` command links this library without the store.
+replace_file_lib = static_library('replace_file', 'files/replace_file.cc', include_directories: root_inc,
+  dependencies: crdt_dep)
 storage_lib = static_library('storage',
   'disk_store.cc',
   'files/directory.cc',
@@ -35,6 +38,7 @@ storage_lib = static_library('storage',
   'tables/row_cache.cc',
   'tables/row_format.cc',
   'tables/run_format.cc',
+  link_with: replace_file_lib,
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [crdt_dep, lmdb_dep, xxhash_dep, threads_dep])

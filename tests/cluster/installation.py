@@ -18,8 +18,8 @@ CERTIFICATE = ("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256
 class Installation:
     """The name of a node, such as eu-2, begins with the name of its region."""
 
-    def __init__(self, replicas=1, first_format=15):
-        self.first_format = first_format
+    def __init__(self, replicas=1, first_format=15, defaults=""):
+        self.first_format, self.defaults = first_format, defaults
         self.replicas, self.root = replicas, tempfile.mkdtemp(prefix="atoll-installation-")
         self.ports, self.keys, self.places, self.processes = ports.free_ports(), {}, {}, {}
         self.write("token.key", os.urandom(32).hex() + "\n")
@@ -64,7 +64,7 @@ class Installation:
     def topology(self, file, *names):
         text = '[cluster]\nname = "test"\nseed = "{}"\npartitions = 16\nplacement = "slots"\n'.format("01" * 16)
         text += "first_format = {}\n".format(self.first_format) if self.first_format else ""
-        text += "[defaults]\nn = {}\n".format(self.replicas)
+        text += "[defaults]\nn = {}\n".format(self.replicas) + self.defaults
         for region in dict.fromkeys(name.split("-")[0] for name in names):
             text += '[[region]]\nname = "{}"\n'.format(region)
         for name in names:

@@ -164,6 +164,7 @@ class Add(Access):
         self.assertEqual(self.read().count(digest), 3)
         again = ["add", "shop0", "--password-from", "-"]
         self.assertIn("has already", self.refused(*again, given=OWN))
+        self.assertIn("has already", self.refused(*again, given="\ufeff" + OWN + "\r\n\r\n"))
         self.assertIn("of 19 characters, expected 20", self.refused(*again, given="\u00e4" * 19))
         self.assertIn("more than one line", self.refused(*again, given=OWN + "\n" + OWN))
         self.assertIn("not UTF-8", self.refused(*again, given=OWN + "\0"))
@@ -171,7 +172,7 @@ class Add(Access):
         self.refused(*again, "--key", "x.key", given=OWN, status=2)
 
     def test_password_that_is_typed_is_not_shown_and_asked_for_twice(self):
-        for again, expected in (OWN, 0), (OWN + "!", 1):
+        for again, expected in (OWN, 0), (OWN + "!", 1), ("\x03", -2):
             master, terminal = os.openpty()
             process = subprocess.Popen([ATOLL, "access", "add", "shop", "--write", "a", "--password-from", "-"],
                                        cwd=self.folder, stdin=terminal, stdout=terminal, stderr=terminal)

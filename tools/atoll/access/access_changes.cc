@@ -1,6 +1,5 @@
 // The verbs of `atoll access` that change users: add, remove, limit, plain and import.
 
-#include <termios.h>
 #include <unistd.h>
 
 #include <iostream>
@@ -12,6 +11,7 @@
 #include "tools/atoll/access/redis_users.h"
 #include "tools/atoll/base/new_certificate.h"
 #include "tools/atoll/base/new_secret.h"
+#include "tools/atoll/base/prompt.h"
 #include "tools/atoll/base/run.h"
 #include "tools/atoll/connect/first_contact.h"
 #include "topology/names.h"
@@ -22,34 +22,14 @@ namespace {
 
 constexpr size_t kPasswordCharactersMin = 20;
 
-// Asks a person, without showing what is typed. Ctrl-C is a character meanwhile: it would leave the terminal
-// silent.
-std::string ask_unseen(const char* question, const termios& before) {
-  termios silent = before;
-  silent.c_lflag &= ~static_cast<tcflag_t>(ECHO | ISIG);
-  ::tcsetattr(STDIN_FILENO, TCSADRAIN, &silent);
-  std::cerr << question << std::flush;
-  std::string line;
-  std::getline(std::cin, line);
-  ::tcsetattr(STDIN_FILENO, TCSADRAIN, &before);
-  std::cerr << "\n";
-  return line;
-}
-
-// One line of standard input.
 Result<std::string> read_password() {
-  termios terminal{};
-  std::string line, more;
-  const bool is_terminal = ::isatty(STDIN_FILENO) == 1 && ::tcgetattr(STDIN_FILENO, &terminal) == 0;
-  if (is_terminal) {
-    line = ask_unseen("Password: ", terminal);
-    if (ask_unseen("Again: ", terminal) != line)
-      return {Errc::invalid, "found two different passwords, expected the same one twice"};
-  } else {
-    std::getline(std::cin, line);
-  }
-  if (line.ends_with('\r')) line.pop_back();
-  if (!is_terminal && std::getline(std::cin, more))
+  const auto text = read_secret("Password: ", "-");
+  if (!text) return text.error();
+  const auto again = ::isatty(STDIN_FILENO) == 1 ? read_secret("Again: ", "-") : text;
+  if (!again || *again != *text)
+    return {Errc::invalid, "found two different passwords, expected the same one twice"};
+  std::string line = password_in(*text);
+  if (text->find_first_not_of("\r\n", line.size()) != std::string::npos)
     return {Errc::invalid, "found more than one line on standard input, expected a password"};
   if (!is_utf8(line) || has_control(line))
     return {Errc::invalid, "found a password with bytes that are not UTF-8, expected text"};

@@ -6,12 +6,12 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <system_error>
 
 #include "region/io/os/descriptor.h"
+#include "storage/files/replace_file.h"
 
 namespace atolldb::tools {
 namespace {
@@ -64,26 +64,11 @@ Result<Descriptor> lock_file(const std::string& file) {
 }
 
 Status write_beside(const std::string& file, const std::string& text, const struct stat& like) {
-  std::string path = file + ".XXXXXX";
-  const Descriptor made(::mkostemp(path.data(), O_CLOEXEC));
-  if (made.get() < 0) return file_error(path, "create the file", errno);
-  const auto give_up = [&](const char* what) {
-    Error error = file_error(file, what, errno);
-    ::unlink(path.c_str());
-    return error;
-  };
-  const bool is_mine = like.st_uid == ::geteuid() && like.st_gid == ::getegid();
-  if (!is_mine && ::fchown(made.get(), like.st_uid, like.st_gid) != 0)
-    return give_up("keep its owner, who may be the nodes' user");
-  if (::fchmod(made.get(), like.st_mode & 07777) != 0) return give_up("keep its mode");
-  for (size_t done = 0; done < text.size();) {
-    const ssize_t written = ::write(made.get(), text.data() + done, text.size() - done);
-    if (written < 0 && errno != EINTR) return give_up("write the file");
-    if (written > 0) done += static_cast<size_t>(written);
-  }
-  if (::fsync(made.get()) != 0) return give_up("write the file");
-  if (::rename(path.c_str(), file.c_str()) != 0) return give_up("replace the file");
-  return ok();
+  return storage::replace_file(file, text,
+                               {.temporary = file + ".new-" + std::to_string(::getpid()),
+                                .mode = like.st_mode & 07777,
+                                .ignores_umask = true,
+                                .owner = std::pair(like.st_uid, like.st_gid)});
 }
 
 }  // namespace

@@ -2,19 +2,18 @@
 
 #include <sodium.h>
 
-#include <cerrno>
-#include <cstring>
-#include <fstream>
 #include <sstream>
 
+#include "crdt/base/edited_line.h"
 #include "crdt/base/printable.h"
+#include "tools/atoll/base/prompt.h"
 
 namespace atolldb::tools {
 namespace {
 
 constexpr std::string_view kPublicKeyPrefix = "atoll-backup-public-",
                            kSecretKeyPrefix = "atoll-backup-secret-";
-constexpr size_t kKeyIdDigits = 16, kKeyFileBytesMax = 64U << 10;
+constexpr size_t kKeyIdDigits = 16;
 
 // Reads the digits behind the last dash. The caller checks the result by printing it again.
 std::array<unsigned char, 32> key_bytes_in(std::string_view text) {
@@ -34,6 +33,7 @@ std::string secret_text_of(const BackupSecretKey& key) {
 void start_sodium() { ensure(sodium_init() >= 0, "libsodium has a source of random bytes"); }
 
 Result<BackupPublicKey> BackupPublicKey::parse(std::string_view text) {
+  text = edited_line(text);
   const std::string expected = ", expected the public key that `atoll backup keygen` has printed";
   if (text.find(kSecretKeyPrefix) != std::string_view::npos)
     return {Errc::invalid, "found a secret key" + expected};
@@ -71,18 +71,14 @@ std::string BackupSecretKey::file_text() const {
 }
 
 Status read_secret_keys(const std::string& path, Keyring& keys) {
-  std::ifstream file(path);
-  std::string text(kKeyFileBytesMax, '\0');
-  file.read(text.data(), std::ssize(text));
-  if (file.fail() && !file.eof()) {
-    if (path.find(kSecretKeyPrefix) != std::string::npos)
-      return {Errc::invalid,
-              "found a secret key, expected the name of its file: others can see command lines"};
-    return {Errc::io, "cannot read " + path + ": " + std::strerror(errno)};
-  }
+  const auto text = read_secret("Secret key: ", path);
+  if (!text && path.find(kSecretKeyPrefix) != std::string::npos)
+    return {Errc::invalid, "found a secret key, expected the name of its file: others can see command lines"};
+  if (!text) return text.error();
   const size_t before = keys.size();
-  std::istringstream words(text.substr(0, static_cast<size_t>(file.gcount())));
-  for (std::string word; words >> word;) {
+  std::istringstream words(*text);
+  for (std::string saved; words >> saved;) {
+    const BytesView word = edited_line(saved);
     if (!word.starts_with(kSecretKeyPrefix)) continue;
     BackupSecretKey key{{}, key_bytes_in(word)};
     if (crypto_scalarmult_base(key.public_key.bytes.data(), key.bytes.data()) != 0 ||

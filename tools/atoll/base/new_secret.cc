@@ -12,6 +12,7 @@
 #include <system_error>
 
 #include "crdt/base/printable.h"
+#include "storage/files/replace_file.h"
 
 namespace atolldb::tools {
 
@@ -62,7 +63,7 @@ Status write_secret(const std::string& path, const std::string& text) {
       ::write(fd, text.data(), text.size()) == static_cast<ssize_t>(text.size()) && ::fsync(fd) == 0;
   const Error error = failed("write the file");
   ::close(fd);
-  if (written) return ok();
+  if (written) return storage::sync_name(path);
   ::unlink(path.c_str());
   return error;
 }

@@ -19,6 +19,7 @@
 
 #include "crdt/base/retry.h"
 #include "region/io/os/descriptor.h"
+#include "storage/files/replace_file.h"
 #include "tools/atoll/base/clock.h"
 
 namespace atolldb::tools {
@@ -164,14 +165,8 @@ bool wait_until_gone(const ProcessId& process, Duration limit) {
 }
 
 Status write_pid_file(const std::string& path, const ProcessId& process) {
-  const std::string fresh = path + ".new";
-  std::ofstream file(fresh, std::ios::trunc);
-  file << process.pid << ' ' << process.start_ticks << '\n';
-  file.close();
-  if (!file || std::rename(fresh.c_str(), path.c_str()) != 0) {
-    return {Errc::io, system_error("cannot write " + path)};
-  }
-  return ok();
+  const std::string line = std::to_string(process.pid) + " " + std::to_string(process.start_ticks) + "\n";
+  return storage::replace_file(path, line, {.mode = 0666, .syncs = false});
 }
 
 std::optional<ProcessId> read_pid_file(const std::string& path) {

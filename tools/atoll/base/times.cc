@@ -4,6 +4,8 @@
 #include <ctime>
 #include <string_view>
 
+#include "crdt/base/edited_line.h"
+
 namespace atolldb::tools {
 namespace {
 
@@ -30,18 +32,35 @@ class TimeText {
   }
   // Returns how many minutes the zone is ahead of UTC.
   std::optional<int> zone() {
+    skip(" ");
     if (skip("Zz")) return 0;
+    if (skip("Uu")) return skip("Tt") && skip("Cc") ? std::optional(0) : std::nullopt;
     const int sign = rest_.starts_with('-') ? -1 : 1;
     int hours = 0, minutes = 0;
     if (!skip("+-") || !number(2, 23, hours)) return std::nullopt;
     if ((skip(":") || !at_end()) && !number(2, 59, minutes)) return std::nullopt;
     return sign * (60 * hours + minutes);
   }
+  bool at_digit() const { return !at_end() && rest_.front() >= '0' && rest_.front() <= '9'; }
   bool at_end() const { return rest_.empty(); }
 
  private:
   std::string_view rest_;
 };
+
+// JSON has milliseconds, and metrics have seconds. Ten digits may also be a date such as 2026122521, which as
+// Unix time lies years ahead, and is refused for that.
+std::optional<uint64_t> parse_unix_time(std::string_view text) {
+  constexpr uint64_t kAheadMsMax = 86'400'000;
+  TimeText in(text);
+  int high = 0, low = 0, ms = 0;
+  if (!in.number(5, 99'999, high) || !in.number(5, 99'999, low) || high < 10'000) return std::nullopt;
+  const bool is_in_ms = in.number(3, 999, ms);
+  if (!is_in_ms && in.skip(".")) ms = in.fraction_ms();
+  const auto time_ms = static_cast<uint64_t>((high * int64_t{100'000} + low) * 1000 + ms);
+  if (!in.at_end() || (!is_in_ms && time_ms > wall_now_ms() + kAheadMsMax)) return std::nullopt;
+  return time_ms;
+}
 
 }  // namespace
 
@@ -64,13 +83,17 @@ std::string precise_time_of(uint64_t wall_ms) {
 
 std::optional<uint64_t> parse_time(const std::string& text) {
   namespace chrono = std::chrono;
-  TimeText in(text);
+  if (const auto unix_ms = parse_unix_time(edited_line(text))) return unix_ms;
+  TimeText in(edited_line(text));
   int year = 0, month = 0, day = 0, hour = 0, minute = 0, second = 0;
-  const bool has_minute = in.number(4, 9999, year) && in.skip("-") && in.number(2, 12, month) &&
-                          in.skip("-") && in.number(2, 31, day) && in.skip("Tt ") && in.number(2, 23, hour) &&
-                          in.skip(":") && in.number(2, 59, minute);
-  if (!has_minute || (in.skip(":") && !in.number(2, 60, second))) return std::nullopt;
-  const int ms = in.skip(".,") ? in.fraction_ms() : 0;
+  if (!in.number(4, 9999, year)) return std::nullopt;
+  const bool is_compact = !in.skip("-");
+  const bool has_minute = in.number(2, 12, month) && (is_compact || in.skip("-")) && in.number(2, 31, day) &&
+                          in.skip("Tt ") && in.number(2, 23, hour) && (is_compact || in.skip(":")) &&
+                          in.number(2, 59, minute);
+  const bool has_second = is_compact ? in.at_digit() : in.skip(":");
+  if (!has_minute || (has_second && !in.number(2, 60, second))) return std::nullopt;
+  const int ms = has_second && in.skip(".,") ? in.fraction_ms() : 0;
   const std::optional<int> zone = in.zone();
   const chrono::year_month_day date = chrono::year(year) / month / day;
   if (!zone || !in.at_end() || !date.ok()) return std::nullopt;
@@ -79,6 +102,11 @@ std::optional<uint64_t> parse_time(const std::string& text) {
                                      chrono::milliseconds(ms);
   if (since.count() <= 0) return std::nullopt;
   return static_cast<uint64_t>(since.count());
+}
+
+std::optional<uint64_t> parse_time_or_age(const std::string& text) {
+  const uint64_t age_ms = span_ms(text), now_ms = wall_now_ms();
+  return age_ms > 0 ? now_ms - std::min(now_ms, age_ms) : parse_time(text);
 }
 
 uint64_t span_ms(const std::string& text) {

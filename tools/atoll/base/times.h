@@ -13,8 +13,11 @@ namespace atolldb::tools {
 std::string time_of(uint64_t wall_ms);
 // Returns a time with milliseconds, such as "2026-11-21T10:50:23.040Z".
 std::string precise_time_of(uint64_t wall_ms);
-// Parses an RFC 3339 time, whose seconds may be left out. A time without a zone is ambiguous, and is refused.
+// Parses every form in which Atoll prints a time: ISO 8601 with or without separators and seconds, with "UTC"
+// as a zone, and Unix time in seconds or milliseconds. A date without a zone is ambiguous, and is refused.
 std::optional<uint64_t> parse_time(const std::string& text);
+// Also takes a duration, which means that long ago.
+std::optional<uint64_t> parse_time_or_age(const std::string& text);
 
 // Parses "90s", "30m", "2h" or "7d" into milliseconds. Returns 0 for any other text.
 uint64_t span_ms(const std::string& text);

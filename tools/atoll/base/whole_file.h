@@ -9,7 +9,7 @@
 
 namespace atolldb::tools {
 
-// Replaces the file atomically, by renaming a temporary file. The file has `mode` from its creation on.
+// Replaces the file atomically and durably. The file has `mode` from its creation on.
 Status replace_file(const std::string& path, const std::string& content, mode_t mode);
 // Returns an empty text if the file cannot be read.
 std::string read_whole(const std::string& path);

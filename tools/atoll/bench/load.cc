@@ -3,12 +3,11 @@
 #include <sys/prctl.h>
 
 #include <algorithm>
-#include <condition_variable>
-#include <mutex>
 #include <utility>
 
 #include "crdt/base/ensure.h"
 #include "tools/atoll/base/clock.h"
+#include "tools/atoll/connect/calls.h"
 #include "tools/atoll/connect/connect.h"
 
 namespace atolldb::tools {
@@ -44,34 +43,19 @@ Load::~Load() { stop(); }
 // ---- Loading the keys before a run
 
 Status Load::fill(const std::function<void(uint64_t done)>& progress) {
-  std::mutex mutex;
-  std::condition_variable changed;
-  uint64_t done = 0, flying = 0;
-  std::optional<Error> failed;
-  const auto landed = [&](Response&& response) {
-    const std::lock_guard lock(mutex);
-    --flying, ++done;
-    if (response.outcome != Outcome::done && !failed)
-      failed = Error{response.code, std::move(response.message)};
-    changed.notify_one();
-  };
-  std::unique_lock lock(mutex);
-  for (uint64_t next = 0; next < config_.workload.keys && !failed; ++next) {
-    changed.wait(lock, [&] { return flying < kFillInFlight; });
+  Calls calls(*client_);
+  uint64_t done = 0;
+  for (uint64_t next = 0; next < config_.workload.keys; ++next) {
+    if (Status ran = calls.run_until_at_most(kFillInFlight - 1); !ran) return ran;
     progress(done);
-    ++flying;
-    lock.unlock();
     Request request = workload_.make_fill(next);
     request.deadline_ms = config_.client.deadline_ms;
-    const bool sent = client_->send(std::move(request), landed);
-    lock.lock();
-    if (sent) continue;
-    --flying;
-    failed = Error{Errc::busy, "the client takes no more requests"};
+    calls.start(std::move(request), [&done](Response&& response) {
+      ++done;
+      return response.outcome == Outcome::done ? ok() : Error{response.code, std::move(response.message)};
+    });
   }
-  changed.wait(lock, [&] { return flying == 0; });
-  if (failed) return *failed;
-  return ok();
+  return calls.run_until_at_most(0);
 }
 
 // ---- Generating requests

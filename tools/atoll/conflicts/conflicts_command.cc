@@ -25,6 +25,7 @@
 #include "tools/atoll/conflicts/conflict_story.h"
 #include "tools/atoll/conflicts/conflict_text.h"
 #include "tools/atoll/conflicts/conflict_walk.h"
+#include "tools/atoll/connect/cluster.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "topology/wording.h"
@@ -35,7 +36,6 @@ namespace {
 using crdt::Hidden;
 using region::ConflictEntry;
 using topology::Revision;
-using topology::Topology;
 using Json = nlohmann::ordered_json;
 
 constexpr size_t kIdWidth = 12;
@@ -49,7 +49,7 @@ struct Filter {
   std::string prefix, region;
   std::optional<uint8_t> database;  // If this is empty, all databases match.
   std::vector<std::string> between;
-  uint64_t since_ms = 0;  // the maximum age of a conflict; 0 means any age
+  uint64_t since_ms = 0;  // Values that were written before this time are left out.
   size_t limit = 0;       // 0 means that --limit was not given.
 };
 
@@ -57,9 +57,7 @@ bool is_wanted(const Revision& names, const Filter& args, const ConflictEntry& e
   if (args.open != args.lost && args.lost != entry.lost) return false;
   if (args.database.value_or(entry.key.database()) != entry.key.database()) return false;
   if (!entry.key.starts_with(args.prefix)) return false;
-  const bool old =
-      entry.wall_ms > 0 && entry.wall_ms + args.since_ms < wall_now_ms();  // Most types record no time.
-  if (args.since_ms > 0 && old) return false;
+  if (entry.wall_ms > 0 && entry.wall_ms < args.since_ms) return false;  // Most types record no time.
   if (args.between.empty()) return true;
   const std::set<std::string> regions = regions_of(names, entry);
   return std::all_of(args.between.begin(), args.between.end(),
@@ -195,12 +193,6 @@ std::string check_regions(const Revision& names, const Filter& args) {
   return "";
 }
 
-Result<std::unique_ptr<client::Client>> open_client(const Topology& topology, const Filter& args) {
-  Whom whom;
-  whom.region = args.region;
-  return client::Client::open(topology, options_for(whom));
-}
-
 int list(const Globals& globals, const Filter& args, client::Client& client, const Revision& names) {
   const bool streams = globals.json && !args.count && args.limit == 0;
   const size_t limit = args.limit > 0 ? args.limit : kListedMax;
@@ -237,29 +229,35 @@ int list(const Globals& globals, const Filter& args, client::Client& client, con
 }
 
 // Polls for conflicts and prints the new ones, until the user interrupts it. If the region does not answer,
-// the nearest other region is asked, unless --region was given.
-int watch(const Globals& globals, const Filter& args, const Topology& topology,
-          std::unique_ptr<client::Client> client) {
+// the nearest other region is asked, unless --region was given. A refusal or a long outage ends the command.
+int watch(const Globals& globals, const Filter& args, Cluster cluster) {
+  Instant answered_at = monotonic_now();
   std::set<std::string> known;
   for (bool first = true;;) {
-    const Revision names = ask_for_names(*client, topology);
+    const Revision names = cluster.latest_revision();
     std::set<std::string> now;
-    const auto whole = ConflictWalk::run(*client, names.file, client->region(), [&](ConflictEntry&& entry) {
-      if (!is_wanted(names, args, entry)) return;
-      const std::string name = entry.id + (entry.lost ? " lost" : " open");
-      now.insert(name);
-      if (first || known.contains(name)) return;
-      if (globals.json)
-        std::cout << conflict_json(names, entry).dump() << "\n";
-      else
-        std::cout << name << "  " << kind_of(entry) << "  " << names_text(regions_of(names, entry)) << "  "
-                  << shell_word(entry.key.bytes()) << database_option(entry.key.database()) << "  "
-                  << cut(value_cell(entry), kValueWatched) << "\n";
-    });
+    const auto whole = ConflictWalk::run(
+        cluster.client(), names.file, cluster.client().region(), [&](ConflictEntry&& entry) {
+          if (!is_wanted(names, args, entry)) return;
+          const std::string name = entry.id + (entry.lost ? " lost" : " open");
+          now.insert(name);
+          if (first || known.contains(name)) return;
+          if (globals.json)
+            std::cout << conflict_json(names, entry).dump() << "\n";
+          else
+            std::cout << name << "  " << kind_of(entry) << "  " << names_text(regions_of(names, entry))
+                      << "  " << shell_word(entry.key.bytes()) << database_option(entry.key.database())
+                      << "  " << cut(value_cell(entry), kValueWatched) << "\n";
+        });
     if (!whole) {
-      std::cerr << "atoll conflicts: region " << topology.region(client->region()).name
+      if (whole.error().code == Errc::forbidden ||
+          monotonic_now() - answered_at > Duration::millis(cluster.retry_limit_ms()))
+        return report("conflicts", whole.error());
+      std::cerr << "atoll conflicts: region " << cluster.region().name
                 << " does not answer, trying again: " << whole.error().message << "\n";
-      if (auto other = open_client(topology, args)) client = std::move(*other);
+      auto current = cluster.current();
+      if (!current) return report("conflicts", current.error());
+      cluster = std::move(*current);
       std::this_thread::sleep_for(kWatchEvery);
       continue;
     }
@@ -267,6 +265,7 @@ int watch(const Globals& globals, const Filter& args, const Topology& topology,
     if (!std::cout.flush()) return kFailedStatus;
     known = std::move(now);
     first = false;
+    answered_at = monotonic_now();
     std::this_thread::sleep_for(kWatchEvery);
   }
 }
@@ -274,13 +273,13 @@ int watch(const Globals& globals, const Filter& args, const Topology& topology,
 int run_conflicts(const Globals& globals, const Filter& args) {
   const auto topology = load_topology(globals);
   if (!topology) return report("conflicts", topology.error());
-  auto client = open_client(*topology, args);
-  if (!client) return report("conflicts", client.error());
-  const Revision names = ask_for_names(**client, *topology);
+  auto cluster = Cluster::open(*topology, options_for({.region = args.region}));
+  if (!cluster) return report("conflicts", cluster.error());
+  const Revision names = ask_for_names(cluster->client(), *topology);
   if (const std::string wrong = check_regions(names, args); !wrong.empty())
     return report("conflicts", {Errc::invalid, wrong});
-  if (args.watch) return watch(globals, args, *topology, std::move(*client));
-  return list(globals, args, **client, names);
+  if (args.watch) return watch(globals, args, std::move(*cluster));
+  return list(globals, args, cluster->client(), names);
 }
 
 }  // namespace
@@ -297,8 +296,17 @@ void register_conflicts(CLI::App& app, Globals& globals) {
   command.add_option("--between", args->between, "Only conflicts between writes of these two regions")
       ->expected(2)
       ->type_name("REGION");
-  add_span_option(command, "--since", args->since_ms,
-                  "Only values written within this period, or at an unknown time");
+  const auto take_since = [args](const std::string& text) {
+    const std::optional<uint64_t> time = parse_time_or_age(text);
+    if (!time)
+      throw CLI::ValidationError(
+          "--since", "found \"" + text + "\", expected 90s, 30m, 2h or 7d, or a time with its zone");
+    args->since_ms = *time;
+  };
+  command
+      .add_option_function<std::string>("--since", take_since,
+                                        "Only values written since this age or time, or at an unknown time")
+      ->type_name("TIME");
   command
       .add_option(
           "--limit", args->limit,

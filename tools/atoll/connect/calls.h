@@ -25,14 +25,11 @@ class Calls {
     start(std::move(request), client::Target{std::nullopt, region}, std::move(then));
   }
   void start(region::Request&& request, const client::Target& target, Then then) {
-    auto arrive = [inbox = inbox_, then = std::move(then)](region::Response&& response) mutable {
-      const std::lock_guard lock(inbox->mutex);
-      inbox->answers.push_back({std::move(then), std::move(response)});
-      inbox->arrived.notify_one();
-    };
-    const bool taken = client_.send(std::move(request), target, std::move(arrive));
-    ensure(taken, "callers keep fewer requests in flight than the client allows");
-    ++open_;
+    count(client_.send(std::move(request), target, on_arrival(std::move(then))));
+  }
+  // Sends the request to the client's default target.
+  void start(region::Request&& request, Then then) {
+    count(client_.send(std::move(request), on_arrival(std::move(then))));
   }
 
   // Handles responses until `is_done` returns true, or a handler fails. A handler may start further requests.
@@ -76,6 +73,18 @@ class Calls {
     std::condition_variable arrived;
     std::deque<Answer> answers;
   };
+
+  client::Callback on_arrival(Then then) const {
+    return [inbox = inbox_, then = std::move(then)](region::Response&& response) mutable {
+      const std::lock_guard lock(inbox->mutex);
+      inbox->answers.push_back({std::move(then), std::move(response)});
+      inbox->arrived.notify_one();
+    };
+  }
+  void count(bool taken) {
+    ensure(taken, "callers keep fewer requests in flight than the client allows");
+    ++open_;
+  }
 
   client::Client& client_;
   const std::shared_ptr<Inbox> inbox_ = std::make_shared<Inbox>();

@@ -169,7 +169,7 @@ Result<topology::Topology> load_topology(const Globals& globals) {
   if (!secret_key) return secret_key.error();
   const auto latest = find_latest_revision(*copy, *secret_key);
   // Before the first change, each node reports its own file, which is no better than this one.
-  return latest && latest->number > 0 ? with_known_addresses(*latest, copy->topology) : copy->topology;
+  return latest && latest->number > 0 ? with_known_addresses(latest->file, copy->topology) : copy->topology;
 }
 
 void remember_topology(const Globals& globals, const topology::Revision& revision) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <mutex>
 #include <nlohmann/json.hpp>
 #include <set>
 #include <utility>
@@ -12,6 +13,9 @@
 #include "region/request/request_revision.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/calls.h"
+#include "tools/atoll/connect/chosen_cluster.h"
+#include "tools/atoll/connect/latest_revision.h"
+#include "tools/atoll/connect/node_calls.h"
 #include "topology/places.h"
 #include "topology/wording.h"
 
@@ -22,6 +26,8 @@ constexpr uint32_t kConnectMsMax = 10'000;
 // The timeout is long because a large page takes a while. The client detects a dead node by its silence.
 constexpr uint32_t kPageTimeoutMs = 5'000;
 constexpr uint32_t kQuestionMs = 3'000;
+constexpr uint32_t kLatestRevisionMs = 1'000;
+constexpr Duration kAliveCheckEvery = Duration::seconds(2);
 constexpr size_t kVersionProbesMax = 4096;
 constexpr uint64_t kLagWorthWarningMs = 60'000;
 
@@ -30,37 +36,81 @@ Error too_old(const std::string& nodes) {
                              "), expected version 0.4 or later: upgrade them, or use --region"};
 }
 
-// A client numbers regions by its file, and can address only the nodes in that file. Returns the cluster's
-// file if `local` is outdated in either respect. Known nodes keep their addresses, which may differ behind
-// NAT.
-std::optional<topology::Topology> update_local_file(const topology::Topology& local,
-                                                    const topology::Revision& revision) {
-  topology::Topology current = topology::without_empty_places(revision.with_leaving());
-  bool is_outdated = !std::ranges::equal(current.regions, local.regions, {}, &topology::Region::name,
-                                         &topology::Region::name);
-  for (topology::Node& node : current.nodes) {
-    const topology::Node* const known = local.find(node.number);
-    if (known != nullptr && known->public_key == node.public_key)
-      node.client = known->client;
-    else
-      is_outdated = true;
-  }
-  return is_outdated ? std::optional(std::move(current)) : std::nullopt;
+// A client numbers regions by its file, and can address only the nodes in that file.
+bool can_address(const topology::Topology& file, const topology::Topology& now) {
+  return std::ranges::equal(now.regions, file.regions, {}, &topology::Region::name,
+                            &topology::Region::name) &&
+         std::ranges::all_of(now.nodes, [&file](const topology::Node& node) {
+           const topology::Node* const known = file.find(node.number);
+           return known != nullptr && known->public_key == node.public_key;
+         });
+}
+
+Result<std::unique_ptr<client::Client>> open_client_of(const topology::Topology& file,
+                                                       client::Options options) {
+  // Naming any region saves measuring the distances.
+  if (options.region.empty() && !options.wait_for_nodes) options.region = file.regions.front().name;
+  return client::Client::open(file, options);
 }
 
 }  // namespace
+
+// The latest news of the cluster. The mutex guards all members.
+struct Cluster::Latest {
+  void learn(topology::Revision next) {
+    if (next.file.digest != reachable.digest || (revision && next.number <= revision->number)) return;
+    for (topology::Node& node : reachable.nodes) {
+      const topology::Node* const before = revision ? revision->file.find(node.number) : nullptr;
+      const topology::Node* const after = next.file.find(node.number);
+      if (before != nullptr && after != nullptr && before->client.text() != after->client.text())
+        node.client = after->client;
+    }
+    reachable = with_known_addresses(next.with_leaving(), reachable);
+    revision = std::move(next);
+  }
+
+  // Returns the response of the handle's own region. If that region is silent, all known nodes are asked.
+  region::Response ask(const Cluster& cluster) {
+    region::Response answer =
+        cluster.client().call({.op = region::Op::file, .deadline_ms = kLatestRevisionMs});
+    auto next =
+        is_from_node(answer) || answer.code == Errc::forbidden
+            ? region::decode_revision(answer.value)
+            : find_latest_revision({reachable, revision ? revision->number : 0}, cluster.secret_key());
+    if (next) learn(std::move(*next));
+    return answer;
+  }
+
+  std::mutex mutex;
+  std::optional<topology::Revision> revision;
+  topology::Topology reachable;  // This file has the addresses at which this machine reaches the nodes.
+  Instant checked_at = monotonic_now();
+  bool has_failed_check = false;
+};
+
+client::Options Cluster::options_for_nodes() { return {.wait_for_nodes = false, .key_file = key_file()}; }
+
+Result<Cluster> Cluster::open(const topology::Topology& topology, client::Options options) {
+  auto client = open_client_of(topology, options);
+  if (!client) return client.error();
+  Cluster cluster;
+  cluster.latest_ = std::make_shared<Latest>();
+  cluster.topology_ = cluster.revision_.file = cluster.latest_->reachable = topology;
+  cluster.client_ = std::move(*client);
+  cluster.options_ = std::move(options);
+  return cluster;
+}
 
 Result<Cluster> Cluster::connect(const topology::Topology& topology, client::Options options,
                                  uint32_t retry_limit_ms) {
   options.attempt_timeout_ms = kPageTimeoutMs;
   options.hedge_reads = false;
-  auto client = client::Client::open(topology, options);
-  if (!client) return client.error();
-  const region::Response answer =
-      (*client)->call({.op = region::Op::file, .deadline_ms = std::min(retry_limit_ms, kConnectMsMax)});
+  auto cluster = open(topology, std::move(options));
+  if (!cluster) return cluster;
+  const region::Response answer = cluster->client().call(
+      {.op = region::Op::file, .deadline_ms = std::min(retry_limit_ms, kConnectMsMax)});
   if (answer.outcome != region::Outcome::done)
-    return {answer.code,
-            "cannot use region " + topology.region((*client)->region()).name + ": " + answer.message};
+    return {answer.code, "cannot use region " + cluster->region().name + ": " + answer.message};
   auto revision = region::decode_revision(answer.value);
   if (!revision) return revision.error();
   // If the local file had another seed or number of partitions than the cluster, a dump would miss keys.
@@ -69,18 +119,85 @@ Result<Cluster> Cluster::connect(const topology::Topology& topology, client::Opt
             "the nodes belong to a cluster with another name, seed or number of partitions, or other whole "
             "databases, than the topology "
             "file describes; `atoll topology show` prints their file"};
-  Cluster cluster;
-  cluster.topology_ = topology::without_empty_places(revision->file);
-  if (const auto current = update_local_file(topology, *revision)) {
-    options.region = topology.region((*client)->region()).name;
-    client = client::Client::open(*current, options);
-    if (!client) return client.error();
-  }
-
-  cluster.revision_ = std::move(*revision);
-  cluster.client_ = std::move(*client);
-  cluster.retry_limit_ms_ = retry_limit_ms;
+  cluster->options_.region = cluster->region().name;
+  cluster->retry_limit_ms_ = retry_limit_ms;
+  cluster->latest_->learn(*revision);
+  if (!can_address(topology, cluster->latest_->reachable)) return cluster->current();
+  cluster->adopt(std::move(*revision));
   return cluster;
+}
+
+void Cluster::adopt(topology::Revision revision) {
+  topology_ = topology::without_empty_places(revision.file);
+  revision_ = std::move(revision);
+}
+
+std::string Cluster::secret_key() const {
+  const auto key = secret_key_in(options_.key_file);
+  return key ? *key : "";
+}
+
+std::vector<region::Response> Cluster::ask(const std::vector<NodeNumber>& nodes,
+                                           const region::Request& request, uint32_t deadline_ms) const {
+  std::vector<region::Response> answers = ask_nodes(*client_, nodes, request, deadline_ms);
+  if (options_.key_file.empty() || (requires_encryption() && request.op != region::Op::status))
+    return answers;
+  std::vector<NodeNumber> silent;
+  for (size_t i = 0; i < nodes.size(); ++i)
+    if (!is_from_node(answers[i]) && answers[i].code != Errc::forbidden) silent.push_back(nodes[i]);
+  // A node that refuses the attempt without a key was only slow at first, and is asked with the key again.
+  client::Options options = options_;
+  for (const std::string& key : {std::string(), options_.key_file}) {
+    if (silent.empty()) break;
+    options.key_file = key;
+    const auto other = open_client_of(topology_, options);
+    if (!other) break;
+    const std::vector<NodeNumber> asked = std::exchange(silent, {});
+    std::vector<region::Response> again = ask_nodes(**other, asked, request, deadline_ms);
+    for (size_t i = 0; i < asked.size(); ++i)
+      if (again[i].code == Errc::forbidden && key.empty())
+        silent.push_back(asked[i]);
+      else if (is_from_node(again[i]))
+        answers[static_cast<size_t>(std::ranges::find(nodes, asked[i]) - nodes.begin())] =
+            std::move(again[i]);
+  }
+  return answers;
+}
+
+topology::Revision Cluster::latest_revision() const {
+  const std::lock_guard lock(latest_->mutex);
+  latest_->ask(*this);
+  return latest_->revision.value_or(revision_);
+}
+
+Result<Cluster> Cluster::current() const {
+  const std::lock_guard lock(latest_->mutex);
+  latest_->ask(*this);
+  auto next = open(latest_->reachable, options_);
+  if (!next) return next;
+  next->retry_limit_ms_ = retry_limit_ms_;
+  next->latest_->revision = latest_->revision;
+  next->adopt(latest_->revision.value_or(revision_));
+  return next;
+}
+
+// The client learns of new nodes by itself while it has requests for them, so a single failure proves
+// nothing.
+Status Cluster::check_alive() const {
+  const std::lock_guard lock(latest_->mutex);
+  if (monotonic_now() < latest_->checked_at + kAliveCheckEvery) return ok();
+  const region::Response answer = latest_->ask(*this);
+  latest_->checked_at = monotonic_now();
+  const bool has_failed = answer.outcome != region::Outcome::done;
+  if (!std::exchange(latest_->has_failed_check, has_failed) || !has_failed) return ok();
+  if (answer.code == Errc::forbidden) return failure(answer);
+  const topology::Revision now = latest_->revision.value_or(revision_);
+  if (!std::ranges::all_of(region().nodes, [&now](NodeNumber node) { return now.has_left(node); }))
+    return ok();
+  return {
+      Errc::refused,
+      "the nodes of region " + region().name +
+          " that this command knew have left the cluster; run the command again with the current topology"};
 }
 
 // Probes every coordinator with a dump of an invalid database. A version with backups rejects the probe

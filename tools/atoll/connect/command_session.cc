@@ -12,6 +12,7 @@
 #include "client/session.h"
 #include "crdt/base/edited_line.h"
 #include "region/request/request_token.h"
+#include "storage/files/replace_file.h"
 #include "tools/atoll/base/shell_state.h"
 
 namespace atolldb::tools {
@@ -42,17 +43,6 @@ Status may_save(const std::string& path) {
   return unwritable(path, std::strerror(errno) + std::string("; nothing was asked"));
 }
 
-// Under another name first, so that a token is never half written.
-Status save_token(const std::string& path, BytesView token) {
-  const std::string fresh = path + ".new";
-  std::ofstream file(fresh);
-  file << region::token_text(token) << "\n" << std::flush;
-  std::error_code error;
-  if (file) std::filesystem::rename(fresh, path, error);
-  if (!file || error) return unwritable(path, error ? error.message() : std::strerror(errno));
-  return ok();
-}
-
 int run_with_file(const std::string& command, const Whom& whom, client::Client& client,
                   const std::function<int(client::Caller&)>& run) {
   const auto token = load_token(whom.session_file);
@@ -62,8 +52,9 @@ int run_with_file(const std::string& command, const Whom& whom, client::Client& 
   if (const auto joined = session.join(*token); !joined) return report(command, joined.error());
   const int status = run(session);
   if (session.token().empty()) return status;
-  const auto saved = save_token(whom.session_file, session.token());
-  return saved ? status : report(command, saved.error());
+  const auto saved =
+      storage::replace_file(whom.session_file, region::token_text(session.token()) + "\n", {.mode = 0666});
+  return saved ? status : report(command, unwritable(whom.session_file, saved.error().message));
 }
 
 }  // namespace

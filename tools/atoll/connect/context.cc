@@ -12,6 +12,7 @@
 
 #include "crdt/base/edited_line.h"
 #include "region/io/os/descriptor.h"
+#include "storage/files/replace_file.h"
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/whole_file.h"
 #include "topology/copies/stamped_file.h"
@@ -113,7 +114,7 @@ Status Context::save(const Contact& contact, const std::string& secret_key,
   if (saved) fs::rename(fresh, folder_, error);
   if (error) saved = Error{Errc::io, "cannot create " + folder_ + ": " + error.message()};
   fs::remove_all(fresh, error);
-  return saved;
+  return saved ? storage::sync_name(folder_) : saved;
 }
 
 void Context::remember(const topology::Revision& revision) const {

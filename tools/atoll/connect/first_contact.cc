@@ -13,6 +13,7 @@
 #include "region/request/request_codec.h"
 #include "region/request/request_revision.h"
 #include "tools/atoll/base/clock.h"
+#include "tools/atoll/connect/cluster.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "topology/names.h"
 
@@ -158,16 +159,16 @@ Result<topology::Revision> fetch_revision(const topology::Address& address, cons
 }
 
 Result<Credential> credential_for(const topology::Topology& topology, const std::string& secret_key) {
-  const auto client = connect_to_nodes(topology);
-  if (!client) return client.error();
+  const auto cluster = Cluster::open(topology);
+  if (!cluster) return cluster.error();
   std::set<std::string> keys;
   Error failure;
   for (const region::Response& response :
-       ask_nodes(**client, numbers_in(topology), {.op = region::Op::cluster_key},
+       ask_nodes(cluster->client(), numbers_in(topology), {.op = region::Op::cluster_key},
                  static_cast<uint32_t>(kClusterKeyWithin.as_millis()))) {
     if (response.outcome == region::Outcome::done)
       keys.insert(response.value);
-    else if (raw(response.node) != 0 || failure.message.empty())
+    else if (is_from_node(response) || failure.message.empty())
       failure = {response.code, response.message};
   }
   if (keys.empty())

@@ -1,11 +1,14 @@
 #include "tools/atoll/connect/latest_revision.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "region/request/request_revision.h"
 #include "tools/atoll/base/whole_file.h"
+#include "tools/atoll/connect/node_calls.h"
 #include "topology/copies/stamped_file.h"
+#include "topology/format.h"
 #include "topology/region_steps.h"
 
 namespace atolldb::tools {
@@ -13,7 +16,8 @@ namespace {
 
 constexpr size_t kFirstContacts = 9, kContactsAtOnce = 64, kEnoughRevisions = 3;
 constexpr uint32_t kRevisionWithinMs = 4'000;
-constexpr Duration kFurtherRevisionsWithin = Duration::millis(100);
+constexpr Duration kFurtherRevisionsWithin = Duration::millis(100),
+                   kAllRevisionsWithin = Duration::seconds(3);
 
 // Says which regions have given each other up. `answers` has the revision that each node uses.
 std::string find_split(const std::map<NodeNumber, topology::Revision>& answers) {
@@ -37,6 +41,25 @@ std::string find_split(const std::map<NodeNumber, topology::Revision>& answers) 
 bool is_later(const topology::Revision& one, const topology::Revision& other) {
   if (one.number != other.number) return one.number > other.number;
   return one.file.regions.size() < other.file.regions.size();
+}
+
+// Fails with Errc::refused if the cluster has split in two.
+Result<topology::Revision> latest_of(const std::map<NodeNumber, topology::Revision>& answers) {
+  ensure(!answers.empty(), "some node has answered");
+  if (std::string why = find_split(answers); !why.empty()) return {Errc::refused, std::move(why)};
+  const topology::Revision* latest = &answers.begin()->second;
+  for (const auto& [node, revision] : answers)
+    if (is_later(revision, *latest)) latest = &revision;
+  return *latest;
+}
+
+// Returns whether the node failed to answer for a reason that says nothing about its version.
+bool is_silent(const NodeAnswer& answer) {
+  if (!answer.response) return true;
+  const region::Response& response = *answer.response;
+  return response.outcome != region::Outcome::done &&
+         (response.code == Errc::busy || response.code == Errc::timeout ||
+          response.code == Errc::unavailable);
 }
 
 // Collects the revisions with which the nodes of a copy answer.
@@ -116,13 +139,38 @@ bool is_same_cluster(const topology::Topology& a, const topology::Topology& b) {
          });
 }
 
-Result<topology::Revision> latest_of(const std::map<NodeNumber, topology::Revision>& answers) {
-  ensure(!answers.empty(), "some node has answered");
-  if (std::string why = find_split(answers); !why.empty()) return {Errc::refused, std::move(why)};
-  const topology::Revision* latest = &answers.begin()->second;
-  for (const auto& [node, revision] : answers)
-    if (is_later(revision, *latest)) latest = &revision;
-  return *latest;
+Result<topology::Revision> ask_revision(const topology::Topology& known) {
+  return ask_revision(known, numbers_in(known));
+}
+
+Result<topology::Revision> ask_revision(const topology::Topology& known,
+                                        const std::vector<NodeNumber>& nodes) {
+  std::map<NodeNumber, topology::Revision> answers;
+  std::string older, foreign;
+  for (const NodeAnswer& answer : ask_nodes(known, nodes, {.op = region::Op::file}, kAllRevisionsWithin)) {
+    if (is_silent(answer)) continue;
+    if (answer.response->code == Errc::forbidden)
+      return {Errc::forbidden, known.find(answer.node)->name + ": " + answer.response->message};
+    const auto revision = region::decode_revision(answer.response->value);
+    if (!revision && revision.error().code == Errc::forbidden) return revision.error();
+    if (answer.response->outcome != region::Outcome::done || !revision) {
+      older = known.find(answer.node)->name;
+      continue;
+    }
+    if (revision->file.digest == known.digest)
+      answers[answer.node] = *revision;
+    else
+      foreign = known.find(answer.node)->client.text() + " belongs to cluster " + revision->file.cluster +
+                ", and the topology file describes another cluster. If you have edited the file: " +
+                topology::why_another_cluster(revision->file, known);
+  }
+  if (!older.empty())
+    return {
+        Errc::version,
+        "node " + older + " runs a version that reads the topology file only at startup: upgrade it first"};
+  if (!answers.empty()) return latest_of(answers);
+  if (!foreign.empty()) return {Errc::refused, std::move(foreign)};
+  return {Errc::unavailable, "no node answers: is -t the file that the nodes use?"};
 }
 
 std::vector<std::vector<Contact>> contact_groups(const topology::Topology& topology) {
@@ -148,8 +196,8 @@ Result<topology::Revision> find_latest_revision(const TopologyCopy& copy, const 
   return survey.result();
 }
 
-topology::Topology with_known_addresses(const topology::Revision& revision, const topology::Topology& known) {
-  topology::Topology used = topology::without_empty_places(revision.file);
+topology::Topology with_known_addresses(const topology::Topology& file, const topology::Topology& known) {
+  topology::Topology used = topology::without_empty_places(file);
   for (topology::Node& node : used.nodes)
     if (const topology::Node* own = known.find(node.number);
         own != nullptr && own->public_key == node.public_key)

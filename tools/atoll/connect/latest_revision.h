@@ -1,7 +1,6 @@
 #pragma once
 // Finds the topology that a cluster uses now, starting from a copy that may be outdated.
 
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -21,8 +20,11 @@ Result<TopologyCopy> load_copy(const std::string& path);
 // keys of its original, so the topologies must also share a node at the same address.
 bool is_same_cluster(const topology::Topology& a, const topology::Topology& b);
 
-// Picks the latest of the revisions that these nodes use. Errc::refused: the cluster has split in two.
-Result<topology::Revision> latest_of(const std::map<NodeNumber, topology::Revision>& answers);
+// Returns the latest revision that any node of `known` uses. Fails with Errc::version if a node is too old
+// for live changes, Errc::unavailable if no node answers, and Errc::refused if the cluster has split in two.
+Result<topology::Revision> ask_revision(const topology::Topology& known);
+Result<topology::Revision> ask_revision(const topology::Topology& known,
+                                        const std::vector<NodeNumber>& nodes);
 
 // Groups the nodes for call_contacts(). The first group is small, and is spread over the regions.
 std::vector<std::vector<Contact>> contact_groups(const topology::Topology& topology);
@@ -33,8 +35,8 @@ std::vector<std::vector<Contact>> contact_groups(const topology::Topology& topol
 Result<topology::Revision> find_latest_revision(const TopologyCopy& copy, const std::string& secret_key,
                                                 const std::optional<Contact>& last_resort = {});
 
-// Returns the revision's file, in which the nodes of `known` keep their client addresses. Those addresses may
+// Returns `file` without its removed regions. The nodes of `known` keep their client addresses, which may
 // differ behind NAT.
-topology::Topology with_known_addresses(const topology::Revision& revision, const topology::Topology& known);
+topology::Topology with_known_addresses(const topology::Topology& file, const topology::Topology& known);
 
 }  // namespace atolldb::tools

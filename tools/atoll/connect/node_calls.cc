@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <latch>
-#include <memory>
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "tools/atoll/connect/calls.h"
+#include "tools/atoll/connect/cluster.h"
 #include "tools/atoll/connect/dev_layout.h"
 
 namespace atolldb::tools {
@@ -72,78 +72,36 @@ std::vector<NodeNumber> numbers_in(const topology::Topology& topology) {
   return numbers;
 }
 
-Result<std::unique_ptr<client::Client>> connect_to_nodes(const topology::Topology& topology,
-                                                         const std::string& key) {
-  client::Options options;
-  options.key_file = key;
-  options.region = topology.regions.front().name;  // Naming any region saves measuring the distances.
-  options.wait_for_nodes = false;
-  return client::Client::open(topology, options);
-}
-
-void send_or_reject(client::Client& client, region::Request&& request, const client::Target& target,
-                    const std::function<void(region::Response&&)>& callback) {
-  if (client.send(std::move(request), target, callback)) return;
-  callback(
-      {.outcome = region::Outcome::rejected, .code = Errc::busy, .message = "too many requests in flight"});
-}
-
 std::vector<region::Response> ask_nodes(client::Client& client, const std::vector<NodeNumber>& nodes,
                                         const region::Request& request, uint32_t deadline_ms) {
-  std::latch answered(std::ssize(nodes));
+  Calls calls(client);
   std::vector<region::Response> answers(nodes.size());
   for (size_t i = 0; i < nodes.size(); ++i) {
-    const auto keep = [&, i](region::Response&& response) {
-      answers[i] = std::move(response);
-      answered.count_down();
-    };
     region::Request one = request;
     one.deadline_ms = deadline_ms;
-    send_or_reject(client, std::move(one), {nodes[i], std::nullopt}, keep);
+    calls.start(std::move(one), {nodes[i], std::nullopt}, [&answers, i](region::Response&& response) {
+      answers[i] = std::move(response);
+      return ok();
+    });
   }
-  answered.wait();
-  return answers;
-}
-
-static std::vector<NodeAnswer> ask_once(const topology::Topology& topology,
-                                        const std::vector<NodeNumber>& nodes, const region::Request& request,
-                                        Duration limit, const std::string& key) {
-  if (nodes.empty()) return {};
-
-  client::Options options;
-  options.key_file = key;
-  options.region = topology.region(topology.find(nodes.front())->region).name;
-  options.wait_for_nodes = false;
-  options.attempt_timeout_ms = static_cast<uint32_t>(limit.as_millis());
-  const auto client = client::Client::open(topology, options);
-  auto responses = client ? ask_nodes(**client, nodes, request, options.attempt_timeout_ms)
-                          : std::vector<region::Response>(nodes.size());
-  std::vector<NodeAnswer> answers;
-  for (size_t i = 0; i < nodes.size(); ++i) {
-    answers.push_back({nodes[i], std::nullopt});
-    // A response with the node number 0 comes from the client itself, which has reached no node.
-    if (raw(responses[i].node) != 0) answers.back().response = std::move(responses[i]);
-  }
+  (void)calls.run_until_at_most(0);
   return answers;
 }
 
 std::vector<NodeAnswer> ask_nodes(const topology::Topology& topology, const std::vector<NodeNumber>& nodes,
                                   const region::Request& request, Duration limit) {
-  std::vector<NodeAnswer> answers = ask_once(topology, nodes, request, limit, key_file());
-  if (key_file().empty() || (requires_encryption() && request.op != region::Op::status)) return answers;
-  std::vector<NodeNumber> silent, slow;
-  for (const NodeAnswer& answer : answers)
-    if (!answer.response) silent.push_back(answer.node);
-  const auto ask_again = [&](const std::vector<NodeNumber>& whom, const std::string& key) {
-    for (NodeAnswer& again : ask_once(topology, whom, request, limit, key))
-      if (again.response && again.response->code == Errc::forbidden && key.empty())
-        slow.push_back(again.node);  // The node requires a key, so it was only slow at first.
-      else
-        for (NodeAnswer& answer : answers)
-          if (answer.node == again.node) answer.response = std::move(again.response);
-  };
-  ask_again(silent, "");  // A node without users accepts only clients without a key.
-  ask_again(slow, key_file());
+  if (nodes.empty()) return {};
+  client::Options options = Cluster::options_for_nodes();
+  options.region = topology.region(topology.find(nodes.front())->region).name;
+  options.attempt_timeout_ms = static_cast<uint32_t>(limit.as_millis());
+  const auto cluster = Cluster::open(topology, options);
+  auto responses = cluster ? cluster->ask(nodes, request, options.attempt_timeout_ms)
+                           : std::vector<region::Response>(nodes.size());
+  std::vector<NodeAnswer> answers;
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    answers.push_back({nodes[i], std::nullopt});
+    if (is_from_node(responses[i])) answers.back().response = std::move(responses[i]);
+  }
   return answers;
 }
 

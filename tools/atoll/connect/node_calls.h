@@ -24,16 +24,13 @@ void find_key_beside(const std::string& topology_file);
 // Returns the key of the dev cluster that has this topology file, or an empty text.
 std::string key_beside(const std::string& topology_file);
 
-// Opens a client for requests that name their node. The client does not wait for nodes that are down.
-Result<std::unique_ptr<client::Client>> connect_to_nodes(const topology::Topology& topology,
-                                                         const std::string& key = key_file());
-// Sends the request. If the client has too many requests in flight, `callback` gets a rejection at once.
-void send_or_reject(client::Client& client, region::Request&& request, const client::Target& target,
-                    const std::function<void(region::Response&&)>& callback);
 // Sends `request` to all `nodes` at once, and returns their responses in the same order. An unreachable node
 // yields a rejection, at the latest after `deadline_ms`.
 std::vector<region::Response> ask_nodes(client::Client& client, const std::vector<NodeNumber>& nodes,
                                         const region::Request& request, uint32_t deadline_ms = 2'000);
+
+// Any other response comes from the client itself, which has reached no node.
+inline bool is_from_node(const region::Response& response) { return raw(response.node) != 0; }
 
 struct NodeAnswer {
   NodeNumber node{};

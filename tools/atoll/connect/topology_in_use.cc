@@ -4,27 +4,12 @@
 #include <utility>
 #include <vector>
 
-#include "region/request/request_revision.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/latest_revision.h"
 #include "topology/known_nodes.h"
 
 namespace atolldb::tools {
 namespace {
-
-constexpr Duration kTopologyWithin = Duration::seconds(2);
-
-std::optional<topology::Revision> ask_for_latest_revision(const topology::Topology& known) {
-  std::optional<topology::Revision> latest;
-  for (const NodeAnswer& answer :
-       ask_nodes(known, numbers_in(known), {.op = region::Op::file}, kTopologyWithin)) {
-    if (!answer.done()) continue;
-    auto revision = region::decode_revision(answer.response->value);
-    if (revision && revision->file.digest == known.digest && (!latest || revision->number > latest->number))
-      latest = std::move(*revision);
-  }
-  return latest;
-}
 
 // Says how `known` differs in a way that matters, or returns an empty string. A node that only `known` has,
 // and that has never left, is about to be added.
@@ -47,12 +32,14 @@ std::string find_difference(const topology::Topology& known, const topology::Rev
 
 std::optional<topology::Topology> find_topology_in_use(const std::string& path,
                                                        const topology::Topology& known) {
-  const auto now = ask_for_latest_revision(known);
+  const auto now = ask_revision(known);
+  if (!now && now.error().code == Errc::refused)
+    std::cerr << "atoll: warning: " << now.error().message << "\n";
   const std::string difference = now ? find_difference(known, *now) : "";
   if (!now || difference.empty()) return std::nullopt;
   std::cerr << "atoll: " << path << " is outdated: it " << difference
             << ". This command uses the topology of the nodes, which `atoll topology show` prints.\n";
-  return with_known_addresses(*now, known);
+  return with_known_addresses(now->file, known);
 }
 
 Result<topology::Topology> load_topology_in_use(const Globals& globals) {
@@ -60,6 +47,11 @@ Result<topology::Topology> load_topology_in_use(const Globals& globals) {
   if (const auto chosen = choose_cluster(globals); !known || (chosen && chosen->follows_cluster()))
     return known;
   return find_topology_in_use(topology_path(globals), *known).value_or(*known);
+}
+
+Result<Cluster> open_cluster_in_use(const Globals& globals) {
+  const auto topology = load_topology_in_use(globals);
+  return topology ? Cluster::open(*topology) : topology.error();
 }
 
 Result<topology::Topology> load_topology_for(const Globals& globals, const Whom& whom) {

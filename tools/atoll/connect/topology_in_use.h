@@ -6,6 +6,7 @@
 #include <string>
 
 #include "crdt/base/result.h"
+#include "tools/atoll/connect/cluster.h"
 #include "tools/atoll/connect/connect.h"
 #include "topology/topology.h"
 
@@ -19,6 +20,8 @@ std::optional<topology::Topology> find_topology_in_use(const std::string& path,
 
 // load_topology(), corrected by find_topology_in_use().
 Result<topology::Topology> load_topology_in_use(const Globals& globals);
+// Opens a handle on that topology, for requests that name their node.
+Result<Cluster> open_cluster_in_use(const Globals& globals);
 // Like load_topology_in_use(), but asks the nodes only if the file lacks the region or the node of `whom`. In
 // all other cases, the client library learns the current topology by itself.
 Result<topology::Topology> load_topology_for(const Globals& globals, const Whom& whom);

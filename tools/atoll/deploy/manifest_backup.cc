@@ -1,5 +1,6 @@
 // The backups of a region: their volume, the hourly job, and a stopped pod from which an operator restores.
 
+#include "crdt/base/edited_line.h"
 #include "tools/atoll/deploy/kubernetes_manifests.h"
 
 namespace atolldb::tools {
@@ -94,7 +95,8 @@ std::string backup_objects(const RegionObjects& objects, const KubernetesOptions
       with_key("\n            - name: key\n              secret: {secretName: " + objects.name() +
                ".backup, defaultMode: 288}");
   std::string encryption;
-  for (const std::string& key : entries_of(options.backup_recipients)) encryption += ", --encrypt-to, " + key;
+  for (const std::string& key : entries_of(options.backup_recipients))
+    encryption.append(", --encrypt-to, ").append(edited_line(key));
   values["COMMAND"] = "[atoll, backup, --to, /backups/atoll, --region, " + yaml_string(objects.region) +
                       ", --keep, 14d" + encryption + "]";
   values["BACKUP_POD"] = fill_in(kBackupPodTemplate, values);

@@ -29,38 +29,17 @@
 namespace atolldb::tools {
 namespace {
 
-using client::Client;
 using topology::Node;
 using topology::Topology;
 using Json = nlohmann::ordered_json;
 
 constexpr std::chrono::milliseconds kDigestPeriod{250};
 
-// Asks the unreachable nodes again without the client's key. Users are enabled node by node, and a node
-// without users does not accept clients with keys.
-void ask_without_key(const Topology& topology, const std::vector<NodeNumber>& nodes,
-                     const region::Request& request, std::vector<region::Response>& answers) {
-  if (key_file().empty()) return;
-  std::vector<NodeNumber> silent;
-  for (size_t i = 0; i < nodes.size(); ++i)
-    if (answers[i].code == Errc::unavailable) silent.push_back(nodes[i]);
-  if (silent.empty()) return;
-  const auto client = connect_to_nodes(topology, "");
-  if (!client) return;
-  auto again = ask_nodes(**client, silent, request);
-  for (size_t i = 0, at = 0; i < nodes.size() && at < silent.size(); ++i)
-    if (nodes[i] == silent[at] && again[at++].outcome == region::Outcome::done)
-      answers[i] = std::move(again[at - 1]);
-}
-
 // Returns each node's JSON reply, in the topology's order. A failure yields an object with "unreachable".
-std::vector<Json> ask_all(Client& client, const Topology& topology, region::Op op) {
-  const std::vector<NodeNumber> nodes = numbers_in(topology);
-  const region::Request request{.op = op};
-  std::vector<region::Response> answers = ask_nodes(client, nodes, request);
-  ask_without_key(topology, nodes, request, answers);
+std::vector<Json> ask_all(const Cluster& cluster, region::Op op) {
+  const Topology& topology = cluster.topology();
   std::vector<Json> out;
-  for (const region::Response& answer : answers) {
+  for (const region::Response& answer : cluster.ask(numbers_in(topology), {.op = op})) {
     Json one;
     if (answer.outcome == region::Outcome::done) one = Json::parse(answer.value, nullptr, false);
     if (!one.is_object())
@@ -153,16 +132,16 @@ bool names_other_nodes(const Topology& topology, const std::vector<Json>& nodes)
 int run_status(const Globals& globals) {
   auto topology = load_topology(globals);
   if (!topology) return report("status", topology.error());
-  auto client = connect_to_nodes(*topology);
-  if (!client) return report("status", client.error());
-  std::vector<Json> nodes = ask_all(**client, *topology, region::Op::status);
+  auto cluster = Cluster::open(*topology);
+  if (!cluster) return report("status", cluster.error());
+  std::vector<Json> nodes = ask_all(*cluster, region::Op::status);
   const auto changes = globals.json ? std::vector<std::string>() : find_topology_remarks(*topology, nodes);
   if (auto used = names_other_nodes(*topology, nodes)
                       ? find_topology_in_use(topology_path(globals), *topology)
                       : std::nullopt) {
-    client = connect_to_nodes(*used);
-    if (!client) return report("status", client.error());
-    nodes = ask_all(**client, *used, region::Op::status);
+    cluster = Cluster::open(*used);
+    if (!cluster) return report("status", cluster.error());
+    nodes = ask_all(*cluster, region::Op::status);
     *topology = std::move(*used);
   }
   const diagnosis::Diagnosis found =
@@ -253,11 +232,11 @@ struct Comparison {
   Verdict overall;
 };
 
-Comparison compare_cluster(Client& client, const Topology& topology) {
+Comparison compare_cluster(const Cluster& cluster) {
   Comparison out;
-  out.nodes = ask_all(client, topology, region::Op::digest);
+  out.nodes = ask_all(cluster, region::Op::digest);
   std::vector<const Json*> all;
-  for (const topology::Region& region : topology.regions) {
+  for (const topology::Region& region : cluster.topology().regions) {
     std::vector<const Json*> members;
     for (const Json& node : out.nodes)
       if (node["region"] == region.name) members.push_back(&node);
@@ -292,23 +271,23 @@ Json json_of(const Comparison& comparison) {
 int run_digest(const Globals& globals, double wait_seconds) {
   auto topology = load_topology(globals);
   if (!topology) return report("digest", topology.error());
-  auto client = connect_to_nodes(*topology);
-  if (!client) return report("digest", client.error());
+  auto cluster = Cluster::open(*topology);
+  if (!cluster) return report("digest", cluster.error());
   using std::chrono::steady_clock;
   const auto start = steady_clock::now();
   Comparison comparison;
   std::string told;
   for (bool is_first = true;; is_first = false) {
-    comparison = compare_cluster(**client, *topology);
+    comparison = compare_cluster(*cluster);
     // Looks for a newer topology, also before reporting success: at first the nodes may have been down, and
     // the topology may have changed since.
     if (auto used = is_first || comparison.overall.equal
                         ? find_topology_in_use(topology_path(globals), *topology)
                         : std::nullopt) {
-      client = connect_to_nodes(*used);
-      if (!client) return report("digest", client.error());
+      cluster = Cluster::open(*used);
+      if (!cluster) return report("digest", cluster.error());
       *topology = std::move(*used);
-      comparison = compare_cluster(**client, *topology);
+      comparison = compare_cluster(*cluster);
     }
     const double waited = std::chrono::duration<double>(steady_clock::now() - start).count();
     if (comparison.overall.equal || waited >= wait_seconds) break;

@@ -3,7 +3,6 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <future>
 #include <iostream>
 #include <map>
 #include <memory>
@@ -16,8 +15,8 @@
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/output.h"
 #include "tools/atoll/base/times.h"
+#include "tools/atoll/connect/calls.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
 #include "tools/atoll/connect/topology_in_use.h"
 #include "topology/wording.h"
 
@@ -40,9 +39,7 @@ Result<audit::Query> query_of(const EventsOptions& given) {
   const uint64_t now_ms = wall_now_ms();
   if (given.since.empty())
     query.limit = kEventsDefault;
-  else if (const uint64_t span = span_ms(given.since); span > 0)
-    query.since_ms = now_ms - std::min(now_ms, span);
-  else if (const std::optional<uint64_t> time = parse_time(given.since))
+  else if (const std::optional<uint64_t> time = parse_time_or_age(given.since))
     query.since_ms = *time;
   else
     return {Errc::invalid, "--since: found '" + printable(given.since) +
@@ -64,14 +61,24 @@ std::string line_of_event(const audit::Event& event) {
 // Prints each event once, however many nodes have it and however often they restart.
 class EventPrinter {
  public:
-  EventPrinter(client::Client& client, const topology::Topology& topology, audit::Query query, bool json)
-      : client_(client), topology_(topology), query_(std::move(query)), json_(json) {}
+  EventPrinter(Cluster cluster, audit::Query query, bool json)
+      : cluster_(std::move(cluster)), query_(std::move(query)), json_(json) {}
 
-  // Asks all nodes, and prints what is new. Fails if no node answers the first time.
+  // Asks all nodes, and prints the new events. Fails if the user is refused, or if no node answers at first
+  // or for long.
   Status poll() {
+    const bool is_first = !answered_at_;
+    if (!is_first && cluster_.latest_revision().number > cluster_.revision().number) {
+      auto current = cluster_.current();
+      if (!current) return current.error();
+      cluster_ = std::move(*current);
+    }
     Round round = ask_nodes_for_news();
-    const bool is_first = !std::exchange(has_polled_, true);
-    if (is_first && cursors_.empty()) return round.failure;
+    if (round.has_answer)
+      answered_at_ = monotonic_now();
+    else if (!answered_at_ || round.failure.code == Errc::forbidden ||
+             monotonic_now() - *answered_at_ > Duration::millis(cluster_.retry_limit_ms()))
+      return round.failure;
     const audit::Page page = round.events.find(query_);
     if (round.has_earlier || page.has_earlier) {
       query_.since_ms = page.events.front().time_ms;
@@ -91,10 +98,10 @@ class EventPrinter {
   bool is_complete() const { return missing_.empty(); }
 
  private:
-  using Missing = std::map<std::string, std::vector<std::string>>;  // the names of nodes, by the reason
+  using Missing = std::map<std::string, std::set<std::string>>;  // the names of nodes, by the reason
   struct Round {
     audit::EventSet events{SIZE_MAX};
-    bool has_earlier = false;
+    bool has_answer = false, has_earlier = false;
     std::map<audit::Kind, uint64_t> dropped;
     Missing missing;
     Error failure{Errc::unavailable, "no node answers; `atoll status` says why"};
@@ -103,38 +110,40 @@ class EventPrinter {
   static void say(const std::string& text) { std::cerr << "atoll events: " << text << '\n'; }
 
   Round ask_nodes_for_news() {
-    std::vector<std::future<region::Response>> answers;
-    for (const topology::Node& node : topology_.nodes) {
+    Round round;
+    Calls calls(cluster_.client());
+    for (const topology::Node& node : cluster_.topology().nodes) {
       audit::Query query = query_;
       if (const auto cursor = cursors_.find(node.number); cursor != cursors_.end())
         query.after = cursor->second;
       region::Request request = request_for(query);
       request.deadline_ms = kEventsTimeoutMs;
-      const auto answer = std::make_shared<std::promise<region::Response>>();
-      answers.push_back(answer->get_future());
-      send_or_reject(client_, std::move(request), {.node = node.number},
-                     [answer](region::Response&& response) { answer->set_value(std::move(response)); });
+      calls.start(std::move(request), {node.number, std::nullopt},
+                  [this, &node, &round](region::Response&& response) {
+                    take(node, response, round);
+                    return ok();
+                  });
     }
-    Round round;
-    for (size_t i = 0; i < answers.size(); ++i) take(topology_.nodes[i], answers[i].get(), round);
+    (void)calls.run_until_at_most(0);
     return round;
   }
 
   void take(const topology::Node& node, const region::Response& response, Round& round) {
     if (const auto page = audit::decode_page(response.value)) {
+      round.has_answer = true;
       cursors_[node.number] = page->next;
       for (const audit::Event& event : page->events) round.events.add(event);
       round.has_earlier |= page->has_earlier;
       round.dropped.insert(page->dropped.begin(), page->dropped.end());
     } else if (region::is_unknown_operation(response)) {
-      round.missing["an older version, which records nothing, runs on "].push_back(node.name);
+      round.missing["an older version, which records nothing, runs on "].insert(node.name);
       round.failure = {Errc::version,
                        "the nodes run an older version, which records no events; upgrade them"};
     } else if (response.code == Errc::forbidden) {
-      round.missing["this user is refused by "].push_back(node.name);
+      round.missing["this user is refused by "].insert(node.name);
       round.failure = {response.code, response.message};
     } else {
-      round.missing["there is no answer from "].push_back(node.name);
+      round.missing["there is no answer from "].insert(node.name);
     }
   }
 
@@ -156,11 +165,10 @@ class EventPrinter {
       say("the list may be incomplete, because " + why + joined(names));
   }
 
-  client::Client& client_;
-  const topology::Topology& topology_;
+  Cluster cluster_;
   audit::Query query_;
   const bool json_;
-  bool has_polled_ = false;
+  std::optional<Instant> answered_at_;
   std::map<NodeNumber, audit::Cursor> cursors_;
   std::set<uint64_t> printed_ids_;
   std::set<std::pair<uint64_t, uint64_t>> printed_;  // the same ids, behind their times
@@ -170,13 +178,11 @@ class EventPrinter {
 int run_events(const Globals& globals, const EventsOptions& given) {
   const auto query = query_of(given);
   if (!query) return report("events", query.error());
-  const auto topology = load_topology_in_use(globals);
-  if (!topology) return report("events", topology.error());
-  if (!given.region.empty() && topology->find_region(given.region) == nullptr)
+  auto cluster = open_cluster_in_use(globals);
+  if (!cluster) return report("events", cluster.error());
+  if (!given.region.empty() && cluster->topology().find_region(given.region) == nullptr)
     std::cerr << "atoll events: the cluster has no region '" << printable(given.region) << "' at present\n";
-  const auto client = connect_to_nodes(*topology);
-  if (!client) return report("events", client.error());
-  EventPrinter printer(**client, *topology, *query, globals.json);
+  EventPrinter printer(std::move(*cluster), *query, globals.json);
   for (;; sleep_for(Duration::millis(500))) {
     if (const Status polled = printer.poll(); !polled) return report("events", polled.error());
     if (!given.follow) return printer.is_complete() ? 0 : kFailedStatus;

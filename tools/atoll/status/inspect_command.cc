@@ -3,7 +3,6 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <chrono>
-#include <ctime>
 #include <iostream>
 #include <memory>
 #include <nlohmann/json.hpp>
@@ -16,6 +15,7 @@
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"
+#include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "tools/atoll/connect/topology_in_use.h"
@@ -110,14 +110,7 @@ std::string bytes_text(const Json& object, const std::string& field) {
 std::string wall_time(const Json& sibling, const char* name = "wall_ms") {
   const auto found = sibling.find(name);
   if (found == sibling.end() || !found->is_number_unsigned()) return "-";
-  const auto ms = found->get<uint64_t>();
-  const auto seconds = static_cast<time_t>(ms / 1000);
-  std::tm parts{};
-  if (gmtime_r(&seconds, &parts) == nullptr) return "-";
-  char text[40], out[56];
-  std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts);
-  std::snprintf(out, sizeof out, "%s.%03dZ", text, static_cast<int>(ms % 1000));
-  return out;
+  return precise_time_of(found->get<uint64_t>());
 }
 
 // Returns the index of `value` in `distinct`, after appending the value if it is new.
@@ -259,17 +252,16 @@ std::string reason_for_partition(const Placement& placement, KeyView key) {
 }
 
 int run_inspect(const Globals& globals, KeyView key) {
-  const auto topology = load_topology_in_use(globals);
-  if (!topology) return report("inspect", topology.error());
-  const auto client = connect_to_nodes(*topology);
-  if (!client) return report("inspect", client.error());
-  std::vector<Replica> replicas = ask_replicas(**client, *topology, key);
+  const auto cluster = open_cluster_in_use(globals);
+  if (!cluster) return report("inspect", cluster.error());
+  const Topology& topology = cluster->topology();
+  std::vector<Replica> replicas = ask_replicas(cluster->client(), topology, key);
   // A node that is out of the ring has been replaced by another replica.
-  Topology rings = *topology;
+  Topology rings = topology;
   if (std::ranges::any_of(replicas, [](const Replica& one) { return !one.answer.value("replica", false); }))
-    if (const auto now = ask_revision(*topology); now && !now->out.empty()) {
-      rings = without_out(*topology, now->out);
-      replicas = ask_replicas(**client, rings, key);
+    if (const auto now = ask_revision(topology); now && !now->out.empty()) {
+      rings = without_out(topology, now->out);
+      replicas = ask_replicas(cluster->client(), rings, key);
     }
   std::vector<Group> groups = group(replicas);
   const auto deadline = std::chrono::steady_clock::now() + kAgreementAwaitedFor;
@@ -277,17 +269,17 @@ int run_inspect(const Globals& globals, KeyView key) {
   for (auto pause = kFirstInspectionPause;
        groups.size() > 1 && std::chrono::steady_clock::now() + pause < deadline; pause *= 3) {
     std::this_thread::sleep_for(pause);
-    replicas = ask_replicas(**client, rings, key);
+    replicas = ask_replicas(cluster->client(), rings, key);
     groups = group(replicas);
   }
   if (globals.json) {
-    std::cout << json_of(*topology, key, replicas, groups).dump() << "\n";
+    std::cout << json_of(topology, key, replicas, groups).dump() << "\n";
   } else {
     std::cout << "key " << printable_name(key.bytes())
               << (key.database() > 0 ? ", database " + std::to_string(key.database()) : "") << ", partition "
-              << raw(topology->placement.place(key).partition)
-              << reason_for_partition(topology->placement, key) << "\n";
-    print_replicas(replicas, groups, *topology);
+              << raw(topology.placement.place(key).partition) << reason_for_partition(topology.placement, key)
+              << "\n";
+    print_replicas(replicas, groups, topology);
     if (groups.size() > 1) std::cout << "\nDIFFERENT: " << groups.size() << " versions\n";
     print_groups(groups);
   }

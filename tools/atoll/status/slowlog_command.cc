@@ -22,15 +22,13 @@ using SlowReport = nlohmann::ordered_json;
 constexpr size_t kSlowEntriesMax = 1'024;
 
 // Asks the nodes in turn until one replies. The error says why each node did not.
-Result<SlowReport> ask_for_slow_log(const topology::Topology& topology, size_t count) {
-  const auto client = connect_to_nodes(topology);
-  if (!client) return client.error();
+Result<SlowReport> ask_for_slow_log(const Cluster& cluster, size_t count) {
   region::Request request;
   request.op = region::Op::slow_log;
   region::arg::LatestEntries::set(request, static_cast<int64_t>(count));
   std::string reasons;
-  for (const topology::Node& node : topology.nodes) {
-    const region::Response response = ask_nodes(**client, {node.number}, request).front();
+  for (const topology::Node& node : cluster.topology().nodes) {
+    const region::Response response = ask_nodes(cluster.client(), {node.number}, request).front();
     if (SlowReport log = SlowReport::parse(response.value, nullptr, false); log.is_object()) return log;
     if (response.code == Errc::forbidden) return Error{response.code, response.message};
     reasons +=
@@ -97,9 +95,9 @@ void warn_of_missing_logs(const SlowReport& log) {
 }
 
 int run_slowlog(const Globals& globals, size_t count) {
-  const auto topology = load_topology_in_use(globals);
-  if (!topology) return report("slowlog", topology.error());
-  auto log = ask_for_slow_log(*topology, count);
+  const auto cluster = open_cluster_in_use(globals);
+  if (!cluster) return report("slowlog", cluster.error());
+  auto log = ask_for_slow_log(*cluster, count);
   if (!log) return report("slowlog", log.error());
   SlowReport& entries = (*log)["entries"];
   while (entries.size() > count) entries.erase(entries.size() - 1);

@@ -97,15 +97,13 @@ Result<std::string> describe_compaction(const CompactedNode::Report& now, const 
 }
 
 Status compact_node(const Globals& globals, const CompactOptions& options) {
-  const auto known = load_topology_in_use(globals);
-  if (!known) return known.error();
-  const topology::Node* node = known->find(options.name);
+  const auto cluster = open_cluster_in_use(globals);
+  if (!cluster) return cluster.error();
+  const topology::Node* node = cluster->topology().find(options.name);
   if (node == nullptr)
     return {Errc::invalid,
             "found the node \"" + options.name + "\", expected one of those that `atoll status` lists"};
-  const auto client = connect_to_nodes(*known);
-  if (!client) return client.error();
-  const auto now = CompactedNode(**client, *node).run(options);
+  const auto now = CompactedNode(cluster->client(), *node).run(options);
   if (!now) return now.error();
   const auto text = describe_compaction(*now, options);
   if (!text) return text.error();

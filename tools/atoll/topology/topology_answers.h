@@ -1,12 +1,12 @@
 #pragma once
-// Asks the nodes for their status and for the topology that they use, for `atoll topology` and `atoll
-// status`. The operator's topology file may be older than the topology on which the nodes have agreed.
+// Asks the nodes for their status, for `atoll topology` and `atoll status`.
 
 #include <map>
 #include <nlohmann/json.hpp>
 #include <vector>
 
 #include "crdt/base/result.h"
+#include "tools/atoll/connect/latest_revision.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "topology/revision.h"
 
@@ -25,11 +25,5 @@ Statuses ask_statuses(const topology::Topology& topology, const std::vector<Node
 // Errc::forbidden: the nodes refuse their status to this user. ask_statuses() leaves such nodes out, so call
 // this before you blame nodes for their silence.
 Status check_may_see_statuses(const topology::Topology& topology);
-
-// Returns the latest revision that any node of `known` uses. Fails with Errc::version if a node is too old
-// for live changes, Errc::unavailable if no node answers, and Errc::refused if the cluster has split in two.
-Result<topology::Revision> ask_revision(const topology::Topology& known);
-Result<topology::Revision> ask_revision(const topology::Topology& known,
-                                        const std::vector<NodeNumber>& nodes);
 
 }  // namespace atolldb::tools

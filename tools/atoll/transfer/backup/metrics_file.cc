@@ -1,13 +1,12 @@
 #include "tools/atoll/transfer/backup/metrics_file.h"
 
-#include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
-#include <cstdio>
 #include <filesystem>
 #include <fstream>
 
-#include "tools/atoll/transfer/files/file.h"
+#include "storage/files/replace_file.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -41,20 +40,6 @@ std::string earlier_value(const std::string& path, const std::string& series) {
       return line.substr(series.size());
   }
   return "0";
-}
-
-Status replace_file(const std::string& path, const std::string& text) {
-  const std::string partial = path + "." + std::to_string(::getpid());
-  ::unlink(partial.c_str());
-  auto file = File::create(partial, kWorldReadable);
-  if (!file) return file.error();
-  Status status = file->write(text);
-  if (status) status = file->sync();
-  if (status &&
-      (::chmod(partial.c_str(), kWorldReadable) != 0 || ::rename(partial.c_str(), path.c_str()) != 0))
-    status = system_error("write", path);
-  if (!status) ::unlink(partial.c_str());
-  return status;
 }
 
 }  // namespace
@@ -94,7 +79,9 @@ Status write_metrics_file(const Arguments& arguments, const BackupMetrics& metri
     if_known(metrics.restorable_ms.has_value(), "atoll_backup_restorable_timestamp_seconds",
              "The latest time that `atoll restore --at` can restore, or 0.",
              seconds_text(metrics.restorable_ms.value_or(0)));
-  return replace_file(path, text);
+  return storage::replace_file(
+      path, text,
+      {.temporary = path + "." + std::to_string(::getpid()), .mode = kWorldReadable, .ignores_umask = true});
 }
 
 }  // namespace atolldb::tools::backup

@@ -264,9 +264,7 @@ Status run_verify(const Arguments& arguments) {
 Status run_keygen(const Arguments& arguments) {
   if (arguments.path == "-") return {Errc::invalid, "found \"-\", expected the name of a new file"};
   const BackupSecretKey key = BackupSecretKey::generate();
-  Status written = write_secret(arguments.path, key.file_text());
-  if (written) written = sync_folder(std::filesystem::path(arguments.path).replace_filename("."));
-  if (!written) return written;
+  if (Status written = write_secret(arguments.path, key.file_text()); !written) return written;
   std::cout << key.public_key.text() << std::endl;
   std::cerr << "Pass this public key to `atoll backup --encrypt-to`. The secret key is in " << arguments.path
             << ".\nKeep copies of that file away from the backups. Nobody can restore them without it.\n";

@@ -31,8 +31,7 @@ Result<Encryption> encryption_of_dump(const Arguments& arguments, const Cluster&
   if (arguments.recipients.empty()) return Encryption();
   Result<Bytes> index = parent != nullptr ? parent->newest().read_index() : Bytes();
   if (!index) return index.error();
-  std::string secret;
-  std::ifstream(key_file()) >> secret;
+  std::string secret = cluster.secret_key();
   for (const BytesView half : {"backup index 1", "backup index 2"})
     secret += hex_word(siphash24(cluster.topology().placement.seed, half));
   return Encryption{arguments.recipients, std::move(secret), std::move(*index)};

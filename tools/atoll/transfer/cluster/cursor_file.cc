@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <cstdio>
 
+#include "storage/files/replace_file.h"
 #include "tools/atoll/transfer/files/file.h"
 
 namespace atolldb::tools::feed {
@@ -43,20 +43,10 @@ Result<CursorFile> CursorFile::open(const std::string& path) {
 
 Status CursorFile::save(Bytes content) {
   if (content == content_) return ok();
-  const std::string partial = path_ + ".partial";
-  ::unlink(partial.c_str());
-  auto file = backup::File::create(partial, kCursorPermissions);
-  if (!file) return file.error();
-  Status status = file->write(content);
-  if (status) status = file->sync();
-  if (status && ::rename(partial.c_str(), path_.c_str()) != 0) status = backup::system_error("write", path_);
-  if (!status) {
-    ::unlink(partial.c_str());
-    return status;
-  }
-  content_ = std::move(content);
-  const size_t slash = path_.rfind('/');
-  return backup::sync_folder(slash == std::string::npos ? "." : path_.substr(0, slash + 1));
+  Status saved =
+      storage::replace_file(path_, content, {.temporary = path_ + ".partial", .mode = kCursorPermissions});
+  if (saved) content_ = std::move(content);
+  return saved;
 }
 
 }  // namespace atolldb::tools::feed

@@ -85,6 +85,7 @@ class FeedReader::Impl {
   }
 
   Status poll(const FeedSink& sink, Duration wait) {
+    if (Status alive = cluster_.check_alive(); !alive) return alive;
     sink_ = &sink;
     const Instant now = monotonic_now();
     return calls_.run_arrived(std::min(wait, ask_due(now) - now));

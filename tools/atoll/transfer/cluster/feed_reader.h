@@ -31,7 +31,7 @@ class FeedReader {
 
   // Sends the requests that are due, waits at most `wait` for a response, and passes the steps that have
   // arrived to the sink. Temporary failures are retried without limit. Other failures are returned, such as
-  // missing rights or region::kFeedIsOff.
+  // missing rights, a removed region or region::kFeedIsOff.
   Status poll(const FeedSink& sink, Duration wait);
   // Makes every partition due until it has had a complete page that was requested after this call.
   void hurry();

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "crdt/base/printable.h"
+#include "crdt/base/reply_head.h"
 #include "tools/atoll/base/clock.h"
 
 namespace atolldb::tools::migration {
@@ -155,23 +156,16 @@ Status Connection::read_bulk(uint64_t size, Bytes& out) {
 Result<Reply> Connection::read(int depth) {
   const auto line = read_line();
   if (!line) return line.error();
-  if (line->empty() || depth > kReplyDepthMax) return strange(*line);
-  const char mark = line->front();
-  const auto is_one_of = [mark](BytesView marks) { return marks.find(mark) != BytesView::npos; };
-  if (mark == '_') return Reply{};
-  if (is_one_of("+-:,#("))
-    return Reply{mark == '-' ? Reply::Type::error : Reply::Type::text, line->substr(1)};
-  const std::optional<int64_t> size = parse_integer(BytesView(*line).substr(1));
-  if (!size || !is_one_of("$=*~%>")) return strange(*line);
-  if (*size < 0) return Reply{};
-
-  Reply reply{is_one_of("$=") ? Reply::Type::text : mark == '>' ? Reply::Type::push : Reply::Type::array};
-  if (reply.type == Reply::Type::text) {
-    if (Status got = read_bulk(static_cast<uint64_t>(*size), reply.text); !got) return got.error();
-    if (mark == '=') reply.text.erase(0, BytesView("txt:").size());
-    return reply;
-  }
-  for (uint64_t left = static_cast<uint64_t>(*size) * (mark == '%' ? 2 : 1); left > 0; --left) {
+  const std::optional<ReplyHead> head = parse_reply_head(*line);
+  if (!head || depth > kReplyDepthMax) return strange(*line);
+  if (head->type == RedisValue::Type::null) return Reply{};
+  Reply reply{head->type == RedisValue::Type::error ? Reply::Type::error : Reply::Type::text,
+              Bytes(head->text)};
+  if (head->type >= RedisValue::Type::array)
+    reply.type = line->front() == '>' ? Reply::Type::push : Reply::Type::array;
+  if (Status got = head->bytes ? read_bulk(*head->bytes, reply.text) : ok(); !got) return got.error();
+  reply.text.erase(0, head->prefix);
+  for (size_t left = head->items; left > 0; --left) {
     auto item = read(depth + 1);
     if (!item) return item;
     reply.items.push_back(std::move(*item));

@@ -1,27 +1,18 @@
 #include "tools/atoll/transfer/redis/server_options.h"
 
-#include <algorithm>
 #include <utility>
 
-#include "crdt/base/edited_line.h"
-#include "tools/atoll/transfer/files/file.h"
+#include "tools/atoll/base/prompt.h"
 
 namespace atolldb::tools::migration {
 namespace {
 
-constexpr uint64_t kPasswordFileBytesMax = 64u << 10;
-
 Result<std::optional<std::string>> read_password(const std::string& path) {
   if (path.empty()) return std::optional<std::string>();
-  const auto file = backup::File::open(path);
-  if (!file) return file.error();
-  Bytes text;
-  if (Status read = file->read(0, std::min(file->size(), kPasswordFileBytesMax), text); !read)
-    return read.error();
-  text.resize(std::min(text.size(), text.find_first_of("\r\n")));
-  if (text.starts_with(kByteOrderMark)) text.erase(0, kByteOrderMark.size());
-  if (text.empty()) return {Errc::invalid, "found no password in the first line of " + file->name()};
-  return std::optional(std::move(text));
+  const auto text = read_secret("Password: ", path);
+  if (!text) return text.error();
+  if (!password_in(*text).empty()) return std::optional(password_in(*text));
+  return {Errc::invalid, "found no password in the first line of " + (path == "-" ? "standard input" : path)};
 }
 
 }  // namespace
