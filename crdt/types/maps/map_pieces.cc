@@ -1,4 +1,6 @@
 // Dumps and put-backs of a map's fields (crdt/replica/piece_type.h).
+#include <algorithm>
+
 #include "crdt/types/maps/field.h"
 #include "crdt/types/maps/map_type.h"
 #include "crdt/types/maps/maps.h"
@@ -14,6 +16,18 @@ class HashPieces final : public MapPieces {
 };
 
 constexpr HashPieces kMapPieces;
+
+// Returns whether the row has only scores of ZADD GT or LT, which would have left the saved score in place
+// (rule 9).
+bool beats_bounds(const Live& saved, const Row& held) {
+  const auto is_other_bound = [&](const Live& l) {
+    return l.bound != ScoreBound::none && l.value != saved.value;
+  };
+  if (!std::ranges::all_of(held.live, is_other_bound)) return false;
+  Row merged = held;
+  merged.live.push_back(saved);
+  return register_of(merged).winner == &merged.live.back();
+}
 
 }  // namespace
 
@@ -35,7 +49,8 @@ ItemContent MapPieces::content_of(Row&& row, KeyView key) const {
 
 size_t MapPieces::add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const {
   const Row row = held(key, wanted.row);
-  const MissingValues missing = missing_values(row, key.clock(), wanted);
+  MissingValues missing = missing_values(row, key.clock(), wanted);
+  if (missing.count == 0 && beats_bounds(wanted.values.front(), row)) missing = {.count = 1};
   if (missing.count == 0) return 0;
   // The parts of absent fields share the update's context, which remove_siblings() would copy into each.
   Part& part = parts.emplace_back(row.live.empty() ? key.seen_item(wanted.row, row)

@@ -1,10 +1,23 @@
 // Dumps and put-backs of a key's string, together with its counter (crdt/replica/piece_type.h).
+#include "crdt/bits/sketch_inclusion.h"
 #include "crdt/types/registers/register_pieces.h"
 #include "crdt/types/strings/strings.h"
 
 namespace atolldb::crdt::strings {
 
 namespace {
+
+// A saved sketch becomes a sibling of the key's sketch, and reads unite the two (rule 9).
+MissingValues missing_sketch(const KeyState& key, WantedItem& wanted) {
+  Live& saved = wanted.values.front();
+  if (!is_sketch(saved.value)) return {};
+  Row row = key.string();
+  unite_sketches(row);
+  const Live* shown = register_of(row).winner;
+  if (shown == nullptr || !adds_to_sketch(saved.value, shown->value)) return {};
+  saved.until_ms = key.deadline();  // rule 6
+  return {.count = 1};
+}
 
 class StringPieces final : public PieceType {
  public:
@@ -28,7 +41,8 @@ class StringPieces final : public PieceType {
 
   size_t add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const override {
     const Row row = held(key, wanted.row);
-    const MissingValues missing = missing_values(row, key.clock(), wanted);
+    MissingValues missing = missing_sketch(key, wanted);
+    if (missing.count == 0) missing = missing_values(row, key.clock(), wanted);
     if (missing.count == 0) return 0;
     Part& string = parts.emplace_back(key.seen_part(wanted.row, key.string()));
     add_beside_siblings(key.string(), wanted, missing, string);
