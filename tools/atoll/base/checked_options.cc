@@ -3,6 +3,9 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
+#include <iostream>
+
+#include "crdt/base/printable.h"
 
 namespace atolldb::tools {
 namespace {
@@ -26,6 +29,18 @@ std::string decimal(const std::string& word) {
   if (zeros == std::string::npos) return "0";
   const bool has_whole = word[zeros] >= '1' && word[zeros] <= '9';
   return word.substr(0, sign) + (has_whole ? "" : "0") + word.substr(zeros);
+}
+
+// Keys may contain these characters, so such a prefix cannot be refused.
+void warn_of_pattern(const std::string& prefix) {
+  const size_t at = prefix.find_first_of("*?[");
+  if (at == std::string::npos) return;
+  std::cerr
+      << "atoll: warning: --prefix is not a pattern, so it selects only keys that contain the character "
+      << prefix[at] << " itself; "
+      << (at == 0 ? "leave the option out to select all keys"
+                  : "did you mean --prefix '" + printable(prefix.substr(0, at)) + "'?")
+      << "\n";
 }
 
 bool is_number(const CLI::Option& option) {
@@ -53,6 +68,7 @@ void check_options(CLI::App& app) {
   for (CLI::Option* option : app.get_options()) {
     if (is_flag(*option)) continue;
     const std::string name = option->get_name();
+    if (name == "--prefix") option->each(warn_of_pattern);
     if (is_number(*option)) option->transform(decimal, "");
     if (std::ranges::count(kMayBeEmpty, name) == 0) option->transform(not_empty, "");
   }
