@@ -49,6 +49,8 @@ std::string UsersPort::why_refusing() const {
 }
 
 void UsersPort::read(const region::Request& request, region::Response& response) const {
+  // A continuous backup names the digest of its copy. The empty reply says that nothing has changed.
+  if (request.op == region::Op::export_users && request.value == replica_.set().digest()) return;
   if (request.op == region::Op::users)
     response.value = region::encode_users(replica_.rules());
   else if (replica_.set().is_founded())

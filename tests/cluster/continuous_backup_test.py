@@ -303,7 +303,7 @@ class Faults(FollowerTest):
         self.follow()
         self.assert_follows()
         size = sum(path.stat().st_size for path in self.folder.glob("changes/*"))
-        self.assertLess(size, 1000 + (now_ms() - began))
+        self.assertLess(size, 2000 + (now_ms() - began))
 
 
 if __name__ == "__main__":

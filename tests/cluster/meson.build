@@ -302,6 +302,11 @@ foreach name, suite : {'PointInTime': 'cluster', 'Faults': 'long'}
   test('cluster continuous backup ' + name, python, args: [files('continuous_backup_test.py'), name],
     env: backup_environment, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 900)
 endforeach
+# The class Release builds version 0.5, as the upgrade test does.
+foreach name, suite : {'Page': 'cluster', 'Merges': 'cluster', 'Folders': 'long', 'Namesakes': 'long', 'Release': 'long'}
+  test('cluster recovery ' + name, python, args: [files('recovery_test.py'), name], env: backup_environment,
+    depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: name != 'Release', timeout: 1800)
+endforeach
 # The last of these builds the last release, as the upgrade test does.
 foreach name : ['backup', 'backup_faults', 'backup_upgrade']
   test('cluster ' + name.replace('_', ' ') + ', all cases', python,

@@ -53,6 +53,9 @@ class Booted(BootedTest):
         self.assertIn('atoll_backup_keys{target="/var/lib/atoll-backup/backups"} 1', metrics)
         self.done("atoll", "del", "greeting")
         self.done("atoll", "restore", "/var/lib/atoll-backup/backups")
+        self.done("sh", "-c", "echo ATOLL_BACKUP_DIR=/var/tmp/backups >/etc/default/atoll-backup")
+        self.done("systemctl", "start", "atoll-backup.service")
+        self.done("atoll", "backup", "verify", "/var/tmp/backups")
 
     def test_a_machine_from_its_first_node_to_the_removed_package(self) -> None:
         # Not configured yet: the unit waits.

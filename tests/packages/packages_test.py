@@ -34,9 +34,8 @@ class Parts(unittest.TestCase):
             self.skipTest("found no systemd-analyze")
         with tempfile.TemporaryDirectory() as folder:
             # The programs that the units start are installed with them.
-            units = [shutil.copy(DEBIAN / name, folder)
-                     for name in ("atoll@.service", "atoll-backup.service", "atoll-backup.timer",
-                                  "atoll-topology@.path", "atoll-topology@.service")]
+            units = [shutil.copy(path, folder) for path in DEBIAN.iterdir()
+                     if path.suffix in (".service", ".timer", ".path")]
             self.run_quietly("systemd-analyze", "verify", "--man=no", *units)
 
     def test_needrestart_leaves_nodes_alone(self) -> None:

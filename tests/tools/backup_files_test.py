@@ -128,6 +128,17 @@ class Files(unittest.TestCase):
             self.assertIn(text, said)
             self.assertNotIn(secret[-40:-10], said)
 
+    def test_latest_is_the_last_mark_or_else_the_newest_backup(self):
+        self.encrypted()
+        self.assertIn('"pages"', self.atoll("export", "--from", "e", "--at", "latest", *SECRET))
+        self.assertEqual(self.atoll("export", "--from", "b", "--at", "latest"), (GOLDEN / "backup.jsonl").read_text())
+
+    def test_every_command_warns_of_a_prefix_that_looks_like_a_pattern(self):
+        for line in ("backup --to new", "restore b", "export", "import -", "changes", "conflicts", "conflicts drop"):
+            said = self.atoll(*line.split(), "--prefix", "shop:*", status=1)
+            self.assertEqual(said.count("did you mean --prefix 'shop:'?"), 1, line)
+        self.assertNotIn("pattern", self.atoll("export", "--prefix", "shop:", status=1))
+
     def test_an_age_is_refused_because_a_repeated_restore_would_use_a_later_time(self):
         self.assertRegex(self.atoll("restore", "b", "--at", "30m", status=2), r"pass --at \S+Z")
 
@@ -136,7 +147,9 @@ class Files(unittest.TestCase):
         last = re.findall(r" to (\S+Z)", self.atoll("backup", "list", "c"))[0]
         newest = max(self.dir.glob("c/*.zst"))
         newest.write_bytes(newest.read_bytes().replace(b'"ended_ms":1', b'"ended_ms":2'))
-        self.assertIn("move that file out", self.atoll("restore", "c", "--at", last, status=1))
+        self.assertIn(newest.name + " is damaged", self.atoll("backup", "list", "c", status=1))
+        self.atoll("backup", "list", "c", "--quick")
+        self.assertEqual(self.atoll("export", "--from", "c", "--at", last), "")
         newest.unlink()
         self.assertEqual(self.atoll("export", "--from", "c", "--at", last), "")
 
@@ -152,7 +165,7 @@ class Files(unittest.TestCase):
         for at in (20, 100, 250, 600):
             older.write_bytes(whole[:at] + bytes([whole[at] ^ 1]) + whole[at + 1:])
             self.assert_refused(older.name + " is damaged", path="c",
-                                commands=(["backup", "verify"], ["restore", "--at", BEFORE_FLUSH]))
+                                commands=(["backup", "verify"], ["backup", "list"], ["restore", "--at", BEFORE_FLUSH]))
 
     @unittest.skipIf(shutil.which("zstd") is None, "needs zstd")
     def test_zstd_reads_a_backup_as_json_lines(self):

@@ -144,8 +144,8 @@ Status Auditor::begin(Instant now, const Access& access, const ClientServer::Acc
     case Op::merge_users:
     case Op::export_users:
       if (std::string text = describe_user_request(request); !text.empty())
-        record_if_done(accepted.client,
-                       {.kind = audit::Kind::users, .actor = actor, .text = std::move(text)});
+        record_if_done(accepted.client, {.kind = audit::Kind::users, .actor = actor, .text = std::move(text)},
+                       request.op == Op::export_users);
       break;
     case Op::set_event_flags:
       control("set notify-keyspace-events to '" + request.value + "'");

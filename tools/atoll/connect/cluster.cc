@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <charconv>
 #include <mutex>
-#include <nlohmann/json.hpp>
 #include <set>
 #include <utility>
 
@@ -14,6 +13,7 @@
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/calls.h"
 #include "tools/atoll/connect/chosen_cluster.h"
+#include "tools/atoll/connect/lagging_regions.h"
 #include "tools/atoll/connect/latest_revision.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "topology/places.h"
@@ -243,14 +243,8 @@ Error Cluster::failure(const region::Response& response) const {
 std::vector<std::string> Cluster::cut_off_regions() const {
   if (topology_.regions.size() == 1) return {};
   const region::Response answer = client_->call({.op = region::Op::status, .deadline_ms = kQuestionMs});
-  const auto status = nlohmann::json::parse(answer.value, nullptr, false);
-  if (!status.contains("regions")) return {};
   std::vector<std::string> sentences;
-  for (const auto& [name, link] : status["regions"].items()) {
-    if (!link.is_object()) continue;
-    const uint64_t behind_ms = link.value("behind_ms", uint64_t{0});
-    const bool is_cut = !link.value("connected", true) || link.value("cut", false);
-    if (!is_cut && behind_ms < kLagWorthWarningMs) continue;
+  for (const auto& [name, is_cut, behind_ms] : lagging_regions(answer.value, kLagWorthWarningMs)) {
     sentences.push_back("region " + region().name +
                         (is_cut ? " is cut off from" : " lags " + span_text(behind_ms) + " behind") +
                         " region " + name + ", so the latest writes of " + name + " may be missing");

@@ -188,13 +188,14 @@ extern "C" void tell_and_end(int) {
   ::_exit(128 + SIGINT);
 }
 
-int apply(const Globals& globals, ApplyOptions options) {
+int apply(const Globals& globals, ApplyOptions options, const TopologyEdit& edit = {}) {
   const auto known = load_topology(globals);
   if (!known) return report("topology apply", known.error());
   options.own_file = followed_topology_file(globals);
   std::optional<Progress> progress(stderr);
   std::signal(SIGINT, tell_and_end);
-  const auto now = apply_topology(*known, options, *progress);
+  const auto now =
+      edit ? edit_topology(*known, edit, options, *progress) : apply_topology(*known, options, *progress);
   progress.reset();
   if (!now) return report("topology apply", now.error());
   remember_topology(globals, *now);
@@ -215,6 +216,20 @@ int apply(const Globals& globals, ApplyOptions options) {
     std::cout << "The nodes use topology file number " << now->number
               << ". Contexts and packaged nodes update their copies; replace any other copies.\n";
   return 0;
+}
+
+void register_feed_switch(CLI::App& parent, Globals& globals) {
+  CLI::App& command = add_command(parent, globals, "feed", "Turn the change feed on or off");
+  const auto hours = std::make_shared<uint32_t>();
+  command.add_option("HOURS", *hours, "How far the feed reaches back; 0 turns the feed off")
+      ->required()
+      ->check(CLI::Range(uint32_t{0}, topology::kFeedHoursMax));
+  command.callback([&globals, hours] {
+    globals.exit_status = apply(globals, {}, [&hours](const topology::Revision&, Topology& file) {
+      file.feed_hours = *hours;
+      return ok();
+    });
+  });
 }
 
 int show(const Globals& globals) {
@@ -282,6 +297,8 @@ void register_topology(CLI::App& app, Globals& globals) {
       add_command(*topology, globals, "show",
                   "Print the topology file that the cluster uses; edit this file for the next change");
   show_command.callback([&globals] { globals.exit_status = show(globals); });
+
+  register_feed_switch(*topology, globals);
 
   CLI::App& plan_command =
       add_command(*topology, globals, "plan",

@@ -25,7 +25,16 @@ void register_backup_inspection(CLI::App& parent, Globals& globals) {
   list.app.add_option("DIR", list.arguments().path, "The folder of the backups")->required();
   list.add_span("--newer-than", list.arguments().newer_than_ms,
                 "Fail unless a complete backup has ended within this time, such as 15m");
+  list.app.add_flag("--quick", list.arguments().quick,
+                    "Skip the checksums, and with them damage within files");
   list.app.add_flag("--json", globals.json, "Print JSON instead of text");
+
+  BackupCommand saved(parent, globals, "backup topology", "Print the topology file of the backed-up cluster",
+                      backup::run_saved_topology);
+  saved.app
+      .add_option("BACKUP", saved.arguments().path, "A folder of backups, one file, or - for standard input")
+      ->required();
+  saved.add_decrypt_with();
 
   BackupCommand verify(parent, globals, "backup verify", "Check every byte of backups, without a cluster",
                        backup::run_verify);
@@ -120,8 +129,10 @@ void register_restore(CLI::App& app, Globals& globals) {
   command.app.add_flag("--delete", arguments.deletes, "Also delete the selected keys that the backup lacks");
   command.app.add_flag("--users", arguments.with_users,
                        "Also restore the users, without undoing any revocation");
+  command.app.add_flag("--settings", arguments.with_settings,
+                       "Also restore the settings of the change feed and of keyspace notifications");
   command.app.add_flag("--only-users", arguments.only_users, "Restore the users, and no keys")
-      ->excludes("--delete", "--before", "--at");
+      ->excludes("--delete", "--before", "--at", "--settings");
   command.add_writing_options("Also overwrite the keys that differ from the backup");
   command.app
       .add_option("--lost-region", arguments.lost_regions,
@@ -135,7 +146,7 @@ void register_restore(CLI::App& app, Globals& globals) {
       ->allow_extra_args(false);
   command.app.add_flag(
       "--rebuilt", arguments.rebuilt,
-      "All regions have lost their disks since the backup, so add the saved numbers that nodes refuse");
+      "All regions have lost their disks since the backup, so add the saved numbers to later increments");
   command.add_cluster_options();
 }
 

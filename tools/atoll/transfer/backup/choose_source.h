@@ -8,4 +8,7 @@ namespace atolldb::tools::backup {
 
 Result<ChosenBackup> choose_source(const Arguments& arguments);
 
+// Warns if a backup has selected no keys, or may lack the writes of other regions.
+void warn_of_content(const Arguments& arguments, const std::string& name, const Envelope& backup);
+
 }  // namespace atolldb::tools::backup

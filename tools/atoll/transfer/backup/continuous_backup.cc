@@ -2,15 +2,18 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <filesystem>
 #include <future>
 #include <utility>
 
 #include "region/request/request_token.h"
 #include "tools/atoll/base/times.h"
+#include "tools/atoll/transfer/backup/cluster_watch.h"
 #include "tools/atoll/transfer/backup/feed_changes.h"
 #include "tools/atoll/transfer/backup/metrics_file.h"
 #include "tools/atoll/transfer/backup/take_backup.h"
 #include "tools/atoll/transfer/cluster/audit.h"
+#include "tools/atoll/transfer/files/inventory.h"
 #include "tools/atoll/transfer/files/json_writer.h"
 #include "tools/atoll/transfer/files/timeline.h"
 
@@ -20,7 +23,7 @@ namespace {
 // A mark is written when the oldest complete page has become so much newer, which spares most syncs.
 constexpr Duration kMarkStep = Duration::millis(250), kFeedWait = Duration::millis(100);
 constexpr Duration kMetricsEvery = Duration::seconds(5), kLagWarningAfter = Duration::seconds(5);
-constexpr Duration kAuditEvery = Duration::seconds(600);
+constexpr Duration kAuditEvery = Duration::seconds(600), kFilesCheckedEvery = Duration::seconds(1);
 constexpr uint64_t kFirstPauseMs = 1'000, kPauseMsMax = 60'000;
 constexpr int64_t kClockJumpMsMin = 1'000;
 
@@ -37,6 +40,45 @@ Header page_header_for(const Arguments& arguments, const Cluster& cluster, std::
   header.from_feed = true;
   header.partitions = cluster.topology().placement.partitions;
   return header;
+}
+
+Status check_backup_checksum(const std::string& path) {
+  const auto file = BackupFile::open(path);
+  return file ? ok() : file.error();
+}
+
+// Returns the files of the chain that ends with this backup.
+Result<std::vector<WatchedFile>> watch_chain(const std::string& path, const std::string& sha256) {
+  const auto folder = Folder::read(path);
+  if (!folder) return folder.error();
+  const std::vector<Folder::Entry>& entries = folder->entries();
+  if (entries.empty() || !entries.back().envelope || entries.back().envelope->summary.sha256 != sha256)
+    return {Errc::not_found, "the backup that was just written to " + path + " is gone or damaged"};
+  const auto first = folder->first_of_chain(entries.size() - 1);
+  if (!first) return first.error();
+  std::vector<WatchedFile> files;
+  for (size_t i = *first; i < entries.size(); ++i)
+    files.emplace_back(entries[i].path, entries[i].envelope->file_bytes, check_backup_checksum);
+  return files;
+}
+
+// Returns the latest time that the folder's files can restore, or 0. A backup is read only if a program has
+// written to it.
+uint64_t restorable_from_files(const std::string& path) {
+  const auto folder = Folder::read(path);
+  const auto paths = page_files_in(path);
+  if (!folder || !paths) return 0;
+  const Timeline timeline = latest_timeline(*folder, *paths, Timeline::Reading::checksums);
+  if (timeline.spans().empty()) return 0;
+  const Timeline::Span& last = timeline.spans().back();
+  const auto first = folder->first_of_chain(last.base);
+  return !first || (folder->was_touched(*first) && !folder->open_chain(last.base)) ? 0 : last.until_ms;
+}
+
+void publish_failure(const Arguments& arguments, BackupMetrics& metrics) {
+  metrics.has_failed = true;
+  metrics.restorable_ms = restorable_from_files(arguments.path);
+  publish_metrics(arguments, metrics);
 }
 
 // One unbroken reading of one region's feed. Each page file begins before its backup does, and names that
@@ -60,13 +102,31 @@ class Recording {
       Status status = reader_.poll(sink, kFeedWait);
       if (status) status = reader_.check_progress();
       if (status) status = backup_.valid() ? collect_backup() : begin_backup_if_due();
+      if (status) status = watch_.poll();
+      if (status) status = check_files_if_due();
       if (status) status = mark_if_due();
-      if (!status) return status.error();
+      if (!status) return fail(status.error());
       report();
     }
   }
 
  private:
+  // The destructor waits for a running backup, and the metrics must not wait with it.
+  Error fail(const Error& error) {
+    if (backup_.valid()) publish_failure(arguments_, metrics_);
+    return error;
+  }
+
+  Status check_files_if_due() {
+    if (monotonic_now() < files_due_) return ok();
+    files_due_ = monotonic_now() + kFilesCheckedEvery;
+    for (WatchedFile& file : basis_)
+      if (Status intact = file.check(); !intact) return intact;
+    if (!backup_.valid() && !folder_.has_lock())
+      return {Errc::not_found, "the lock of " + arguments_.path + " was removed"};
+    return pages_.watched().check();
+  }
+
   Status append(region::FeedStep&& step) {
     const uint32_t partition = raw(step.partition);
     if (!step.reset.empty()) {
@@ -92,7 +152,10 @@ class Recording {
       auto next = PageWriter::create(arguments_.path, page_header_for(arguments_, cluster_, *link),
                                      arguments_.recipients);
       if (!next) return next.error();
+      basis_.push_back(pages_.watched());
       pages_ = std::move(*next);
+      watch_.begin_file();
+      saved_lacks_.clear();
     }
     backup_due_ = monotonic_now() + duration_of_ms(arguments_.every_ms);
     // A new connection gives the backup the cluster's present topology.
@@ -144,18 +207,28 @@ class Recording {
     const std::optional<Instant> asked_at = reader_.complete_until();
     if (!asked_at || *asked_at < jumped_at_) return ok();
     if (!next_base_.empty() && *asked_at >= base_ended_) {
+      auto chain = watch_chain(arguments_.path, next_base_);
+      if (!chain) return chain.error();
+      basis_ = std::move(*chain);
       if (Status added = pages_.add_base(std::exchange(next_base_, {})); !added) return added;
       has_base_ = file_has_base_ = true;
     } else if (!has_base_ || *asked_at < marked_ + kMarkStep) {
       return ok();
     }
     marked_ = *asked_at;
+    if (std::exchange(saved_lacks_, watch_.lacks()) != watch_.lacks())
+      if (Status added = pages_.add_lacks(saved_lacks_); !added) return added;
     // Both times are rounded so that the mark claims too little.
     const uint64_t now_ms = wall_now_ms();
     const auto age_ms = static_cast<uint64_t>((monotonic_now() - marked_).as_millis()) + 1;
-    const Mark mark{now_ms + 1, now_ms - age_ms, std::ranges::min(read_ms_), token_};
+    Mark mark{now_ms + 1, now_ms - age_ms, std::ranges::min(read_ms_), token_};
+    watch_.add_news(mark);
     if (Status added = pages_.add_mark(mark); !added) return added;
-    if (age_ms < kRestoreLagMsMax) note_restorable(mark.time_ms);
+    if (age_ms >= kRestoreLagMsMax) return ok();
+    const WatchedFile& file = pages_.watched();
+    const NewestMark newest{std::filesystem::path(file.path()).filename(), file.bytes(), mark.time_ms};
+    if (Status recorded = newest.write(arguments_.path); !recorded) return recorded;
+    note_restorable(mark.time_ms);
     return ok();
   }
 
@@ -197,19 +270,23 @@ class Recording {
     }
     if (now < metrics_due_) return;
     metrics_due_ = now + kMetricsEvery;
+    metrics_.lacks_users = watch_.is_refused_users();
     publish_metrics(arguments_, metrics_);
   }
 
   const Arguments& arguments_;
   const Cluster& cluster_;
-  FolderWriter& folder_;  // Only the backup's thread uses it.
+  FolderWriter& folder_;  // While a backup runs, only its thread uses this writer.
   BackupMetrics& metrics_;
   feed::FeedReader reader_;
   PageWriter pages_;
-  std::vector<uint64_t> read_ms_;  // This is the coordinator's time of each partition's last complete page.
+  ClusterWatch watch_{arguments_, cluster_};
+  ByRegion saved_lacks_;
+  std::vector<WatchedFile> basis_;  // The next mark needs these files besides its own page file.
+  std::vector<uint64_t> read_ms_;   // This is the coordinator's time of each partition's last complete page.
   Bytes token_;
   std::string next_base_;  // This backup has ended at `base_ended_`, and is not yet named in the file.
-  Instant base_ended_, backup_due_, marked_, restorable_at_, metrics_due_, audit_due_, jumped_at_;
+  Instant base_ended_, backup_due_, marked_, restorable_at_, metrics_due_, audit_due_, jumped_at_, files_due_;
   std::optional<int64_t> clock_offset_ms_;  // This is the wall clock minus the monotonic clock.
   bool has_base_ = false, file_has_base_ = false, keeps_up_ = false;
   uint64_t resets_ = 0;
@@ -217,6 +294,11 @@ class Recording {
 };
 
 Error record_feed(const Arguments& arguments, FolderWriter& folder, BackupMetrics& metrics) {
+  if (!folder.has_lock()) {
+    auto again = FolderWriter::lock(arguments.path);
+    if (!again) return again.error();
+    folder = std::move(*again);
+  }
   const auto cluster = arguments.connect();
   if (!cluster) return cluster.error();
   Status checked = folder.refresh();
@@ -247,13 +329,12 @@ Status run_continuous_backup(const Arguments& arguments) {
   auto folder = FolderWriter::lock(arguments.path);
   if (!folder) return folder.error();
   tidy_up_pages(arguments);
-  BackupMetrics metrics;
+  BackupMetrics metrics{.restorable_ms = restorable_from_files(arguments.path)};
   for (uint64_t pause_ms = kFirstPauseMs;; pause_ms = std::min(2 * pause_ms, kPauseMsMax)) {
     const Instant began = monotonic_now();
     const Error error = record_feed(arguments, *folder, metrics);
-    tidy_up_pages(arguments);
-    metrics.has_failed = true;
-    publish_metrics(arguments, metrics);
+    if (folder->has_lock()) tidy_up_pages(arguments);
+    publish_failure(arguments, metrics);
     if (!metrics.last_success) return error;
     if (monotonic_now() - began > duration_of_ms(kPauseMsMax)) pause_ms = kFirstPauseMs;
     arguments.warn(error.message + "; changes are not being saved; trying again in " + span_text(pause_ms));

@@ -70,7 +70,7 @@ Status write_metrics_file(const Arguments& arguments, const BackupMetrics& metri
   of_success("atoll_backup_file_bytes", "Size of the file that the last successful backup wrote.",
              std::to_string(last.file_bytes));
   gauge("atoll_backup_last_attempt_failed", "1 if the last attempt to take a backup failed.",
-        metrics.has_failed ? "1" : "0");
+        metrics.has_failed || metrics.lacks_users ? "1" : "0");
   const uint64_t by_default =
       arguments.every_ms > 0 ? kIntervalsUntilOverdue * arguments.every_ms : kOverdueAfterMs;
   gauge("atoll_backup_overdue_after_seconds", "The age at which the last successful backup is overdue.",

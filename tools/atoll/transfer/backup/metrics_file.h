@@ -15,6 +15,7 @@ struct BackupMetrics {
   std::optional<Envelope> last_success;
   bool has_failed = false;
   std::optional<uint64_t> restorable_ms;  // This is the latest time that the follower has made restorable.
+  bool lacks_users = false;               // The follower cannot read the users that it should save.
 
   void note(const Result<Envelope>& attempt) {
     has_failed = !attempt;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "crdt/base/decimal.h"
+#include "crdt/bits/sketch_inclusion.h"
 #include "crdt/deltas/context_codec.h"
 #include "crdt/types/streams/stream_items.h"
 #include "tools/atoll/base/times.h"
@@ -51,6 +52,8 @@ struct ReadBack::Check {
   std::vector<ItemHashes> items;
   std::unordered_map<uint64_t, SavedNumber> numbers;  // by the hashes of the items' names
   size_t bytes = 0;
+  Bytes sketch;  // A saved HyperLogLog must be a part of the key's HyperLogLog.
+  bool lacks_sketch = false;
   std::optional<crdt::ListVersion> list_version;
 
   bool exists = false, has_other_type = false, has_other_content = false, has_wrong_counter = false;
@@ -80,6 +83,8 @@ struct ReadBack::Check {
                             std::ranges::upper_bound(items, hashes.name, {}, &ItemHashes::name));
       for (ItemHashes& one : saved) one.is_found = true;
       has_other_content = has_other_content || saved.empty() || saved.front().content != hashes.content;
+      if (held.kind == crdt::Piece::Kind::string && !item.values.empty())
+        lacks_sketch = crdt::adds_to_sketch(sketch, item.values.front().value);
       if (item.context.empty() || has_other_type) continue;
       const auto number = numbers.find(hashes.name);
       const std::optional<crdt::Row> counter = region::decode_counter(item.context);
@@ -99,7 +104,7 @@ struct ReadBack::Check {
 
   bool fails_duty(uint64_t expired_by_ms) const {
     if (items.empty()) return exists;
-    if (has_wrong_counter && first_expiry_ms > expired_by_ms) return true;
+    if ((has_wrong_counter || lacks_sketch) && first_expiry_ms > expired_by_ms) return true;
     if (duty == Duty::nothing || last_expiry_ms <= expired_by_ms) return false;
     if (duty == Duty::content && first_expiry_ms > expired_by_ms) return !is_equal(expired_by_ms);
     return !has_other_type && !is_replaced_list && !has_all_items(expired_by_ms);
@@ -176,6 +181,9 @@ void ReadBack::expect(const crdt::Piece& piece, Duty duty) {
     next_->items.emplace_back(item, piece.kind);
     if (sums_time_ms_ && duty != Duty::content && piece.kind < crdt::Piece::Kind::list)
       next_->note_number(item, *sums_time_ms_);
+    if (duty == Duty::items && piece.kind == crdt::Piece::Kind::string &&
+        crdt::is_sketch(item.values.front().value))
+      next_->sketch = item.values.front().value;
     next_->bytes += item.name.size() + value_bytes(item);
     for (size_t i = 1; i < item.values.size() && piece.kind == crdt::Piece::Kind::string; ++i)
       next_->note_expiry(item.values[i].until_ms);

@@ -1,4 +1,4 @@
-// `atoll backup list`, `verify`, `keygen` and `decrypt`, which need no cluster.
+// `atoll backup list`, `verify`, `topology`, `keygen` and `decrypt`, which need no cluster.
 
 #include <algorithm>
 #include <filesystem>
@@ -8,9 +8,11 @@
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/base/times.h"
+#include "tools/atoll/transfer/backup/choose_source.h"
 #include "tools/atoll/transfer/cluster/arguments.h"
 #include "tools/atoll/transfer/cluster/meter.h"
 #include "tools/atoll/transfer/files/folder.h"
+#include "tools/atoll/transfer/files/inventory.h"
 #include "tools/atoll/transfer/files/json_writer.h"
 #include "tools/atoll/transfer/files/replay.h"
 #include "tools/atoll/transfer/files/timeline.h"
@@ -63,6 +65,7 @@ void print_entry_json(const std::string& name, const Result<Envelope>& envelope,
     if (header.is_encrypted()) object.text("encrypted_to", header.seal.key_ids);
     object.number("file_bytes", envelope->file_bytes).text("sha256", summary.sha256);
   }
+  if (envelope) add_numbers(object, "lacks", envelope->header.lacks);
   if (only_checksum) object.flag("only_checksum", true);
   (status ? object.null("problem") : object.bytes("problem", status.error().message)).close();
   std::cout << text << "\n";
@@ -98,11 +101,11 @@ void print_table(const Folder& folder, const std::vector<Status>& links) {
 }
 
 Status check_age(const Folder& folder, const std::vector<Status>& links, const Timeline& timeline,
-                 uint64_t newer_than_ms) {
+                 uint64_t newer_than_ms, uint64_t now_ms) {
   size_t usable = links.size();
   while (usable > 0 && !links[usable - 1]) --usable;
   if (usable == 0) return {Errc::not_found, "found no complete backup in " + folder.path()};
-  const uint64_t ended_ms = folder.entries()[usable - 1].envelope->summary.ended_ms, now_ms = wall_now_ms();
+  const uint64_t ended_ms = folder.entries()[usable - 1].envelope->summary.ended_ms;
   if (ended_ms + newer_than_ms >= now_ms) return ok();
   if (!timeline.spans().empty() && timeline.spans().back().until_ms + newer_than_ms >= now_ms) return ok();
   return {Errc::not_found, "the newest complete backup in " + folder.path() + " ended " +
@@ -168,11 +171,14 @@ void print_verdict(const Arguments& arguments, const std::string& name, const Re
             << (keys ? ", " + counted(*keys, "key") : "") << std::endl;
 }
 
-// A torn last page is no problem, because no time that was ever listed depends on it.
-Timeline checked_timeline(const Arguments& arguments, const Folder& folder, Problems& problems) {
+// A torn last page is no problem, unless the follower has called its time restorable.
+Timeline checked_timeline(const Arguments& arguments, const Folder& folder, const NewestMark& recorded,
+                          Problems& problems) {
   const auto paths = page_files_in(folder.path());
   if (!paths) problems.note(paths.error());
-  Timeline timeline(folder, paths ? *paths : std::vector<std::string>());
+  Timeline timeline(folder, paths ? *paths : std::vector<std::string>(),
+                    arguments.quick ? Timeline::Reading::heads : Timeline::Reading::checksums);
+  problems.note(recorded.check(folder, timeline));
   for (const Error& problem : timeline.problems()) problems.note(problem);
   for (const std::string& tear : timeline.tears()) arguments.warn(tear);
   return timeline;
@@ -204,11 +210,28 @@ void print_intervals(const Arguments& arguments, const Timeline& timeline) {
   }
 }
 
+void print_lacks(const Arguments& arguments, const Timeline& timeline) {
+  for (const Timeline::Lack& lack : timeline.lacks()) {
+    std::string text;
+    if (arguments.json)
+      JsonObject(text)
+          .text("lacks_region", lack.region)
+          .number("from_ms", lack.from_ms)
+          .number("until_ms", lack.until_ms)
+          .close();
+    else
+      text = "times between " + precise_time_of(lack.from_ms) + " and " + precise_time_of(lack.until_ms) +
+             " may lack the writes of region " + printable(lack.region);
+    std::cout << text << "\n";
+  }
+}
+
 Status verify_file(const Arguments& arguments) {
   auto chosen = choose_backup(arguments.path, std::nullopt);
   if (!chosen) return chosen.error();
   if (Status verified = verify_chain(chosen->chain, arguments.secret_keys); !verified) return verified;
   const BackupFile& file = chosen->chain.newest();
+  warn_of_content(arguments, file.name(), file.envelope());
   print_verdict(arguments, file.name(), file.envelope(), ok(), file.is_locked());
   return ok();
 }
@@ -216,41 +239,50 @@ Status verify_file(const Arguments& arguments) {
 }  // namespace
 
 Status run_list(const Arguments& arguments) {
-  const auto folder = Folder::read(arguments.path);
+  const uint64_t began_ms = wall_now_ms();
+  const NewestMark recorded = NewestMark::read(arguments.path);
+  auto folder = Folder::read(arguments.path);
   if (!folder) return folder.error();
+  for (const Error& lost : find_lost_files(*folder)) arguments.warn(lost.message);
+  if (!arguments.quick) folder->check_checksums();
   const std::vector<Status> links = links_of(*folder);
   if (!arguments.json) print_table(*folder, links);
   Problems problems(arguments);
   for (size_t i = 0; i < links.size(); ++i) {
     if (arguments.json) print_entry_json(folder->entries()[i].name, folder->entries()[i].envelope, links[i]);
     problems.note(links[i]);
+    if (links[i]) warn_of_content(arguments, folder->entries()[i].name, *folder->entries()[i].envelope);
   }
   problems.note(folder->check());
   problems.note(folder->check_newest());
-  const Timeline timeline = checked_timeline(arguments, *folder, problems);
+  const Timeline timeline = checked_timeline(arguments, *folder, recorded, problems);
   print_intervals(arguments, timeline);
+  print_lacks(arguments, timeline);
   if (arguments.newer_than_ms > 0)
-    problems.note(check_age(*folder, links, timeline, arguments.newer_than_ms));
+    problems.note(check_age(*folder, links, timeline, arguments.newer_than_ms, began_ms));
   return problems.verdict();
 }
 
 Status run_verify(const Arguments& arguments) {
   if (!is_folder(arguments.path)) return verify_file(arguments);
+  const NewestMark recorded = NewestMark::read(arguments.path);
   const auto folder = Folder::read(arguments.path);
   if (!folder) return folder.error();
   Problems problems(arguments);
   problems.note(folder->check());
   problems.note(folder->check_newest());
+  for (const Error& lost : find_lost_files(*folder)) problems.note(lost);
   Status of_chain = ok();
   for (size_t i = 0; i < folder->entries().size(); ++i) {
     const Folder::Entry& entry = folder->entries()[i];
     const Status own = verify_entry(*folder, i, arguments.secret_keys);
     problems.note(own);
+    if (own) warn_of_content(arguments, entry.name, *entry.envelope);
     if (!own || entry.envelope->header.is_full()) of_chain = own;
     print_verdict(arguments, entry.name, entry.envelope, of_chain,
                   entry.is_encrypted() && arguments.secret_keys.empty());
   }
-  const Timeline timeline = checked_timeline(arguments, *folder, problems);
+  const Timeline timeline = checked_timeline(arguments, *folder, recorded, problems);
   for (const std::string& path : timeline.paths()) {
     const Result<bool> has_read_lines = verify_page_file(path, arguments.secret_keys);
     const Status verified = has_read_lines ? ok() : has_read_lines.error();
@@ -259,6 +291,13 @@ Status run_verify(const Arguments& arguments) {
                   verified, verified && !*has_read_lines);
   }
   return problems.verdict();
+}
+
+Status run_saved_topology(const Arguments& arguments) {
+  const auto chosen = choose_source(arguments);
+  if (!chosen) return chosen.error();
+  std::cout << chosen->chain.newest().envelope().header.topology;
+  return ok();
 }
 
 Status run_keygen(const Arguments& arguments) {

@@ -9,6 +9,7 @@
 #include "tools/atoll/transfer/backup/choose_source.h"
 #include "tools/atoll/transfer/backup/read_back.h"
 #include "tools/atoll/transfer/backup/saved_increments.h"
+#include "tools/atoll/transfer/backup/saved_settings.h"
 #include "tools/atoll/transfer/backup/saved_users.h"
 #include "tools/atoll/transfer/cluster/audit.h"
 #include "tools/atoll/transfer/cluster/dump.h"
@@ -53,6 +54,7 @@ class Restore {
   Status prepare() {
     Status status = check_lost_names();
     if (status && arguments_.with_users) status = plan_users();
+    if (status) status = plan_settings();
     if (status) status = read_back_.begin();
     if (status) status = decide_on_plan();
     if (status) status = read_backup();
@@ -69,7 +71,9 @@ class Restore {
           "conflict records; no restore writes those values back");
     for (const std::string& sentence : cluster_.cut_off_regions())
       arguments_.warn(sentence + "; a delete among those writes would still remove keys after the restore");
-    if (arguments_.dry_run || (!plan_ && !(users_ && users_->changes_users()))) return ok();
+    const bool changes_more =
+        (users_ && users_->changes_users()) || (settings_ && settings_->changes_settings());
+    if (arguments_.dry_run || (!plan_ && !changes_more)) return ok();
     status = confirm(arguments_);
     if (!status && arguments_.json) print_plan_json();
     return status;
@@ -88,6 +92,7 @@ class Restore {
                 "restore of " + counted(survey_.keys(), "key") + " from " + chain_.newest().name() +
                     (arguments_.replace ? " --replace" : "") + (arguments_.deletes ? " --delete" : ""),
                 restored);
+    if (restored && settings_) restored = settings_->run(cluster_);
     if (!users_) return restored;
     if (restored) return users_->run(arguments_, cluster_);
     return {restored.error().code,
@@ -99,6 +104,19 @@ class Restore {
     auto users = UsersRestore::plan(arguments_, cluster_, chain_.newest());
     if (!users) return users.error();
     users_ = std::move(*users);
+    return ok();
+  }
+
+  Status plan_settings() {
+    if (!arguments_.with_settings) {
+      if (!arguments_.json && !is_same_cluster() && has_settings_to_restore(header()))
+        std::cout << "the backup also holds settings of the change feed or of notifications, which only "
+                     "--settings restores\n";
+      return ok();
+    }
+    auto settings = SettingsRestore::plan(arguments_, cluster_, header());
+    if (!settings) return settings.error();
+    settings_ = std::move(*settings);
     return ok();
   }
 
@@ -173,6 +191,7 @@ class Restore {
     });
     if (!walked) return walked;
     meter.finish();
+    if (survey_.keys() == 0 && all.keys() > 0) arguments_.warn("the backup has none of " + selection_.text());
     warn_if_shrunk(arguments_, chosen_, all.keys());
     return ok();
   }
@@ -234,8 +253,9 @@ class Restore {
 
   const char* fate_of_different_keys() const {
     if (arguments_.replace) return "will be replaced";
-    return is_same_cluster() ? "keep their values, and get missing members, fields, items and counts back"
-                             : "keep their values, and get missing members, fields and items back";
+    return is_same_cluster() || arguments_.rebuilt
+               ? "keep their values, and get missing members, fields, items and counts back"
+               : "keep their values, and get missing members, fields and items back";
   }
 
   void print_plan() const {
@@ -264,6 +284,8 @@ class Restore {
     object.bytes("file", chain_.newest().name())
         .number("ended_ms", chain_.newest().envelope().summary.ended_ms);
     if (users_) users_->describe(object);
+    if (settings_) settings_->describe(object);
+    add_numbers(object, "lacks", header().lacks);
     JsonObject plan(object.open("plan"));
     plan.number("missing", all.missing).number("different", all.different).number("equal", all.equal);
     plan.number("expired", all.expired).number("extra", all.extra).close();
@@ -376,6 +398,7 @@ class Restore {
   SavedIncrements increments_{cluster_, selection_.prefix};
   std::optional<Plan> plan_;  // Absent if the cluster has none of the selected keys.
   std::optional<UsersRestore> users_;
+  std::optional<SettingsRestore> settings_;
   Bytes token_;
   ReadBack read_back_{cluster_, selection_};
   Spool deleted_;                    // the keys that --delete has removed
@@ -418,7 +441,7 @@ Status run_restore(const Arguments& arguments) {
     if (const auto pages = page_files_in(arguments.path); pages && !pages->empty())
       arguments.warn(
           "this restore leaves out the changes that `atoll backup --follow` has saved since the backup; --at "
-          "restores them");
+          "latest restores them");
   const auto cluster = arguments.connect();
   if (!cluster) return unwritten(cluster.error());
   Restore restore(arguments, *chosen, *cluster, *selection);

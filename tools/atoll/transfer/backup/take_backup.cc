@@ -8,11 +8,14 @@
 #include "crdt/base/human_bytes.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/transfer/backup/choose_source.h"
+#include "tools/atoll/transfer/backup/cluster_watch.h"
 #include "tools/atoll/transfer/backup/feed_changes.h"
 #include "tools/atoll/transfer/backup/saved_users.h"
 #include "tools/atoll/transfer/cluster/audit.h"
 #include "tools/atoll/transfer/cluster/dump.h"
 #include "tools/atoll/transfer/files/backup_writer.h"
+#include "tools/atoll/transfer/files/inventory.h"
 #include "tools/atoll/transfer/files/json_writer.h"
 #include "tools/atoll/transfer/files/timeline.h"
 #include "topology/format.h"
@@ -144,6 +147,7 @@ void record_backup(const Arguments& arguments, const Cluster& cluster, const std
 void print_backup(std::ostream& out, const Arguments& arguments, const std::string& path,
                   const Envelope& backup) {
   const Summary& summary = backup.summary;
+  warn_of_content(arguments, "the backup", backup);
   if (arguments.json) {
     std::string text;
     JsonObject object(text);
@@ -174,11 +178,25 @@ void remove_old_files(const Arguments& arguments, const Cluster& cluster, Folder
   }
   const auto keep_from_ms = remove_pages_before(
       writer.folder(), trusted_ms - std::min(trusted_ms, arguments.keep_ms), now_ms, arguments.follow);
+  if (const auto pages = page_files_in(arguments.path); pages && pages->empty())
+    NewestMark::forget(arguments.path);
   const auto removed = keep_from_ms ? writer.remove_chains_before(*keep_from_ms) : keep_from_ms.error();
   if (!removed)
     arguments.warn(removed.error().message);
   else if (*removed > 0 && !arguments.json)
     std::cout << "removed " + counted(*removed, "old backup") + "\n" << std::flush;
+}
+
+Result<Header> header_with_settings(const Arguments& arguments, const Cluster& cluster) {
+  ClusterWatch watch(arguments, cluster);
+  if (Status looked = watch.look_once(); !looked) return looked.error();
+  Header header = header_for(arguments, cluster);
+  header.lacks = watch.lacks();
+  header.notifications = watch.notifications();
+  auto users = users_for_header(arguments, cluster);
+  if (!users) return users.error();
+  header.users = std::move(*users);
+  return header;
 }
 
 }  // namespace
@@ -213,21 +231,22 @@ Result<Envelope> back_up_to_folder(const Arguments& arguments, const Cluster& cl
   if (!arguments.recipients.empty())
     if (Status barred = writer.bar_older_versions(); !barred) return barred.error();
   for (const std::string& sentence : cluster.cut_off_regions()) arguments.warn(sentence);
+  for (const Error& lost : find_lost_files(writer.folder())) arguments.warn(lost.message);
   auto added = writer.add([&](File& file) -> Result<Envelope> {
-    Header header = header_for(arguments, cluster);
-    auto users = users_for_header(arguments, cluster);
-    if (!users) return users.error();
-    header.users = std::move(*users);
+    auto header = header_with_settings(arguments, cluster);
+    if (!header) return header.error();
     auto cursors = cursors_for_header(arguments, cluster);
     if (!cursors) return cursors.error();
-    header.cursors = std::move(*cursors);
-    return write_next(arguments, cluster, file, writer.folder(), header);
+    header->cursors = std::move(*cursors);
+    return write_next(arguments, cluster, file, writer.folder(), *header);
   });
   record_backup(arguments, cluster, added ? added->path : arguments.path,
                 added ? added->envelope : added.error());
   if (!added) return {added.error().code, added.error().message + "; no backup was written"};
   print_backup(std::cout, arguments, added->path, *added->envelope);
   if (arguments.keep_ms > 0) remove_old_files(arguments, cluster, writer);
+  if (const Status recorded = record_files(arguments.path); !recorded)
+    arguments.warn(recorded.error().message);
   return added->envelope;
 }
 
@@ -237,11 +256,9 @@ Result<Envelope> back_up_to_output(const Arguments& arguments) {
   const auto cluster = arguments.connect();
   if (!cluster) return cluster.error();
   for (const std::string& sentence : cluster->cut_off_regions()) arguments.warn(sentence);
-  Header header = header_for(arguments, *cluster);
-  auto users = users_for_header(arguments, *cluster);
-  if (!users) return users.error();
-  header.users = std::move(*users);
-  auto backup = write_dump(arguments, *cluster, *out, std::move(header), nullptr);
+  auto header = header_with_settings(arguments, *cluster);
+  if (!header) return header.error();
+  auto backup = write_dump(arguments, *cluster, *out, std::move(*header), nullptr);
   record_backup(arguments, *cluster, out->name(), backup);
   if (!backup) return {backup.error().code, backup.error().message + "; the output is not a complete backup"};
   print_backup(std::cerr, arguments, arguments.path, *backup);

@@ -17,6 +17,9 @@
 
 namespace atolldb::tools::backup {
 
+// This value of Arguments::at_ms stands for `--at latest`.
+inline constexpr uint64_t kAtLatest = UINT64_MAX;
+
 struct Arguments {
   std::string command;  // the command's name for messages, such as "backup list"
   std::function<Result<Cluster>()> connect;
@@ -25,12 +28,12 @@ struct Arguments {
   Selection selection;
   uint64_t rate = 0;
   bool json = false;
-  bool with_users = false, only_users = false;
+  bool with_users = false, only_users = false, with_settings = false;
   Recipients recipients;  // A backup is encrypted to these keys.
   Keyring secret_keys;
 
   // Options of `atoll backup`.
-  bool full = false, follow = false;
+  bool full = false, follow = false, quick = false;
   uint64_t every_ms = 0, keep_ms = 0, overdue_after_ms = 0, newer_than_ms = 0;
   std::string metrics_file;
   uint32_t page_keys = region::kDumpKeysMax;
@@ -51,6 +54,7 @@ Status run_list(const Arguments& arguments);
 Status run_verify(const Arguments& arguments);
 Status run_keygen(const Arguments& arguments);
 Status run_decrypt(const Arguments& arguments);
+Status run_saved_topology(const Arguments& arguments);
 Status run_restore(const Arguments& arguments);
 
 }  // namespace atolldb::tools::backup

@@ -93,11 +93,12 @@ class BackupCommand {
     const auto take = [name, &ms](const std::string& text) {
       const uint64_t ago_ms = span_ms(text), now_ms = wall_now_ms();
       ms = ago_ms > 0 && ago_ms < now_ms ? now_ms - ago_ms : parse_time(text);
+      if (name == "--at" && text == "latest") ms = backup::kAtLatest;
       if (!ms)
         throw CLI::ValidationError(name, "found \"" + text +
                                              "\", expected a time with its zone, such as 2026-12-25T21:40Z "
                                              "or 2026-12-25T22:40:15+01:00" +
-                                             (name == "--at" ? "" : ", or an age such as 30m"));
+                                             (name == "--at" ? ", or latest" : ", or an age such as 30m"));
     };
     return app.add_option_function<std::string>(name, take, about)->type_name("TIME");
   }
@@ -115,9 +116,9 @@ class BackupCommand {
       return "found the age " + text + ", which means another time in each run: pass --at " +
              time_of(now_ms - ago_ms);
     };
-    CLI::Option* const at =
-        add_time("--at", arguments().at_ms,
-                 "Use the keys as they were at this time, by the clock of `atoll backup --follow`");
+    CLI::Option* const at = add_time(
+        "--at", arguments().at_ms,
+        "Use the keys as they were at this time, by the clock of `atoll backup --follow`, or `latest`");
     app.add_option("--occurrence", arguments().occurrence,
                    "If that clock was set back and has shown the time repeatedly, use the Nth occurrence")
         ->type_name("N")

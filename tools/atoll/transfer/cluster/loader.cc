@@ -75,7 +75,8 @@ Loader::Loader(const Cluster& cluster, Options options, Meter& meter)
 
 PutBackMode Loader::adding_mode(const Job& job) const {
   if (job.numbered > 0) return PutBackMode::same_list;
-  return options_.trusts_contexts ? PutBackMode::beneath_increments : PutBackMode::missing;
+  return options_.trusts_contexts || options_.is_rebuilt ? PutBackMode::beneath_increments
+                                                         : PutBackMode::missing;
 }
 
 Status Loader::put(crdt::Piece&& piece, std::vector<crdt::PieceItem> context_items) {

@@ -84,10 +84,8 @@ Status BackupFile::read_header() {
   if (!header && header.error().code == Errc::version)
     return {Errc::version, name() + ": " + header.error().message};
   if (!header) return damage(header.error().message);
-  if (stream_)
-    envelope_.header.users = std::move(header->users);
-  else
-    envelope_.header = std::move(*header);
+  if (stream_) header->seal = std::move(envelope_.header.seal);
+  envelope_.header = std::move(*header);
   return ok();
 }
 

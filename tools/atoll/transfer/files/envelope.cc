@@ -54,12 +54,14 @@ std::string header_line(const Header& header, const std::string& topology) {
   if (header.selection.database) object.number("database", *header.selection.database);
   if (header.partitions > 0) object.number("partitions", header.partitions);
   if (!header.cursors.empty()) object.text("cursors", base64(header.cursors));
+  add_numbers(object, "lacks", header.lacks);
   if (header.is_encrypted()) {
     object.number("content_format", plain_format).text("encrypted_to", header.seal.key_ids);
     object.text("seal", base64(header.seal.boxes)).close();
     return line;
   }
   if (!header.users.empty()) object.text("users", base64(header.users));
+  add_numbers(object, "notifications", header.notifications);
   object.text("topology", topology).close();
   return line;
 }
@@ -77,6 +79,9 @@ Result<Header> parse_header(std::string_view line) {
   header.from_feed =
       (version == kEncryptedFormat ? members.number("content_format") : version) == kFeedFormat;
   if (members.has("users")) header.users = members.decoded("users", base64_decoded);
+  if (members.has("topology")) header.topology = members.text("topology");
+  header.lacks = members.numbers("lacks");
+  header.notifications = members.numbers("notifications");
   if (members.has("cursors")) header.cursors = members.decoded("cursors", base64_decoded);
   if (members.has("partitions")) header.partitions = static_cast<uint32_t>(members.number("partitions"));
   if (members.has("parent")) header.parent = members.text("parent");

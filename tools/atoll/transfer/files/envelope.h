@@ -3,6 +3,7 @@
 // (docs/internals/formats/backup.md). This format is stored data, which every later version must read.
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -21,6 +22,9 @@ inline constexpr int kWindowLog = 18;
 // The compressed lines of an encrypted backup are cut into messages of this size.
 inline constexpr size_t kMessageBytes = 64U << 10;
 
+// Maps the names of regions to numbers.
+using ByRegion = std::map<std::string, uint64_t>;
+
 struct Header {
   std::string cluster, cluster_id, region;
   uint64_t began_ms = 0;
@@ -30,7 +34,11 @@ struct Header {
   Bytes cursors = {};       // If the change feed was on, it stood here before the backup began.
   uint32_t partitions = 0;  // Only page files state this number.
   Seal seal = {};
-  Bytes users = {};  // These are the cluster's users with their revocations, if the backup includes them.
+  Bytes users = {};     // These are the cluster's users with their revocations, if the backup includes them.
+  ByRegion lacks = {};  // The writes of these regions may be missing from these times on.
+  ByRegion notifications =
+      {};                     // These are the bits of `notify-keyspace-events` in the regions that answered.
+  std::string topology = {};  // Only readers set this field.
 
   bool is_full() const { return parent.empty(); }
   bool is_encrypted() const { return !seal.empty(); }

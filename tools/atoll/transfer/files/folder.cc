@@ -19,7 +19,7 @@ namespace fs = std::filesystem;
 
 constexpr std::string_view kSuffix = ".jsonl.zst", kFullSuffix = "-full.jsonl.zst",
                            kIncrementSuffix = "-incr.jsonl.zst";
-constexpr std::string_view kMarkerPrefix = ".newest-", kPartialName = ".partial";
+constexpr std::string_view kMarkerPrefix = ".newest-", kPartialName = ".partial", kLockName = ".lock";
 constexpr size_t kNumberDigitsMin = 6, kNumberDigitsMax = 18, kNameTimeBytes = 16;
 constexpr unsigned kFolderOwnerOnly = 0700;
 
@@ -46,6 +46,7 @@ Result<Envelope> envelope_without_cursors(const std::string& path) {
   auto envelope = BackupFile::read_envelope(path);
   if (envelope) Bytes().swap(envelope->header.cursors);
   if (envelope) Bytes().swap(envelope->header.users);
+  if (envelope) std::string().swap(envelope->header.topology);
   return envelope;
 }
 
@@ -167,6 +168,13 @@ Status Folder::check() const {
   return ok();
 }
 
+void Folder::check_checksums() {
+  for (Entry& entry : entries_)
+    if (const auto file = BackupFile::open(entry.path); !file) entry.envelope = file.error();
+}
+
+std::string Folder::newest_marker() const { return marker_path(path_, marked_number_); }
+
 Status Folder::check_newest() const {
   if (marked_number_ <= last_number()) return ok();
   return {Errc::not_found, "the newest backup in " + path_ + ", number " + std::to_string(marked_number_) +
@@ -248,7 +256,7 @@ Result<size_t> Folder::last_before(uint64_t time_ms) const {
 
 Result<FolderWriter> FolderWriter::lock(const std::string& path) {
   if (Status created = create_folder(path); !created) return created.error();
-  const std::string lock_path = fs::path(path) / ".lock";
+  const std::string lock_path = fs::path(path) / kLockName;
   Descriptor lock(::open(lock_path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, kOwnerOnly));
   if (!lock.valid()) return system_error("create", lock_path);
   if (::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
@@ -258,6 +266,14 @@ Result<FolderWriter> FolderWriter::lock(const std::string& path) {
   auto folder = Folder::read(path);
   if (!folder) return folder.error();
   return FolderWriter(std::move(lock), std::move(*folder));
+}
+
+bool FolderWriter::has_lock() const {
+  struct stat held {
+  }, named{};
+  return ::fstat(lock_.get(), &held) == 0 &&
+         ::stat((fs::path(folder_.path()) / kLockName).c_str(), &named) == 0 && held.st_dev == named.st_dev &&
+         held.st_ino == named.st_ino;
 }
 
 Status FolderWriter::refresh() {

@@ -1,7 +1,7 @@
 #pragma once
 // A folder of backups. A file is named like 000042-20261225T214000Z-incr.jsonl.zst. The number orders the
 // files, so a clock that jumps cannot reorder them. Each increment follows the file with the next lower
-// number. A file gets its name only when it is complete and synced, and never changes afterwards. An empty
+// number. A file gets its name only when it is complete and synced, and never changes afterwards. A
 // file such as .newest-000042 then records its number, so that the loss of the newest files shows.
 
 #include <cstdint>
@@ -20,7 +20,7 @@ class Folder {
   struct Entry {
     std::string name, path;
     uint64_t number = 0;
-    Result<Envelope> envelope;  // The checksum is unchecked, and the cursors and users are left out.
+    Result<Envelope> envelope;  // The checksum is unchecked, and the large fields are left out.
 
     bool is_encrypted() const { return envelope && envelope->header.is_encrypted(); }
   };
@@ -33,6 +33,8 @@ class Folder {
   // Fails if the folder has no backup, has backups of several clusters, or has a backup under another name. A
   // restore could then silently use the wrong data.
   Status check() const;
+  // Reads all files, and replaces the envelopes of the damaged files with errors.
+  void check_checksums();
   // Fails if the folder has had a newer backup than its last entry.
   Status check_newest() const;
   // Fails unless the entry is a full backup, or an increment of the entry before it.
@@ -48,6 +50,7 @@ class Folder {
   uint64_t next_number() const;
   // The paths of the files that record the newest backup. An interruption or a copy can leave several.
   const std::vector<std::string>& markers() const { return markers_; }
+  std::string newest_marker() const;
   // Returns the newest backup that ended before the time.
   Result<size_t> last_before(uint64_t time_ms) const;
 
@@ -69,6 +72,8 @@ class FolderWriter {
 
   // Reads the folder again.
   Status refresh();
+  // Returns false if the lock's file or the whole folder has been removed or replaced.
+  bool has_lock() const;
   // Returns the backups from the time of locking or refreshing.
   const Folder& folder() const { return folder_; }
   // Makes the backups of versions without encryption fail in this folder.

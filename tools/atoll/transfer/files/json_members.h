@@ -2,6 +2,7 @@
 // Reads the members of a JSON object, and remembers whether one of them was missing or had another type.
 
 #include <cstdint>
+#include <map>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
@@ -28,6 +29,16 @@ class JsonMembers {
     std::optional<Bytes> bytes = decode(text(name));
     valid_ = valid_ && bytes;
     return bytes.value_or("");
+  }
+  // Reads an object whose values are numbers. An absent member counts as an empty object.
+  std::map<std::string, uint64_t> numbers(const char* name) {
+    std::map<std::string, uint64_t> found;
+    valid_ = valid_ && (!has(name) || at(name).is_object());
+    for (const auto& [key, value] : at(name).items()) {
+      valid_ = valid_ && value.is_number_unsigned();
+      if (valid_) found[key] = value.get<uint64_t>();
+    }
+    return found;
   }
   bool valid() const { return valid_; }
 

@@ -3,6 +3,7 @@
 // finds the changed keys by comparing lines.
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 
@@ -20,5 +21,14 @@ enum class LineForm : uint8_t { backup, exported };
 
 // Appends the line without a line feed.
 void append_line(std::string& out, const Line& line, LineForm form);
+
+// Adds a member that is an object of numbers, unless there are none.
+inline void add_numbers(JsonObject& object, std::string_view name,
+                        const std::map<std::string, uint64_t>& numbers) {
+  if (numbers.empty()) return;
+  JsonObject inner(object.open(name));
+  for (const auto& [key, number] : numbers) inner.number(key, number);
+  inner.close();
+}
 
 }  // namespace atolldb::tools::backup

@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <map>
 
+#include "crdt/base/base64.h"
 #include "crdt/base/big_endian.h"
 #include "crdt/base/placement.h"
 #include "crdt/encoding/digest.h"
@@ -63,11 +64,16 @@ std::optional<PageRecord> parse_page_record(BytesView line, uint32_t partitions)
   JsonMembers members(line);
   PageRecord record;
   if (members.has("base")) {
-    record = {.kind = PageRecord::Kind::base, .base = members.text("base")};
+    record = {
+        .kind = PageRecord::Kind::base, .base = members.text("base"), .lacks = members.numbers("lacks")};
   } else if (members.has("mark_ms")) {
     record = {.kind = PageRecord::Kind::mark,
               .mark = {members.number("mark_ms"), members.number("asked_ms"), members.number("read_ms"),
                        members.decoded("token", region::token_from_text)}};
+    if (members.has("users_ms")) record.mark.users_ms = members.number("users_ms");
+    if (members.has("users")) record.mark.users = members.decoded("users", base64_decoded);
+    if (members.has("topology")) record.mark.topology = members.text("topology");
+    record.mark.notifications = members.numbers("notifications");
   } else {
     const bool is_reset = members.has("reset");
     const uint64_t partition = members.number(is_reset ? "reset" : "complete");
@@ -80,6 +86,14 @@ std::optional<PageRecord> parse_page_record(BytesView line, uint32_t partitions)
 
 std::optional<uint64_t> page_file_number(const std::filesystem::path& path) {
   return number_in(path.filename(), kPageSuffix);
+}
+
+Status check_page_checksums(const std::string& path) {
+  auto reader = PageReader::open(path);
+  if (!reader) return reader.error();
+  Status walked = reader->walk([&](const PageBlock& block) { return reader->check_checksum(block); });
+  if (walked && reader->tear()) return reader->damage(reader->whole_bytes(), "the last block has changed");
+  return walked;
 }
 
 }  // namespace
@@ -97,6 +111,8 @@ Result<std::vector<std::string>> page_files_in(const std::string& folder) {
   for (auto& [number, file] : by_number) paths.push_back(std::move(file));
   return paths;
 }
+
+PageWriter::PageWriter(File file) : file_(std::move(file)), watched_(file_.name(), 0, check_page_checksums) {}
 
 Result<PageWriter> PageWriter::create(const std::string& folder, Header header,
                                       const Recipients& recipients) {
@@ -133,10 +149,17 @@ void PageWriter::add_complete(uint32_t partition) {
   lines_ += '\n';
 }
 
-Status PageWriter::add_base(const std::string& sha256) {
+Status PageWriter::add_base(const std::string& sha256) { return write_base(sha256, {}); }
+
+// A base is readable without the secret key, and version 0.5 skips a base that names no backup.
+Status PageWriter::add_lacks(const ByRegion& lacks) { return write_base({}, lacks); }
+
+Status PageWriter::write_base(const std::string& sha256, const ByRegion& lacks) {
   if (stream_ && !lines_.empty())
     if (Status written = write_block(PageBlock::Kind::changes); !written) return written;
-  JsonObject(lines_).text("base", sha256).close();
+  JsonObject object(lines_);
+  add_numbers(object.text("base", sha256), "lacks", lacks);
+  object.close();
   lines_ += '\n';
   return write_block(PageBlock::Kind::base);
 }
@@ -144,6 +167,10 @@ Status PageWriter::add_base(const std::string& sha256) {
 Status PageWriter::add_mark(const Mark& mark) {
   JsonObject object(lines_);
   object.number("mark_ms", mark.time_ms).number("asked_ms", mark.asked_ms).number("read_ms", mark.read_ms);
+  if (mark.users_ms != 0) object.number("users_ms", mark.users_ms);
+  if (!mark.users.empty()) object.text("users", base64(mark.users));
+  if (!mark.topology.empty()) object.text("topology", mark.topology);
+  add_numbers(object, "notifications", mark.notifications);
   object.text("token", region::token_text(mark.token)).close();
   lines_ += '\n';
   return write_block(PageBlock::Kind::mark, mark);
@@ -172,8 +199,11 @@ Status PageWriter::write_block(PageBlock::Kind kind, const Mark& mark) {
     append_big_endian(block, number);
   link_ = next_link(link_, block);
   append_big_endian(block, link_);
+  if (Status intact = watched_.check(); !intact) return intact;
   if (Status written = file_.write(block += frame); !written) return written;
-  return file_.sync();
+  Status synced = file_.sync();
+  watched_.note_written(file_.size());
+  return synced;
 }
 
 Result<PageReader> PageReader::open(const std::string& path, const Keyring* keys) {
@@ -259,6 +289,15 @@ Result<Bytes> PageReader::content_of(const PageBlock& block) const {
   if (crdt::hash_of({}, frame).low != block.checksum)
     return damage(block.offset, "a block does not match its checksum");
   return frame;
+}
+
+Status PageReader::check_checksum(const PageBlock& block) const {
+  const auto content = content_of(block);
+  return content ? ok() : content.error();
+}
+
+Status PageReader::read_all(const std::function<Status(const PageRecord&)>& visit) {
+  return walk([&](const PageBlock& block) { return read(block, visit); });
 }
 
 Result<Bytes> PageReader::lines_of(const PageBlock& block) {

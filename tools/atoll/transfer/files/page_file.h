@@ -12,6 +12,7 @@
 
 #include "tools/atoll/transfer/files/envelope.h"
 #include "tools/atoll/transfer/files/file.h"
+#include "tools/atoll/transfer/files/watched_file.h"
 
 namespace atolldb::tools::backup {
 
@@ -21,6 +22,11 @@ struct Mark {
   uint64_t asked_ms = 0;  // None of them was requested before this time of the follower's clock.
   uint64_t read_ms = 0;   // None of them was read before this time of its coordinator's clock.
   Bytes token = {};       // This session token covers them.
+  uint64_t users_ms = 0;  // The latest saved users were current at this time, unless it is 0.
+  // These fields are as in a Header. They are empty if they have not changed since the file's previous mark.
+  Bytes users = {};
+  ByRegion notifications = {};
+  std::string topology = {};
 };
 
 // Returns the paths of the page files of a folder of backups, the oldest first.
@@ -44,6 +50,7 @@ struct PageRecord {
   BytesView line = {};     // This is the text of a change.
   std::string base = {};   // This is the checksum of the backup that began after the file did.
   Mark mark = {};
+  ByRegion lacks = {};  // A base without a checksum only states this field for the following marks.
 };
 
 class PageWriter {
@@ -58,15 +65,21 @@ class PageWriter {
   void add_complete(uint32_t partition);
   // The marks from now on can be restored from this backup and the changes since the file's beginning.
   Status add_base(const std::string& sha256);
+  // The marks from now on may lack the writes of these regions.
+  Status add_lacks(const ByRegion& lacks);
   Status add_mark(const Mark& mark);
   // Writes what is buffered, and returns the file's link().
   Result<std::string> finish();
+  // Each write checks the file first.
+  WatchedFile& watched() { return watched_; }
 
  private:
-  explicit PageWriter(File file) : file_(std::move(file)) {}
+  explicit PageWriter(File file);
+  Status write_base(const std::string& sha256, const ByRegion& lacks);
   Status write_block(PageBlock::Kind kind, const Mark& mark = {});
 
   File file_;
+  WatchedFile watched_;
   std::string lines_;
   std::optional<CipherStream> stream_;
   uint64_t link_ = 0;
@@ -82,6 +95,9 @@ class PageReader {
   // Visits the whole blocks without reading their lines. No block behind `last_offset` is looked at.
   Status walk(const std::function<Status(const PageBlock&)>& visit, uint64_t last_offset = UINT64_MAX);
   Status read(const PageBlock& block, const std::function<Status(const PageRecord&)>& visit);
+  // Visits the lines of all whole blocks.
+  Status read_all(const std::function<Status(const PageRecord&)>& visit);
+  Status check_checksum(const PageBlock& block) const;
   // The header is empty until walk() has found a block.
   const Header& header() const { return header_; }
   // Identifies all blocks that walk() has visited.

@@ -7,6 +7,7 @@
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/transfer/files/backup_writer.h"
 #include "tools/atoll/transfer/files/change_sorter.h"
+#include "tools/atoll/transfer/files/inventory.h"
 #include "tools/atoll/transfer/files/line_parser.h"
 #include "tools/atoll/transfer/files/timeline.h"
 
@@ -24,10 +25,14 @@ class Replay {
  public:
   Replay(const Timeline& timeline, const Timeline::Span& span, const ReplayProgress& progress,
          const Keyring& keys)
-      : paths_(timeline.paths()), span_(span), progress_(progress), keys_(keys) {}
+      : paths_(timeline.paths()), lacks_(timeline.lacks()), span_(span), progress_(progress), keys_(keys) {}
 
   Status extend(Chain& chain, uint64_t time_ms) {
-    is_encrypted_ = chain.newest().envelope().header.is_encrypted();
+    header_ = chain.newest().envelope().header;
+    header_.lacks.clear();
+    for (const Timeline::Lack& lack : lacks_)
+      if (lack.from_ms <= time_ms && time_ms <= lack.until_ms)
+        header_.lacks.emplace(lack.region, lack.from_ms);
     Status status = find_mark(time_ms);
     if (status) status = find_ranges();
     if (status) status = sort_changes();
@@ -77,7 +82,7 @@ class Replay {
       Status walked = reader->walk([&](const PageBlock& block) { return reader->read(block, each); },
                                    is_last ? mark_offset_ : UINT64_MAX);
       if (!walked) return walked;
-      if (is_encrypted_ && !reader->header().is_encrypted())
+      if (header_.is_encrypted() && !reader->header().is_encrypted())
         return reader->damage(0, "it is not encrypted, although its backup is");
       if (!link.empty() && reader->header().parent != link) return changed;
       if (is_last && reader->whole_bytes() <= mark_offset_) return changed;
@@ -86,12 +91,18 @@ class Replay {
     return ok();
   }
 
+  void take_mark(const Mark& mark) {
+    mark_ = mark;
+    if (!mark.topology.empty()) header_.topology = mark.topology;
+    for (const auto& [name, bits] : mark.notifications) header_.notifications[name] = bits;
+  }
+
   Status find_ranges() {
     return walk([this](const std::string&, uint64_t number, const PageRecord& record) {
       Range& range = ranges_[record.partition];
       if (record.kind == PageRecord::Kind::reset) range.latest_reset = number;
       if (record.kind == PageRecord::Kind::complete) range = {range.latest_reset, number, range.latest_reset};
-      if (record.kind == PageRecord::Kind::mark) mark_ = record.mark;
+      if (record.kind == PageRecord::Kind::mark) take_mark(record.mark);
       records_ = number;
       return ok();
     });
@@ -110,11 +121,11 @@ class Replay {
   Result<BackupFile> write_increment(const BackupFile& base) {
     auto file = File::temporary({});
     if (!file) return file.error();
-    Header header = base.envelope().header;
+    Header header = header_;
     header.parent = base.envelope().summary.sha256;
     header.began_ms = mark_.asked_ms;
     header.from_feed = true;
-    BackupWriter writer(*file, std::move(header), {}, nullptr, {});
+    BackupWriter writer(*file, std::move(header), header_.topology, nullptr, {});
     const Status written = sorter_.drain([&](Line&& line) {
       progress_(records_ + static_cast<uint64_t>(Uint128{line.piece.hash} * records_ >> 64), 2 * records_);
       return writer.add(line);
@@ -126,12 +137,13 @@ class Replay {
   }
 
   const std::vector<std::string>& paths_;
+  const std::vector<Timeline::Lack>& lacks_;
   const Timeline::Span& span_;
   const ReplayProgress& progress_;
   const Keyring& keys_;
   uint64_t mark_offset_ = 0, records_ = 0;
   Mark mark_;
-  bool is_encrypted_ = false;
+  Header header_;  // This is the header of the base, with the settings of the marks so far.
   std::vector<Range> ranges_;
   ChangeSorter sorter_{std::string()};
 };
@@ -177,6 +189,26 @@ Timeline timeline_around(const Folder& folder, const std::vector<std::string>& p
   return {folder, paths};
 }
 
+Result<ChosenBackup> replay_time(const Folder& folder, uint64_t time_ms, uint32_t occurrence,
+                                 const ReplayProgress& progress, const Keyring& keys) {
+  const auto paths = page_files_in(folder.path());
+  if (!paths) return paths.error();
+  const Timeline timeline = timeline_around(folder, *paths, time_ms);
+  const std::vector<Timeline::Span> spans = timeline.find(time_ms);
+  if (spans.empty()) return time_refused(folder, timeline, time_ms);
+  if (occurrence == kLastOccurrence) occurrence = static_cast<uint32_t>(spans.size());
+  if (occurrence == 0 && spans.size() == 1) occurrence = 1;
+  if (occurrence == 0 || occurrence > spans.size()) return occurrence_refused(time_ms, spans.size());
+  const Timeline::Span& span = spans[occurrence - 1];
+  auto chain = folder.open_chain(span.base);
+  if (!chain) return chain.error();
+  if (Status unlocked = chain->unlock(keys); !unlocked) return unlocked.error();
+  if (Status extended = Replay(timeline, span, progress, keys).extend(*chain, time_ms); !extended)
+    return extended.error();
+  const auto begin = folder.entries().begin();
+  return ChosenBackup{std::move(*chain), {begin, begin + static_cast<std::ptrdiff_t>(span.base + 1)}};
+}
+
 }  // namespace
 
 Result<ChosenBackup> choose_time(const std::string& path, uint64_t time_ms, uint32_t occurrence,
@@ -184,28 +216,40 @@ Result<ChosenBackup> choose_time(const std::string& path, uint64_t time_ms, uint
   if (!is_folder(path))
     return {Errc::invalid,
             "--at: found " + path + ", expected a folder that `atoll backup --follow` has written"};
-  const auto folder = Folder::read(path);
+  auto folder = Folder::read(path);
   if (!folder) return folder.error();
   if (Status usable = folder->check(); !usable) return usable.error();
-  const auto paths = page_files_in(path);
+  auto chosen = replay_time(*folder, time_ms, occurrence, progress, keys);
+  if (chosen || chosen.error().code != Errc::corrupt) return chosen;
+  // An earlier backup serves in place of a damaged one, if the follower has run since that backup.
+  folder->check_checksums();
+  auto second = replay_time(*folder, time_ms, occurrence, progress, keys);
+  if (second) return second;
+  return chosen;
+}
+
+Result<std::optional<uint64_t>> find_latest_time(const std::string& path) {
+  const NewestMark recorded = NewestMark::read(path);
+  const auto folder = Folder::read(path);
+  const auto paths = folder ? page_files_in(path) : folder.error();
   if (!paths) return paths.error();
-  const Timeline timeline = timeline_around(*folder, *paths, time_ms);
-  const std::vector<Timeline::Span> spans = timeline.find(time_ms);
-  if (spans.empty()) return time_refused(*folder, timeline, time_ms);
-  if (occurrence == 0 && spans.size() == 1) occurrence = 1;
-  if (occurrence == 0 || occurrence > spans.size()) return occurrence_refused(time_ms, spans.size());
-  const Timeline::Span& span = spans[occurrence - 1];
-  auto chain = folder->open_chain(span.base);
-  if (!chain && chain.error().code == Errc::corrupt)
-    return {Errc::corrupt, chain.error().message +
-                               ". If you have no intact copy, move that file out of the folder: --at then "
-                               "uses an earlier backup, if the follower has run since that backup"};
-  if (!chain) return chain.error();
-  if (Status unlocked = chain->unlock(keys); !unlocked) return unlocked.error();
-  if (Status extended = Replay(timeline, span, progress, keys).extend(*chain, time_ms); !extended)
-    return extended.error();
-  const auto begin = folder->entries().begin();
-  return ChosenBackup{std::move(*chain), {begin, begin + static_cast<std::ptrdiff_t>(span.base + 1)}};
+  if (Status usable = folder->check(); !usable) return usable.error();
+  const Timeline timeline = latest_timeline(*folder, *paths, Timeline::Reading::heads);
+  const Timeline::Span last = timeline.spans().empty() ? Timeline::Span() : timeline.spans().back();
+  const Result<Envelope>& newest = folder->entries().back().envelope;
+  Status whole = newest ? folder->check_newest() : newest.error();
+  if (whole && (timeline.spans().empty() || last.base + 1 < folder->entries().size()) &&
+      newest->header.began_ms > std::max(last.until_ms, recorded.time_ms) &&
+      (!recorded.file.empty() || timeline.problems().empty()))
+    return std::optional<uint64_t>();
+  if (whole) whole = recorded.check(*folder, timeline);
+  if (whole && recorded.file.empty() && !timeline.problems().empty()) whole = timeline.problems().back();
+  if (whole) return std::optional(last.until_ms);
+  return {whole.error().code,
+          whole.error().message +
+              (timeline.spans().empty()
+                   ? ". To restore a backup without later changes, name its file"
+                   : ". The latest time that remains is --at " + precise_time_of(last.until_ms))};
 }
 
 Result<bool> verify_page_file(const std::string& path, const Keyring& keys) {
@@ -216,7 +260,7 @@ Result<bool> verify_page_file(const std::string& path, const Keyring& keys) {
     const auto line = parse_change(path, record);
     return line ? ok() : line.error();
   };
-  const Status walked = reader->walk([&](const PageBlock& block) { return reader->read(block, check); });
+  const Status walked = reader->read_all(check);
   if (!walked) return walked.error();
   return !keys.empty() || !reader->header().is_encrypted();
 }

@@ -13,10 +13,16 @@ namespace atolldb::tools::backup {
 // Hears that `done` of `all` steps are done.
 using ReplayProgress = std::function<void(uint64_t done, uint64_t all)>;
 
+inline constexpr uint32_t kLastOccurrence = UINT32_MAX;
+
 // `path` is a folder of backups. Errc::not_found: the message names the nearest times that can be restored.
 // `occurrence` counts from 1, and may be 0 if the follower's clock has shown the time only once.
 Result<ChosenBackup> choose_time(const std::string& path, uint64_t time_ms, uint32_t occurrence,
                                  const ReplayProgress& progress, const Keyring& keys = {});
+
+// Returns the latest time that the folder's page files can restore, or nothing if the newest backup is
+// later. Fails if the folder is known to have lost a later state.
+Result<std::optional<uint64_t>> find_latest_time(const std::string& path);
 
 // Checks every block and line of a page file. Without keys, it checks only the checksums of an encrypted
 // file. Returns whether the lines were checked.

@@ -22,19 +22,23 @@ size_t count_begun_by(const std::vector<std::string>& paths, uint64_t time_ms, u
 
 }  // namespace
 
-Timeline::Timeline(const Folder& folder, std::vector<std::string> paths) : paths_(std::move(paths)) {
+Timeline::Timeline(const Folder& folder, std::vector<std::string> paths, Reading reading)
+    : paths_(std::move(paths)) {
   for (size_t file = 0; file < paths_.size(); ++file)
-    if (const Status read = read_file(folder, file); !read) problems_.push_back(read.error());
+    if (const Status read = read_file(folder, file, reading); !read) problems_.push_back(read.error());
 }
 
-Status Timeline::read_file(const Folder& folder, size_t file) {
+Status Timeline::read_file(const Folder& folder, size_t file, Reading reading) {
   auto reader = PageReader::open(paths_[file]);
   if (!reader) return reader.error();
   const auto find_base = [&](const PageRecord& record) {
-    if (record.kind == PageRecord::Kind::base) take_base(folder, record.base, file);
+    if (record.kind != PageRecord::Kind::base) return ok();
+    record.base.empty() ? take_lacks(record.lacks) : take_base(folder, record.base, file);
     return ok();
   };
   Status walked = reader->walk([&](const PageBlock& block) {
+    if (reading == Reading::checksums)
+      if (Status intact = reader->check_checksum(block); !intact) return intact;
     if (block.kind == PageBlock::Kind::header) begin_file(reader->header(), file);
     if (block.kind == PageBlock::Kind::mark) take_mark(block, file);
     return block.kind == PageBlock::Kind::base ? reader->read(block, find_base) : ok();
@@ -46,6 +50,7 @@ Status Timeline::read_file(const Folder& folder, size_t file) {
 }
 
 void Timeline::begin_file(const Header& header, size_t file) {
+  open_lacks_.clear();
   if (!header.parent.empty() && header.parent == link_) return;
   basis_.reset();
   fresh_until_ms_ = 0;
@@ -63,7 +68,20 @@ void Timeline::take_base(const Folder& folder, const std::string& sha256, size_t
   }
 }
 
+void Timeline::take_lacks(const ByRegion& lacks) {
+  open_lacks_.clear();
+  for (const auto& [name, from_ms] : lacks) {
+    size_t index = 0;
+    while (index < lacks_.size() && (lacks_[index].region != name || lacks_[index].from_ms != from_ms))
+      ++index;
+    if (index == lacks_.size()) lacks_.push_back({name, from_ms, from_ms});
+    open_lacks_.push_back(index);
+  }
+}
+
 void Timeline::take_mark(const PageBlock& mark, size_t file) {
+  for (const size_t open : open_lacks_)
+    lacks_[open].until_ms = std::max(lacks_[open].until_ms, mark.time_ms + kRestoreLagMsMax);
   const uint64_t earlier_serves_until_ms = std::exchange(fresh_until_ms_, 0);
   const bool follows = earlier_serves_until_ms != 0 && mark.time_ms > spans_.back().until_ms;
   if (follows) spans_.back().until_ms = std::min(earlier_serves_until_ms, mark.time_ms - 1);
@@ -74,6 +92,7 @@ void Timeline::take_mark(const PageBlock& mark, size_t file) {
     spans_.push_back({mark.time_ms, 0, basis_->base, basis_->first_file, file, mark.offset});
   spans_.back().until_ms = mark.time_ms;
   spans_.back().last_offset = mark.offset;
+  restorable_bytes_ = mark.offset + mark.bytes;
 }
 
 std::vector<Timeline::Span> Timeline::find(uint64_t time_ms) const {
@@ -97,6 +116,14 @@ std::vector<Timeline::Interval> Timeline::intervals() const {
     joined.back().until_ms = std::max(joined.back().until_ms, span.until_ms);
   }
   return joined;
+}
+
+Timeline latest_timeline(const Folder& folder, const std::vector<std::string>& paths,
+                         Timeline::Reading reading) {
+  for (std::ptrdiff_t count = 2;; count *= 4) {
+    Timeline timeline(folder, {paths.end() - std::min(count, std::ssize(paths)), paths.end()}, reading);
+    if (!timeline.spans().empty() || count >= std::ssize(paths)) return timeline;
+  }
 }
 
 Result<uint64_t> remove_pages_before(const Folder& folder, uint64_t time_ms, uint64_t now_ms,

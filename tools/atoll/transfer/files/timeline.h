@@ -27,9 +27,15 @@ class Timeline {
   struct Interval {
     uint64_t from_ms = 0, until_ms = 0;
   };
+  // These times may lack the writes that another region has made since `from_ms`.
+  struct Lack {
+    std::string region;
+    uint64_t from_ms = 0, until_ms = 0;
+  };
+  enum class Reading : uint8_t { heads, checksums };
 
-  // Reads the heads of all blocks of these consecutive page files.
-  Timeline(const Folder& folder, std::vector<std::string> paths);
+  // Reads all blocks of these consecutive page files.
+  Timeline(const Folder& folder, std::vector<std::string> paths, Reading reading = Reading::heads);
 
   const std::vector<std::string>& paths() const { return paths_; }
   const std::vector<Span>& spans() const { return spans_; }
@@ -37,12 +43,16 @@ class Timeline {
   std::vector<Span> find(uint64_t time_ms) const;
   // Returns the union of the spans in ascending order.
   std::vector<Interval> intervals() const;
+  const std::vector<Lack>& lacks() const { return lacks_; }
+  // Returns where the block of the last span's last mark ends.
+  uint64_t restorable_bytes() const { return restorable_bytes_; }
   // Returns the errors of damaged and missing files.
   const std::vector<Error>& problems() const { return problems_; }
   const std::vector<std::string>& tears() const { return tears_; }
 
  private:
-  Status read_file(const Folder& folder, size_t file);
+  Status read_file(const Folder& folder, size_t file, Reading reading);
+  void take_lacks(const ByRegion& lacks);
   void begin_file(const Header& header, size_t file);
   void take_base(const Folder& folder, const std::string& sha256, size_t file);
   void take_mark(const PageBlock& mark, size_t file);
@@ -51,11 +61,18 @@ class Timeline {
   std::vector<Span> spans_;
   std::vector<Error> problems_;
   std::vector<std::string> tears_;
+  std::vector<Lack> lacks_;
+  uint64_t restorable_bytes_ = 0;
   // These fields are the state of reading.
+  std::vector<size_t> open_lacks_;
   std::string link_;
   std::optional<Span> basis_;    // It has the base and the first file of the marks to come.
   uint64_t fresh_until_ms_ = 0;  // The latest mark serves until this time, unless another mark comes first.
 };
+
+// Reads as few of the newest files as are needed to find the last span.
+Timeline latest_timeline(const Folder& folder, const std::vector<std::string>& paths,
+                         Timeline::Reading reading);
 
 // Removes the page files that no time from `time_ms` on needs. Returns the time from which backups must be
 // kept, which is earlier if those times rest on an earlier backup. With `keeps_newest`, the newest file

@@ -1,0 +1,33 @@
+#pragma once
+// What the writers of a folder have recorded about its files (docs/internals/formats/backup.md#folders).
+// Without these records, a folder that has lost a file, or the end of a page file, could look complete. The
+// records are never needed for a restore, so a missing or unreadable record claims nothing.
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "tools/atoll/transfer/files/timeline.h"
+
+namespace atolldb::tools::backup {
+
+// Lists the folder's files in the marker of its newest backup.
+Status record_files(const std::string& folder);
+// Returns an error for each listed file that is missing or has become shorter.
+std::vector<Error> find_lost_files(const Folder& folder);
+
+// The latest mark that a follower has called restorable.
+struct NewestMark {
+  std::string file;  // This name is empty if the folder has no record.
+  uint64_t bytes = 0, time_ms = 0;
+
+  // A follower may be running, so this must be read before the folder's other files.
+  static NewestMark read(const std::string& folder);
+  Status write(const std::string& folder) const;
+  static void forget(const std::string& folder);
+
+  // Fails unless the timeline can restore this mark or a later one.
+  Status check(const Folder& folder, const Timeline& timeline) const;
+};
+
+}  // namespace atolldb::tools::backup
