@@ -124,6 +124,18 @@ void note_replaced(const Topology& before, Revision& next) {
     next.replaced.erase(next.replaced.begin(), next.replaced.end() - kReplacedMax);
 }
 
+std::vector<std::string> describe_changed_settings(const Topology& before, const Topology& after) {
+  const auto shown = [](const std::string& value) { return value.empty() ? "none" : value; };
+  const FlatSettings earlier(before);
+  std::vector<std::string> phrases;
+  for (const auto& [key, setting] : differing_settings(after, earlier))
+    if (const auto old = earlier.value_of(key))
+      phrases.push_back(
+          "changed " + setting.name +
+          (key.starts_with("public_key ") ? "" : " from " + shown(*old) + " to " + shown(setting.value)));
+  return phrases;
+}
+
 std::vector<std::string> find_reverts(const Topology& known, const Revision& now, const Topology& file) {
   const FlatSettings seen(known);
   const FlatSettings present(now.target());

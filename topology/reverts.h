@@ -20,6 +20,9 @@ bool drops_feed_unknowingly(const Revision& now, const Revision& next);
 // Returns whether a recent change has removed a node of this name.
 bool was_removed(const Revision& now, const std::string& node);
 
+// Returns a phrase such as "changed feed_hours from 0 to 24" for each setting that both files have.
+std::vector<std::string> describe_changed_settings(const Topology& before, const Topology& after);
+
 // Names the settings that `file` would take back although `known`, the operator's copy, does not show their
 // present values: "public_key of node us-1". `known` may be `file` itself, if that was edited in place; then
 // only `now.replaced` can tell an outdated value from a new one.

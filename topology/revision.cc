@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "topology/format.h"
+#include "topology/joining/invitations.h"
 #include "topology/known_nodes.h"
 #include "topology/region_placement.h"
 #include "topology/region_steps.h"
@@ -107,6 +108,7 @@ void note_left(const Revision& before, Revision& next) {
     next.left.emplace_back(node.number, has_place ? node.region : kNoRegion);
     if (!node.public_key.empty()) next.left_identities.emplace_back(node.number, node.public_key);
   }
+  end_invitations_of_removed(before, next);
 }
 
 Topology Revision::target() const {

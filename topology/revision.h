@@ -67,12 +67,15 @@ struct Hold {
 struct Invitation {
   std::string name, region, zone;
   NodeNumber number{};
-  NodeNumber replaces{};  // This node leaves with the same change, unless the number is 0.
-  uint32_t replicas = 0;  // The operator has chosen this n for the region, unless it is 0.
-  uint64_t expires_ms = 0;
-  std::string token_key;  // the public half of the token
-  std::string node_key;   // the public key of the machine that has claimed the invitation, or empty
+  NodeNumber replaces{};    // This node leaves with the same change, unless the number is 0.
+  uint32_t replicas = 0;    // The operator has chosen this n for the region, unless it is 0.
+  uint64_t expires_ms = 0;  // A removal that ends the invitation sets this to 0.
+  std::string token_key;    // the public half of the token
+  std::string node_key;     // the public key of the machine that has claimed the invitation, or empty
+  // The inviting command has authenticated with this public key. The field is empty before format 15.
+  std::string inviter = {};
 };
+inline constexpr std::string_view kAnonymousInviter = "none";
 
 struct Revision {
   Revision() = default;
@@ -160,7 +163,7 @@ Result<Revision> next_revision(const Revision& now, const Topology& file, bool e
 Result<Revision> next_revision_with(const Revision& now, const Topology& file, const OutNodes& out,
                                     bool ended, const std::vector<RegionId>& dead = {});
 // Notes in `next` the nodes that only `before` has, and forgets those that have returned. A node that
-// `next.file` lacks is neither out nor held.
+// `next.file` lacks is neither out nor held. The invitations of removed nodes and regions end.
 void note_left(const Revision& before, Revision& next);
 // Declares nodes dead for the change that is under way; they must not run. Errc::refused: some writes may be
 // on their disks alone.
@@ -209,6 +212,7 @@ void fields(Io& io, Hold& h) {
 template <typename Io>
 void fields(Io& io, Invitation& i) {
   io(i.name, i.region, i.zone, i.number, i.replaces, i.replicas, i.expires_ms, i.token_key, i.node_key);
+  io.behind(!i.inviter.empty(), i.inviter);
 }
 template <typename Io>
 void fields(Io& io, Revision& r) {

@@ -17,7 +17,7 @@ std::string quoted_text(std::string_view text) {
   std::string out = "\"";
   for (std::string_view rest = text.substr(0, shown); !rest.empty();) {
     const size_t length = std::max<size_t>(1, utf8_length(rest));
-    const bool plain = !is_control(rest, length) && rest[0] != '"' && rest[0] != '\\';
+    const bool plain = !alters_display(rest, length) && rest[0] != '"' && rest[0] != '\\';
     out += plain ? rest.substr(0, length) : "?";
     rest.remove_prefix(length);
   }

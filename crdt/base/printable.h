@@ -18,14 +18,35 @@ inline bool is_control(BytesView text, size_t length) {
   return length == 2 && first == 0xc2 && static_cast<uint8_t>(text[1]) < 0xa0;
 }
 
-inline bool has_control(BytesView text) {
+// Requires: the text begins with a valid character of `length` bytes.
+inline uint32_t code_point_of(BytesView text, size_t length) {
+  uint32_t code = static_cast<uint8_t>(text[0]) & (length == 1 ? 0xffU : 0x7fU >> length);
+  for (size_t i = 1; i < length; ++i) code = code << 6 | (static_cast<uint8_t>(text[i]) & 0x3fU);
+  return code;
+}
+
+// Returns whether the first character is a control character, changes the direction of text, breaks a line,
+// or is invisible. The joiners U+200C and U+200D do not count, because scripts and emoji need them.
+inline bool alters_display(BytesView text, size_t length) {
+  if (is_control(text, length)) return true;
+  if (length == 1) return false;
+  const uint32_t code = code_point_of(text, length);
+  const auto is_in = [code](uint32_t first, uint32_t last) { return code >= first && code <= last; };
+  return code == 0xad || code == 0x61c || code == 0x180e || code == 0x200b || is_in(0x200e, 0x200f) ||
+         is_in(0x2028, 0x202e) || is_in(0x2060, 0x206f) || code == 0xfeff || is_in(0xfff9, 0xfffb) ||
+         is_in(0xe0000, 0xe007f);
+}
+
+inline bool has_character(BytesView text, bool (*matches)(BytesView, size_t)) {
   while (!text.empty()) {
     const size_t length = std::max<size_t>(1, utf8_length(text));
-    if (is_control(text, length)) return true;
+    if (matches(text, length)) return true;
     text.remove_prefix(length);
   }
   return false;
 }
+
+inline bool has_control(BytesView text) { return has_character(text, is_control); }
 
 // Whether the text begins with what printable() writes for a byte: \x and two digits.
 inline bool is_escape(BytesView text) {
@@ -60,7 +81,7 @@ inline std::string printable(BytesView bytes, BytesView kept = {}) {
   while (!bytes.empty()) {
     const size_t length = utf8_length(bytes);
     const bool shown = length > 0 && !is_escape(bytes) &&
-                       (!is_control(bytes, length) || kept.find(bytes[0]) != BytesView::npos);
+                       (!alters_display(bytes, length) || kept.find(bytes[0]) != BytesView::npos);
     if (shown)
       out.append(bytes.substr(0, length));
     else

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "region/request/versioned.h"
 #include "topology/joining/invitations.h"
+#include "topology/reverts.h"
 
 namespace atolldb::audit {
 
@@ -30,17 +30,10 @@ std::string phrase_of_step(const Revision& next, RegionId id, const std::string&
   return "finished removing " + region;
 }
 
-std::string quorums_of(const topology::Region& region) {
-  return "n=" + std::to_string(region.n) + " r=" + std::to_string(region.r) +
-         " w=" + std::to_string(region.w);
-}
-
 void describe_regions(const Revision& before, const Revision& next, Phrases& out) {
   for (const topology::Region& region : next.file.regions) {
     if (before.step_of(region.id) != next.step_of(region.id))
       out.push_back(phrase_of_step(next, region.id, "region " + region.name));
-    else if (before.has_region(region.id) && quorums_of(before.file.region(region.id)) != quorums_of(region))
-      out.push_back("set " + quorums_of(region) + " in " + region.name);
   }
 }
 
@@ -51,13 +44,7 @@ uint64_t hold_of(const Revision& revision, NodeNumber node) {
 
 void describe_nodes(const Revision& before, const Revision& next, Phrases& out) {
   for (const topology::Node& node : next.file.nodes) {
-    const topology::Node* old = before.file.find(node.number);
-    if (old == nullptr)
-      out.push_back("added node " + node.name);
-    else if (old->public_key != node.public_key)
-      out.push_back("changed the key of " + node.name);
-    else if (region::encode_versioned(0, *old) != region::encode_versioned(0, node))
-      out.push_back("changed the addresses or the zone of " + node.name);
+    if (before.file.find(node.number) == nullptr) out.push_back("added node " + node.name);
     if (before.is_out(node.number) != next.is_out(node.number))
       out.push_back("took " + node.name + (next.is_out(node.number) ? " out of" : " back into") +
                     " the ring");
@@ -82,6 +69,8 @@ void describe_invitations(const Revision& before, const Revision& next, Phrases&
     else if (old->node_key != invitation.node_key)
       out.push_back("accepted the join token of " + invitation.name);
   }
+  for (const std::string& name : newly_ended_invitations(before, next))
+    out.push_back("ended the join token of " + name);
   // A new invitation also drops the invitations that expired long ago, which is no revocation.
   for (const topology::Invitation& old : before.invitations)
     if (!has_invited && find_invitation(next, old.token_key) == nullptr)
@@ -94,6 +83,11 @@ Event event_of_revision(const Revision& before, const Revision& next) {
   describe_regions(before, next, phrases);
   describe_nodes(before, next, phrases);
   describe_invitations(before, next, phrases);
+  for (std::string& phrase : describe_changed_settings(before.file, next.file))
+    phrases.push_back(std::move(phrase));
+  if (next.moves() && next.bytes_per_second != before.bytes_per_second &&
+      next.bytes_per_second != topology::kNoMoveLimit)
+    phrases.push_back("limited the moves to " + std::to_string(next.bytes_per_second) + " bytes per second");
   if (before.moves() && !next.moves()) phrases.emplace_back("finished moving partitions");
   if (phrases.empty()) phrases.push_back("applied the topology " + next.file.file_digest());
   Event event{.id = next.number, .kind = next.is_by_steward() ? Kind::automatic : Kind::topology};

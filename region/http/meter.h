@@ -12,6 +12,13 @@
 
 namespace atolldb::http {
 
+// Returns whether the operation serves backups, feed readers, or restores of keys and of lost values. These
+// requests are so many that they would hide the requests of applications.
+constexpr bool is_bulk_transfer(const region::OpInfo& info) {
+  using namespace region::op_table;
+  return (info.traits & kAudited) != 0 && (info.traits & (kReadsPartition | kNamesDatabase)) != 0;
+}
+
 enum class DoorKind : uint8_t { client = 0, resp = 1, http = 2 };
 inline constexpr size_t kDoors = 3;
 // One more than the highest number of an operation.

@@ -555,7 +555,7 @@ std::string traffic_json(const Counts& counts) {
     for (size_t op = 0; op < kOps; ++op) {
       const region::OpInfo& info = region::kOperations[op];
       const bool is_on_key = info.effect == region::OpEffect::read || info.effect == region::OpEffect::write;
-      if (!is_on_key || (info.traits & region::op_table::kListsKeys) != 0) continue;
+      if (!is_on_key || is_bulk_transfer(info) || (info.traits & region::op_table::kListsKeys) != 0) continue;
       for (size_t i = 0; i < buckets.size(); ++i) buckets[i] += counts.latencies[door][op].counts[i];
     }
     for (const auto outcome : {region::Outcome::rejected, region::Outcome::unknown})

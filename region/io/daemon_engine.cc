@@ -77,6 +77,9 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
     confirm_file(options.data_directory);
     access.confirm_file();
   };
+  config.users.may_invite = [&access = *daemon.access](BytesView inviter) {
+    return access.latest()->may_invite(inviter);
+  };
   if (daemon.start_file)
     config.host.start_file_has_one_node = [&file = *daemon.start_file] { return file.has_one_node(); };
   static_assert(kForms == storage::kDirectoryFormatMax);

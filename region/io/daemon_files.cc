@@ -86,15 +86,15 @@ void admit_roots(Daemon& daemon) {
   roots.reserve(daemon.topology.nodes.size());
   for (const topology::Node& node : daemon.topology.nodes)
     roots.push_back(root_of_node(node.name, node.public_key));
-  std::map<std::string, int64_t> expiries_s;
+  std::vector<JoiningRoot> joining;
   // A machine that has claimed an invitation adds its own node to the topology (rule 62).
   for (const topology::Invitation& invitation : claimed_invitations(daemon.revision, system_now().wall_ms)) {
     // The rights outlast the token briefly, so that a change which has just begun is not cut off.
     constexpr int64_t kGraceS = 10;
-    roots.push_back(root_of_node(invitation.name, invitation.node_key));
-    expiries_s[roots.back().secrets.front()] = static_cast<int64_t>(invitation.expires_ms / 1000) + kGraceS;
+    joining.push_back({root_of_node(invitation.name, invitation.node_key),
+                       static_cast<int64_t>(invitation.expires_ms / 1000) + kGraceS, invitation.inviter});
   }
-  daemon.access->set_roots(std::move(roots), std::move(expiries_s));
+  daemon.access->set_roots(std::move(roots), std::move(joining));
 }
 
 Refusal read_users(const DaemonOptions& options, EventLog& log, Daemon& daemon) {

@@ -33,7 +33,8 @@ Result<SharedSecrets> shared_secrets_of(const Daemon& daemon) {
 node::AnswerJoin join_handler_of(const Daemon& daemon) {
   return JoinHandler{daemon.tokens->cluster_public_key(), daemon.tokens->cluster_secret_key(),
                      [&daemon] { return shared_settings_of(daemon); },
-                     [&daemon] { return shared_secrets_of(daemon); }};
+                     [&daemon] { return shared_secrets_of(daemon); },
+                     [&daemon](BytesView inviter) { return daemon.access->latest()->may_invite(inviter); }};
 }
 
 }  // namespace atolldb::region

@@ -3,6 +3,7 @@
 #include "region/request/file_vote.h"
 #include "region/request/request_own_keys.h"
 #include "region/request/request_revision.h"
+#include "topology/joining/invitations.h"
 #include "topology/reverts.h"
 
 namespace atolldb::node {
@@ -20,8 +21,12 @@ bool only_asks_for_state(const region::Request& request) {
 std::optional<Error> refusal_of_proposal(const region::NodeState& state, BytesView proposal) {
   if (!state.compatibility.allows(region::Feature::checked_proposals)) return std::nullopt;
   const auto next = region::decode_revision(proposal);
+  // Older commands print the message of no other error code than `forbidden`.
+  if (next && topology::drops_inviters(state.revision, *next, state.agreed_time_ms()))
+    return Error{Errc::forbidden,
+                 "this `atoll` command is too old to keep track of who has made the open join tokens: "
+                 "upgrade the command"};
   if (!next || !topology::drops_feed_unknowingly(state.revision, *next)) return std::nullopt;
-  // Older commands print the message of no other error code.
   return Error{
       Errc::forbidden,
       "this `atoll` command is too old to know the change feed, and would turn the feed off: upgrade "

@@ -3,6 +3,7 @@
 #include <nlohmann/json.hpp>
 
 #include "region/request/refusals.h"
+#include "topology/joining/invitations.h"
 
 namespace atolldb::node {
 
@@ -52,7 +53,8 @@ void UsersPort::read(const region::Request& request, region::Response& response)
   // A continuous backup names the digest of its copy. The empty reply says that nothing has changed.
   if (request.op == region::Op::export_users && request.value == replica_.set().digest()) return;
   if (request.op == region::Op::users)
-    response.value = region::encode_users(replica_.rules());
+    response.value = replica_.set().is_founded() ? replica_.set().encode_list(request.args)
+                                                 : region::encode_users(replica_.rules());
   else if (replica_.set().is_founded())
     response.value = replica_.set().encode();
   else
@@ -84,6 +86,13 @@ Status UsersPort::handle_message(NodeNumber from, BytesView message) {
 void UsersPort::add_to_status(nlohmann::json& status) const {
   status["users_source"] = region::users_source_name(replica_.source());
   status["users_lagging"] = replica_.lagging(node_.state().now.monotonic);
+  const region::NodeState& state = node_.state();
+  std::map<BytesView, bool> inviters;
+  for (const topology::Invitation& one : state.revision.invitations) {
+    if (!is_pending(state_of(state.revision, one, state.agreed_time_ms()))) continue;
+    if (!inviters.contains(one.inviter)) inviters[one.inviter] = may_invite_(one.inviter);
+    if (!inviters[one.inviter]) status["ended_invitations"].push_back(one.name);
+  }
   if (!replica_.disk_fault().empty())
     status["access_fault"] =
         "the node cannot store the users, and a restart would lose their latest changes: " +

@@ -12,7 +12,7 @@ class UsersPort final : public region::UserReplica::Port {
  public:
   // `node` outlives this object.
   UsersPort(region::Node& node, const region::UsersHost& host, uint64_t seed)
-      : node_(node), replica_(*this, host, seed) {}
+      : node_(node), may_invite_(host.may_invite), replica_(*this, host, seed) {}
 
   std::vector<region::UserReplica::Peer> peers() const override;
   std::string name_of(NodeNumber node) const override { return node_.state().name_of(node); }
@@ -36,6 +36,7 @@ class UsersPort final : public region::UserReplica::Port {
 
  private:
   region::Node& node_;
+  const std::function<bool(BytesView)> may_invite_;
   region::UserReplica replica_;
   bool admits_by_unconfirmed_file_ = replica_.is_file_unconfirmed();
 };

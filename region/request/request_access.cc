@@ -23,6 +23,11 @@ constexpr size_t kConflictPlaceBytes = sizeof(uint64_t) + 1 + sizeof(crdt::RowId
 
 constexpr std::string_view kNodeSecret = "node:";
 
+bool is_root_user(const User& user) {
+  return user.name.starts_with(kRootPrefix) && !user.secrets.empty() &&
+         user.secrets.front().starts_with(kNodeSecret);
+}
+
 bool any_matches(const std::vector<KeyPattern>& patterns, BytesView key) {
   return std::any_of(patterns.begin(), patterns.end(),
                      [&](const KeyPattern& pattern) { return pattern.matches(key); });
@@ -110,8 +115,23 @@ User root_of_node(const std::string& node, const std::string& public_key) {
 }
 
 Access::Access(std::vector<User>&& users, bool far_plain, std::string digest, SecretNumbers& numbers)
-    : users_(std::move(users)), is_open_(false), far_plain_(far_plain), digest_(std::move(digest)) {
-  for (const User& user : users_)
+    : Access(Access(), {}, std::move(users), far_plain, std::move(digest), numbers) {}
+
+Access::Access(const Access& before, const std::set<std::string_view>& dropped, std::vector<User>&& users,
+               bool far_plain, std::string digest, SecretNumbers& numbers)
+    : secrets_(before.secrets_),
+      anonymous_(before.anonymous_),
+      is_open_(false),
+      far_plain_(far_plain),
+      digest_(std::move(digest)) {
+  users_.reserve(before.users_.size() + users.size());
+  for (const auto& user : before.users_)
+    if (!dropped.contains(user->name) && !is_root_user(*user))
+      users_.push_back(user);
+    else if (!user->disabled)
+      for (const std::string& secret : user->secrets) secrets_[numbers.at({user->name, secret})] = {};
+  for (User& added : users) {
+    const User& user = *users_.emplace_back(std::make_shared<User>(std::move(added)));
     for (const std::string& secret : user.secrets) {
       if (user.disabled) break;
       const auto next = static_cast<uint32_t>(numbers.size() + 1);
@@ -120,6 +140,7 @@ Access::Access(std::vector<User>&& users, bool far_plain, std::string digest, Se
       secrets_[number] = {&user, secret};
       if (secret == kNoSecret) anonymous_ = number;
     }
+  }
 }
 
 const User* Access::user_of(Who who) const {
@@ -135,8 +156,8 @@ const std::shared_ptr<Allowance>& Access::allowance_of(Who who) const {
 
 std::vector<UserFigures> Access::figures_of_limited() const {
   std::vector<UserFigures> out;
-  for (const User& user : users_)
-    if (user.allowance && user.allowance->has_limits()) out.push_back(user.allowance->figures());
+  for (const auto& user : users_)
+    if (user->allowance && user->allowance->has_limits()) out.push_back(user->allowance->figures());
   return out;
 }
 
@@ -205,6 +226,13 @@ bool Access::may(Who who, Need need, KeyView key) const {
       return user->backs_up_users || user->manages_users;
   }
   return false;
+}
+
+bool Access::may_invite(BytesView inviter) const {
+  if (inviter.empty() || is_open()) return true;
+  if (inviter == topology::kAnonymousInviter) return may({}, Need::operate);
+  const auto user = who_has(kCurveSecret, inviter);
+  return (user && may(*user, Need::operate)) || who_has(kNodeSecret, inviter);
 }
 
 bool Access::may_subscribe(Who who, BytesView name, bool is_pattern) const {

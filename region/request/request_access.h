@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -130,6 +131,9 @@ class Access {
   // `digest`: of the file, by which people see whether machines have the same one. `far_plain`: connections
   // without encryption may come from other machines.
   Access(std::vector<User>&& users, bool far_plain, std::string digest, SecretNumbers& numbers);
+  // Adds `users` to those users of `before` that are neither root nor named in `dropped`, and copies no user.
+  Access(const Access& before, const std::set<std::string_view>& dropped, std::vector<User>&& users,
+         bool far_plain, std::string digest, SecretNumbers& numbers);
 
   bool is_open() const { return is_open_; }
   bool takes_far_plain() const { return far_plain_; }
@@ -153,6 +157,8 @@ class Access {
   }
   bool knows(Who who) const { return is_open() || who == kNodeItself || user_of(who) != nullptr; }
   bool may(Who who, Need need, KeyView key = {}) const;
+  // Returns whether the maker of an invitation (topology::Invitation::inviter) may still operate the cluster.
+  bool may_invite(BytesView inviter) const;
   // Whether `who` may subscribe to the channel, or to every channel that the glob pattern matches.
   bool may_subscribe(Who who, BytesView name, bool is_pattern) const;
   // The allowance of the user behind a secret, or nullptr.
@@ -176,7 +182,7 @@ class Access {
   };
   void hide_hot_keys(Who who, Response& response) const;
 
-  std::vector<User> users_;
+  std::vector<std::shared_ptr<const User>> users_;
   std::vector<Secret> secrets_;  // by Who::number
   uint32_t anonymous_ = 0;       // the number of whoever has not signed in; 0: nobody
   bool is_open_ = true, far_plain_ = true;

@@ -10,11 +10,17 @@
 namespace atolldb::region {
 namespace {
 
-// These rules change nothing in Atoll, which has no selectors and always validates the payload of RESTORE.
+// These rules change nothing in Atoll, which has no selectors, always validates the payload of RESTORE, and
+// gives a user the same rights in all databases.
 bool has_no_effect(std::string_view rule) {
-  constexpr std::array<std::string_view, 3> kSuch{"sanitize-payload", "skip-sanitize-payload",
+  constexpr std::array<std::string_view, 4> kSuch{"alldbs", "sanitize-payload", "skip-sanitize-payload",
                                                   "clearselectors"};
   return std::ranges::count(kSuch, rule) > 0;
+}
+
+bool confines_to_databases(std::string_view rule) {
+  return rule == "resetdbs" ||
+         (rule.starts_with("db=") && rule.find_first_not_of("0123456789,", 3) == std::string_view::npos);
 }
 
 // Returns nothing unless the glob pattern is a name, or a prefix followed by one star.
@@ -137,6 +143,8 @@ std::string take_acl_rule(AclRules& rules, std::string_view word, const Password
   if (rule == "clearselectors")
     std::erase_if(rules.channels, [](const AclPattern& pattern) { return pattern.read != pattern.write; });
   if (has_no_effect(rule)) return "";
+  if (confines_to_databases(rule))
+    return "alldbs: Atoll cannot confine a user to some databases, so use patterns of keys (~)";
   if (rule == "on" || rule == "off")
     rules.on = rule == "on";
   else if (rule == "nopass")
@@ -165,7 +173,7 @@ std::string take_acl_rule(AclRules& rules, std::string_view word, const Password
 }
 
 std::string shown_acl_rule(std::string_view rule, size_t number) {
-  const bool is_harmless = rule.find_first_of("+-~%&(") == 0;
+  const bool is_harmless = rule.find_first_of("+-~%&(") == 0 || confines_to_databases(lowercase(rule));
   return is_harmless ? "\"" + printable(rule) + "\"" : "another rule at place " + std::to_string(number);
 }
 

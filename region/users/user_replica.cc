@@ -22,10 +22,13 @@ struct UsersMessage {
   std::vector<UserDot> version;
   bool is_stored = false, asks = false, wants_set = false;
   Bytes set = {};
+  UserSet::Hashes known = {};   // The sender, which wants the set, has the buckets with these hashes.
+  UserSet::Hashes hashes = {};  // If `set` lacks known buckets, these are the hashes of the whole set.
 };
 template <typename Io>
 void fields(Io& io, UsersMessage& m) {
   io(m.version, m.is_stored, m.asks, m.wants_set, m.set);
+  io.behind(!m.known.empty() || !m.hashes.empty(), m.known, m.hashes);
 }
 
 // Revocations get more room than grants, and the removal of a user always fits.
@@ -99,7 +102,8 @@ Result<UserSet> UserReplica::changed_by(BytesView encoded_change) const {
   if (const Status fits = set_.check(*change); !fits) return fits.error();
   UserSet next = set_;
   next.apply(*change, actor_);
-  if (!change->removed.empty()) next.apply(implied_revocations(set_.rules(), next.rules()), actor_);
+  if (!change->removed.empty())
+    next.apply(implied_revocations(set_.rules_unlike(next), next.rules_unlike(set_)), actor_);
   next.prune(stable_, actor_);
   const bool only_revokes =
       std::ranges::none_of(change->added, [](const UserFact& fact) { return gives_access(fact.name.kind); });
@@ -120,7 +124,7 @@ Result<UserSet> UserReplica::merged_with(BytesView encoded_set) const {
   next.merge(*other);
   // Users from elsewhere do not decide whether this cluster requires encryption.
   if (set_.is_founded())
-    next.apply(change_between({{}, next.rules().far_plain}, {{}, set_.rules().far_plain}), actor_);
+    next.apply(change_between({{}, next.takes_far_plain()}, {{}, set_.takes_far_plain()}), actor_);
   next.prune(stable_, actor_);
   if (const Status fits = check_size(set_, next, false); !fits) return fits.error();
   return next;
@@ -134,7 +138,8 @@ void UserReplica::handle_request(Instant now, const Request& request, Reply repl
                           "the users may take at most " + std::to_string(UserSet::kBytesMax) + " bytes"));
   auto next = request.op == Op::change_users ? changed_by(request.value) : merged_with(request.value);
   if (!next) return reply(rejected(next.error()));
-  const bool has_changed = !set_.is_founded() || encode_users(next->rules()) != encode_users(set_.rules());
+  const bool has_changed =
+      !set_.is_founded() || encode_users(next->rules_unlike(set_)) != encode_users(set_.rules_unlike(*next));
   set_ = *std::move(next);
   note_change(now);
   waiting_.push_back({std::move(reply), set_.version(), now, has_changed});
@@ -170,10 +175,19 @@ Status UserReplica::handle_message(Instant now, NodeNumber from, uint64_t proces
   if (decoded.is_stored) known.stored.add(decoded.version);
   known.awaits_answer = known.awaits_answer || decoded.asks;
   known.wants_set = known.wants_set || decoded.wants_set;
+  // A reply to other hashes is of no use to the peer, so the next reply is no repetition.
+  if (decoded.wants_set && std::exchange(known.hashes, decoded.known) != decoded.known) known.sent = 0;
   next_flush_ = now;
   if (decoded.set.empty() || set_.version().covers(known.has)) return ok();
-  const auto other = UserSet::decode(decoded.set);
+  auto other = UserSet::decode(decoded.set);
   if (!other) return other.error();
+  const auto is_completed_by = [&](const UserSet* own) {
+    return own != nullptr && other->complete_from(*own, decoded.hashes);
+  };
+  // A late reply to an earlier question may lack buckets that this node no longer has. The node asks again.
+  if (!decoded.hashes.empty() && !is_completed_by(&set_) && !is_completed_by(known.asked_with.get()))
+    return ok();
+  known.asked_with.reset();
   set_.merge(*other);
   note_change(now);
   return ok();
@@ -196,6 +210,7 @@ void UserReplica::survey(Instant now, const std::vector<Peer>& peers) {
     Known& known = track(peer.node, peer.process);
     const bool lags = !known.stored.covers(set_.version()), is_ahead = !set_.version().covers(known.has);
     known.lags_since = lags ? std::optional(known.lags_since.value_or(now)) : std::nullopt;
+    if (!is_ahead) known.asked_with.reset();
     all_agree = all_agree && !lags && !is_ahead;
     has_heard_one = has_heard_one || peer.up;
     if (is_ahead || (peer.up && !peer.is_older && !known.has_spoken)) has_heard_all = false;
@@ -241,8 +256,13 @@ void UserReplica::tell(Instant now, const Peer& peer, bool wants_set) {
   UsersMessage message{set_.version().dots(), stored_.covers(set_.version()), asks && is_due, wants_set};
   known.told = news_;
   if (is_due) known.ask_again = now + kUsersRetryAfter + peer.delay;
+  if (wants_set) {
+    if (!known.asked_with) known.asked_with = std::make_shared<UserSet>(set_);
+    message.known = known.asked_with->hashes();
+  }
   if (sends_set) {
-    message.set = set_.encode();
+    message.set = set_.encode(known.hashes);
+    if (!known.hashes.empty()) message.hashes = set_.hashes();
     known.sent = news_;
     known.send_again =
         now + peer.delay + Duration::millis(static_cast<int64_t>(message.set.size()) / kRepeatedBytesPerMs);

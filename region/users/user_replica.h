@@ -4,7 +4,7 @@
 //
 // Invariants:
 // - A node names its version to each process of each peer until that process has stored the version. A node
-//   that lacks a named version fetches the whole set from one peer at a time.
+//   that lacks a named version fetches the set from one peer at a time. Equal buckets are not sent.
 // - A change takes effect and spreads even if the disk is full, but only stored copies count for its reply.
 // - In a cluster without users, nothing is stored or sent.
 
@@ -76,6 +76,9 @@ class UserReplica {
     uint64_t told = 0, sent = 0;  // the values of `news_` at the last message, and at the last whole set
     Instant ask_again{INT64_MIN}, send_again{INT64_MIN}, fetched{INT64_MIN};
     std::optional<Instant> lags_since = {};
+    UserSet::Hashes hashes = {};  // The peer has named these when it last wanted the set.
+    // This node names the hashes of this copy until the peer's set arrives, so no change outdates the reply.
+    std::shared_ptr<const UserSet> asked_with = {};
   };
   struct Waiting {
     Reply reply;

@@ -1,9 +1,12 @@
 #include "region/users/user_requests.h"
 
 #include <array>
+#include <iomanip>
 #include <map>
 #include <set>
+#include <sstream>
 
+#include "crdt/base/big_endian.h"
 #include "region/request/versioned.h"
 
 namespace atolldb::region {
@@ -23,7 +26,17 @@ std::map<FactName, Bytes> values_by_name(const std::vector<UserFact>& facts) {
   return values;
 }
 
-std::string phrase_of(const FactName& name, bool is_added) {
+// A user's name has no blanks, so these characters occur only before a pattern, or inside one.
+constexpr std::string_view kBeforePattern = " access to \"";
+
+std::string access_to(const Bytes& pattern) {
+  std::ostringstream out;
+  out << " access to " << std::quoted(pattern);
+  return out.str();
+}
+
+std::string phrase_of(const UserFact& fact, bool is_added) {
+  const FactName& name = fact.name;
   const std::string verb = is_added ? "granted " : "revoked ";
   switch (name.kind) {
     case FactKind::exists:
@@ -35,20 +48,24 @@ std::string phrase_of(const FactName& name, bool is_added) {
       return verb + "a " +
              (name.text.starts_with(kCurveSecret) ? "key" : name.text.substr(0, name.text.find(':')));
     case FactKind::write:
-      return verb + "write access";
+      return verb + "write" + access_to(name.text);
     case FactKind::read:
-      return verb + "read access";
+      return verb + "read" + access_to(name.text);
     case FactKind::publish:
+      return verb + "publish" + access_to(name.text);
     case FactKind::subscribe:
+      return verb + "subscribe" + access_to(name.text);
     case FactKind::channels_of_keys:
-      return verb + "channels";
+      return verb + "the channels of its keys";
     case FactKind::may:
       return verb + "the permission " + name.text;
     case FactKind::far_plain:
       return verb + "unencrypted connections";
     case FactKind::limit:
+      return "set the limit of " + name.text + " to " +
+             (is_added ? std::to_string(read_big_endian(fact.value)) : "none");
     case FactKind::regions:
-      return "changed limits";
+      return "set regions to " + std::to_string(is_added ? UINT8_MAX - read_big_endian(fact.value) : 1);
     case FactKind::redis_rules:
       break;
   }
@@ -62,6 +79,18 @@ const char* users_source_name(UsersSource source) {
 }
 
 Bytes encode_users(const AccessRules& rules) { return change_users_request({}, rules).value; }
+
+Bytes list_of_encoded_facts(size_t count, BytesView facts) {
+  Bytes bytes;
+  bytes.reserve(facts.size() + sizeof(uint64_t));
+  crdt::Writer writer(bytes);
+  writer.array(3);
+  writer.uint(kUserChangeVersion);
+  writer.array(count);
+  writer.raw(facts);
+  writer.array(0);
+  return bytes;
+}
 
 Result<AccessRules> decode_users(BytesView bytes) {
   const auto change = decode_user_change(bytes);
@@ -103,18 +132,43 @@ Result<UserChange> decode_user_change(BytesView bytes) {
   return change;
 }
 
-std::string describe_user_change(const UserChange& change) {
+std::vector<std::string> texts_of_user_change(const UserChange& change, size_t bytes_max) {
   std::map<std::string, std::set<std::string>> phrases;
-  for (const UserFact& fact : change.added) phrases[fact.name.user].insert(phrase_of(fact.name, true));
-  for (const UserFact& fact : change.removed) phrases[fact.name.user].insert(phrase_of(fact.name, false));
-  std::string text;
+  for (const UserFact& fact : change.added) phrases[fact.name.user].insert(phrase_of(fact, true));
+  for (const UserFact& fact : change.removed) phrases[fact.name.user].insert(phrase_of(fact, false));
+  std::vector<std::string> texts;
   for (auto& [user, of_user] : phrases) {
     if (of_user.contains("added")) of_user.erase("enabled");
-    text.append(text.empty() ? "" : "; ").append(user.empty() ? "all users" : "user ").append(user);
-    const char* separator = ": ";
-    for (const std::string& phrase : of_user) text.append(std::exchange(separator, ", ")).append(phrase);
+    const std::string subject = user.empty() ? "all users: " : "user " + user + ": ";
+    std::string separator = "; " + subject;
+    for (const std::string& phrase : of_user) {
+      const std::string more = std::exchange(separator, ", ") + phrase;
+      if (texts.empty() || texts.back().size() + more.size() > bytes_max)
+        texts.push_back(subject + phrase);
+      else
+        texts.back() += more;
+    }
   }
-  return text;
+  return texts;
+}
+
+std::string describe_user_change(const UserChange& change) {
+  const std::vector<std::string> texts = texts_of_user_change(change, SIZE_MAX);
+  return texts.empty() ? "" : texts.front();
+}
+
+std::string without_hidden_patterns(const std::string& text, const std::function<bool(BytesView)>& may_see) {
+  std::string shown;
+  size_t done = 0;
+  for (size_t at = text.find(kBeforePattern); at != std::string::npos; at = text.find(kBeforePattern, done)) {
+    std::istringstream in(text);
+    std::string pattern;
+    in.seekg(static_cast<std::streamoff>(at + kBeforePattern.size() - 1)) >> std::quoted(pattern);
+    const size_t end = in ? static_cast<size_t>(in.tellg()) : text.size();  // The text may have been cut.
+    shown += may_see(pattern) ? text.substr(done, end - done) : text.substr(done, at - done) + " access";
+    done = end;
+  }
+  return shown + text.substr(done);
 }
 
 }  // namespace atolldb::region

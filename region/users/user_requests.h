@@ -2,6 +2,7 @@
 // The values of the requests that read and change users (docs/internals/users.md).
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,8 @@ enum class UsersSource : uint8_t {
 const char* users_source_name(UsersSource source);
 
 Bytes encode_users(const AccessRules& rules);
+// Returns a list of the same form. `facts` holds `count` encoded facts.
+Bytes list_of_encoded_facts(size_t count, BytesView facts);
 Result<AccessRules> decode_users(BytesView bytes);
 
 // The removal of a user names only the fact that the user exists.
@@ -30,7 +33,11 @@ UserChange change_between(const AccessRules& before, const AccessRules& after);
 // The request holds only the difference, so it undoes no change that others have made since `before`.
 Request change_users_request(const AccessRules& before, const AccessRules& after);
 Result<UserChange> decode_user_change(BytesView bytes);
-// Describes a change for the audit trail. The text holds no secrets and no key names.
+// Describes a change. The text holds no secrets.
 std::string describe_user_change(const UserChange& change);
+// Splits that description into texts that exceed `bytes_max` only if a single phrase does.
+std::vector<std::string> texts_of_user_change(const UserChange& change, size_t bytes_max);
+// Removes those patterns from such a text that `may_see` refuses.
+std::string without_hidden_patterns(const std::string& text, const std::function<bool(BytesView)>& may_see);
 
 }  // namespace atolldb::region

@@ -1,19 +1,16 @@
 #include "region/users/user_set.h"
 
 #include <algorithm>
+#include <bitset>
 #include <set>
 
 #include "crdt/base/canary.h"
 #include "crdt/base/printable.h"
 #include "crdt/encoding/digest.h"
 #include "region/request/versioned.h"
+#include "region/users/user_bucket.h"
 
 namespace atolldb::region {
-
-template <typename Io>
-void fields(Io& io, UserEntry& entry) {
-  io(entry.fact, entry.dot, entry.revokes, entry.after);
-}
 
 namespace {
 constexpr uint8_t kUserSetVersion = 1;
@@ -27,6 +24,8 @@ template <typename Io>
 void fields(Io& io, StoredUsers& stored) {
   io(stored.version, stored.entries);
 }
+
+size_t bucket_of_user(BytesView name) { return crdt::hash_of("users", name).low % UserSet::kBuckets; }
 }  // namespace
 
 bool UsersVersion::has(const UserDot& dot) const {
@@ -59,6 +58,25 @@ UserDot UsersVersion::issue(uint64_t actor) {
   return {highest_, actor};
 }
 
+const UserBucket& UserSet::bucket(size_t index) const {
+  static const UserBucket kEmpty;
+  return buckets_[index] ? *buckets_[index] : kEmpty;
+}
+
+UserBucket& UserSet::edit(size_t index) {
+  if (!buckets_[index] || buckets_[index]->is_sealed) {
+    auto copy = std::make_shared<UserBucket>();
+    copy->entries = bucket(index).entries;
+    buckets_[index] = std::move(copy);
+  }
+  return *buckets_[index];
+}
+
+void UserSet::seal() {
+  for (const auto& one : buckets_)
+    if (one && !one->is_sealed) one->seal();
+}
+
 UserSet UserSet::founded(const AccessRules& rules, uint64_t actor) {
   UserSet set;
   set.apply(change_between({}, rules), actor);
@@ -72,19 +90,41 @@ Result<UserSet> UserSet::decode(BytesView bytes) {
   set.version_.add(stored->version);
   for (const UserEntry& entry : stored->entries) {
     if (const Status valid = check_fact(entry.fact); !valid) return valid.error();
-    if (!set.version_.has(entry.dot) || set.contains(entry))
+    UserBucket& into = set.edit(bucket_of_user(entry.fact.name.user));
+    if (!set.version_.has(entry.dot) || into.contains(entry))
       return {Errc::invalid, "a copy of the users has an entry that is repeated, or newer than the copy"};
-    set.entries_.emplace(entry.fact.name, entry);
+    into.entries.emplace(entry.fact.name, entry);
   }
+  set.seal();
   return set;
 }
 
-Bytes UserSet::encode() const {
-  StoredUsers stored{version_.dots(), {}};
-  stored.entries.reserve(entries_.size());
-  for (const auto& [name, entry] : entries_) stored.entries.push_back(entry);
-  std::ranges::sort(stored.entries, {}, &UserEntry::dot);
-  return encode_versioned(kUserSetVersion, stored);
+Bytes UserSet::encode(const Hashes& known) const {
+  std::vector<BytesView> parts;
+  size_t count = 0, size = 0;
+  for (size_t i = 0; i < kBuckets; ++i) {
+    if (i < known.size() && known[i] == bucket(i).hash) continue;
+    size += parts.emplace_back(bucket(i).encoded_entries).size();
+    count += bucket(i).entries.size();
+  }
+  Bytes bytes = encode_versioned(kUserSetVersion, StoredUsers{version_.dots(), {}});
+  bytes.pop_back();  // This byte is the empty array of entries.
+  crdt::Writer(bytes).array(count);
+  bytes.reserve(bytes.size() + size);
+  for (const BytesView part : parts) bytes += part;
+  return bytes;
+}
+
+UserSet::Hashes UserSet::hashes() const {
+  Hashes all(kBuckets);
+  for (size_t i = 0; i < kBuckets; ++i) all[i] = bucket(i).hash;
+  return all;
+}
+
+bool UserSet::complete_from(const UserSet& other, const Hashes& wanted) {
+  for (size_t i = 0; i < kBuckets && i < wanted.size(); ++i)
+    if (other.bucket(i).hash == wanted[i]) buckets_[i] = other.buckets_[i];
+  return hashes() == wanted;
 }
 
 std::string UserSet::digest() const {
@@ -92,65 +132,55 @@ std::string UserSet::digest() const {
   return hex_word(crdt::hash_of("users", dots).low).substr(0, kDigestDigits);
 }
 
-std::vector<UserDot> UserSet::revocations_of(const FactName& name) const {
-  std::vector<UserDot> dots;
-  const auto collect = [&](const FactName& revoked) {
-    for (auto [at, end] = entries_.equal_range(revoked); at != end; ++at)
-      if (at->second.revokes) dots.push_back(at->second.dot);
-  };
-  collect(name);
-  if (name.kind != FactKind::exists && !canary(Canary::new_user_inherits_grants)) collect({name.user});
-  return dots;
-}
-
-bool UserSet::counts(const UserEntry& entry) const {
-  return !entry.revokes && std::ranges::all_of(revocations_of(entry.fact.name), [&](const UserDot& dot) {
-    return std::ranges::count(entry.after, dot) > 0 || (canary(Canary::later_grant_wins) && entry.dot > dot);
-  });
-}
-
-bool UserSet::holds(const FactName& name) const {
-  const auto [begin, end] = entries_.equal_range(name);
-  return std::any_of(begin, end, [this](const auto& one) { return counts(one.second); });
-}
-
-bool UserSet::contains(const UserEntry& entry) const {
-  const auto [begin, end] = entries_.equal_range(entry.fact.name);
-  return std::any_of(begin, end, [&](const auto& one) { return one.second.dot == entry.dot; });
-}
-
-// If a fact has concurrent grants, the strictest grant wins.
-AccessRules UserSet::rules() const {
-  std::vector<const UserEntry*> winners;
-  for (const auto& [name, entry] : entries_) {
-    if (!counts(entry)) continue;
-    if (winners.empty() || winners.back()->fact.name != name)
-      winners.push_back(&entry);
-    else if (std::tie(entry.fact.value, entry.dot) <
-             std::tie(winners.back()->fact.value, winners.back()->dot))
-      winners.back() = &entry;
-  }
-  std::ranges::sort(winners, {}, &UserEntry::dot);
+AccessRules UserSet::rules_unlike(const UserSet& other) const {
   std::vector<UserFact> facts;
-  facts.reserve(winners.size());
-  for (const UserEntry* winner : winners) facts.push_back(winner->fact);
+  for (size_t i = 0; i < kBuckets; ++i)
+    if (bucket(i).hash != other.bucket(i).hash)
+      for (const UserEntry* winner : bucket(i).winners) facts.push_back(winner->fact);
   return rules_of_facts(facts);
 }
 
-Status UserSet::check(const UserChange& change) const {
+bool UserSet::takes_far_plain() const { return bucket(bucket_of_user("")).holds({"", FactKind::far_plain}); }
+
+Bytes UserSet::encode_list(const std::vector<Bytes>& names) const {
+  std::bitset<kBuckets> named;
+  for (const Bytes& name : names) named.set(bucket_of_user(name));
+  Bytes facts;
+  size_t count = 0;
+  for (size_t i = 0; i < kBuckets; ++i) {
+    if (!names.empty() && !named[i]) continue;
+    facts += bucket(i).encoded_winners;
+    count += bucket(i).winners.size();
+  }
+  return list_of_encoded_facts(count, facts);
+}
+
+// Returns the users who have a key or certificate that the change adds, unless the change takes it from them.
+std::map<BytesView, BytesView> UserSet::owners_of_added_keys(const UserChange& change) const {
   std::set<FactName> removed;
   for (const UserFact& fact : change.removed) removed.insert(fact.name);
+  std::set<BytesView> added;
+  for (const auto& [name, value] : change.added)
+    if (name.kind == FactKind::secret && identifies_user(name.text)) added.insert(name.text);
   std::map<BytesView, BytesView> owners;
-  for (const auto& [name, entry] : entries_)
-    if (name.kind == FactKind::secret && counts(entry) && !removed.contains(name) &&
-        !removed.contains({name.user}))
-      owners.emplace(name.text, name.user);
+  for (size_t i = 0; i < kBuckets && !added.empty(); ++i)
+    for (const UserEntry* winner : bucket(i).winners)
+      if (const FactName& name = winner->fact.name; name.kind == FactKind::secret &&
+                                                    added.contains(name.text) && !removed.contains(name) &&
+                                                    !removed.contains({name.user}))
+        owners.emplace(name.text, name.user);
+  return owners;
+}
+
+Status UserSet::check(const UserChange& change) const {
+  std::map<BytesView, BytesView> owners = owners_of_added_keys(change);
   std::set<BytesView> created;
   for (const auto& [name, value] : change.added) {
     if (name.kind == FactKind::exists && name.user.starts_with(kRootPrefix))
       return {Errc::invalid, "names that begin with root@ stand for root on a node; choose another name"};
     if (name.kind == FactKind::exists) created.insert(name.user);
-    if (!name.user.empty() && !created.contains(name.user) && !holds({name.user}))
+    if (!name.user.empty() && !created.contains(name.user) &&
+        !bucket(bucket_of_user(name.user)).holds({name.user}))
       return {Errc::not_found,
               "the user " + printable(name.user) + " was removed meanwhile; nothing was changed"};
     if (name.kind != FactKind::secret || !identifies_user(name.text)) continue;
@@ -161,46 +191,65 @@ Status UserSet::check(const UserChange& change) const {
 }
 
 void UserSet::grant(const UserFact& fact, uint64_t actor) {
-  for (auto [at, end] = entries_.equal_range(fact.name); at != end;)
-    at = at->second.revokes ? std::next(at) : entries_.erase(at);
-  entries_.emplace(fact.name, UserEntry{fact, version_.issue(actor), false, revocations_of(fact.name)});
+  UserBucket& own = edit(bucket_of_user(fact.name.user));
+  for (auto [at, end] = own.entries.equal_range(fact.name); at != end;)
+    at = at->second.revokes ? std::next(at) : own.entries.erase(at);
+  own.entries.emplace(fact.name,
+                      UserEntry{fact, version_.issue(actor), false, own.revocations_of(fact.name)});
 }
 
 void UserSet::revoke(const UserFact& fact, uint64_t actor) {
   const FactName& name = fact.name;
-  entries_.erase(name);
+  UserBucket& own = edit(bucket_of_user(name.user));
+  own.entries.erase(name);
   if (name.kind == FactKind::exists)
-    entries_.erase(entries_.lower_bound(name), entries_.lower_bound({name.user + '\0'}));
-  if (gives_access(name.kind)) entries_.emplace(name, UserEntry{fact, version_.issue(actor), true});
+    own.entries.erase(own.entries.lower_bound(name), own.entries.lower_bound({name.user + '\0'}));
+  if (gives_access(name.kind)) own.entries.emplace(name, UserEntry{fact, version_.issue(actor), true});
 }
 
 void UserSet::apply(const UserChange& change, uint64_t actor) {
   version_.issue(actor);  // A change that adds no entry needs a new version, too.
   for (const UserFact& fact : change.removed) revoke(fact, actor);
   for (const UserFact& fact : change.added) grant(fact, actor);
+  seal();
 }
 
 void UserSet::merge(const UserSet& other) {
-  std::erase_if(entries_, [&](const auto& one) {
-    return other.version_.has(one.second.dot) && !other.contains(one.second);
-  });
-  for (const auto& one : other.entries_)
-    if (!version_.has(one.second.dot)) entries_.insert(one);
+  for (size_t i = 0; i < kBuckets; ++i) {
+    const UserBucket& theirs = other.bucket(i);
+    if (theirs.hash == bucket(i).hash) continue;
+    UserBucket& own = edit(i);
+    std::erase_if(own.entries, [&](const auto& one) {
+      return other.version_.has(one.second.dot) && !theirs.contains(one.second);
+    });
+    for (const auto& one : theirs.entries)
+      if (!version_.has(one.second.dot)) own.entries.insert(one);
+  }
   version_.add(other.version_.dots());
+  seal();
 }
 
 void UserSet::prune(const UsersVersion& stable, uint64_t actor, size_t bytes_kept) {
   version_.issue(actor);
-  std::erase_if(entries_, [this](const auto& one) { return !one.second.revokes && !counts(one.second); });
-  std::map<UserDot, Entries::iterator, std::greater<>> newest_first;
-  for (auto at = entries_.begin(); at != entries_.end(); ++at)
-    if (at->second.revokes) newest_first.emplace(at->second.dot, at);
-  size_t bytes = 0;
-  for (const auto& [dot, at] : newest_first) {
-    bytes += at->first.user.size() + at->first.text.size() + kEntryOverheadBytes;
-    if (bytes > bytes_kept && (stable.has(dot) || canary(Canary::unseen_revocation_pruned)))
-      entries_.erase(at);
+  const UserSet before = *this;  // The pointers below refer to this copy.
+  std::vector<std::pair<UserDot, const FactName*>> revoked;
+  for (size_t i = 0; i < kBuckets; ++i) {
+    const UserBucket& old = before.bucket(i);
+    for (const UserEntry* entry : old.revocations) revoked.emplace_back(entry->dot, &entry->fact.name);
+    if (old.has_lost_grants)
+      std::erase_if(edit(i).entries,
+                    [&](const auto& one) { return !one.second.revokes && !old.counts(one.second); });
   }
+  std::ranges::sort(revoked, [](const auto& a, const auto& b) { return a.first > b.first; });
+  size_t bytes = 0;
+  for (const auto& [dot, name] : revoked) {
+    bytes += name->user.size() + name->text.size() + kEntryOverheadBytes;
+    if (bytes <= bytes_kept || !(stable.has(dot) || canary(Canary::unseen_revocation_pruned))) continue;
+    auto& entries = edit(bucket_of_user(name->user)).entries;
+    for (auto [at, end] = entries.equal_range(*name); at != end;)
+      at = at->second.dot == dot ? entries.erase(at) : std::next(at);
+  }
+  seal();
 }
 
 }  // namespace atolldb::region

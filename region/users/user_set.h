@@ -9,9 +9,14 @@
 // - A grant counts only if its author had seen every revocation of that fact, and every removal of that user.
 // - An entry that was replaced never returns, because the version vector covers its dot.
 // - Two sets with the same version vector are equal.
+//
+// The users are spread over buckets, which copies of a set share. A change, a merge and a comparison process
+// only the buckets that differ.
 
+#include <array>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -46,29 +51,35 @@ class UsersVersion {
   uint64_t highest_ = 0;
 };
 
-struct UserEntry {
-  UserFact fact;
-  UserDot dot;
-  bool revokes = false;
-  std::vector<UserDot> after = {};  // A grant lists the revocations that it overrules.
-};
+struct UserBucket;
 
 class UserSet {
  public:
   static constexpr size_t kBytesMax = 4U << 20, kRevocationBytesKept = 1U << 20;
+  static constexpr size_t kBuckets = 256;
+  using Hashes = std::vector<uint64_t>;  // This has one hash for each bucket.
 
   // Returns a set that has seen no revocation. `actor` has to be a fresh random number.
   static UserSet founded(const AccessRules& rules, uint64_t actor);
   // Fails with Errc::invalid.
   static Result<UserSet> decode(BytesView bytes);
-  Bytes encode() const;
+  // Leaves out the buckets whose hashes the reader has named in `known`.
+  Bytes encode(const Hashes& known = {}) const;
+  Hashes hashes() const;
+  // Takes the buckets that encode() has left out from `other`. Returns whether the set now has `wanted`.
+  bool complete_from(const UserSet& other, const Hashes& wanted);
 
   // Returns whether the cluster keeps its users. That stays true when the last user is removed.
   bool is_founded() const { return !version_.empty(); }
   const UsersVersion& version() const { return version_; }
   // Returns a short text by which operators compare the users of nodes.
   std::string digest() const;
-  AccessRules rules() const;
+  AccessRules rules() const { return rules_unlike({}); }
+  // Returns the rules in the buckets that differ from those of `other`.
+  AccessRules rules_unlike(const UserSet& other) const;
+  bool takes_far_plain() const;
+  // Returns a list for decode_users() that has at least the named users, or all users if none is named.
+  Bytes encode_list(const std::vector<Bytes>& names) const;
 
   // Fails if the change does not fit the present users.
   Status check(const UserChange& change) const;
@@ -79,17 +90,16 @@ class UserSet {
   void prune(const UsersVersion& stable, uint64_t actor, size_t bytes_kept = kRevocationBytesKept);
 
  private:
-  using Entries = std::multimap<FactName, UserEntry>;
-
-  std::vector<UserDot> revocations_of(const FactName& name) const;
-  bool counts(const UserEntry& entry) const;
-  bool holds(const FactName& name) const;
-  bool contains(const UserEntry& entry) const;
+  const UserBucket& bucket(size_t index) const;
+  // Returns a bucket that no other set shares. Each public function calls seal() after its changes.
+  UserBucket& edit(size_t index);
+  void seal();
+  std::map<BytesView, BytesView> owners_of_added_keys(const UserChange& change) const;
   void grant(const UserFact& fact, uint64_t actor);
   void revoke(const UserFact& fact, uint64_t actor);
 
   UsersVersion version_;
-  Entries entries_;
+  std::array<std::shared_ptr<UserBucket>, kBuckets> buckets_;  // An empty bucket may be null.
 };
 
 }  // namespace atolldb::region

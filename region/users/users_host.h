@@ -19,6 +19,8 @@ struct UsersHost {
   bool is_file_unconfirmed = false;
   // Puts that file into effect for good.
   std::function<void()> confirm_file = [] {};
+  // Answers as Access::may_invite() does.
+  std::function<bool(BytesView)> may_invite = [](BytesView) { return true; };
 };
 
 }  // namespace atolldb::region

@@ -134,5 +134,29 @@ TEST_CASE_METHOD(InvitingNode, "join: n grows up to 3, unless the operator has c
   CHECK(grown_by(two, 3).regions[0].n == 2);
 }
 
+TEST_CASE_METHOD(InvitingNode, "join: its region or its inviting node is removed, a token ends", "[join]") {
+  const topology::Topology alone = now.file;
+  const std::string region = GENERATE("eu", "us");
+  now.file =
+      *with_invited_node(alone, {.name = "old", .region = region, .number = NodeNumber{5}, .replicas = 1},
+                         joining_machine(5, rival.open));
+  std::vector<RegionId> dead;
+  if (region == "us" && GENERATE(false, true)) dead.push_back(RegionId{1});
+  CHECK(next_revision(now, alone, true, dead)->invitations[0].expires_ms == kExpiry);
+  now.invitations[0].region = region;
+  if (region == "eu") now.invitations[0].inviter = rival.open;
+  CHECK(answer(request(machine)));
+  now = *next_revision(now, alone, true, dead);
+  CHECK_THAT(answer(request(machine)).error().message, Catch::StartsWith("the token has ended"));
+}
+
+TEST_CASE_METHOD(InvitingNode, "join: an older command drops the inviter, the node notices", "[join]") {
+  const topology::Revision older = settled_revision(now);
+  now.invitations[0].inviter = rival.open;
+  CHECK(drops_inviters(now, older, 0));
+  CHECK_FALSE(drops_inviters(now, older, kExpiry));
+  CHECK_FALSE(drops_inviters(now, settled_revision(now), 0));
+}
+
 }  // namespace
 }  // namespace atolldb::region

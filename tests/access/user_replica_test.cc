@@ -16,10 +16,11 @@ AccessRules one_user(const std::string& entries, const std::string& name = "shop
 }
 
 struct LoneReplica final : UserReplica::Port, EventLog {
+  explicit LoneReplica(uint64_t own_actor = 2) : actor(own_actor) {}
   std::vector<UserReplica::Peer> peers() const override { return others; }
   std::string name_of(NodeNumber /*node*/) const override { return "us-1"; }
   Status check_founding() const override { return ok(); }
-  void send(NodeNumber /*to*/, BytesView /*message*/) override {}
+  void send(NodeNumber /*to*/, BytesView message) override { sent.emplace_back(message); }
   void write(LogLevel /*level*/, std::string_view /*line*/) override {}
 
   Response call(const Request& request) {
@@ -31,7 +32,9 @@ struct LoneReplica final : UserReplica::Port, EventLog {
   }
   Response become(const AccessRules& rules) { return call(change_users_request(replica.rules(), rules)); }
 
+  uint64_t actor;
   Instant now;
+  std::vector<Bytes> sent;
   std::vector<UserReplica::Peer> others;
   Status disk = ok();
   AccessRules in_effect;
@@ -39,7 +42,7 @@ struct LoneReplica final : UserReplica::Port, EventLog {
                       {.kept = UserSet::founded(one_user(""), 1),
                        .keep = [this](BytesView) { return disk; },
                        .adopt = [this](const UserSet& users) { in_effect = users.rules(); }},
-                      2};
+                      actor};
 };
 
 TEST_CASE("users: a full disk, a change takes effect but is not acknowledged", "[access]") {
@@ -163,6 +166,95 @@ TEST_CASE("users: ACL SETUSER after other changes, it neither adds nor restores 
   User user = set(rules.users[0], {"+@all", "~c"});
   user.write.pop_back();
   CHECK(set(user, {"on"}).write == rules.users[0].write);
+}
+
+AccessRules many_users(size_t count) {
+  AccessRules rules{{}, true};
+  for (size_t i = 0; i < count; ++i) {
+    User& user = rules.users.emplace_back();
+    user.name = "u" + std::to_string(i);
+    user.secrets = {password_secret(user.name)};
+  }
+  return rules;
+}
+
+TEST_CASE("users: one change among many, a busy peer fetches only its bucket", "[access]") {
+  LoneReplica here(2), there(3);
+  here.others = there.others = {{.process = 1, .up = true}};
+  size_t bytes = 0;
+  const auto deliver = [&bytes](LoneReplica& from, LoneReplica& to) {
+    for (const Bytes& message : std::exchange(from.sent, {})) {
+      bytes = std::max(bytes, message.size());
+      REQUIRE(to.replica.handle_message(to.now, {}, 1, message));
+    }
+    to.replica.flush(to.now);
+  };
+  const auto fetch = [&](const std::string& added_meanwhile) {
+    deliver(here, there);
+    deliver(there, here);
+    there.call(change_users_request({}, one_user("", added_meanwhile)));
+    deliver(here, there);
+    CHECK(there.replica.set().version().covers(here.replica.set().version()));
+    deliver(there, here);
+    deliver(here, there);
+    deliver(there, here);
+    CHECK(there.replica.set().encode() == here.replica.set().encode());
+  };
+  here.become(many_users(600));
+  fetch("first");
+  const size_t whole = std::exchange(bytes, 0);
+  here.call(change_users_request(one_user("", "u7"), {{}, true}));
+  fetch("second");
+  CHECK(there.in_effect.users.size() == 601);
+  CHECK(bytes < whole / 8);
+  CHECK(decode_users(here.replica.set().encode_list({"u8"}))->users.size() < 20);
+  CHECK(encode_users(*decode_users(here.replica.set().encode_list({}))) == encode_users(here.in_effect));
+}
+
+TEST_CASE("users: one change among many, the rights of the others are not rebuilt", "[access]") {
+  LoneReplica log;
+  const AccessRules rules = many_users(600);
+  UserSet users = UserSet::founded(rules, 1);
+  const auto source = AccessSource::open({.file = "", .kept = &users}, "eu-1", log).value();
+  const auto before = source->latest();
+  users.apply({.removed = {{{"u7"}}}}, 1);
+  source->adopt(users);
+  size_t rebuilt = 0;
+  for (const User& user : rules.users) {
+    const Who who = before->sign_in(user.name, user.secrets[0]).value();
+    CHECK(source->latest()->knows(who) == (user.name != "u7"));
+    rebuilt += before->user_of(who) != source->latest()->user_of(who) ? 1 : 0;
+  }
+  CHECK(rebuilt < 20);
+}
+
+TEST_CASE("users: an inviter is removed, its joining machines and their guests lose root", "[access]") {
+  LoneReplica log;
+  const std::string key(40, '1');
+  UserSet users = UserSet::founded(one_user("may = [\"operate\"]\nsecrets = [\"curve:" + key + "\"]"), 1);
+  const auto source = AccessSource::open({.file = "", .kept = &users}, "eu-1", log).value();
+  source->set_roots({}, {{root_of_node("eu-3", "third"), INT64_MAX, "second"},
+                         {root_of_node("eu-2", "second"), INT64_MAX, key}});
+  const Who guest = source->latest()->who_has_node_key("third");
+  CHECK(source->latest()->may(guest, Need::operate));
+  const FactName revoked = GENERATE(FactName{"shop"}, FactName{"shop", FactKind::enabled},
+                                    FactName{"shop", FactKind::may, "operate"});
+  users.apply({.removed = {{revoked}}}, 1);
+  source->adopt(users);
+  CHECK_FALSE(source->latest()->may_invite(key));
+  CHECK_FALSE(source->latest()->may(guest, Need::operate));
+}
+
+TEST_CASE("users: the description of a change, it names patterns and limits", "[access]") {
+  const UserChange change =
+      change_between(one_user("write = ['a\", b*']"), one_user("read = ['c']\nconnections_max = 9"));
+  const std::string text = describe_user_change(change);
+  const auto sees_c = [](BytesView pattern) { return pattern == "c"; };
+  const std::string shown = "user shop: granted read access to \"c\", revoked write access";
+  CHECK(text == shown + " to \"a\\\", b*\", set the limit of connections to 9");
+  CHECK(without_hidden_patterns(text, sees_c) == shown + ", set the limit of connections to 9");
+  CHECK(without_hidden_patterns(text.substr(0, text.find('*')), sees_c) == shown);
+  CHECK(texts_of_user_change(change, 50).at(2) == "user shop: set the limit of connections to 9");
 }
 
 }  // namespace

@@ -9,6 +9,7 @@ from cluster import ATOLL, Cluster, ClusterTest, insist, long_only, main, wait_u
 from http_node import Node
 from limited_users import HTTP_PORT_OFFSET, Users
 from resp_client import Client
+from small_disk import SmallDisk
 
 
 def texts(events):
@@ -125,6 +126,29 @@ class Faults(ClusterTest):
     def flush(self, node):
         with Client(self.cluster.port(node)) as client:
             insist(client, "FLUSHALL")
+
+    def test_a_changed_setting_is_named(self):
+        with Cluster(regions="eu", nodes=1, partitions=1) as self.cluster:
+            shown = self.cluster.run("topology", "show", "-t", self.cluster.topology).stdout
+            edited = Path(self.cluster.root, "new.toml")
+            edited.write_text(shown.replace("[defaults]", "[defaults]\nfeed_hours = 24"))
+            self.cluster.run("topology", "apply", "-t", self.cluster.topology, str(edited))
+            self.assertIn("changed feed_hours from 0 to 24 (revision 1)", texts(self.at("eu-1", "topology")))
+
+    def test_events_that_a_full_disk_has_lost_leave_a_gap(self):
+        with Cluster(regions="eu", nodes=1, partitions=1) as self.cluster:
+            self.cluster.kill("eu-1")
+            with SmallDisk(self.cluster.node_dir("eu-1")) as disk:
+                self.cluster.start("eu-1")
+                disk.fill()
+                self.cluster.atoll("redis", "FLUSHALL", check=False)
+                wait_until("the write fails", lambda: "events cannot be stored" in Path(disk.at, "log.txt").read_text())
+                self.cluster.kill("eu-1")
+                disk.make_room()
+                self.cluster.start("eu-1")
+                self.assertRegex(str(self.at("eu-1", "automatic")), "eu-1 could not store its events")
+                self.assertGreater(len(self.at("eu-1", "start")), 1)
+                self.cluster.kill("eu-1")
 
     def test_a_failover_is_one_event_and_events_outlive_their_node(self):
         with Cluster(regions="eu", partitions=8, whole="none") as self.cluster:

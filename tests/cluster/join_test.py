@@ -118,8 +118,49 @@ class Joins(JoinTest):
         self.assertIn("eu-2", self.done(self.atoll("topology", "show", "-t", "topology.toml")))
         self.refused(self.atoll("topology", "check", "topology.toml"), "topology.toml")
 
+    def test_the_tokens_of_a_removed_user_end(self) -> None:
+        first, second = self.machine("eu-1"), self.machine("eu-2")
+        first.install_certificate()
+        for name in ("tls.pem", "tls.key"):
+            shutil.copy(first.etc / name, second.etc)
+        self.found("--users", "--tls", "--partitions", "1")
+        self.done(self.atoll("access", "add", "anna", "--may", "operate", "--read", "hr:*", "--key", "anna.key"))
+        self.done(self.atoll("access", "add", "watcher", "--may", "status", "--key", "watcher.key"))
+        claimed, unused = self.invite("eu-2", "eu-3", "--key", "anna.key")
+        self.invite("eu-4")
+        self.claim_and_stop("eu-2", claimed)
+        self.assertIn("does not name " + address_of("eu-2"), second.commands[-1].err)
+        self.assertNotIn("does not name", first.commands[0].err)
+        removal = self.atoll("access", "remove", "anna", "--as", str(first.data / "eu-1/node.key")).finish()
+        self.assertIn("The join token of eu-3 has ended", removal.err)
+        self.done(self.atoll("access", "add", "anna", "--may", "operate"))
+        self.assertEqual(self.states(), {"eu-2": "ended", "eu-3": "ended", "eu-4": "open"})
+        self.refused(self.join("eu-2", claimed), "has ended")
+        self.refused(self.join("eu-3", unused), "has ended")
+        self.assertIn('granted read access to "hr:*"', self.done(self.atoll("events")))
+        self.assertNotIn("hr:", self.done(self.atoll("events", "--key", "watcher.key")))
+
 
 class Faults(JoinTest):
+    def test_the_key_of_a_node_is_replaced_as_the_manual_says(self) -> None:
+        self.found("--users")
+        self.grow("eu-2", "eu-3")
+        machine = self.machine("eu-2")
+        token, = self.invite("eu-4", on="eu-2")
+        machine.kill()
+        key = machine.data / "eu-2/node.key"
+        printed = self.done(self.atoll("topology", "keygen", "--out", f"{key}.new", on="eu-2"))
+        text = self.done(self.atoll("topology", "show"))
+        old, = (node["public_key"] for node in tomllib.loads(text)["node"] if node["name"] == "eu-2")
+        edited = self.folder / "new.toml"
+        edited.write_text(text.replace(old, re.findall(r'[^\s"]{40}', printed)[-1]))
+        self.done(self.atoll("topology", "apply", str(edited)))
+        (machine.etc / "topology.toml").write_text(self.done(self.atoll("topology", "show")))
+        shutil.move(f"{key}.new", key)
+        machine.start_node(machine.node_words)
+        self.await_health("eu-2")
+        self.refused(self.join("eu-4", token), "has ended")
+
     def test_eight_machines_join_at_once(self) -> None:
         self.found("--users")
         self.grow("eu-2", "eu-3", "us-1", "us-2", "us-3", "ap-1", "ap-2", "ap-3")

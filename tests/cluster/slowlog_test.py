@@ -160,6 +160,13 @@ class SlowlogTest(ClusterTest):
         self.assertEqual({(entry["user"], entry["client"][:9]) for entry in entries}, {("ops", "127.0.0.1")})
         self.assertRegex(self.atoll("slowlog").stdout, r"eu-1 .*%.* http +set web\n")
 
+    def test_backups_stay_out_and_direction_marks_are_escaped(self):
+        self.clients[0].call("SET", "cart:\u202e17", "plums")
+        self.assertEqual(self.atoll("backup", "--to", self.cluster.root + "/back\u202eups").returncode, 0)
+        self.assertEqual([(entry["command"], entry["key"]) for entry in self.entries()],
+                         [("set", r"cart:\xe2\x80\xae17")])
+        self.assertNotIn("\u202e", self.atoll("events").stdout)
+
     def test_a_reader_sees_no_values_and_only_readable_keys(self):
         for words in (["SET", b"shop:\xff\x1b", "secret"], ["SET", "secret", 1], ["GET", "k" * 129],
                       ["PUBLISH", "shop:secret", "secret"], ["EVAL", "return 'secret'", 0, "shop:secret"]):

@@ -96,6 +96,7 @@ class JoinStory {
     std::vector<DrawnKeyPair> holders;
     std::string claimant;  // An agreed revision has had the claim of this key.
     bool is_revoked = false, has_ended = false;
+    bool has_lost_region = false;  // A later invitation may then drop this invitation.
   };
 
   Duration up_to_ms(uint64_t most) { return Duration::millis(static_cast<int64_t>(dice_.below(most))); }
@@ -180,7 +181,7 @@ class JoinStory {
   void present(Token& token, const DrawnKeyPair& holder) {
     if (token.has_ended) return;
     const bool has_expired = true_ms() >= token.invitation.expires_ms;
-    token.has_ended = token.is_revoked || has_expired || !can_join(token.machine);
+    token.has_ended = token.is_revoked || token.has_lost_region || has_expired || !can_join(token.machine);
     const Bytes request =
         sign(region::JoinRequest{holder.public_key, true, "challenge"}, token.secret, cluster_.public_key);
     world_.request(draw_machine_of(world_, any_region(), dice_), {.op = region::Op::join, .value = request},
@@ -233,9 +234,12 @@ class JoinStory {
 
   void judge_invitation(Token& token) {
     const topology::Invitation* agreed = find_invitation(world_.revision(), token.invitation.token_key);
+    if (agreed == nullptr && token.has_lost_region) return;
     if (token.is_revoked != (agreed == nullptr))
       fail(token, token.is_revoked ? "is back after its revocation" : "has lost its invitation");
     if (agreed == nullptr) return;
+    if (std::exchange(token.has_lost_region, agreed->expires_ms == 0) && !token.has_lost_region)
+      fail(token, "is back after the removal of its region");
     if (!token.claimant.empty() && token.claimant != agreed->node_key)
       fail(token, "has changed its claimant");
     token.claimant = agreed->node_key;

@@ -54,6 +54,7 @@ void add_to_region(Region& region, const Invitation& invitation) {
 
 InvitationState state_of(const Revision& now, const Invitation& invitation, uint64_t wall_ms) {
   if (is_number_taken(now, invitation.number)) return InvitationState::used;
+  if (invitation.expires_ms == 0) return InvitationState::ended;
   if (wall_ms >= invitation.expires_ms) return InvitationState::expired;
   return invitation.node_key.empty() ? InvitationState::open : InvitationState::claimed;
 }
@@ -109,6 +110,38 @@ Result<Revision> revision_without_invitations(const Revision& now, const std::ve
   return next;
 }
 
+void end_invitations_of_removed(const Revision& before, Revision& next) {
+  if (next.invitations.empty()) return;
+  const Topology after = next.target();
+  for (Invitation& one : next.invitations) {
+    const auto lists_region = [&](const Topology& file) { return file.find_region(one.region) != nullptr; };
+    const auto lists_inviter = [&](const Topology& file) {
+      return !one.inviter.empty() && std::ranges::count(file.nodes, one.inviter, &Node::public_key) > 0;
+    };
+    if (is_number_taken(next, one.number)) continue;
+    if ((lists_region(before.file) && !lists_region(after)) ||
+        (lists_inviter(before.file) && !lists_inviter(after)))
+      one.expires_ms = 0;
+  }
+}
+
+std::vector<std::string> newly_ended_invitations(const Revision& before, const Revision& next) {
+  std::vector<std::string> names;
+  for (const Invitation& one : next.invitations)
+    if (const Invitation* old = find_invitation(before, one.token_key);
+        old != nullptr && old->expires_ms != 0 && one.expires_ms == 0)
+      names.push_back(one.name);
+  return names;
+}
+
+bool drops_inviters(const Revision& now, const Revision& next, uint64_t wall_ms) {
+  return next.number == now.number + 1 && std::ranges::any_of(next.invitations, [&](const Invitation& one) {
+           const Invitation* old = find_invitation(now, one.token_key);
+           return old != nullptr && !old->inviter.empty() && one.inviter.empty() &&
+                  is_pending(state_of(next, one, wall_ms));
+         });
+}
+
 Result<InvitationState> check_token(const Revision& now, std::string_view token_key,
                                     std::string_view node_key, uint64_t wall_ms) {
   const Invitation* invitation = find_invitation(now, token_key);
@@ -128,6 +161,9 @@ Result<InvitationState> check_token(const Revision& now, std::string_view token_
                                  " has taken its place. Each machine needs its own token from `atoll node "
                                  "invite`"};
   }
+  if (state == InvitationState::ended)
+    return {Errc::forbidden, "the token has ended, because region " + invitation->region +
+                                 " or the key of the inviting node was removed. " + invite};
   if (state == InvitationState::expired) return {Errc::forbidden, "the token has expired. " + invite};
   if (state == InvitationState::claimed && invitation->node_key != node_key)
     return {Errc::forbidden, "the token has been used by another machine, which has begun to join as " +

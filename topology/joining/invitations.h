@@ -17,7 +17,10 @@ namespace atolldb::topology {
 
 inline constexpr size_t kInvitationsMax = 256;
 
-enum class InvitationState : uint8_t { open, claimed, used, expired };
+enum class InvitationState : uint8_t { open, claimed, used, expired, ended };
+constexpr bool is_pending(InvitationState state) {
+  return state == InvitationState::open || state == InvitationState::claimed;
+}
 InvitationState state_of(const Revision& now, const Invitation& invitation, uint64_t wall_ms);
 
 // Returns nullptr if no invitation has this token.
@@ -31,8 +34,16 @@ Result<Revision> revision_with_invitations(const Revision& now, std::vector<Invi
                                            uint64_t wall_ms);
 Result<Revision> revision_without_invitations(const Revision& now, const std::vector<std::string>& names);
 
+// Ends the unused invitations into a region that `next` removes, and those made with a node key that it
+// removes.
+void end_invitations_of_removed(const Revision& before, Revision& next);
+// Returns the names of the invitations that have ended since `before`.
+std::vector<std::string> newly_ended_invitations(const Revision& before, const Revision& next);
+// Returns whether `next` lacks the inviter of a pending invitation, as the proposals of older programs do.
+bool drops_inviters(const Revision& now, const Revision& next, uint64_t wall_ms);
+
 // Checks that the token admits the machine with `node_key`, and returns the state of the invitation. The
-// state is `used` only if that machine is a member, and is never `expired`.
+// state is `used` only if that machine is a member, and is never `expired` or `ended`.
 Result<InvitationState> check_token(const Revision& now, std::string_view token_key,
                                     std::string_view node_key, uint64_t wall_ms);
 // Requires: check_token() has returned `open`.

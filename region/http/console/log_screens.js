@@ -21,8 +21,14 @@ async function pollEvents() {
   eventsTimer = setTimeout(pollEvents, EVENTS_POLL_MS);
 }
 
+/**
+ * The nodes have escaped the text, but older versions let direction marks pass.
+ * @param {string} text
+ */
+const logText = (text) => text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (found) => escaped(found, true));
+
 /** @param {string | null} user @param {string | null} from @returns {Child} */
-const clientView = (user, from) => [user && h("bdi", null, user), from && h("p.small.muted", null, from)];
+const clientView = (user, from) => [user && h("bdi", null, logText(user)), from && h("p.small.muted", null, from)];
 
 /** @param {AuditEvent} event @returns {Child[]} */
 const eventCells = (event) => [
@@ -30,7 +36,7 @@ const eventCells = (event) => [
   badge(event.kind, event.kind === "failover" || event.kind === "flush" ? "warning" : "note"),
   event.node,
   clientView(event.user, event.address),
-  [h("bdi", null, event.text), event.key && [": ", escapedNameView(event.key, "key")]],
+  [h("bdi", null, logText(event.text)), event.key && [": ", escapedNameView(logText(event.key), "key")]],
 ];
 
 /** @returns {Child} */
@@ -99,7 +105,7 @@ function slowCells(entry) {
     clientView(entry.user, entry.client),
     [
       entry.command.toUpperCase() + " ",
-      entry.key !== null && escapedNameView(entry.key, "key"),
+      entry.key !== null && escapedNameView(logText(entry.key), "key"),
       entry.key_hidden && h("em.muted", null, "a key that you may not read"),
       entry.database > 0 && [" ", badge(`database ${entry.database}`)],
     ],

@@ -1,6 +1,7 @@
 #include "region/io/config/stored_trail.h"
 
 #include <pthread.h>
+#include <unistd.h>
 
 #include <chrono>
 #include <cstdio>
@@ -9,10 +10,13 @@
 #include "region/io/config/kept_topology.h"
 #include "region/io/log/log_line.h"
 #include "region/io/os/clock.h"
+#include "region/io/security/access_rules.h"
 
 namespace atolldb::region {
 
 namespace {
+constexpr const char* kIncompleteEvents = "/events.incomplete";
+
 // The line leaves the key out, because the readers of a log need not have the right to read keys.
 std::string log_line_of(const audit::Event& event) {
   std::string line = "audit node=" + event.node + " kind=" + name_of(event.kind);
@@ -40,12 +44,19 @@ StoredTrail::StoredTrail(std::string data_directory, const std::string& node, co
 }
 
 void StoredTrail::read() {
-  const std::string path = directory_ + "/events";
+  const bool has_gap = ::access((directory_ + "/events").c_str(), F_OK) != 0;
+  const std::string path = directory_ + (has_gap ? kIncompleteEvents : "/events");
   const auto body = read_whole(path, "the other nodes send their copies");
   if (body && !*body) return;
   const auto page = body ? audit::decode_page(**body) : Result<audit::Page>(body.error());
   if (page) {
     for (const audit::Event& event : page->events) trail_.merge(event);
+    const uint64_t latest_ms = page->events.empty() ? 0 : page->events.back().time_ms;
+    if (has_gap)
+      trail_.record(audit::Kind::automatic, {},
+                    node_ + " could not store its events, so events between " +
+                        utc_text(static_cast<int64_t>(latest_ms / 1000)) +
+                        " and this start may be missing; see its log");
     return;
   }
   (void)std::rename(path.c_str(), (path + ".damaged").c_str());
@@ -72,6 +83,9 @@ void StoredTrail::write_until(const std::stop_token& stop) {
 void StoredTrail::write(const audit::EventSet& events) {
   const Status written = write_whole(directory_, directory_ + "/events", encode_page(events.find({})));
   if (!written) (void)std::remove((directory_ + "/events.new").c_str());
+  const std::string incomplete = directory_ + kIncompleteEvents;
+  (void)(written ? std::remove(incomplete.c_str())
+                 : std::rename((directory_ + "/events").c_str(), incomplete.c_str()));
   if (!std::exchange(has_failed_, !written) && !written)
     log_.write(LogLevel::warn,
                "events cannot be stored node=" + node_ + log_field("reason", written.error().message));

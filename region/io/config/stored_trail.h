@@ -2,6 +2,8 @@
 // Owns a node's audit trail, writes its events to the log, and keeps them in the file `events` of the data
 // directory. A thread with its own copy of the events replaces the file, so the event loop neither encodes
 // the trail nor waits for the disk. After a failed write, the thread tries again every second.
+// Meanwhile the file is named `events.incomplete`, which takes no disk space and tells the next start of the
+// gap.
 
 #include <condition_variable>
 #include <mutex>

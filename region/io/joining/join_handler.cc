@@ -21,13 +21,18 @@ Result<Bytes> JoinHandler::operator()(BytesView message, const topology::Revisio
             "the token belongs to another cluster, or this node lacks the token.key of its cluster. Use the "
             "address of a node of the cluster that made the token"};
   // Strangers are refused before they cost the check of a signature.
-  if (topology::find_invitation(now, envelope->sender) == nullptr)
-    return topology::check_token(now, envelope->sender, {}, wall_ms).error();
+  const topology::Invitation* invitation = topology::find_invitation(now, envelope->sender);
+  if (invitation == nullptr) return topology::check_token(now, envelope->sender, {}, wall_ms).error();
   const auto request = open_join_request(*envelope);
   if (!request) return request.error();
   if (!topology::is_public_key(request->node_key)) return malformed;
   const auto state = topology::check_token(now, envelope->sender, request->node_key, wall_ms);
   if (!state) return state.error();
+  if (is_pending(*state) && !may_invite(invitation->inviter))
+    return {Errc::forbidden,
+            "the token has ended, because the credential that made it may no longer operate the cluster. "
+            "Make a new token with `atoll node invite " +
+                invitation->name + "`"};
 
   JoinReply reply{request->challenge, now, settings(), {}, {}};
   if (request->claims && *state == topology::InvitationState::open)

@@ -13,6 +13,7 @@ struct JoinHandler {
   std::string cluster_public_key, cluster_secret_key;  // These are empty if the node has no token.key.
   std::function<SharedSettings()> settings;
   std::function<Result<SharedSecrets>()> secrets;
+  std::function<bool(BytesView inviter)> may_invite = [](BytesView) { return true; };
 
   // Implements node::AnswerJoin.
   Result<Bytes> operator()(BytesView message, const topology::Revision& now, uint64_t wall_ms,

@@ -50,7 +50,8 @@ bool take_field(std::string_view& rest, std::pair<std::string, std::string>& fie
 
 std::string log_field(std::string_view key, std::string_view value) {
   std::string text = " " + std::string(key) + "=";
-  if (!value.empty() && value.find_first_of(" \"\\\n=") == std::string_view::npos && !has_control(value))
+  if (!value.empty() && value.find_first_of(" \"\\\n=") == std::string_view::npos &&
+      !has_character(value, alters_display))
     return text + std::string(value);
   text += '"';
   while (!value.empty()) {
@@ -59,7 +60,7 @@ std::string log_field(std::string_view key, std::string_view value) {
     if (first == '"' || first == '\\') text += '\\';
     if (first == '\n')
       text += "\\n";
-    else if (is_control(value, length))
+    else if (alters_display(value, length))
       for (const char byte : value.substr(0, length)) append_escape(text, byte);
     else
       text += value.substr(0, length);

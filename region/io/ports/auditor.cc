@@ -8,6 +8,7 @@
 #include "region/request/request_codec.h"
 #include "region/resp/dispatch/command.h"
 #include "region/users/user_set.h"
+#include "topology/wording.h"
 
 namespace atolldb::region {
 
@@ -15,6 +16,8 @@ namespace {
 // A run of bulk requests ends after a pause. A run that goes on is recorded again from time to time.
 constexpr Duration kRunPause = Duration::seconds(60), kRunRecordedEvery = Duration::seconds(3600);
 constexpr size_t kRunsMax = 1024;
+constexpr size_t kEventsOfChangeMax = 50;
+constexpr std::string_view kUnknownOutcome = " (the outcome is unknown)";
 
 // Returns the right that it takes to do what the report says.
 std::optional<Need> need_of_report(const audit::Report& report) {
@@ -53,19 +56,26 @@ bool may_resolve_conflict(const Request& write) {
   return write.op == Op::set_context && (resolves_conflict(write) || write.expiry.kind == Expiry::Kind::keep);
 }
 
-// Returns an empty string for a request that changes nothing.
-std::string describe_user_request(const Request& request) {
-  if (request.op == Op::export_users) return "exported the users";
-  if (request.value.size() > 2 * UserSet::kBytesMax) return "";
+// Returns the texts of the request's events. A request that changes nothing has none.
+std::vector<std::string> describe_user_request(const Request& request) {
+  if (request.op == Op::export_users) return {"exported the users"};
+  if (request.value.size() > 2 * UserSet::kBytesMax) return {};
   if (request.op == Op::change_users) {
     const auto change = decode_user_change(request.value);
-    return change ? describe_user_change(*change) : "";
+    if (!change) return {};
+    auto texts = texts_of_user_change(*change, audit::Trail::kTextBytesMax - kUnknownOutcome.size());
+    if (const size_t count = texts.size(); count > kEventsOfChangeMax) {
+      texts.resize(kEventsOfChangeMax);
+      texts.push_back("made further changes of users, which would fill " +
+                      counted(count - kEventsOfChangeMax, "event"));
+    }
+    return texts;
   }
   const auto merged = UserSet::decode(request.value);
-  if (!merged) return "";
+  if (!merged) return {};
   std::string names;
   for (const User& user : merged->rules().users) names += (names.empty() ? ": " : ", ") + user.name;
-  return "imported users" + names;
+  return {"imported users" + names};
 }
 
 // Ports that know their client's TCP port write HOST:PORT or [HOST]:PORT.
@@ -78,7 +88,10 @@ void hide_keys_of_events(const Access& access, Who who, Response& response) {
   if (response.outcome != Outcome::done) return;
   auto page = audit::decode_page(std::exchange(response.value, {}));
   if (!page) return;
+  const auto may_read = [&](BytesView pattern) { return access.may(who, Need::read, pattern); };
   for (audit::Event& event : page->events) {
+    if (event.kind == audit::Kind::users && !access.may(who, Need::backup_users))
+      event.text = without_hidden_patterns(event.text, may_read);
     if (access.may(who, event.is_key_cut ? Need::prefix_read : Need::read, event.key)) continue;
     event.key.clear();
     event.is_key_cut = false;
@@ -143,7 +156,7 @@ Status Auditor::begin(Instant now, const Access& access, const ClientServer::Acc
     case Op::change_users:
     case Op::merge_users:
     case Op::export_users:
-      if (std::string text = describe_user_request(request); !text.empty())
+      for (std::string& text : describe_user_request(request))
         record_if_done(accepted.client, {.kind = audit::Kind::users, .actor = actor, .text = std::move(text)},
                        request.op == Op::export_users);
       break;
@@ -227,7 +240,7 @@ void Auditor::answered(const Access& access, const node::ClientId& to, Response&
   if (!found || response.outcome == Outcome::rejected) return;
   for (Pending& pending : found.mapped()) {
     if (response.outcome == Outcome::unknown)
-      pending.event.text += " (the outcome is unknown)";
+      pending.event.text += kUnknownOutcome;
     else if (pending.needs_count && response.number == 0)
       continue;
     trail_.record(std::move(pending.event));

@@ -18,6 +18,7 @@ constexpr size_t kMergedEntriesMax = 1'024;  // Their JSON is written in one ite
 // The operator's requests stay out of the log, and so do writes that wait for other regions on purpose.
 bool belongs_in_slow_log(const Request& request) {
   const OpInfo& info = info_of(request.op);
+  if (http::is_bulk_transfer(info)) return false;
   return info.effect == OpEffect::read || (info.effect == OpEffect::write && request.regions <= 1) ||
          info.site == OpSite::broker;
 }

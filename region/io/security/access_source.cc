@@ -15,21 +15,6 @@
 namespace atolldb::region {
 namespace {
 
-// Root could also connect without its key, so root has the keys and channels of unauthenticated clients.
-void add_roots(const std::vector<User>& roots, std::vector<User>& users) {
-  const auto found = std::ranges::find_if(users, [](const User& user) {
-    return !user.disabled && std::ranges::count(user.secrets, kNoSecret) > 0;
-  });
-  const User anonymous = found != users.end() ? *found : User();
-  for (const User& root : roots) {
-    User& added = users.emplace_back(root);
-    added.write = anonymous.write;
-    added.read = anonymous.read;
-    added.channels = anonymous.channels;
-    added.regions = anonymous.regions;
-  }
-}
-
 // Comments do not count, because `atoll access adopt` adds one to the file.
 std::string digest_of_users_in(const std::string& text) {
   const auto rules = parse_access(text, "");
@@ -59,12 +44,17 @@ void AccessSource::start_watch() {
 
 void AccessSource::adopt(const UserSet& users) {
   const std::lock_guard lock(mutex_);
-  if (std::exchange(source_, UsersSource::cluster) == UsersSource::file) file_fault_.clear();
-  rules_ = users.rules();
+  const UsersSource earlier = std::exchange(source_, UsersSource::cluster);
+  if (earlier == UsersSource::file) file_fault_.clear();
+  const UserSet before = std::exchange(set_, users);
   digest_ = users.digest();
+  // A key that several users share concerns users who have not changed, so all users are then rebuilt.
+  if (earlier == UsersSource::cluster && key_fault_.empty())
+    replace_users(*latest_, before.rules_unlike(set_).users, set_.rules_unlike(before).users,
+                  std::time(nullptr));
+  if (earlier != UsersSource::cluster || !key_fault_.empty()) publish(std::time(nullptr));
   log_.write(LogLevel::info, "the cluster's users are in effect node=" + node_ + " access=" + digest_ +
-                                 " users=" + std::to_string(rules_.users.size()));
-  publish(std::time(nullptr));
+                                 " users=" + std::to_string(user_count_));
   start_watch();
 }
 
@@ -74,11 +64,11 @@ void AccessSource::confirm_file() {
   publish(std::time(nullptr));
 }
 
-void AccessSource::set_roots(std::vector<User> roots, std::map<std::string, int64_t> expiries_s) {
+void AccessSource::set_roots(std::vector<User> roots, std::vector<JoiningRoot> joining) {
   const std::lock_guard lock(mutex_);
   roots_ = std::move(roots);
-  root_expiries_s_ = std::move(expiries_s);
-  if (source_ != UsersSource::none) publish(std::time(nullptr));
+  joining_ = std::move(joining);
+  if (source_ != UsersSource::none) add_roots(std::time(nullptr));
 }
 
 std::shared_ptr<const Access> AccessSource::take_news() {
@@ -100,7 +90,7 @@ UsersSource AccessSource::source() {
 
 AccessRules AccessSource::rules() {
   const std::lock_guard lock(mutex_);
-  return rules_;
+  return source_ == UsersSource::cluster ? set_.rules() : rules_;
 }
 
 std::string AccessSource::fault() {
@@ -144,16 +134,14 @@ Status AccessSource::read(bool is_first) {
 
 // Drops the certificates that have expired, and the keys that concurrent changes have given to several users.
 void AccessSource::keep_usable_secrets(std::vector<User>& users, int64_t now_s) {
-  std::map<std::string, std::set<std::string>, std::less<>> owners;
   for (const User& user : users)
     for (const std::string& secret : user.secrets)
-      if (identifies_user(secret)) owners[std::string(without_expiry(secret))].insert(user.name);
-  next_expiry_s_ = INT64_MAX;
-  key_fault_.clear();
+      if (identifies_user(secret)) owners_[std::string(without_expiry(secret))].insert(user.name);
   for (User& user : users)
     for (const std::string& secret : std::exchange(user.secrets, {})) {
       const int64_t expiry_s = expiry_of(secret);
-      if (const auto of = owners.find(without_expiry(secret)); of != owners.end() && of->second.size() > 1) {
+      if (const auto of = owners_.find(without_expiry(secret));
+          of != owners_.end() && of->second.size() > 1) {
         key_fault_ = "the users " + printable(*of->second.begin()) + " and " +
                      printable(*of->second.rbegin()) +
                      " have the same key or certificate, so it authenticates neither: remove it from one of "
@@ -172,23 +160,58 @@ void AccessSource::keep_usable_secrets(std::vector<User>& users, int64_t now_s) 
 }
 
 void AccessSource::publish(int64_t now_s) {
-  std::vector<User> users = rules_.users;
   published_s_ = now_s;
-  keep_usable_secrets(users, now_s);
+  next_expiry_s_ = INT64_MAX;
+  user_count_ = 0;
+  key_fault_.clear();
+  owners_.clear();
+  replace_users(Access(), {}, source_ == UsersSource::cluster ? set_.rules().users : rules_.users, now_s);
+}
+
+void AccessSource::replace_users(const Access& before, const std::vector<User>& dropped,
+                                 std::vector<User> added, int64_t now_s) {
+  std::set<std::string_view> names;
+  for (const User& user : dropped) {
+    names.insert(user.name);
+    for (const std::string& secret : user.secrets) owners_.erase(std::string(without_expiry(secret)));
+  }
+  user_count_ = user_count_ + added.size() - dropped.size();
+  keep_usable_secrets(added, now_s);
   // Keys stay, so that operators can learn why the engine refuses their requests.
   if (is_file_unconfirmed_ && source_ == UsersSource::file)
-    for (User& user : users)
+    for (User& user : added)
       std::erase_if(user.secrets,
                     [](const auto& one) { return one != kNoSecret && !one.starts_with(kCurveSecret); });
-  allowances_.assign(users);
+  allowances_.assign(added);
+  const bool far_plain = source_ == UsersSource::cluster ? set_.takes_far_plain() : rules_.far_plain;
+  latest_ = std::make_shared<Access>(before, names, std::move(added), far_plain, digest_, numbers_);
+  add_roots(now_s);
+}
+
+// Root could also connect without its key, so root has the keys and channels of unauthenticated clients.
+// A joining machine may have invited a further machine, so the machines are added in rounds.
+void AccessSource::add_roots(int64_t now_s) {
+  const User* found = latest_->user_of({});
+  const User anonymous = found != nullptr ? *found : User();
   std::vector<User> roots = roots_;
-  for (const auto& expiry : root_expiries_s_)
-    if (now_s >= expiry.second)
-      std::erase_if(roots, [&](const User& root) { return root.secrets.front() == expiry.first; });
-    else
-      next_expiry_s_ = std::min(next_expiry_s_, expiry.second);
-  add_roots(roots, users);
-  latest_ = std::make_shared<Access>(std::move(users), rules_.far_plain, digest_, numbers_);
+  std::vector<JoiningRoot> waiting = joining_;
+  const auto admit = [&](const JoiningRoot& one) {
+    if (now_s >= one.expiry_s || !latest_->may_invite(one.inviter)) return false;
+    next_expiry_s_ = std::min(next_expiry_s_, one.expiry_s);
+    roots.push_back(one.user);
+    return true;
+  };
+  do {
+    for (User& root : roots) {
+      root.write = anonymous.write;
+      root.read = anonymous.read;
+      root.channels = anonymous.channels;
+      root.regions = anonymous.regions;
+    }
+    latest_ = std::make_shared<Access>(*latest_, std::set<std::string_view>(), std::vector(roots),
+                                       latest_->takes_far_plain(), digest_, numbers_);
+  } while (std::erase_if(waiting, admit) > 0);
+  published_s_ = std::max(published_s_, now_s);
   has_news_ = true;
 }
 

@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 
 #include "crdt/base/log.h"
@@ -33,6 +34,13 @@ struct AccessOptions {
   bool is_file_unconfirmed = false;  // The file's passwords count only after confirm_file().
 };
 
+// A machine that has claimed an invitation is root until the expiry time, while its inviter may invite.
+struct JoiningRoot {
+  User user;
+  int64_t expiry_s = 0;
+  std::string inviter;
+};
+
 class AccessSource {
  public:
   // Errc::io, Errc::invalid: the node needs the file, and cannot use it.
@@ -41,8 +49,8 @@ class AccessSource {
 
   void adopt(const UserSet& users);
   void confirm_file();
-  // These users come from root_of_node(). They exist unless the node is open, or their secret has expired.
-  void set_roots(std::vector<User> roots, std::map<std::string, int64_t> expiries_s = {});
+  // These users come from root_of_node(). They exist unless the node is open.
+  void set_roots(std::vector<User> roots, std::vector<JoiningRoot> joining = {});
 
   // Returns the rights once at first and once after each change, and otherwise nullptr.
   std::shared_ptr<const Access> take_news();
@@ -70,6 +78,9 @@ class AccessSource {
   void start_watch();
   void keep_usable_secrets(std::vector<User>& users, int64_t now_s);
   void publish(int64_t now_s);
+  void replace_users(const Access& before, const std::vector<User>& dropped, std::vector<User> added,
+                     int64_t now_s);
+  void add_roots(int64_t now_s);
 
   const std::string path_, node_;
   const std::function<std::string(const std::string&)> pin_file_;
@@ -85,9 +96,13 @@ class AccessSource {
   bool is_file_unconfirmed_;
   SecretNumbers numbers_;
   UserAllowances allowances_;
-  AccessRules rules_;
+  AccessRules rules_;  // These are the users of the file.
+  UserSet set_;
+  size_t user_count_ = 0;
   std::vector<User> roots_;
-  std::map<std::string, int64_t> root_expiries_s_;
+  std::vector<JoiningRoot> joining_;
+  std::map<std::string, std::set<std::string>, std::less<>>
+      owners_;  // These users have a key or certificate.
   std::string digest_, file_digest_, file_fault_, key_fault_;
   int64_t published_s_ = 0, next_expiry_s_ = INT64_MAX;
   bool is_watching_ = false;

@@ -3,6 +3,7 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509.h>
+#include <openssl/x509v3.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -120,6 +121,11 @@ std::optional<Validity> validity_of(const X509* certificate) {
   const auto ends_s = seconds_since_1970(X509_get0_notAfter(certificate));
   if (!begins_s || !ends_s) return std::nullopt;
   return Validity{*begins_s, *ends_s};
+}
+
+bool names_host(X509* certificate, const std::string& host) {
+  return X509_check_ip_asc(certificate, host.c_str(), 0) == 1 ||
+         X509_check_host(certificate, host.data(), host.size(), 0, nullptr) == 1;
 }
 
 Bytes public_key_der(const X509* certificate) {

@@ -41,6 +41,9 @@ Result<std::shared_ptr<EVP_PKEY>> parse_private_key(const PemFile& file);
 
 // Returns nothing if one of the certificate's dates is malformed.
 std::optional<Validity> validity_of(const X509* certificate);
+// Returns whether a client that connects to this host name or IP address accepts the names in the
+// certificate.
+bool names_host(X509* certificate, const std::string& host);
 // The certificate's public key in DER; empty if OpenSSL cannot encode it.
 Bytes public_key_der(const X509* certificate);
 

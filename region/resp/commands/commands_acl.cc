@@ -145,6 +145,16 @@ std::string delete_acl_users(const Conversation& c, region::AccessRules& rules) 
   return "";
 }
 
+// Returns the users that the subcommand needs. An empty list stands for all users.
+std::vector<Bytes> users_named_by(const Conversation& c, BytesView action) {
+  if (action == "list" || action == "users") return {};
+  if (action == "save") return {Bytes()};
+  if (action != "deluser") return {Bytes(c.words[2])};
+  std::vector<Bytes> names;
+  for (const BytesView name : c.words.from(2)) names.emplace_back(name);
+  return names;
+}
+
 // ACL SAVE makes an empty change, whose reply says that the present users are durable.
 Routine manage_users(Conversation& c, const Node& node) {
   const Bytes action = lower(c.words[1]);
@@ -152,6 +162,7 @@ Routine manage_users(Conversation& c, const Node& node) {
     co_return c.reply.error("NOPERM this user has no permissions to run the 'acl|" + action +
                             "' command, which needs the permission 'users'");
   Request request = request_of(Op::users, {});
+  request.args = users_named_by(c, action);
   const Response read = co_await c.ask(std::move(request));
   if (c.failed(read)) co_return;
   const auto before = region::decode_users(read.value);

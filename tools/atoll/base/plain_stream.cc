@@ -16,11 +16,14 @@ std::string instead_of(BytesView text, size_t length) {
   const auto first = static_cast<uint8_t>(text[0]);
   const bool alone = length == 0 && first >= 0x80 && first < 0xa0;  // C1 where the terminal takes bytes
   length = std::max<size_t>(1, length);
-  if (!alone && (!is_control(text, length) || is_kept(text[0]))) return "";
+  if (!alone && (!alters_display(text, length) || is_kept(text[0]))) return "";
   const bool is_ascii = first < 0x20;
-  char out[8];
-  std::snprintf(out, sizeof out, is_ascii || alone ? "\\x%02x" : "\\u%04x",
-                static_cast<uint8_t>(text[length - 1]));
+  const uint32_t code = code_point_of(text, length);
+  char out[24];
+  if (code > 0xffff)  // JSON needs a surrogate pair.
+    std::snprintf(out, sizeof out, "\\u%04x\\u%04x", 0xd7c0 + (code >> 10), 0xdc00 + (code & 0x3ff));
+  else
+    std::snprintf(out, sizeof out, is_ascii || alone ? "\\x%02x" : "\\u%04x", code);
   return out;
 }
 

@@ -31,7 +31,7 @@ void print_line(std::ostream& out, const std::vector<std::string>& cells,
 void Table::add(std::vector<std::string> cells) {
   cells.resize(columns_.size());
   for (std::string& cell : cells)
-    if (has_control(cell)) cell = printable(cell);
+    if (has_character(cell, alters_display)) cell = printable(cell);
   rows_.push_back(std::move(cells));
 }
 

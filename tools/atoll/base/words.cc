@@ -104,7 +104,7 @@ std::string shell_word(std::string_view bytes) {
            std::string_view("_-./:@%+=,").find(c) != std::string_view::npos;
   };
   if (!bytes.empty() && std::all_of(bytes.begin(), bytes.end(), is_plain)) return std::string(bytes);
-  if (is_utf8(bytes) && !has_control(bytes) && bytes.find('\'') == std::string_view::npos)
+  if (is_utf8(bytes) && !has_character(bytes, alters_display) && bytes.find('\'') == std::string_view::npos)
     return "'" + std::string(bytes) + "'";
   std::string out = "$'";
   for (const char c : bytes) {

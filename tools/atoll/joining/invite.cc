@@ -4,6 +4,7 @@
 #include <functional>
 #include <set>
 
+#include "client/client_key.h"
 #include "region/core/formats/forms.h"
 #include "region/io/joining/join_messages.h"
 #include "region/request/request_revision.h"
@@ -58,11 +59,19 @@ Result<Invitation> invitation_for(const Revision& now, const InviteOptions& opti
   return invitation;
 }
 
-Status check_nodes_know_invitations(const topology::Topology& file) {
+// Returns the inviter that the cluster can record. Fails if the cluster knows no invitations.
+Result<std::string> own_inviter(const topology::Topology& file) {
+  uint32_t format = 0;
   for (const auto& [node, status] : ask_statuses(file, numbers_in(file)))
-    if (status.value("data_format", uint32_t{0}) >= region::format_of(region::Feature::invitations))
-      return ok();
-  if (Status allowed = check_may_see_statuses(file); !allowed) return allowed;
+    format = std::max(format, status.value("data_format", uint32_t{0}));
+  if (format >= region::format_of(region::Feature::inviters)) {
+    if (key_file().empty()) return std::string(topology::kAnonymousInviter);
+    const auto key = client::read_client_key(key_file());
+    if (!key) return key.error();
+    return key->public_key;
+  }
+  if (format >= region::format_of(region::Feature::invitations)) return std::string();
+  if (Status allowed = check_may_see_statuses(file); !allowed) return allowed.error();
   return {Errc::version,
           "nodes can be invited once every node has run the current version: finish the upgrade, or add the "
           "node with a topology file (docs/operations/nodes.md#adding-nodes-with-a-topology-file)"};
@@ -99,7 +108,8 @@ Result<std::vector<Invited>> invite_nodes(const topology::Topology& known, const
   const auto now = ask_revision(known);
   if (!now) return now.error();
   const topology::Topology file = without_empty_places(now->file);
-  if (Status able = check_nodes_know_invitations(file); !able) return able.error();
+  const auto inviter = own_inviter(file);
+  if (!inviter) return inviter.error();
   const auto cluster = credential_for(file, "");
   if (!cluster) return cluster.error();
   std::vector<Invitation> invitations;
@@ -112,6 +122,7 @@ Result<std::vector<Invited>> invite_nodes(const topology::Topology& known, const
     const auto pair = make_key_pair();
     if (!pair) return pair.error();
     invitation->token_key = region::public_key_of_token(pair->secret_key);
+    invitation->inviter = *inviter;
     invitations.push_back(*invitation);
     invited.push_back(
         {*invitation,

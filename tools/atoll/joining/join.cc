@@ -14,6 +14,7 @@
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/joining/join_files.h"
 #include "tools/atoll/joining/token_holder.h"
+#include "tools/atoll/setup/node_settings.h"
 #include "tools/atoll/topology/topology_answers.h"
 #include "topology/format.h"
 #include "topology/joining/invitations.h"
@@ -99,6 +100,7 @@ class Join {
     if (Status described = describe_node(now, *invitation); !described) return described;
     const auto settings = settings_for_join(service_, preview->settings);
     if (!settings) return settings.error();
+    warn_of_foreign_certificate(*settings, files_, node_.resp.host);
     if (Status free = make_room(); !free) return free;
 
     if (Status kept = store_node_key(files_, holder_.node_key.secret_key); !kept) return kept;

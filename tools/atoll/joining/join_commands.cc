@@ -6,6 +6,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
+#include <set>
 
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/table.h"
@@ -37,15 +38,29 @@ nlohmann::ordered_json invitation_json(const topology::Invitation& invitation) {
       {"name", invitation.name}, {"region", invitation.region}, {"expires", time_of(invitation.expires_ms)}};
 }
 
+// Only the nodes know whether an inviter may still operate the cluster.
+std::set<std::string> ask_ended_invitations(const topology::Revision& now) {
+  std::set<std::string> names;
+  const auto has_inviter = [](const topology::Invitation& one) { return !one.inviter.empty(); };
+  if (std::ranges::none_of(now.invitations, has_inviter)) return names;
+  for (const auto& [node, status] : ask_statuses(now.file, numbers_in(now.file)))
+    if (status.value("users_source", "") != "awaited")
+      names.merge(status.value("ended_invitations", std::set<std::string>()));
+  return names;
+}
+
 Status list_invitations(const topology::Topology& known, bool as_json) {
-  constexpr std::array kStates{"open", "joining", "used", "expired"};
+  constexpr std::array kStates{"open", "joining", "used", "expired", "ended"};
   const auto now = ask_revision(known);
   if (!now) return now.error();
+  const std::set<std::string> ended = ask_ended_invitations(*now);
   Table table({{"node"}, {"region"}, {"token"}, {"expires"}});
   auto list = nlohmann::ordered_json::array();
   for (const topology::Invitation& one : now->invitations) {
-    const char* state = kStates.at(static_cast<size_t>(topology::state_of(*now, one, wall_now_ms())));
-    table.add({one.name, one.region, state, time_of(one.expires_ms)});
+    auto found = topology::state_of(*now, one, wall_now_ms());
+    if (is_pending(found) && ended.contains(one.name)) found = topology::InvitationState::ended;
+    const char* state = kStates.at(static_cast<size_t>(found));
+    table.add({one.name, one.region, state, one.expires_ms == 0 ? "-" : time_of(one.expires_ms)});
     list.emplace_back(invitation_json(one))["state"] = state;
   }
   if (as_json)

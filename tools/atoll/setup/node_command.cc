@@ -177,6 +177,7 @@ Result<std::string> first_settings(const InitOptions& options) {
   if (!text) return text;
   const auto settings = check_settings(*text, files);
   if (!settings) return settings.error();
+  if (!options.address.empty()) warn_of_foreign_certificate(*text, files, options.address);
   if (!options.users || settings->cluster_users) return text;
   return {Errc::refused,
           files.settings() + " names a users file: remove its section [access], or leave out --users"};

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <iostream>
 #include <nlohmann/json.hpp>
 
 #include "tools/atoll/base/whole_file.h"
@@ -68,6 +69,17 @@ Result<region::Settings> check_settings(const std::string& text, const NodeFiles
   return {certificate.error().code,
           certificate.error().message + ". Install this machine's TLS certificate as " + tls.certificate +
               " and its key as " + tls.key + ", or pass --tls-certificate and --tls-key"};
+}
+
+void warn_of_foreign_certificate(const std::string& text, const NodeFiles& files, const std::string& host) {
+  const auto settings = region::parse_settings(text, files.settings());
+  if (!settings || settings->tls.certificate.empty()) return;
+  const auto file = region::read_pem(settings->tls.certificate, "certificate");
+  const auto chain = file ? region::parse_chain(*file) : file.error();
+  if (!chain || region::names_host(chain->certificates.front().get(), host)) return;
+  std::cerr << "warning: the certificate " << file->path << " does not name " << host
+            << ", so TLS clients that connect to this address will refuse the node. Unless they use a name "
+               "that the certificate has, install this machine's own certificate.\n";
 }
 
 Status write_settings(const std::string& text, const NodeFiles& files) {

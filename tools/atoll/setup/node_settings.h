@@ -23,5 +23,7 @@ Result<std::string> with_missing_sections(const std::string& own, const std::str
 Result<region::Settings> check_settings(const std::string& text, const NodeFiles& files);
 // Also gives the node's user a certificate and a key that lie beside the settings.
 Status write_settings(const std::string& text, const NodeFiles& files);
+// Warns if the settings name a certificate that is not made out to `host`.
+void warn_of_foreign_certificate(const std::string& text, const NodeFiles& files, const std::string& host);
 
 }  // namespace atolldb::tools

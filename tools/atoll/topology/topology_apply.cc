@@ -13,6 +13,7 @@
 #include "tools/atoll/topology/topology_needs.h"
 #include "tools/atoll/topology/topology_regions.h"
 #include "topology/format.h"
+#include "topology/joining/invitations.h"
 #include "topology/known_nodes.h"
 #include "topology/reverts.h"
 
@@ -386,6 +387,8 @@ class Applying {
 
   void adopt(const Revision& next) {
     const Revision before = std::exchange(now_, next);
+    for (const std::string& name : newly_ended_invitations(before, now_))
+      say("the join token of " + name + " has ended");
     for (const RegionId id : present_regions(before.file))
       if (raw(id) >= now_.file.regions.size()) say("region " + before.file.region(id).name + " is not added");
     for (const topology::Region& region : now_.file.regions)
