@@ -245,6 +245,18 @@ class Remove(Access):
         self.done("add", "shop", "--write", "shop:*")
         self.assertEqual(self.users()["shop"]["write"], ["shop:*"])
 
+    def test_other_grants_of_the_same_right_are_named(self):
+        for number, (removed, kept, named) in enumerate((
+                ("--read hr:*", "--write hr:*", True), ("--read hr:pay", "--read *", True),
+                ("--write hr:*", "--write hr:pay", True), ("--subscribe a*", "--subscribe *", True),
+                ("--may status", "--may operate", True), ("--may backup-users", "--may users", True),
+                ("--write hr:*", "--read hr:*", False), ("--read hr:*", "--read hr", False))):
+            self.done("add", f"u{number}", *removed.split(), *kept.split())
+            out, err = self.done("remove", f"u{number}", *removed.split())
+            self.assertEqual(("no longer" in out, "through " + kept in err.replace("'", "")), (not named, named), err)
+        self.done("add", "default", "--no-secret", "--write", "*")
+        self.assertIn("of the user default", self.done("remove", "shop", "--write", "shop:*")[1])
+
     def test_users_but_not_the_last(self):
         self.assertIn("did you mean \"shop\"", self.refused("remove", "shp"))
         self.assertIn("No user may change the cluster", self.done("remove", "ops")[1])
@@ -310,6 +322,13 @@ class Import(Access):
         self.assertEqual(self.users()["alice"], {"name": "alice", "write": ["shop:*"], "read": [], "may": [],
                                                  "secrets": ["password"], "publish": [], "subscribe": []})
         self.assertIn("has a user \"alice\" already", self.refused("import", "users.acl"))
+
+    def test_the_database_rules_of_valkey(self):
+        for rule in ("db=0,1", "resetdbs"):
+            self.write("users.acl", f"user app on >a ~a {rule} +@all\n")
+            self.assertIn(f'found "{rule}", expected alldbs', self.refused("import", "users.acl"))
+        self.write("users.acl", "user app on >a ~a alldbs +@all\n")
+        self.done("import", "users.acl")
 
     def test_nothing_is_added_when_one_rule_has_no_counterpart(self):
         self.write("users.acl", "user alice on >a ~a +@all\nuser bob on >b ~b +@all -del\n")

@@ -13,6 +13,7 @@
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/prompt.h"
 #include "tools/atoll/base/run.h"
+#include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/first_contact.h"
 #include "topology/names.h"
 #include "topology/wording.h"
@@ -158,6 +159,26 @@ Status remove_rights(UserEdits& access, const AccessOptions& options) {
   return ok();
 }
 
+// Returns a sentence for each removed permission that the user still has, wholly or in part.
+std::vector<std::string> find_remaining_rights(const UserEdits& access, const AccessOptions& options) {
+  const region::User* everybody = access.find(region::kDefaultUser);
+  const bool admits_everybody = everybody != nullptr && everybody->name != options.name &&
+                                !everybody->disabled &&
+                                std::ranges::count(everybody->secrets, region::kNoSecret) > 0;
+  std::vector<std::string> sentences;
+  for (const auto& [key, values] : options.rights())
+    for (const std::string& value : *values) {
+      std::vector<std::string> grants = grants_that_allow(*access.find(options.name), key, value);
+      if (admits_everybody)
+        for (const std::string& grant : grants_that_allow(*everybody, key, value))
+          grants.push_back(grant + " of the user default");
+      if (!grants.empty())
+        sentences.push_back(printable(options.name) + " still has all or part of --" + key + " " +
+                            shell_word(value) + " through " + joined(grants) + ".");
+    }
+  return sentences;
+}
+
 }  // namespace
 
 int run_access_add(const AccessOptions& options, const Globals& globals) {
@@ -207,11 +228,14 @@ int run_access_add(const AccessOptions& options, const Globals& globals) {
 
 int run_access_remove(const AccessOptions& options, const Globals& globals) {
   size_t secrets_left = 0;
+  bool was_operator = false;
+  std::vector<std::string> remaining;
   auto target = AccessTarget::open(options, globals);
   if (!target) return report(options.verb, target.error());
   const Status edited = target->edit([&](UserEdits& access) -> Status {
     const region::User* user = access.find(options.name);
     if (user == nullptr) return no_such_user(access, options.name, "one that `atoll access list` shows");
+    was_operator = user->operate;
     if (options.secret == 0 && !options.has_rights()) {
       if (Status removed = access.remove_user(options.name); !removed) return removed;
       warn_of_users(access.rules(), target->cluster() == nullptr);
@@ -227,17 +251,26 @@ int run_access_remove(const AccessOptions& options, const Globals& globals) {
           !removed)
         return removed;
     if (Status removed = remove_rights(access, options); !removed) return removed;
+    remaining = find_remaining_rights(access, options);
     secrets_left = access.find(options.name)->secrets.size();
     warn_of_users(access.rules(), target->cluster() == nullptr);
     return ok();
   });
   if (!edited) return report(options.verb, edited.error());
-  const std::string name = printable(options.name);
-  if (options.secret == 0)
-    return target->finish(name +
-                          (options.has_rights() ? " no longer has these permissions." : " is removed."));
-  return target->finish(name + " has " + counted(secrets_left, "secret") + " left" +
-                        (secrets_left == 0 ? ", so nobody can authenticate as this user." : "."));
+  if (was_operator && target->cluster() != nullptr)
+    for (const std::string& node : target->cluster()->ask_ended_invitations())
+      std::cerr << "The join token of " << node << " has ended.\n";
+  std::string text = printable(options.name);
+  if (options.secret > 0)
+    text += " has " + counted(secrets_left, "secret") + " left" +
+            (secrets_left == 0 ? ", so nobody can authenticate as this user." : ".");
+  else if (!remaining.empty())
+    text = "These entries of " + text + " are removed.";
+  else
+    text += options.has_rights() ? " no longer has these permissions." : " is removed.";
+  if (remaining.empty()) return target->finish(text);
+  for (const std::string& sentence : remaining) std::cerr << "warning: " << sentence << "\n";
+  return target->finish(text, {{"warnings", remaining}});
 }
 
 int run_access_limit(const AccessOptions& options, const Globals& globals) {

@@ -32,8 +32,6 @@ void add_rights_options(CLI::App& command, AccessOptions& options) {
 
 void add_secret_options(CLI::App& add, AccessOptions& options) {
   add.remove_option(add.get_option("--key"));
-  add.add_option("--as", key_file(), "Authenticate with the secret key in this file, as --key does elsewhere")
-      ->type_name("FILE");
   const std::array kinds{
       add.add_flag("--credential", options.credential,
                    "Print a credential for `atoll context add`, instead of a password"),
@@ -73,6 +71,10 @@ CLI::App* add_access_verb(CLI::App& access, Globals& globals, const std::shared_
   verb.add_option("--region", options->whom.region, "Ask this region (default: the nearest that answers)");
   verb.add_option("--node", options->whom.node, "Ask this node")->excludes("--region");
   if (!takes_both) cluster->excludes(file);
+  verb.add_option("--as", key_file(),
+                  "Authenticate with the secret key in this file, as --key does elsewhere")
+      ->type_name("FILE")
+      ->excludes(verb.get_option("--key"));
   verb.add_flag("--force", options->force,
                 "Skip the checks that the users file is current, and that all nodes have the same users");
   verb.callback([&verb, &globals, options, name, run, file] {

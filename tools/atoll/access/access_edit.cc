@@ -79,7 +79,7 @@ Result<std::string> read_access(const std::string& file) {
   return read_all(file, opened->get());
 }
 
-Status edit_access(const std::string& file, const std::function<Status(AccessText&)>& change) {
+Status edit_access(const std::string& file, const AccessEdit& change) {
   std::error_code error;
   const std::string target = std::filesystem::weakly_canonical(file, error);  // This preserves a symlink.
   const std::string& path = error ? file : target;
@@ -87,12 +87,12 @@ Status edit_access(const std::string& file, const std::function<Status(AccessTex
   if (!locked) return {locked.error().code, file + locked.error().message.substr(path.size())};
   auto text = read_all(file, locked->get());
   if (!text) return text.error();
-  auto access = AccessText::read(*text, file);
-  if (!access) return access.error();
-  if (Status changed = change(*access); !changed) return changed;
+  const auto rules = region::parse_access(*text, file);
+  const auto changed = rules ? change(*text, *rules) : rules.error();
+  if (!changed) return changed.error();
   struct stat like {};
   if (::fstat(locked->get(), &like) != 0) return file_error(file, "read the file", errno);
-  return access->text() == *text ? ok() : write_beside(path, access->text(), like);
+  return *changed == *text ? ok() : write_beside(path, *changed, like);
 }
 
 }  // namespace atolldb::tools

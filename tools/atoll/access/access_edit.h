@@ -12,7 +12,9 @@ namespace atolldb::tools {
 // Errc::io, or Errc::invalid for a file with a mistake.
 Result<std::string> read_access(const std::string& file);
 
+// Gets the text of a users file and its users, and returns the new text.
+using AccessEdit = std::function<Result<std::string>(const std::string&, const region::AccessRules&)>;
 // Mode and owner stay. Two commands at a time take turns. Nothing is written when `change` fails.
-Status edit_access(const std::string& file, const std::function<Status(AccessText&)>& change);
+Status edit_access(const std::string& file, const AccessEdit& change);
 
 }  // namespace atolldb::tools

@@ -113,9 +113,10 @@ Result<region::AccessRules> users_to_adopt(const AccessOptions& options, const C
 
 // The mark lets later commands refuse the file even if they cannot reach the cluster.
 void mark_as_adopted(const AccessOptions& options, const region::AccessRules& adopted) {
-  const Status marked = edit_access(options.file, [&adopted](AccessText& file) {
-    return are_same_users(file.rules(), adopted) ? file.add_comment(kAdoptedMark) : ok();
-  });
+  const Status marked =
+      edit_access(options.file, [&adopted](const std::string& text, const region::AccessRules& rules) {
+        return are_same_users(rules, adopted) ? text_with_comment(text, kAdoptedMark) : text;
+      });
   if (!marked && options.names_file) std::cerr << "warning: " << marked.error().message << "\n";
 }
 

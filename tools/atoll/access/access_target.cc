@@ -121,7 +121,13 @@ Result<AccessTarget> AccessTarget::open_cluster(const AccessOptions& options, co
 std::string AccessTarget::name() const { return users_ ? "cluster " + topology_.cluster : options_->file; }
 
 Status AccessTarget::edit(const std::function<Status(UserEdits&)>& change) {
-  if (!users_) return edit_access(options_->file, change);
+  const auto edit_text = [&](const std::string& text,
+                             const region::AccessRules& rules) -> Result<std::string> {
+    UserEdits of_file(rules);
+    if (Status changed = change(of_file); !changed) return changed.error();
+    return text_with_users(text, options_->file, of_file.rules());
+  };
+  if (!users_) return edit_access(options_->file, edit_text);
   if (Status kept = users_->check_kept(); !kept) return kept;
   UserEdits edits(users_->rules());
   if (Status changed = change(edits); !changed) return changed;

@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <array>
 #include <cstdio>
+#include <map>
 #include <optional>
 #include <utility>
 
 #include "crdt/base/edited_line.h"
+#include "topology/document.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {
@@ -190,16 +192,6 @@ std::vector<std::vector<std::string>> meaning_of(const std::vector<User>& users)
   return out;
 }
 
-std::string list_of(const std::vector<std::string>& values) { return "[" + joined(values, toml_text) + "]"; }
-
-// Strips "FILE:LINE:COLUMN: " from an error, because the position refers to edited text that was never saved.
-std::string without_place(const std::string& message) {
-  const size_t found = message.find(": found ");
-  return found == kEnd ? message : message.substr(found + 2);
-}
-
-}  // namespace
-
 std::string toml_text(std::string_view text) {
   std::string out = "\"";
   for (const char c : text) {
@@ -216,128 +208,144 @@ std::string toml_text(std::string_view text) {
   return out + "\"";
 }
 
-Result<AccessText> AccessText::read(std::string text, std::string file) {
-  auto rules = region::parse_access(text, file);
-  if (!rules) return rules.error();
-  auto document = topology::read_document(text, file);
-  if (!document) return document.error();
-  AccessText out(std::move(*rules), std::move(text), std::move(file));
-  out.document_ = std::move(*document);
-  return out;
+std::string list_of(const std::vector<std::string>& values) { return "[" + joined(values, toml_text) + "]"; }
+
+// Strips "FILE:LINE:COLUMN: " from an error, because the position refers to edited text that was never saved.
+std::string without_place(const std::string& message) {
+  const size_t found = message.find(": found ");
+  return found == kEnd ? message : message.substr(found + 2);
 }
 
-Status AccessText::accept(const std::string& changed, const UserEdits& expected) {
-  if (changed.size() > region::kAccessBytesMax)
-    return {Errc::too_large, file_ + ": the file would have " + std::to_string(changed.size()) +
-                                 " bytes, and nodes read at most " + std::to_string(region::kAccessBytesMax)};
-  auto next = read(changed, file_);
-  if (!next) return {Errc::invalid, without_place(next.error().message)};
-  if (next->rules().far_plain != expected.rules().far_plain ||
-      meaning_of(next->rules().users) != meaning_of(expected.rules().users))
-    return {
-        Errc::invalid,
-        file_ + ": this user is written in a form that this command cannot change: edit the file by hand"};
-  *this = std::move(*next);
-  return ok();
+std::string table_of(const User& user, const std::string& feed) {
+  std::string table = feed + "[[user]]" + feed + "name = " + toml_text(user.name) + feed;
+  for (const std::string_view key : kLists)
+    if (const auto values = values_of(user, key);
+        is_of_channels(key) ? user.channels.has_value() : !values.empty())
+      table += std::string(key) + " = " + list_of(values) + feed;
+  return user.disabled ? table + "disabled = true" + feed : table;
 }
 
-Status AccessText::add_users(const std::vector<User>& users) {
-  const std::string feed = feed_of(text_);
-  std::string added = text_;
-  if (!added.empty() && !added.ends_with('\n')) added += feed;
-  UserEdits expected(rules());
-  if (Status made = expected.add_users(users); !made) return made;
-  for (const User& user : users) {
-    added += feed + "[[user]]" + feed + "name = " + toml_text(user.name) + feed;
-    for (const std::string_view key : kLists)
-      if (const auto values = values_of(user, key);
-          is_of_channels(key) ? user.channels.has_value() : !values.empty())
-        added += std::string(key) + " = " + list_of(values) + feed;
-    if (user.disabled) added += "disabled = true" + feed;
+// Edits one user's table. Each edit moves the later text, so the text is parsed before each edit. If an edit
+// has broken the text, the later edits do nothing, and the caller's final check fails.
+class UserTable {
+ public:
+  UserTable(std::string& text, const User& user) : text_(text), user_(user) {}
+
+  void remove() {
+    if (const Value* table = parse()) text_ = without_table(text_, *table);
   }
-  return accept(added, expected);
-}
 
-Status AccessText::remove_user(const std::string& name) {
-  UserEdits expected(rules());
-  if (Status made = expected.remove_user(name); !made) return made;
-  return accept(without_table(text_, *find_table(document_, name)), expected);
-}
+  void change_to(const User& wanted) {
+    for (const std::string_view key : kLists)
+      if (!is_of_channels(key) || user_.channels)
+        change_list(key, values_of(wanted, key));
+      else if (const Value* table = wanted.channels ? parse() : nullptr)
+        text_ = with_entry(text_, *table, key, list_of(values_of(wanted, key)));
+    for (const region::LimitInfo& info : region::kUserLimits)
+      if (user_.limits[info.limit] != wanted.limits[info.limit])
+        set_number(info.key, wanted.limits[info.limit]);
+    if (user_.regions != wanted.regions) set_number("regions", wanted.regions);
+  }
 
-Status AccessText::name_channels(const std::string& name) {
-  const Value* table = find_table(document_, name);
-  if (table == nullptr) return {Errc::not_found, file_ + ": found no user \"" + name + "\""};
-  region::AccessRules expected = rules();
-  User& user = *std::ranges::find(expected.users, name, &User::name);
-  if (user.channels) return ok();
-  user.channels = user.channel_rights();
-  // Both entries are inserted at the same offset, so "publish" ends up before "subscribe".
-  const std::string with_one = with_entry(text_, *table, "subscribe", list_of(values_of(user, "subscribe")));
-  return accept(with_entry(with_one, *table, "publish", list_of(values_of(user, "publish"))),
-                UserEdits(expected));
-}
+ private:
+  const Value* parse() {
+    auto document = topology::read_document(text_, "");
+    document_ = document ? *std::move(document) : Value();
+    return find_table(document_, user_.name);
+  }
 
-Status AccessText::add_value(const std::string& name, std::string_view key, const std::string& value) {
-  if (is_of_channels(key))
-    if (Status named = name_channels(name); !named) return named;
-  UserEdits expected(rules());
-  if (Status made = expected.add_value(name, key, value); !made) return made;
-  const Value* table = find_table(document_, name);
-  const Value* list = find_value(*table, key);
-  const std::string item = toml_text(value);
-  return accept(
-      list == nullptr ? with_entry(text_, *table, key, "[" + item + "]") : with_item(text_, *list, item),
-      expected);
-}
+  void change_list(std::string_view key, const std::vector<std::string>& wanted) {
+    std::vector<std::string> has = values_of(user_, key);
+    if (has == wanted) return;
+    for (const std::string& value : values_of(user_, key))
+      if (std::ranges::count(has, value) > std::ranges::count(wanted, value)) {
+        has.erase(std::ranges::find(has, value));
+        remove_item(key, value);
+      }
+    for (const std::string& value : wanted)
+      if (std::ranges::count(has, value) == 0) add_item(key, toml_text(value));
+  }
 
-Status AccessText::remove_value(const std::string& name, std::string_view key, const std::string& value) {
-  if (is_of_channels(key))
-    if (Status named = name_channels(name); !named) return named;
-  UserEdits expected(rules());
-  if (Status made = expected.remove_value(name, key, value); !made) return made;
-  const Value& list = *find_value(*find_table(document_, name), key);
-  const auto item = std::ranges::find(list.items, value, &Value::text);  // A bare string has no items.
-  return accept(without_item(text_, list, static_cast<size_t>(item - list.items.begin())), expected);
-}
+  void add_item(std::string_view key, const std::string& item) {
+    const Value* table = parse();
+    if (table == nullptr) return;
+    const Value* list = find_value(*table, key);
+    text_ =
+        list == nullptr ? with_entry(text_, *table, key, "[" + item + "]") : with_item(text_, *list, item);
+  }
 
-Status AccessText::set_limit(const std::string& name, const region::LimitInfo& limit, uint64_t value) {
-  UserEdits expected(rules());
-  if (Status made = expected.set_limit(name, limit, value); !made) return made;
-  if (find(name)->limits[limit.limit] == value) return ok();
-  return set_number(name, limit.key, value, expected);
-}
+  void remove_item(std::string_view key, const std::string& value) {
+    const Value* table = parse();
+    const Value* list = table != nullptr ? find_value(*table, key) : nullptr;
+    if (list == nullptr) return;
+    const auto item = std::ranges::find(list->items, value, &Value::text);  // A bare string has no items.
+    if (item != list->items.end() || list->kind != Value::Kind::array)
+      text_ = without_item(text_, *list, static_cast<size_t>(item - list->items.begin()));
+  }
 
-Status AccessText::set_regions(const std::string& name, uint8_t regions) {
-  UserEdits expected(rules());
-  if (Status made = expected.set_regions(name, regions); !made) return made;
-  const uint8_t value = expected.find(name)->regions;
-  if (find(name)->regions == value) return ok();
-  return set_number(name, "regions", value, expected);
-}
+  // The value 0 removes the entry.
+  void set_number(std::string_view key, uint64_t value) {
+    const Value* table = parse();
+    if (table == nullptr) return;
+    const Value* before = find_value(*table, key);
+    if (before == nullptr) {
+      text_ = with_entry(text_, *table, key, std::to_string(value));
+      return;
+    }
+    const size_t at = offset_of(text_, before->place), line = line_begin(text_, at);
+    if (value == 0)
+      text_.erase(line, next_line(text_, at) - line);
+    else
+      text_.replace(at, end_of_value(text_, at) - at, std::to_string(value));
+  }
 
-Status AccessText::set_far_plain(bool is_allowed) {
-  UserEdits expected(rules());
-  if (Status made = expected.set_far_plain(is_allowed); !made) return made;
+  std::string& text_;
+  const User& user_;
+  Value document_;
+};
+
+// Requires: `text` is a valid users file.
+std::string with_far_plain(std::string text, bool is_allowed) {
+  const auto document = topology::read_document(text, "");
   // The search for the quote makes up for a byte-order mark in the same line.
-  const size_t at = text_.find_first_of("\"'", offset_of(text_, find_value(document_, "plain")->place));
-  std::string changed = text_;
-  return accept(changed.replace(at, end_of_value(text_, at) - at, toml_text(is_allowed ? "any" : "local")),
-                expected);
+  const size_t at = text.find_first_of("\"'", offset_of(text, find_value(*document, "plain")->place));
+  return text.replace(at, end_of_value(text, at) - at, toml_text(is_allowed ? "any" : "local"));
 }
 
-Status AccessText::add_comment(std::string_view line) {
-  return accept(text_ + feed_of(text_) + std::string(line) + feed_of(text_), UserEdits(rules()));
+Status check_meaning(const std::string& text, const std::string& file, const region::AccessRules& wanted) {
+  if (text.size() > region::kAccessBytesMax)
+    return {Errc::too_large, file + ": the file would have " + std::to_string(text.size()) +
+                                 " bytes, and nodes read at most " + std::to_string(region::kAccessBytesMax)};
+  const auto found = region::parse_access(text, file);
+  if (!found) return {Errc::invalid, without_place(found.error().message)};
+  if (found->far_plain == wanted.far_plain && meaning_of(found->users) == meaning_of(wanted.users))
+    return ok();
+  return {Errc::invalid,
+          file + ": this user is written in a form that this command cannot change: edit the file by hand"};
 }
 
-Status AccessText::set_number(const std::string& name, const char* key, uint64_t value,
-                              const UserEdits& expected) {
-  const Value& table = *find_table(document_, name);
-  const Value* before = find_value(table, key);
-  if (before == nullptr) return accept(with_entry(text_, table, key, std::to_string(value)), expected);
-  std::string changed = text_;
-  const size_t at = offset_of(text_, before->place), line = line_begin(text_, at);
-  if (value == 0) return accept(changed.erase(line, next_line(text_, at) - line), expected);
-  return accept(changed.replace(at, end_of_value(text_, at) - at, std::to_string(value)), expected);
+}  // namespace
+
+Result<std::string> text_with_users(const std::string& text, const std::string& file,
+                                    const region::AccessRules& wanted) {
+  const auto before = region::parse_access(text, file);
+  if (!before) return before.error();
+  std::string changed = before->far_plain == wanted.far_plain ? text : with_far_plain(text, wanted.far_plain);
+  std::map<std::string_view, const User*> unmatched;
+  for (const User& user : before->users) unmatched.emplace(user.name, &user);
+  const std::string feed = feed_of(text);
+  for (const User& user : wanted.users)
+    if (const auto old = unmatched.extract(user.name))
+      UserTable(changed, *old.mapped()).change_to(user);
+    else
+      changed += (changed.ends_with('\n') ? "" : feed) + table_of(user, feed);
+  for (const auto& [name, user] : unmatched) UserTable(changed, *user).remove();
+  if (Status same = check_meaning(changed, file, wanted); !same) return same.error();
+  return changed;
+}
+
+std::string text_with_comment(const std::string& text, std::string_view line) {
+  return text + feed_of(text) + std::string(line) + feed_of(text);
 }
 
 }  // namespace atolldb::tools

@@ -1,6 +1,7 @@
 #include "tools/atoll/access/cluster_users.h"
 
 #include <algorithm>
+#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "region/request/refusals.h"
@@ -95,6 +96,13 @@ Result<UsersSpread> ClusterUsers::send(const region::Request& request) const {
   UsersSpread spread{{response.values.begin(), response.values.end()}, {}};
   if (response.outcome != region::Outcome::done) spread.doubt = response.message;
   return spread;
+}
+
+std::vector<std::string> ClusterUsers::ask_ended_invitations() const {
+  const auto status = nlohmann::json::parse(
+      ask_nodes(*client_, {node_}, {.op = region::Op::status}).front().value, nullptr, false);
+  const std::vector<std::string> none;
+  return status.is_object() ? status.value("ended_invitations", none) : none;
 }
 
 ClusterUsers::Comparison ClusterUsers::compare_nodes(const topology::Topology& topology) const {

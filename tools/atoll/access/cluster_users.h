@@ -41,6 +41,9 @@ class ClusterUsers {
   // `users` is an encoded UserSet. The cluster keeps its users afterwards.
   Result<UsersSpread> merge(Bytes users) const;
 
+  // Names the invitations whose makers may no longer operate the cluster, if the caller may see the status.
+  std::vector<std::string> ask_ended_invitations() const;
+
   struct Comparison {
     std::vector<std::string> different, silent;
     std::vector<std::string> older;  // These silent nodes run a version that cannot keep users.

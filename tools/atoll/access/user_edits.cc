@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/printable.h"
+#include "tools/atoll/base/words.h"
 
 namespace atolldb::tools {
 namespace {
@@ -27,6 +28,10 @@ void set_values(region::User& user, std::string_view key, const std::vector<std:
   if (is_of_channels(key)) user.channels = std::move(channels);
 }
 
+bool pattern_includes(std::string_view wide, std::string_view narrow) {
+  return wide.ends_with('*') ? narrow.starts_with(wide.substr(0, wide.size() - 1)) : wide == narrow;
+}
+
 }  // namespace
 
 std::vector<std::string> values_of(const region::User& user, std::string_view key) {
@@ -44,6 +49,21 @@ std::vector<std::string> values_of(const region::User& user, std::string_view ke
                                                               : channels.subscribe)
     out.push_back(pattern.text + (pattern.all_that_begin_so ? "*" : ""));
   return out;
+}
+
+std::vector<std::string> grants_that_allow(const region::User& user, std::string_view key,
+                                           const std::string& value) {
+  std::vector<std::string> grants;
+  const auto add_overlapping = [&](std::string_view list, std::string_view right) {
+    for (const std::string& held : values_of(user, list))
+      if (pattern_includes(held, right) || pattern_includes(right, held))
+        grants.push_back("--" + std::string(list) + " " + shell_word(held));
+  };
+  add_overlapping(key, value);
+  if (key == "read") add_overlapping("write", value);
+  if (key == "may" && value == "status") add_overlapping(key, "operate");
+  if (key == "may" && value == "backup-users") add_overlapping(key, "users");
+  return grants;
 }
 
 const region::User* UserEdits::find(std::string_view name) const {

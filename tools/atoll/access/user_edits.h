@@ -1,6 +1,6 @@
 #pragma once
 // The changes that `atoll access` makes to a copy of the users. This class checks no names or patterns,
-// because the nodes check what it yields. AccessText makes the same changes to the text of a users file.
+// because the nodes or the parser of users files check what it yields.
 
 #include <string>
 #include <string_view>
@@ -15,27 +15,22 @@ namespace atolldb::tools {
 class UserEdits {
  public:
   explicit UserEdits(region::AccessRules rules = {}) : rules_(std::move(rules)) {}
-  UserEdits(const UserEdits&) = default;
-  UserEdits(UserEdits&&) = default;
-  UserEdits& operator=(const UserEdits&) = default;
-  UserEdits& operator=(UserEdits&&) = default;
-  virtual ~UserEdits() = default;
 
   const region::AccessRules& rules() const { return rules_; }
   const region::User* find(std::string_view name) const;
 
   // A change that fails leaves the users as they were.
   Status add_user(const region::User& user) { return add_users({user}); }
-  virtual Status add_users(const std::vector<region::User>& users);
-  virtual Status remove_user(const std::string& name);
+  Status add_users(const std::vector<region::User>& users);
+  Status remove_user(const std::string& name);
   // `key` is "write", "read", "publish", "subscribe", "may" or "secrets". `value` is written as in a file.
-  virtual Status add_value(const std::string& name, std::string_view key, const std::string& value);
-  virtual Status remove_value(const std::string& name, std::string_view key, const std::string& value);
+  Status add_value(const std::string& name, std::string_view key, const std::string& value);
+  Status remove_value(const std::string& name, std::string_view key, const std::string& value);
   // The value 0 removes the limit.
-  virtual Status set_limit(const std::string& name, const region::LimitInfo& limit, uint64_t value);
+  Status set_limit(const std::string& name, const region::LimitInfo& limit, uint64_t value);
   // The value 1 removes the entry.
-  virtual Status set_regions(const std::string& name, uint8_t regions);
-  virtual Status set_far_plain(bool is_allowed);
+  Status set_regions(const std::string& name, uint8_t regions);
+  Status set_far_plain(bool is_allowed);
 
  private:
   Result<region::User*> user_named(const std::string& name);
@@ -46,5 +41,8 @@ class UserEdits {
 inline bool is_of_channels(std::string_view key) { return key == "publish" || key == "subscribe"; }
 // Returns the values of `key` as a file has them. Those of channels may follow from the user's keys instead.
 std::vector<std::string> values_of(const region::User& user, std::string_view key);
+// Names the grants that give the user all or a part of this right, such as "--write 'shop:*'".
+std::vector<std::string> grants_that_allow(const region::User& user, std::string_view key,
+                                           const std::string& value);
 
 }  // namespace atolldb::tools
