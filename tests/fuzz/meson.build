@@ -14,6 +14,10 @@ fuzz_targets = {
   'users': [node_config_dep],
   'certificate': [node_config_dep],
   'zmtp': [zmtp_parser_dep],
+  'backup': [backup_dep],
+  'cursors': [backup_dep],
+  'credentials': [backup_dep],
+  'join': [dev_tools_dep],
 }
 
 foreach name, deps : fuzz_targets
@@ -30,5 +34,5 @@ endforeach
 
 # Building the targets with clang and the sanitizers takes minutes, so the search for new inputs is a long test.
 if not get_option('fuzz') and get_option('b_sanitize') == 'none'
-  test('fuzz: new inputs, a minute each', files('run'), suite: ['long'], timeout: 1800, is_parallel: false)
+  test('fuzz: new inputs, a minute each', files('run'), suite: ['long'], timeout: 3600, is_parallel: false)
 endif
