@@ -98,6 +98,7 @@ struct Unserved {
     Lines lines = {};  // The lines also name nodes that cannot reach a coordinator which other nodes reach.
   };
   std::vector<OfRegion> regions;  // A region without lines is left out.
+  Lines full_disks;  // Each line names a region in which full disks keep partitions from taking writes.
 };
 // Finds the partitions that no node serves.
 Unserved find_unserved(const topology::Topology& file, const Reports& nodes);

@@ -37,7 +37,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   const Unserved unserved = find_unserved(topology, nodes);
   Diagnosis out;
   out.unserved = unserved.partitions;
-  out.fails = unserved.partitions > 0 ||
+  out.fails = std::ranges::any_of(unserved.regions, &Unserved::OfRegion::refuses_requests) ||
               std::ranges::any_of(nodes, [](const auto& node) { return node.contains("unreachable"); });
   out.backup_age_ms = find_backup_age(nodes);
   out.findings = take_incidents(topology, nodes, absences, unserved);
@@ -48,6 +48,7 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
 
   // One row for each diagnosis, in the order in which `atoll status` prints them.
   add(Severity::failure, find_refusing_nodes(nodes));
+  add(Severity::failure, unserved.full_disks, "Give these disks more space, or delete keys.");
   add(Severity::failure, find_lasting_differences(nodes), kCheckDisks);
   add(Severity::failure, find_stalled_expiry(nodes));
   add(Severity::failure, find_disputed_time(nodes));

@@ -87,12 +87,26 @@ std::string find_unwritable(const topology::Topology& topology, const topology::
          joined(missing) + ", or lower w (`atoll topology apply` with --dead)";
 }
 
-// Returns whether all these replicas run, but cannot join until an operator acts.
-bool are_kept_from_joining(const topology::Topology& topology, std::span<const NodeNumber> replicas,
-                           const Reports& nodes) {
+std::string find_full_disks(const topology::Topology& topology, const topology::Region& region,
+                            const topology::Ring& ring, const Reports& nodes) {
+  std::set<std::string> full;
+  for (const Json& node : nodes)
+    if (node.value("disk_full", false) && node.value("region", "") == region.name)
+      full.insert(node.value("node", ""));
+  const auto has_room = [&](NodeNumber node) { return !full.contains(topology.find(node)->name); };
+  for (uint32_t p = 0; p < topology.placement.partitions && !full.empty(); ++p)
+    if (std::ranges::count_if(ring.replicas(PartitionId{static_cast<uint16_t>(p)}), has_room) < region.w)
+      return region.name + ": writes are refused, because these nodes have full disks: " + joined(full);
+  return {};
+}
+
+// Returns whether all these replicas run, but none of them has joined.
+bool are_all_joining(const topology::Topology& topology, std::span<const NodeNumber> replicas,
+                     const Reports& nodes) {
   return std::ranges::all_of(replicas, [&](NodeNumber replica) {
     return std::ranges::any_of(nodes, [&](const Json& node) {
-      return node.value("node", "") == topology.find(replica)->name && !node.value("why_joining", "").empty();
+      return node.value("node", "") == topology.find(replica)->name &&
+             node.value("standing", "") == "joining";
     });
   });
 }
@@ -120,7 +134,7 @@ Unserved find_unserved(const topology::Topology& file, const Reports& nodes) {
         if (const auto reason = answer->second.why.find(p); reason != answer->second.why.end())
           why = reason->second;
       }
-      if (answered == 0 ? !are_kept_from_joining(topology, replicas, nodes) : say_so < answered) continue;
+      if (answered == 0 ? !are_all_joining(topology, replicas, nodes) : say_so < answered) continue;
       unserved.insert(p);
       if (!why.empty()) reasons[why].insert(p);
     }
@@ -133,6 +147,8 @@ Unserved find_unserved(const topology::Topology& file, const Reports& nodes) {
       here.lines.push_back(std::move(why));
       here.refuses_requests = true;
     }
+    if (std::string why = find_full_disks(topology, region, ring, nodes); theirs && !why.empty())
+      out.full_disks.push_back(std::move(why));
     for (const auto& [why, partitions] : reasons) here.lines.push_back("  " + named(partitions) + ": " + why);
     for (const NodeNumber number : region.nodes) {
       const auto answer = answers.find(topology.find(number)->name);

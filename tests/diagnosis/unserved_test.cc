@@ -4,6 +4,7 @@
 #include <set>
 
 #include "region/diagnosis/checks.h"
+#include "region/diagnosis/diagnosis.h"
 #include "tools/atoll/connect/dev_layout.h"
 
 namespace atolldb::diagnosis {
@@ -69,6 +70,23 @@ TEST_CASE("unserved: the nodes go by another file than the one at hand, which sa
   Json other = answer("eu-1", {});
   other["topology"] = "of another file";
   CHECK(find_unserved(topology, {other, answer("eu-2", {})}).regions.empty());
+}
+
+TEST_CASE("unserved: all nodes answer but requests are refused, the status fails", "[diagnosis]") {
+  topology::Topology topology = tools::make_topology({});
+  const auto fails = [&topology](size_t affected, const Json& state) {
+    Reports nodes;
+    for (const char* name : {"eu-1", "eu-2", "eu-3"}) {
+      nodes.emplace_back(answer(name, {}))["region"] = "eu";
+      if (nodes.size() <= affected) nodes.back().update(state);
+    }
+    return diagnose(topology, nodes, {}, {}).fails;
+  };
+  for (const Json& state : {Json{{"standing", "joining"}}, Json{{"disk_full", true}}}) {
+    CHECK(!fails(1, state));
+    CHECK(fails(2, state));
+    CHECK(fails(3, state));
+  }
 }
 
 }  // namespace
