@@ -77,7 +77,7 @@ function withCluster(view) {
           h(
             "p",
             null,
-            `${error.message} This is the state of ${timeText(clusterHeardAt).slice(11, 19)} UTC. The console keeps trying.`,
+            `${error.message} This is the state of ${timeText(clusterHeardAt).slice(0, 19)} UTC. The console keeps trying.`,
           ),
           otherConsoles(data),
         ),

@@ -32,7 +32,7 @@ const clientView = (user, from) => [user && h("bdi", null, logText(user)), from 
 
 /** @param {AuditEvent} event @returns {Child[]} */
 const eventCells = (event) => [
-  timeText(event.time_ms).slice(0, 19),
+  timeText(event.time_ms).slice(0, 19) + "Z",
   badge(event.kind, event.kind === "failover" || event.kind === "flush" ? "warning" : "note"),
   event.node,
   clientView(event.user, event.address),
@@ -93,7 +93,7 @@ const loadSlowLog = () => slowLog.load(() => call("v1/slowlog", { count: String(
 function slowCells(entry) {
   const waits = Object.entries(entry.waits_us).filter(([, us]) => us >= entry.duration_us / 20);
   return [
-    timeText(entry.time_ms).slice(0, 19),
+    timeText(entry.time_ms).slice(0, 19) + "Z",
     durationText(entry.duration_us / 1000),
     waits
       .sort((a, b) => b[1] - a[1])
