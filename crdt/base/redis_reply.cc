@@ -4,6 +4,8 @@
 #include <charconv>
 
 #include "crdt/base/base64.h"
+#include "crdt/base/json_string.h"
+#include "crdt/base/reply_head.h"
 #include "crdt/base/utf8.h"
 
 namespace atolldb {
@@ -11,38 +13,10 @@ namespace {
 
 constexpr int kReplyDepthMax = 500;
 
-// A scalar, or the beginning of an aggregate.
-struct ReplyHead {
-  RedisValue::Type type = RedisValue::Type::null;
-  BytesView text;
-  size_t items = 0;
-};
-
-ReplyHead unreadable_reply(BytesView& rest) {
+ReplyHead take_reply_head(BytesView& rest, int depth) {
+  if (const auto head = take_reply_token(rest); head && depth <= kReplyDepthMax) return *head;
   rest = {};
   return {RedisValue::Type::error, "ERR the rest of the reply is malformed, or nested too deeply"};
-}
-
-ReplyHead take_reply_head(BytesView& rest, int depth) {
-  using enum RedisValue::Type;
-  const size_t end = rest.find("\r\n");
-  if (end == 0 || end == BytesView::npos || depth > kReplyDepthMax) return unreadable_reply(rest);
-  const char mark = rest.front();
-  const BytesView line = rest.substr(1, end - 1);
-  rest.remove_prefix(end + 2);
-  constexpr std::array kOfLines{null, status, error, integer, real, boolean, string};
-  if (const size_t at = BytesView("_+-:,#(").find(mark); at != BytesView::npos) return {kOfLines[at], line};
-  if (line == "-1") return {};
-  size_t size = SIZE_MAX;
-  std::from_chars(line.data(), line.data() + line.size(), size);
-  if (size > rest.size()) return unreadable_reply(rest);
-  if (mark == '*' || mark == '~') return {mark == '*' ? array : set, {}, size};
-  if (mark == '%') return {map, {}, 2 * size};
-  const size_t prefix = mark == '=' ? 4 : 0;  // A verbatim string begins with its format, such as "txt:".
-  if ((mark != '$' && mark != '=') || size < prefix || size + 2 > rest.size()) return unreadable_reply(rest);
-  const BytesView text = rest.substr(prefix, size - prefix);
-  rest.remove_prefix(size + 2);
-  return {string, text};
 }
 
 RedisValue take_reply_value(BytesView& rest, int depth) {
@@ -59,18 +33,8 @@ RedisValue take_reply_value(BytesView& rest, int depth) {
 }
 
 void append_json_bytes(std::string& out, BytesView bytes) {
-  if (!is_utf8(bytes)) {
-    out.append(R"({"base64":")").append(base64(bytes)).append("\"}");
-    return;
-  }
-  out += '"';
-  for (const char c : bytes) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (c == '"' || c == '\\') out += '\\';
-    if (byte < ' ') out += byte < 16 ? "\\u000" : "\\u001";
-    out += byte < ' ' ? "0123456789abcdef"[byte % 16] : c;
-  }
-  out += '"';
+  if (is_utf8(bytes)) return append_json_string(out, bytes);
+  out.append(R"({"base64":")").append(base64(bytes)).append("\"}");
 }
 
 void append_json_scalar(std::string& out, const ReplyHead& head) {

@@ -6,6 +6,7 @@
 #include <span>
 
 #include "crdt/base/base64.h"
+#include "crdt/base/json_string.h"
 #include "crdt/base/printable.h"
 #include "crdt/base/score.h"
 #include "crdt/rows/row_key.h"
@@ -17,19 +18,6 @@ namespace {
 namespace streams = crdt::streams;
 using crdt::Piece;
 
-constexpr std::array<bool, 256> kIsPlainAscii = [] {
-  std::array<bool, 256> plain{};
-  for (size_t c = ' '; c <= '~'; ++c) plain[c] = c != '"' && c != '\\';
-  return plain;
-}();
-
-size_t plain_length(BytesView bytes) {
-  const char* const end = bytes.data() + bytes.size();
-  const char* at = bytes.data();
-  while (at != end && kIsPlainAscii[static_cast<uint8_t>(*at)]) ++at;
-  return static_cast<size_t>(at - bytes.data());
-}
-
 // Bytes with other control characters count as binary: an escape would take six bytes for each of them.
 bool is_readable_text(BytesView bytes) {
   while (!bytes.empty()) {
@@ -39,28 +27,6 @@ bool is_readable_text(BytesView bytes) {
     bytes.remove_prefix(length);
   }
   return true;
-}
-
-void append_escaped(std::string& out, char c) {
-  constexpr std::string_view kEscaped = "\"\\\t\n\r", kLetters = "\"\\tnr";
-  if (const size_t at = kEscaped.find(c); at != std::string_view::npos)
-    (out += '\\') += kLetters[at];
-  else if (static_cast<uint8_t>(c) < ' ')
-    out.append("\\u00").append(hex_digits_of(BytesView(&c, 1)));
-  else
-    out += c;
-}
-
-void append_text(std::string& out, std::string_view text) {
-  out += '"';
-  for (;;) {
-    const size_t plain = plain_length(text);
-    out.append(text.substr(0, plain));
-    if (plain == text.size()) break;
-    append_escaped(out, text[plain]);
-    text.remove_prefix(plain + 1);
-  }
-  out += '"';
 }
 
 void append_number(std::string& out, uint64_t number) {
@@ -163,11 +129,11 @@ void put_stream_record(JsonObject& object, const crdt::PieceItem& item) {
 }  // namespace
 
 void append_json_bytes(std::string& out, BytesView bytes) {
-  const size_t plain = plain_length(bytes);
+  const size_t plain = plain_json_length(bytes);
   if (plain == bytes.size())
     (out += '"').append(bytes) += '"';
   else if (is_readable_text(bytes.substr(plain)))
-    append_text(out, bytes);
+    append_json_string(out, bytes);
   else
     out.append(R"({"base64":")").append(base64(bytes)).append("\"}");
 }
@@ -194,7 +160,7 @@ JsonObject& JsonObject::null(std::string_view name) {
 }
 
 JsonObject& JsonObject::text(std::string_view name, std::string_view value) {
-  append_text(open(name), value);
+  append_json_string(open(name), value);
   return *this;
 }
 

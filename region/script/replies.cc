@@ -5,6 +5,7 @@
 #include <cmath>
 
 #include "crdt/base/ensure.h"
+#include "crdt/base/reply_head.h"
 #include "crdt/base/score.h"
 #include "crdt/base/size_limits.h"
 #include "region/script/commands.h"
@@ -179,26 +180,24 @@ std::optional<BytesView> tagged_text(lua_State* lua, const char* tag) {
 void push_reply(lua_State* lua, BytesView& bytes) {
   spend(lua, 2 * kValueSteps);
   luaL_checkstack(lua, 4, "replies are nested too deeply");
-  const size_t end = bytes.find("\r\n");
-  ensure(end != BytesView::npos, "a handler writes whole replies");
   const char kind = bytes.front();
-  const BytesView line = bytes.substr(1, end - 1);
-  bytes.remove_prefix(end + 2);
-  if (kind == '+' || kind == '-') return push_tagged(lua, kind == '+' ? "ok" : "err", line);
-  if (kind == '_') return lua_pushnil(lua);
-  if (kind == '#') return lua_pushboolean(lua, line == "t" ? 1 : 0);
+  const std::optional<ReplyHead> token = take_reply_token(bytes);
+  ensure(token.has_value(), "a handler writes whole replies");
+  const ReplyHead& head = *token;
+  if (head.type == RedisValue::Type::string) return push(lua, head.text);
+  if (head.type == RedisValue::Type::null) return kind == '_' ? lua_pushnil(lua) : lua_pushboolean(lua, 0);
+  if (kind == '+' || kind == '-') return push_tagged(lua, kind == '+' ? "ok" : "err", head.text);
+  if (kind == '#') return lua_pushboolean(lua, head.text == "t" ? 1 : 0);
   if (kind == ',') {
     lua_createtable(lua, 0, 1);
-    lua_pushnumber(lua, parse_score(line).value_or(0));
+    lua_pushnumber(lua, parse_score(head.text).value_or(0));
     return lua_setfield(lua, -2, "double");
   }
+  if (kind != ':')
+    return push_collection(lua, bytes, kind, static_cast<int>(head.items / (kind == '%' ? 2 : 1)));
   int64_t number = 0;
-  std::from_chars(line.data(), line.data() + line.size(), number);
-  if (kind == ':') return lua_pushnumber(lua, static_cast<double>(number));
-  if (number < 0) return lua_pushboolean(lua, 0);
-  if (kind != '$' && kind != '=') return push_collection(lua, bytes, kind, static_cast<int>(number));
-  push(lua, bytes.substr(0, static_cast<size_t>(number)));
-  bytes.remove_prefix(static_cast<size_t>(number) + 2);
+  std::from_chars(head.text.data(), head.text.data() + head.text.size(), number);
+  lua_pushnumber(lua, static_cast<double>(number));
 }
 
 Bytes reply_of(lua_State* lua, resp::Protocol protocol) {

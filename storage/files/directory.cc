@@ -14,6 +14,7 @@
 #include <sstream>
 
 #include "crdt/base/printable.h"
+#include "storage/files/replace_file.h"
 #include "storage/files/write_in_place.h"
 
 namespace atolldb::storage {
@@ -55,13 +56,7 @@ Result<std::string> read_identity(const std::string& directory) {
 }
 
 Status write_identity(const std::string& directory, const std::string& text) {
-  auto file = PosixFile::open(directory + "/identity.new", O_WRONLY | O_CREAT | O_TRUNC);
-  if (!file) return file.error();
-  if (Status written = (*file)->write_at(text, 0); !written) return written;
-  if (Status synced = (*file)->sync_all(); !synced) return synced;
-  if (::rename((*file)->path().c_str(), (directory + "/identity").c_str()) != 0)
-    return system_error("rename " + (*file)->path(), errno);
-  return sync_directory(directory);
+  return replace_file(directory + "/identity", text, {.reason = reason_of});
 }
 
 Status make_directory(const std::string& path) {

@@ -1,7 +1,6 @@
 #include "region/io/config/kept_topology.h"
 
 #include <fcntl.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -14,6 +13,7 @@
 #include "region/request/versioned.h"
 #include "storage/files/directory.h"
 #include "storage/files/posix_files.h"
+#include "storage/files/replace_file.h"
 #include "topology/copies/stamped_file.h"
 #include "topology/region_placement.h"
 #include "topology/region_steps.h"
@@ -50,17 +50,11 @@ void note_followed(KeptTopology& kept, uint64_t file_hash) {
   if (kept.followed.size() > kFollowedMax) kept.followed.erase(kept.followed.begin());
 }
 
-Status write_whole(const std::string& data_directory, const std::string& path, BytesView body) {
+Status write_whole(const std::string& path, BytesView body) {
   Bytes bytes;
   append_big_endian(bytes, checksum(body), kHashBytes);
   bytes += body;
-  const std::string fresh = path + ".new";
-  auto file = storage::PosixFile::open(fresh, O_WRONLY | O_CREAT | O_TRUNC);
-  if (!file) return file.error();
-  if (Status written = (*file)->write_at(bytes, 0); !written) return written;
-  if (Status synced = (*file)->sync_all(); !synced) return synced;
-  if (::rename(fresh.c_str(), path.c_str()) != 0) return storage::system_error("rename " + fresh, errno);
-  return storage::PosixFiles().sync_directory(data_directory);
+  return storage::replace_file(path, bytes, {.reason = storage::reason_of});
 }
 
 Result<std::optional<Bytes>> read_whole(const std::string& path, const char* remedy) {
@@ -85,7 +79,7 @@ Status write_topology(const std::string& data_directory, const KeptTopology& kep
   if (kept.revision.excludes_nodes()) format = format_of(Feature::self_healing);
   if (kept.revision.file.has_feed_settings()) format = format_of(Feature::change_feed);
   if (Status raised = storage::raise_directory_format(data_directory, format); !raised) return raised;
-  return write_whole(data_directory, path_of(data_directory), encode_versioned(kKeptVersion, kept));
+  return write_whole(path_of(data_directory), encode_versioned(kKeptVersion, kept));
 }
 }  // namespace
 
@@ -119,10 +113,7 @@ void publish_topology(const std::string& data_directory, const topology::Revisio
   const std::string text = topology::format_stamped(
       revision, revision.file,
       "# The node overwrites this file in its data directory, so edit only a copy.\n");
-  const auto file = storage::PosixFile::open(fresh, O_WRONLY | O_CREAT | O_TRUNC);
-  if (file && (*file)->write_at(text, 0) && ::rename(fresh.c_str(), path.c_str()) == 0) return;
-  ::unlink(fresh.c_str());
-  ::unlink(path.c_str());
+  if (!storage::replace_file(path, text, {.temporary = fresh, .syncs = false})) ::unlink(path.c_str());
 }
 
 Result<std::optional<KeptTopology>> kept_topology(const std::string& data_directory) {
@@ -137,7 +128,7 @@ Result<std::optional<KeptTopology>> kept_topology(const std::string& data_direct
 }
 
 Status write_with_reserve(const std::string& data_directory, const std::string& path, BytesView body) {
-  return write_from_room(data_directory, [&] { return write_whole(data_directory, path, body); });
+  return write_from_room(data_directory, [&] { return write_whole(path, body); });
 }
 
 Status keep_vote(const std::string& data_directory, const FileVote& vote) {

@@ -23,7 +23,7 @@ struct KeptTopology {
 };
 
 // Replaces a file with a checksum atomically: after a power cut it has either its old or its new content.
-Status write_whole(const std::string& data_directory, const std::string& path, BytesView body);
+Status write_whole(const std::string& path, BytesView body);
 // Returns nothing if the file does not exist. The error for a damaged file ends with `remedy`.
 Result<std::optional<Bytes>> read_whole(const std::string& path, const char* remedy);
 

@@ -52,7 +52,7 @@ Result<UserSet> kept_users(const std::string& data_directory) {
 std::string pin_users_file(const std::string& data_directory, const std::string& present) {
   const std::string path = data_directory + "/users.imported";
   if (const auto pinned = read_whole(path, ""); pinned && *pinned) return **pinned;
-  (void)write_whole(data_directory, path, present);
+  (void)write_whole(path, present);
   return present;
 }
 
@@ -77,7 +77,7 @@ Status mark_file_as_unconfirmed(const std::string& data_directory) {
   if (std::filesystem::exists(data_directory + "/identity", ignored)) return ok();
   if (::mkdir(data_directory.c_str(), 0750) != 0 && errno != EEXIST)
     return storage::system_error("make directory " + data_directory, errno);
-  return write_whole(data_directory, data_directory + kUnconfirmedMark, {});
+  return write_whole(data_directory + kUnconfirmedMark, {});
 }
 
 bool is_file_unconfirmed(const std::string& data_directory) {

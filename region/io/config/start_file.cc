@@ -1,15 +1,14 @@
 #include "region/io/config/start_file.h"
 
-#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
 #include <filesystem>
 
 #include "storage/files/posix_files.h"
+#include "storage/files/replace_file.h"
 #include "topology/copies/stamped_file.h"
 #include "topology/document.h"
 
@@ -17,17 +16,6 @@ namespace atolldb::region {
 namespace {
 
 constexpr off_t kStartFileBytesMax = 16 << 20;
-
-Status write_like(const struct stat& model, const std::string& path, const std::string& text) {
-  ::unlink(path.c_str());
-  const auto file = storage::PosixFile::open(path, O_WRONLY | O_CREAT | O_EXCL);
-  if (!file) return file.error();
-  if (::fchmod((*file)->fd(), model.st_mode & 0666) != 0 ||
-      ::fchown((*file)->fd(), model.st_uid, model.st_gid) != 0)
-    return storage::system_error("set the permissions of " + path, errno);
-  if (Status written = (*file)->write_at(text, 0); !written) return written;
-  return (*file)->sync_all();
-}
 
 // The node has used the file before, or Atoll has printed the file from an earlier revision.
 bool is_unedited(const std::string& text, const topology::Topology& file, const KeptTopology& kept) {
@@ -76,19 +64,20 @@ Result<std::string> refresh_start_file(const std::string& path, const std::strin
   const std::string current = topology::format_stamped(now, now.file);
   if (const auto valid = topology::parse(current, "the node's topology"); !valid) return valid.error();
 
+  storage::Replacement how{.temporary = path + ".from-" + node,
+                           .mode = before.st_mode & 0666,
+                           .ignores_umask = true,
+                           .owner = std::pair(before.st_uid, before.st_gid),
+                           .reason = storage::reason_of};
   // A file that an operator has written may have comments.
   if (topology::stamped_number(text) == 0)
-    if (Status saved = write_like(before, path + ".previous", text); !saved) return saved.error();
-  const std::string fresh = path + ".from-" + node;
-  Status replaced = write_like(before, fresh, current);
-  if (replaced && read_text() != text) {
-    ::unlink(fresh.c_str());
-    return stays("somebody has just changed it");
-  }
-  if (replaced && ::rename(fresh.c_str(), path.c_str()) != 0)
-    replaced = storage::system_error("replace " + path, errno);
+    if (Status saved = storage::replace_file(path + ".previous", text, how); !saved) return saved.error();
+  how.last_check = [&] {
+    return read_text() == text ? ok() : Error{Errc::busy, stays("somebody has just changed it")};
+  };
+  const Status replaced = storage::replace_file(path, current, how);
   if (replaced) return path + " now holds topology file number " + std::to_string(now.number);
-  ::unlink(fresh.c_str());
+  if (replaced.error().code == Errc::busy) return replaced.error().message;
   return replaced.error();
 }
 

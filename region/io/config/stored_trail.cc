@@ -81,7 +81,7 @@ void StoredTrail::write_until(const std::stop_token& stop) {
 }
 
 void StoredTrail::write(const audit::EventSet& events) {
-  const Status written = write_whole(directory_, directory_ + "/events", encode_page(events.find({})));
+  const Status written = write_whole(directory_ + "/events", encode_page(events.find({})));
   if (!written) (void)std::remove((directory_ + "/events.new").c_str());
   const std::string incomplete = directory_ + kIncompleteEvents;
   (void)(written ? std::remove(incomplete.c_str())
