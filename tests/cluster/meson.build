@@ -32,7 +32,7 @@ full_size_environment.set('ATOLL_CLUSTER_LONG', '1')
 priority = 100
 foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'region_kill', 'damage', 'members', 'node_kill', 'alerts', 'disk', 'library_session',
                 'slow_disk', 'events', 'slowlog', 'races', 'weak', 'library', 'guide', 'http', 'http_retries', 'dev', 'session', 'redis_clients', 'resp', 'conflicts', 'overload', 'signed_in', 'encrypted', 'drill',
-                'compaction', 'resp_strange', 'locks', 'expiry', 'outdated_ttl', 'whole_keys', 'by_hand', 'manual', 'databases', 'pause', 'increments', 'link_bytes', 'redis_table', 'users', 'kept_users', 'protection', 'operators', 'user_limits', 'supervised', 'scripts', 'transactions', 'resp_bounds']
+                'compaction', 'resp_strange', 'locks', 'expiry', 'outdated_ttl', 'whole_keys', 'by_hand', 'manual', 'databases', 'pause', 'increments', 'link_bytes', 'redis_table', 'users', 'kept_users', 'protection', 'operators', 'following', 'spellings', 'user_limits', 'supervised', 'scripts', 'transactions', 'resp_bounds']
   test('cluster ' + name.replace('_', ' '), python,
     args: [files(name + '_test.py')],
     env: cluster_environment,
@@ -46,7 +46,7 @@ foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'region_ki
 endforeach
 
 # These files have cases that only the suite long runs, or runs at their full size (cluster.py: LONG_RUN).
-foreach name : ['ways_out', 'crossed', 'leaving', 'members', 'disk_full', 'cut', 'disk', 'node_kill', 'alerts', 'http', 'redis_clients', 'operators', 'events', 'slowlog', 'races']
+foreach name : ['ways_out', 'crossed', 'leaving', 'members', 'disk_full', 'cut', 'disk', 'node_kill', 'alerts', 'http', 'redis_clients', 'operators', 'following', 'events', 'slowlog', 'races']
   test('cluster ' + name.replace('_', ' ') + ', full size', python,
     args: [files(name + '_test.py')],
     env: full_size_environment,
@@ -311,6 +311,11 @@ endforeach
 foreach name, suite : {'PointInTime': 'cluster', 'Faults': 'long'}
   test('cluster continuous backup ' + name, python, args: [files('continuous_backup_test.py'), name],
     env: backup_environment, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 900)
+endforeach
+# The class Release builds version 0.5, as the upgrade test does.
+foreach name, suite : {'Page': 'cluster', 'Merges': 'cluster', 'Folders': 'long', 'Namesakes': 'long', 'Release': 'long'}
+  test('cluster recovery ' + name, python, args: [files('recovery_test.py'), name], env: backup_environment,
+    depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: name != 'Release', timeout: 1800)
 endforeach
 # The last of these builds the last release, as the upgrade test does.
 foreach name : ['backup', 'backup_faults', 'backup_upgrade']

@@ -53,6 +53,9 @@ class Booted(BootedTest):
         self.assertIn('atoll_backup_keys{target="/var/lib/atoll-backup/backups"} 1', metrics)
         self.done("atoll", "del", "greeting")
         self.done("atoll", "restore", "/var/lib/atoll-backup/backups")
+        self.done("sh", "-c", "echo ATOLL_BACKUP_DIR=/var/tmp/backups >/etc/default/atoll-backup")
+        self.done("systemctl", "start", "atoll-backup.service")
+        self.done("atoll", "backup", "verify", "/var/tmp/backups")
 
     def add_stretched_cluster(self) -> None:
         chosen = "--topology=/etc/atoll-stretched/topology.toml"

@@ -8,13 +8,13 @@
 #include <map>
 
 #include "crdt/base/prng.h"
-#include "tools/atoll/backup/format/backup_writer.h"
-#include "tools/atoll/backup/format/folder.h"
-#include "tools/atoll/backup/format/import_file.h"
-#include "tools/atoll/backup/format/json_writer.h"
-#include "tools/atoll/backup/format/line_parser.h"
-#include "tools/atoll/backup/plan.h"
 #include "tools/atoll/base/times.h"
+#include "tools/atoll/transfer/cluster/plan.h"
+#include "tools/atoll/transfer/files/backup_writer.h"
+#include "tools/atoll/transfer/files/folder.h"
+#include "tools/atoll/transfer/files/import_file.h"
+#include "tools/atoll/transfer/files/json_writer.h"
+#include "tools/atoll/transfer/files/line_parser.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -304,11 +304,17 @@ TEST_CASE("restore plan: keys are compared by content, and equal counters are st
 TEST_CASE("times: a time with its zone is understood, and any other is refused") {
   for (const char* const text :
        {"2026-12-25T21:40Z", "2026-12-25 21:40:00z", "2026-12-25T23:10:00.000123+01:30",
-        "2026-12-25T16:40-0500", "2026-12-26T00:40+03"})
+        "2026-12-25T16:40-0500", "2026-12-26T00:40+03", "2026-12-25 21:40:00.000 UTC",
+        "2026-12-25 21:40:00 UTC", "20261225T214000Z", "20261225T2140Z", "2026-12-25 22:40:00 +0100",
+        " 2026-12-25T21:40Z\r\n", "\"2026-12-25T21:40:00.000000Z\"", "1798234800000"})
     CHECK(parse_time(text).value_or(0) == 1'798'234'800'000);
   CHECK(parse_time("2026-12-25T21:40:01.25Z").value_or(0) == 1'798'234'801'250);
+  CHECK(parse_time("1700000000").value_or(0) == 1'700'000'000'000);
+  CHECK(parse_time("1700000000.040").value_or(0) == 1'700'000'000'040);
   for (const char* const text :
-       {"", "2026-12-25", "2026-12-25T21:40", "2026-02-30T21:40Z", "2026-12-25T24:40Z", "2026-12-25T21:40Z ",
+       {"", "2026-12-25", "2026-12-25T21:40", "2026-02-30T21:40Z", "2026-12-25T24:40Z",
+        "2026-12-25T21:40.15Z", "20261225T2140.15Z", "20261225T214099Z", "2026-12-25 21:40 UTC+1",
+        "2026-12-25 21:40 CET", "20261225", "2612252140", "202612252140", "20261225214000",
         "1969-12-25T21:40Z", "25.12.2026 21:40Z"})
     CHECK(!parse_time(text));
 }

@@ -21,16 +21,22 @@ async function pollEvents() {
   eventsTimer = setTimeout(pollEvents, EVENTS_POLL_MS);
 }
 
+/**
+ * The nodes have escaped the text, but older versions let direction marks pass.
+ * @param {string} text
+ */
+const logText = (text) => text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (found) => escaped(found, true));
+
 /** @param {string | null} user @param {string | null} from @returns {Child} */
-const clientView = (user, from) => [user && h("bdi", null, user), from && h("p.small.muted", null, from)];
+const clientView = (user, from) => [user && h("bdi", null, logText(user)), from && h("p.small.muted", null, from)];
 
 /** @param {AuditEvent} event @returns {Child[]} */
 const eventCells = (event) => [
-  timeText(event.time_ms).slice(0, 19),
+  timeText(event.time_ms).slice(0, 19) + "Z",
   badge(event.kind, event.kind === "failover" || event.kind === "flush" ? "warning" : "note"),
   event.node,
   clientView(event.user, event.address),
-  [h("bdi", null, event.text), event.key && [": ", escapedNameView(event.key, "key")]],
+  [h("bdi", null, logText(event.text)), event.key && [": ", escapedNameView(logText(event.key), "key")]],
 ];
 
 /** @returns {Child} */
@@ -87,7 +93,7 @@ const loadSlowLog = () => slowLog.load(() => call("v1/slowlog", { count: String(
 function slowCells(entry) {
   const waits = Object.entries(entry.waits_us).filter(([, us]) => us >= entry.duration_us / 20);
   return [
-    timeText(entry.time_ms).slice(0, 19),
+    timeText(entry.time_ms).slice(0, 19) + "Z",
     durationText(entry.duration_us / 1000),
     waits
       .sort((a, b) => b[1] - a[1])
@@ -99,7 +105,7 @@ function slowCells(entry) {
     clientView(entry.user, entry.client),
     [
       entry.command.toUpperCase() + " ",
-      entry.key !== null && escapedNameView(entry.key, "key"),
+      entry.key !== null && escapedNameView(logText(entry.key), "key"),
       entry.key_hidden && h("em.muted", null, "a key that you may not read"),
       entry.database > 0 && [" ", badge(`database ${entry.database}`)],
     ],
