@@ -135,12 +135,36 @@ Incident incident_of_site(const Site& site, const SiteSurvey& survey) {
   return incident;
 }
 
-// Puts the incidents of sites before `causes`. Absent nodes of unheard sites are no cause of their own.
-void add_site_causes(const std::string& region, const SiteSurvey& survey, std::vector<Incident>& causes) {
+// Returns the only site that is heard, if all its nodes run but have no quorum. The observer then knows
+// nothing about the other sites, which may well be serving.
+const Site* find_lone_site(const SiteSurvey& survey) {
+  const auto is_heard = [](const Site& site) { return site.nodes_up > 0; };
+  if (survey.has_quorum || survey.links.empty() || std::ranges::count_if(survey.sites, is_heard) != 1)
+    return nullptr;
+  const Site& site = *std::ranges::find_if(survey.sites, is_heard);
+  return site.nodes_up == site.nodes.size() ? &site : nullptr;
+}
+
+std::vector<Incident> incidents_of_sites(const SiteSurvey& survey) {
   std::vector<Incident> found;
+  if (const Site* lone = find_lone_site(survey)) {
+    Incident& incident = found.emplace_back(incident_of_site(*lone, survey));
+    incident.finding.text = "site " + lone->name + " hears no other site, so its clients get errors";
+    incident.finding.details.emplace_back(
+        "the other sites may be down, or may serve without it: check the status there");
+    for (const Site& site : survey.sites)
+      if (&site != lone) incident.nodes.insert(site.nodes.begin(), site.nodes.end());
+    return found;
+  }
   for (const Site::State state : {Site::State::cut_off, Site::State::unheard})
     for (const Site& site : survey.sites)
       if (site.state == state) found.push_back(incident_of_site(site, survey));
+  return found;
+}
+
+// Puts the incidents of sites before `causes`. Absent nodes of unheard sites are no cause of their own.
+void add_site_causes(const std::string& region, const SiteSurvey& survey, std::vector<Incident>& causes) {
+  std::vector<Incident> found = incidents_of_sites(survey);
   std::set<std::string> unheard;
   std::set<Link> explained;
   for (const Incident& incident : found) {
@@ -260,8 +284,9 @@ std::vector<Finding> take_incidents(const topology::Topology& topology, Reports&
   std::vector<Incident> incidents = find_causes(topology, nodes, absences);
   if (topology.is_stretched()) add_site_causes(topology.regions.front().name, survey, incidents);
   for (Incident& incident : incidents) add_details(topology, incident, nodes);
-  for (const Unserved::OfRegion& region : unserved.regions)
-    add_unserved(region, topology.is_stretched() ? kRestoreSites : kRestoreQuorum, incidents);
+  if (find_lone_site(survey) == nullptr)
+    for (const Unserved::OfRegion& region : unserved.regions)
+      add_unserved(region, topology.is_stretched() ? kRestoreSites : kRestoreQuorum, incidents);
   std::vector<Finding> findings;
   findings.reserve(incidents.size() + 1);
   for (Incident& incident : incidents) findings.push_back(std::move(incident.finding));

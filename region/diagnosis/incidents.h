@@ -13,7 +13,7 @@ namespace atolldb::diagnosis {
 inline constexpr const char* kCheckLink =
     "Check the route and the firewall rules between the machines. Replication catches up by itself.";
 
-// The findings include every line of `unserved`.
+// The findings include every line of `unserved`, unless the reports come from one isolated site.
 std::vector<Finding> take_incidents(const topology::Topology& topology, Reports& nodes,
                                     const std::vector<Absence>& absences, const Unserved& unserved,
                                     const SiteSurvey& survey);

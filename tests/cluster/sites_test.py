@@ -41,8 +41,9 @@ class Commands(ClusterTest):
 
     def test_sites_are_cut_killed_and_addressed_by_name(self):
         with Cluster(sites=SITES) as cluster:
-            wait_for_home(cluster)
-            status = cluster.atoll("status")
+            self.assertEqual(survey(cluster)["home"], "eu")
+            wait_until("the status is good", lambda: survey(cluster)["survives_site_loss"])
+            status = cluster.atoll("status", check=False)
             for text in ("whole databases 0-15", "the cluster survives the loss of any one site"):
                 self.assertIn(text, status)
             cluster.cut("eu")

@@ -39,7 +39,8 @@ struct Stretched {
   std::string resilience() const { return found().stretched.value("resilience", ""); }
   Lines texts() const {
     Lines out;
-    for (const Finding& finding : found().findings) out.push_back(finding.text);
+    for (const Finding& finding : found().findings)
+      if (!finding.text.starts_with("everybody")) out.push_back(finding.text);
     return out;
   }
 
@@ -77,6 +78,11 @@ TEST_CASE("sites: faults among five nodes, each is one finding with the remainin
   }
   SECTION("two sites fail") {
     for (const char* site : {"us", "ap"}) at.kill(site);
+    CHECK(at.texts() == Lines{"site eu hears no other site, so its clients get errors"});
+    CHECK(at.found().fails);
+  }
+  SECTION("a site and a further node fail") {
+    for (const char* names : {"us", "eu-1"}) at.kill(names);
     CHECK(at.resilience() == "the nodes that are heard have no quorum");
     for (const Finding& finding : at.found().findings)
       CHECK_THAT(finding.text + finding.advice, !Catch::Contains("region") && !Catch::Contains("lower w"));
