@@ -197,8 +197,9 @@ groups:
     expr: atoll_recent_races > 0
     labels: {severity: warning}
     annotations:
-      summary: 'Regions have duplicated a {{ $labels.kind }} of the key "{{ $labels.key }}"'
-      action: 'Use the key in one region, or move it to a stretched cluster (docs/operations/stretched.md). See
+      summary: 'Regions have duplicated a {{ $labels.kind }} of the key
+        {{ $labels.key | reReplaceAll "^$" "(unnamed)" }}'
+      action: 'Unless the key is a cache, use it in one region, or move it to a stretched cluster. See
         docs/operations/troubleshooting.md#atollraces.'
 
   - alert: AtollConflictsOpen

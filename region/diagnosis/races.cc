@@ -14,14 +14,18 @@ namespace {
 
 constexpr size_t kRacedKeysShownMax = 5;
 constexpr const char* kRemedyForRaces =
-    "use each such key in only one region, or move it to a stretched cluster (docs/operations/stretched.md)";
+    "use each queue or lock in only one region, or move it to a stretched cluster "
+    "(docs/operations/stretched.md)";
 
 struct RaceWording {
   const char *kind, *finding, *noun;
 };
 constexpr RaceWording kRaceWordings[] = {
     {"pop", "several regions have popped the same items, so jobs may have run twice", "pop"},
-    {"lock", "several regions have granted the same locks, such as SET NX of one key", "grant"},
+    {"lock",
+     "several regions have each created the same keys with SET NX or a similar command, which is harmless "
+     "for a cache, but gives a lock two holders",
+     "creation"},
     {"delivery", "several regions have delivered the same stream entries to a consumer group", "read"}};
 
 using CountsByRegion = std::map<std::string, uint64_t>;

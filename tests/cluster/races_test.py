@@ -39,7 +39,7 @@ class RacesTest(ClusterTest):
         self.assertEqual(users.metric('atoll_recent_races{kind="lock",database="0",key="payroll"}'), 1)
 
         text = cluster.atoll("status")
-        for part in (r'key "shop:\x1b\xff\x0a"" of database 0: at least 1 duplicate grant in eu, us', "(7000 bytes)",
+        for part in (r'key "shop:\x1b\xff\x0a"" of database 0: at least 1 duplicate creation in eu, us', "(7000 bytes)",
                      "docs/operations/stretched.md", "3 open conflicts"):
             self.assertIn(part, text)
         summary = json.loads(cluster.atoll("status", "--json"))

@@ -211,6 +211,16 @@ TEST_CASE("races: a log drops its oldest grants, and announces each other grant 
   CHECK(log.take_notices(kAp, held).at(0).dot.counter == 9'001);
 }
 
+TEST_CASE("races: regions fill a cache with SET NX, and a later lock is still named") {
+  constexpr auto kLock = region::Grant::Kind::lock;
+  node::RaceRecords records;
+  for (int i = 0; i < 100; ++i) records.add({}, {kLock, Key("page:" + std::to_string(i) + ":title")}, "us");
+  records.add({}, {kLock, Key("invoice:7")}, "us");
+  nlohmann::json status;
+  records.add_to_status({}, status);
+  CHECK(status["recent_races"].back()["key"] == "invoice:7");
+}
+
 TEST_CASE("races: many keys race, few are named, and their records end") {
   using node::RaceRecords;
   RaceRecords records;

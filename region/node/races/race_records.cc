@@ -7,6 +7,18 @@
 
 namespace atolldb::node {
 
+namespace {
+constexpr ptrdiff_t kLocksOfFamilyMax = 2;
+
+// Keys belong to one family if they differ only in their digits, or behind their last colon.
+Bytes family_of_key(BytesView key) {
+  constexpr size_t kComparedBytes = 64;
+  Bytes family(key.substr(0, std::min(key.rfind(':'), kComparedBytes)));
+  std::erase_if(family, [](char letter) { return letter >= '0' && letter <= '9'; });
+  return family;
+}
+}  // namespace
+
 void RaceRecords::add(Instant now, const region::Grant& grant, const std::string& other_region) {
   OfKind& kind = kinds_.at(static_cast<size_t>(grant.kind));
   ++kind.total;
@@ -15,8 +27,12 @@ void RaceRecords::add(Instant now, const region::Grant& grant, const std::string
   auto record = std::ranges::find_if(recent, [&](const Record& one) { return one.key == grant.key; });
   if (record == recent.end()) {
     record = std::ranges::find_if(recent, [](const Record& one) { return !one.key; });
-    if (recent.size() - (record == recent.end() ? 0 : 1) < kKeysOfKindMax)
-      record = recent.insert(recent.end(), Record{grant.key});
+    // The many keys of a cache must not take the records of real locks.
+    const Bytes family = family_of_key(grant.key.bytes());
+    const bool is_common = grant.kind == region::Grant::Kind::lock &&
+                           std::ranges::count(recent, family, &Record::family) >= kLocksOfFamilyMax;
+    if (!is_common && recent.size() - (record == recent.end() ? 0 : 1) < kKeysOfKindMax)
+      record = recent.insert(recent.end(), Record{grant.key, family});
     else if (record == recent.end())
       record = recent.insert(recent.end(), Record{});
   }

@@ -29,6 +29,7 @@ class RaceRecords {
  private:
   struct Record {
     std::optional<Key> key;
+    Bytes family = {};
     uint64_t count = 0;
     Instant last = {};
     std::set<std::string> other_regions = {};
