@@ -81,7 +81,7 @@ TEST_CASE("simulator: W disks of a region are lost at once, all votes come back"
 TEST_CASE("simulator: seeds that have found faults, they stay clean", "[sim]") {
   const uint64_t seed = GENERATE(1480361, 1481047, 1481698);
   INFO("seed " << seed);
-  CHECK(run(draw_swarm(seed)).violation.value_or(Violation{}).what == "");
+  CHECK(run(draw_recorded_swarm(seed)).violation.value_or(Violation{}).what == "");
 }
 
 // The plan ends right after the invitations, so most machines join later.

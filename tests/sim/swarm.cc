@@ -32,6 +32,7 @@ class Swarm {
     if (has_joins) choose_joins();
     Plan plan = make_plan(scenario_, seed_);
     plan.world.has_joins = has_joins;
+    plan.world.reports_races = true;
     for (const Occasion& occasion : occasions_) add_fault(plan, occasion);
     std::ranges::stable_sort(plan.faults, {}, &PlannedFault::at);
     for (uint32_t id = 0; id < plan.faults.size(); ++id) plan.faults[id].id = id;
@@ -161,5 +162,11 @@ class Swarm {
 }  // namespace
 
 Plan draw_swarm(uint64_t seed) { return Swarm(seed).draw(); }
+
+Plan draw_recorded_swarm(uint64_t seed) {
+  Plan plan = draw_swarm(seed);
+  plan.world.reports_races = false;
+  return plan;
+}
 
 }  // namespace atolldb::sim

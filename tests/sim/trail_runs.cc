@@ -6,6 +6,7 @@
 #include "region/audit/gossip.h"
 #include "region/node/events/event_handover.h"
 #include "region/node/events/event_setting.h"
+#include "region/node/races/race_detector.h"
 #include "region/pubsub/peer_messages.h"
 #include "region/users/user_replica.h"
 #include "tests/sim/stage.h"
@@ -107,10 +108,10 @@ void give_each_message_type_one_owner(uint64_t seed) {
 #undef X
   for (int type = 0; type < region::kWanTypesEnd; ++type) {
     const Bytes message{'\x91', static_cast<char>(type)};
-    const std::array claims{type < region::kWanTypesFrom,        of_streams.contains(type),
-                            audit::Gossip::is_own(message),      region::UserReplica::is_own(message),
-                            pubsub::is_peer_message(message),    node::EventSetting::is_own(message),
-                            node::EventHandover::is_one(message)};
+    const std::array claims{type < region::kWanTypesFrom,         of_streams.contains(type),
+                            audit::Gossip::is_own(message),       region::UserReplica::is_own(message),
+                            pubsub::is_peer_message(message),     node::EventSetting::is_own(message),
+                            node::EventHandover::is_one(message), node::RaceDetector::is_own(message)};
     expect(std::ranges::count(claims, true) <= 1,
            "the message type " + std::to_string(type) + " has two owners");
   }
