@@ -72,6 +72,20 @@ class ScriptsTest(SharedClusterTest):
         self.assertIsInstance(reply, Error)
         self.assertRegex(reply.args[0], pattern)
 
+    def test_a_pipeline_mixes_long_scripts_with_a_transaction_and_each_runs_its_own_source(self):
+        for node in self.cluster.names("eu"):
+            client = self.client(node)
+            client.call("SELECT", 1)
+            up, down, tenfold = (client.call("SCRIPT", "LOAD", f"{TICKET} * {factor} --{'x' * 300}")
+                                 for factor in (1, -1, 10))
+            a, b = node + ":a", node + ":b"
+            pipeline = [("SET", a, 0), ("SET", b, 4), ("EVALSHA", up, 1, a), ("EVALSHA", down, 1, b), ("MULTI",),
+                        ("EVALSHA", tenfold, 1, a), ("EVALSHA", up, 1, b), ("EXEC",), ("EVALSHA", down, 1, a)]
+            for _ in range(2):  # The second round forwards digests.
+                client.raw(b"".join(Client.encode(*words) for words in pipeline))
+                self.assertEqual([client.read() for _ in pipeline],
+                                 ["OK", "OK", 1, -5, "OK", "QUEUED", "QUEUED", [20, 6], -3])
+
     def test_replies_and_effects_are_those_of_redis(self):
         with RedisServer() as redis, Client(redis.port) as reference:
             node = self.client("eu-1")

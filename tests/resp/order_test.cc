@@ -122,6 +122,18 @@ TEST_CASE("order: a bulk load mixes jobs and entries, it takes only the round tr
   CHECK(std::ranges::count(f.rounds(), '|') == (is_whole ? bundles : across_groups));
 }
 
+TEST_CASE("order: a bundle repeats a long script, it has one source if all nodes can share it", "[resp]") {
+  const bool shares = GENERATE(false, true);
+  OrderFixture f;
+  f.node.shares_sources = [shares] { return shares; };
+  const Bytes source(2'000, 'x');
+  f.send_lines("SELECT 1\nSET a 1\nSET b 1\nEVAL " + source + " 1 c\nEVAL " + source + " 1 d\n");
+  REQUIRE(f.asked.size() == 1);
+  const Request& bundle = f.asked.front().request;
+  CHECK(std::ranges::count(bundle.args, source) == (shares ? 1 : 0));
+  CHECK(bundle.value.size() / source.size() == (shares ? 0U : 2U));
+}
+
 TEST_CASE("order: a transaction deletes and refills many keys, it takes one round trip", "[resp]") {
   Bytes deletes, adds;
   for (int number = 0; number < 100; ++number) {

@@ -38,8 +38,8 @@ class ForwardedScripts {
   Work& work_;
   std::map<Bytes, Sent> sent_;  // The key is the source. The map has the bounds of KnownScripts.
   size_t sent_bytes_ = 0;
-  KnownScripts
-      received_;  // This is not the clients' cache, which SCRIPT FLUSH empties and SCRIPT EXISTS shows.
+  // This is not the clients' cache, which SCRIPT FLUSH empties and SCRIPT EXISTS shows.
+  KnownScripts received_;
 };
 
 }  // namespace atolldb::region
