@@ -14,7 +14,8 @@ using region::Guarding;
 bool Core::may_guard(const Slot& slot, Guarding guarding) const {
   const region::Request& request = slot.request;
   const bool may_be_weak = (request.w == 1 || region::is_sloppy(request)) &&
-                           region::has_trait(request.op, region::op_table::kMayBeWeak);
+                           region::has_trait(request.op, region::op_table::kMayBeWeak) &&
+                           !topology_->is_stretched();
   return region::should_guard(request, guarding) && !may_be_weak && !repeats_blindly(slot);
 }
 

@@ -239,8 +239,13 @@ void Node::handle_request(Now now, const ReplyTo& to, Request&& request) {
   hurry();
   if (const Op op = request.op; info_of(op).site == OpSite::node)
     return call_member_handler<OpSite::node>(op, Handlers{*this}, to, std::move(request));
-  // A restored value must not become a late write in a stretched cluster.
-  if (request.op == Op::put_back && state_.topology.is_stretched()) request.op = Op::put_back_conditionally;
+  if (state_.topology.is_stretched()) {
+    // A restored value must not become a late write.
+    if (request.op == Op::put_back) request.op = Op::put_back_conditionally;
+    // The cluster may gain replicas before the request runs, and the present quorums would then be too small.
+    if (request.r == state_.home().r) request.r = 0;
+    if (request.w == state_.home().w) request.w = 0;
+  }
   hot_.keys().count(request);
   router_.handle(to, std::move(request));
 }

@@ -2,6 +2,7 @@
 
 #include "region/request/file_vote.h"
 #include "region/request/request_own_keys.h"
+#include "region/request/request_receipt.h"
 #include "region/request/request_revision.h"
 #include "region/request/stretched_quorums.h"
 #include "topology/reverts.h"
@@ -34,11 +35,12 @@ std::optional<Error> refusal_of_proposal(const region::NodeState& state, BytesVi
 std::optional<Error> refusal_when_stretched(const topology::Region& home, const region::Request& request) {
   if (region::info_of(request.op).site == region::OpSite::engine) return std::nullopt;
   if (auto refusal = region::refusal_of_weak_quorums(request, home.r, home.w)) return refusal;
-  if (request.op != region::Op::set || request.by_user || request.id || region::is_own(request.key))
+  if (request.by_user || region::has_receipt_id(request) ||
+      !region::should_guard(request, region::Guarding::all))
     return std::nullopt;
   return Error{Errc::invalid,
-               "a stretched cluster refuses an unguarded SET, which a failover can apply after later writes: "
-               "use the current client library"};
+               "a stretched cluster refuses an unguarded write, which a failover can apply after later "
+               "writes: use the current client library"};
 }
 }  // namespace
 

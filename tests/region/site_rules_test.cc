@@ -1,6 +1,7 @@
 #include <catch2/catch.hpp>
 
 #include "region/core/healing/remedy.h"
+#include "tests/region/world.h"
 #include "tests/topology/small_topology.h"
 
 namespace atolldb::region {
@@ -26,6 +27,19 @@ TEST_CASE("steward: a fixed home with a spare node, replaces a failed replica", 
   topology::Revision now(topology::testing::stretched_over("aaaabb", 3));
   now.out = {{NodeNumber{5}, true}, {NodeNumber{6}, true}};
   CHECK(remedy_without_first_node(now).next.has_value());
+}
+
+TEST_CASE("admission: unguarded writes in a stretched cluster, are refused", "[region]") {
+  atolldb::testing::World world({.regions = 1, .by_slots = true, .stretched = true});
+  world.start_all();
+  REQUIRE(world.run_until([&] { return world.serving(); }));
+  for (Request write : {Request{.op = Op::set, .key = "text", .value = "1"},
+                        Request{.op = Op::hset, .key = "hash", .args = {"field", "1"}},
+                        Request{.op = Op::del, .key = "text"}}) {
+    CHECK_THAT(world.call(world.node(0, 0), write).message, Catch::Contains("unguarded write"));
+    write.by_user = true;
+    CHECK(world.call(world.node(0, 0), write).outcome == Outcome::done);
+  }
 }
 
 }  // namespace

@@ -31,6 +31,7 @@ sim::WorldOptions options_of(const WorldOptions& options) {
                                  std::vector<int64_t>(options.regions, options.wan_delay_us));
   out.keep_facts = false;
   out.clones = options.clones;
+  out.stretched = options.stretched;
   out.reports_races = options.reports_races;
   return out;
 }

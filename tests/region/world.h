@@ -29,6 +29,7 @@ struct WorldOptions {
   bool datagrams = false;  // frames may be doubled; see rates()
   bool clones = false;     // see start_clone()
   bool reports_races = false;
+  bool stretched = false;
 };
 
 // Names for the first regions of a world.

@@ -61,10 +61,11 @@ bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadl
   // If a region has lost all disks since the session used it, the session's token no longer advances. Later
   // requests could not wait for this write, so it is refused. A restore (put_back) is exempt, because it uses
   // its token only to wait for increments.
-  const bool is_untracked_write = !reads_key(request.op) && request.op != Op::put_back &&
-                                  std::ranges::any_of(request.seen, [this](const SeenIn& seen) {
-                                    return term_.node.predates_disks(seen);
-                                  });
+  const bool restores = request.op == Op::put_back || request.op == Op::put_back_conditionally;
+  const bool is_untracked_write =
+      !reads_key(request.op) && !restores && std::ranges::any_of(request.seen, [this](const SeenIn& seen) {
+        return term_.node.predates_disks(seen);
+      });
   const bool refuses = request.on_behind == OnBehind::refuse || is_untracked_write;
   const auto missing = refuses ? behind(request) : awaited(request);
   if (!missing) return false;

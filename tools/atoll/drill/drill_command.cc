@@ -57,6 +57,7 @@ Result<DrillReport> run(DrillCommand& command, Progress& progress) {
   if (!kills && !command.topology_file.empty()) {
     const auto topology = topology::load(command.topology_file);
     if (!topology) return topology.error();
+    if (topology->is_stretched()) return {Errc::refused, kNeedsRegions};
     return run_drill(find_topology_in_use(command.topology_file, *topology).value_or(*topology), nullptr,
                      *index, command.drill, progress);
   }
@@ -67,7 +68,7 @@ Result<DrillReport> run(DrillCommand& command, Progress& progress) {
                                       "; only a region of a dev cluster can be killed, any "
                                       "other cluster takes --no-kill"};
   }
-  if (kills && cluster->topology().is_stretched()) return {Errc::refused, kNeedsRegions};
+  if (cluster->topology().is_stretched()) return {Errc::refused, kNeedsRegions};
   return run_drill(cluster->topology(), kills ? &*cluster : nullptr, *index, command.drill, progress);
 }
 

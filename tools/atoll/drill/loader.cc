@@ -25,7 +25,7 @@ Result<std::unique_ptr<Loader>> Loader::open(const LoaderConfig& config, const t
   options.key_file = key_file();
   options.region = config.region;
   // Repeating a SET or SADD of this plan is harmless: whoever writes the key writes the same.
-  options.retry_unknown_writes = config.may_go_down && !topology.is_stretched();
+  options.retry_unknown_writes = config.may_go_down;
   options.attempt_timeout_ms = config.may_go_down ? kAttemptTimeoutMs : config.deadline_ms;
   options.in_flight_max = config.in_flight + 1;  // and the poke
   auto client = client::Client::open(topology, options);

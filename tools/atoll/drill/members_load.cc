@@ -28,7 +28,7 @@ Result<std::unique_ptr<MembersLoad>> MembersLoad::open(const topology::Topology&
   options.key_file = key_file();
   options.region = region;
   options.deadline_ms = kWriteDeadlineMs;
-  options.retry_unknown_writes = !topology.is_stretched();  // nobody else writes these keys
+  options.retry_unknown_writes = true;  // nobody else writes these keys
   auto client = client::Client::open(topology, options);
   if (!client) return client.error();
   return std::unique_ptr<MembersLoad>(new MembersLoad(*std::move(client)));
