@@ -55,6 +55,7 @@ class ThreeSites(StretchedTest):
         self.assertIn("survives the loss of any one site", self.check())
         self.refused(self.atoll("node", "invite", "sa-1", "--new-region", "sa"), "only one region")
         self.refused(self.atoll("node", "invite", "spare"), "--zone")
+        self.refused(self.atoll("node", "invite", "spare", "--replace", "ap-1"), "--zone")
         self.refuses_weak_requests()
 
         self.refused(self.atoll("topology", "home", "sa"), "expected one of eu, us, ap")

@@ -42,5 +42,24 @@ TEST_CASE("admission: unguarded writes in a stretched cluster, are refused", "[r
   }
 }
 
+TEST_CASE("memory: two empty disks in a stretched cluster, wait for the third site", "[region]") {
+  atolldb::testing::World world({.regions = 1, .by_slots = true, .stretched = true});
+  world.start_all();
+  REQUIRE(world.run_until([&] { return world.serving(); }));
+  const Request next_id{.op = Op::add, .key = "id", .amount = 1, .by_user = true};
+  REQUIRE(world.call(world.node(0, 0), next_id).value == "1");
+  world.run_for(Duration::seconds(3));
+  for (const NodeNumber number : world.all()) world.kill(number);
+  for (const NodeNumber number : {world.node(0, 0), world.node(0, 1)}) {
+    world.wipe(number);
+    world.start(number);
+  }
+  world.run_for(Duration::seconds(20));
+  CHECK(world.call(world.node(0, 0), next_id).outcome == Outcome::rejected);
+  world.start_all();
+  REQUIRE(world.run_until([&] { return world.serving(); }));
+  CHECK(world.call(world.node(0, 0), next_id).value == "2");
+}
+
 }  // namespace
 }  // namespace atolldb::region

@@ -214,6 +214,9 @@ std::vector<NodeNumber> Memory::missing_at_first_start() const {
   if (disk_start_ != 0 || lost_) return missing;
   for (const auto& [node, peer] : peers_.all())
     if (peer.local && !agreed_.contains(node)) missing.push_back(node);
+  // A stretched cluster begins only with all of its nodes, because a site that is cut off may hold its data.
+  const auto votes = [this](const auto& one) { return peers_.votes(one.first); };
+  if (node_.topology.is_stretched() && std::ranges::none_of(peers_.all(), votes)) return missing;
   return missing.size() < node_.home().n ? std::vector<NodeNumber>() : missing;
 }
 
@@ -269,6 +272,9 @@ std::string Memory::waits_for() const {
   std::string names;
   for (const NodeNumber node : missing_at_first_start())
     names += (names.empty() ? "" : ", ") + node_.name_of(node);
+  if (!names.empty() && node_.topology.is_stretched())
+    return "its disk is empty, and these nodes, which may hold the cluster's data, have not answered: " +
+           names;
   return names.empty() ? ""
                        : "its region begins when fewer than " + std::to_string(node_.home().n) +
                              " nodes are missing, and these have not answered: " + names;

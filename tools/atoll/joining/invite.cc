@@ -68,6 +68,8 @@ Result<Invitation> invitation_for(const Revision& now, const InviteOptions& opti
   if (options.names.size() > 1) return {Errc::invalid, "--replace: found several new nodes, expected one"};
   invitation.replaces = old->number;
   invitation.region = now.file.region_of(old->number);
+  // A lost site is often replaced elsewhere, so the new node does not inherit the site.
+  if (now.file.is_stretched()) return at_its_site(now.file, options, std::move(invitation));
   if (invitation.zone.empty()) invitation.zone = old->zone;
   return invitation;
 }
