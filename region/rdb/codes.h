@@ -42,6 +42,8 @@ constexpr bool is_stream(TypeCode type) {
 
 // These codes stand between the keys of a file.
 enum class Opcode : uint8_t {
+  ram_lru = 107,  // Only Redis Enterprise writes this hint and the next. Each has one number.
+  slot_number = 121,
   slot_import = 243,  // Only Valkey's format gives the code this meaning.
   slot_sizes = 244,
   library = 245,

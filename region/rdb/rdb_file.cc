@@ -82,6 +82,8 @@ class RdbWalk {
         in_.number();
         [[fallthrough]];
       case Opcode::idle_time:
+      case Opcode::ram_lru:
+      case Opcode::slot_number:
         in_.number();
         return;
       case Opcode::frequency:

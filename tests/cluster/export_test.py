@@ -1,35 +1,21 @@
 #!/usr/bin/env python3
 """`atoll export --rdb` and `atoll export --follow`, against real Redis servers and a second cluster."""
 
-import contextlib
 import os
-import random
-import re
 import resource
-import signal
 import subprocess
 import tempfile
-import unittest
 from pathlib import Path
 
 import backups
 from backups import write
-from cluster import LONG_RUN, Cluster, SharedClusterTest, main, wait_until
+from cluster import Cluster, SharedClusterTest, long_only, main, wait_until
 from imports import (SYNCS_AT_ONCE, Follower, ImportTest, RedisCluster, content, every_encoding, every_stream, fill,
-                     newest_server, timed_hashes)
+                     large_keys, newest_server, set_feed_hours, timed_hashes)
 from redis_server import unused_port
 
 MARK = "atoll:export:incomplete"
 MANUAL_RIGHTS = "~* +@connection +@read +@write +info +config|get".split()
-long_only = unittest.skipUnless(LONG_RUN, "runs in the suite long")
-
-
-def large_keys():
-    """Returns commands that write collections of more than a megabyte each."""
-    items = [random.Random(n).randbytes(20_000) for n in range(60)]
-    scored = [word for pair in enumerate(items) for word in pair]
-    return [("SADD", "heavy set", *items), ("HSET", "heavy hash", *scored), ("ZADD", "heavy zset", "-inf", 0, *scored),
-            *[("RPUSH", "heavy list", *items)] * 4, ("PEXPIREAT", "heavy list", backups.YEAR_2200_MS)]
 
 
 class ExportTest(ImportTest, SharedClusterTest):
@@ -37,15 +23,7 @@ class ExportTest(ImportTest, SharedClusterTest):
 
     @classmethod
     def prepare(cls):
-        cls.set_feed_hours(1)
-
-    @classmethod
-    def set_feed_hours(cls, hours):
-        file, changed = Path(cls.cluster.topology), Path(cls.cluster.root, "changed.toml")
-        text = re.sub(r"(?m)^feed_hours = .*\n", "", file.read_text())
-        changed.write_text(text.replace("[defaults]\n", "[defaults]\nfeed_hours = {}\n".format(hours)))
-        cls.cluster.run("topology", "apply", str(changed), "-t", str(file))
-        file.write_text(changed.read_text())
+        set_feed_hours(cls.cluster, 1)
 
     def setUp(self):
         super().setUp()
@@ -62,17 +40,6 @@ class ExportTest(ImportTest, SharedClusterTest):
         follower = Follower(self.command(self.cluster, "export", "--region", "eu", *words), target)
         self.addCleanup(follower.close)
         return follower
-
-    def assert_stops(self, follower, *texts):
-        self.assertEqual(follower.end(), 1, follower.said)
-        for text in texts:
-            self.assertIn(text, follower.said)
-
-    @contextlib.contextmanager
-    def paused(self, follower):
-        follower.process.send_signal(signal.SIGSTOP)
-        yield
-        follower.process.send_signal(signal.SIGCONT)
 
 
 class Basics(ExportTest):
@@ -116,23 +83,6 @@ class Basics(ExportTest):
             self.imported(data)
             self.assert_same(self.held(), expected)
 
-    def test_a_followed_redis_converges_although_the_export_is_killed_repeatedly(self):
-        self.write(*every_encoding(), *every_stream(), *large_keys(), *fill(10), ("SET", "k" * 9000, 1))
-        server, writer = self.redis("--proto-max-bulk-len", "1mb"), self.writer(self.cluster.port("eu-1"), rate=300)
-        for n in range(10 if LONG_RUN else 3):
-            mark, follower = server.call("GET", MARK), self.follow(server.url)
-            follower.wait("the export begins", lambda: server.call("GET", MARK) != mark)
-            writer.wait(60 * n)
-            follower.close()
-            self.write(("DEL", "key:{}".format(n)))
-        self.following(server.url).close()
-        self.write(("DEL", "small set"), ("PERSIST", "small hash"))
-        follower = self.following(server.url)
-        self.write(("LPOP", "heavy list"), ("XACK", "events", "g", "1-1"), ("APPEND", "k" * 9000, 2), ("DEL", ""))
-        writer.stop()
-        self.cut_over(follower, server)
-        self.assert_stops(self.follow(server.url), "is not empty")
-
     def test_keys_are_compared_before_the_writes_stop(self):
         self.write(*fill(200, "cold:"))
         server, writer = self.redis(), self.writer(self.cluster.port("eu-1"), rate=300)
@@ -142,6 +92,12 @@ class Basics(ExportTest):
         self.assertNotIn("differs", follower.said)
         self.assertFalse(follower.states[-1]["compared_at_cut_over"])
         self.assertGreaterEqual(follower.states[-1]["keys"], 200)
+
+    def test_an_empty_selection_gets_a_warning(self):
+        self.write(("SET", "shop:1", 1))
+        for form in ((), ("--rdb", "-")):
+            self.assertIn("warning: found no key", self.atoll(self.cluster, "export", *form, "--database", 3)[1])
+            self.assertNotIn("warning", self.atoll(self.cluster, "export", *form, "--prefix", "shop:")[1])
 
     def test_unfit_targets_are_refused_and_left_alone(self):
         server = self.redis("--databases", 2)
@@ -171,81 +127,12 @@ class Basics(ExportTest):
 
 
 @long_only
-class Faults(ExportTest):
-    def test_a_target_that_restarts_or_is_flushed_is_filled_again(self):
-        self.write(*fill(50), ("SELECT", 3), ("SET", "k", 3))
-        server = self.redis()
-        follower = self.following(server.url)
-        for harm in (lambda: (server.kill(), server.start()), lambda: server.run(("FLUSHALL",)),
-                     lambda: server.run(("SELECT", 3), ("FLUSHDB",))):
-            follower.catch_up()
-            harm()
-            follower.wait("the keys are back", lambda: len(content(server.port)) == 52)
-        self.cut_over(follower, server)
-
+class RedisTargets(ExportTest):
     def test_a_target_that_is_too_small_stops_the_export(self):
         self.write(*large_keys(), ("SET", "string", "v" * 1_100_000))
         for options, reason in ((("--maxmemory", "4mb"), "OOM"), (("--proto-max-bulk-len", "1mb"), '"string"'),
                                 (("--maxmemory", "9mb", "--maxmemory-policy", "allkeys-lru"), "has evicted")):
             self.assert_stops(self.follow(self.redis(*options).url), reason, "no complete copy")
-
-    def test_writers_on_either_side_prevent_the_cut_over(self):
-        server, writer = self.redis(), self.writer(self.cluster.port("eu-1"), rate=100)
-        self.write(("SET", "k", 1))
-        follower = self.following(server.url, "--last-comparison", 600)
-        follower.press_enter()
-        follower.hear("clients are still writing")
-        writer.stop()
-        server.run(("SET", "k", 2), ("SET", "early", 1))
-        self.assert_no_cut_over(follower, "has found at least 2 keys")
-        self.assertEqual(server.call("GET", "k"), b"2")
-
-    def test_a_repeated_comparison_finds_writes_to_the_target_among_those_to_the_source(self):
-        small = backups.OtherShape(2, regions="eu", nodes=1, placement="hash")  # A quick comparison is repeated soon.
-        small.placement += ["--feed-hours", "1"]
-        self.cluster = self.enterContext(small)
-        self.write(*fill(3, "cold:"))
-        server, writer = self.redis(), self.writer(self.cluster.port("eu-1"), rate=300)
-        follower = self.following(server.url, "--last-comparison", 0)
-        server.run(("SET", "cold:0", "theirs"), ("DEL", "cold:1"), ("SET", "early", 1))
-        follower.hear("warning: the comparison has found at least 3 keys")
-        writer.stop()
-        self.assert_no_cut_over(follower, "no cut-over: the comparison has found at least 3 keys")
-        self.assertEqual(server.call("GET", "cold:0"), b"theirs")
-
-    def test_the_cut_over_ignores_the_rate(self):
-        server = self.redis()
-        follower = self.following(server.url, "--rate", 1)
-        self.write(*fill(2000))
-        self.cut_over(follower, server)
-
-    def test_keys_that_expire_do_not_prevent_the_cut_over(self):
-        follower = self.following(self.redis().url)
-        self.write(*(("SET", n, n, "PX", 20 * n) for n in range(1, 400)))
-        self.cut_over(follower)
-
-    def test_a_later_run_stops_an_earlier_run_even_after_its_cut_over(self):
-        self.write(("SET", "k", 1))
-        server = self.redis()
-        first, second = self.following(server.url), self.following(server.url, "--replace")
-        self.assert_stops(first, "another run")
-        with self.paused(second):
-            self.cut_over(self.following(server.url, "--last-comparison", 0), server)
-            server.run(("SET", "k", "of the application"))
-        self.assert_stops(second, "is not empty")
-
-    def test_a_gap_in_the_feed_deletes_what_the_source_lacks(self):
-        self.write(*fill(100))
-        server = self.redis()
-        follower = self.following(server.url, "--last-comparison", 0)
-        with self.paused(follower):
-            self.set_feed_hours(0)
-            self.assert_stops(self.follow(self.redis().url), "feed_hours", "Nothing was written.")
-            self.write(*(("DEL" if n % 2 else "INCR", "key:{}".format(n)) for n in range(100)))
-            self.set_feed_hours(1)
-        follower.hear("has a gap")
-        follower.catch_up()
-        self.cut_over(follower, server)
 
     def test_a_redis_cluster_gets_database_0_although_a_slot_moves(self):
         self.write(*fill(200), ("SELECT", 3), ("SET", "k", 3))
@@ -291,23 +178,6 @@ class Faults(ExportTest):
             server = self.redis(program=program)
             self.cut_over(self.following(server.url), server)
             self.assert_copied(self.redis(program=program, data=self.rdb("--rdb-for", name, "--rdb-sizes", "shortest")))
-
-
-@long_only
-class Failovers(ExportTest):
-    nodes = 3
-
-    def test_nodes_of_both_clusters_are_killed_under_load(self):
-        self.overloads_cluster = True
-        with backups.OtherShape(5, regions="eu") as new:
-            writer, follower = self.writer(self.cluster.port("eu-1"), rate=100), self.following(new.topology)
-            for step in (self.cluster.kill, new.kill, self.cluster.start, new.start):
-                step("eu-2")
-                writer.wait(200)
-            writer.stop()
-            follower.catch_up()
-            self.cut_over(follower)
-            self.assert_same(content(new.port("eu-1")), self.held())
 
 
 @long_only

@@ -139,16 +139,6 @@ class Clusters(OneNode):
         new.run(("ASKING",), ("SET", "{shop}:new", 1))
         self.assert_no_cut_over(follower, "no cut-over: a slot of the Redis Cluster is moving")
 
-    def test_the_primary_with_most_keys_restarts_empty(self):
-        source = RedisCluster(self, primaries=2)
-        source.write([*fill(100, "{a}"), *fill(20, "{b}")])
-        follower = self.following(source.servers[0].url)
-        source.servers[1].kill()
-        source.servers[1].start()
-        self.assertEqual(follower.end(), 1)
-        self.assertIn("20 of its 120 keys", follower.said)
-        self.assertEqual(len(self.held()), 120)
-
 
 if __name__ == "__main__":
     main()

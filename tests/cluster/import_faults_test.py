@@ -1,9 +1,7 @@
 #!/usr/bin/env python3
-"""Imports from Redis beside faults, from a Redis Cluster, and from the Redis and Valkey of conda-forge."""
+"""Imports of unsupported keys, from a Redis Cluster, and from the Redis and Valkey of conda-forge."""
 
-import os
 import shutil
-import signal
 import unittest
 
 from backups import YEAR_2200_MS, write
@@ -18,51 +16,6 @@ class Faults(ImportTest, SharedClusterTest):
     def setUp(self):
         super().setUp()
         self.flush()
-
-    def test_nodes_are_killed_and_paused_under_2000_writes_a_second(self):
-        self.overloads_cluster = True
-        server = self.redis()
-        writer, follower = self.writer(server.port, rate=2000), self.follow(server.url)
-        follower.hear("all keys are copied")
-        writer.wait(2000)
-        server.drop_import()
-        writer.wait(4000)
-        self.cluster.kill("eu-2")
-        writer.wait(10_000)
-        self.cluster.start("eu-2")
-        writer.wait(4000)
-        paused = self.cluster.processes()["eu-3"]["pid"]
-        os.kill(paused, signal.SIGSTOP)
-        try:
-            writer.wait(4000)
-            writer.stop()
-            follower.catch_up()
-        finally:
-            os.kill(paused, signal.SIGCONT)
-        self.cluster.atoll("digest", "--wait", "120")
-        expected = content(server.port)
-        wait_until("late writes are overwritten", lambda: self.held() == expected)
-        self.cut_over(follower, server)
-
-    def test_the_region_and_the_source_are_away_for_longer_than_the_retry_limit(self):
-        self.overloads_cluster = True
-        server = self.redis()
-        server.run(*every_encoding())
-        follower = self.follow(server.url, "--retry-limit", 3)
-        follower.hear("all keys are copied")
-        self.cluster.kill("eu")
-        server.run(("INCR", "counter"), ("LPUSH", "large list", "first"))
-        follower.hear("cannot write the key")
-        self.cluster.start("eu")
-        server.run(("DEL", "small set"), ("SAVE",))
-        server.kill()
-        follower.hear("cannot connect to")
-        server.start()
-        follower.catch_up()
-        self.assert_copied(server)
-        server.run(("SELECT", 3), ("FLUSHDB",))
-        follower.hear("flushed")
-        self.cut_over(follower, server)
 
     def test_keys_that_expire_or_become_unsupported_do_not_hinder_the_cut_over(self):
         server = self.redis()

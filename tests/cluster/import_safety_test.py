@@ -6,7 +6,6 @@ import re
 import socketserver
 import threading
 
-from backups import write
 from cluster import main, wait_until
 from imports import MANUAL_RIGHTS, SYNCS_AT_ONCE, OneNode, RedisCluster, content, fill
 from resp_client import Client
@@ -111,33 +110,30 @@ class Limits(OneNode):
 
 
 class Losses(OneNode):
-    def assert_stops(self, follower, text, kept):
+    """Only Redis can lose keys in these ways. mirror_test.py has the other losses."""
+
+    def assert_keeps(self, follower, text, kept):
         wait_until("the import stops or deletes",
                    lambda: follower.process.poll() is not None or len(self.held()) < kept)
         self.assertGreaterEqual(len(self.held()), kept)
-        self.assertEqual(follower.end(), 1, follower.said)
-        self.assertIn(text, follower.said)
+        self.assert_stops(follower, text)
 
     def test_the_copy_stays_however_the_source_loses_its_keys(self):
-        names = [command[1] for command in fill(40)]
-        # Deletions are reported key by key, so the import may follow some of them before it stops.
+        # Evictions are reported key by key, so the import may follow some of them before it stops.
         for kept, words, *commands in (
-                (40, (), ("FLUSHALL",)),
                 (40, (), ("MULTI",), ("FLUSHDB",), *fill(100, "other:"), ("EXEC",)),
                 (40, ("--database", 0), ("SELECT", 1), *fill(100, "other:"), ("SWAPDB", 0, 1)),
-                (20, (), ("DEL", *names[10:])),
-                (20, (), ("CONFIG", "SET", "maxmemory", 1)),
-                (20, ("--prefix", "key:"), *fill(100, "other:"), ("DEL", *names))):
+                (20, (), ("CONFIG", "SET", "maxmemory", 1))):
             with self.subTest(commands[-1][0], words=words):
                 server = self.redis("--maxmemory-policy", "allkeys-random")
                 server.run(*fill(40))
                 self.flush()
                 follower = self.following(server.url, *words)
                 server.run(*commands)
-                self.assert_stops(follower, "Atoll keeps the keys that Redis has lost", kept)
+                self.assert_keeps(follower, "Atoll keeps the keys that Redis has lost", kept)
 
     def test_young_keys_stay_when_the_source_falls_back_to_an_old_state(self):
-        for event in "restart", "restart of the primary", "flush":
+        for event in "restart of the primary", "flush":
             with self.subTest(event):
                 self.flush()
                 server = self.redis(*SYNCS_AT_ONCE)
@@ -150,20 +146,7 @@ class Losses(OneNode):
                 else:
                     server.kill()
                     server.start()
-                self.assert_stops(follower, "with 20 of its 120 keys", 120)
-
-    def test_shortened_ttls_stop_the_import_and_yes_does_not_confirm_them(self):
-        for before, after in ((), 4), ((), 3600), (("EX", 86400), 60):
-            self.flush()
-            server = self.redis()
-            server.run(*((*command, *before) for command in fill(40)))
-            follower = self.following(server.url)
-            server.run(("MULTI",), *(("EXPIRE", command[1], after) for command in fill(40)), ("EXEC",))
-            self.assert_stops(follower, "has shortened the TTLs", 20)
-            self.assert_refused(server.url, "which --yes does not confirm", words=("--follow", "--yes"))
-            ttls = write(self.cluster, [("TTL", command[1]) for command in fill(40)])
-            self.assertGreaterEqual(sum(not 0 <= ttl <= after for ttl in ttls), 20)
-        self.cut_over(self.following(server.url, "--yes", "--allow-mass-deletion"), server)
+                self.assert_keeps(follower, "with 20 of its 120 keys", 120)
 
     def test_new_keys_do_not_make_up_for_the_keys_that_they_evict(self):
         server = self.redis("--maxmemory-policy", "volatile-ttl")
@@ -175,70 +158,13 @@ class Losses(OneNode):
         self.assertEqual(follower.end(), 1, follower.said)
         self.assertGreaterEqual(sum(key.isdigit() for _, key in self.held()), 45)
 
-    def test_a_burst_of_jobs_is_no_loss_and_hides_none(self):
-        server = self.redis()
-        server.run(*fill(40))
-        follower = self.following(server.url)
-        jobs = fill(500, "job:")
-        for run in server.run, server.drop_import:
-            server.run(*jobs)
-            follower.catch_up()
-            run(("DEL", *(command[1] for command in jobs)))
-            follower.catch_up()
-        server.run(*jobs)
-        follower.catch_up()
-        server.run(("DEL", *(command[1] for command in fill(40))))
-        self.assert_stops(follower, "Atoll keeps the keys that Redis has lost", 520)
-
-    def test_keys_that_gain_or_lose_a_ttl_are_no_loss(self):
-        server = self.redis()
-        server.run(*fill(30))
-        follower = self.following(server.url)
-        for steps in ((("SET", 1), ("EXPIRE", 3600), ("DEL",)), (("SET", 1, "EX", 3600), ("PERSIST",), ("DEL",))):
-            for verb, *words in steps * 4:
-                server.run(*((verb, n, *words) for n in range(10)))
-                follower.catch_up()
-        server.run(("DEL", fill(30)[0][1]), ("SET", "brief", 1))
-        follower.catch_up()
-        server.run(("PEXPIRE", "brief", 2000))
-        wait_until("the key has expired", lambda: len(self.held()) == 29)
-        self.cut_over(follower, server)
-
-    def test_small_losses_add_up_although_short_lived_keys_come_and_go(self):
-        server = self.redis()
-        server.run(*fill(40))
-        follower = self.following(server.url)
-        names, sessions = ([command[1] for command in fill(40, prefix)] for prefix in ("key:", "session:"))
-        for first in (0, 10):
-            server.run(("DEL", *names[first:first + 10]), *(("SET", name, 1, "EX", 3600) for name in sessions))
-            follower.catch_up()
-            server.run(*(("PEXPIRE", name, 500) for name in sessions))
-            wait_until("the sessions are gone", lambda: len(self.held()) == 30 - first)
-        server.run(("DEL", *names[20:30]))
-        self.assert_stops(follower, "is left with 10", 20)
-
     def test_the_primary_of_the_followed_replica_restarts_empty(self):
         primary = self.redis(*SYNCS_AT_ONCE)
         primary.run(*fill(40))
         follower = self.following(self.replica_of(primary).url)
         primary.kill()
         primary.start()
-        self.assert_stops(follower, "is left with 0 of its 40 keys", 40)
-
-    def test_turnover_expiry_and_confirmed_deletions_are_followed(self):
-        write(self.cluster, [*fill(30, "rehearsal:"), *fill(40)])
-        server = self.redis()
-        server.run(*fill(40))
-        follower = self.following(server.url, "--yes")
-        server.run(*(("RENAME", command[1], "new " + command[1]) for command in fill(40)),
-                   *((*command, "EX", 3600) for command in fill(200, "session:")))
-        follower.catch_up()
-        server.run(*(("PEXPIRE", command[1], 1000) for command in fill(200, "session:")))
-        wait_until("the sessions have expired", lambda: len(server.run(("KEYS", "*"))[0]) == 40)
-        self.cut_over(follower, server)
-        follower = self.following(server.url, "--yes", "--allow-mass-deletion")
-        server.run(("FLUSHALL",))
-        self.cut_over(follower, server)
+        self.assert_keeps(follower, "is left with 0 of its 40 keys", 40)
 
 
 class Proxy(socketserver.ThreadingTCPServer):

@@ -12,7 +12,7 @@ import unittest
 import rdb_files as rdb
 from backups import write
 from cluster import Cluster, main
-from imports import MANUAL_RIGHTS, UNSUPPORTED, OneNode, Redis, content, every_encoding
+from imports import MANUAL_RIGHTS, UNSUPPORTED, OneNode, Redis, content, every_encoding, fill
 from redis_server import unused_port
 from pages import BUILD, PageTest
 
@@ -91,6 +91,12 @@ class Files(OneNode):
         self.assert_refused(rdb.file(b"VALKEY080", rdb.key(24, b"k")), "unknown type 24")
         self.imported(rdb.modules(), "--skip-unsupported")
         self.assertEqual(self.held(), {(0, b"last"): ("set", -1, {b"a", b"1"})})
+
+    def test_the_hints_of_redis_enterprise_are_skipped(self):
+        expiry = b"\xfc" + rdb.LATER_MS.to_bytes(8, "little")
+        self.imported(rdb.file(b"REDIS0011", b"\x79" + rdb.number(15495), expiry, b"\x6b" + rdb.number(1 << 40),
+                               rdb.key(0, b"a", rdb.strings(b"v"))))
+        self.assertEqual(self.held(), {(0, b"a"): ("string", rdb.LATER_MS, b"v")})
 
     def test_keys_of_slots_that_were_moving_to_a_valkey_node_are_left_to_their_owner(self):
         def snapshot(*slots):
@@ -173,51 +179,17 @@ class Servers(OneNode):
         self.imported(server.url)
         self.assert_copied(server)
 
-    def test_following_survives_a_broken_connection_and_ends_only_without_writers(self):
-        server = self.redis()
-        server.run(*every_encoding())
-        write(self.cluster, [("SET", "extra", "v"), ("RPUSH", "small list", "other"), ("SADD", "counter", "other")])
-        self.assert_refused(server.url, "pass --yes", words=["--follow"])
-        writer, follower = self.writer(server.port, rate=500, keys=20), self.follow(server.url, "--yes")
-        follower.hear("all keys are copied")
-        writer.wait(200)
-        server.drop_import(("DEL", "large set"), ("LSET", "large list", 1100, "changed"), ("PERSIST", "small hash"),
-                           ("SET", "new", 1))
-        follower.hear("will compare all keys again")
-        follower.press_enter()
-        follower.hear("clients are still writing")
-        writer.stop()
-        follower.catch_up()
-        self.assert_copied(server)
-        server.run(("SWAPDB", 3, 15))
-        follower.hear("SWAPDB")
-        server.run(("INCR", "total"))
-        follower.press_enter()
-        self.assertEqual(follower.end(), 0, follower.said)
-        self.assert_copied(server)
-        self.assertEqual(follower.states[-1]["keys"], len(self.held()))
-
-    def test_following_stops_instead_of_leaving_another_copy(self):
-        def restart_without_data():
-            server.kill()
-            server.start()
-
-        def switch_too_early():
-            write(self.cluster, [("SET", "k", "written to Atoll")])
-            follower.press_enter()
-
-        server = self.redis()
-        for event, text, value in ((lambda: server.run(UNSUPPORTED), 'cannot hold the key "eternal"', b"v"),
-                                   (lambda: follower.process.terminate(), "stopped without a cut-over", b"v"),
-                                   (restart_without_data, "has restarted with 0 of its 1 keys", b"v"),
-                                   (switch_too_early, "1 key in which the cluster differs", b"written to Atoll")):
-            server.run(("FLUSHALL",), ("SET", "k", "v"))
-            follower = self.follow(server.url, "--yes")
-            follower.hear("all keys are copied")
-            event()
-            self.assertEqual(follower.end(), 1)
-            self.assertIn(text, follower.said)
-            self.assertEqual(self.held(), {(0, b"k"): ("string", -1, value)})
+    def test_following_survives_swapdb_and_stops_at_a_key_that_atoll_cannot_hold(self):
+        for commands in ([UNSUPPORTED], [("SELECT", 16), ("SET", "far", 1)]):
+            self.flush()
+            server = self.redis("--databases", 17)
+            server.run(*fill(5), ("SELECT", 3), ("SET", "k", 3))
+            follower = self.following(server.url)
+            server.run(("SWAPDB", 3, 15))
+            follower.hear("SWAPDB")
+            follower.wait("the key has moved", lambda: self.held() == content(server.port))
+            server.run(*commands)
+            self.assert_stops(follower, 'cannot hold the key "{}"'.format(commands[-1][1]))
 
 
 @needs_redis

@@ -6,11 +6,13 @@ import os
 import random
 import re
 import shutil
+import signal
 import subprocess
 import tempfile
 import threading
 import time
 import unittest
+from pathlib import Path
 
 from backups import YEAR_2200_MS, BackupTest, pipeline, write
 from cluster import SharedClusterTest, wait_until
@@ -219,11 +221,27 @@ def every_stream(large=1200):
             ("XGROUP", "CREATECONSUMER", "large stream", "new", "idle"), ("PEXPIREAT", "large stream", YEAR_2200_MS)]
 
 
+def large_keys():
+    """Returns commands that write collections of more than a megabyte each."""
+    items = [random.Random(n).randbytes(20_000) for n in range(60)]
+    scored = [word for pair in enumerate(items) for word in pair]
+    return [("SADD", "heavy set", *items), ("HSET", "heavy hash", *scored), ("ZADD", "heavy zset", "-inf", 0, *scored),
+            *[("RPUSH", "heavy list", *items)] * 4, ("PEXPIREAT", "heavy list", YEAR_2200_MS)]
+
+
 def timed_hashes():
     return [("HSET", "all timed", 1, 2), ("HPEXPIREAT", "all timed", YEAR_2200_MS, "FIELDS", 1, 1),
             ("HSET", "small timed", 1, 2, 3, 4), ("HSET", "large timed", *range(2400)),
             ("HPEXPIREAT", "small timed", YEAR_2200_MS, "FIELDS", 1, 1), ("PEXPIREAT", "large timed", YEAR_2200_MS + 9),
             *(("HPEXPIREAT", "large timed", YEAR_2200_MS + n, "FIELDS", 1, n) for n in range(0, 40, 2))]
+
+
+def set_feed_hours(cluster, hours):
+    file, changed = Path(cluster.topology), Path(cluster.root, "changed.toml")
+    text = re.sub(r"(?m)^feed_hours = .*\n", "", file.read_text())
+    changed.write_text(text.replace("[defaults]\n", "[defaults]\nfeed_hours = {}\n".format(hours)))
+    cluster.run("topology", "apply", str(changed), "-t", str(file))
+    file.write_text(changed.read_text())
 
 
 class Writer(threading.Thread):
@@ -296,6 +314,12 @@ class Follower:
         began, seen = time.monotonic(), len(self.states)
         self.wait("the import has caught up", lambda: any(map(is_current, self.states[seen:])))
 
+    @contextlib.contextmanager
+    def paused(self):
+        self.process.send_signal(signal.SIGSTOP)
+        yield
+        self.process.send_signal(signal.SIGCONT)
+
     def press_enter(self):
         self.process.stdin.write("\n")
 
@@ -338,8 +362,12 @@ class ImportTest(BackupTest):
 
     def assert_no_cut_over(self, follower, text):
         follower.press_enter()
+        self.assert_stops(follower, text)
+
+    def assert_stops(self, follower, *texts):
         self.assertEqual(follower.end(), 1, follower.said)
-        self.assertIn(text, follower.said)
+        for text in texts:
+            self.assertIn(text, follower.said)
 
     def replica_of(self, primary, *options):
         replica = self.redis("--replicaof", "127.0.0.1", primary.port, *SYNCS_AT_ONCE, *options)

@@ -266,6 +266,12 @@ test('cluster export', python, args: [files('export_test.py')], env: {'ATOLL': a
 test('cluster export faults', python, args: [files('export_test.py')],
   env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root(), 'ATOLL_CLUSTER_LONG': '1'},
   depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
+test('cluster mirror', python, args: [files('mirror_test.py')], env: {'ATOLL': atoll_exe.full_path()},
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+foreach name : ['FromRedis', 'ToRedis', 'BetweenClusters']
+  test('cluster mirror ' + name, python, args: [files('mirror_test.py'), name, '--long'], env: {'ATOLL': atoll_exe.full_path()},
+    depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
+endforeach
 test('cluster dump', python, args: [files('dump_test.py')], env: {'ATOLL': atoll_exe.full_path()},
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster import safety', python, args: [files('import_safety_test.py')], env: {'ATOLL': atoll_exe.full_path()},

@@ -1,42 +1,47 @@
-// Another cluster as the target of an export. The keys are written as a restore writes them, so they keep
+// A cluster as the target of a mirror. The keys are written as a restore writes them, so they keep
 // their siblings and the lanes of their streams, and the cluster may have any shape.
+//
+// Two copies of one key are never in flight together. Each copy is a conditional write, so a copy that a
+// failover has lost cannot come back with the failed node.
 
-#include <algorithm>
-#include <array>
 #include <optional>
+#include <unordered_set>
 #include <utility>
 
-#include "tools/atoll/connect/node_calls.h"
 #include "tools/atoll/transfer/cluster/load_steps.h"
 #include "tools/atoll/transfer/mirror/doubts.h"
 #include "tools/atoll/transfer/mirror/named_keys.h"
 #include "tools/atoll/transfer/mirror/target.h"
 
-namespace atolldb::tools::exporting {
+namespace atolldb::tools::migration {
 namespace {
 
-constexpr size_t kListedAtOnce = 500;
+constexpr size_t kListedAtOnce = 500, kKeysBetweenFlushes = 20'000;
 
 class AtollTarget final : public Target {
  public:
-  AtollTarget(Cluster cluster, const backup::Arguments& arguments, const std::string& file)
-      : cluster_(std::move(cluster)), arguments_(arguments), name_("the cluster of " + file) {
-    survey_.witnesses.add_all(arguments.selection);
-  }
+  AtollTarget(const Cluster& cluster, std::string name, const backup::Arguments& arguments,
+              const backup::Selection& selection, backup::Meter& meter)
+      : cluster_(cluster),
+        name_(std::move(name)),
+        arguments_(arguments),
+        selection_(selection),
+        meter_(meter) {}
 
   std::string name() const override { return name_; }
-  const backup::Selection& selection() const override { return arguments_.selection; }
+  const backup::Selection& selection() const override { return selection_; }
 
   Status connect() override {
     while (loader_ && !loader_->finish()) continue;
     loader_.reset();
+    if (Status alive = named(cluster_.check_alive()); !alive) return alive;
     return named(backup::check_right_to_delete(cluster_, selection().prefix, "--follow"));
   }
 
   Result<std::vector<Key>> check() override {
-    std::vector<Key> keys;
-    for (const Bytes& full_name : doubts_.ask_nodes()) keys.push_back(key_named(full_name));
-    return keys;
+    if (Status alive = named(cluster_.check_alive()); !alive) return alive.error();
+    const auto keys = doubts_.ask_nodes();
+    return std::vector<Key>(keys.begin(), keys.end());
   }
 
   Result<std::vector<std::string>> confirm() override {
@@ -46,27 +51,39 @@ class AtollTarget final : public Target {
                        "because it could still apply these writes"};
   }
 
-  void await_replication() override { backup::await_other_regions(arguments_, cluster_, survey_); }
-
-  Status list(const migration::NamesVisitor& visit) override {
-    std::array<std::vector<Bytes>, kDatabases> batches;
-    backup::KeyCounter counter;
-    Status visited = ok();
-    const auto dumped = backup::dump(cluster_, selection(), silent_, [&](backup::Line&& line) {
-      const uint8_t database = line.piece.key.database();
-      std::vector<Bytes>& names = batches[database];
-      if (counter.add(line)) names.push_back(line.piece.key.bytes());
-      if (names.size() == kListedAtOnce) visited = visit(database, std::exchange(names, {}));
-      return visited;
-    });
-    if (visited && !dumped) return named(dumped.error());
-    for (uint8_t database = 0; visited && database < kDatabases; ++database)
-      if (!batches[database].empty()) visited = visit(database, batches[database]);
-    return visited;
+  bool await_replication() override {
+    const auto current = cluster_.current();
+    const Cluster& cluster = current ? *current : cluster_;
+    backup::Survey survey(cluster);
+    survey.witnesses.add_all(selection_);
+    return backup::await_other_regions(arguments_, cluster, survey);
   }
 
-  Result<std::vector<migration::Fingerprint>> fingerprints(std::span<const Key> keys) override {
-    std::vector<migration::Fingerprint> prints(keys.size());
+  Result<std::vector<uint64_t>> ends(Keys keys) override {
+    auto found = look_up(cluster_, keys, "write");
+    if (!found) return named(found.error()).error();
+    return found;
+  }
+
+  Status list(const PageVisitor& visit) override {
+    std::vector<Key> keys;
+    std::vector<uint64_t> key_ends;
+    backup::KeyCounter counter;
+    backup::Meter silent("listing", 0, backup::Meter::Shown::no);
+    Status visited = ok();
+    const auto dumped = backup::dump(cluster_, selection_, silent, [&](backup::Line&& line) {
+      if (!counter.add(line)) return ok();
+      keys.push_back(line.piece.key);
+      key_ends.push_back(end_of(line.piece.until_ms));
+      if (keys.size() == kListedAtOnce) visited = visit(std::exchange(keys, {}), std::exchange(key_ends, {}));
+      return visited;
+    });
+    if (!visited) return visited;
+    return dumped ? visit(keys, key_ends) : named(dumped.error());
+  }
+
+  Result<std::vector<Fingerprint>> fingerprints(Keys keys) override {
+    std::vector<Fingerprint> prints(keys.size());
     const Status read = named(reader_.read(keys, [&prints](size_t index, KeyContent&& content) {
       prints[index] = content.fingerprint();
       return ok();
@@ -75,20 +92,28 @@ class AtollTarget final : public Target {
     return prints;
   }
 
-  Result<Bytes> read_string(const Key& key) override {
-    region::Response response =
-        cluster_.client().call({.op = region::Op::get, .key = key, .deadline_ms = cluster_.retry_limit_ms()});
-    if (response.outcome != region::Outcome::done) return named(cluster_.failure(response)).error();
-    return std::move(response.value);
+  Result<Bytes> read_string(const Key& key, size_t) override {
+    return call({.op = region::Op::get, .key = key});
+  }
+
+  Status update_string(const Key& key, const Bytes& value) override {
+    const auto reply =
+        call({.op = region::Op::set, .key = key, .value = value, .condition = region::Condition::present});
+    return reply ? ok() : reply.error();
   }
 
   Status write(KeyContent& key) override {
+    const size_t hash = KeyHash()(key.key());
+    if (sent_.contains(hash) || sent_.size() >= kKeysBetweenFlushes)
+      if (Status flushed = flush(); !flushed) return flushed;
+    sent_.insert(hash);
     if (!key.exists()) return named(loader().remove(key.key()));
     return key.drain([this](crdt::Piece&& piece) { return named(loader().put(std::move(piece))); });
   }
 
   Status flush() override {
     if (!loader_) return ok();
+    sent_.clear();
     if (Status finished = named(loader_->finish()); !finished) return finished;
     const backup::Tally tally = loader_->tally();
     loader_.reset();
@@ -102,53 +127,38 @@ class AtollTarget final : public Target {
     return status ? status : Error{status.error().code, "in " + name_ + ": " + status.error().message};
   }
 
-  backup::Loader& loader() {
-    if (loader_) return *loader_;
-    const backup::Loader::Options options{
-        .replaces = true, .time_ms = wall_now_ms(), .on_unanswered = [this](KeyView key) {
-          doubts_.add(full_name_of(key));
-        }};
-    return loader_.emplace(cluster_, options, silent_);
+  Result<Bytes> call(region::Request&& request) const {
+    request.deadline_ms = cluster_.retry_limit_ms();
+    region::Response response = cluster_.client().call(std::move(request));
+    if (response.outcome != region::Outcome::done) return named(cluster_.failure(response)).error();
+    return std::move(response.value);
   }
 
-  const Cluster cluster_;
-  const backup::Arguments& arguments_;
-  const std::string name_;
-  const NamedKeys reader_{cluster_, arguments_.selection, false};
-  backup::Survey survey_{cluster_};
-  migration::Doubts doubts_{cluster_};
-  backup::Meter silent_{"exporting", 0, backup::Meter::Shown::no};
-  std::optional<backup::Loader> loader_;  // One loader serves from one flush() to the next.
-};
+  backup::Loader& loader() {
+    if (loader_) return *loader_;
+    const backup::Loader::Options options{.replaces = true,
+                                          .time_ms = wall_now_ms(),
+                                          .on_unanswered = [this](KeyView key) { doubts_.add(key); }};
+    return loader_.emplace(cluster_, options, meter_);
+  }
 
-// Two clusters may have the same name, seed and placement, so the keys of their nodes decide.
-bool are_one_cluster(const topology::Topology& a, const topology::Topology& b) {
-  return a.digest == b.digest && std::ranges::any_of(a.nodes, [&b](const topology::Node& node) {
-           return std::ranges::count(b.nodes, node.public_key, &topology::Node::public_key) > 0;
-         });
-}
+  const Cluster& cluster_;
+  const std::string name_;
+  const backup::Arguments& arguments_;
+  const backup::Selection& selection_;
+  backup::Meter& meter_;
+  const NamedKeys reader_{cluster_, selection_, false};
+  Doubts doubts_{cluster_};
+  std::optional<backup::Loader> loader_;  // One loader serves from one flush() to the next.
+  std::unordered_set<size_t> sent_;       // These are the hashes of the loader's keys.
+};
 
 }  // namespace
 
-Result<std::unique_ptr<Target>> open_cluster(const backup::Arguments& arguments, const ExportOptions& options,
-                                             const Cluster& source) {
-  const auto file = topology::load(options.target);
-  if (!file)
-    return {file.error().code,
-            file.error().message + "\n--follow takes a topology file, or a URL such as redis://HOST:PORT."};
-  client::Options client;
-  client.region = options.target_region;
-  client.key_file = options.target_key.empty() ? key_beside(options.target) : options.target_key;
-  if (client.key_file.empty()) client.key_file = key_file();
-  client.wait_for_nodes = true;
-  auto cluster = Cluster::connect(*file, client, source.retry_limit_ms());
-  if (!cluster)
-    return {cluster.error().code, "in the cluster of " + options.target + ": " + cluster.error().message};
-  if (are_one_cluster(cluster->topology(), source.topology()))
-    return {Errc::invalid, "found the source itself in " + options.target +
-                               ", expected another cluster; -t names the source"};
-  return std::unique_ptr<Target>(
-      std::make_unique<AtollTarget>(std::move(*cluster), arguments, options.target));
+std::unique_ptr<Target> open_cluster(const Cluster& cluster, std::string name,
+                                     const backup::Arguments& arguments, const backup::Selection& selection,
+                                     backup::Meter& meter) {
+  return std::make_unique<AtollTarget>(cluster, std::move(name), arguments, selection, meter);
 }
 
-}  // namespace atolldb::tools::exporting
+}  // namespace atolldb::tools::migration

@@ -8,20 +8,20 @@
 #include <string>
 #include <vector>
 
-#include "tools/atoll/transfer/mirror/comparison.h"
+#include "tools/atoll/transfer/redis/redis_source.h"
 
 namespace atolldb::tools::migration {
 
 struct Census {
   Layout layout;
-  Compared compared;
-  // The databases in which the servers count more keys than the comparison has met, in one line each.
+  // The databases in which the servers count more keys than the scan has met, in one line each.
   std::string shortfall;
   std::vector<std::string> warnings;
 };
 
-// The visitor receives the keys that differ. `source` is not used for any key.
-Result<Census> take_census(const Cluster& cluster, const RedisSource& source, Purpose purpose,
-                           const ComparisonVisitor& visitor);
+using CensusVisitor = std::function<Status(RedisSource& fresh, uint64_t database, Names names)>;
+
+// Visits the names of all keys, with the census's own view of the source. `source` is not used for any key.
+Result<Census> take_census(const RedisSource& source, const CensusVisitor& visit);
 
 }  // namespace atolldb::tools::migration

@@ -2,7 +2,15 @@
 
 #include <algorithm>
 
-namespace atolldb::tools::exporting {
+#include "crdt/base/base64.h"
+
+namespace atolldb::tools::migration {
+namespace {
+
+// The key must fit into a request that no Redis refuses. A larger bookmark is saved as an empty one.
+constexpr size_t kBookmarkBytesMax = 512U << 10, kClaimBytesMax = 1U << 20;
+
+}  // namespace
 
 // The key has the selected prefix, because the user may have no right to other keys.
 Claim::Claim(const Cluster& source, Target& target)
@@ -11,47 +19,45 @@ Claim::Claim(const Cluster& source, Target& target)
       subject_("an export of " + target.selection().text() + " from cluster " + source.topology().cluster +
                " (" + source.topology().digest + "), run ") {}
 
-Result<KeyList> Claim::sample_keys() {
-  KeyList found;
-  const Status listed = target_.list([&](uint64_t database, migration::Names names) -> Status {
-    for (const Bytes& name : names) found.add({name, static_cast<uint8_t>(database)});
-    return found.count == 0 ? ok() : Error();
-  });
-  if (!listed && found.count == 0) return listed.error();
-  return found;
-}
+Bytes Claim::value() const { return first_line() + (bookmark_ ? "\n" + base64(*bookmark_) : ""); }
 
-Result<bool> Claim::acquire(bool replaces) {
-  const auto found = target_.read_string(key_);
+Status Claim::acquire(const KeyList& keys, bool replaces) {
+  const auto found = target_.read_string(key_, kClaimBytesMax);
   if (!found) return found.error();
-  const int64_t found_run =
-      found->starts_with(subject_) ? migration::parse_integer(found->substr(subject_.size())).value_or(0) : 0;
+  const BytesView rest =
+      found->starts_with(subject_) ? BytesView(*found).substr(subject_.size()) : BytesView();
+  const size_t line_end = rest.find('\n');
+  const int64_t found_run = parse_integer(rest.substr(0, line_end)).value_or(0);
+  bookmark_ = line_end == BytesView::npos ? std::nullopt : base64_decoded(rest.substr(line_end + 1));
   if (run_ != 0 && found_run > run_)
     return {Errc::refused, "another run of this export has taken over " + target_.name()};
-  const auto keys = sample_keys();
-  if (!keys) return keys.error();
-  if (keys->count > 0 && found_run == 0 && !replaces)
+  if (keys.count > 0 && found_run == 0 && !replaces)
     return {Errc::refused,
             target_.name() +
                 " is not empty, and is not marked as an unfinished copy by this export. Its keys include:" +
-                keys->lines +
+                keys.lines +
                 "\nIf no application uses these keys, pass --replace to overwrite and delete them."};
   if (run_ == 0) run_ = std::max(static_cast<int64_t>(wall_now_ms()), std::min(found_run, INT64_MAX - 1) + 1);
   KeyContent content(key_, false);
   Status status = content.add({.key = key_, .items = {{.values = {{.value = value()}}}}});
   if (status) status = target_.write(content);
-  if (status) status = target_.flush();
-  if (!status) return status.error();
-  return keys->count == 0;
+  return status ? target_.flush() : status;
 }
 
 Status Claim::check() {
-  const auto found = target_.read_string(key_);
+  const Bytes own = first_line();
+  const auto found = target_.read_string(key_, own.size() + 1);
   if (!found) return found.error();
-  if (*found == value()) return ok();
+  if (*found == own || found->starts_with(own + "\n")) return ok();
   if (const auto checked = target_.check(); !checked) return checked.error();  // It may know the reason.
   return {Errc::behind,
           "the key " + backup::key_text(key_) + " of " + target_.name() + " has been deleted or changed"};
+}
+
+Status Claim::save_bookmark(const Bytes& bookmark) {
+  if (Status owned = check(); !owned) return owned;
+  bookmark_ = bookmark.size() <= kBookmarkBytesMax ? bookmark : Bytes();
+  return target_.update_string(key_, value());
 }
 
 Status Claim::release() {
@@ -61,4 +67,4 @@ Status Claim::release() {
   return status ? target_.flush() : status;
 }
 
-}  // namespace atolldb::tools::exporting
+}  // namespace atolldb::tools::migration

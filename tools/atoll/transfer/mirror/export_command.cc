@@ -21,7 +21,7 @@ void require_for_export(const OptionList& options, bool holds, const std::string
     if (option->count() > 0 && !holds) throw CLI::RequiresError(option->get_name(), needed);
 }
 
-CLI::Option* add_rdb_options(CLI::App& app, exporting::ExportOptions& options) {
+CLI::Option* add_rdb_options(CLI::App& app, migration::ExportOptions& options) {
   CLI::Option* const file =
       app.add_option("--rdb", options.rdb_path, "Write an RDB file for Redis or Valkey; - is standard output")
           ->type_name("FILE");
@@ -53,7 +53,7 @@ CLI::Option* add_rdb_options(CLI::App& app, exporting::ExportOptions& options) {
   return file;
 }
 
-CLI::Option* add_cut_over_options(BackupCommand& command, exporting::ExportOptions& options) {
+CLI::Option* add_cut_over_options(BackupCommand& command, migration::ExportOptions& options) {
   CLI::App& app = command.app;
   CLI::Option* const follow =
       app.add_option("--follow", options.target,
@@ -71,20 +71,24 @@ CLI::Option* add_cut_over_options(BackupCommand& command, exporting::ExportOptio
       ->type_name("NAME")
       ->allow_extra_args(false)
       ->needs(follow);
+  app.add_flag("--allow-mass-deletion", options.allows_mass_deletion,
+               "Keep following, and delete the copies, even if the cluster loses writes or most of its keys")
+      ->needs(follow);
   return follow;
 }
 
 }  // namespace
 
 void register_export(CLI::App& app, Globals& globals) {
-  const auto options = std::make_shared<exporting::ExportOptions>();
+  const auto options = std::make_shared<migration::ExportOptions>();
   BackupCommand command(app, globals, "export",
                         "Export keys as JSON lines or an RDB file, or to a Redis or another cluster",
                         [options](const backup::Arguments& arguments) {
-                          if (!options->target.empty()) return exporting::run_follow(arguments, *options);
+                          if (!options->target.empty())
+                            return migration::run_live_export(arguments, *options);
                           if (!options->rdb_path.empty())
-                            return exporting::run_rdb_export(arguments, *options);
-                          return exporting::run_json_export(arguments);
+                            return migration::run_rdb_export(arguments, *options);
+                          return migration::run_json_export(arguments);
                         });
   CLI::App& own = command.app;
   CLI::Option* const from =

@@ -8,22 +8,22 @@
 #include "tools/atoll/transfer/mirror/key_content.h"
 #include "tools/atoll/transfer/redis/server_options.h"
 
-namespace atolldb::tools::exporting {
+namespace atolldb::tools::migration {
 
 struct ExportOptions {
   std::string rdb_path;
   rdb::Format format = rdb::Format::redis_7_0;
   std::optional<rdb::SizeForm> size_form;
-  bool drops_field_ttls = false, skips_unsupported = false;
+  bool drops_field_ttls = false, skips_unsupported = false, allows_mass_deletion = false;
 
   std::string target;  // This is the URL of a Redis, or the topology file of a cluster.
-  migration::ServerOptions server;
+  ServerOptions server;
   std::string target_region, target_key;
   uint32_t last_comparison_seconds = 1;
 };
 
 Status run_json_export(const backup::Arguments& arguments);
 Status run_rdb_export(const backup::Arguments& arguments, const ExportOptions& options);
-Status run_follow(const backup::Arguments& arguments, const ExportOptions& options);
+Status run_live_export(const backup::Arguments& arguments, const ExportOptions& options);
 
-}  // namespace atolldb::tools::exporting
+}  // namespace atolldb::tools::migration

@@ -46,6 +46,14 @@ struct Fingerprint {
     }
   }
   bool exists() const { return items > 0 || !expiring.empty(); }
+  uint64_t end() const { return exists() ? end_of(until_ms) : kAbsent; }
+
+  // Returns whether this copy, or its last field to expire, outlives the other copy. Only a write causes
+  // that.
+  bool outlives(const Fingerprint& other) const {
+    return end() > other.end() ||
+           (!expiring.empty() && std::ranges::count(other.expiring, std::ranges::max(expiring)) == 0);
+  }
 
   // Returns the fingerprint of the items that outlast this time.
   Fingerprint after(uint64_t time_ms) const {

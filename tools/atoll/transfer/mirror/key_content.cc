@@ -9,7 +9,7 @@
 #include "region/rdb/payload_reader.h"
 #include "region/rdb/payload_writer.h"
 
-namespace atolldb::tools::exporting {
+namespace atolldb::tools::migration {
 namespace {
 
 constexpr uint64_t kItemOverheadBytes = 32, kKeysListedMax = 10;
@@ -116,8 +116,8 @@ backup::LineVisitor join_lines(bool drops_field_ttls, ContentVisitor visit) {
   };
 }
 
-Result<migration::Fingerprint> fingerprint_of_payload(KeyView key, uint64_t until_ms, BytesView payload) {
-  migration::Fingerprint print;
+Result<Fingerprint> fingerprint_of_payload(KeyView key, uint64_t until_ms, BytesView payload) {
+  Fingerprint print;
   if (payload.empty()) return print;
   const auto unfit = rdb::read_dump(payload, {key.database(), Bytes(key.bytes()), until_ms}, {},
                                     [&print](crdt::Piece&& piece, bool) {
@@ -127,6 +127,11 @@ Result<migration::Fingerprint> fingerprint_of_payload(KeyView key, uint64_t unti
   if (!unfit) return unfit.error();
   if (unfit->has_value()) print.items = UINT64_MAX;
   return print;
+}
+
+rdb::Limits limits_of(const Cluster& cluster) {
+  return {wall_now_ms(),
+          std::min(crdt::kValueBytesMax, crdt::kRowValuesBytesMax / cluster.topology().regions.size())};
 }
 
 void KeyList::add(KeyView key) {
@@ -154,4 +159,4 @@ backup::JsonObject& Tally::describe(backup::JsonObject& object) const {
   return object.number("siblings_left_out", siblings).number("field_ttls_left_out", field_ttls);
 }
 
-}  // namespace atolldb::tools::exporting
+}  // namespace atolldb::tools::migration

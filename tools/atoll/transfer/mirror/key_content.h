@@ -1,5 +1,5 @@
 #pragma once
-// The whole content of one key on its way out of the cluster, and the counts of what an export leaves out.
+// The whole content of one key on its way to a file or a target, and the counts of what an export leaves out.
 // The content beyond a few megabytes waits in a temporary file.
 
 #include <cstdint>
@@ -15,7 +15,7 @@
 #include "tools/atoll/transfer/files/json_writer.h"
 #include "tools/atoll/transfer/mirror/fingerprint.h"
 
-namespace atolldb::tools::exporting {
+namespace atolldb::tools::migration {
 
 struct Omissions {
   uint64_t siblings = 0;  // These values have lost a conflict, so no plain read returns them.
@@ -40,7 +40,7 @@ class KeyContent {
   const rdb::Outline& outline() const { return outline_; }
   // Returns at least the size of the key's payload, unless the key is a stream.
   uint64_t bytes() const { return bytes_; }
-  const migration::Fingerprint& fingerprint() const { return fingerprint_; }
+  const Fingerprint& fingerprint() const { return fingerprint_; }
   const Omissions& omissions() const { return omissions_; }
   // After fit_to_redis(), a stream has this payload in place of its pieces.
   const Bytes& stream_payload() const { return stream_payload_; }
@@ -58,7 +58,7 @@ class KeyContent {
   uint64_t now_ms_ = wall_now_ms();  // All pieces expire by the same time.
   rdb::Outline outline_;
   uint64_t bytes_ = 0, siblings_ = 0;
-  migration::Fingerprint fingerprint_;
+  Fingerprint fingerprint_;
   Omissions omissions_;
   crdt::Piece first_;
   backup::Spool further_;
@@ -71,7 +71,10 @@ using ContentVisitor = std::function<Status(KeyContent&&)>;
 // Returns a visitor that collects the lines of each key.
 backup::LineVisitor join_lines(bool drops_field_ttls, ContentVisitor visit);
 // An empty payload stands for an absent key. A value that Atoll cannot hold equals no key of Atoll.
-Result<migration::Fingerprint> fingerprint_of_payload(KeyView key, uint64_t until_ms, BytesView payload);
+Result<Fingerprint> fingerprint_of_payload(KeyView key, uint64_t until_ms, BytesView payload);
+
+// Returns the present limits on the keys that the cluster can take from Redis.
+rdb::Limits limits_of(const Cluster& cluster);
 
 // Counts keys, and lists the first few in a message.
 struct KeyList {
@@ -90,4 +93,4 @@ struct Tally {
   backup::JsonObject& describe(backup::JsonObject& object) const;
 };
 
-}  // namespace atolldb::tools::exporting
+}  // namespace atolldb::tools::migration

@@ -1,7 +1,7 @@
 #pragma once
 // Counts how much of the copy the source has lost (docs/internals/import.md). Owned by LossGuard.
 //
-// Only *established* keys can be lost. A key that appears while the import follows is *young* for a minute,
+// Only *established* keys can be lost. A key that appears while the mirror follows is *young* for a minute,
 // so that jobs and locks may come and go in any number. An established key is lost when it is deleted or its
 // life is cut short, and it counts once. A new key makes up for a lost key if both have a TTL or both have
 // none; otherwise a stream of sessions would hide any slow loss of the other keys. A lost key stops

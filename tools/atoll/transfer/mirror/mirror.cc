@@ -1,94 +1,123 @@
 #include "tools/atoll/transfer/mirror/mirror.h"
 
-#include <set>
+#include <algorithm>
 #include <utility>
 
-namespace atolldb::tools::exporting {
+namespace atolldb::tools::migration {
 namespace {
 
-constexpr size_t kBatchKeysMax = 1000;
-constexpr uint64_t kBatchBytes = 4U << 20;
+constexpr size_t kBatchKeysMax = 1000, kLossesMax = 20'000;
+constexpr uint64_t kBatchBytes = 4U << 20, kLossBytes = 16U << 20;
+
+Source::Purpose purpose_of(const Mirror::Pass& pass) {
+  return pass.action == Mirror::Action::compare ? Source::Purpose::compare : Source::Purpose::copy;
+}
 
 }  // namespace
 
-Mirror::Mirror(const Cluster& source, Target& target, Claim& claim, bool drops_field_ttls,
-               backup::Meter& meter)
-    : source_(source),
-      target_(target),
-      claim_(claim),
-      drops_field_ttls_(drops_field_ttls),
-      reader_(source, target.selection(), drops_field_ttls),
-      meter_(meter) {}
-
-Status Mirror::pass_keys(std::span<const Key> keys, const Pass& pass) {
-  Batch batch{pass};
-  const Status read = reader_.read(keys, [&](size_t, KeyContent&& key) {
-    meter_.admit(key.outline().items);
-    return add(batch, std::move(key));
-  });
-  return read ? finish(batch) : read;
+void Mirror::Contents::add(KeyContent&& key) {
+  bytes += key.key().size() + key.bytes();
+  keys.push_back(std::move(key));
 }
 
-Status Mirror::pass_partitions(uint32_t first, uint32_t end, const Pass& pass) {
+// A paused pass may still have writes in flight.
+Status Mirror::pass_keys(Keys keys, const Pass& pass) {
   Batch batch{pass};
-  const auto dumped = backup::dump(
-      source_, target_.selection(), meter_,
-      join_lines(drops_field_ttls_, [&](KeyContent&& key) { return add(batch, std::move(key)); }),
-      {.first_partition = first, .end_partition = end});
-  return dumped ? finish(batch) : dumped.error();
+  const auto visit = [&](KeyContent&& key) { return add(batch, std::move(key)); };
+  Status status = target_.flush();
+  if (status) status = source_.read_keys(keys, purpose_of(pass), visit);
+  if (status) status = finish(batch);
+  return status ? target_.flush() : status;
 }
 
-Status Mirror::find_surplus(const std::vector<bool>& partitions,
-                            const std::function<Status(std::span<const Key>, size_t listed)>& visit) {
-  return target_.list([&](uint64_t number, migration::Names listed) -> Status {
-    const auto database = static_cast<uint8_t>(number);
-    std::vector<Bytes> names;
-    for (const BytesView name : std::set<BytesView>(listed.begin(), listed.end()))
-      if (partitions[raw(source_.topology().placement.partition_of_key({name, database}))])
-        names.emplace_back(name);
-    const auto ends = migration::look_up(source_, database, names, "read");
+Status Mirror::pass_parts(uint32_t first, uint32_t end, const Pass& pass) {
+  Batch batch{pass};
+  const auto visit = [&](KeyContent&& key) { return add(batch, std::move(key)); };
+  Status status = source_.read_parts(first, end, purpose_of(pass), visit, [&] { return finish(batch); });
+  if (status) status = finish(batch);
+  return status ? target_.flush() : status;
+}
+
+Status Mirror::find_surplus(const std::vector<bool>& parts,
+                            const std::function<Status(Keys, size_t listed)>& visit) {
+  return target_.list([&](Keys listed, std::span<const uint64_t>) -> Status {
+    std::vector<Key> keys, surplus;
+    for (const Key& key : listed)
+      if (parts[source_.part_of(key)]) keys.push_back(key);
+    const auto ends = source_.ends(keys);
     if (!ends) return ends.error();
-    std::vector<Key> surplus;
-    for (size_t i = 0; i < names.size(); ++i)
-      if ((*ends)[i] == migration::kAbsent) surplus.emplace_back(std::move(names[i]), database);
+    for (size_t i = 0; i < keys.size(); ++i)
+      if ((*ends)[i] == kAbsent) surplus.push_back(std::move(keys[i]));
     return visit(surplus, listed.size());
   });
 }
 
+// A comparison writes nothing, so it may pause although the source has read ahead.
 Status Mirror::add(Batch& batch, KeyContent&& key) {
-  if (key.key() == claim_.key()) return ok();
+  if (claim_ != nullptr && key.key() == claim_->key()) return ok();
   if (Status fitted = target_.fit(key); !fitted) return fitted;
   batch.pass.seen(key);
-  batch.bytes += key.key().size() + key.bytes();
-  batch.keys.push_back(std::move(key));
-  return batch.keys.size() < kBatchKeysMax && batch.bytes < kBatchBytes ? ok() : finish(batch);
+  batch.read.add(std::move(key));
+  if (batch.read.keys.size() < kBatchKeysMax && batch.read.bytes < kBatchBytes) return ok();
+  return batch.pass.action == Action::compare ? finish(batch) : handle_read(batch);
+}
+
+Status Mirror::handle_read(Batch& batch) {
+  std::vector<KeyContent> keys = std::exchange(batch.read, {}).keys;
+  const auto ends = choose(keys, batch.pass);
+  if (!ends) return ends.error();
+  const uint64_t now_ms = wall_now_ms();
+  Contents harmless;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    const uint64_t before = (*ends)[i], after = keys[i].fingerprint().end();
+    guard_.note(keys[i].key(), before, after, now_ms);
+    (is_cut_short(before, after, now_ms) ? batch.losses : harmless).add(std::move(keys[i]));
+  }
+  if (Status written = write(std::move(harmless)); !written) return written;
+  return batch.losses.keys.size() < kLossesMax && batch.losses.bytes < kLossBytes ? ok()
+                                                                                  : write_losses(batch);
+}
+
+Status Mirror::write_losses(Batch& batch) {
+  const Status admitted = guard_.admit();
+  return admitted ? write(std::exchange(batch.losses, {})) : admitted;
 }
 
 Status Mirror::finish(Batch& batch) {
-  std::vector<KeyContent> keys = std::exchange(batch.keys, {});
-  batch.bytes = 0;
-  Status status = batch.pass.action == Action::write ? ok() : drop_equal(keys, batch.pass);
-  if (status && batch.pass.action == Action::compare) return batch.pass.pause();
-  if (!status || keys.empty()) return status;
-  status = claim_.check();
-  for (size_t i = 0; status && i < keys.size(); ++i) status = target_.write(keys[i]);
-  return status ? target_.flush() : status;
+  Status status = handle_read(batch);
+  if (status && batch.pass.action != Action::compare) status = write_losses(batch);
+  return status ? batch.pass.pause() : status;
 }
 
-Status Mirror::drop_equal(std::vector<KeyContent>& contents, const Pass& pass) {
-  std::vector<Key> keys;
-  keys.reserve(contents.size());
-  for (const KeyContent& content : contents) keys.push_back(content.key());
+Result<std::vector<uint64_t>> Mirror::choose(std::vector<KeyContent>& contents, const Pass& pass) {
+  if (pass.action == Action::fill) return std::vector<uint64_t>(contents.size(), kAbsent);
+  std::vector<Key> keys(contents.size());
+  std::ranges::transform(contents, keys.begin(), &KeyContent::key);
+  if (pass.action == Action::write) return target_.ends(keys);
   const auto held = target_.fingerprints(keys);
   if (!held) return held.error();
-  const migration::Slack slack = pass.action == Action::compare ? target_.slack() : migration::Slack::none;
+  std::vector<uint64_t> ends;
   std::vector<KeyContent> all = std::exchange(contents, {});
   for (size_t i = 0; i < all.size(); ++i) {
-    if (!all[i].fingerprint().differs_from((*held)[i], slack)) continue;
-    pass.different(keys[i]);
+    const bool differs = differ(all[i].fingerprint(), (*held)[i], pass.action);
+    if (differs) pass.different(keys[i]);
+    if (pass.action == Action::compare || (pass.action == Action::repair && !differs)) continue;
+    ends.push_back((*held)[i].end());
     contents.push_back(std::move(all[i]));
   }
-  return ok();
+  return ends;
 }
 
-}  // namespace atolldb::tools::exporting
+bool Mirror::differ(const Fingerprint& original, const Fingerprint& held, Action action) const {
+  if (action == Action::repair) return original.differs_from(held, Slack::none);
+  return original.differs_from(held, std::max(source_.slack(), target_.slack())) ||
+         (action == Action::watch && original.outlives(held));
+}
+
+Status Mirror::write(Contents contents) {
+  Status status = claim_ == nullptr || contents.keys.empty() ? ok() : claim_->check();
+  for (size_t i = 0; status && i < contents.keys.size(); ++i) status = target_.write(contents.keys[i]);
+  return status;
+}
+
+}  // namespace atolldb::tools::migration

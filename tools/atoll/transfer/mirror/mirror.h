@@ -1,22 +1,25 @@
 #pragma once
 // Copies keys from the source to the target, or compares them, in memory that does not depend on the number
-// of keys. No command is replayed, so copying a key again is harmless. When a call returns, its writes are
-// done, so the content that was read last is also written last.
+// of keys. No command is replayed, so copying a key again is harmless. All content that has been
+// read is written before a pass pauses or ends, so the content that was read last is also written last.
+//
+// Deletions, and copies that cut a key's life short, are held back as long as possible. The LossGuard then
+// judges them together with the new keys.
 
 #include <cstdint>
 #include <functional>
-#include <span>
 #include <vector>
 
-#include "tools/atoll/transfer/mirror/claim.h"
-#include "tools/atoll/transfer/mirror/named_keys.h"
+#include "tools/atoll/transfer/mirror/loss_guard.h"
 
-namespace atolldb::tools::exporting {
+namespace atolldb::tools::migration {
 
 class Mirror {
  public:
   enum class Action : uint8_t {
+    fill,     // Each key is written, and the target is known to lack it.
     write,    // Each key is written.
+    watch,    // Each key is written, and counts as different if a client has changed it.
     repair,   // Each key that differs is written.
     compare,  // Nothing is written, and what is about to expire does not count as a difference.
   };
@@ -24,38 +27,48 @@ class Mirror {
     Action action = Action::write;
     std::function<void(const KeyContent&)> seen = [](const KeyContent&) {};
     std::function<void(const Key&)> different = [](const Key&) {};
-    // A comparison calls this after each batch. It may use the mirror, and its error ends the pass.
+    // A pass over parts calls this function now and then. It may use the mirror, and its error ends the pass.
     std::function<Status()> pause = [] { return ok(); };
   };
 
-  Mirror(const Cluster& source, Target& target, Claim& claim, bool drops_field_ttls, backup::Meter& meter);
+  // `claim` may be nullptr.
+  Mirror(Source& source, Target& target, LossGuard& guard, Claim* claim)
+      : source_(source), target_(target), guard_(guard), claim_(claim) {}
 
   // The keys must be distinct.
-  Status pass_keys(std::span<const Key> keys, const Pass& pass);
-  // Handles the keys that the source has in this half-open range of partitions.
-  Status pass_partitions(uint32_t first, uint32_t end, const Pass& pass);
-  // Visits the keys that only the target has, and that would lie in the marked partitions of the source. The
+  Status pass_keys(Keys keys, const Pass& pass);
+  // Handles the keys that the source has in this half-open range of parts.
+  Status pass_parts(uint32_t first, uint32_t end, const Pass& pass);
+  // Visits the keys that only the target has, and that would lie in the marked parts of the source. The
   // visitor is called for each page of `listed` keys, also if none is surplus, and may use the mirror.
-  Status find_surplus(const std::vector<bool>& partitions,
-                      const std::function<Status(std::span<const Key>, size_t listed)>& visit);
+  Status find_surplus(const std::vector<bool>& parts,
+                      const std::function<Status(Keys, size_t listed)>& visit);
 
  private:
-  struct Batch {
-    const Pass& pass;
+  struct Contents {
     std::vector<KeyContent> keys = {};
     uint64_t bytes = 0;
+
+    void add(KeyContent&& key);
+  };
+  struct Batch {
+    const Pass& pass;
+    Contents read = {}, losses = {};
   };
 
   Status add(Batch& batch, KeyContent&& key);
+  Status handle_read(Batch& batch);
+  Status write_losses(Batch& batch);
   Status finish(Batch& batch);
-  Status drop_equal(std::vector<KeyContent>& contents, const Pass& pass);
+  // Drops the contents that need no write. Returns the target's end of each remaining key.
+  Result<std::vector<uint64_t>> choose(std::vector<KeyContent>& contents, const Pass& pass);
+  bool differ(const Fingerprint& original, const Fingerprint& held, Action action) const;
+  Status write(Contents contents);
 
-  const Cluster& source_;
+  Source& source_;
   Target& target_;
-  Claim& claim_;
-  const bool drops_field_ttls_;
-  const NamedKeys reader_;
-  backup::Meter& meter_;
+  LossGuard& guard_;
+  Claim* const claim_;
 };
 
-}  // namespace atolldb::tools::exporting
+}  // namespace atolldb::tools::migration

@@ -4,7 +4,7 @@
 
 #include "region/rdb/entry.h"
 
-namespace atolldb::tools::exporting {
+namespace atolldb::tools::migration {
 namespace {
 
 // Each read of a large key takes one of the 64 snapshots that a node keeps.
@@ -60,4 +60,4 @@ Status NamedKeys::take(const std::shared_ptr<Read>& read, const region::Response
   return ok();
 }
 
-}  // namespace atolldb::tools::exporting
+}  // namespace atolldb::tools::migration

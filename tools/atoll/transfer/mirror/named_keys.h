@@ -10,7 +10,7 @@
 #include "tools/atoll/transfer/cluster/dump.h"
 #include "tools/atoll/transfer/mirror/key_content.h"
 
-namespace atolldb::tools::exporting {
+namespace atolldb::tools::migration {
 
 class NamedKeys {
  public:
@@ -43,4 +43,4 @@ class NamedKeys {
   const std::vector<Key> routing_keys_ = backup::own_routing_keys(cluster_);
 };
 
-}  // namespace atolldb::tools::exporting
+}  // namespace atolldb::tools::migration

@@ -1,13 +1,17 @@
 #pragma once
-// Asks the cluster which keys it has, without reading their values.
+// Asks a cluster or a Redis which keys it has, without reading their values.
 
 #include <cstdint>
+#include <functional>
+#include <span>
 #include <vector>
 
 #include "tools/atoll/connect/cluster.h"
-#include "tools/atoll/transfer/redis/server.h"
+#include "tools/atoll/transfer/redis/redis_source.h"
 
 namespace atolldb::tools::migration {
+
+using Keys = std::span<const Key>;
 
 // The clocks of both sides may differ this much. An expiry time that comes from a remaining TTL is no more
 // exact than that either.
@@ -21,9 +25,13 @@ inline constexpr uint64_t kAbsent = 0, kPermanent = UINT64_MAX;
 // Returns the end of a key that exists.
 constexpr uint64_t end_of(uint64_t until_ms) { return until_ms == 0 ? kPermanent : until_ms; }
 
-// Returns the end of each key. A name that Atoll cannot hold is absent. An error says that the import cannot
-// `verb` the key.
-Result<std::vector<uint64_t>> look_up(const Cluster& cluster, uint64_t database, Names names,
-                                      const char* verb);
+// Returns the end of each key. A name that Atoll cannot hold is absent. An error says that the command
+// cannot `verb` the key.
+Result<std::vector<uint64_t>> look_up(const Cluster& cluster, Keys keys, const char* verb);
+Result<std::vector<uint64_t>> look_up(RedisSource& redis, Keys keys);
+
+// Visits the names of each database that has some of the keys, with their positions among the keys.
+Status split_by_database(Keys keys,
+                         const std::function<Status(uint8_t, Names, std::span<const size_t>)>& visit);
 
 }  // namespace atolldb::tools::migration

@@ -4,16 +4,14 @@
 
 #include <algorithm>
 #include <bitset>
+#include <set>
 #include <utility>
 
 #include "region/rdb/input.h"
 #include "tools/atoll/transfer/mirror/target.h"
 
-namespace atolldb::tools::exporting {
+namespace atolldb::tools::migration {
 namespace {
-
-using migration::Connection;
-using migration::Server;
 
 // No server can be set to refuse a request of this size.
 constexpr uint64_t kPayloadBytesMax = 900U << 10;
@@ -39,14 +37,14 @@ Command command_to_add(const crdt::Piece& piece) {
   return words;
 }
 
-Result<migration::Reply> call_server(Server& server, std::initializer_list<BytesView> words) {
+Result<Reply> call_server(Server& server, std::initializer_list<BytesView> words) {
   auto replies = server.ask([words](Connection& connection) { connection.queue(words); });
   if (!replies) return replies.error();
   return std::move(replies->front());
 }
 
 Status check_usable(const Server& server) {
-  const migration::Info& info = server.info();
+  const Info& info = server.info();
   const std::string name = server.address().text();
   if (!info.text("atoll_version").empty() || !info.text("ready").empty())
     return {Errc::invalid, "found a node of Atoll at " + name +
@@ -62,14 +60,12 @@ Status check_usable(const Server& server) {
 
 class RedisTarget final : public Target {
  public:
-  RedisTarget(migration::RedisSource redis, const ExportOptions& options)
+  RedisTarget(RedisSource redis, const ExportOptions& options)
       : redis_(std::move(redis)), options_(options) {}
 
   std::string name() const override { return redis_.name(); }
   const backup::Selection& selection() const override { return redis_.selection(); }
-  migration::Slack slack() const override {
-    return redis_.has_exact_times() ? migration::Slack::of_clocks : migration::Slack::of_ttls;
-  }
+  Slack slack() const override { return redis_.has_exact_times() ? Slack::of_clocks : Slack::of_ttls; }
 
   Status connect() override {
     if (Status connected = redis_.connect(); !connected) return connected;
@@ -102,41 +98,47 @@ class RedisTarget final : public Target {
 
   Result<std::vector<std::string>> confirm() override { return redis_.confirm(); }
 
-  Status list(const migration::NamesVisitor& visit) override {
-    return redis_.scan([&visit](uint64_t database, migration::Names names) {
-      return database < kDatabases ? visit(database, names) : ok();
+  Result<std::vector<uint64_t>> ends(Keys keys) override { return look_up(redis_, keys); }
+
+  Status list(const PageVisitor& visit) override {
+    return redis_.scan([&](uint64_t database, Names names) -> Status {
+      if (database >= kDatabases) return ok();
+      std::vector<Key> keys;
+      for (const BytesView name : std::set<BytesView>(names.begin(), names.end()))
+        keys.emplace_back(Bytes(name), static_cast<uint8_t>(database));
+      const auto found = ends(keys);
+      return found ? visit(keys, *found) : found.error();
     });
   }
 
-  Result<std::vector<migration::Fingerprint>> fingerprints(std::span<const Key> keys) override {
-    std::vector<migration::Fingerprint> prints(keys.size());
-    for (uint8_t database = 0; database < kDatabases; ++database) {
-      std::vector<Bytes> names;
-      std::vector<size_t> indexes;
-      for (size_t i = 0; i < keys.size(); ++i) {
-        if (keys[i].database() != database) continue;
-        names.push_back(keys[i].bytes());
-        indexes.push_back(i);
-      }
+  Result<std::vector<Fingerprint>> fingerprints(Keys keys) override {
+    std::vector<Fingerprint> prints(keys.size());
+    const auto fetch = [&](uint8_t database, Names names, std::span<const size_t> indexes) {
       const auto take = [&](size_t at, const rdb::Entry& entry, BytesView payload) -> Status {
         auto print = fingerprint_of_payload(keys[indexes[at]], entry.until_ms, payload);
         if (!print) return print.error();
         prints[indexes[at]] = std::move(*print);
         return ok();
       };
-      if (Status fetched = redis_.fetch(database, names, take); !fetched) return fetched.error();
-    }
+      return redis_.fetch(database, names, take);
+    };
+    if (Status fetched = split_by_database(keys, fetch); !fetched) return fetched.error();
     return prints;
   }
 
-  Result<Bytes> read_string(const Key& key) override {
+  Result<Bytes> read_string(const Key& key, size_t bytes) override {
     if (Status checked = check_database(key); !checked) return checked.error();
-    const auto replies = link_of(key).server->ask([&key](Connection& connection) {
+    const auto replies = link_of(key).server->ask([&](Connection& connection) {
       connection.queue({"SELECT", std::to_string(key.database())});
-      connection.queue({"GET", key.bytes()});
+      connection.queue({"GETRANGE", key.bytes(), "0", std::to_string(bytes)});
     });
     if (!replies) return replies.error();
     return replies->back().text;
+  }
+
+  Status update_string(const Key& key, const Bytes& value) override {
+    const Status queued = queue(key, {"SET", key.bytes(), value, "XX"});
+    return queued ? flush() : queued;
   }
 
   Status fit(KeyContent& key) override {
@@ -199,8 +201,8 @@ class RedisTarget final : public Target {
       const auto reply = call_server(*link.server, {"CONFIG", "GET", setting});
       if (!reply && reply.error().code != Errc::refused) return reply.error();
       const BytesView text = reply && !reply->items.empty() ? reply->items.back().text : BytesView();
-      link.argument_bytes_max = std::min<uint64_t>(
-          link.argument_bytes_max, migration::parse_integer(text).value_or(kDefaultArgumentBytesMax));
+      link.argument_bytes_max =
+          std::min<uint64_t>(link.argument_bytes_max, parse_integer(text).value_or(kDefaultArgumentBytesMax));
     }
     return ok();
   }
@@ -245,7 +247,7 @@ class RedisTarget final : public Target {
     payload.skip_string();  // This is the node's id.
     Bytes node;
     payload.string(node, kPayloadBytesMax);
-    if (!payload.is_ok()) return migration::strange_reply(link.server->address(), "DUMP");
+    if (!payload.is_ok()) return strange_reply(link.server->address(), "DUMP");
     link.size_form = node.find("v\x7f\xff") == Bytes::npos ? rdb::SizeForm::padded : rdb::SizeForm::shortest;
     return ok();
   }
@@ -291,7 +293,7 @@ class RedisTarget final : public Target {
     return replies ? ok() : replies.error();
   }
 
-  migration::RedisSource redis_;  // It has no retry limit, so each failure reaches the caller.
+  RedisSource redis_;  // It has no retry limit, so each failure reaches the caller.
   const ExportOptions& options_;
   std::vector<Link> links_;  // These are in the order of the layout's servers.
   std::string history_;
@@ -301,10 +303,10 @@ class RedisTarget final : public Target {
 }  // namespace
 
 Result<std::unique_ptr<Target>> open_redis(const backup::Arguments& arguments, const ExportOptions& options) {
-  auto redis = migration::open_server(arguments.command, options.target, options.server,
-                                      {.selection = arguments.selection, .may_evict = true});
+  auto redis = open_server(arguments.command, options.target, options.server,
+                           {.selection = arguments.selection, .may_evict = true});
   if (!redis) return redis.error();
   return std::unique_ptr<Target>(std::make_unique<RedisTarget>(std::move(*redis), options));
 }
 
-}  // namespace atolldb::tools::exporting
+}  // namespace atolldb::tools::migration

@@ -11,7 +11,7 @@
 #include "tools/atoll/transfer/files/json_writer.h"
 #include "tools/atoll/transfer/mirror/exports.h"
 
-namespace atolldb::tools::exporting {
+namespace atolldb::tools::migration {
 namespace {
 
 using backup::Arguments;
@@ -57,7 +57,14 @@ Status export_backup(const Arguments& arguments, Meter& meter, const LineVisitor
 }
 
 Status export_lines(const Arguments& arguments, Meter& meter, const LineVisitor& print) {
-  return (arguments.path.empty() ? export_cluster : export_backup)(arguments, meter, print);
+  bool has_keys = false;
+  Status exported =
+      (arguments.path.empty() ? export_cluster : export_backup)(arguments, meter, [&](Line&& line) {
+        has_keys |= line.is_shown();
+        return print(std::move(line));
+      });
+  if (exported && !has_keys) arguments.warn("found no key to export");
+  return exported;
 }
 
 // Writes one RDB file. The file gets its end mark only after all keys have been read.
@@ -177,4 +184,4 @@ Status run_json_export(const Arguments& arguments) {
   return {status.error().code, status.error().message + "; the export is incomplete"};
 }
 
-}  // namespace atolldb::tools::exporting
+}  // namespace atolldb::tools::migration

@@ -9,15 +9,13 @@
 #include "tools/atoll/transfer/backup/run_import.h"
 #include "tools/atoll/transfer/cluster/audit.h"
 #include "tools/atoll/transfer/mirror/census.h"
-#include "tools/atoll/transfer/mirror/follower.h"
 #include "tools/atoll/transfer/mirror/imports.h"
+#include "tools/atoll/transfer/mirror/session.h"
 #include "tools/atoll/transfer/redis/listener.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools::migration {
 namespace {
-
-constexpr uint64_t kMissingShown = 10;
 
 void warn_of_servers(const backup::Arguments& arguments, RedisSource& source) {
   if (source.servers().front().info().is_replica())
@@ -64,29 +62,34 @@ class LiveImport {
 
   Status follow() {
     backup::Survey survey(cluster_);
-    const auto overlap = prepare_to_follow(survey);
+    backup::Meter meter("copying", arguments_.rate, backup::Meter::Shown::no);
+    Findings skipped;
+    const auto source = follow_redis(source_, cluster_, options_.skips_unsupported ? &skipped : nullptr);
+    const auto target = open_cluster(cluster_, "the cluster", arguments_, source_.selection(), meter);
+    LossGuard guard(
+        *source, *target, nullptr, options_.allows_mass_deletion,
+        "The import stops, so that Atoll keeps the keys that Redis has lost.\n"
+        "If the loss is an accident, take a backup of the cluster now. If the loss is intended, run the "
+        "import again and confirm the loss at the prompt, or pass --allow-mass-deletion.");
+    const auto overlap = prepare_to_follow(survey, guard);
     if (!overlap) return backup::unwritten(overlap.error());
     if (arguments_.dry_run)
       return backup::finish_dry_run(arguments_, source_.name(), survey.keys(), findings_.keys());
     const std::string deed = "import that follows " + source_.name();
     backup::record_deed(cluster_, source_.selection(), audit::Kind::imported, "start of an " + deed, ok());
-    LossGuard guard(cluster_, source_, *overlap, options_.allows_mass_deletion);
-    const auto outcome =
-        Follower(arguments_, options_.skips_unsupported, cluster_, source_, guard, survey.witnesses).run();
+    guard.confirm(*overlap);
+    const auto outcome = Following{arguments_, *source, *target, guard, meter}.run();
     backup::record_deed(cluster_, source_.selection(), audit::Kind::imported,
                         outcome ? "cut-over of an " + deed : deed, outcome);
-    if (!outcome)
-      return {outcome.error().code,
-              outcome.error().message +
-                  "\nThe import has stopped following, and the cluster is no complete copy."};
-    if (Status judged = outcome->skipped.judge(arguments_, source_.name(), true); !judged) return judged;
-    const bool replicated = backup::await_other_regions(arguments_, cluster_, survey);
+    if (!outcome) return outcome.error();
+    if (Status judged = skipped.judge(arguments_, source_.name(), true); !judged) return judged;
+    const bool replicated = target->await_replication();
     std::string json;
     backup::JsonObject object(json);
-    object.text("state", "done").number("keys", outcome->equal).number("skipped", outcome->skipped.keys());
+    object.text("state", "done").number("keys", outcome->tally.keys).number("skipped", skipped.keys());
     object.flag("replicated", replicated).close();
     const std::string text = "the cluster equals " + source_.name() + " in " +
-                             counted(outcome->equal, "key") + "; switch your application to Atoll now";
+                             counted(outcome->tally.keys, "key") + "; switch your application to Atoll now";
     std::cout << (arguments_.json ? json : text) << "\n";
     return ok();
   }
@@ -112,33 +115,43 @@ class LiveImport {
     return writes;
   }
 
+  // Keys that are about to expire, and keys that were skipped, are not missing.
+  Status find_missing(RedisSource& fresh, uint64_t database, Names names, KeyList& missing) {
+    std::vector<Key> keys;
+    for (const Bytes& name : names)
+      keys.emplace_back(name, static_cast<uint8_t>(std::min<uint64_t>(database, kDatabases)));
+    const auto ends = look_up(cluster_, keys, "compare");
+    if (!ends) return ends.error();
+    std::vector<Bytes> absent;
+    for (size_t i = 0; i < names.size(); ++i)
+      if ((*ends)[i] == kAbsent) absent.push_back(names[i]);
+    return fresh.fetch(database, absent, [&](size_t, const rdb::Entry& entry, BytesView payload) {
+      if (payload.empty()) return ok();
+      Fingerprint print;
+      Status read = visit_key(entry, payload, [&print](backup::Line&& line) {
+        print.add(line.piece);
+        return ok();
+      });
+      if (print.differs_from({}, Slack::of_clocks)) missing.add({entry.name, static_cast<uint8_t>(database)});
+      return read;
+    });
+  }
+
   // Checks that the cluster has every key of the source. The cluster may have kept its own values.
   Status audit() {
-    uint64_t missing = 0;
-    std::string names;
-    const ComparisonVisitor visitor{.missing =
-                                        [&](uint64_t database, Names found) {
-                                          for (const Bytes& name : found)
-                                            if (missing++ < kMissingShown)
-                                              names += "\n  " + rdb::Entry{database, name}.text();
-                                          return ok();
-                                        },
-                                    .unfit =
-                                        [this](const rdb::Entry& entry, const rdb::Unfit& unfit) {
-                                          return options_.skips_unsupported ? ok()
-                                                                            : appeared_unfit(entry, unfit);
-                                        },
-                                    .progress = [](uint64_t) { return ok(); }};
-    const auto census = take_census(cluster_, source_, Purpose::audit, visitor);
+    KeyList missing;
+    const auto census = take_census(source_, [&](RedisSource& fresh, uint64_t database, Names names) {
+      return find_missing(fresh, database, names, missing);
+    });
     if (!census && census.error().code == Errc::forbidden) {
       arguments_.warn("cannot check that the cluster has all keys: " + census.error().message);
       return ok();
     }
     if (!census) return census.error();
     for (const std::string& warning : census->warnings) arguments_.warn(warning);
-    if (missing > 0)
-      return {Errc::corrupt, "the cluster lacks " + counted(missing, "key") + " of " + source_.name() + ":" +
-                                 names + census->shortfall};
+    if (missing.count > 0)
+      return {Errc::corrupt, "the cluster lacks " + counted(missing.count, "key") + " of " + source_.name() +
+                                 ":" + missing.lines + census->shortfall};
     if (!census->shortfall.empty())
       return {Errc::corrupt,
               "the import has not seen all keys of " + source_.name() + ":" + census->shortfall};
@@ -208,7 +221,7 @@ class LiveImport {
     return ok();
   }
 
-  Result<Overlap> prepare_to_follow(backup::Survey& survey) {
+  Result<Overlap> prepare_to_follow(backup::Survey& survey, LossGuard& guard) {
     const backup::Selection& selection = source_.selection();
     Status status = check_tracking();
     if (status) status = cluster_.check_versions();
@@ -221,7 +234,8 @@ class LiveImport {
     if (!status) return status.error();
     if (const auto judged = judge(); !judged) return judged.error();
     if (status = backup::check_write_rights(cluster_, survey, lines()); !status) return status.error();
-    auto overlap = find_overlap(cluster_, source_);
+    if (survey.keys() == 0) arguments_.warn("found no key to import");
+    auto overlap = guard.find_overlap();
     if (!overlap) return overlap;
     if (!arguments_.json)
       std::cout << selection.text() << " of cluster " << cluster_.topology().cluster

@@ -5,8 +5,8 @@
 
 #include "region/rdb/rdb_file.h"
 #include "tools/atoll/transfer/backup/run_import.h"
-#include "tools/atoll/transfer/mirror/copier.h"
 #include "tools/atoll/transfer/mirror/imports.h"
+#include "tools/atoll/transfer/mirror/key_content.h"
 #include "tools/atoll/transfer/redis/findings.h"
 
 namespace atolldb::tools::migration {

@@ -1,0 +1,449 @@
+#!/usr/bin/env python3
+"""The faults of `atoll import --follow` and `atoll export --follow`. Each test runs from Redis, to Redis, and between
+two clusters. The default run has only the tests that each direction names in `quick`."""
+
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+
+from backups import OtherShape, write
+from cluster import LONG_RUN, main, wait_until
+from imports import (Follower, ImportTest, Redis, RedisCluster, content, every_encoding, every_stream, fill, large_keys,
+                     set_feed_hours)
+
+MARK = b"atoll:export:incomplete"
+KEEPS = "keeps the keys that"
+
+
+def names(count, prefix="key:"):
+    return [command[1] for command in fill(count, prefix)]
+
+
+class RedisStore(Redis):
+    def __init__(self, nodes=1):
+        super().__init__("--proto-max-bulk-len", "1mb")
+        self.address = self.url
+
+    def stop(self):
+        self.save()
+        self.kill()
+
+    def fall_back(self, backup=None):
+        """Loses all data, and starts again with the result of save(), or empty."""
+        self.kill()
+        Path(self.file).write_bytes(backup) if backup else Path(self.file).unlink(missing_ok=True)
+        self.start()
+
+    def run_unseen(self, follower, *commands):
+        self.drop_import(*commands)
+
+
+class ClusterStore:
+    """Has the methods of RedisStore."""
+
+    def __init__(self, nodes=1, **defaults):
+        self.cluster = OtherShape(4 * nodes, regions="eu", nodes=nodes)
+        self.cluster.defaults = defaults
+        self.cluster.placement += ["--feed-hours", "1"]
+        self.cluster.__enter__()
+        self.address, self.port = self.cluster.topology, self.cluster.port("eu-1")
+        self.run()
+
+    def close(self):
+        self.cluster.__exit__(None, None, None)
+
+    def run(self, *commands):
+        return write(self.cluster, commands)
+
+    def stop(self):
+        self.cluster.kill("eu")
+
+    def start(self):
+        self.cluster.start("eu")
+
+    def save(self):
+        folder = os.path.join(self.cluster.root, "backups")
+        shutil.rmtree(folder, ignore_errors=True)
+        self.cluster.atoll("backup", "--to", folder, "--nice", "0")
+        return folder
+
+    def lose_disk(self, node):
+        """Without another replica, the node serves only with the operator's consent."""
+        self.cluster.kill(node)
+        self.cluster.wipe(node)
+        with subprocess.Popen([self.cluster.program, "dev", "start", node, "--dir", self.cluster.dir]):
+            wait_until("the node asks", lambda: "forget-disk" in self.cluster.atoll("status", check=False))
+            self.cluster.run("node", "forget-disk", node, "-t", self.address)
+
+    def fall_back(self, backup=None):
+        self.stop()
+        self.cluster.wipe("eu-1")
+        self.start()
+        self.run()
+        if backup:
+            self.cluster.atoll("restore", backup, "--yes", "--rebuilt")
+
+    def run_unseen(self, follower, *commands):
+        with follower.paused():
+            set_feed_hours(self.cluster, 0)
+            self.run(*commands)
+            set_feed_hours(self.cluster, 1)
+
+
+class Mirror(ImportTest):
+    """The tests of all directions. A direction names the classes of its source and its target in `stores`."""
+    stores: tuple[type, ...] = ()
+    quick: tuple[str, ...] = ()
+
+    def open(self, *commands, nodes=1):
+        """Starts both stores, and runs the commands at the source."""
+        self.source, self.target = (self.enterContext(contextlib.closing(store(nodes))) for store in self.stores)
+        self.clusters = [store.cluster for store in (self.source, self.target) if isinstance(store, ClusterStore)]
+        self.source.run(*commands)
+
+    def reset(self, *commands):
+        self.target.run(("FLUSHALL",))
+        self.source.run(("FLUSHALL",), *commands)
+
+    def follow(self, *words):
+        follower = self.launch(*words)
+        self.addCleanup(follower.close)
+        return follower
+
+    def held(self):
+        return {key: value for key, value in content(self.target.port).items() if not key[1].endswith(MARK)}
+
+    def cut_over(self, follower):
+        super().cut_over(follower)
+        self.assert_same(content(self.target.port), content(self.source.port))
+
+    def assert_keeps(self, follower, kept, text=KEEPS):
+        wait_until("the mirror stops or deletes",
+                   lambda: follower.process.poll() is not None or len(self.held()) < kept)
+        self.assertGreaterEqual(len(self.held()), kept)
+        self.assert_stops(follower, text)
+
+    # ---- Interruptions
+
+    def test_kills_of_the_mirror_lose_nothing(self):
+        self.open(*every_encoding(), *every_stream(), *large_keys(), *fill(10), ("SET", "k" * 9000, 1))
+        writer = self.writer(self.source.port, rate=300, keys=20)
+        for n in range(10 if LONG_RUN else 3):
+            follower = self.follow()
+            follower.wait("the mirror begins", lambda: self.target.run(("DBSIZE",))[0] > 0)
+            writer.wait(60 * n)
+            follower.close()
+            self.source.run(("DEL", "key:{}".format(n)))
+        follower = self.following()
+        follower.process.terminate()
+        self.assert_stops(follower, "stopped without a cut-over")
+        self.source.run(("DEL", "small set"), ("PERSIST", "small hash"))
+        follower = self.following()
+        self.source.run(("LPOP", "heavy list"), ("XACK", "events", "g", "1-1"), ("APPEND", "k" * 9000, 2), ("DEL", ""))
+        writer.stop()
+        self.cut_over(follower)
+
+    def test_unseen_changes_and_foreign_keys_are_found(self):
+        self.open(*every_encoding())
+        self.target.run(*fill(100, "rehearsal:"), ("RPUSH", "small list", "other"), ("SADD", "counter", "other"))
+        self.assert_stops(self.follow(), "Nothing was written.")
+        self.source.run(*fill(60, "rehearsal:"))
+        follower = self.following("--replace")
+        self.source.run_unseen(follower, ("DEL", "large set", *names(20, "rehearsal:")), ("PERSIST", "small hash"),
+                               ("LSET", "large list", 1100, "changed"), ("SET", "new", 1))
+        follower.hear(" again")
+        follower.catch_up()
+        self.cut_over(follower)
+        self.assertEqual(follower.states[-1]["keys"], len(self.held()))
+
+    def test_outages_beyond_the_retry_limit_are_outlasted(self):
+        self.open(*fill(50), ("SELECT", 3), ("SET", "k", 3))
+        follower = self.following("--retry-limit", 3)
+        for store in (self.target, self.source):
+            follower.said = ""
+            store.stop()
+            if store is self.target:
+                self.source.run(("INCR", "key:1"), ("DEL", "key:2"))
+            follower.hear("keeps trying")
+            store.start()
+            follower.catch_up()
+        self.source.run(("SELECT", 3), ("FLUSHDB",))
+        self.cut_over(follower)
+
+    def test_nodes_are_killed_and_paused_under_load(self):
+        self.open(*fill(100), nodes=3)
+        writer, follower = self.writer(self.source.port, rate=self.rate), self.following()
+        for step in ("kill", "start"):
+            for cluster in self.clusters:
+                cluster.dev(step, "eu-2")
+                writer.wait(3 * self.rate)
+        paused = self.clusters[-1].processes()["eu-3"]["pid"]
+        os.kill(paused, signal.SIGSTOP)
+        try:
+            writer.wait(2 * self.rate)
+            writer.stop()
+            follower.catch_up()
+        finally:
+            os.kill(paused, signal.SIGCONT)
+        self.clusters[-1].atoll("digest", "--wait", "120")
+        follower.wait("late writes are overwritten", lambda: self.held() == content(self.source.port))
+        self.cut_over(follower)
+
+    def test_a_new_region_is_awaited_and_a_removed_region_ends_the_mirror(self):
+        self.open(*fill(20))
+        cluster, follower = self.clusters[0], self.following()
+        cluster.dev("add", "us")
+        cluster.regions.append("us")
+        if self.stores[0] is ClusterStore:
+            cluster.cut("eu", "us")
+            write(cluster, [("SET", "late", 1)], "us-1")
+            follower.press_enter()
+            follower.wait("the cut-over waits", lambda: any(one["state"] == "verifying" and one["lag_ms"] > 3000
+                                                            for one in follower.states))
+            cluster.heal()
+            self.assertEqual(follower.end(), 0, follower.said)
+        else:
+            self.cut_over(follower)
+        self.assert_same(self.held(), content(cluster.port("us-1")))
+        follower = self.following("--replace", "--region", "eu", "--retry-limit", 3)
+        cluster.dev("remove", "eu")
+        self.assert_stops(follower, "no complete copy")
+
+    def test_a_target_that_loses_its_keys_is_filled_again_or_gets_no_cut_over(self):
+        self.open(*fill(50))
+        for harm in (self.target.fall_back, lambda: self.target.run(("FLUSHALL",))):
+            follower = self.following("--replace")
+            with follower.paused():
+                harm()
+            if self.stores[0] is RedisStore:  # An import keeps no marker in its target.
+                self.assert_no_cut_over(follower, "has found at least 50 keys")
+            else:
+                follower.wait("the keys are back", lambda: len(self.held()) == 50)
+                self.cut_over(follower)
+
+    # ---- The cut-over
+
+    def test_writers_on_either_side_prevent_the_cut_over(self):
+        self.open(*fill(50), ("SET", "k", 1))
+        writer, follower = self.writer(self.source.port, rate=100, keys=20), self.following()
+        follower.press_enter()
+        follower.hear("clients are still writing")
+        writer.stop()
+        self.target.run(("SET", "k", 2), ("SET", "early", 1), ("DEL", "key:1"))
+        self.assert_no_cut_over(follower, "has found at least 3 keys")
+        self.assertEqual(self.target.run(("GET", "k")), [b"2"])
+
+    def test_clients_that_only_delete_or_only_lock_prevent_the_cut_over(self):
+        self.open(*fill(1000))
+        follower, keys = self.following(), iter(names(1000))
+        for draw in (lambda: ("DEL", next(keys)), lambda: ("SET", "lock of " + next(keys), 1, "EX", 4)):
+            follower.said = ""
+            follower.press_enter()
+            follower.wait("it refuses", lambda: self.source.run(draw()) and "still writing" in follower.said)
+
+    def test_neither_the_rate_nor_expiring_keys_hold_up_the_cut_over(self):
+        self.open()
+        follower = self.following("--rate", 1)
+        self.assertIn("warning: found no key", follower.said)
+        self.source.run(*fill(1000), *(("SET", n, n, "PX", 20 * n) for n in range(1, 400)))
+        super().cut_over(follower)
+        self.assertEqual(self.target.run(("EXISTS", *names(1000))), [1000])
+
+    # ---- Losses at the source
+
+    def test_lost_disks_stop_a_running_and_a_resumed_mirror(self):
+        self.open(*fill(40))
+        follower = self.following("--retry-limit", 3)
+        self.source.fall_back()
+        self.assert_keeps(follower, 40, "with 0 of its 40 keys")
+        self.source.run(("SET", "new", 1))
+        self.assert_keeps(self.follow("--retry-limit", 3, "--replace"), 40, "--allow-mass-deletion")
+        self.cut_over(self.following("--allow-mass-deletion"))
+
+    def test_the_only_key_outlasts_the_source(self):
+        self.open(("SET", "k", 1))
+        follower = self.following("--retry-limit", 3)
+        self.source.fall_back()
+        self.assert_keeps(follower, 1, "with 0 of its 1 keys")
+
+    def test_young_keys_stay_when_an_older_backup_is_restored(self):
+        self.open(*fill(20))
+        backup, follower = self.source.save(), self.following("--retry-limit", 3)
+        self.source.run(*fill(100, "new:"))
+        follower.catch_up()
+        with follower.paused():
+            self.source.fall_back(backup)
+        self.assert_keeps(follower, 120)
+
+    def test_one_of_three_servers_loses_its_keys(self):
+        self.open()
+        lose = self.spread_source(fill(300))
+        follower = self.following("--retry-limit", 3)
+        lose()
+        self.assert_keeps(follower, 300)
+
+    def test_mass_deletions_stop_the_mirror(self):
+        self.open()
+        # Deletions are reported key by key, so the mirror may follow some of them before it stops.
+        for words, *commands in (((), ("FLUSHALL",)), ((), ("DEL", *names(30))),
+                                 (("--prefix", "key:"), *fill(100, "other:"), ("DEL", *names(40)))):
+            self.reset(*fill(40))
+            follower = self.following(*words)
+            self.source.run(*commands)
+            self.assert_keeps(follower, 20)
+
+    def test_shortened_ttls_stop_a_running_and_a_resumed_mirror(self):
+        self.open()
+        for before, after in ((), 4), ((), 3600), (("EX", 86400), 60):
+            self.reset(*((*command, *before) for command in fill(40)))
+            follower = self.following()
+            self.source.run(("MULTI",), *(("EXPIRE", name, after) for name in names(40)), ("EXEC",))
+            self.assert_keeps(follower, 20, "has shortened the TTLs")
+            self.assert_stops(self.follow(), "--allow-mass-deletion")
+            ttls = self.target.run(*(("TTL", name) for name in names(40)))
+            self.assertGreaterEqual(sum(ttl == -1 or ttl > after for ttl in ttls), 20)
+        self.cut_over(self.following("--allow-mass-deletion"))
+
+    def test_a_burst_of_jobs_is_no_loss_and_hides_none(self):
+        self.open(*fill(40))
+        follower = self.following()
+        for run in (self.source.run, lambda command: self.source.run_unseen(follower, command)):
+            self.source.run(*fill(500, "job:"))
+            follower.catch_up()
+            run(("DEL", *names(500, "job:")))
+            follower.catch_up()
+        self.source.run(*fill(500, "job:"))
+        follower.catch_up()
+        self.source.run(("DEL", *names(40)))
+        self.assert_keeps(follower, 520)
+
+    def test_keys_that_gain_or_lose_a_ttl_are_no_loss(self):
+        self.open(*fill(30))
+        follower = self.following()
+        for steps in ((("SET", 1), ("EXPIRE", 3600), ("DEL",)), (("SET", 1, "EX", 3600), ("PERSIST",), ("DEL",))):
+            for verb, *words in steps * 4:
+                self.source.run(*((verb, n, *words) for n in range(10)))
+                follower.catch_up()
+        self.source.run(("DEL", "key:0"), ("SET", "brief", 1))
+        follower.catch_up()
+        self.source.run(("PEXPIRE", "brief", 2000))
+        follower.wait("the key has expired", lambda: len(self.held()) == 29)
+        self.cut_over(follower)
+
+    def test_small_losses_add_up_although_short_lived_keys_come_and_go(self):
+        self.open(*fill(40))
+        follower, sessions = self.following(), names(40, "session:")
+        for first in (0, 10):
+            self.source.run(("DEL", *names(first + 10)), *(("SET", name, 1, "EX", 3600) for name in sessions))
+            follower.catch_up()
+            self.source.run(*(("PEXPIRE", name, 500) for name in sessions))
+            follower.wait("the sessions are gone", lambda: len(self.held()) == 30 - first)
+        self.source.run(("DEL", *names(30)))
+        self.assert_keeps(follower, 20)
+
+    def test_turnover_expiry_and_confirmed_deletions_are_followed(self):
+        self.open(*fill(40))
+        self.target.run(*fill(30, "rehearsal:"), *fill(40))
+        follower = self.following("--replace")
+        self.source.run(*(("RENAME", name, "new " + name) for name in names(40)),
+                        *((*command, "EX", 3600) for command in fill(200, "session:")))
+        follower.catch_up()
+        self.source.run(*(("PEXPIRE", name, 1000) for name in names(200, "session:")))
+        wait_until("the sessions have expired", lambda: len(self.source.run(("KEYS", "*"))[0]) == 40)
+        self.cut_over(follower)
+        follower = self.following("--replace", "--allow-mass-deletion")
+        self.source.run(("FLUSHALL",))
+        self.cut_over(follower)
+
+
+class FromRedis(Mirror):
+    stores, rate = (RedisStore, ClusterStore), 2000
+    quick = ("unseen_changes", "writers_on", "young_keys", "mass_deletions", "shortened_ttls", "a_burst", "turnover")
+
+    def launch(self, *words):
+        return Follower(self.command(self.target.cluster, "import", self.source.address, "--yes", *words))
+
+    def spread_source(self, commands):
+        """Spreads the source over three servers, and returns a function that empties one of them."""
+        spread = RedisCluster(self, primaries=3)
+        spread.write(commands)
+        self.source.address = spread.servers[0].url
+        return lambda: (spread.servers[1].kill(), spread.servers[1].start())
+
+
+class Export(Mirror):
+    """Adds the tests of the marker and of repeated comparisons, which only an export has."""
+    rate = 100
+
+    def launch(self, *words):
+        limit = () if "--last-comparison" in words else ("--last-comparison", 600)
+        return Follower(self.command(self.source.cluster, "export", *limit, *words), self.target.address)
+
+    def spread_source(self, commands):
+        self.source = self.enterContext(contextlib.closing(ClusterStore(3, partitions=16, n=1, r=1, w=1)))
+        self.source.run(*commands)
+        return lambda: self.source.lose_disk("eu-2")
+
+    def test_a_resumed_export_notices_an_older_backup_with_the_same_keys(self):
+        self.open(*fill(20))
+        backup = self.source.save()
+        self.source.run(("INCR", "key:1"))
+        self.following().close()
+        self.source.fall_back(backup)
+        follower = self.follow("--retry-limit", 3)
+        self.assert_no_cut_over(follower, "lacks writes that it had before")
+        self.assertEqual(self.target.run(("GET", "key:1")), [b"2"])
+
+    def test_the_marker_of_version_0_5_is_resumed_and_guarded(self):
+        self.open(*fill(40))
+        for deleted in (5, 35):
+            self.following("--replace").close()
+            self.target.run(("SET", MARK, self.target.run(("GET", MARK))[0].splitlines()[0]))
+            self.source.run(("DEL", *names(deleted)))
+            self.cut_over(self.following()) if deleted == 5 else self.assert_keeps(self.follow(), 35)
+
+    def test_a_later_run_stops_an_earlier_run_even_after_its_cut_over(self):
+        self.open(("SET", "k", 1))
+        first, second = self.following(), self.following("--replace")
+        self.assert_stops(first, "another run")
+        with second.paused():
+            self.cut_over(self.following("--last-comparison", 0))
+            self.target.run(("SET", "k", "of the application"))
+        self.assert_stops(second, "is not empty")
+
+    def test_a_repeated_comparison_finds_writes_to_the_target_among_those_to_the_source(self):
+        self.open(*fill(30, "cold:"))
+        writer, follower = self.writer(self.source.port, rate=300, keys=20), self.following("--last-comparison", 0)
+        self.target.run(("SET", "cold:0", "theirs"), ("DEL", "cold:1"), ("SET", "early", 1))
+        follower.hear("warning: the comparison has found at least 3 keys")
+        writer.stop()
+        self.assert_no_cut_over(follower, "no cut-over: the comparison has found at least 3 keys")
+        self.assertEqual(self.target.run(("GET", "cold:0")), [b"theirs"])
+
+    def test_a_feed_that_is_turned_off_ends_the_export(self):
+        self.open(("SET", "k", 1))
+        follower = self.following()
+        set_feed_hours(self.source.cluster, 0)
+        self.assert_stops(follower, "feed_hours")
+        self.assert_stops(self.follow(), "feed_hours", "Nothing was written.")
+
+
+class ToRedis(Export):
+    stores, quick = (ClusterStore, RedisStore), ("kills_of", "lost_disks")
+
+
+class BetweenClusters(Export):
+    stores, quick = (ClusterStore, ClusterStore), ("a_resumed_export",)
+
+
+def load_tests(loader, *_):
+    return loader.suiteClass(direction(name) for direction in (FromRedis, ToRedis, BetweenClusters)
+                             for name in loader.getTestCaseNames(direction)
+                             if LONG_RUN or name.removeprefix("test_").startswith(direction.quick))
+
+
+if __name__ == "__main__":
+    main()
