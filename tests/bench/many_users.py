@@ -2,7 +2,8 @@
 """Measures how long one change among many users holds the event loops of a region with three nodes.
 
 For each kind of change, the table has the CPU time of the busiest event loop, and the longest PING at any node, which
-includes the disk's sync. The row "nothing" shows the noise of the machine.
+includes the sync of the disk. The CPU time covers all turns while the command runs, so it exceeds the longest turn.
+The row "nothing" shows the noise of 100 ms.
 
     ATOLL=build/atoll tests/bench/many_users.py [--users 10000] [--rounds 7]"""
 
@@ -49,7 +50,7 @@ def run(cluster: Any, users: int, rounds: int) -> None:
         assert reply in ("OK", 1), reply
 
     cluster.run("access", "init", "--cluster", "-t", cluster.topology)
-    password = access("add", "admin", "--may", "users").stdout.strip()
+    password = access("add", "admin", "--may", "users", "--may", "status").stdout.strip()
     file = Path(cluster.root, "users.acl")
     file.write_text("".join(f"user u{i} on >secret{i} ~u{i}:* &u{i}:* +@all\n" for i in range(users)))
     imported = access("import", str(file), check=False)
