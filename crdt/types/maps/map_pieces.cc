@@ -17,16 +17,13 @@ class HashPieces final : public MapPieces {
 
 constexpr HashPieces kMapPieces;
 
-// Returns whether the row has only scores of ZADD GT or LT, which would have left the saved score in place
-// (rule 9).
+// Returns whether the row has only scores of ZADD GT or LT, and would show another score together with the
+// saved score (rule 9).
 bool beats_bounds(const Live& saved, const Row& held) {
-  const auto is_other_bound = [&](const Live& l) {
-    return l.bound != ScoreBound::none && l.value != saved.value;
-  };
-  if (!std::ranges::all_of(held.live, is_other_bound)) return false;
+  if (held.live.empty() || std::ranges::count(held.live, ScoreBound::none, &Live::bound) > 0) return false;
   Row merged = held;
   merged.live.push_back(saved);
-  return register_of(merged).winner == &merged.live.back();
+  return register_of(merged).winner->value != register_of(held).winner->value;
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 // Dumps and put-backs of a key's string, together with its counter (crdt/replica/piece_type.h).
 #include "crdt/bits/sketch_inclusion.h"
+#include "crdt/encoding/sizes.h"
 #include "crdt/types/registers/register_pieces.h"
 #include "crdt/types/strings/strings.h"
 
@@ -10,7 +11,7 @@ namespace {
 // A saved sketch becomes a sibling of the key's sketch, and reads unite the two (rule 9).
 MissingValues missing_sketch(const KeyState& key, WantedItem& wanted) {
   Live& saved = wanted.values.front();
-  if (!is_sketch(saved.value)) return {};
+  if (!is_sketch(saved.value) || key.string().live.size() > kSiblingsMax) return {};
   Row row = key.string();
   unite_sketches(row);
   const Live* shown = register_of(row).winner;
