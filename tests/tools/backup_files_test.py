@@ -217,6 +217,16 @@ class Files(unittest.TestCase):
         self.assert_refused("number 3, is missing", commands=[["backup", "list"]])
         self.atoll("export", "--from", "b/" + SECOND)
 
+    def test_only_the_oldest_whole_chains_may_be_deleted_by_hand(self):
+        (self.dir / "p").mkdir()
+        paths = [self.dir / ("p/00000%d-20300101T000000Z-full.jsonl.zst" % number) for number in (1, 2, 3)]
+        (self.dir / "p/.newest-000003").write_text("".join(
+            json.dumps({"file": path.name, "bytes": path.write_bytes(backup())}) + "\n" for path in paths))
+        paths[1].unlink()
+        self.assertIn(paths[1].name + " is missing", self.atoll("backup", "verify", "p", status=1))
+        paths[0].unlink()
+        self.atoll("backup", "verify", "p")
+
     def test_a_foreign_backup_is_named(self):
         ours = re.search(r"id (\w+)\): move", self.refuse_foreign({}, "another cluster"))[1]
         self.refuse_foreign({"cluster_id": ours}, "another chain")

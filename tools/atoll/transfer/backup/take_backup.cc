@@ -178,8 +178,6 @@ void remove_old_files(const Arguments& arguments, const Cluster& cluster, Folder
   }
   const auto keep_from_ms = remove_pages_before(
       writer.folder(), trusted_ms - std::min(trusted_ms, arguments.keep_ms), now_ms, arguments.follow);
-  if (const auto pages = page_files_in(arguments.path); pages && pages->empty())
-    NewestMark::forget(arguments.path);
   const auto removed = keep_from_ms ? writer.remove_chains_before(*keep_from_ms) : keep_from_ms.error();
   if (!removed)
     arguments.warn(removed.error().message);
@@ -245,6 +243,8 @@ Result<Envelope> back_up_to_folder(const Arguments& arguments, const Cluster& cl
   if (!added) return {added.error().code, added.error().message + "; no backup was written"};
   print_backup(std::cout, arguments, added->path, *added->envelope);
   if (arguments.keep_ms > 0) remove_old_files(arguments, cluster, writer);
+  if (const auto pages = page_files_in(arguments.path); pages && pages->empty())
+    NewestMark::forget(arguments.path);
   if (const Status recorded = record_files(arguments.path); !recorded)
     arguments.warn(recorded.error().message);
   return added->envelope;

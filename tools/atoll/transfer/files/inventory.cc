@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <fstream>
 #include <tuple>
@@ -23,6 +24,25 @@ Status write_in_place(const std::string& path, const std::string& text) {
   const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, kOwnerOnly));
   if (file.valid() && ::write(file.get(), text.data(), text.size()) == std::ssize(text)) return ok();
   return system_error("write", path);
+}
+
+// Returns whether these files are the oldest whole chains, together with the page files that rest on them.
+// An operator's own retention job removes such files, as --keep does.
+bool are_pruned(const Folder& folder, const std::vector<std::filesystem::path>& missing) {
+  const auto pages = page_files_in(folder.path());
+  if (!pages || folder.entries().empty() || !folder.check_link(0)) return false;
+  std::string backup_time;
+  bool has_page_file = false;
+  for (const std::filesystem::path& path : missing) {
+    const bool is_page_file = path.stem().extension() == ".pages";
+    has_page_file |= is_page_file;
+    if (!is_page_file) backup_time = std::max(backup_time, time_in_name(path));
+    if (is_page_file && pages->empty()) continue;
+    const std::filesystem::path oldest = is_page_file ? pages->front() : folder.entries().front().path;
+    if (path.filename() >= oldest.filename()) return false;
+  }
+  return !backup_time.empty() &&
+         (has_page_file || pages->empty() || backup_time < time_in_name(pages->front()));
 }
 
 }  // namespace
@@ -47,16 +67,19 @@ Status record_files(const std::string& folder) {
 
 std::vector<Error> find_lost_files(const Folder& folder) {
   std::vector<Error> lost;
+  std::vector<std::filesystem::path> missing;
   std::ifstream list(folder.newest_marker());
   for (std::string line; std::getline(list, line);) {
     JsonMembers members(line);
     const std::string path = std::filesystem::path(folder.path()) / members.text("file");
     std::error_code error;
     const uint64_t expected = members.number("bytes"), found = std::filesystem::file_size(path, error);
-    if (members.valid() && (error || found < expected))
-      lost.push_back({Errc::not_found, path + (error ? " is missing" : " is truncated") + " (recorded by " +
-                                           folder.newest_marker() + ")"});
+    if (!members.valid() || (!error && found >= expected)) continue;
+    if (error) missing.emplace_back(path);
+    lost.push_back({Errc::not_found, path + (error ? " is missing" : " is truncated") + " (recorded by " +
+                                         folder.newest_marker() + ")"});
   }
+  if (missing.size() == lost.size() && are_pruned(folder, missing)) lost.clear();
   return lost;
 }
 

@@ -13,7 +13,8 @@ namespace atolldb::tools::backup {
 
 // Lists the folder's files in the marker of its newest backup.
 Status record_files(const std::string& folder);
-// Returns an error for each listed file that is missing or has become shorter.
+// Returns an error for each listed file that is missing or has become shorter. The removal of the oldest
+// whole chains is no error.
 std::vector<Error> find_lost_files(const Folder& folder);
 
 // The latest mark that a follower has called restorable.
