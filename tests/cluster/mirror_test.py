@@ -397,6 +397,19 @@ class Export(Mirror):
         self.assert_no_cut_over(follower, "lacks writes that it had before")
         self.assertEqual(self.target.run(("GET", "key:1")), [b"2"])
 
+    def test_reads_that_outlast_the_disks_do_not_overwrite_the_copy(self):
+        self.open(*(("SET", name, "old") for name in names(200)))
+        backup = self.source.save()
+        self.source.run(*fill(200))
+        follower = self.following("--retry-limit", 3, "--rate", 50)
+        with follower.paused():
+            self.source.run(*(("INCR", name) for name in names(200)))
+        follower.wait("the export reads", lambda: any(state.get("keys_behind") for state in follower.states))
+        with follower.paused():
+            self.source.fall_back(backup)
+        self.assert_stops(follower, "lacks writes that it had before")
+        self.assertNotIn(b"old", self.target.run(("MGET", *names(200)))[0])
+
     def test_the_marker_of_version_0_5_is_resumed_and_guarded(self):
         self.open(*fill(40))
         for deleted in (5, 35):

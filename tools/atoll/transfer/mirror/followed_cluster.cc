@@ -20,6 +20,8 @@ constexpr size_t kHeardWeightMax = 50'000;
 constexpr Duration kTroubleShownAfter = Duration::seconds(3);
 // A region that lacks reported writes for this long counts as having lost them.
 constexpr Duration kLackingWritesLimit = Duration::seconds(10);
+// Nodes need longer than this to restart with other disks.
+constexpr Duration kStallMin = Duration::millis(500);
 
 class FollowedCluster final : public Source {
  public:
@@ -49,6 +51,8 @@ class FollowedCluster final : public Source {
   }
 
   Result<Heard> listen(const std::vector<bool>& ignored) override {
+    probe_.reset();
+    progressed_at_ = monotonic_now();
     Heard heard;
     size_t weight = 0;
     const feed::FeedSink sink = [&](region::FeedStep&& step) {
@@ -110,6 +114,7 @@ class FollowedCluster final : public Source {
 
   Status read_keys(Keys keys, Purpose, const ContentVisitor& visit) override {
     return reader_.read(keys, [&](size_t, KeyContent&& key) {
+      if (Status current = check_after_stall(part_of(key.key())); !current) return current;
       meter_.admit(key.outline().items);
       return visit(std::move(key));
     });
@@ -174,6 +179,28 @@ class FollowedCluster final : public Source {
             "the feed of partition " + std::to_string(part) + " has a gap (" + std::string(step.reset) + ")"};
   }
 
+  // Reads outlast a restart, and may then return the content of an empty or older disk before listen() can
+  // notice the loss. After a stall, each key therefore waits until its partition accepts the feed's cursor.
+  Status check_after_stall(uint32_t part) {
+    if (monotonic_now() - progressed_at_ >= kStallMin) {
+      auto opened = feed::FeedReader::open(cluster_, reading(), bookmark());
+      if (!opened) return opened.error();
+      probe_ = std::make_unique<feed::FeedReader>(std::move(*opened));
+      is_probed_.assign(parts(), false);
+    }
+    const auto note = [this](region::FeedStep&& step) -> Status {
+      is_probed_[raw(step.partition)] = true;
+      return step.reset == "behind" ? Error{Errc::behind, note_gap(step).text} : ok();
+    };
+    Status status = ok();
+    while (status && probe_ && !is_probed_[part] && !probe_->complete_until()) {
+      status = probe_->poll(note, kListenMin);
+      if (status) status = probe_->check_progress();
+    }
+    progressed_at_ = status ? monotonic_now() : Instant();
+    return status;
+  }
+
   bool has_listened_since(Instant began) const {
     const Duration spent = monotonic_now() - began;
     return spent >= kListenMax || (spent >= kListenMin && feed_->complete_until() >= began - kFeedInterval);
@@ -192,7 +219,9 @@ class FollowedCluster final : public Source {
   backup::Meter& meter_;
   const NamedKeys reader_{cluster_, selection_, drops_field_ttls_};
   Console* console_ = nullptr;
-  std::unique_ptr<feed::FeedReader> feed_;
+  std::unique_ptr<feed::FeedReader> feed_, probe_;
+  std::vector<bool> is_probed_;
+  Instant progressed_at_;
   bool is_troubled_ = false, has_lost_writes_ = false;
 };
 
