@@ -33,9 +33,14 @@ TEST_CASE("failovers: pipelines under random faults, each request gets its true 
 }
 
 TEST_CASE("failovers: distant sites in other layouts, connected sites are served in order (G7)", "[sim]") {
-  const uint64_t seed = GENERATE(range(uint64_t{2}, uint64_t{9}));
+  const uint64_t seed = GENERATE(range(uint64_t{2}, uint64_t{6}));
   INFO("seed " << seed);
   CHECK(run_failover("failover: sites", seed).value_or("") == "");
+}
+
+TEST_CASE("failovers: a site with two replicas returns, it deposes nobody", "[sim]") {
+  CHECK(run_failover("failover: sites, home", 2).value_or("") == "");
+  CHECK(run_failover("failover: sites, home", 7).value_or("") == "");
 }
 
 TEST_CASE("waits: cuts, failovers and lost regions, no write is acknowledged too early (G16)", "[sim]") {

@@ -222,7 +222,15 @@ bool Fitness::holds(const Members& members, const Epoch& epoch) const {
     return node != epoch.node && (node == node_.self || peers_.up(node));
   };
   const auto works = [&](NodeNumber node) { return is_there(node) && linked(node, epoch.node); };
-  const auto misses_it = [&](NodeNumber node) { return is_there(node) && !linked(node, epoch.node); };
+  // The coordinator may notice the cut of its site a moment before this node does. An election would fail
+  // then, and its epoch would depose the coordinator of the other sites after the cut.
+  const auto falls_silent = [this](NodeNumber node) {
+    return node_.topology.is_stretched() && node != node_.self &&
+           node_.now.monotonic - peers_.find(node)->heard > Peers::kSuspectAfterMin;
+  };
+  const auto misses_it = [&](NodeNumber node) {
+    return is_there(node) && !falls_silent(node) && !linked(node, epoch.node);
+  };
   const bool others_do_without = std::ranges::all_of(members.rings(), [&](const RingMembers& ring) {
     const auto counts = [&](NodeNumber node) { return ring.counts(node) && misses_it(node); };
     return std::ranges::count_if(ring.nodes, counts) >= ring.alone();
