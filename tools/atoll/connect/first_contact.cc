@@ -109,8 +109,9 @@ std::string explain_failed_call(const topology::Address& address, const Credenti
            address.text() + " yet";
   if (error.code == Errc::refused)
     return address.text() + " did not prove that it belongs to cluster " + credential.cluster +
-           ". Check the address. If it is right, the node hangs, is older than version 0.5, or has another "
-           "token.key than the one with which the credential was made";
+           ". Check the address, whose port is usually 10500 for a stretched cluster. If it is right, the "
+           "node hangs, is older than version 0.5, or has another token.key than the one with which the "
+           "credential was made";
   return "cannot connect to " + topology::keyed_client(address).text() + ", the encrypted port of " +
          address.text() + port_hint + ". A cluster without users has no encrypted port";
 }
