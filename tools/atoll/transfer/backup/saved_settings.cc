@@ -46,6 +46,8 @@ Result<SettingsRestore> SettingsRestore::plan(const Arguments& arguments, const 
     arguments.warn("the backup's cluster had " + topology::describe_placement(old->placement) +
                    ", but this cluster has " + topology::describe_placement(now.placement) +
                    ", which only `atoll node init` can choose");
+  if (old->is_stretched() && !now.is_stretched())
+    arguments.warn("the backup's cluster was stretched, but this cluster was created without --stretched");
   SettingsRestore restore;
   if (old->feed_hours != now.feed_hours)
     restore.changes_.push_back("feed_hours = " + std::to_string(old->feed_hours));
