@@ -79,6 +79,14 @@ uint64_t snapshot_id(const NodeState& node, const Partition& partition) {
   return crdt::hash_of(moment, {}).low >> 1 | 1;
 }
 
+// In a stretched cluster, each page of a backup waits for a round trip between sites, so pages are larger.
+size_t dump_page_factor(const NodeState& node, const DumpQuery& query) {
+  constexpr size_t kStretchedFactor = 4;
+  const bool is_larger =
+      node.topology.is_stretched() && query.at_one_moment && query.page_keys == kDumpKeysMax;
+  return is_larger ? kStretchedFactor : 1;
+}
+
 // Reads one page of a dump. A key with one row is decoded during the walk; other keys are looked up.
 class DumpWalk {
  public:
@@ -90,7 +98,8 @@ class DumpWalk {
         data_(frozen != nullptr ? frozen->data() : partition.data()),
         reader_(reader),
         query_(query),
-        work_max_(std::min(kWorkOfString * query.page_keys, node.host.walked_max)) {}
+        factor_(dump_page_factor(node, query)),
+        work_max_(std::min(factor_ * kWorkOfString * query.page_keys, node.host.walked_max)) {}
 
   Result<Response> read(const DumpCursor& cursor) {
     hash_ = cursor.hash;
@@ -119,7 +128,7 @@ class DumpWalk {
 
  private:
   bool has_ended() const { return !page_.value.empty(); }
-  bool is_full() const { return work_ >= work_max_ || bytes_ >= kDumpBytesMax; }
+  bool is_full() const { return work_ >= work_max_ || bytes_ >= factor_ * kDumpBytesMax; }
   bool selects(KeyView key) const {
     return key.starts_with(query_.prefix) && query_.database.value_or(key.database()) == key.database() &&
            !is_own(key);
@@ -272,7 +281,7 @@ class DumpWalk {
   const crdt::Replica& data_;
   const KeyView reader_;
   const DumpQuery& query_;
-  const size_t work_max_;
+  const size_t factor_, work_max_;
   Response page_;  // Its `value` is the next cursor, which is set when the page ends.
   size_t work_ = 0, bytes_ = 0;
   Bytes jump_to_;
