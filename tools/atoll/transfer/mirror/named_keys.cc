@@ -1,5 +1,6 @@
 #include "tools/atoll/transfer/mirror/named_keys.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "region/rdb/entry.h"
@@ -10,20 +11,65 @@ namespace {
 // Each read of a large key takes one of the 64 snapshots that a node keeps.
 constexpr size_t kNamedReadsMax = 56;
 constexpr uint32_t kNamedAttemptsMax = 5;
+constexpr size_t kSmallReadsMax = 500, kSmallReadsStep = 8, kPostponedReadsMax = 8;
+constexpr size_t kLightPageBytes = 16U << 10;
+
+bool is_heavy_page(const region::Response& response) {
+  size_t bytes = 0;
+  for (const Bytes& value : response.values) bytes += value.size();
+  return bytes > kLightPageBytes;
+}
+
+region::Request page_request(const Cluster& cluster, const backup::Selection& selection,
+                             const Key& routing_key, Bytes cursor) {
+  region::Request request =
+      region::dump_request(routing_key, {std::move(cursor), selection.prefix, selection.database, 1});
+  request.deadline_ms = cluster.retry_limit_ms();
+  return request;
+}
 
 }  // namespace
 
+// Small keys need no snapshot, so their window grows, which matters if a read has to cross sites. A key that
+// turns out to be large is read again in the second step. After a few large keys, that step takes the rest.
 Status NamedKeys::read(std::span<const Key> keys, const Visitor& visit) const {
   Calls calls(cluster_.client());
-  for (size_t index = 0; index < keys.size(); ++index) {
-    const Key& key = keys[index];
-    const size_t partition = raw(cluster_.topology().placement.partition_of_key(key));
-    const auto one = std::make_shared<Read>(Read{calls, visit, index, partition, {key, drops_field_ttls_}});
-    const bool can_exist = !rdb::unfit_of({key.database(), key.bytes()});
-    if (Status begun = can_exist ? begin(one) : visit(index, std::move(one->content)); !begun) return begun;
-    if (Status ran = calls.run_until_at_most(kNamedReadsMax - 1); !ran) return ran;
+  const auto& placement = cluster_.topology().placement;
+  const auto read_of = [&](size_t index) {
+    const size_t partition = raw(placement.partition_of_key(keys[index]));
+    return std::make_shared<Read>(Read{calls, visit, index, partition, {keys[index], drops_field_ttls_}});
+  };
+  std::vector<size_t> postponed;
+  size_t window = kNamedReadsMax;
+  const auto try_small = [&](const std::shared_ptr<Read>& one) {
+    calls.start(page_request(cluster_, selection_, routing_keys_[one->partition],
+                             region::dump_cursor_at(placement, one->content.key())),
+                cluster_.region().id, [this, &postponed, &window, one](region::Response&& response) {
+                  const bool has_snapshot = response.found;
+                  window = has_snapshot || is_heavy_page(response)
+                               ? kNamedReadsMax
+                               : std::min(window + kSmallReadsStep, kSmallReadsMax);
+                  if (!has_snapshot) return take(one, response);
+                  postponed.push_back(one->index);
+                  return ok();
+                });
+    return calls.run_until_at_most(window - 1);
+  };
+  Status status = ok();
+  for (size_t index = 0; status && index < keys.size(); ++index) {
+    if (rdb::unfit_of({keys[index].database(), keys[index].bytes()}))
+      status = visit(index, {keys[index], drops_field_ttls_});
+    else if (keys.size() > kNamedReadsMax && postponed.size() < kPostponedReadsMax)
+      status = try_small(read_of(index));
+    else
+      postponed.push_back(index);
   }
-  return calls.run_until_at_most(0);
+  if (status) status = calls.run_until_at_most(0);
+  for (size_t i = 0; status && i < postponed.size(); ++i) {
+    status = begin(read_of(postponed[i]));
+    if (status) status = calls.run_until_at_most(kNamedReadsMax - 1);
+  }
+  return status ? calls.run_until_at_most(0) : status;
 }
 
 Status NamedKeys::begin(const std::shared_ptr<Read>& read) const {
@@ -36,10 +82,8 @@ Status NamedKeys::begin(const std::shared_ptr<Read>& read) const {
 }
 
 void NamedKeys::ask(const std::shared_ptr<Read>& read, Bytes cursor) const {
-  region::Request request = region::dump_request(
-      routing_keys_[read->partition], {std::move(cursor), selection_.prefix, selection_.database, 1});
-  request.deadline_ms = cluster_.retry_limit_ms();
-  read->calls.start(std::move(request), cluster_.region().id,
+  read->calls.start(page_request(cluster_, selection_, routing_keys_[read->partition], std::move(cursor)),
+                    cluster_.region().id,
                     [this, read](region::Response&& response) { return take(read, response); });
 }
 
