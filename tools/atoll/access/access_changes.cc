@@ -9,12 +9,15 @@
 #include "tools/atoll/access/access_edit.h"
 #include "tools/atoll/access/access_target.h"
 #include "tools/atoll/access/redis_users.h"
+#include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/new_certificate.h"
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/prompt.h"
 #include "tools/atoll/base/run.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/first_contact.h"
+#include "tools/atoll/connect/latest_revision.h"
+#include "topology/joining/invitations.h"
 #include "topology/names.h"
 #include "topology/wording.h"
 
@@ -179,6 +182,19 @@ std::vector<std::string> find_remaining_rights(const UserEdits& access, const Ac
   return sentences;
 }
 
+// An invitation from before format 15 names no inviter, so no removal of a user ends it.
+void report_join_tokens(const AccessTarget& target) {
+  for (const std::string& node : target.cluster()->ask_ended_invitations())
+    std::cerr << "The join token of " << node << " has ended.\n";
+  const auto now = ask_revision(target.topology());
+  if (!now) return;
+  for (const topology::Invitation& one : now->invitations)
+    if (one.inviter.empty() && is_pending(topology::state_of(*now, one, wall_now_ms())))
+      std::cerr << "warning: the join token of " << one.name
+                << " still works, and its maker is unknown; `atoll node invite --revoke " << one.name
+                << "` ends it\n";
+}
+
 }  // namespace
 
 int run_access_add(const AccessOptions& options, const Globals& globals) {
@@ -257,9 +273,7 @@ int run_access_remove(const AccessOptions& options, const Globals& globals) {
     return ok();
   });
   if (!edited) return report(options.verb, edited.error());
-  if (was_operator && target->cluster() != nullptr)
-    for (const std::string& node : target->cluster()->ask_ended_invitations())
-      std::cerr << "The join token of " << node << " has ended.\n";
+  if (was_operator && target->cluster() != nullptr) report_join_tokens(*target);
   std::string text = printable(options.name);
   if (options.secret > 0)
     text += " has " + counted(secrets_left, "secret") + " left" +
