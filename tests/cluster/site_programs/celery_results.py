@@ -25,3 +25,4 @@ if __name__ == "__main__":
         task = double.delay(int(line))
         time.sleep(index % 20 * 0.04)
         assert waiter.AsyncResult(task.id).get(timeout=60) == 2 * int(line)
+    os._exit(0)  # Celery's destructors would try to reconnect while Python shuts down.
