@@ -60,14 +60,14 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
   }();
   // Entries that an erased range hides are skipped without being read, because they may be damaged.
   const auto show = [&](size_t i) {
-    while (ranges && *at[i] != memtables[i]->end()) {
+    while (ranges && at[i]->is_before(end)) {
       const Bytes* until = erased_until(i, at[i]->key());
       if (!until) return;
       at[i] = memtables[i]->lower_bound(*until);
     }
   };
   const auto show_base = [&] {
-    while (ranges && base.valid()) {
+    while (ranges && base.valid() && base.key() < to) {
       const Bytes* until = erased_until(count, base.key());
       if (!until) return;
       base.seek(*until);

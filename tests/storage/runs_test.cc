@@ -296,3 +296,28 @@ TEST_CASE("virtual store: a merge is behind, many rows are throttled but a few l
   CHECK(run_task().unthrottled);
   CHECK(write_until(10'000, 1) == 10'000);
 }
+
+TEST_CASE("merged walk: all keys are erased one by one, reading one key passes no other", "[storage]") {
+  // This table has one row for each key, and its number is the key's number.
+  struct Rows {
+    void seek(BytesView from) {
+      while (row < from) next();
+    }
+    void next() { row = number_key(++number); }
+    bool valid() const { return number < 100; }
+    BytesView key() const { return row; }
+    static Found read(BytesView&) { return Found::yes; }
+    static bool sound() { return true; }
+    uint64_t number = 0;
+    Bytes row = number_key(0);
+  } rows;
+  Memtable erased;
+  for (uint64_t n = 0; n < 100; ++n) erased.erase_range(number_key(n), number_key(n) + "z");
+  const Memtable* const memtables[] = {&erased};
+  const auto stop = [](BytesView, BytesView) { return false; };
+  Steps all{SIZE_MAX, {}};
+  WalkFindings findings;
+  CHECK(merged_walk(memtables, rows, number_key(5), number_key(5) + "z", stop, all, findings));
+  CHECK(findings.is_whole);
+  CHECK(rows.number == 6);
+}
