@@ -64,6 +64,7 @@ struct Giving final : region::Interpreter {
     return std::make_unique<Ended>(fails);
   }
   std::unique_ptr<region::TransactionCommands> begin_transaction(uint64_t) override { return nullptr; }
+  Bytes digest_of(BytesView source) const override { return Bytes(source); }
 
   Writes writes;
   std::vector<Bytes> answers;
