@@ -6,7 +6,7 @@ groups:
 - name: atoll
   rules:
   - alert: AtollNodeDown
-    expr: up{job="atoll"} == 0
+    expr: up{job=~"atoll|atoll-stretched"} == 0
     for: 2m
     labels: {severity: critical}
     annotations:
