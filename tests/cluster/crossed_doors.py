@@ -7,6 +7,7 @@ import base64
 import http.client
 import json
 import re
+import select
 import shlex
 import subprocess
 import time
@@ -171,6 +172,9 @@ class HttpDoor:
              life: Union[None, str, float] = None, missing: bool = False,
              context: Optional[str] = None) -> tuple[Any, Optional[bytes]]:
         """The headers and the body of an answer. `missing`: 404 will do, too, and has no body."""
+        idle = self.connections[region].sock if region in self.connections else None
+        if idle is not None and select.select([idle], [], [], 0)[0]:
+            self.forget(region)  # The node has closed the connection, because it was idle for too long.
         if region not in self.connections:
             self.connections[region] = http.client.HTTPConnection("127.0.0.1", self.port(region),
                                                                   timeout=TIMEOUT_SECONDS)
