@@ -189,7 +189,7 @@ class WithSlots(PortTest):
 
         outdated = [self.client(port) for port in rest]
         pages = [client.call("SCAN", 0) for client in outdated]
-        reader = self.client(rest[0])
+        reader = self.client(owners(rest[0])[slot_of(queue)])  # This node will lose a slot.
         reader.call("CLUSTER", "SLOTS")
         self.cluster.start("eu-1")
         wait_until("the node has its slots again", lambda: all(owners(port) == self.owners for port in self.ports))
