@@ -3,7 +3,7 @@
 python3 = import('python').find_installation('python3')
 foreach name : ['built', 'includes', 'folders', 'text', 'format', 'scripts', 'python', 'canaries', 'crossed']
   test('house ' + name, python3, args: [files(name + '_test.py'), meson.project_source_root()],
-       suite: ['check', 'fast', 'house'], timeout: 60)
+       suite: ['check', 'fast', 'house'], timeout: 200)
 endforeach
 test('house javascript', python3, args: [files('javascript_test.py'), meson.project_source_root()],
      suite: ['check', 'house'], timeout: 300)

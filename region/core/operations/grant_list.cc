@@ -112,7 +112,8 @@ void GrantList::add(Grant&& grant, BytesView name, BytesView detail) {
 
 std::vector<Grant> GrantList::take() {
   std::ranges::sort(grants_, {}, &Grant::subject);
-  grants_.erase(std::ranges::unique(grants_, {}, &Grant::subject).begin(), grants_.end());
+  const auto are_same = [](const Grant& a, const Grant& b) { return a.subject == b.subject; };
+  grants_.erase(std::unique(grants_.begin(), grants_.end(), are_same), grants_.end());
   return std::exchange(grants_, {});
 }
 

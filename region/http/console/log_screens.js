@@ -36,7 +36,7 @@ const eventCells = (event) => [
   badge(event.kind, event.kind === "failover" || event.kind === "flush" ? "warning" : "note"),
   event.node,
   clientView(event.user, event.address),
-  [h("bdi", null, logText(event.text)), event.key && [": ", escapedNameView(logText(event.key), "key")]],
+  [h("bdi", null, logText(event.text ?? "")), event.key && [": ", escapedNameView(logText(event.key), "key")]],
 ];
 
 /** @returns {Child} */

@@ -20,10 +20,10 @@ class NoticeIndex {
     const auto precedes = [&](const Remote& other) {
       return seen.contains(other.notice->dot) || other.subject.until_ms < grant.from_ms;
     };
-    const auto same = std::ranges::equal_range(all_, grant.subject, {}, &Remote::hash);
-    const auto first = std::ranges::partition_point(same, precedes);
-    return first != same.end() && !first->notice->seen.contains(dot) &&
-           first->subject.from_ms <= grant.until_ms;
+    const auto begin = std::ranges::lower_bound(all_, grant.subject, {}, &Remote::hash);
+    const auto end = std::ranges::upper_bound(all_, grant.subject, {}, &Remote::hash);
+    const auto first = std::partition_point(begin, end, precedes);
+    return first != end && !first->notice->seen.contains(dot) && first->subject.from_ms <= grant.until_ms;
   }
 
  private:
