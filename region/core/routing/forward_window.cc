@@ -14,7 +14,6 @@ void ForwardWindow::note_sent(NodeNumber to, uint64_t token) {
   ensure(in_flight_.empty() || (to_ == to && in_flight_.back() < token),
          "requests in flight are at one node, in the order of their tokens");
   to_ = to;
-  awaited_since_.reset();  // A busy window over a long link never empties, and would count as stuck.
   in_flight_.push_back(token);
 }
 

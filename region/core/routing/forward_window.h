@@ -24,6 +24,7 @@ class ForwardWindow {
   void note_sent(NodeNumber to, uint64_t token);
   // A request waits for all answers, though it could have been sent.
   void note_awaited(Instant now) { awaited_since_ = now; }
+  void end_wait() { awaited_since_.reset(); }
   // Requests have waited for the answers for too long. An answer takes up to three round trips of `distance`.
   bool is_stuck(Instant now, Duration distance = {}) const {
     return awaited_since_ && *awaited_since_ + kAwaitedMax + distance * 3 <= now;

@@ -31,6 +31,8 @@ Placed Router::forward(Job& job, NodeNumber to) {
       static_cast<uint32_t>(std::max<int64_t>(1, (job.deadline - node_.now.monotonic).as_millis()));
   const uint64_t token = ++next_token_;
   window.note_sent(to, token);
+  // A busy window over a long link never empties, and would count as stuck.
+  if (node_.topology.is_stretched()) window.end_wait();
   Forward message{token, {}, window.refused(), has_nobody_else(job, to), job.to.weak};
   // A write that changes nothing is confirmed like a read, or later reads would be answered before it.
   const bool may_only_read =
