@@ -1,5 +1,5 @@
 #pragma once
-// What the writers of a folder have recorded about its files (docs/internals/formats/backup.md#folders).
+// The records that writers keep about the files of a folder (docs/internals/formats/backup.md#folders).
 // Without these records, a folder that has lost a file, or the end of a page file, could look complete. The
 // records are never needed for a restore, so a missing or unreadable record claims nothing.
 
