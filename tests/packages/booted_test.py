@@ -57,6 +57,22 @@ class Booted(BootedTest):
         self.done("systemctl", "start", "atoll-backup.service")
         self.done("atoll", "backup", "verify", "/var/tmp/backups")
 
+    def back_up_continuously(self) -> None:
+        (self.root / "etc/default/atoll-backup").unlink()
+        self.done("systemctl", "disable", "--now", "atoll-backup.timer")
+        self.done("sh", "-c", "atoll backup keygen /secret >/etc/atoll/backup.pub")
+        self.done("atoll", "topology", "feed", "24")
+        self.done("systemctl", "enable", "--now", "atoll-backup-follow")
+        self.wait_until(lambda: "can be restored" in self.done("journalctl", "-u", "atoll-backup-follow"))
+        self.done("atoll", "set", "late", "value")
+        source = ["/var/lib/atoll-backup/backups", "--at", "latest", "--decrypt-with", "/secret"]
+        self.wait_until(lambda: '"late"' in self.run_inside("atoll", "export", "--from", *source)[1])
+        self.done("systemctl", "stop", "atoll-backup-follow")
+        self.done("atoll", "del", "late")
+        self.done("atoll", "restore", *source, "--yes")
+        self.assertEqual(self.done("atoll", "get", "late"), "value")
+        self.done("systemctl", "enable", "--now", "atoll-backup.timer")
+
     def add_stretched_cluster(self) -> None:
         chosen = "--topology=/etc/atoll-stretched/topology.toml"
         self.assertIn(":7500", self.done("atoll", "node", "init", "eu-1", "--stretched", "--address", "127.0.1.1"))
@@ -81,6 +97,7 @@ class Booted(BootedTest):
         self.wait_for_votes()
 
         self.back_up_and_restore()
+        self.back_up_continuously()
         self.add_stretched_cluster()
 
         # An upgrade restarts nothing, and says what to restart.
