@@ -161,6 +161,14 @@ class OneNode(BackupTest):
         self.assertEqual([os.path.basename(self.back_up("--rate", 500)["file"])], self.files())
         self.assertGreater(time.monotonic() - began, 0.7)
 
+    def test_the_progress_counts_the_keys_of_an_unfinished_partition(self):
+        write(self.cluster, [("SELECT", 1), ("MSET", *range(6000))])
+        slow = self.start(self.cluster, "backup", "--to", self.folder, "--database", 1, "--rate", 10)
+        counts = (int(line.split()[-2]) for line in slow.stderr if "backing up: " in line)
+        self.assertTrue(any(next(counts) for _ in range(4)))
+        slow.kill()
+        slow.wait()
+
     def test_a_damaged_chain_is_followed_by_a_full_backup_and_expires(self):
         first = Path(self.back_up()["file"])
         first.write_bytes(first.read_bytes()[:-5])

@@ -166,7 +166,7 @@ class Pages {
 // on.
 class PieceJoiner {
  public:
-  PieceJoiner(Meter& meter, const LineVisitor& visit) : meter_(meter), visit_(visit) {}
+  explicit PieceJoiner(const LineVisitor& visit) : visit_(visit) {}
 
   Status add(crdt::Piece&& piece) {
     const bool goes_on = held_ && held_->key == piece.key;
@@ -180,7 +180,6 @@ class PieceJoiner {
     if (!held_) return ok();
     Line line{std::move(*held_), more};
     held_.reset();
-    if (!more) meter_.count_key();
     return visit_(std::move(line));
   }
 
@@ -197,7 +196,6 @@ class PieceJoiner {
     }
   }
 
-  Meter& meter_;
   const LineVisitor& visit_;
   std::optional<crdt::Piece> held_;
   bool has_content_ = false;
@@ -226,8 +224,10 @@ std::vector<Key> own_routing_keys(const Cluster& cluster) {
 Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& meter, const LineVisitor& visit,
                    const DumpOptions& options) {
   Pages pages(cluster, selection, meter, options);
-  PieceJoiner joiner(meter, visit);
+  PieceJoiner joiner(visit);
   Spool held_back(options.spool_folder);  // the pieces of the unfinished key or partition
+  uint64_t held_keys = 0;
+  std::optional<Key> counted_key;
   const auto release = [&joiner](BytesView bytes) -> Status {
     auto piece = region::decode_piece(bytes);
     return piece ? joiner.add(std::move(*piece)) : piece.error();
@@ -235,10 +235,22 @@ Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& me
   while (!pages.at_end()) {
     auto page = pages.next();
     if (!page) return page.error();
-    if (pages.has_rewound()) held_back.clear();
-    if (pages.completes_earlier(*page))
+    if (pages.has_rewound()) {
+      held_back.clear();
+      meter.uncount_keys(std::exchange(held_keys, 0));
+      counted_key.reset();
+    }
+    if (pages.completes_earlier(*page)) {
       if (Status released = held_back.drain(release); !released) return released.error();
+      held_keys = 0;
+    }
     for (crdt::Piece& piece : page->pieces) {
+      // A key counts when it is read, because a whole partition may be held back.
+      if (counted_key != piece.key) {
+        counted_key = piece.key;
+        meter.count_key();
+        if (pages.is_unfinished(piece)) ++held_keys;
+      }
       // A slow reader may be the reason why the snapshot was lost.
       if (!pages.is_repeating()) meter.admit(piece.items.size());
       meter.advance_to(piece.hash);

@@ -25,6 +25,8 @@ class Meter {
         next_update_(shown == Shown::yes ? monotonic_now() + kSilentFor : Instant::never()) {}
 
   void count_key() { ++keys_; }
+  // Takes back keys that will be counted again.
+  void uncount_keys(uint64_t keys) { keys_ -= keys; }
   // Reports that `done` of `all` parts of the phase are done.
   void advance(uint64_t done, uint64_t all) {
     const Instant now = monotonic_now();
