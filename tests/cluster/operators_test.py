@@ -51,6 +51,12 @@ class OperatorsTest(ClusterTest):
             site.topology("own.toml", "eu-1", "eu-2")
             wait_until("the status passes", lambda: site.atoll("status", check=False).returncode == 0)
 
+    def test_status_fails_while_all_nodes_wait_to_be_added(self):
+        with Installation() as site:
+            site.start("eu-1", site.topology("topology.toml", "eu-1"), "--join")
+            wait_until("the node answers", lambda: "joining" in site.atoll("status", check=False).stdout)
+            self.assertEqual(site.atoll("status", check=False).returncode, 1)
+
     def test_status_counts_only_the_partitions_that_need_a_dead_newcomer(self):
         with Installation() as site:
             site.start("eu-1", site.topology("own.toml", "eu-1"))
