@@ -71,7 +71,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   };
   config.users = {std::move(daemon.kept_users), daemon.access->source(),
                   [&access = *daemon.access] { return access.rules(); },
-                  [&options](BytesView users) { return keep_users(options.data_directory, users); },
+                  make_users_writer(options.data_directory),
                   [&access = *daemon.access](const UserSet& users) { access.adopt(users); }};
   config.users.is_file_unconfirmed = daemon.is_users_file_unconfirmed;
   config.users.confirm_file = [&options, &access = *daemon.access] {
@@ -79,7 +79,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
     access.confirm_file();
   };
   config.users.may_invite = [&access = *daemon.access](BytesView inviter) {
-    return access.latest()->may_invite(inviter);
+    return access.may_invite(inviter);
   };
   if (daemon.start_file)
     config.host.start_file_has_one_node = [&file = *daemon.start_file] { return file.has_one_node(); };

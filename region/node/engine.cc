@@ -286,6 +286,8 @@ class Engine::Impl {
   }
   void answer_status(const region::Request& request, region::Response& response) {
     response.value = status();
+    // `atoll node invite` names its key, and records the reply in its invitations.
+    if (!request.value.empty()) response.values.push_back(users.replica().set().inviter_of(request.value));
     if (!request.args.empty())
       for (const uint64_t count : keys())
         response.values.push_back(count == region::kUnknownKeyCount ? Bytes() : std::to_string(count));

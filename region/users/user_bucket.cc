@@ -55,7 +55,11 @@ void UserBucket::seal() {
   std::ranges::sort(winners, {}, &UserEntry::dot);
   crdt::FieldsOut write_entry(encoded_entries), write_winner(encoded_winners);
   for (const UserEntry* entry : all) write_entry(*entry);
-  for (const UserEntry* winner : winners) write_winner(winner->fact);
+  for (const UserEntry* winner : winners) {
+    write_winner(winner->fact);
+    const FactName& name = winner->fact.name;
+    if (name.kind == FactKind::secret && identifies_user(name.text)) keys.push_back(winner);
+  }
   if (!entries.empty()) hash = crdt::hash_of("users", encoded_entries).low;
   is_sealed = true;
 }

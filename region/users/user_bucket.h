@@ -27,6 +27,7 @@ struct UserBucket {
   // seal() derives these members from the entries.
   bool is_sealed = false, has_lost_grants = false;
   std::vector<const UserEntry*> winners, revocations;  // The winners have the order of their dots.
+  std::vector<const UserEntry*> keys;                  // These winners are keys or certificates.
   Bytes encoded_entries, encoded_winners;              // These are the elements of arrays.
   uint64_t hash = 0;                                   // An empty bucket has the hash 0.
 

@@ -13,7 +13,7 @@ namespace {
 constexpr uint8_t kUsersMessageType = 110;
 constexpr Duration kUsersCheckEvery = Duration::millis(100), kUsersRetryAfter = Duration::millis(500);
 constexpr Duration kAwaitsPeersFor = Duration::seconds(2), kAwaitsCopyFor = Duration::seconds(3);
-constexpr Duration kLagsAfter = Duration::seconds(3);
+constexpr Duration kLagsAfter = Duration::seconds(3), kUsersWritePollEvery = Duration::millis(1);
 constexpr int64_t kRepeatedBytesPerMs = 256;  // This limits the repetitions of a set that may be in transit.
 constexpr size_t kWaitingChangesMax = 1024;
 constexpr uint64_t kMergedCounterMax = uint64_t{1} << 48;
@@ -22,19 +22,21 @@ struct UsersMessage {
   std::vector<UserDot> version;
   bool is_stored = false, asks = false, wants_set = false;
   Bytes set = {};
-  UserSet::Hashes known = {};   // The sender, which wants the set, has the buckets with these hashes.
-  UserSet::Hashes hashes = {};  // If `set` lacks known buckets, these are the hashes of the whole set.
+  UserSet::Hashes known = {};        // The sender, which wants the set, has the buckets with these hashes.
+  UserSet::Hashes hashes = {};       // If `set` lacks known buckets, these are the hashes of the whole set.
+  std::vector<UserDot> stored = {};  // A sender that is still writing has stored this earlier version.
 };
 template <typename Io>
 void fields(Io& io, UsersMessage& m) {
   io(m.version, m.is_stored, m.asks, m.wants_set, m.set);
-  io.behind(!m.known.empty() || !m.hashes.empty(), m.known, m.hashes);
+  io.behind(!m.known.empty() || !m.hashes.empty() || !m.stored.empty(), m.known, m.hashes);
+  io.behind(!m.stored.empty(), m.stored);
 }
 
 // Revocations get more room than grants, and the removal of a user always fits.
 Status check_size(const UserSet& before, const UserSet& after, bool only_revokes) {
-  const size_t bytes = after.encode().size();
-  if (bytes <= UserSet::kBytesMax * (only_revokes ? 2 : 1) || bytes <= before.encode().size()) return ok();
+  const size_t bytes = after.encoded_size();
+  if (bytes <= UserSet::kBytesMax * (only_revokes ? 2 : 1) || bytes <= before.encoded_size()) return ok();
   return {Errc::too_large, "the users would take " + std::to_string(bytes) + " bytes, and at most " +
                                std::to_string(UserSet::kBytesMax) +
                                " are allowed: remove users, and start or remove the nodes that are down, so "
@@ -172,7 +174,7 @@ Status UserReplica::handle_message(Instant now, NodeNumber from, uint64_t proces
   Known& known = track(from, process);
   known.has_spoken = true;
   known.has.add(decoded.version);
-  if (decoded.is_stored) known.stored.add(decoded.version);
+  known.stored.add(decoded.is_stored ? decoded.version : decoded.stored);
   known.awaits_answer = known.awaits_answer || decoded.asks;
   known.wants_set = known.wants_set || decoded.wants_set;
   // A reply to other hashes is of no use to the peer, so the next reply is no repetition.
@@ -194,13 +196,20 @@ Status UserReplica::handle_message(Instant now, NodeNumber from, uint64_t proces
 }
 
 void UserReplica::store(Instant now) {
-  if (stored_.covers(set_.version()) || now < store_again_) return;
-  const Status kept = host_.keep(set_.encode());
-  disk_fault_ = kept ? "" : kept.error().message;
-  store_again_ = kept ? now : now + kUsersRetryAfter;
-  if (!kept) return;
-  stored_ = set_.version();
-  ++news_;
+  while (!stored_.covers(set_.version()) && now >= store_again_) {
+    if (!storing_) storing_ = set_;
+    const std::optional<Status> kept = host_.keep(*storing_);
+    if (!kept) return;
+    if (*kept) {
+      disk_fault_.clear();
+      stored_ = storing_->version();
+      ++news_;
+    } else {
+      disk_fault_ = kept->error().message;
+      store_again_ = now + kUsersRetryAfter;
+    }
+    storing_.reset();
+  }
 }
 
 // Notes which peers lag, whether all nodes agree, and whether a starting node has heard enough.
@@ -254,6 +263,7 @@ void UserReplica::tell(Instant now, const Peer& peer, bool wants_set) {
   const bool is_due = (set_.is_founded() && known.told != news_) || (asks && now >= known.ask_again);
   if (!std::exchange(known.awaits_answer, false) && !is_due && !wants_set && !sends_set) return;
   UsersMessage message{set_.version().dots(), stored_.covers(set_.version()), asks && is_due, wants_set};
+  if (storing_) message.stored = stored_.dots();
   known.told = news_;
   if (is_due) known.ask_again = now + kUsersRetryAfter + peer.delay;
   if (wants_set) {
@@ -277,6 +287,7 @@ std::optional<Response> UserReplica::response_to(const Waiting& waiting, Instant
                                                  const std::vector<Peer>& peers) const {
   std::vector<Bytes> lacking;
   size_t copies = stored_.covers(waiting.version) ? 1 : 0, needed = 1;
+  if (copies == 0 && storing_ && now - waiting.since < kAwaitsPeersFor) return std::nullopt;
   for (const Peer& peer : peers) {
     if (peer.local && !canary(Canary::users_on_one_disk)) needed = 2;
     if (known_.at(peer.node).stored.covers(waiting.version))
@@ -316,6 +327,7 @@ void UserReplica::flush_now(Instant now) {
   }
   // A node without users needs no timer, because a peer that has users repeats its question.
   next_flush_ = set_.is_founded() || is_file_unconfirmed() ? now + kUsersCheckEvery : Instant::never();
+  if (storing_) next_flush_ = now + kUsersWritePollEvery;
   if (is_starting_) next_flush_ = now;
 }
 

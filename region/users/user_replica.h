@@ -103,6 +103,7 @@ class UserReplica {
   UsersHost host_;
   const uint64_t actor_;
   UserSet set_;
+  std::optional<UserSet> storing_;  // The host is writing this copy.
   UsersVersion stored_, adopted_;
   UsersVersion stable_;  // All nodes have had exactly this version.
   uint64_t news_ = 1;    // This rises whenever the set changes or is stored.

@@ -80,14 +80,16 @@ const char* users_source_name(UsersSource source) {
 
 Bytes encode_users(const AccessRules& rules) { return change_users_request({}, rules).value; }
 
-Bytes list_of_encoded_facts(size_t count, BytesView facts) {
+Bytes list_of_encoded_facts(size_t count, const std::vector<BytesView>& facts) {
+  size_t size = sizeof(uint64_t);
+  for (const BytesView part : facts) size += part.size();
   Bytes bytes;
-  bytes.reserve(facts.size() + sizeof(uint64_t));
+  bytes.reserve(size);
   crdt::Writer writer(bytes);
   writer.array(3);
   writer.uint(kUserChangeVersion);
   writer.array(count);
-  writer.raw(facts);
+  for (const BytesView part : facts) writer.raw(part);
   writer.array(0);
   return bytes;
 }

@@ -22,7 +22,7 @@ const char* users_source_name(UsersSource source);
 
 Bytes encode_users(const AccessRules& rules);
 // Returns a list of the same form. `facts` holds `count` encoded facts.
-Bytes list_of_encoded_facts(size_t count, BytesView facts);
+Bytes list_of_encoded_facts(size_t count, const std::vector<BytesView>& facts);
 Result<AccessRules> decode_users(BytesView bytes);
 
 // The removal of a user names only the fact that the user exists.

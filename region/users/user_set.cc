@@ -9,6 +9,7 @@
 #include "crdt/encoding/digest.h"
 #include "region/request/versioned.h"
 #include "region/users/user_bucket.h"
+#include "topology/revision.h"
 
 namespace atolldb::region {
 
@@ -99,6 +100,22 @@ Result<UserSet> UserSet::decode(BytesView bytes) {
   return set;
 }
 
+Bytes UserSet::encode_head(size_t entries) const {
+  Bytes bytes = encode_versioned(kUserSetVersion, StoredUsers{version_.dots(), {}});
+  bytes.pop_back();  // This byte is the empty array of entries.
+  crdt::Writer(bytes).array(entries);
+  return bytes;
+}
+
+size_t UserSet::encoded_size() const {
+  size_t count = 0, size = 0;
+  for (size_t i = 0; i < kBuckets; ++i) {
+    size += bucket(i).encoded_entries.size();
+    count += bucket(i).entries.size();
+  }
+  return encode_head(count).size() + size;
+}
+
 Bytes UserSet::encode(const Hashes& known) const {
   std::vector<BytesView> parts;
   size_t count = 0, size = 0;
@@ -107,9 +124,7 @@ Bytes UserSet::encode(const Hashes& known) const {
     size += parts.emplace_back(bucket(i).encoded_entries).size();
     count += bucket(i).entries.size();
   }
-  Bytes bytes = encode_versioned(kUserSetVersion, StoredUsers{version_.dots(), {}});
-  bytes.pop_back();  // This byte is the empty array of entries.
-  crdt::Writer(bytes).array(count);
+  Bytes bytes = encode_head(count);
   bytes.reserve(bytes.size() + size);
   for (const BytesView part : parts) bytes += part;
   return bytes;
@@ -145,14 +160,34 @@ bool UserSet::takes_far_plain() const { return bucket(bucket_of_user("")).holds(
 Bytes UserSet::encode_list(const std::vector<Bytes>& names) const {
   std::bitset<kBuckets> named;
   for (const Bytes& name : names) named.set(bucket_of_user(name));
-  Bytes facts;
+  std::vector<BytesView> facts;
   size_t count = 0;
   for (size_t i = 0; i < kBuckets; ++i) {
     if (!names.empty() && !named[i]) continue;
-    facts += bucket(i).encoded_winners;
+    facts.emplace_back(bucket(i).encoded_winners);
     count += bucket(i).winners.size();
   }
   return list_of_encoded_facts(count, facts);
+}
+
+std::string UserSet::inviter_of(BytesView key) const {
+  FactName secret{kDefaultUser, FactKind::secret, kNoSecret};
+  if (key != topology::kAnonymousInviter) {
+    secret = {"", FactKind::secret, Bytes(kCurveSecret).append(key)};
+    for (size_t i = 0; i < kBuckets; ++i)
+      for (const UserEntry* winner : bucket(i).keys)
+        if (winner->fact.name.text == secret.text) secret.user = winner->fact.name.user;
+  }
+  const std::string& user = secret.user;
+  const std::set<FactName> needed{secret, FactName{user}, FactName{user, FactKind::enabled},
+                                  FactName{user, FactKind::may, "operate"}};
+  StoredUsers grants;
+  for (const UserEntry* winner : bucket(bucket_of_user(user)).winners)
+    if (needed.contains(winner->fact.name)) grants.version.push_back(winner->dot);
+  if (grants.version.empty()) return std::string(key);
+  // The highest counter comes first, so that the answer of a lagging node sorts before newer answers.
+  return std::string(key) + " " + hex_word(grants.version.back().counter) +
+         hex_word(crdt::hash_of("users", encode_versioned(kUserSetVersion, grants)).low);
 }
 
 // Returns the users who have a key or certificate that the change adds, unless the change takes it from them.
@@ -164,10 +199,9 @@ std::map<BytesView, BytesView> UserSet::owners_of_added_keys(const UserChange& c
     if (name.kind == FactKind::secret && identifies_user(name.text)) added.insert(name.text);
   std::map<BytesView, BytesView> owners;
   for (size_t i = 0; i < kBuckets && !added.empty(); ++i)
-    for (const UserEntry* winner : bucket(i).winners)
-      if (const FactName& name = winner->fact.name; name.kind == FactKind::secret &&
-                                                    added.contains(name.text) && !removed.contains(name) &&
-                                                    !removed.contains({name.user}))
+    for (const UserEntry* winner : bucket(i).keys)
+      if (const FactName& name = winner->fact.name;
+          added.contains(name.text) && !removed.contains(name) && !removed.contains({name.user}))
         owners.emplace(name.text, name.user);
   return owners;
 }

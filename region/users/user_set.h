@@ -65,6 +65,7 @@ class UserSet {
   static Result<UserSet> decode(BytesView bytes);
   // Leaves out the buckets whose hashes the reader has named in `known`.
   Bytes encode(const Hashes& known = {}) const;
+  size_t encoded_size() const;
   Hashes hashes() const;
   // Takes the buckets that encode() has left out from `other`. Returns whether the set now has `wanted`.
   bool complete_from(const UserSet& other, const Hashes& wanted);
@@ -80,6 +81,10 @@ class UserSet {
   bool takes_far_plain() const;
   // Returns a list for decode_users() that has at least the named users, or all users if none is named.
   Bytes encode_list(const std::vector<Bytes>& names) const;
+  // Returns the inviter that an invitation made with `key` records (rule 62). If a user has the key, a blank
+  // and a digest of the grants by which that user operates the cluster follow the key. A fact that is revoked
+  // and granted again has a new dot, so an earlier digest does not return.
+  std::string inviter_of(BytesView key) const;
 
   // Fails if the change does not fit the present users.
   Status check(const UserChange& change) const;
@@ -94,6 +99,7 @@ class UserSet {
   // Returns a bucket that no other set shares. Each public function calls seal() after its changes.
   UserBucket& edit(size_t index);
   void seal();
+  Bytes encode_head(size_t entries) const;
   std::map<BytesView, BytesView> owners_of_added_keys(const UserChange& change) const;
   void grant(const UserFact& fact, uint64_t actor);
   void revoke(const UserFact& fact, uint64_t actor);

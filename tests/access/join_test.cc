@@ -150,6 +150,16 @@ TEST_CASE_METHOD(InvitingNode, "join: its region or its inviting node is removed
   CHECK_THAT(answer(request(machine)).error().message, Catch::StartsWith("the token has ended"));
 }
 
+TEST_CASE_METHOD(InvitingNode, "join: a machine is invited again, its earlier tokens stay ended", "[join]") {
+  topology::Invitation guest = now.invitations[0];
+  guest.token_key = "guest";
+  guest.inviter = machine.open;
+  now.invitations.push_back(guest);
+  const std::string& own = now.invitations[0].token_key;
+  CHECK(revision_with_claim(now, own, rival.open).invitations.back().expires_ms == kExpiry);
+  CHECK(revision_with_claim(now, own, machine.open).invitations.back().expires_ms == 0);
+}
+
 TEST_CASE_METHOD(InvitingNode, "join: an older command drops the inviter, the node notices", "[join]") {
   const topology::Revision older = settled_revision(now);
   now.invitations[0].inviter = rival.open;

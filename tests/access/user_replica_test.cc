@@ -36,13 +36,16 @@ struct LoneReplica final : UserReplica::Port, EventLog {
   Instant now;
   std::vector<Bytes> sent;
   std::vector<UserReplica::Peer> others;
-  Status disk = ok();
+  std::optional<Status> disk = ok();
+  bool ends_write = false;
   AccessRules in_effect;
-  UserReplica replica{*this,
-                      {.kept = UserSet::founded(one_user(""), 1),
-                       .keep = [this](BytesView) { return disk; },
-                       .adopt = [this](const UserSet& users) { in_effect = users.rules(); }},
-                      actor};
+  UserReplica replica{
+      *this,
+      {.kept = UserSet::founded(one_user(""), 1),
+       .keep =
+           [this](const UserSet&) { return std::exchange(ends_write, false) ? std::optional(ok()) : disk; },
+       .adopt = [this](const UserSet& users) { in_effect = users.rules(); }},
+      actor};
 };
 
 TEST_CASE("users: a full disk, a change takes effect but is not acknowledged", "[access]") {
@@ -54,6 +57,35 @@ TEST_CASE("users: a full disk, a change takes effect but is not acknowledged", "
   node.disk = ok();
   CHECK(node.become(node.in_effect).outcome == Outcome::done);
   CHECK(node.replica.disk_fault().empty());
+}
+
+TEST_CASE("users: changes overlap slow writes, each reply waits for exactly its own copies", "[access]") {
+  LoneReplica here(2), there(3);
+  here.others = there.others = {UserReplica::Peer{NodeNumber{1}, 1, true, true, false, {}}};
+  LoneReplica& slow = GENERATE(false, true) ? here : there;
+  slow.disk.reset();
+  const auto talk = [&] {
+    for (int round = 0; round < 4; ++round)
+      for (const auto& [from, to] : {std::pair(&here, &there), std::pair(&there, &here)}) {
+        from->now = from->now + Duration::millis(1);
+        from->replica.flush(from->now);
+        for (const Bytes& message : std::exchange(from->sent, {}))
+          REQUIRE(to->replica.handle_message(to->now, NodeNumber{1}, 1, message));
+      }
+  };
+  size_t done = 0;
+  for (const char* name : {"first", "second"}) {
+    here.replica.handle_request(here.now, change_users_request({}, one_user("", name)),
+                                [&](Response&& reply) { done += reply.outcome == Outcome::done ? 1 : 0; });
+    talk();
+  }
+  CHECK(there.in_effect.users.size() == 3);
+  for (size_t writes = 0; writes <= 2; ++writes) {
+    CHECK(done == writes);
+    slow.ends_write = true;
+    talk();
+  }
+  CHECK(here.replica.set().encoded_size() == here.replica.set().encode().size());
 }
 
 TEST_CASE("users: endless changes, the size is bounded and a revocation always fits", "[access]") {
@@ -228,20 +260,32 @@ TEST_CASE("users: one change among many, the rights of the others are not rebuil
   CHECK(rebuilt < 20);
 }
 
-TEST_CASE("users: an inviter is removed, its joining machines and their guests lose root", "[access]") {
+TEST_CASE("users: an inviter is removed, its joining machines and their guests lose root for good",
+          "[access]") {
   LoneReplica log;
   const std::string key(40, '1');
   UserSet users = UserSet::founded(one_user("may = [\"operate\"]\nsecrets = [\"curve:" + key + "\"]"), 1);
   const auto source = AccessSource::open({.file = "", .kept = &users}, "eu-1", log).value();
+  const std::string inviter = users.inviter_of(key);
+  users.apply({.added = {{{"shop", FactKind::may, "users"}}}}, 1);
+  source->adopt(users);
   source->set_roots({}, {{root_of_node("eu-3", "third"), INT64_MAX, "second"},
-                         {root_of_node("eu-2", "second"), INT64_MAX, key}});
+                         {root_of_node("eu-2", "second"), INT64_MAX, inviter}});
   const Who guest = source->latest()->who_has_node_key("third");
   CHECK(source->latest()->may(guest, Need::operate));
-  const FactName revoked = GENERATE(FactName{"shop"}, FactName{"shop", FactKind::enabled},
-                                    FactName{"shop", FactKind::may, "operate"});
+  const FactName revoked =
+      GENERATE_COPY(FactName{"shop"}, FactName{"shop", FactKind::secret, "curve:" + key},
+                    FactName{"shop", FactKind::enabled}, FactName{"shop", FactKind::may, "operate"});
+  const AccessRules before = users.rules();
   users.apply({.removed = {{revoked}}}, 1);
   source->adopt(users);
-  CHECK_FALSE(source->latest()->may_invite(key));
+  CHECK_FALSE(source->may_invite(inviter));
+  CHECK_FALSE(source->latest()->may(guest, Need::operate));
+  users.apply(change_between(users.rules(), before), 1);
+  source->adopt(users);
+  CHECK(source->may_invite(users.inviter_of(key)));
+  CHECK(users.inviter_of(key) > inviter);
+  CHECK_FALSE(source->may_invite(inviter));
   CHECK_FALSE(source->latest()->may(guest, Need::operate));
 }
 

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Measures how long one change among many users holds the event loops of a region with three nodes.
 
-For each kind of change, the table has the CPU time of the busiest event loop, and the longest PING at any node, which
-includes the sync of the disk. The CPU time covers all turns while the command runs, so it exceeds the longest turn.
+For each kind of change, the table has the CPU time of the busiest event loop, and the longest PING at any node.
+CPU covers all turns while the command runs, including the PINGs. TURN is the most CPU time of a loop across two
+consecutive PINGs, which bounds its longest turn even on a busy machine.
 The row "nothing" shows the noise of 100 ms.
 
     ATOLL=build/atoll tests/bench/many_users.py [--users 10000] [--rounds 7]"""
@@ -25,18 +26,22 @@ def loop_ms(pid: int) -> float:
     return int(Path(f"/proc/{pid}/task/{pid}/schedstat").read_text().split()[0]) / 1e6
 
 
-def measure(change: Callable[[], Any], pids: list[int], watchers: list[Any]) -> tuple[float, float]:
-    before, longest = [loop_ms(pid) for pid in pids], 0.0
+def measure(change: Callable[[], Any], pids: list[int], watchers: list[Any]) -> tuple[float, float, float]:
+    samples, longest = [[loop_ms(pid)] * 2 for pid in pids], 0.0
     with ThreadPoolExecutor() as pool:
         running = pool.submit(change)
         while not running.done():
-            for watcher in watchers:
+            for watcher, pid, own in zip(watchers, pids, samples):
                 began = time.perf_counter()
                 watcher.call("PING")
                 longest = max(longest, time.perf_counter() - began)
+                own.append(loop_ms(pid))
             time.sleep(0.005)
         running.result()
-    return max(loop_ms(pid) - ms for pid, ms in zip(pids, before)), longest * 1000
+    for pid, own in zip(pids, samples):
+        own.append(loop_ms(pid))
+    turn = max(after - before for own in samples for before, after in zip(own, own[2:]))
+    return max(own[-1] - own[0] for own in samples), turn, longest * 1000
 
 
 def run(cluster: Any, users: int, rounds: int) -> None:
@@ -68,8 +73,9 @@ def run(cluster: Any, users: int, rounds: int) -> None:
         "atoll access add --key": lambda: access("add", name := next(names), "--key", f"{cluster.root}/{name}.key")}
     print(f"{users} users, in ms (median, maximum)")
     for title, change in changes.items():
-        cpu, ping = zip(*(measure(change, pids, watchers) for _ in range(rounds)))
+        cpu, turn, ping = zip(*(measure(change, pids, watchers) for _ in range(rounds)))
         print(f"{title:24} CPU {statistics.median(cpu):7.1f} {max(cpu):7.1f}"
+              f"    TURN {statistics.median(turn):7.1f} {max(turn):7.1f}"
               f"    PING {statistics.median(ping):7.1f} {max(ping):7.1f}", flush=True)
 
 

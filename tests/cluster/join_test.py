@@ -2,6 +2,7 @@
 """`atoll node invite` and `atoll node join`. manual_test.py installs three regions with them."""
 
 import json
+import os
 import re
 import shutil
 import signal
@@ -12,6 +13,7 @@ import tomllib
 import redis
 
 from cluster import main, wait_until
+from upgrade_test import RELEASE_0_5, build_release
 from walkthrough import address_of
 from machines import Command, MachinesTest
 
@@ -131,17 +133,43 @@ class Joins(JoinTest):
         self.claim_and_stop("eu-2", claimed)
         self.assertIn("does not name " + address_of("eu-2"), second.commands[-1].err)
         self.assertNotIn("does not name", first.commands[0].err)
-        removal = self.atoll("access", "remove", "anna", "--as", str(first.data / "eu-1/node.key")).finish()
+        root = ("--as", str(first.data / "eu-1/node.key"))
+        removal = self.atoll("access", "remove", "anna", "--may", "operate", *root).finish()
         self.assertIn("The join token of eu-3 has ended", removal.err)
         self.done(self.atoll("access", "add", "anna", "--may", "operate"))
-        self.assertEqual(self.states(), {"eu-2": "ended", "eu-3": "ended", "eu-4": "open"})
+        self.invite("eu-5", "--key", "anna.key")
+        self.assertEqual(self.states(), {"eu-2": "ended", "eu-3": "ended", "eu-4": "open", "eu-5": "open"})
         self.refused(self.join("eu-2", claimed), "has ended")
         self.refused(self.join("eu-3", unused), "has ended")
+        self.assertIn("The join token of eu-5 has ended", self.atoll("access", "remove", "anna").finish().err)
         self.assertIn('granted read access to "hr:*"', self.done(self.atoll("events")))
         self.assertNotIn("hr:", self.done(self.atoll("events", "--key", "watcher.key")))
 
 
 class Faults(JoinTest):
+    def test_a_removal_names_the_tokens_of_version_0_5_and_the_way_to_end_them(self) -> None:
+        release = os.environ.get("ATOLL_RELEASE_0_5") or build_release(RELEASE_0_5)
+        first = self.machine("eu-1")
+        path = first.environment["PATH"]
+        first.environment["PATH"] = os.path.dirname(release) + ":" + path
+        self.found("--users", "--partitions", "1")
+        self.done(self.atoll("access", "add", "anna", "--may", "operate", "--key", "anna.key"))
+        token, = self.invite("eu-2", "--key", "anna.key")
+        first.environment["PATH"] = path
+        first.start_node(first.node_words)
+        self.await_health()
+        self.assertEqual(self.states(), {"eu-2": "open"})
+        advice, = re.findall("eu-2 still works.*`atoll (.*)`", self.atoll("access", "remove", "anna").finish().err)
+        self.done(self.atoll(*advice.split()))
+        self.refused(self.join("eu-2", token), "revoked")
+
+    def test_a_token_does_not_found_a_removed_region_again(self) -> None:
+        self.found("--partitions", "1")
+        self.grow("us-1")
+        token, = self.invite("us-2")
+        self.done(self.atoll("region", "remove", "us", "--yes"))
+        self.refused(self.join("us-2", token), "has ended")
+
     def test_the_key_of_a_node_is_replaced_as_the_manual_says(self) -> None:
         self.found("--users")
         self.grow("eu-2", "eu-3")

@@ -4,7 +4,8 @@
 Agreement (rule 22, files_model.py) is a log here: a proposal is chosen only if it follows the last revision. A machine
 may stop for ever at any step. At most one machine gets the secrets, and none gets them with a token that expired or
 was revoked before its claim. A member has the secrets, and no machine becomes a member after a revocation.
-The removal of the inviting user reaches each node separately, and a node that knows of it yields no secrets."""
+The removal of the inviting user reaches each node separately, and a node that knows of it yields no secrets,
+even after the user has got the same rights again."""
 
 import sys
 from typing import Iterator, NamedTuple
@@ -24,10 +25,12 @@ class State(NamedTuple):
     expired: bool = False
     informed: frozenset[str] = frozenset()  # These machines have the secrets.
     orphaned: frozenset[int] = frozenset()  # These nodes know that the inviter was removed.
+    regranted: bool = False  # The inviter may operate again, by a grant that the invitation does not name.
 
 
 def present(state: State, machine: str, node: int, fault: str) -> State:
-    if node in state.orphaned and fault != "the inviter is ignored":
+    revives = state.regranted and fault == "any grant counts"
+    if node in state.orphaned and fault != "the inviter is ignored" and not revives:
         return state
     index = state.known[node]
     seen = state.log[index]
@@ -49,6 +52,8 @@ def moves(state: State, fault: str) -> Iterator[tuple[str, State]]:
     require(not last.member or last.member in state.informed, "a member cannot start")
     require(not last.member or last.invited, "a revoked machine has joined")
     yield "expire", state._replace(expired=True)
+    if state.orphaned:
+        yield "grant again", state._replace(regranted=True)
     if last.invited and not last.member:
         yield "revoke", state._replace(log=(*state.log, Revision(invited=False)))
     for node in range(len(state.known)):
@@ -70,5 +75,5 @@ def check(_: str, fault: str) -> None:
 
 if __name__ == "__main__":
     FAULTS = ("secrets before agreement", "a node decides alone", "any claim opens", "expiry is ignored",
-              "the change is unchecked", "the inviter is ignored")
+              "the change is unchecked", "the inviter is ignored", "any grant counts")
     sys.exit(report(check, ["two machines"], dict.fromkeys(FAULTS, "two machines")))

@@ -55,7 +55,8 @@ struct World::Process final : EventLog {
     config.out_after = world.options_.out_after;
     Bytes& users = world.machines_[machine].users;
     if (!users.empty()) config.users.kept = region::UserSet::decode(users).value();
-    config.users.keep = [&world, machine, &users](BytesView next) {
+    config.users.keep = [&world, machine, &users](const region::UserSet& set) {
+      const Bytes next = set.encode();
       if (world.on_users) world.on_users(machine, next);
       users = next;
       return ok();

@@ -245,6 +245,15 @@ class Remove(Access):
         self.done("add", "shop", "--write", "shop:*")
         self.assertEqual(self.users()["shop"]["write"], ["shop:*"])
 
+    def test_the_removal_of_an_operator_names_the_way_to_end_join_tokens(self):
+        self.done("add", "anna", "--may", "operate", "--read", "a")
+        self.assertNotIn("--revoke", self.done("remove", "anna", "--read", "a")[1])
+        self.assertIn("--revoke", self.done("remove", "anna")[1])
+
+    def test_list_and_remove_take_a_key_as_add_does(self):
+        self.done("list", "--as", "ops.key")
+        self.done("remove", "shop", "--as", "ops.key")
+
     def test_other_grants_of_the_same_right_are_named(self):
         for number, (removed, kept, named) in enumerate((
                 ("--read hr:*", "--write hr:*", True), ("--read hr:pay", "--read *", True),

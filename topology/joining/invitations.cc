@@ -174,7 +174,12 @@ Result<InvitationState> check_token(const Revision& now, std::string_view token_
 Revision revision_with_claim(const Revision& now, std::string_view token_key, std::string_view node_key) {
   Revision next = now;
   ++next.number;
-  std::ranges::find(next.invitations, token_key, &Invitation::token_key)->node_key = node_key;
+  for (Invitation& one : next.invitations) {
+    if (one.token_key == token_key)
+      one.node_key = node_key;
+    else if (one.inviter == node_key && !is_number_taken(now, one.number))
+      one.expires_ms = 0;  // The machine made this token under an earlier claim, which has ended.
+  }
   return next;
 }
 

@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <filesystem>
 #include <fstream>
+#include <future>
 #include <iterator>
 
 #include "region/io/config/kept_topology.h"
@@ -15,10 +16,25 @@ namespace atolldb::region {
 
 namespace {
 constexpr const char* kUnconfirmedMark = "/users.unconfirmed";
-}  // namespace
+constexpr size_t kUsersOnLoopBytesMax = 64U << 10;
 
 Status keep_users(const std::string& data_directory, BytesView encoded) {
   return write_with_reserve(data_directory, data_directory + "/users", encoded);
+}
+}  // namespace
+
+std::function<std::optional<Status>(const UserSet&)> make_users_writer(const std::string& data_directory) {
+  const auto writing = std::make_shared<std::future<Status>>();
+  return [data_directory, writing](const UserSet& users) -> std::optional<Status> {
+    if (!writing->valid()) {
+      auto write_users = [data_directory, users] { return keep_users(data_directory, users.encode()); };
+      if (users.encoded_size() <= kUsersOnLoopBytesMax) return write_users();
+      // If no thread can be started, the write is deferred to get().
+      *writing = std::async(std::launch::async | std::launch::deferred, write_users);
+    }
+    if (writing->wait_for(std::chrono::seconds(0)) == std::future_status::timeout) return std::nullopt;
+    return writing->get();
+  };
 }
 
 Status take_first_users(const std::string& data_directory) {

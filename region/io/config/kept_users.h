@@ -1,6 +1,8 @@
 #pragma once
 // The node's copy of the cluster's users in its data directory (docs/internals/users.md).
 
+#include <functional>
+#include <optional>
 #include <string>
 
 #include "region/users/user_set.h"
@@ -13,8 +15,9 @@ inline constexpr const char* kFirstUsersFile = "users.first";
 // Makes that file the node's copy, unless the node has a copy, and deletes the file.
 Status take_first_users(const std::string& data_directory);
 
-// Stores an encoded UserSet durably.
-Status keep_users(const std::string& data_directory, BytesView encoded);
+// Returns the function for UsersHost::keep. A large set is encoded and written on another thread, for which
+// the destruction of the function's last copy waits.
+std::function<std::optional<Status>(const UserSet&)> make_users_writer(const std::string& data_directory);
 // Returns a set that is not founded if the node has no copy.
 Result<UserSet> kept_users(const std::string& data_directory);
 

@@ -29,10 +29,11 @@ Result<Bytes> JoinHandler::operator()(BytesView message, const topology::Revisio
   const auto state = topology::check_token(now, envelope->sender, request->node_key, wall_ms);
   if (!state) return state.error();
   if (is_pending(*state) && !may_invite(invitation->inviter))
-    return {Errc::forbidden,
-            "the token has ended, because the credential that made it may no longer operate the cluster. "
-            "Make a new token with `atoll node invite " +
-                invitation->name + "`"};
+    return {
+        Errc::forbidden,
+        "the token has ended, because the credential that made it has lost its grant to operate the cluster. "
+        "Make a new token with `atoll node invite " +
+            invitation->name + "`"};
 
   JoinReply reply{request->challenge, now, settings(), {}, {}};
   if (request->claims && *state == topology::InvitationState::open)

@@ -83,6 +83,16 @@ std::shared_ptr<const Access> AccessSource::latest() {
   return latest_;
 }
 
+bool AccessSource::may_invite(BytesView inviter) {
+  const std::lock_guard lock(mutex_);
+  return is_valid_inviter(inviter);
+}
+
+bool AccessSource::is_valid_inviter(BytesView inviter) const {
+  const BytesView key = inviter.substr(0, inviter.find(' '));
+  return latest_->may_invite(key) && set_.inviter_of(key) == inviter;
+}
+
 UsersSource AccessSource::source() {
   const std::lock_guard lock(mutex_);
   return source_;
@@ -196,7 +206,7 @@ void AccessSource::add_roots(int64_t now_s) {
   std::vector<User> roots = roots_;
   std::vector<JoiningRoot> waiting = joining_;
   const auto admit = [&](const JoiningRoot& one) {
-    if (now_s >= one.expiry_s || !latest_->may_invite(one.inviter)) return false;
+    if (now_s >= one.expiry_s || !is_valid_inviter(one.inviter)) return false;
     next_expiry_s_ = std::min(next_expiry_s_, one.expiry_s);
     roots.push_back(one.user);
     return true;

@@ -55,6 +55,8 @@ class AccessSource {
   // Returns the rights once at first and once after each change, and otherwise nullptr.
   std::shared_ptr<const Access> take_news();
   std::shared_ptr<const Access> latest();
+  // Returns whether the maker of an invitation may operate the cluster by the same grants as at that time.
+  bool may_invite(BytesView inviter);
   UsersSource source();
   AccessRules rules();
   // Says why the file or the users are not in effect as they are written, or returns an empty string.
@@ -75,6 +77,7 @@ class AccessSource {
   void read_again(bool changed);
   void check_ignored_file();
   // These require `mutex_`.
+  bool is_valid_inviter(BytesView inviter) const;
   void start_watch();
   void keep_usable_secrets(std::vector<User>& users, int64_t now_s);
   void publish(int64_t now_s);

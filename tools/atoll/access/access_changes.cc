@@ -184,6 +184,11 @@ std::vector<std::string> find_remaining_rights(const UserEdits& access, const Ac
 
 // An invitation from before format 15 names no inviter, so no removal of a user ends it.
 void report_join_tokens(const AccessTarget& target) {
+  if (target.cluster() == nullptr) {
+    std::cerr << "A users file cannot end this user's join tokens for good: see `atoll node invite --list`, "
+                 "and end them with --revoke.\n";
+    return;
+  }
   for (const std::string& node : target.cluster()->ask_ended_invitations())
     std::cerr << "The join token of " << node << " has ended.\n";
   const auto now = ask_revision(target.topology());
@@ -244,14 +249,14 @@ int run_access_add(const AccessOptions& options, const Globals& globals) {
 
 int run_access_remove(const AccessOptions& options, const Globals& globals) {
   size_t secrets_left = 0;
-  bool was_operator = false;
+  bool affects_tokens = false;
   std::vector<std::string> remaining;
   auto target = AccessTarget::open(options, globals);
   if (!target) return report(options.verb, target.error());
   const Status edited = target->edit([&](UserEdits& access) -> Status {
     const region::User* user = access.find(options.name);
     if (user == nullptr) return no_such_user(access, options.name, "one that `atoll access list` shows");
-    was_operator = user->operate;
+    affects_tokens = user->operate;
     if (options.secret == 0 && !options.has_rights()) {
       if (Status removed = access.remove_user(options.name); !removed) return removed;
       warn_of_users(access.rules(), target->cluster() == nullptr);
@@ -268,12 +273,13 @@ int run_access_remove(const AccessOptions& options, const Globals& globals) {
         return removed;
     if (Status removed = remove_rights(access, options); !removed) return removed;
     remaining = find_remaining_rights(access, options);
+    affects_tokens = affects_tokens && (options.secret > 0 || !access.find(options.name)->operate);
     secrets_left = access.find(options.name)->secrets.size();
     warn_of_users(access.rules(), target->cluster() == nullptr);
     return ok();
   });
   if (!edited) return report(options.verb, edited.error());
-  if (was_operator && target->cluster() != nullptr) report_join_tokens(*target);
+  if (affects_tokens) report_join_tokens(*target);
   std::string text = printable(options.name);
   if (options.secret > 0)
     text += " has " + counted(secrets_left, "secret") + " left" +

@@ -75,16 +75,27 @@ Result<Invitation> invitation_for(const Revision& now, const InviteOptions& opti
   return invitation;
 }
 
+// Adds the digest of the key's grants (UserSet::inviter_of). The greatest answer names the newest grants.
+Result<std::string> ask_inviter(const topology::Topology& file, const std::string& key) {
+  std::string inviter;
+  for (const NodeAnswer& answer : ask_nodes(file, numbers_in(file), region::Op::status, key))
+    if (answer.done() && !answer.response->values.empty())
+      inviter = std::max(inviter, answer.response->values.front());
+  if (inviter.empty())
+    return {Errc::unavailable, "no node has confirmed this credential: see `atoll status`"};
+  return inviter;
+}
+
 // Returns the inviter that the cluster can record. Fails if the cluster knows no invitations.
 Result<std::string> own_inviter(const topology::Topology& file) {
   uint32_t format = 0;
   for (const auto& [node, status] : ask_statuses(file, numbers_in(file)))
     format = std::max(format, status.value("data_format", uint32_t{0}));
   if (format >= region::format_of(region::Feature::inviters)) {
-    if (key_file().empty()) return std::string(topology::kAnonymousInviter);
+    if (key_file().empty()) return ask_inviter(file, std::string(topology::kAnonymousInviter));
     const auto key = client::read_client_key(key_file());
     if (!key) return key.error();
-    return key->public_key;
+    return ask_inviter(file, key->public_key);
   }
   if (format >= region::format_of(region::Feature::invitations)) return std::string();
   if (Status allowed = check_may_see_statuses(file); !allowed) return allowed.error();
