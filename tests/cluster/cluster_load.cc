@@ -90,7 +90,7 @@ int fail(const std::string& message) {
 int report(const topology::Topology& topology, const Loads& loads, int64_t stalled_ms) {
   tools::DrillReport converged;
   tools::Progress progress(stderr);
-  const Status waited = tools::wait_until_equal(topology, kConvergeLimit, progress, converged);
+  const Status waited = tools::wait_until_equal({topology, {}}, kConvergeLimit, progress, converged);
   if (!waited) return fail(waited.error().message);
   std::vector<const Ledger*> ledgers;
   nlohmann::json told = nlohmann::json::object();

@@ -88,7 +88,9 @@ class Conflicts(ClusterTest):
             cluster.atoll("conflicts", "restore", "--yes", "--as", "copy", lost[0]["id"])
             self.assertEqual(cluster.atoll("get", "copy"), "first")
             self.assertEqual(len(self.conflicts(cluster, "--lost")), 1)
-            cluster.atoll("conflicts", "drop", "--yes", lost[0]["id"])
+            for older, count in ((lost[0]["time"], 1), ("9999999d", 1), ("2999-01-01T00:00Z", 0)):
+                cluster.atoll("conflicts", "drop", "--yes", "--region", "eu", "--older", older)
+                self.assertEqual(len(self.conflicts(cluster, "--lost", "--region", "eu")), count)
             cluster.atoll("digest", "--wait", "60")
             for region in cluster.regions:
                 self.assertEqual(self.conflicts(cluster, "--region", region), [])

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "tools/atoll/base/clock.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "topology/ring.h"
 
 namespace atolldb::tests {
@@ -29,12 +29,9 @@ std::map<NodeNumber, uint64_t> partitions_led(const topology::Topology& topology
 
 // Empty: every node coordinates as many partitions as it leads. No two ever coordinate one.
 std::string misplaced(const topology::Topology& topology, const std::map<NodeNumber, uint64_t>& led) {
-  std::vector<NodeNumber> nodes;
-  for (const topology::Node& node : topology.nodes) nodes.push_back(node.number);
-  region::Request request;
-  request.op = region::Op::status;
   std::string found;
-  for (const auto& answer : tools::ask_nodes(topology, nodes, request, kAskLimit)) {
+  for (const auto& answer :
+       tools::KnownCluster(topology, {}).ask_all({.op = region::Op::status}, kAskLimit)) {
     const std::string& name = topology.find(answer.node)->name;
     if (!answer.response || answer.response->outcome != region::Outcome::done) {
       found += name + " does not answer; ";

@@ -243,6 +243,8 @@ class Disasters(RegionsTest):
                 self.assertIn("region %s was given up, but runs" % other, status)
                 self.assertEqual(self.call(region + "-1", "GET", "side"), region.encode())
             self.assertIn("separate clusters", self.topology("show", fails=True))
+            backup = self.cluster.run("backup", "-t", self.cluster.topology, "--to", self.cluster.root + "/b")
+            self.assertIn("separate clusters", backup.stderr)
 
 
 class UnderLoad(RegionsTest):

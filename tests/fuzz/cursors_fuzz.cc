@@ -15,7 +15,7 @@ const tools::Cluster& idle_cluster() {
     topology::Topology file = tools::make_topology({});
     file.digest = "digest";
     file.placement.partitions = 2;
-    return tools::Cluster::open(file);
+    return tools::Cluster::open({file, {}});
   }();
   return *cluster;
 }

@@ -194,6 +194,17 @@ class Files(unittest.TestCase):
         self.atoll("backup", "list", "b", "--newer-than", "1d")
         self.assertIn("2h ago", self.atoll("backup", "list", "b", "--newer-than", "15m", status=1))
 
+    def test_newer_than_takes_a_time(self):
+        for name in (SECOND, THIRD):
+            (self.folder / name).unlink()
+        (self.folder / FULL).write_bytes(backup(ended_ms=1_790_000_000_500))
+        words = ("backup", "list", "b", "--newer-than")
+        for since in ("2026-09-21T14:13:20Z", "1790000000500"):
+            self.atoll(*words, since)
+        for since in ("1790000000501", "2999-01-01T00:00Z"):
+            self.assertIn("ended at 2026-09-21T14:13:20.500Z, expected one since", self.atoll(*words, since, status=1))
+        self.assertIn("with its zone", self.atoll(*words, "2026-09-21T14:13", status=2))
+
     def test_a_flipped_bit_or_a_truncated_file_is_named(self):
         for name in (FULL, SECOND, THIRD):
             whole = (self.folder / name).read_bytes()

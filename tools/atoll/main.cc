@@ -19,15 +19,14 @@
 #include "tools/atoll/base/run.h"
 #include "tools/atoll/base/shell_state.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
 #include "topology/names.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {
 
-void add_key_option(CLI::App& command) {
+void add_key_option(CLI::App& command, std::string& file) {
   command
-      .add_option("--key", key_file(),
+      .add_option("--key", file,
                   "Authenticate with the secret key in this file (default: the file that ATOLL_KEY names)")
       ->type_name("FILE");
 }
@@ -42,7 +41,7 @@ void add_common_options(CLI::App& command, Globals& globals) {
           "-t,--topology", globals.topology_file,
           "The cluster's topology file, instead of a context (default: ATOLL_TOPOLOGY, or topology.toml)")
       ->type_name("FILE");
-  add_key_option(command);
+  add_key_option(command, globals.key_file);
   command.add_flag("--json", globals.json, "Print JSON instead of text");
 }
 
@@ -144,21 +143,6 @@ std::string without_marks(std::string text) {
   return text;
 }
 
-// Defaults the key file to ATOLL_KEY, and restores it afterwards, so --key affects only one line of a shell.
-class KeyOfCommand {
- public:
-  KeyOfCommand() : before_(key_file()) {
-    const char* file = std::getenv("ATOLL_KEY");
-    if (key_file().empty() && file != nullptr) key_file() = file;
-  }
-  ~KeyOfCommand() { key_file() = before_; }
-  KeyOfCommand(const KeyOfCommand&) = delete;
-  KeyOfCommand& operator=(const KeyOfCommand&) = delete;
-
- private:
-  const std::string before_;
-};
-
 // Returns a message such as "atoll topology keygen: --out is required", with a pointer to --help.
 std::string usage_error(const CLI::App& app, const CLI::ParseError& error) {
   std::string path = "atoll";
@@ -182,7 +166,6 @@ int run_command(const std::vector<std::string>& words, ShellState* shell) {
                  "it. Leave it out, and paste it at the prompt or pass it on standard input\n";
     return kUsageStatus;
   }
-  const KeyOfCommand key;
   CLI::App app{
       "Atoll: a multi-region store in which every region takes writes and no update is lost silently",
       "atoll"};
@@ -196,6 +179,8 @@ int run_command(const std::vector<std::string>& words, ShellState* shell) {
   app.footer(exit_status);  // The subcommands inherit this footer.
   Globals globals;
   globals.shell = shell;
+  if (const char* file = std::getenv("ATOLL_KEY")) globals.key_file = file;
+  if (shell != nullptr) globals.key_file = shell->key_file;
   register_all(app, globals);
   app.footer(exit_status +
              "\n\n"

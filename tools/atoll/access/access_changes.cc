@@ -53,9 +53,9 @@ struct NewSecret {
 };
 
 Result<NewSecret> make_user_credential(const Globals& globals) {
-  const auto topology = load_topology(globals);
-  const auto pair = topology ? make_key_pair() : topology.error();
-  const auto credential = pair ? credential_for(*topology, pair->secret_key) : pair.error();
+  const auto known = load_cluster(globals);
+  const auto pair = known ? make_key_pair() : known.error();
+  const auto credential = pair ? credential_for(*known, pair->secret_key) : pair.error();
   if (!credential) return credential.error();
   return NewSecret{"curve:" + pair->public_key, "", "", format_credential(*credential)};
 }
@@ -191,7 +191,7 @@ void report_join_tokens(const AccessTarget& target) {
   }
   for (const std::string& node : target.cluster()->ask_ended_invitations())
     std::cerr << "The join token of " << node << " has ended.\n";
-  const auto now = ask_revision(target.topology());
+  const auto now = target.known().ask_revision();
   if (!now) return;
   for (const topology::Invitation& one : now->invitations)
     if (one.inviter.empty() && is_pending(topology::state_of(*now, one, wall_now_ms())))

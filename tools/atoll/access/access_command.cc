@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "tools/atoll/access/access_verbs.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 
 namespace atolldb::tools {
 namespace {
@@ -71,7 +71,7 @@ CLI::App* add_access_verb(CLI::App& access, Globals& globals, const std::shared_
   verb.add_option("--region", options->whom.region, "Ask this region (default: the nearest that answers)");
   verb.add_option("--node", options->whom.node, "Ask this node")->excludes("--region");
   if (!takes_both) cluster->excludes(file);
-  verb.add_option("--as", key_file(),
+  verb.add_option("--as", globals.key_file,
                   "Authenticate with the secret key in this file, as --key does elsewhere")
       ->type_name("FILE")
       ->excludes(verb.get_option("--key"));

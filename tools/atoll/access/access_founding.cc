@@ -129,7 +129,7 @@ int run_access_init(const AccessOptions& options, const Globals& globals) {
   if (target->cluster()->source() == region::UsersSource::file)
     return report(options.verb, target->cluster()->check_kept().error());
   const auto pair = make_key_pair();
-  const auto credential = pair ? credential_for(target->topology(), pair->secret_key) : pair.error();
+  const auto credential = pair ? credential_for(target->known(), pair->secret_key) : pair.error();
   if (!credential) return report(options.verb, credential.error());
   region::AccessRules rules = *region::parse_access(first_users_text(options, *pair), "the first users");
   rules.users.front().manages_users = true;

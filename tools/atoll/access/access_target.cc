@@ -9,7 +9,7 @@
 #include "tools/atoll/access/access_edit.h"
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/output.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/connect/topology_in_use.h"
 
 namespace atolldb::tools {
@@ -39,12 +39,10 @@ struct UsersProbe {
   std::optional<region::AccessRules> rules = {};
 };
 
-UsersProbe probe_users(const AccessOptions& options, const topology::Topology& topology) {
-  client::Options connection = options_for({.region = topology.regions.front().name, .any_region = true});
-  connection.wait_for_nodes = false;
+UsersProbe probe_users(const AccessOptions& options, KnownCluster known) {
   const std::string key = options.beside_file("ops.key");
-  if (connection.key_file.empty() && is_present_path(key)) connection.key_file = key;
-  const auto client = client::Client::open(topology, connection);
+  if (known.key().file.empty() && is_present_path(key)) known = {known.topology(), {key}};
+  const auto client = known.open_client({.any_region = true, .wait_for_nodes = false});
   if (!client) return {};
   const region::Response users = (*client)->call({.op = region::Op::users, .deadline_ms = kStaleFileProbeMs});
   if (auto rules = region::decode_users(users.value); rules && users.outcome == region::Outcome::done)
@@ -66,17 +64,17 @@ Status check_file_in_use(const AccessOptions& options, const Globals& globals) {
                                     ". If the file is for another cluster, pass --force"};
   };
   if (text->find(kAdoptedMark) != std::string::npos) return stale("the cluster");
-  const auto topology = load_topology(globals);
-  const UsersProbe probe = topology ? probe_users(options, *topology) : UsersProbe();
-  const bool has_context = !globals.context.empty() || (!topology && topology.error().code == Errc::refused);
+  const auto known = load_cluster(globals);
+  const UsersProbe probe = known ? probe_users(options, *known) : UsersProbe();
+  const bool has_context = !globals.context.empty() || (!known && known.error().code == Errc::refused);
   if (probe.source.empty() && has_context && !options.names_file)
     return {Errc::refused, "cannot tell whether the context's cluster uses " + options.file +
                                ": pass --cluster or --file " + options.file};
   if (probe.source != "cluster") return ok();
   const auto rules = region::parse_access(*text, options.file);
   if (!options.names_file || !probe.rules || (rules && share_a_secret(*rules, *probe.rules)))
-    return stale("cluster " + topology->cluster);
-  std::cerr << "Cluster " << topology->cluster << " keeps its own users, and ignores " << options.file
+    return stale("cluster " + known->topology().cluster);
+  std::cerr << "Cluster " << known->topology().cluster << " keeps its own users, and ignores " << options.file
             << ".\n";
   return ok();
 }
@@ -102,23 +100,24 @@ Result<AccessTarget> AccessTarget::open(const AccessOptions& options, const Glob
 
 Result<AccessTarget> AccessTarget::open_cluster(const AccessOptions& options, const Globals& globals) {
   // Only a report on all nodes is worth the wait for the nodes that are down.
-  auto topology = options.only_reads ? load_topology_in_use(globals) : load_topology(globals);
-  if (!topology) return topology.error();
+  auto known = options.only_reads ? load_cluster_in_use(globals) : load_cluster(globals);
+  if (!known) return known.error();
   client::Options connection = options_for(options.whom);
   connection.any_region = options.whom.region.empty() && options.whom.node.empty();
   connection.attempt_timeout_ms = ClusterUsers::kAttemptMs;
-  auto client = client::Client::open(*topology, connection);
+  auto client = known->open_client(connection);
   if (!client) return client.error();
   auto users = ClusterUsers::read(**client);
-  if (!users) return {users.error().code, "cluster " + topology->cluster + ": " + users.error().message};
+  if (!users)
+    return {users.error().code, "cluster " + known->topology().cluster + ": " + users.error().message};
   AccessTarget target(options, globals.json);
-  target.topology_ = std::move(*topology);
+  target.known_ = std::move(*known);
   target.client_ = std::move(*client);
   target.users_ = std::make_unique<ClusterUsers>(std::move(*users));
   return target;
 }
 
-std::string AccessTarget::name() const { return users_ ? "cluster " + topology_.cluster : options_->file; }
+std::string AccessTarget::name() const { return users_ ? "cluster " + topology().cluster : options_->file; }
 
 Status AccessTarget::edit(const std::function<Status(UserEdits&)>& change) {
   const auto edit_text = [&](const std::string& text,
@@ -162,7 +161,7 @@ int AccessTarget::finish(const std::string& text, nlohmann::ordered_json json,
     return report(options_->verb, {Errc::io, "the new secret is lost, remove it by `atoll access remove`: " +
                                                  told.error().message});
   if (users_)
-    std::cerr << spread_.text(topology_) << "\n";
+    std::cerr << spread_.text(topology()) << "\n";
   else
     std::cerr << "Only the file has changed. Copy " << options_->file
               << " to each machine: the nodes reload the file within seconds, unless the cluster keeps its "

@@ -10,6 +10,7 @@
 #include "tools/atoll/access/access_verbs.h"
 #include "tools/atoll/access/cluster_users.h"
 #include "tools/atoll/access/user_edits.h"
+#include "tools/atoll/connect/known_cluster.h"
 
 namespace atolldb::tools {
 
@@ -25,7 +26,8 @@ class AccessTarget {
 
   // Returns nullptr for a file.
   const ClusterUsers* cluster() const { return users_.get(); }
-  const topology::Topology& topology() const { return topology_; }
+  const topology::Topology& topology() const { return known_.topology(); }
+  const KnownCluster& known() const { return known_; }
   std::string name() const;
 
   // Nothing has changed if one of these fails.
@@ -44,7 +46,7 @@ class AccessTarget {
 
   const AccessOptions* options_;
   bool json_;
-  topology::Topology topology_;
+  KnownCluster known_;
   std::unique_ptr<client::Client> client_;
   std::unique_ptr<ClusterUsers> users_;
   UsersSpread spread_;

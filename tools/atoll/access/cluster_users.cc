@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "region/request/refusals.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {

@@ -6,15 +6,17 @@
 
 namespace CLI {
 class App;
-}
+class Option;
+}  // namespace CLI
 
 namespace atolldb::tools {
 
 struct ShellState;
 
 struct Globals {
-  // These are -t and --context. If both are empty, load_topology() fills in the one that it has chosen.
+  // These are -t and --context. If both are empty, load_cluster() fills in the one that it has chosen.
   mutable std::string topology_file, context;
+  std::string key_file;  // This is --key, or else the shell's --key, or else ATOLL_KEY.
   bool json = false;
   int exit_status = 0;
   ShellState* shell = nullptr;  // This is set if the command is a line of `atoll shell`.
@@ -24,7 +26,7 @@ struct Globals {
 void add_common_options(CLI::App& command, Globals& globals);
 // Adds a subcommand that takes the common options.
 CLI::App& add_command(CLI::App& parent, Globals& globals, const char* name, const char* help);
-void add_key_option(CLI::App& command);
+void add_key_option(CLI::App& command, std::string& file);
 
 void register_context(CLI::App& app, Globals& globals);
 void register_region(CLI::App& app, Globals& globals);

@@ -14,6 +14,7 @@ namespace atolldb::tools {
 
 struct ShellState {
   std::string topology_file, context;  // One of them names the shell's cluster.
+  std::string key_file;                // The operator has named this key for the whole shell.
   std::string region, node;            // of `use`; both empty: the nearest region
   bool any_region = false;
   bool in_session = false;

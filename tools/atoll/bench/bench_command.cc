@@ -140,20 +140,20 @@ Status fill(Load& load, uint64_t keys) {
 }
 
 int run_bench(const Globals& globals, const BenchArgs& args) {
-  const auto topology = load_topology(globals);
-  if (!topology) return report("bench", topology.error());
-  const auto configs = configs_of(args, *topology);
+  const auto known = load_cluster(globals);
+  if (!known) return report("bench", known.error());
+  const auto configs = configs_of(args, known->topology());
   if (!configs) return report("bench", configs.error());
   std::vector<std::unique_ptr<Load>> loads;
   for (const LoadConfig& config : *configs) {
-    auto load = Load::open(*topology, config);
+    auto load = Load::open(*known, config);
     if (!load) return report("bench", load.error());
     loads.push_back(std::move(*load));
   }
   if (args.fill)
     if (const Status filled = fill(*loads.front(), args.setting.keys); !filled)
       return report("bench", filled.error());
-  const BenchReport measured = run_loads(loads, args, *topology, topology_path(globals));
+  const BenchReport measured = run_loads(loads, args, known->topology(), topology_path(globals));
   if (globals.json)
     std::cout << json_of(measured).dump() << "\n";
   else

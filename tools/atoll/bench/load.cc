@@ -22,11 +22,11 @@ constexpr Duration kPacerStep = Duration::millis(1);  // the longest time that t
 
 }  // namespace
 
-Result<std::unique_ptr<Load>> Load::open(const topology::Topology& topology, const LoadConfig& config) {
-  auto client = client::Client::open(topology, config.client);
+Result<std::unique_ptr<Load>> Load::open(const KnownCluster& known, const LoadConfig& config) {
+  auto client = known.open_client(config.client);
   if (!client) return client.error();
   std::string name = config.client.node.empty() ? config.client.region : config.client.node;
-  if (name.empty()) name = topology.region((*client)->region()).name;
+  if (name.empty()) name = known.topology().region((*client)->region()).name;
   return std::unique_ptr<Load>(new Load(config, std::move(name), std::move(*client)));
 }
 

@@ -19,6 +19,7 @@
 #include "client/histogram.h"
 #include "crdt/base/result.h"
 #include "tools/atoll/bench/workload.h"
+#include "tools/atoll/connect/known_cluster.h"
 
 namespace atolldb::tools {
 
@@ -53,7 +54,7 @@ struct LoadResult {
 
 class Load {
  public:
-  static Result<std::unique_ptr<Load>> open(const topology::Topology& topology, const LoadConfig& config);
+  static Result<std::unique_ptr<Load>> open(const KnownCluster& known, const LoadConfig& config);
   ~Load();
 
   // Sets every key of the string key space once. Errc: what the first failure was.

@@ -24,6 +24,7 @@
 #include "tools/atoll/conflicts/conflict_story.h"
 #include "tools/atoll/conflicts/conflict_text.h"
 #include "tools/atoll/conflicts/conflict_walk.h"
+#include "tools/atoll/connect/cluster.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/value_argument.h"
 #include "topology/wording.h"
@@ -38,7 +39,6 @@ using region::Op;
 using region::Outcome;
 using region::Request;
 using region::Response;
-using topology::Topology;
 
 struct Chosen {
   std::string id, key, field, region, prefix;
@@ -46,36 +46,25 @@ struct Chosen {
   std::optional<uint8_t> only_in;        // Limits --prefix and --older to one database.
   std::optional<std::string> as, value;  // The value "-" means standard input.
   std::optional<std::string> context;    // This is a listed conflict's context, in base64.
-  uint64_t older_ms = 0;
+  std::optional<uint64_t> before_ms;
   bool yes = false;
 };
 
-// Holds a connected client and its topology.
-struct Asked {
-  Topology topology;
-  std::unique_ptr<Client> client;
-};
-
-Result<Asked> connect(const Globals& globals, const Chosen& args) {
-  auto topology = load_topology(globals);
-  if (!topology) return topology.error();
-  Whom whom;
-  whom.region = args.region;
-  whom.database = args.database;
-  auto client = Client::open(*topology, options_for(whom));
-  if (!client) return client.error();
-  return Asked{std::move(*topology), std::move(*client)};
+Result<Cluster> connect(const Globals& globals, const Chosen& args) {
+  auto known = load_cluster(globals);
+  if (!known) return known.error();
+  return Cluster::open(*known, options_for({.region = args.region, .database = args.database}));
 }
 
 // Fetches the conflict whose id begins with `id`, including its whole value.
-Result<ConflictEntry> find(Asked& cluster, const std::string& id) {
+Result<ConflictEntry> find(const Cluster& cluster, const std::string& id) {
   auto request = region::find_conflict(id);
   if (!request) return request.error();
   std::vector<ConflictEntry> found;
   bool whole = true;
   for (Bytes next = request->args[0]; !next.empty();) {
     request->args[0] = std::move(next);
-    Response page = cluster.client->call(Request(*request));
+    Response page = cluster.client().call(Request(*request));
     if (page.outcome != Outcome::done) return Error{page.code, page.message};
     whole = whole && page.found;
     for (const Bytes& value : page.values) {
@@ -124,7 +113,7 @@ int run_show(const Globals& globals, const Chosen& args) {
   if (!cluster) return report("conflicts show", cluster.error());
   const auto entry = find(*cluster, args.id);
   if (!entry) return report("conflicts show", entry.error());
-  const topology::Revision names = ask_for_names(*cluster->client, cluster->topology);
+  const topology::Revision names = cluster->latest_revision();
   if (globals.json)
     std::cout << conflict_json(names, *entry).dump() << "\n";
   else
@@ -171,10 +160,10 @@ std::string plan_of(const ConflictEntry& entry, const std::string& as) {
 }
 
 // Lost increments must be restored in the region that counted them. Any region can restore other values.
-client::Target target_of(const Asked& cluster, const ConflictEntry& entry) {
-  const topology::Node* counted = cluster.topology.find(entry.dot.actor.node);
+client::Target target_of(const Cluster& cluster, const ConflictEntry& entry) {
+  const topology::Node* counted = cluster.topology().find(entry.dot.actor.node);
   const bool there = entry.lost && entry.what == Hidden::added && counted != nullptr;
-  return {std::nullopt, there ? counted->region : cluster.client->region()};
+  return {std::nullopt, there ? counted->region : cluster.client().region()};
 }
 
 int run_restore(const Globals& globals, const Chosen& args) {
@@ -188,13 +177,13 @@ int run_restore(const Globals& globals, const Chosen& args) {
   if (args.as) {
     if (args.as->empty() || *args.as == entry->key.bytes())
       return report(name, {Errc::invalid, "--as: found " + shell_word(*args.as) + ", expected another key"});
-    auto elsewhere = write_to(*cluster->client, *entry, *args.as);
+    auto elsewhere = write_to(cluster->client(), *entry, *args.as);
     if (!elsewhere) return report(name, elsewhere.error());
     request = std::move(*elsewhere);
   }
   if (!agreed(globals, args, plan_of(*entry, args.as.value_or("")))) return kFailedStatus;
   const bool back = request.op == Op::restore, sets = request.op == Op::set;
-  const Response written = cluster->client->call(std::move(request), target_of(*cluster, *entry));
+  const Response written = cluster->client().call(std::move(request), target_of(*cluster, *entry));
   if (written.outcome != Outcome::done)
     return report(name, place_text(*entry), written.outcome, written.code, written.message);
   if (sets && written.number == 0)
@@ -215,15 +204,14 @@ std::string databases_text(const std::set<uint8_t>& databases) {
 }
 
 // Removes the records of all lost values that are chosen by prefix and age.
-int drop_many(const Globals& globals, Asked& cluster, const Chosen& args) {
+int drop_many(const Globals& globals, const Cluster& cluster, const Chosen& args) {
   const std::string name = "conflicts drop";
-  const uint64_t now = wall_now_ms();
   std::map<Key, std::vector<Bytes>> chosen;  // Maps each key to the ids of its conflicts.
   std::set<uint8_t> databases;
   size_t all = 0;
   const auto whole = ConflictWalk::run(
-      *cluster.client, cluster.topology, cluster.client->region(), [&](ConflictEntry&& entry) {
-        const bool old = args.older_ms == 0 || (entry.wall_ms > 0 && entry.wall_ms + args.older_ms < now);
+      cluster.client(), cluster.topology(), cluster.client().region(), [&](ConflictEntry&& entry) {
+        const bool old = !args.before_ms || (entry.wall_ms > 0 && entry.wall_ms < *args.before_ms);
         const bool here = args.only_in.value_or(entry.key.database()) == entry.key.database();
         if (!entry.lost || !old || !here || !entry.key.starts_with(args.prefix)) return;
         databases.insert(entry.key.database());
@@ -241,7 +229,7 @@ int drop_many(const Globals& globals, Asked& cluster, const Chosen& args) {
   Progress progress(stderr);
   int64_t dropped_all = 0;
   for (auto& [key, ids] : chosen) {
-    const Response dropped = drop(*cluster.client, key, std::move(ids));
+    const Response dropped = drop(cluster.client(), key, std::move(ids));
     if (dropped.outcome != Outcome::done)
       return report(name, std::to_string(dropped_all) + " are dropped, then " + shell_word(key.bytes()),
                     dropped.outcome, dropped.code, dropped.message);
@@ -253,7 +241,7 @@ int drop_many(const Globals& globals, Asked& cluster, const Chosen& args) {
 
 int run_drop(const Globals& globals, const Chosen& args) {
   const std::string name = "conflicts drop";
-  const bool many = !args.prefix.empty() || args.older_ms > 0;
+  const bool many = !args.prefix.empty() || args.before_ms;
   if (many != args.id.empty() || (args.only_in && !many))
     return report(name,
                   {Errc::invalid,
@@ -272,7 +260,7 @@ int run_drop(const Globals& globals, const Chosen& args) {
                              database_option(entry->key.database())});
   if (!agreed(globals, args, "removes the record of " + value_text(*entry) + " for good"))
     return kFailedStatus;
-  const Response dropped = drop(*cluster->client, entry->key, {entry->id});
+  const Response dropped = drop(cluster->client(), entry->key, {entry->id});
   if (dropped.outcome != Outcome::done)
     return report(name, place_text(*entry), dropped.outcome, dropped.code, dropped.message);
   return done(globals, "dropped");
@@ -284,7 +272,7 @@ struct Choice {
 };
 
 // Returns the value to keep: that of --value, that of the conflict in --keep, or else the winning value.
-Result<Choice> choose(const Globals& globals, Asked& cluster, const Chosen& args,
+Result<Choice> choose(const Globals& globals, const Cluster& cluster, const Chosen& args,
                       const client::Siblings& siblings) {
   if (args.value) {
     auto value = value_of_argument(globals, *args.value);
@@ -354,7 +342,7 @@ int run_resolve(const Globals& globals, const Chosen& args) {
   const std::string name = "conflicts resolve";
   auto cluster = connect(globals, args);
   if (!cluster) return report(name, cluster.error());
-  Client& client = *cluster->client;
+  Client& client = cluster->client();
   const std::string place =
       shell_word(args.key) + (args.field.empty() ? "" : ", field " + shell_word(args.field));
   // The key may be deleted while the user reads the plan, and must not come back as a hash then.
@@ -432,8 +420,8 @@ void register_conflict_actions(CLI::App& conflicts, Globals& globals) {
     command->add_option("ID", args->id, "The conflict's id, or a prefix of the id");
     command->add_option("--prefix", args->prefix, "All records whose key has this prefix");
     add_database_filter(*command, args->only_in);
-    add_span_option(*command, "--older", args->older_ms,
-                    "All records whose value is older than this, such as 7d");
+    add_time_option(*command, "--older", args->before_ms,
+                    "All records whose value is older than this time or age, such as 7d");
     add_yes(*command, *args);
   }
   {

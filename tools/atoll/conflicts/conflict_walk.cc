@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "region/request/request_revision.h"
 #include "tools/atoll/connect/partition_walk.h"
 
 namespace atolldb::tools {
@@ -22,15 +21,6 @@ Result<bool> ConflictWalk::run(client::Client& client, const topology::Topology&
   const Status walked = walk_partitions(client, topology.placement, region, region::Op::conflicts, take);
   if (!walked) return walked.error();
   return whole;
-}
-
-topology::Revision ask_for_names(client::Client& client, const topology::Topology& file) {
-  constexpr uint32_t kNamesWithinMs = 1'000;
-  region::Request request;
-  request.op = region::Op::file;
-  request.deadline_ms = kNamesWithinMs;
-  auto revision = region::decode_revision(client.call(std::move(request)).value);
-  return revision ? *std::move(revision) : topology::Revision(file);
 }
 
 }  // namespace atolldb::tools

@@ -19,8 +19,4 @@ struct ConflictWalk {
                           const Visit& visit);
 };
 
-// Returns the revision that the client's region uses, which also knows the regions of nodes that have left.
-// Returns `file` if no node tells.
-topology::Revision ask_for_names(client::Client& client, const topology::Topology& file);
-
 }  // namespace atolldb::tools

@@ -27,7 +27,7 @@
 #include "tools/atoll/conflicts/conflict_walk.h"
 #include "tools/atoll/connect/cluster.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {
@@ -49,15 +49,16 @@ struct Filter {
   std::string prefix, region;
   std::optional<uint8_t> database;  // If this is empty, all databases match.
   std::vector<std::string> between;
-  uint64_t since_ms = 0;  // Values that were written before this time are left out.
-  size_t limit = 0;       // 0 means that --limit was not given.
+  std::optional<uint64_t> since_ms;  // Values that were written before this time are left out.
+  size_t limit = 0;                  // 0 means that --limit was not given.
 };
 
 bool is_wanted(const Revision& names, const Filter& args, const ConflictEntry& entry) {
   if (args.open != args.lost && args.lost != entry.lost) return false;
   if (args.database.value_or(entry.key.database()) != entry.key.database()) return false;
   if (!entry.key.starts_with(args.prefix)) return false;
-  if (entry.wall_ms > 0 && entry.wall_ms < args.since_ms) return false;  // Most types record no time.
+  // Most types record no time.
+  if (entry.wall_ms > 0 && entry.wall_ms < args.since_ms.value_or(0)) return false;
   if (args.between.empty()) return true;
   const std::set<std::string> regions = regions_of(names, entry);
   return std::all_of(args.between.begin(), args.between.end(),
@@ -193,7 +194,8 @@ std::string check_regions(const Revision& names, const Filter& args) {
   return "";
 }
 
-int list(const Globals& globals, const Filter& args, client::Client& client, const Revision& names) {
+int list(const Globals& globals, const Filter& args, const Cluster& cluster, const Revision& names) {
+  client::Client& client = cluster.client();
   const bool streams = globals.json && !args.count && args.limit == 0;
   const size_t limit = args.limit > 0 ? args.limit : kListedMax;
   Newest newest(limit);
@@ -216,7 +218,8 @@ int list(const Globals& globals, const Filter& args, client::Client& client, con
     if (globals.json)
       for (const ConflictEntry& entry : entries) std::cout << conflict_json(names, entry).dump() << "\n";
     else if (entries.empty())
-      std::cout << (key_file().empty() ? "no conflicts\n" : "no conflicts of keys that this user may read\n");
+      std::cout << (cluster.key().file.empty() ? "no conflicts\n"
+                                               : "no conflicts of keys that this user may read\n");
     else
       print_table(names, entries);
     if (!globals.json && all > entries.size())
@@ -271,15 +274,15 @@ int watch(const Globals& globals, const Filter& args, Cluster cluster) {
 }
 
 int run_conflicts(const Globals& globals, const Filter& args) {
-  const auto topology = load_topology(globals);
-  if (!topology) return report("conflicts", topology.error());
-  auto cluster = Cluster::open(*topology, options_for({.region = args.region}));
+  const auto known = load_cluster(globals);
+  if (!known) return report("conflicts", known.error());
+  auto cluster = Cluster::open(*known, options_for({.region = args.region}));
   if (!cluster) return report("conflicts", cluster.error());
-  const Revision names = ask_for_names(cluster->client(), *topology);
+  const Revision names = cluster->latest_revision();
   if (const std::string wrong = check_regions(names, args); !wrong.empty())
     return report("conflicts", {Errc::invalid, wrong});
   if (args.watch) return watch(globals, args, std::move(*cluster));
-  return list(globals, args, cluster->client(), names);
+  return list(globals, args, *cluster, names);
 }
 
 }  // namespace
@@ -296,17 +299,8 @@ void register_conflicts(CLI::App& app, Globals& globals) {
   command.add_option("--between", args->between, "Only conflicts between writes of these two regions")
       ->expected(2)
       ->type_name("REGION");
-  const auto take_since = [args](const std::string& text) {
-    const std::optional<uint64_t> time = parse_time_or_age(text);
-    if (!time)
-      throw CLI::ValidationError(
-          "--since", "found \"" + text + "\", expected 90s, 30m, 2h or 7d, or a time with its zone");
-    args->since_ms = *time;
-  };
-  command
-      .add_option_function<std::string>("--since", take_since,
-                                        "Only values written since this age or time, or at an unknown time")
-      ->type_name("TIME");
+  add_time_option(command, "--since", args->since_ms,
+                  "Only values written since this age or time, or at an unknown time");
   command
       .add_option(
           "--limit", args->limit,

@@ -59,6 +59,7 @@ class Calls {
     }
     return run_until([this] { return ready_.empty(); });
   }
+  bool is_idle() const { return open_ == 0; }
   Status run_until_at_most(size_t open) {
     return run_until([this, open] { return open_ <= open; });
   }

@@ -6,11 +6,9 @@
 #include <iostream>
 #include <utility>
 
-#include "client/client_key.h"
 #include "tools/atoll/base/shell_state.h"
 #include "tools/atoll/base/whole_file.h"
 #include "tools/atoll/connect/local_node.h"
-#include "tools/atoll/connect/node_calls.h"
 
 namespace atolldb::tools {
 namespace {
@@ -87,24 +85,24 @@ Result<ChosenCluster> choose_default() {
                              current + " or -t " + file + ", or set ATOLL_CONTEXT or ATOLL_TOPOLOGY"};
 }
 
-Result<topology::Topology> load_from_context(const Context& context) {
+Result<KnownCluster> load_from_context(const Context& context, const std::string& given_key) {
+  const ClusterKey key{given_key.empty() ? context.key_file() : given_key, true};
   const auto failure = [&](const Error& error) {
-    const bool has_other_key = key_file() != context.key_file();
+    const bool has_other_key = key.file != context.key_file();
     return Error{error.code, "context " + context.name() + ": " + error.message +
-                                 (has_other_key ? ". The command used " + key_file() +
+                                 (has_other_key ? ". The command used " + key.file +
                                                       " of --key or ATOLL_KEY, and not the context's key"
                                                 : ". `atoll context add " + context.name() +
                                                       " ADDRESS --replace` sets the context up again")};
   };
-  if (key_file().empty()) key_file() = context.key_file();
   const auto copy = load_copy(context.topology_file());
   if (!copy) return failure(copy.error());
-  const auto secret_key = secret_key_in(key_file());
-  if (!secret_key) return failure(secret_key.error());
-  const auto latest = find_latest_revision(*copy, *secret_key, context.first_contact());
+  KnownCluster known(copy->topology, key);
+  const auto latest = known.ask_revision(
+      {.is_quick = true, .known_number = copy->number, .last_resort = context.first_contact()});
   if (latest) {
     context.remember(*latest);
-    return topology::without_empty_places(latest->file);
+    return known.with(topology::without_empty_places(latest->file));
   }
   if (latest.error().code != Errc::unavailable) return failure(latest.error());
   std::cerr
@@ -112,7 +110,7 @@ Result<topology::Topology> load_from_context(const Context& context) {
       << " tells the current topology, so this command uses the last known one. If all nodes have moved, run "
          "`atoll context add "
       << context.name() << " ADDRESS --keep-credential`.\n";
-  return copy->topology;
+  return known;
 }
 
 }  // namespace
@@ -143,37 +141,25 @@ std::optional<std::string> followed_topology_file(const Globals& globals) {
   return chosen->context ? "" : chosen->file;
 }
 
-Result<std::string> secret_key_in(const std::string& path) {
-  if (path.empty()) return std::string();
-  auto key = client::read_client_key(path);
-  if (!key) return key.error();
-  return std::move(key->secret_key);
-}
-
-Result<topology::Topology> load_topology(const Globals& globals) {
+Result<KnownCluster> load_cluster(const Globals& globals) {
   const auto chosen = choose_cluster(globals);
   if (!chosen) return chosen.error();
-  requires_encryption() = chosen->context.has_value();
   // A command that runs for days keeps its cluster, whatever becomes of the current context.
   if (chosen->context) {
     globals.context = chosen->context->name();
-    return load_from_context(*chosen->context);
+    return load_from_context(*chosen->context, globals.key_file);
   }
   globals.topology_file = chosen->file;
-  find_key_beside(chosen->file);
-  if (!chosen->follows_cluster()) {
-    auto file = topology::load(chosen->file);
-    if (file && key_file().empty()) key_file() = find_root_key(*file);
-    return file;
-  }
-  const auto copy = load_system_topology(chosen->file);
+  const auto copy = chosen->follows_cluster() ? load_system_topology(chosen->file) : load_copy(chosen->file);
   if (!copy) return copy.error();
-  if (key_file().empty()) key_file() = find_root_key(copy->topology);
-  const auto secret_key = secret_key_in(key_file());
-  if (!secret_key) return secret_key.error();
-  const auto latest = find_latest_revision(*copy, *secret_key);
+  const std::string key = given_or_dev_key(globals.key_file, chosen->file);
+  KnownCluster known(copy->topology, {key.empty() ? find_root_key(copy->topology) : key});
+  if (!chosen->follows_cluster()) return known;
+  if (const auto secret = known.key().secret(); !secret) return secret.error();
+  const auto latest = known.ask_revision({.is_quick = true, .known_number = copy->number});
   // Before the first change, each node reports its own file, which is no better than this one.
-  return latest && latest->number > 0 ? with_known_addresses(latest->file, copy->topology) : copy->topology;
+  return latest && latest->number > 0 ? known.with(with_known_addresses(latest->file, copy->topology))
+                                      : known;
 }
 
 void remember_topology(const Globals& globals, const topology::Revision& revision) {

@@ -8,6 +8,7 @@
 
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/connect/context.h"
+#include "tools/atoll/connect/known_cluster.h"
 
 namespace atolldb::tools {
 
@@ -15,7 +16,7 @@ struct ChosenCluster {
   std::string file;
   std::optional<Context> context = {};
 
-  // Returns whether load_topology() replaces the file's content with the cluster's current topology.
+  // Returns whether load_cluster() replaces the file's content with the cluster's current topology.
   bool follows_cluster() const;
 };
 
@@ -25,16 +26,13 @@ Result<ChosenCluster> choose_cluster(const Globals& globals);
 bool names_cluster(const Globals& globals);
 // Returns the file of the chosen cluster, or an empty text.
 std::string topology_path(const Globals& globals);
-// Returns nothing if load_topology() returns a file as the operator has seen it. Otherwise, returns the path
+// Returns nothing if load_cluster() returns a file as the operator has seen it. Otherwise, returns the path
 // of the operator's file, which is empty with a context.
 std::optional<std::string> followed_topology_file(const Globals& globals);
 
-// Returns the topology of the chosen cluster. Unless the operator has named a key, this also sets key_file().
-Result<topology::Topology> load_topology(const Globals& globals);
+// Returns a handle on the chosen cluster. Unless the operator has named a key, this also finds the key.
+Result<KnownCluster> load_cluster(const Globals& globals);
 // Tells the chosen context, if there is one, about a change that this command has made.
 void remember_topology(const Globals& globals, const topology::Revision& revision);
-
-// Returns the secret key in this file, or an empty text for an empty path.
-Result<std::string> secret_key_in(const std::string& path);
 
 }  // namespace atolldb::tools

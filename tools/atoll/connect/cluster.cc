@@ -12,10 +12,8 @@
 #include "region/request/request_revision.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/calls.h"
-#include "tools/atoll/connect/chosen_cluster.h"
 #include "tools/atoll/connect/lagging_regions.h"
 #include "tools/atoll/connect/latest_revision.h"
-#include "tools/atoll/connect/node_calls.h"
 #include "topology/places.h"
 #include "topology/wording.h"
 
@@ -46,13 +44,6 @@ bool can_address(const topology::Topology& file, const topology::Topology& now) 
          });
 }
 
-Result<std::unique_ptr<client::Client>> open_client_of(const topology::Topology& file,
-                                                       client::Options options) {
-  // Naming any region saves measuring the distances.
-  if (options.region.empty() && !options.wait_for_nodes) options.region = file.regions.front().name;
-  return client::Client::open(file, options);
-}
-
 }  // namespace
 
 // The latest news of the cluster. The mutex guards all members.
@@ -73,10 +64,10 @@ struct Cluster::Latest {
   region::Response ask(const Cluster& cluster) {
     region::Response answer =
         cluster.client().call({.op = region::Op::file, .deadline_ms = kLatestRevisionMs});
-    auto next =
-        is_from_node(answer) || answer.code == Errc::forbidden
-            ? region::decode_revision(answer.value)
-            : find_latest_revision({reachable, revision ? revision->number : 0}, cluster.secret_key());
+    auto next = is_from_node(answer) || answer.code == Errc::forbidden
+                    ? region::decode_revision(answer.value)
+                    : cluster.with(reachable).ask_revision(
+                          {.is_quick = true, .known_number = revision ? revision->number : 0});
     if (next) learn(std::move(*next));
     return answer;
   }
@@ -88,24 +79,22 @@ struct Cluster::Latest {
   bool has_failed_check = false;
 };
 
-client::Options Cluster::options_for_nodes() { return {.wait_for_nodes = false, .key_file = key_file()}; }
-
-Result<Cluster> Cluster::open(const topology::Topology& topology, client::Options options) {
-  auto client = open_client_of(topology, options);
+Result<Cluster> Cluster::open(const KnownCluster& known, client::Options options) {
+  auto client = known.open_client(options);
   if (!client) return client.error();
-  Cluster cluster;
+  Cluster cluster(known);
   cluster.latest_ = std::make_shared<Latest>();
-  cluster.topology_ = cluster.revision_.file = cluster.latest_->reachable = topology;
+  cluster.latest_->reachable = known.topology();
   cluster.client_ = std::move(*client);
   cluster.options_ = std::move(options);
   return cluster;
 }
 
-Result<Cluster> Cluster::connect(const topology::Topology& topology, client::Options options,
+Result<Cluster> Cluster::connect(const KnownCluster& known, client::Options options,
                                  uint32_t retry_limit_ms) {
   options.attempt_timeout_ms = kPageTimeoutMs;
   options.hedge_reads = false;
-  auto cluster = open(topology, std::move(options));
+  auto cluster = open(known, std::move(options));
   if (!cluster) return cluster;
   const region::Response answer = cluster->client().call(
       {.op = region::Op::file, .deadline_ms = std::min(retry_limit_ms, kConnectMsMax)});
@@ -114,15 +103,18 @@ Result<Cluster> Cluster::connect(const topology::Topology& topology, client::Opt
   auto revision = region::decode_revision(answer.value);
   if (!revision) return revision.error();
   // If the local file had another seed or number of partitions than the cluster, a dump would miss keys.
-  if (revision->file.digest != topology.digest)
+  if (revision->file.digest != known.topology().digest)
     return {Errc::invalid,
             "the nodes belong to a cluster with another name, seed or number of partitions, or other whole "
             "databases, than the topology "
             "file describes; `atoll topology show` prints their file"};
+  // One region's answer cannot show that a region which was given up runs on.
+  if (!revision->given_up_nodes(revision->number).empty())
+    warn_if_refused(known.ask_revision({.is_quick = true}));
   cluster->options_.region = cluster->region().name;
   cluster->retry_limit_ms_ = retry_limit_ms;
   cluster->latest_->learn(*revision);
-  if (!can_address(topology, cluster->latest_->reachable)) return cluster->current();
+  if (!can_address(known.topology(), cluster->latest_->reachable)) return cluster->current();
   cluster->adopt(std::move(*revision));
   return cluster;
 }
@@ -132,30 +124,22 @@ void Cluster::adopt(topology::Revision revision) {
   revision_ = std::move(revision);
 }
 
-std::string Cluster::secret_key() const {
-  const auto key = secret_key_in(options_.key_file);
-  return key ? *key : "";
-}
-
 std::vector<region::Response> Cluster::ask(const std::vector<NodeNumber>& nodes,
                                            const region::Request& request, uint32_t deadline_ms) const {
   std::vector<region::Response> answers = ask_nodes(*client_, nodes, request, deadline_ms);
-  if (options_.key_file.empty() || (requires_encryption() && request.op != region::Op::status))
-    return answers;
+  if (key_.file.empty() || (key_.requires_encryption && request.op != region::Op::status)) return answers;
   std::vector<NodeNumber> silent;
   for (size_t i = 0; i < nodes.size(); ++i)
     if (!is_from_node(answers[i]) && answers[i].code != Errc::forbidden) silent.push_back(nodes[i]);
   // A node that refuses the attempt without a key was only slow at first, and is asked with the key again.
-  client::Options options = options_;
-  for (const std::string& key : {std::string(), options_.key_file}) {
+  for (const std::string& file : {std::string(), key_.file}) {
     if (silent.empty()) break;
-    options.key_file = key;
-    const auto other = open_client_of(topology_, options);
+    const auto other = KnownCluster(topology_, {file}).open_client(options_);
     if (!other) break;
     const std::vector<NodeNumber> asked = std::exchange(silent, {});
     std::vector<region::Response> again = ask_nodes(**other, asked, request, deadline_ms);
     for (size_t i = 0; i < asked.size(); ++i)
-      if (again[i].code == Errc::forbidden && key.empty())
+      if (again[i].code == Errc::forbidden && file.empty())
         silent.push_back(asked[i]);
       else if (is_from_node(again[i]))
         answers[static_cast<size_t>(std::ranges::find(nodes, asked[i]) - nodes.begin())] =
@@ -173,7 +157,7 @@ topology::Revision Cluster::latest_revision() const {
 Result<Cluster> Cluster::current() const {
   const std::lock_guard lock(latest_->mutex);
   latest_->ask(*this);
-  auto next = open(latest_->reachable, options_);
+  auto next = open(with(latest_->reachable), options_);
   if (!next) return next;
   next->retry_limit_ms_ = retry_limit_ms_;
   next->latest_->revision = latest_->revision;

@@ -1,5 +1,5 @@
 #pragma once
-// A command's handle on a running cluster: its topology, the key that it accepts, and a client. The handle's
+// A handle on a cluster that also keeps a client open. The handle's
 // topology never changes, so threads and requests in flight may rely on it. A command that runs for long
 // follows the cluster with latest_revision(), current() and check_alive().
 
@@ -9,33 +9,25 @@
 #include <vector>
 
 #include "client/client.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "topology/revision.h"
 
 namespace atolldb::tools {
 
-class Cluster {
+class Cluster : public KnownCluster {
  public:
-  // These options have the command's key, and suit requests that name their node: none waits for a node that
-  // is down.
-  static client::Options options_for_nodes();
-  // Takes `topology` as it is, and therefore also works while the nodes are down.
-  static Result<Cluster> open(const topology::Topology& topology,
-                              client::Options options = options_for_nodes());
-  // Fails if the region does not answer, or if its nodes belong to another cluster than `topology` describes.
-  // A failing request is retried for `retry_limit_ms`.
-  static Result<Cluster> connect(const topology::Topology& topology, client::Options options,
-                                 uint32_t retry_limit_ms);
+  // Takes the topology as it is. The default options suit requests that name their node.
+  static Result<Cluster> open(const KnownCluster& known, client::Options options = {.wait_for_nodes = false});
+  // Fails if the region does not answer, or if its nodes belong to another cluster than `known` describes.
+  // topology() is then the topology that the nodes use. A failing request is retried for `retry_limit_ms`.
+  static Result<Cluster> connect(const KnownCluster& known, client::Options options, uint32_t retry_limit_ms);
 
-  // Returns the topology that the nodes use, which may be newer than the local file.
-  const topology::Topology& topology() const { return topology_; }
   const topology::Region& region() const { return topology_.region(client_->region()); }
   // The revision may number the regions differently than topology() does.
   const topology::Revision& revision() const { return revision_; }
   std::string name_of(NodeNumber number) const;
   client::Client& client() const { return *client_; }
   uint32_t retry_limit_ms() const { return retry_limit_ms_; }
-  // Returns an empty text if the handle has no key.
-  std::string secret_key() const;
 
   // Works like ask_nodes(), and also reaches the nodes that have no users yet, which accept no key.
   std::vector<region::Response> ask(const std::vector<NodeNumber>& nodes, const region::Request& request,
@@ -67,10 +59,9 @@ class Cluster {
  private:
   struct Latest;
 
-  Cluster() = default;
+  explicit Cluster(const KnownCluster& known) : KnownCluster(known), revision_(topology_) {}
   void adopt(topology::Revision revision);
 
-  topology::Topology topology_;
   topology::Revision revision_;
   std::unique_ptr<client::Client> client_;
   client::Options options_;

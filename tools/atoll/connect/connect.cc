@@ -5,7 +5,6 @@
 
 #include "tools/atoll/base/shell_state.h"
 #include "tools/atoll/base/times.h"
-#include "tools/atoll/connect/node_calls.h"
 #include "topology/names.h"
 
 namespace atolldb::tools {
@@ -89,12 +88,24 @@ void add_write_quorum(CLI::App& command, client::Quorum& quorum) {
       ->check(CLI::Range(1, UINT8_MAX));
 }
 
-void add_span_option(CLI::App& command, const char* name, uint64_t& ms, const char* help) {
+CLI::Option* add_span_option(CLI::App& command, const std::string& name, uint64_t& ms,
+                             const std::string& help) {
   const auto parse = [name, &ms](const std::string& text) {
     ms = span_ms(text);
     if (ms == 0) throw CLI::ValidationError(name, "found \"" + text + "\", expected 90s, 30m, 2h or 7d");
   };
-  command.add_option_function<std::string>(name, parse, help)->type_name("SPAN");
+  return command.add_option_function<std::string>(name, parse, help)->type_name("SPAN");
+}
+
+CLI::Option* add_time_option(CLI::App& command, const std::string& name, std::optional<uint64_t>& ms,
+                             const std::string& help) {
+  const auto parse = [name, &ms](const std::string& text) {
+    ms = parse_time_or_age(text);
+    if (!ms)
+      throw CLI::ValidationError(
+          name, "found \"" + text + "\", expected 90s, 30m, 2h or 7d, or a time with its zone");
+  };
+  return command.add_option_function<std::string>(name, parse, help)->type_name("TIME");
 }
 
 void add_database_filter(CLI::App& command, std::optional<uint8_t>& database) {
@@ -121,7 +132,6 @@ void fill_from_shell(const CLI::App& command, const ShellState& shell, Whom& who
 
 client::Options options_for(const Whom& whom) {
   client::Options options;
-  options.key_file = key_file();
   options.region = whom.region;
   options.node = whom.node;
   options.any_region = whom.any_region;

@@ -38,7 +38,11 @@ void add_database_filter(CLI::App& command, std::optional<uint8_t>& database);
 // --local and --read-quorum, and writes get --write-quorum and --sloppy.
 void add_whom_options(CLI::App& command, Whom& whom, bool reads);
 // Adds an option that takes a duration such as 90s or 7d.
-void add_span_option(CLI::App& command, const char* name, uint64_t& ms, const char* help);
+CLI::Option* add_span_option(CLI::App& command, const std::string& name, uint64_t& ms,
+                             const std::string& help);
+// Adds an option that takes a time, or a duration that means that long ago.
+CLI::Option* add_time_option(CLI::App& command, const std::string& name, std::optional<uint64_t>& ms,
+                             const std::string& help);
 // Lets the command's --context also take a causal context, which is passed to `take`.
 void accept_causal_context(CLI::App& command, Globals& globals, const std::string& help,
                            const std::function<void(const std::string&)>& take);

@@ -7,14 +7,14 @@
 
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
 
 struct ContextArguments {
-  std::string name, address, credential_file, topology_file;
+  std::string name, address, credential_file, topology_file, key_file;
   bool no_credential = false, keep_credential = false, replace = false;
 };
 
@@ -27,7 +27,7 @@ struct ReachedCluster {
 Result<Credential> obtain_credential(const Context& context, const ContextArguments& arguments) {
   if (arguments.no_credential) return Credential();
   if (arguments.keep_credential) {
-    const auto secret_key = secret_key_in(context.key_file());
+    const auto secret_key = ClusterKey{context.key_file()}.secret();
     if (!secret_key) return secret_key.error();
     const std::string cluster_key = context.first_contact().value_or(Contact()).public_key;
     if (!secret_key->empty() && cluster_key.empty())
@@ -61,15 +61,15 @@ Result<ReachedCluster> reach_by_address(const Context& context, const ContextArg
 }
 
 // The node keys in the file authenticate the cluster.
-Result<ReachedCluster> reach_by_file(const std::string& path) {
+Result<ReachedCluster> reach_by_file(const std::string& path, const std::string& key_file) {
   const auto file = topology::load(path);
   if (!file) return file.error();
-  find_key_beside(path);
-  const auto secret_key = secret_key_in(key_file());
+  const KnownCluster known(*file, {given_or_dev_key(key_file, path)});
+  const auto secret_key = known.key().secret();
   if (!secret_key) return secret_key.error();
-  const auto revision = find_latest_revision({*file}, *secret_key);
+  const auto revision = known.ask_revision({.is_quick = true});
   if (!revision) return revision.error();
-  const auto credential = credential_for(without_empty_places(revision->file), *secret_key);
+  const auto credential = credential_for(known.with(without_empty_places(revision->file)), *secret_key);
   return ReachedCluster{{revision->file.nodes.front().client, credential ? credential->cluster_key : ""},
                         *secret_key,
                         *revision};
@@ -81,7 +81,7 @@ Status add_context(const ContextArguments& arguments) {
   if (!context) return context.error();
   if (context->exists() && !arguments.replace && !arguments.keep_credential)
     return {Errc::refused, "context " + name + " exists already: choose another name, or pass --replace"};
-  const auto reached = arguments.address.empty() ? reach_by_file(arguments.topology_file)
+  const auto reached = arguments.address.empty() ? reach_by_file(arguments.topology_file, arguments.key_file)
                                                  : reach_by_address(*context, arguments);
   if (!reached) return reached.error();
   const bool is_first = Context::names().empty();
@@ -179,7 +179,7 @@ void add_context_options(CLI::App& command, ContextArguments& arguments) {
                       "Use this topology file and --key instead of an address and a credential")
           ->type_name("FILE")
           ->excludes(address);
-  add_key_option(command);
+  add_key_option(command, arguments.key_file);
   command.get_option("--key")->needs(file);
 }
 
@@ -190,6 +190,7 @@ void register_context(CLI::App& app, Globals& globals) {
       *app.add_subcommand("context", "Keep the address and the credential of a cluster under a name");
   parent.require_subcommand(1);
   const auto arguments = std::make_shared<ContextArguments>();
+  arguments->key_file = globals.key_file;
   const auto add = [&](const std::string& name, const char* help, const std::function<Status()>& run) {
     return parent.add_subcommand(name, help)->callback([&globals, name, run] {
       if (const Status done = run(); !done)

@@ -14,7 +14,7 @@
 #include "region/request/request_revision.h"
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/connect/cluster.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "topology/names.h"
 
 namespace atolldb::tools {
@@ -159,13 +159,13 @@ Result<topology::Revision> fetch_revision(const topology::Address& address, cons
   return region::decode_revision(response->value);
 }
 
-Result<Credential> credential_for(const topology::Topology& topology, const std::string& secret_key) {
-  const auto cluster = Cluster::open(topology);
+Result<Credential> credential_for(const KnownCluster& known, const std::string& secret_key) {
+  const auto cluster = Cluster::open(known);
   if (!cluster) return cluster.error();
   std::set<std::string> keys;
   Error failure;
   for (const region::Response& response :
-       ask_nodes(cluster->client(), numbers_in(topology), {.op = region::Op::cluster_key},
+       ask_nodes(cluster->client(), numbers_in(known.topology()), {.op = region::Op::cluster_key},
                  static_cast<uint32_t>(kClusterKeyWithin.as_millis()))) {
     if (response.outcome == region::Outcome::done)
       keys.insert(response.value);
@@ -179,7 +179,7 @@ Result<Credential> credential_for(const topology::Topology& topology, const std:
         Errc::refused,
         "all nodes need the same token.key, from which they derive the cluster's key. `atoll status` names "
         "the nodes that differ (docs/operations/nodes.md#replacing-the-session-token-secret)"};
-  return Credential{topology.cluster, *keys.begin(), secret_key};
+  return Credential{known.topology().cluster, *keys.begin(), secret_key};
 }
 
 }  // namespace atolldb::tools

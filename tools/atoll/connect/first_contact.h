@@ -16,6 +16,8 @@
 
 namespace atolldb::tools {
 
+class KnownCluster;
+
 inline constexpr uint16_t kDefaultClientPort = 10000;
 
 // Parses HOST, HOST:PORT or [IPV6]:PORT. The port is the node's client port.
@@ -41,6 +43,6 @@ Result<region::Response> call_address(const topology::Address& address, const Cr
 Result<topology::Revision> fetch_revision(const topology::Address& address, const Credential& credential);
 
 // Asks the nodes for the cluster's key, and combines that key with `secret_key`.
-Result<Credential> credential_for(const topology::Topology& topology, const std::string& secret_key);
+Result<Credential> credential_for(const KnownCluster& known, const std::string& secret_key);
 
 }  // namespace atolldb::tools

@@ -31,34 +31,32 @@ std::string find_difference(const topology::Topology& known, const topology::Rev
 
 }  // namespace
 
-std::optional<topology::Topology> find_topology_in_use(const std::string& path,
-                                                       const topology::Topology& known) {
-  const auto now = ask_revision(known);
-  if (!now && now.error().code == Errc::refused)
-    std::cerr << "atoll: warning: " << now.error().message << "\n";
-  const std::string difference = now ? find_difference(known, *now) : "";
+std::optional<KnownCluster> find_topology_in_use(const std::string& path, const KnownCluster& known) {
+  const auto now = known.ask_revision();
+  warn_if_refused(now);
+  const std::string difference = now ? find_difference(known.topology(), *now) : "";
   if (!now || difference.empty()) return std::nullopt;
   std::cerr << "atoll: " << path << " is outdated: it " << difference
             << ". This command uses the topology of the nodes, which `atoll topology show` prints.\n";
-  return with_known_addresses(now->file, known);
+  return known.with(with_known_addresses(now->file, known.topology()));
 }
 
-Result<topology::Topology> load_topology_in_use(const Globals& globals) {
-  auto known = load_topology(globals);
+Result<KnownCluster> load_cluster_in_use(const Globals& globals) {
+  auto known = load_cluster(globals);
   if (const auto chosen = choose_cluster(globals); !known || (chosen && chosen->follows_cluster()))
     return known;
   return find_topology_in_use(topology_path(globals), *known).value_or(*known);
 }
 
 Result<Cluster> open_cluster_in_use(const Globals& globals) {
-  const auto topology = load_topology_in_use(globals);
-  return topology ? Cluster::open(*topology) : topology.error();
+  const auto known = load_cluster_in_use(globals);
+  return known ? Cluster::open(*known) : known.error();
 }
 
-Result<topology::Topology> load_topology_for(const Globals& globals, const Whom& whom) {
-  auto known = load_topology(globals);
-  if (!known || ((whom.region.empty() || has_location(*known, whom.region)) &&
-                 (whom.node.empty() || known->find(whom.node) != nullptr)))
+Result<KnownCluster> load_cluster_for(const Globals& globals, const Whom& whom) {
+  auto known = load_cluster(globals);
+  if (!known || ((whom.region.empty() || has_location(known->topology(), whom.region)) &&
+                 (whom.node.empty() || known->topology().find(whom.node) != nullptr)))
     return known;
   return find_topology_in_use(topology_path(globals), *known).value_or(*known);
 }

@@ -15,15 +15,14 @@ namespace atolldb::tools {
 // Asks the nodes of `known`, the file at `path`. If they have other nodes or replicas than `known`, this
 // warns on standard error and returns their topology. The nodes of `known` keep their addresses, which may
 // differ behind NAT.
-std::optional<topology::Topology> find_topology_in_use(const std::string& path,
-                                                       const topology::Topology& known);
+std::optional<KnownCluster> find_topology_in_use(const std::string& path, const KnownCluster& known);
 
-// load_topology(), corrected by find_topology_in_use().
-Result<topology::Topology> load_topology_in_use(const Globals& globals);
+// load_cluster(), corrected by find_topology_in_use().
+Result<KnownCluster> load_cluster_in_use(const Globals& globals);
 // Opens a handle on that topology, for requests that name their node.
 Result<Cluster> open_cluster_in_use(const Globals& globals);
-// Like load_topology_in_use(), but asks the nodes only if the file lacks the region or the node of `whom`. In
+// Like load_cluster_in_use(), but asks the nodes only if the file lacks the region or the node of `whom`. In
 // all other cases, the client library learns the current topology by itself.
-Result<topology::Topology> load_topology_for(const Globals& globals, const Whom& whom);
+Result<KnownCluster> load_cluster_for(const Globals& globals, const Whom& whom);
 
 }  // namespace atolldb::tools

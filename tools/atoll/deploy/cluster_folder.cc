@@ -125,8 +125,6 @@ Result<topology::Topology> plan_cluster(const std::string& name, const ClusterSh
   if (!topology::is_name(name))
     return {Errc::invalid,
             "found the cluster name \"" + name + "\", expected letters, digits, '-', '_' and '.'"};
-  const auto seed = random_hex(sizeof(SipKey));
-  if (!seed) return seed.error();
   const auto placement =
       shape.placement.applied_to(shape.stretched ? kPlacementOfStretchedClusters : kPlacementOfNewClusters);
   if (!placement) return placement.error();
@@ -135,8 +133,6 @@ Result<topology::Topology> plan_cluster(const std::string& name, const ClusterSh
   if (shape.stretched) cluster.regions.push_back({"sites", {}, 0, 0, 0, {}, true});
   cluster.placement = *placement;
   cluster.first_format = topology::first_format_of_new(*placement);
-  cluster.placement.seed = {std::stoull(seed->substr(0, 16), nullptr, 16),
-                            std::stoull(seed->substr(16), nullptr, 16)};
   return reshape(std::move(cluster), shape, naming, NodeNumber{0});
 }
 
@@ -159,14 +155,11 @@ Result<std::optional<topology::Topology>> ClusterFolder::load() const {
 }
 
 Status ClusterFolder::create(topology::Topology& planned) const {
-  const auto secret = random_hex(kTokenSecretBytes);
-  if (!secret) return secret.error();
-  // Of two commands that fill one folder at the same time, the second one fails here.
-  if (Status written = write_secret(token(), *secret + "\n"); !written) return written;
-  if (Status written = add_new_settings(settings(), planned.nodes, NodesRun::elsewhere); !written)
-    return written;
-  if (Status made = make_keys(planned, NodeNumber{0}); !made) return made;
-  return replace_file(topology(), topology::format_to_edit(planned), 0644);
+  return write_new_cluster(planned, {topology(), token(), settings(), NodesRun::elsewhere},
+                           [&]() -> Result<std::string> {
+                             if (Status made = make_keys(planned, NodeNumber{0}); !made) return made.error();
+                             return topology::format_to_edit(planned);
+                           });
 }
 
 Status ClusterFolder::make_keys(topology::Topology& planned, NodeNumber highest) const {

@@ -48,7 +48,7 @@ struct NodeNaming {
 // cluster without regions gets the regions eu, us and ap, with three nodes each, unless `shape` differs.
 Result<topology::Topology> reshape(topology::Topology cluster, const ClusterShape& shape,
                                    const NodeNaming& naming, NodeNumber highest);
-// A cluster with a random seed, as reshape() returns it.
+// Returns a new cluster as reshape() does. The cluster has no seed yet.
 Result<topology::Topology> plan_cluster(const std::string& name, const ClusterShape& shape,
                                         const NodeNaming& naming);
 
@@ -64,7 +64,7 @@ class ClusterFolder {
 
   // Returns nothing if the folder is empty or missing. Errc::refused: it has files, but no topology file.
   Result<std::optional<topology::Topology>> load() const;
-  // Fills an empty folder, and puts the public keys into `planned`.
+  // Fills an empty folder, and puts the seed and the public keys into `planned`.
   Status create(topology::Topology& planned) const;
   // Makes a key for each node whose number is above `highest`. An earlier key of that name is set aside.
   Status make_keys(topology::Topology& planned, NodeNumber highest) const;

@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "storage/files/replace_file.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/deploy/kubernetes_files.h"
 #include "tools/atoll/deploy/kubernetes_steps.h"
@@ -192,7 +193,7 @@ Status finish_change(const ClusterFolder& folder, KubernetesCluster& cluster) {
   std::filesystem::rename(folder.file(kNextTopology), folder.topology(), error);
   if (error) return {Errc::io, "cannot replace " + folder.topology() + ": " + error.message()};
   cluster.current = *std::exchange(cluster.next, std::nullopt);
-  return ok();
+  return storage::sync_name(folder.topology());
 }
 
 Result<std::string> publish(const ClusterFolder& folder, const KubernetesCluster& cluster,

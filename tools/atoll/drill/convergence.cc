@@ -7,7 +7,6 @@
 #include <thread>
 
 #include "tools/atoll/base/clock.h"
-#include "tools/atoll/connect/node_calls.h"
 
 namespace atolldb::tools {
 namespace {
@@ -17,11 +16,10 @@ using nlohmann::json;
 constexpr Duration kConvergenceLimit = Duration::seconds(10);
 constexpr auto kConvergencePause = std::chrono::milliseconds(100);
 
-Result<std::vector<Digests>> ask_digests(const topology::Topology& topology) {
+Result<std::vector<Digests>> ask_digests(const KnownCluster& known) {
   std::vector<Digests> all;
-  for (const NodeAnswer& answer :
-       ask_nodes(topology, numbers_in(topology), {.op = region::Op::digest}, kConvergenceLimit)) {
-    const std::string& name = topology.find(answer.node)->name;
+  for (const NodeAnswer& answer : known.ask_all({.op = region::Op::digest}, kConvergenceLimit)) {
+    const std::string& name = known.topology().find(answer.node)->name;
     if (!answer.done()) {
       return {Errc::unavailable, name + " does not say its digests" +
                                      (answer.response ? ": " + answer.response->message : std::string())};
@@ -61,12 +59,11 @@ size_t count_unequal(const std::vector<Digests>& nodes) {
   return unequal;
 }
 
-Status wait_until_equal(const topology::Topology& topology, Duration limit, Progress& progress,
-                        DrillReport& report) {
+Status wait_until_equal(const KnownCluster& known, Duration limit, Progress& progress, DrillReport& report) {
   const Instant began = monotonic_now();
-  const uint64_t partitions = topology.placement.partitions;
+  const uint64_t partitions = known.topology().placement.partitions;
   for (;;) {
-    const auto digests = ask_digests(topology);
+    const auto digests = ask_digests(known);
     const Duration waited = monotonic_now() - began;
     report.converge_seconds = waited.as_seconds();
     if (digests) {

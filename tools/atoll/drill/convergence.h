@@ -9,8 +9,8 @@
 
 #include "crdt/base/result.h"
 #include "tools/atoll/base/progress.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/drill/drill_report.h"
-#include "topology/topology.h"
 
 namespace atolldb::tools {
 
@@ -26,7 +26,6 @@ size_t count_unequal(const std::vector<Digests>& nodes);
 
 // Asks until all are equal or `limit` is over; fills in report.converged and report.converge_seconds.
 // Errc::unavailable: a node that does not answer at all.
-Status wait_until_equal(const topology::Topology& topology, Duration limit, Progress& progress,
-                        DrillReport& report);
+Status wait_until_equal(const KnownCluster& known, Duration limit, Progress& progress, DrillReport& report);
 
 }  // namespace atolldb::tools

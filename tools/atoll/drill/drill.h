@@ -6,10 +6,10 @@
 
 #include "crdt/base/result.h"
 #include "tools/atoll/base/progress.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/drill/drill_report.h"
 #include "tools/atoll/drill/package_index.h"
 #include "tools/atoll/setup/dev_cluster.h"
-#include "topology/topology.h"
 
 namespace atolldb::tools {
 
@@ -23,9 +23,9 @@ struct DrillOptions {
   bool verify_only = false;  // Skips the load, and only checks the data of an earlier run.
 };
 
-// Unless `cluster` is null, it is the dev cluster of `topology`, and its last region is killed. An error
+// Unless `cluster` is null, it is the dev cluster of `known`, and its last region is killed. An error
 // means that the drill could not finish. Faults that the drill has found are in the report.
-Result<DrillReport> run_drill(const topology::Topology& topology, DevCluster* cluster,
-                              const PackageIndex& index, const DrillOptions& options, Progress& progress);
+Result<DrillReport> run_drill(const KnownCluster& known, DevCluster* cluster, const PackageIndex& index,
+                              const DrillOptions& options, Progress& progress);
 
 }  // namespace atolldb::tools

@@ -46,7 +46,7 @@ std::string directory_of(const DrillCommand& command) {
   return std::filesystem::absolute(command.topology_file).parent_path().string();
 }
 
-Result<DrillReport> run(DrillCommand& command, Progress& progress) {
+Result<DrillReport> run(DrillCommand& command, const std::string& key_file, Progress& progress) {
   command.drill.outage = Duration::seconds(command.outage_s);
   command.drill.retry_limit = Duration::seconds(command.retry_s);
   command.drill.converge_limit = Duration::seconds(command.converge_s);
@@ -58,10 +58,11 @@ Result<DrillReport> run(DrillCommand& command, Progress& progress) {
     const auto topology = topology::load(command.topology_file);
     if (!topology) return topology.error();
     if (topology->is_stretched()) return {Errc::refused, kNeedsRegions};
-    return run_drill(find_topology_in_use(command.topology_file, *topology).value_or(*topology), nullptr,
-                     *index, command.drill, progress);
+    const KnownCluster known(*topology, {key_file});
+    return run_drill(find_topology_in_use(command.topology_file, known).value_or(known), nullptr, *index,
+                     command.drill, progress);
   }
-  auto cluster = DevCluster::open(directory_of(command));
+  auto cluster = DevCluster::open(directory_of(command), key_file);
   if (!cluster) {
     if (!kills || command.topology_file.empty()) return cluster.error();
     return {cluster.error().code, cluster.error().message +
@@ -69,7 +70,7 @@ Result<DrillReport> run(DrillCommand& command, Progress& progress) {
                                       "other cluster takes --no-kill"};
   }
   if (cluster->topology().is_stretched()) return {Errc::refused, kNeedsRegions};
-  return run_drill(cluster->topology(), kills ? &*cluster : nullptr, *index, command.drill, progress);
+  return run_drill(*cluster, kills ? &*cluster : nullptr, *index, command.drill, progress);
 }
 
 // Runs a drill with a progress bar, prints the drill's report, and returns the exit status.
@@ -108,7 +109,7 @@ void register_members(CLI::App& drill, std::string& dir, Globals& globals) {
   members.add_flag("--json", globals.json, "Print JSON instead of a table; progress goes to standard error");
   members.callback([&dir, options, &globals] {
     globals.exit_status = execute("drill members", globals, [&](Progress& progress) {
-      auto cluster = DevCluster::open(dir);
+      auto cluster = DevCluster::open(dir, globals.key_file);
       if (cluster && cluster->topology().is_stretched()) cluster = Error{Errc::refused, kNeedsRegions};
       return cluster ? run_members_drill(*cluster, *options, progress) : cluster.error();
     });
@@ -123,7 +124,7 @@ void register_drill(CLI::App& app, Globals& globals) {
       "drill",
       "Test a region failure: write a Debian package index, kill a region midway, and verify every node");
   drill.add_option("--dir", command->dir, "The dev cluster's directory")->capture_default_str();
-  add_key_option(drill);
+  add_key_option(drill, globals.key_file);
   drill.add_option("-t,--topology", command->topology_file, "The cluster's topology file, instead of --dir");
   drill.add_option(
       "--input", command->input,
@@ -154,7 +155,8 @@ void register_drill(CLI::App& app, Globals& globals) {
   register_members(drill, command->dir, globals);
   drill.callback([command, &drill, &globals] {
     if (drill.get_subcommands().empty())
-      globals.exit_status = execute("drill", globals, [&](Progress& bar) { return run(*command, bar); });
+      globals.exit_status =
+          execute("drill", globals, [&](Progress& bar) { return run(*command, globals.key_file, bar); });
   });
 }
 

@@ -2,10 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
-#include <chrono>
-#include <condition_variable>
 #include <memory>
-#include <mutex>
 #include <vector>
 
 #include "tools/atoll/base/clock.h"
@@ -15,22 +12,21 @@
 namespace atolldb::tools {
 namespace {
 
-constexpr Duration kProgressPause = Duration::millis(50);
+constexpr Duration kProgressPause = Duration::millis(5);  // The phases are timed with this precision.
 constexpr uint32_t kDeadlineMs = 30'000;  // the request timeout in regions that are not killed
 
-// Runs the loaders and the outage, and times the phases. The calling thread supervises the loaders, whose
-// threads wake it only when they have finished.
+// Runs the loaders and the outage, and times the phases. The calling thread supervises the loaders.
 class LoadRun {
  public:
-  LoadRun(const topology::Topology& topology, DevCluster* cluster, const PackageIndex& index,
+  LoadRun(const KnownCluster& known, DevCluster* cluster, const PackageIndex& index,
           const DrillOptions& options, Progress& progress, DrillReport& report)
-      : topology_(topology),
+      : known_(known),
         cluster_(cluster),
         index_(index),
         options_(options),
         progress_(progress),
         report_(report),
-        plan_(plan_writes(index, topology.regions.size(), options.seed)) {}
+        plan_(plan_writes(index, known.topology().regions.size(), options.seed)) {}
 
   Status run() {
     if (Status opened = open_loaders(); !opened) return opened;
@@ -43,7 +39,7 @@ class LoadRun {
       watch_until([&] { return others_done() || monotonic_now() >= back_at; });
       if (Status started = restart_region(); !started) return started;
     }
-    watch_until([this] { return all_done(); });
+    watch_until([this] { return answered() == all_writes_; });
     end_phase(cluster_ ? "region back" : "load");
     collect();
     return ok();
@@ -53,7 +49,7 @@ class LoadRun {
   Status open_loaders() {
     for (size_t i = 0; i < plan_.size(); ++i) {
       LoaderConfig config;
-      config.region = topology_.regions[i].name;
+      config.region = known_.topology().regions[i].name;
       config.in_flight = options_.in_flight;
       config.deadline_ms = kDeadlineMs;
       if (cluster_ && i + 1 == plan_.size()) {
@@ -62,7 +58,7 @@ class LoadRun {
         // The gate ensures that even a fast loader still has writes to send when its region is killed.
         config.gate = plan_[i].size() * 3 / 4;
       }
-      auto loader = Loader::open(config, topology_, index_, plan_[i], phase_, [this] { on_finished(); });
+      auto loader = Loader::open(config, known_, index_, plan_[i], phase_);
       if (!loader) return loader.error();
       loaders_.push_back(*std::move(loader));
       all_writes_ += plan_[i].size();
@@ -70,20 +66,9 @@ class LoadRun {
     return ok();
   }
 
-  void on_finished() {
-    const std::lock_guard hold(mutex_);
-    ++finished_;
-    changed_.notify_one();
-  }
-
   template <typename Condition>
   void watch_until(Condition condition) {
-    while (!condition()) {
-      show_progress();
-      std::unique_lock hold(mutex_);
-      const size_t seen = finished_;
-      changed_.wait_for(hold, std::chrono::nanoseconds(kProgressPause.ns), [&] { return finished_ != seen; });
-    }
+    for (; !condition(); sleep_for(kProgressPause)) show_progress();
   }
 
   uint64_t answered() const {
@@ -102,11 +87,6 @@ class LoadRun {
                        [](const auto& loader) { return loader->answered() == loader->total(); });
   }
 
-  bool all_done() {
-    const std::lock_guard hold(mutex_);
-    return finished_ == loaders_.size();
-  }
-
   void show_progress() {
     static constexpr const char* kWhat[] = {"loading", "region down", "region back"};
     const uint64_t done = answered();
@@ -122,7 +102,7 @@ class LoadRun {
   }
 
   Status kill_region() {
-    const std::string& region = topology_.regions.back().name;
+    const std::string& region = known_.topology().regions.back().name;
     const auto nodes = cluster_->select(region);
     if (!nodes) return nodes.error();
     const auto killed = cluster_->kill(*nodes);
@@ -137,7 +117,7 @@ class LoadRun {
   }
 
   Status restart_region() {
-    const std::string& region = topology_.regions.back().name;
+    const std::string& region = known_.topology().regions.back().name;
     const auto nodes = cluster_->select(region);
     if (!nodes) return nodes.error();
     progress_.line("starting " + region + " again");
@@ -173,7 +153,7 @@ class LoadRun {
     }
   }
 
-  const topology::Topology& topology_;
+  const KnownCluster& known_;
   DevCluster* cluster_;
   const PackageIndex& index_;
   const DrillOptions& options_;
@@ -186,18 +166,14 @@ class LoadRun {
   uint64_t phase_from_ = 0;  // writes answered when the phase began
   uint64_t all_writes_ = 0;
 
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  size_t finished_ = 0;
-
   std::vector<std::unique_ptr<Loader>> loaders_;  // This comes last, so that its threads stop first.
 };
 
 }  // namespace
 
-Status run_load(const topology::Topology& topology, DevCluster* cluster, const PackageIndex& index,
+Status run_load(const KnownCluster& known, DevCluster* cluster, const PackageIndex& index,
                 const DrillOptions& options, Progress& progress, DrillReport& report) {
-  LoadRun load(topology, cluster, index, options, progress, report);
+  LoadRun load(known, cluster, index, options, progress, report);
   return load.run();
 }
 

@@ -5,7 +5,6 @@
 
 #include "crdt/base/ensure.h"
 #include "tools/atoll/base/clock.h"
-#include "tools/atoll/connect/node_calls.h"
 
 namespace atolldb::tools {
 namespace {
@@ -15,32 +14,29 @@ constexpr uint32_t kAttemptTimeoutMs = 5'000;
 
 }  // namespace
 
-Result<std::unique_ptr<Loader>> Loader::open(const LoaderConfig& config, const topology::Topology& topology,
+Result<std::unique_ptr<Loader>> Loader::open(const LoaderConfig& config, const KnownCluster& known,
                                              const PackageIndex& index,
                                              const std::vector<PlannedWrite>& writes,
-                                             const std::atomic<LoadPhase>& phase,
-                                             std::function<void()> on_finished) {
-  std::unique_ptr<Loader> loader(new Loader(config, index, writes, phase, std::move(on_finished)));
+                                             const std::atomic<LoadPhase>& phase) {
+  std::unique_ptr<Loader> loader(new Loader(config, index, writes, phase));
   client::Options options;
-  options.key_file = key_file();
   options.region = config.region;
   // Repeating a SET or SADD of this plan is harmless: whoever writes the key writes the same.
   options.retry_unknown_writes = config.may_go_down;
   options.attempt_timeout_ms = config.may_go_down ? kAttemptTimeoutMs : config.deadline_ms;
   options.in_flight_max = config.in_flight + 1;  // and the poke
-  auto client = client::Client::open(topology, options);
+  auto client = known.open_client(options);
   if (!client) return client.error();
   loader->client_ = *std::move(client);
   return loader;
 }
 
 Loader::Loader(const LoaderConfig& config, const PackageIndex& index, const std::vector<PlannedWrite>& writes,
-               const std::atomic<LoadPhase>& phase, std::function<void()> on_finished)
+               const std::atomic<LoadPhase>& phase)
     : config_(config),
       index_(index),
       writes_(writes),
       phase_(phase),
-      on_finished_(std::move(on_finished)),
       slots_(config.in_flight),
       gate_open_(config.gate >= writes.size()) {
   for (uint32_t slot = config.in_flight; slot > 0; --slot) free_.push_back(slot - 1);
@@ -98,8 +94,7 @@ void Loader::take(uint32_t slot, const region::Response& response) {
     }
   }
   free_.push_back(slot);
-  const uint64_t answered = answered_.fetch_add(1, std::memory_order_relaxed) + 1;
-  if (answered == writes_.size()) return on_finished_();
+  answered_.fetch_add(1, std::memory_order_release);
   fill();
 }
 

@@ -7,7 +7,6 @@
 
 #include <array>
 #include <atomic>
-#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -15,10 +14,10 @@
 #include "client/client.h"
 #include "crdt/base/result.h"
 #include "crdt/base/time.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/drill/drill_plan.h"
 #include "tools/atoll/drill/drill_report.h"
 #include "tools/atoll/drill/package_index.h"
-#include "topology/topology.h"
 
 namespace atolldb::tools {
 
@@ -37,13 +36,11 @@ struct LoaderConfig {
 
 class Loader {
  public:
-  // `topology`, `index`, `writes` and `phase` outlive the loader. `on_finished` is called once, on the
-  // client's thread, when the last write is answered.
-  static Result<std::unique_ptr<Loader>> open(const LoaderConfig& config, const topology::Topology& topology,
+  // `index`, `writes` and `phase` must outlive the loader.
+  static Result<std::unique_ptr<Loader>> open(const LoaderConfig& config, const KnownCluster& known,
                                               const PackageIndex& index,
                                               const std::vector<PlannedWrite>& writes,
-                                              const std::atomic<LoadPhase>& phase,
-                                              std::function<void()> on_finished);
+                                              const std::atomic<LoadPhase>& phase);
 
   // Gives up what is under way.
   ~Loader();
@@ -52,11 +49,11 @@ class Loader {
   void open_gate();
 
   uint64_t total() const { return writes_.size(); }
-  uint64_t answered() const { return answered_.load(std::memory_order_relaxed); }
+  uint64_t answered() const { return answered_.load(std::memory_order_acquire); }
   uint64_t errors() const { return errors_.load(std::memory_order_relaxed); }
   uint64_t retries() const { return client_->retries(); }
 
-  // After `on_finished` only.
+  // These may be read once all writes are answered.
   const RegionFigures& figures(LoadPhase phase) const { return figures_[static_cast<size_t>(phase)]; }
   const std::string& first_error() const { return first_error_; }
 
@@ -67,7 +64,7 @@ class Loader {
   };
 
   Loader(const LoaderConfig& config, const PackageIndex& index, const std::vector<PlannedWrite>& writes,
-         const std::atomic<LoadPhase>& phase, std::function<void()> on_finished);
+         const std::atomic<LoadPhase>& phase);
   void poke();
   void fill();
   void send(uint32_t slot);
@@ -78,7 +75,6 @@ class Loader {
   const PackageIndex& index_;
   const std::vector<PlannedWrite>& writes_;
   const std::atomic<LoadPhase>& phase_;
-  const std::function<void()> on_finished_;
 
   // Of the client's thread.
   std::vector<Slot> slots_;

@@ -7,7 +7,7 @@
 #include <thread>
 
 #include "tools/atoll/base/clock.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/drill/convergence.h"
 #include "tools/atoll/topology/topology_apply.h"
 #include "tools/atoll/topology/topology_moves.h"
@@ -30,7 +30,7 @@ class MembersDrill {
       : cluster_(cluster), options_(options), progress_(progress) {}
 
   Result<MembersReport> run() {
-    auto load = MembersLoad::open(cluster_.topology(), home().name);
+    auto load = MembersLoad::open(cluster_, home().name);
     if (!load) return load.error();
     load_ = std::move(*load);
     if (Status filled = load_->fill(uint64_t{options_.megabytes} << 20, progress_); !filled)
@@ -48,7 +48,7 @@ class MembersDrill {
     load_->end();
     report_.retries = load_->retries();
     DrillReport waited;
-    if (Status equal = wait_until_equal(cluster_.topology(), kEqualWithin, progress_, waited); !equal)
+    if (Status equal = wait_until_equal(cluster_, kEqualWithin, progress_, waited); !equal)
       return equal.error();
     report_.equal = waited.converged;
     const auto found = load_->compare(progress_);
@@ -119,13 +119,13 @@ class MembersDrill {
     how.megabytes_per_second = options_.rate;
     how.no_wait = options_.kill;
     if (Status started = cluster_.start_next(next); !started) return started;
-    if (const auto applied = apply_topology(before, how, progress_); !applied) return applied.error();
+    if (const auto applied = apply_topology(cluster_, how, progress_); !applied) return applied.error();
     if (options_.kill) {
       std::this_thread::sleep_for(kBeforeTheKill);
       if (Status back = kill_one(next); !back) return back;
       how.no_wait = false;
       how.megabytes_per_second = 0;
-      if (const auto applied = apply_topology(before, how, progress_); !applied) return applied.error();
+      if (const auto applied = apply_topology(cluster_, how, progress_); !applied) return applied.error();
     }
     note_moved(before, next);
     return cluster_.adopt_next();
@@ -149,7 +149,7 @@ class MembersDrill {
   void note_moved(const Topology& before, const Topology& next) {
     uint64_t bytes = 0;
     for (const NodeAnswer& answer :
-         ask_nodes(next, numbers_in(next), {.op = region::Op::status}, Duration::seconds(5)))
+         cluster_.with(next).ask_all({.op = region::Op::status}, Duration::seconds(5)))
       if (answer.done()) bytes += json::parse(answer.response->value).value("bytes_moved", uint64_t{0});
     uint64_t partitions = 0;
     for (const auto& [node, moves] : moves_between(before, next)) partitions += moves.comes();

@@ -5,7 +5,6 @@
 #include <random>
 
 #include "tools/atoll/base/clock.h"
-#include "tools/atoll/connect/node_calls.h"
 
 namespace atolldb::tools {
 
@@ -22,14 +21,12 @@ std::string fresh_prefix() {
 }
 }  // namespace
 
-Result<std::unique_ptr<MembersLoad>> MembersLoad::open(const topology::Topology& topology,
-                                                       const std::string& region) {
+Result<std::unique_ptr<MembersLoad>> MembersLoad::open(const KnownCluster& known, const std::string& region) {
   client::Options options;
-  options.key_file = key_file();
   options.region = region;
   options.deadline_ms = kWriteDeadlineMs;
   options.retry_unknown_writes = true;  // nobody else writes these keys
-  auto client = client::Client::open(topology, options);
+  auto client = known.open_client(options);
   if (!client) return client.error();
   return std::unique_ptr<MembersLoad>(new MembersLoad(*std::move(client)));
 }

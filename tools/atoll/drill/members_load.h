@@ -15,7 +15,7 @@
 #include "client/histogram.h"
 #include "crdt/base/result.h"
 #include "tools/atoll/base/progress.h"
-#include "topology/topology.h"
+#include "tools/atoll/connect/known_cluster.h"
 
 namespace atolldb::tools {
 
@@ -35,8 +35,7 @@ struct MembersFound {
 class MembersLoad {
  public:
   // The client gets only this topology. The load does not pass later topologies to it.
-  static Result<std::unique_ptr<MembersLoad>> open(const topology::Topology& topology,
-                                                   const std::string& region);
+  static Result<std::unique_ptr<MembersLoad>> open(const KnownCluster& known, const std::string& region);
   ~MembersLoad();
 
   // Writes about `bytes` bytes of values, so that a topology change has data to move.

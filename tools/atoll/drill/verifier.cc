@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "crdt/base/ensure.h"
 #include "topology/ring.h"
 
 namespace atolldb::tools {
@@ -36,17 +35,11 @@ std::string difference(BytesView found, BytesView expected) {
 
 }  // namespace
 
-Verifier::Verifier(const VerifierConfig& config, const topology::Topology& topology,
-                   const Expectation& expected, const KeySet& foreign, client::Client& client,
-                   std::function<void()> on_finished)
-    : config_(config),
-      expected_(expected),
-      foreign_(foreign),
-      client_(client),
-      on_finished_(std::move(on_finished)),
-      members_(expected.sets.size()) {
-  verdict_.node = topology.find(config.node)->name;
-  const auto held = partitions_of(topology, config.node);
+Verifier::Verifier(NodeNumber node, const topology::Topology& topology, const Expectation& expected,
+                   const KeySet& foreign, Calls& calls)
+    : node_(node), expected_(expected), foreign_(foreign), calls_(calls), members_(expected.sets.size()) {
+  verdict_.node = topology.find(node)->name;
+  const auto held = partitions_of(topology, node);
   for (uint32_t i = 0; i < expected.strings.size(); ++i) {
     if (!held[raw(expected.strings[i].partition)]) continue;
     strings_.push_back(i);
@@ -62,7 +55,7 @@ Verifier::Verifier(const VerifierConfig& config, const topology::Topology& topol
 void Verifier::start() { scan({}); }
 
 void Verifier::fill() {
-  while (next_ < strings_.size() + sets_.size() && under_way_ < config_.in_flight) {
+  while (next_ < strings_.size() + sets_.size() && under_way_ < kVerifyInFlight) {
     const size_t place = next_++;
     if (place < strings_.size()) {
       read_string(strings_[place]);
@@ -70,22 +63,19 @@ void Verifier::fill() {
       read_members(sets_[place - strings_.size()], {});
     }
   }
-  finish_if_done();
 }
 
 void Verifier::send(region::Request&& request, uint32_t subject, Handle handle) {
   request.local = true;
-  request.deadline_ms = config_.deadline_ms;
-  client::Target target;
-  target.node = config_.node;
+  request.deadline_ms = kVerifyDeadlineMs;
   ++under_way_;
-  const bool taken =
-      client_.send(std::move(request), target, [this, subject, handle](region::Response&& response) {
-        --under_way_;
-        (this->*handle)(subject, std::move(response));
-        fill();
-      });
-  ensure(taken, "a verifier sends no more than its client takes");
+  calls_.start(std::move(request), {node_, std::nullopt},
+               [this, subject, handle](region::Response&& response) {
+                 --under_way_;
+                 (this->*handle)(subject, std::move(response));
+                 fill();
+                 return ok();
+               });
 }
 
 void Verifier::read_string(uint32_t subject) {
@@ -111,7 +101,7 @@ void Verifier::scan(Bytes&& cursor) {
 }
 
 void Verifier::take_string(uint32_t subject, region::Response&& response) {
-  answered_.fetch_add(1, std::memory_order_relaxed);
+  ++answered_;
   const ExpectedString& expected = expected_.strings[subject];
   if (failed(response, expected.key)) return;
   const Bytes count = std::to_string(expected.count);
@@ -128,13 +118,13 @@ void Verifier::take_string(uint32_t subject, region::Response&& response) {
 
 void Verifier::take_members(uint32_t subject, region::Response&& response) {
   if (failed(response, expected_.sets[subject].key)) {
-    answered_.fetch_add(1, std::memory_order_relaxed);
+    ++answered_;
     return;
   }
   auto& members = members_[subject];
   std::move(response.values.begin(), response.values.end(), std::back_inserter(members));
   if (!response.value.empty()) return read_members(subject, std::move(response.value));
-  answered_.fetch_add(1, std::memory_order_relaxed);
+  ++answered_;
   judge_set(subject);
 }
 
@@ -160,22 +150,12 @@ void Verifier::judge_set(uint32_t subject) {
 }
 
 void Verifier::take_scan(uint32_t, region::Response&& response) {
-  if (failed(response, "the walk over all keys")) {
-    scanned_ = true;
-    return;
-  }
+  if (failed(response, "the walk over all keys")) return;
   for (const Bytes& key : response.values) {
     if (keys_.contains(key) || foreign_.contains(key)) continue;
     wrong(shortened(key) + ": found a key that nobody wrote");
   }
-  if (!response.value.empty()) return scan(std::move(response.value));
-  scanned_ = true;
-}
-
-void Verifier::finish_if_done() {
-  if (finished_ || under_way_ > 0 || !scanned_ || next_ < strings_.size() + sets_.size()) return;
-  finished_ = true;
-  on_finished_();
+  if (!response.value.empty()) scan(std::move(response.value));
 }
 
 void Verifier::wrong(const std::string& what) {

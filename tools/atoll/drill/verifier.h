@@ -2,14 +2,11 @@
 // Compares what one node holds with what the file says: reads every key at exactly that node (R=1, never
 // forwarded), so many at once, and then walks all keys that it holds to find those that should not be there.
 
-#include <atomic>
-#include <functional>
-#include <memory>
 #include <string>
 #include <unordered_set>
 #include <vector>
 
-#include "client/client.h"
+#include "tools/atoll/connect/calls.h"
 #include "tools/atoll/drill/drill_plan.h"
 #include "tools/atoll/drill/drill_report.h"
 #include "topology/topology.h"
@@ -19,25 +16,19 @@ namespace atolldb::tools {
 // Keys that are none of the drill's and were there before it.
 using KeySet = std::unordered_set<Bytes>;
 
-struct VerifierConfig {
-  NodeNumber node{};
-  uint32_t in_flight = 128;
-  uint32_t deadline_ms = 60'000;  // of one read
-};
+inline constexpr uint32_t kVerifyInFlight = 128;  // reads of one node
+inline constexpr uint32_t kVerifyDeadlineMs = 60'000;
 
 class Verifier {
  public:
-  // `client` takes in_flight requests of this verifier besides all others. `topology`, `expected` and
-  // `foreign` outlive the verifier, which outlives its last callback. `on_finished` is called once, on the
-  // client's thread, which also runs everything else here.
-  Verifier(const VerifierConfig& config, const topology::Topology& topology, const Expectation& expected,
-           const KeySet& foreign, client::Client& client, std::function<void()> on_finished);
+  // `expected`, `foreign` and `calls` must outlive the verifier.
+  Verifier(NodeNumber node, const topology::Topology& topology, const Expectation& expected,
+           const KeySet& foreign, Calls& calls);
 
   void start();
-  // How many of all reads are answered; from any thread.
-  uint64_t answered() const { return answered_.load(std::memory_order_relaxed); }
+  uint64_t answered() const { return answered_; }
   uint64_t total() const { return strings_.size() + sets_.size(); }
-  // After `on_finished` only.
+  // The verdict is complete once `calls` is idle.
   const NodeVerdict& verdict() const { return verdict_; }
 
  private:
@@ -52,15 +43,13 @@ class Verifier {
   void take_members(uint32_t subject, region::Response&& response);
   void take_scan(uint32_t subject, region::Response&& response);
   void judge_set(uint32_t subject);
-  void finish_if_done();
   void wrong(const std::string& what);
   bool failed(const region::Response& response, const Bytes& key);
 
-  const VerifierConfig config_;
+  const NodeNumber node_;
   const Expectation& expected_;
   const KeySet& foreign_;
-  client::Client& client_;
-  const std::function<void()> on_finished_;
+  Calls& calls_;
 
   // What of the expectation this node must hold: where a region has more nodes than replicas, a part.
   std::vector<uint32_t> strings_;
@@ -69,11 +58,9 @@ class Verifier {
 
   size_t next_ = 0;  // of strings_, then of sets_
   uint32_t under_way_ = 0;
-  bool scanned_ = false;
-  bool finished_ = false;
   std::vector<std::vector<Bytes>> members_;  // by place in expected_.sets; gathered page by page
   NodeVerdict verdict_;
-  std::atomic<uint64_t> answered_ = 0;
+  uint64_t answered_ = 0;
 };
 
 }  // namespace atolldb::tools

@@ -76,9 +76,9 @@ Result<Invitation> invitation_for(const Revision& now, const InviteOptions& opti
 }
 
 // Adds the digest of the key's grants (UserSet::inviter_of). The greatest answer names the newest grants.
-Result<std::string> ask_inviter(const topology::Topology& file, const std::string& key) {
+Result<std::string> ask_inviter(const KnownCluster& known, const std::string& key) {
   std::string inviter;
-  for (const NodeAnswer& answer : ask_nodes(file, numbers_in(file), region::Op::status, key))
+  for (const NodeAnswer& answer : known.ask_all({.op = region::Op::status, .value = key}))
     if (answer.done() && !answer.response->values.empty())
       inviter = std::max(inviter, answer.response->values.front());
   if (inviter.empty())
@@ -87,29 +87,31 @@ Result<std::string> ask_inviter(const topology::Topology& file, const std::strin
 }
 
 // Returns the inviter that the cluster can record. Fails if the cluster knows no invitations.
-Result<std::string> own_inviter(const topology::Topology& file) {
+Result<std::string> own_inviter(const KnownCluster& known) {
   uint32_t format = 0;
-  for (const auto& [node, status] : ask_statuses(file, numbers_in(file)))
+  for (const auto& [node, status] : known.statuses())
     format = std::max(format, status.value("data_format", uint32_t{0}));
   if (format >= region::format_of(region::Feature::inviters)) {
-    if (key_file().empty()) return ask_inviter(file, std::string(topology::kAnonymousInviter));
-    const auto key = client::read_client_key(key_file());
+    if (known.key().file.empty()) return ask_inviter(known, std::string(topology::kAnonymousInviter));
+    const auto key = client::read_client_key(known.key().file);
     if (!key) return key.error();
-    return ask_inviter(file, key->public_key);
+    return ask_inviter(known, key->public_key);
   }
   if (format >= region::format_of(region::Feature::invitations)) return std::string();
-  if (Status allowed = check_may_see_statuses(file); !allowed) return allowed.error();
+  if (Status allowed = known.check_may_see_statuses(); !allowed) return allowed.error();
   return {Errc::version,
           "nodes can be invited once every node has run the current version: finish the upgrade, or add the "
           "node with a topology file (docs/operations/nodes.md#adding-nodes-with-a-topology-file)"};
 }
 
 // Agrees on the revision that `revise` makes of the latest revision, and starts again if a rival comes first.
-Status agree_on_invitations(Revision now, const std::function<Result<Revision>(const Revision&)>& revise) {
-  const auto agree = [&now](const Revision& next) {
-    Status agreed = agree_on(now, next);
-    const topology::Topology present = next.with_leaving();
-    if (agreed) ask_nodes(present, numbers_in(present), region::Op::file, region::encode_revision(next));
+Status agree_on_invitations(const KnownCluster& known, Revision now,
+                            const std::function<Result<Revision>(const Revision&)>& revise) {
+  const auto agree = [&](const Revision& next) {
+    Status agreed = agree_on(known, now, next);
+    if (agreed)
+      known.with(next.with_leaving())
+          .ask_all({.op = region::Op::file, .value = region::encode_revision(next)});
     return agreed;
   };
   for (const Instant end = monotonic_now() + kInviteWithin;;) {
@@ -120,10 +122,10 @@ Status agree_on_invitations(Revision now, const std::function<Result<Revision>(c
     sleep_for(kInviteAgainAfter);
     // An interrupted invitation or claim would block the number for ever. Other changes are left to
     // operators.
-    if (const auto begun = find_begun(now, numbers_in(now.file));
+    if (const auto begun = find_begun(known, now, numbers_in(now.file));
         begun && begun->target().file_hash() == now.target().file_hash() && begun->change == now.change)
       (void)agree(*begun);
-    auto latest = ask_revision(now.with_leaving());
+    auto latest = known.with(now.with_leaving()).ask_revision();
     if (!latest) return latest.error();
     now = *std::move(latest);
   }
@@ -131,13 +133,13 @@ Status agree_on_invitations(Revision now, const std::function<Result<Revision>(c
 
 }  // namespace
 
-Result<std::vector<Invited>> invite_nodes(const topology::Topology& known, const InviteOptions& options) {
-  const auto now = ask_revision(known);
+Result<std::vector<Invited>> invite_nodes(const KnownCluster& known, const InviteOptions& options) {
+  const auto now = known.ask_revision();
   if (!now) return now.error();
   const topology::Topology file = without_empty_places(now->file);
-  const auto inviter = own_inviter(file);
+  const auto inviter = own_inviter(known.with(file));
   if (!inviter) return inviter.error();
-  const auto cluster = credential_for(file, "");
+  const auto cluster = credential_for(known.with(file), "");
   if (!cluster) return cluster.error();
   std::vector<Invitation> invitations;
   std::vector<Invited> invited;
@@ -160,21 +162,22 @@ Result<std::vector<Invited>> invite_nodes(const topology::Topology& known, const
     if (std::ranges::count(invitations, region, &Invitation::region) == 0)
       return {Errc::invalid, "--new-region: none of these nodes would join region " + region +
                                  ". Name a node like " + region + "-1, or add --region " + region};
-  const Status agreed = agree_on_invitations(*now, [&](const Revision& latest) {
+  const Status agreed = agree_on_invitations(known, *now, [&](const Revision& latest) {
     return topology::revision_with_invitations(latest, invitations, wall_now_ms());
   });
   if (!agreed) return agreed.error();
   return invited;
 }
 
-Status revoke_invitations(const topology::Topology& known, const std::vector<std::string>& names) {
-  const auto now = ask_revision(known);
+Status revoke_invitations(const KnownCluster& known, const std::vector<std::string>& names) {
+  const auto now = known.ask_revision();
   if (!now) return now.error();
   for (const std::string& name : names)
     if (std::ranges::count(now->invitations, name, &Invitation::name) == 0)
       return {Errc::invalid, name + " is not invited: `atoll node invite --list` shows the invitations"};
-  return agree_on_invitations(
-      *now, [&](const Revision& latest) { return topology::revision_without_invitations(latest, names); });
+  return agree_on_invitations(known, *now, [&](const Revision& latest) {
+    return topology::revision_without_invitations(latest, names);
+  });
 }
 
 }  // namespace atolldb::tools

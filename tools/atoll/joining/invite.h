@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "crdt/base/result.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "topology/revision.h"
 
 namespace atolldb::tools {
@@ -28,8 +29,7 @@ struct Invited {
   std::string token;
 };
 
-// `known` is any topology that the nodes have used.
-Result<std::vector<Invited>> invite_nodes(const topology::Topology& known, const InviteOptions& options);
-Status revoke_invitations(const topology::Topology& known, const std::vector<std::string>& names);
+Result<std::vector<Invited>> invite_nodes(const KnownCluster& known, const InviteOptions& options);
+Status revoke_invitations(const KnownCluster& known, const std::vector<std::string>& names);
 
 }  // namespace atolldb::tools

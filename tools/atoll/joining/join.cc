@@ -12,10 +12,10 @@
 #include "client/client_key.h"
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/times.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/joining/join_files.h"
 #include "tools/atoll/joining/token_holder.h"
 #include "tools/atoll/setup/node_settings.h"
-#include "tools/atoll/topology/topology_answers.h"
 #include "topology/format.h"
 #include "topology/joining/invitations.h"
 #include "topology/resolver.h"
@@ -86,9 +86,9 @@ class Join {
     const topology::Invitation* invitation = find_invitation(now, holder_.token_key());
     if (invitation == nullptr || invitation->name != service_.name)
       return {Errc::invalid, "the token was altered. Make a new token with `atoll node invite`"};
-    if (preview->settings.users != region::JoinUsers::none) key_file() = files_.key();
+    if (preview->settings.users != region::JoinUsers::none) key_.file = files_.key();
     // An unauthenticated answer must not stand in for a node that is silent at its encrypted port.
-    requires_encryption() = preview->settings.users == region::JoinUsers::cluster;
+    key_.requires_encryption = preview->settings.users == region::JoinUsers::cluster;
     if (const topology::Node* member = now.file.find(invitation->number)) {
       progress_.line(member->name + " is already a member of cluster " + now.file.cluster);
       node_ = *member;
@@ -184,7 +184,7 @@ class Join {
     if (is_being_added(*begun) && !await_peers(*begun)) return withdraw(*begun);
     // A forwarding node holds no partitions, so the cluster does not depend on it.
     if (begun->is_out(node_.number) && !await_peers(*begun)) return {Errc::unavailable, why_unconnected()};
-    auto own = ask_revision(begun->file, {node_.number});
+    auto own = KnownCluster(begun->file, key_).ask_revision({.nodes = {node_.number}});
     if (!own) return own;
     if (own->number == 0) return {Errc::unavailable, node_.name + " has not stored the cluster's topology"};
     if (Status finished = finish_join_files(files_, *own); !finished) return finished.error();
@@ -198,7 +198,7 @@ class Join {
     std::random_device entropy;
     uint64_t number = 0;
     for (int failures = 1;; ++failures) {
-      auto edited = edit_topology(known, std::bind_front(&Join::add_node, this), how, progress_);
+      auto edited = edit_topology({known, key_}, std::bind_front(&Join::add_node, this), how, progress_);
       if (edited || is_final_ || failures == kEditFailuresMax) return edited;
       sleep_for(Duration::millis(kEditPauseMs + entropy() % kEditPauseMs));
       const auto latest = holder_.preview();
@@ -234,7 +234,7 @@ class Join {
   bool await_own_status(Duration limit, const std::string& text,
                         const std::function<bool(const nlohmann::ordered_json&)>& holds) {
     for (const Instant end = monotonic_now() + limit; monotonic_now() < end; sleep_for(kAskOwnNodeEvery)) {
-      for (const auto& [node, status] : ask_statuses(with_node_, {node_.number}))
+      for (const auto& [node, status] : KnownCluster(with_node_, key_).statuses({node_.number}))
         if (holds(status)) return true;
       progress_.update(0, 1, text);
     }
@@ -258,9 +258,9 @@ class Join {
     is_final_ = true;
     const std::string cause = why_unconnected();
     progress_.line("no other node answers " + node_.name + "; taking the change back");
-    auto now = ask_revision(begun.file);
+    auto now = KnownCluster(begun.file, key_).ask_revision();
     if (now && is_being_added(*now))
-      now = apply_topology(now->file, {.undo = true, .dead = options_.apply.dead}, progress_);
+      now = apply_topology({now->file, key_}, {.undo = true, .dead = options_.apply.dead}, progress_);
     if (!now || now->file.find(node_.number) != nullptr)
       return {Errc::unavailable, cause + ". Then repeat this command, or run `atoll topology apply --undo`" +
                                      (now ? "" : ", which has just failed: " + now.error().message)};
@@ -276,6 +276,7 @@ class Join {
   Progress& progress_;
   topology::Node node_;
   Topology cluster_, with_node_;
+  ClusterKey key_;
   bool is_final_ = false;  // Repeating the command with the same token cannot help.
 };
 

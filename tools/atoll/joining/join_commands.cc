@@ -13,10 +13,10 @@
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/first_contact.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/joining/invite.h"
 #include "tools/atoll/joining/join.h"
 #include "tools/atoll/topology/survival.h"
-#include "tools/atoll/topology/topology_answers.h"
 #include "topology/joining/invitations.h"
 #include "topology/names.h"
 #include "topology/wording.h"
@@ -40,21 +40,21 @@ nlohmann::ordered_json invitation_json(const topology::Invitation& invitation) {
 }
 
 // Only the nodes know whether an inviter may still operate the cluster.
-std::set<std::string> ask_ended_invitations(const topology::Revision& now) {
+std::set<std::string> ask_ended_invitations(const KnownCluster& known, const topology::Revision& now) {
   std::set<std::string> names;
   const auto has_inviter = [](const topology::Invitation& one) { return !one.inviter.empty(); };
   if (std::ranges::none_of(now.invitations, has_inviter)) return names;
-  for (const auto& [node, status] : ask_statuses(now.file, numbers_in(now.file)))
+  for (const auto& [node, status] : known.with(now.file).statuses())
     if (status.value("users_source", "") != "awaited")
       names.merge(status.value("ended_invitations", std::set<std::string>()));
   return names;
 }
 
-Status list_invitations(const topology::Topology& known, bool as_json) {
+Status list_invitations(const KnownCluster& known, bool as_json) {
   constexpr std::array kStates{"open", "joining", "used", "expired", "ended"};
-  const auto now = ask_revision(known);
+  const auto now = known.ask_revision();
   if (!now) return now.error();
-  const std::set<std::string> ended = ask_ended_invitations(*now);
+  const std::set<std::string> ended = ask_ended_invitations(known, *now);
   Table table({{"node"}, {"region"}, {"token"}, {"expires"}});
   auto list = nlohmann::ordered_json::array();
   for (const topology::Invitation& one : now->invitations) {
@@ -71,7 +71,7 @@ Status list_invitations(const topology::Topology& known, bool as_json) {
   return ok();
 }
 
-Status print_tokens(const topology::Topology& known, const InviteOptions& options, bool as_json) {
+Status print_tokens(const KnownCluster& known, const InviteOptions& options, bool as_json) {
   const auto invited = invite_nodes(known, options);
   if (!invited) return invited.error();
   auto list = nlohmann::ordered_json::array();
@@ -80,13 +80,14 @@ Status print_tokens(const topology::Topology& known, const InviteOptions& option
     if (!as_json) std::cout << one.invitation.name << "  " << one.token << "\n";
   }
   if (as_json) std::cout << list.dump() << "\n";
+  const std::vector<topology::Node>& nodes = known.topology().nodes;
   const auto contact =
-      std::ranges::find_if(known.nodes, [&](const auto& node) { return node.name != options.replaces; });
+      std::ranges::find_if(nodes, [&](const auto& node) { return node.name != options.replaces; });
   std::cerr << "Each token admits one machine until " << time_of(invited->front().invitation.expires_ms)
             << ", and is not shown again. On each new machine, run this as root, and paste its token:\n"
-            << "  atoll node join "
-            << (contact == known.nodes.end() ? known.nodes.front() : *contact).client.text() << "\n";
-  if (const auto local = std::ranges::find_if(known.nodes, has_loopback_address); local != known.nodes.end())
+            << "  atoll node join " << (contact == nodes.end() ? nodes.front() : *contact).client.text()
+            << "\n";
+  if (const auto local = std::ranges::find_if(nodes, has_loopback_address); local != nodes.end())
     std::cerr << "Warning: other machines cannot reach " << local->name << " at " << local->resp.host
               << ". Change that address first (docs/operations/nodes.md#changing-an-address).\n";
   return ok();
@@ -97,7 +98,7 @@ Status run_invite(const Globals& globals, const InviteCommand& command) {
     return {Errc::invalid, "expected either the names of new nodes, such as eu-4, or --list"};
   if (command.valid_ms > kTokenValidMaxMs)
     return {Errc::invalid, "--valid-for: found " + span_text(command.valid_ms) + ", expected at most 7d"};
-  const auto known = load_topology(globals);
+  const auto known = load_cluster(globals);
   if (!known) return known.error();
   if (command.lists) return list_invitations(*known, globals.json);
   if (!command.revokes) return print_tokens(*known, command, globals.json);

@@ -21,15 +21,16 @@ Bytes without_lines(Bytes text) {
 
 // Opens a client, or reuses the client that the shell has opened with the same options.
 Result<std::shared_ptr<Client>> connect(const Globals& globals, const Whom& whom) {
-  const ShellState::Key key{topology_path(globals), key_file(),    whom.region,        whom.node,
-                            whom.any_region,        whom.local,    whom.database,      whom.deadline_ms,
-                            whom.quorum.r,          whom.quorum.w, whom.quorum.sloppy, whom.quorum.regions};
+  const ShellState::Key key{
+      topology_path(globals), globals.key_file, whom.region,        whom.node,
+      whom.any_region,        whom.local,       whom.database,      whom.deadline_ms,
+      whom.quorum.r,          whom.quorum.w,    whom.quorum.sloppy, whom.quorum.regions};
   if (globals.shell != nullptr)
     if (const auto open = globals.shell->clients.find(key); open != globals.shell->clients.end())
       return open->second;
-  const auto topology = load_topology_for(globals, whom);
-  if (!topology) return topology.error();
-  auto opened = Client::open(*topology, options_for(whom), whom.quorum);
+  const auto known = load_cluster_for(globals, whom);
+  if (!known) return known.error();
+  auto opened = known->open_client(options_for(whom), whom.quorum);
   if (!opened) return opened.error();
   std::shared_ptr<Client> client = std::move(*opened);
   if (globals.shell != nullptr) globals.shell->clients[key] = client;

@@ -25,7 +25,7 @@
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/connect/value_argument.h"
 #include "tools/atoll/keys/key_command.h"
 

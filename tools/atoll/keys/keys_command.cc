@@ -37,9 +37,9 @@ void print_key(const Globals& globals, const KeysAsked& asked, const Bytes& key,
 }
 
 int list_keys(const Globals& globals, const KeysAsked& asked) {
-  const auto topology = load_topology_for(globals, asked.whom);
-  if (!topology) return report("keys", topology.error());
-  const auto client = client::Client::open(*topology, options_for(asked.whom));
+  const auto known = load_cluster_for(globals, asked.whom);
+  if (!known) return report("keys", known.error());
+  const auto client = known->open_client(options_for(asked.whom));
   if (!client) return report("keys", client.error());
   uint64_t found = 0;
   const auto take = [&](region::Response&& page) -> Status {
@@ -52,8 +52,8 @@ int list_keys(const Globals& globals, const KeysAsked& asked) {
     // The listing stops if the reader has closed the pipe, as `| head` does.
     return std::cout ? ok() : Status(Error{Errc::io, "standard output is closed"});
   };
-  const Status walked = walk_partitions(**client, topology->placement, (*client)->region(), region::Op::keys,
-                                        take, asked.whom.database);
+  const Status walked = walk_partitions(**client, known->topology().placement, (*client)->region(),
+                                        region::Op::keys, take, asked.whom.database);
   if (!walked) return report("keys", walked.error());
   if (asked.count) std::cout << found << "\n";
   return 0;

@@ -17,7 +17,7 @@
 #include "tools/atoll/base/shell_state.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "topology/sites.h"
 #include "topology/wording.h"
 
@@ -48,6 +48,7 @@ class Shell {
   Shell(const Globals& globals, const topology::Topology& topology) : topology_(topology) {
     state_.topology_file = globals.topology_file;
     state_.context = globals.context;
+    state_.key_file = globals.key_file;
     places_ = locations_of(topology);
     for (const topology::Node& node : topology.nodes) places_.push_back(node.name);
     places_.push_back("any");
@@ -204,10 +205,8 @@ void register_shell(CLI::App& app, Globals& globals) {
   CLI::App& command =
       add_command(app, globals, "shell", "Run atoll commands at an interactive prompt, or from a pipe");
   command.callback([&globals] {
-    const std::string given_key = key_file();
-    const auto topology = load_topology(globals);
-    key_file() = given_key;  // A line may name another cluster, which has another key.
-    globals.exit_status = topology ? Shell(globals, *topology).run() : report("shell", topology.error());
+    const auto known = load_cluster(globals);
+    globals.exit_status = known ? Shell(globals, known->topology()).run() : report("shell", known.error());
   });
 }
 

@@ -11,7 +11,7 @@
 #include "region/request/arguments.h"
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/ports_in_use.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "topology/sites.h"
 #include "topology/topology.h"
 #include "topology/wording.h"
@@ -69,14 +69,15 @@ Status wait_until_killed(const ProcessId& process) {
 
 }  // namespace
 
-Result<DevCluster> DevCluster::load(DevPaths paths, DevSpec spec) {
+Result<DevCluster> DevCluster::load(DevPaths paths, DevSpec spec, const std::string& key_file) {
   auto topology = topology::load(paths.topology());
   if (!topology) return topology.error();
-  find_key_beside(paths.topology());
-  return DevCluster(std::move(paths), std::move(spec), *std::move(topology));
+  KnownCluster known(*std::move(topology), {given_or_dev_key(key_file, paths.topology())});
+  return DevCluster(std::move(paths), std::move(spec), std::move(known));
 }
 
-Result<DevCluster> DevCluster::open_or_create(const std::string& dir, const DevSpec& spec) {
+Result<DevCluster> DevCluster::open_or_create(const std::string& dir, const DevSpec& spec,
+                                              const std::string& key_file) {
   DevPaths paths(fs::absolute(dir).lexically_normal().string());
   auto found = read_manifest(paths);
   if (!found) return found.error();
@@ -94,10 +95,10 @@ Result<DevCluster> DevCluster::open_or_create(const std::string& dir, const DevS
   const auto lock = lock_directory(paths);
   if (!lock) return lock.error();
   if (Status written = write_cluster_files(paths, kept); !written) return written.error();
-  return load(std::move(paths), kept);
+  return load(std::move(paths), kept, key_file);
 }
 
-Result<DevCluster> DevCluster::open(const std::string& dir) {
+Result<DevCluster> DevCluster::open(const std::string& dir, const std::string& key_file) {
   DevPaths paths(fs::absolute(dir).lexically_normal().string());
   auto found = read_manifest(paths);
   if (!found) return found.error();
@@ -105,7 +106,7 @@ Result<DevCluster> DevCluster::open(const std::string& dir) {
     return {Errc::not_found,
             "there is no dev cluster in " + paths.dir() + "; make one: atoll dev up --dir " + dir};
   }
-  return load(std::move(paths), **found);
+  return load(std::move(paths), **found, key_file);
 }
 
 NodeList DevCluster::all() const {
@@ -205,7 +206,7 @@ Status DevCluster::wait_until_serving(const NodeList& nodes, Duration limit, con
                                      paths_.log(node->name) + ":\n" +
                                      tail_of(paths_.log(node->name), kLogLinesShown)};
     }
-    const auto states = ask_states(topology_, numbers_of(waiting), kAskLimit);
+    const auto states = ask_states(numbers_of(waiting), kAskLimit);
     NodeList still;
     for (size_t i = 0; i < waiting.size(); ++i) {
       const auto pending = std::find(uncut.begin(), uncut.end(), waiting[i]);
@@ -302,7 +303,7 @@ Status DevCluster::tell(const NodeList& nodes, region::Op op, const std::vector<
   request.op = op;
   request.args.assign(regions.begin(), regions.end());
   region::arg::LinkOnly::set(request, link_only && op == region::Op::cut);
-  for (const NodeAnswer& answer : ask_nodes(topology_, numbers_of(nodes), request, Duration::seconds(5))) {
+  for (const NodeAnswer& answer : ask_each(numbers_of(nodes), request, Duration::seconds(5))) {
     if (answer.response && answer.response->outcome == region::Outcome::done) continue;
     const std::string why = answer.response ? answer.response->message : "no answer in 5 s";
     return {Errc::unavailable, topology_.find(answer.node)->name + " did not take the change of links (" +

@@ -13,6 +13,7 @@
 #include "tools/atoll/base/process.h"
 #include "tools/atoll/base/progress.h"
 #include "tools/atoll/connect/dev_layout.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/setup/dev_files.h"
 #include "topology/topology.h"
 #include "topology/wording.h"
@@ -22,18 +23,19 @@ namespace atolldb::tools {
 using NodeList = std::vector<const topology::Node*>;
 inline std::string names_of(const NodeList& nodes) { return joined(nodes, &topology::Node::name, " "); }
 
-class DevCluster {
+class DevCluster : public KnownCluster {
  public:
   // Reports progress during a wait: how many nodes serve, how many there are, and which nodes are not ready.
   using OnWait = std::function<void(size_t ready, size_t all, const std::string& waiting_for)>;
 
   // Opens the cluster in `dir`, or creates it from `spec` if there is none. An existing cluster keeps its own
   // options. Passes on the errors of read_manifest(), write_cluster_files() and topology::load().
-  static Result<DevCluster> open_or_create(const std::string& dir, const DevSpec& spec);
-  // Fails with Errc::not_found if there is no cluster in `dir`.
-  static Result<DevCluster> open(const std::string& dir);
+  static Result<DevCluster> open_or_create(const std::string& dir, const DevSpec& spec,
+                                           const std::string& key_file);
+  // Fails with Errc::not_found if there is no cluster in `dir`. An empty `key_file` means the cluster's own
+  // key.
+  static Result<DevCluster> open(const std::string& dir, const std::string& key_file);
 
-  const topology::Topology& topology() const { return topology_; }
   const DevPaths& paths() const { return paths_; }
   const DevSpec& spec() const { return spec_; }
 
@@ -88,10 +90,10 @@ class DevCluster {
   Status fix_home(Progress& progress);
 
  private:
-  DevCluster(DevPaths paths, DevSpec spec, topology::Topology topology)
-      : paths_(std::move(paths)), spec_(std::move(spec)), topology_(std::move(topology)) {}
+  DevCluster(DevPaths paths, DevSpec spec, KnownCluster known)
+      : KnownCluster(std::move(known)), paths_(std::move(paths)), spec_(std::move(spec)) {}
 
-  static Result<DevCluster> load(DevPaths paths, DevSpec spec);
+  static Result<DevCluster> load(DevPaths paths, DevSpec spec, const std::string& key_file);
   Result<NodeList> start_with(const NodeList& nodes, const std::vector<std::string>& how);
   Result<ProcessId> spawn(const topology::Node& node, const std::string& daemon,
                           const std::vector<std::string>& how) const;
@@ -108,7 +110,6 @@ class DevCluster {
 
   DevPaths paths_;
   DevSpec spec_;
-  topology::Topology topology_;
 };
 
 // The timeouts are generous: a node recovers in a second, but needs ten times as long on an overloaded host.

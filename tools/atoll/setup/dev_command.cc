@@ -15,7 +15,7 @@
 #include "tools/atoll/base/progress.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/setup/dev_cluster.h"
 #include "topology/sites.h"
 #include "topology/wording.h"
@@ -182,7 +182,7 @@ Status up(const DevOptions& options, const Globals& globals) {
   if (!asked) return asked.error();
   if (const std::string warning = port_warning(*asked, ephemeral_from()); !warning.empty())
     std::cerr << "atoll dev: warning: " << warning << "\n";
-  auto cluster = DevCluster::open_or_create(options.dir, *asked);
+  auto cluster = DevCluster::open_or_create(options.dir, *asked, globals.key_file);
   if (!cluster) return cluster.error();
   if (Status same = check_same(options, *asked, *cluster); !same) return same;
   const NodeList nodes = cluster->all();
@@ -242,7 +242,7 @@ Status status(const DevCluster& cluster, const DevOptions& /*options*/, Globals&
   }
   const auto cuts = read_cuts(cluster.paths());
   if (!cuts) return cuts.error();
-  const auto states = ask_states(cluster.topology(), running, Duration::seconds(2));
+  const auto states = cluster.ask_states(running, Duration::seconds(2));
   nlohmann::json lines = nlohmann::json::array();
   if (!globals.json) {
     std::printf("%-12s %-8s %-9s %6s %6s %6s %6s\n", "node", "pid", "state", "resp", "http", "peer",
@@ -402,7 +402,7 @@ void register_dev(CLI::App& app, Globals& globals) {
   using Run = std::function<Status(DevCluster&, const DevOptions&, Globals&)>;
   const auto command = [&](const char* name, const Run& run, const char* about) {
     return add(dev, globals, options, name, about).callback([options, run, &globals] {
-      auto cluster = DevCluster::open(options->dir);
+      auto cluster = DevCluster::open(options->dir, globals.key_file);
       const Status done = cluster ? run(*cluster, *options, globals) : cluster.error();
       if (!done) globals.exit_status = report("dev", done.error());
     });

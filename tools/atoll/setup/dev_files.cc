@@ -156,6 +156,24 @@ Status add_new_settings(const std::string& settings, std::span<const topology::N
   return has("[healing]") || has("out_after_s") ? ok() : append_section(settings, kHealingSection);
 }
 
+Status write_new_cluster(topology::Topology& planned, const NewClusterFiles& files,
+                         const std::function<Result<std::string>()>& complete) {
+  // The seed is random, because a client that could guess it could aim all its keys at one partition.
+  if (Status seeded = fill_random(&planned.placement.seed, sizeof(SipKey)); !seeded) return seeded;
+  if (std::error_code ignored; files.where == NodesRun::elsewhere || !fs::exists(files.token, ignored)) {
+    const auto secret = random_hex(kTokenSecretBytes);
+    if (!secret) return secret.error();
+    if (Status written = write_secret(files.token, *secret + "\n"); !written) return written;
+  }
+  Status added = add_new_settings(files.settings, planned.nodes, files.where, files.cluster_port_offset);
+  if (!added) return added;
+  const auto text = complete();
+  auto created = text ? topology::parse(*text, files.topology) : text.error();
+  if (!created) return created.error();
+  planned = *std::move(created);  // The digest depends on the seed.
+  return replace_file(files.topology, *text, 0644);
+}
+
 Result<std::optional<DevSpec>> read_manifest(const DevPaths& paths) {
   std::error_code error;
   const fs::file_status status = fs::status(paths.dir(), error);
@@ -212,23 +230,21 @@ Status write_cluster_files(const DevPaths& paths, const DevSpec& spec) {
   topology::Topology made = make_topology(spec);
   made.first_format = topology::first_format_of_new(made.placement);
   made.feed_hours = spec.feed_hours;
-  // The seed is random, because a client that could guess it could aim all its keys at one partition.
-  if (Status seeded = fill_random(&made.placement.seed, sizeof(SipKey)); !seeded) return seeded;
-  const auto token_secret = random_hex(kTokenSecretBytes);
-  if (!token_secret) return token_secret.error();
-  if (Status kept = replace_file(paths.token_secret(), *token_secret + "\n", 0600); !kept) return kept;
+  fs::remove(paths.token_secret(), error);  // An interrupted command may have left an incomplete secret.
   if (spec.secure)
     if (Status secured = write_secure_files(paths); !secured) return secured;
   const uint16_t offset = spec.nodes + kDevClusterPortOffset <= kDevNodesMax ? kDevClusterPortOffset
                                                                              : topology::kClusterPortOffset;
-  if (Status enabled = add_new_settings(paths.settings(), made.nodes, NodesRun::here, offset); !enabled)
-    return enabled;
-  for (topology::Node& node : made.nodes) {
-    auto key = make_node_key(paths, node.name);
-    if (!key) return key.error();
-    node.public_key = *std::move(key);
-  }
-  return write_topology(paths.topology(), made);
+  const NewClusterFiles files{paths.topology(), paths.token_secret(), paths.settings(), NodesRun::here,
+                              offset};
+  return write_new_cluster(made, files, [&]() -> Result<std::string> {
+    for (topology::Node& node : made.nodes) {
+      auto key = make_node_key(paths, node.name);
+      if (!key) return key.error();
+      node.public_key = *std::move(key);
+    }
+    return topology::format(made);
+  });
 }
 
 std::vector<std::vector<std::string>> words_of(const Cuts& cuts) {

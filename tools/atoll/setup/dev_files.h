@@ -5,6 +5,7 @@
 #include <sys/types.h>
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -36,6 +37,18 @@ enum class NodesRun : uint8_t { here, elsewhere };
 // file already configures them. A cluster port that cannot be opened is left out, with a warning.
 Status add_new_settings(const std::string& settings, std::span<const topology::Node> nodes, NodesRun where,
                         uint16_t cluster_port_offset = topology::kClusterPortOffset);
+
+struct NewClusterFiles {
+  std::string topology, token, settings;
+  NodesRun where = NodesRun::here;
+  uint16_t cluster_port_offset = topology::kClusterPortOffset;
+};
+// Gives `planned` its seed, and writes the secret of session tokens and the settings. `complete` then makes
+// the remaining files, and returns the text of the topology file, which is written last. Nodes that run here
+// keep an existing secret. Otherwise that secret is an error, so two commands cannot fill one folder at the
+// same time.
+Status write_new_cluster(topology::Topology& planned, const NewClusterFiles& files,
+                         const std::function<Result<std::string>()>& complete);
 Status write_topology(const std::string& path, const topology::Topology& topology);
 
 struct Cut {

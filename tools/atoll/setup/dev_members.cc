@@ -4,8 +4,9 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "storage/files/replace_file.h"
 #include "tools/atoll/base/clock.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/setup/dev_cluster.h"
 
 namespace atolldb::tools {
@@ -42,7 +43,7 @@ Status DevCluster::start_next(const topology::Topology& next) {
     if (monotonic_now() > deadline)
       return {Errc::timeout, next.find(silent.front())->name + " does not answer; see " +
                                  paths_.log(next.find(silent.front())->name)};
-    const auto states = ask_states(next, silent, Duration::seconds(1));
+    const auto states = with(next).ask_states(silent, Duration::seconds(1));
     std::vector<NodeNumber> still;
     for (size_t i = 0; i < silent.size(); ++i)
       if (!states[i].answers) still.push_back(silent[i]);
@@ -81,6 +82,7 @@ Status DevCluster::adopt_next() {
   std::error_code error;
   std::filesystem::rename(paths_.next_topology(), paths_.topology(), error);
   if (error) return {Errc::io, "cannot replace " + paths_.topology() + ": " + error.message()};
+  if (Status synced = storage::sync_name(paths_.topology()); !synced) return synced;
   for (const topology::Node* node : left) std::filesystem::remove_all(paths_.node_dir(node->name), error);
   topology_ = *std::move(next);
   return ok();

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/setup/dev_cluster.h"
-#include "tools/atoll/topology/topology_answers.h"
 #include "tools/atoll/topology/topology_apply.h"
 #include "topology/places.h"
 
@@ -34,7 +34,7 @@ DevSpec with_free_ports_for(const std::string& name, DevSpec spec, const Topolog
 Result<Topology> DevCluster::with_region(const std::string& name) const {
   if (auto begun = topology::load(paths_.next_topology()); begun && begun->find_region(name) != nullptr)
     return begun;
-  const auto now = ask_revision(topology_);
+  const auto now = ask_revision();
   if (!now) return now.error();
   const DevSpec spec = with_free_ports_for(name, spec_, topology_);
   if (Status valid = check(spec); !valid) return valid.error();
@@ -82,7 +82,7 @@ Status DevCluster::remove_region(const std::string& name, bool is_dead, Progress
 }
 
 Status DevCluster::fix_home(Progress& progress) {
-  const auto now = ask_revision(topology_);
+  const auto now = ask_revision();
   if (!now) return now.error();
   if (now->number > 0) return ok();
   NodeOrder order;
@@ -90,7 +90,7 @@ Status DevCluster::fix_home(Progress& progress) {
     if (node.zone != spec_.regions.front()) order.names.push_back(node.name);
   ApplyOptions options;
   options.order = std::move(order);
-  const auto applied = apply_topology(topology_, options, progress);
+  const auto applied = apply_topology(*this, options, progress);
   return applied ? ok() : Status(applied.error());
 }
 
@@ -98,7 +98,7 @@ Status DevCluster::apply_next(std::vector<std::string> dead, Progress& progress)
   ApplyOptions options;
   options.file = paths_.next_topology();
   options.dead = std::move(dead);
-  if (const auto applied = apply_topology(topology_, options, progress); !applied) return applied.error();
+  if (const auto applied = apply_topology(*this, options, progress); !applied) return applied.error();
   if (Status adopted = adopt_next(); !adopted) return adopted;
   auto cuts = read_cuts(paths_);
   if (!cuts) return cuts.error();

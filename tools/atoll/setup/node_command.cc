@@ -10,7 +10,6 @@
 
 #include "crdt/base/siphash.h"
 #include "tools/atoll/base/command.h"
-#include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/placement_choice.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/connect.h"
@@ -26,7 +25,6 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr const char* kLoopback = "127.0.0.1";
-constexpr const char* kAnySeed = "00000000000000000000000000000001";
 
 struct InitOptions : NodeService {
   std::string cluster = "atoll", region, zone, address;
@@ -121,7 +119,7 @@ int print_section(const InitOptions& options, const topology::Topology* known) {
   node.public_key = std::string(topology::kPublicKeyBytes, '0');
   const std::string others =
       known != nullptr ? read_whole(options.topology) + "\n" + region_text + topology::format(region, node)
-                       : cluster_of_one(options.cluster, region.name, kAnySeed, {}, node, false);
+                       : cluster_of_one(options.cluster, region.name, {}, node, false);
   if (const auto valid = topology::parse(others, "the topology with this section"); !valid)
     return report("node init", valid.error());
   auto key = keep_node_key(options.files());
@@ -213,16 +211,14 @@ int make_cluster(const InitOptions& options) {
   const auto placement = options.placement.applied_to(options.stretched ? kPlacementOfStretchedClusters
                                                                         : kPlacementOfNewClusters);
   if (!placement) return report("node init", placement.error());
-  const auto seed = random_hex(sizeof(SipKey));
-  if (!seed) return report("node init", seed.error());
   const std::string region = !options.region.empty() ? options.region : options.stretched ? "sites" : "main";
-  const auto text = [&] {
-    return cluster_of_one(options.cluster, region, *seed, *placement, node, options.stretched);
+  const auto text = [&](const Placement& with) {
+    return cluster_of_one(options.cluster, region, with, node, options.stretched);
   };
   // Names and addresses are validated before the first file is created.
   node.public_key = std::string(topology::kPublicKeyBytes, '0');
-  if (const auto valid = topology::parse(text(), "the new topology"); !valid)
-    return report("node init", valid.error());
+  auto planned = topology::parse(text(*placement), "the new topology");
+  if (!planned) return report("node init", planned.error());
   auto key = keep_node_key(files);
   if (!key) return report("node init", key.error());
   node.public_key = *std::move(key);
@@ -231,8 +227,13 @@ int make_cluster(const InitOptions& options) {
   const auto administrator =
       options.users ? write_administrator(files, options.wants_tls()) : Result<std::string>(std::string());
   if (!administrator) return report("node init", administrator.error());
-  if (const Status written = write_cluster_of_one(files, node, text()); !written)
-    return report("node init", written.error());
+  const Status created = write_new_cluster(*planned, {files.topology, files.token(), files.settings()},
+                                           [&]() -> Result<std::string> {
+                                             if (Status given = give_to_node(files.token(), files); !given)
+                                               return given.error();
+                                             return text(planned->placement);
+                                           });
+  if (!created) return report("node init", created.error());
   if (!options.users) return start(options, node);
   const auto credential = credential_from_files(files, *administrator);
   if (!credential) return report("node init", credential.error());

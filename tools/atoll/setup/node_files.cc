@@ -8,6 +8,7 @@
 #include <filesystem>
 
 #include "client/client_key.h"
+#include "crdt/base/printable.h"
 #include "region/io/config/kept_users.h"
 #include "region/io/config/token_key.h"
 #include "region/io/joining/join_messages.h"
@@ -112,10 +113,10 @@ std::string region_of_one(const std::string& region) {
          "\"\nn = 1    # replicas of each key. Remove this line when the region has three nodes\n";
 }
 
-std::string cluster_of_one(const std::string& cluster, const std::string& region, const std::string& seed,
-                           const Placement& placement, const topology::Node& node, bool stretched) {
+std::string cluster_of_one(const std::string& cluster, const std::string& region, const Placement& placement,
+                           const topology::Node& node, bool stretched) {
   return "# Every node and every client of the cluster reads the same file.\n[cluster]\nname = \"" + cluster +
-         "\"\nseed = \"" + seed + "\"\n" +
+         "\"\nseed = \"" + hex_word(placement.seed.k0) + hex_word(placement.seed.k1) + "\"\n" +
          topology::format_placement(placement, topology::first_format_of_new(placement)) +
          region_of_one(region) + (stretched ? "stretched = true\nhome_zone = \"" + node.zone + "\"\n" : "") +
          topology::format(topology::Region{region, {}, 1, 1, 1, {}}, node);
@@ -127,17 +128,6 @@ Status write_new_settings(const NodeFiles& files, const topology::Node& node) {
   if (!folder.empty()) fs::create_directories(folder, error);
   if (error) return {Errc::io, "cannot create " + folder.string() + ": " + error.message()};
   return add_new_settings(files.settings(), {&node, 1}, NodesRun::here);
-}
-
-Status write_cluster_of_one(const NodeFiles& files, const topology::Node& node, const std::string& topology) {
-  if (Status written = write_new_settings(files, node); !written) return written;
-  if (std::error_code error; !fs::exists(files.token(), error)) {
-    const auto secret = random_hex(kTokenSecretBytes);
-    if (!secret) return secret.error();
-    if (Status written = write_secret(files.token(), *secret + "\n"); !written) return written;
-  }
-  if (Status given = give_to_node(files.token(), files); !given) return given;
-  return replace_file(files.topology, topology, 0644);
 }
 
 }  // namespace atolldb::tools

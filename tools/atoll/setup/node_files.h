@@ -48,13 +48,10 @@ topology::Node node_at(const std::string& name, const std::string& address, uint
 std::string region_of_one(const std::string& region);
 
 // The topology file of a cluster that has this node only, with comments for whoever lets it grow.
-std::string cluster_of_one(const std::string& cluster, const std::string& region, const std::string& seed,
-                           const Placement& placement, const topology::Node& node, bool stretched);
+std::string cluster_of_one(const std::string& cluster, const std::string& region, const Placement& placement,
+                           const topology::Node& node, bool stretched);
 
 // Prepares the settings of a machine that has no cluster yet.
 Status write_new_settings(const NodeFiles& files, const topology::Node& node);
-
-// Writes the settings, token.key and then the topology, so that where the topology is, all is there.
-Status write_cluster_of_one(const NodeFiles& files, const topology::Node& node, const std::string& topology);
 
 }  // namespace atolldb::tools

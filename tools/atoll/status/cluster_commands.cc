@@ -21,7 +21,7 @@
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/connect/topology_in_use.h"
 #include "tools/atoll/status/topology_remarks.h"
 #include "topology/format.h"
@@ -155,26 +155,26 @@ bool names_other_nodes(const Topology& topology, const std::vector<Json>& nodes)
 }
 
 int run_status(const Globals& globals) {
-  auto topology = load_topology(globals);
-  if (!topology) return report("status", topology.error());
-  auto cluster = Cluster::open(*topology);
+  const auto known = load_cluster(globals);
+  if (!known) return report("status", known.error());
+  auto cluster = Cluster::open(*known);
   if (!cluster) return report("status", cluster.error());
   std::vector<Json> nodes = ask_all(*cluster, region::Op::status);
-  const auto changes = globals.json ? std::vector<std::string>() : find_topology_remarks(*topology, nodes);
-  if (auto used = names_other_nodes(*topology, nodes)
-                      ? find_topology_in_use(topology_path(globals), *topology)
+  const auto changes = globals.json ? std::vector<std::string>() : find_topology_remarks(*known, nodes);
+  if (auto used = names_other_nodes(known->topology(), nodes)
+                      ? find_topology_in_use(topology_path(globals), *cluster)
                       : std::nullopt) {
     cluster = Cluster::open(*used);
     if (!cluster) return report("status", cluster.error());
     nodes = ask_all(*cluster, region::Op::status);
-    *topology = std::move(*used);
   }
+  const topology::Topology& topology = cluster->topology();
   const diagnosis::Diagnosis found =
-      diagnosis::diagnose(*topology, nodes, changes, diagnosis::find_absences(nodes));
+      diagnosis::diagnose(topology, nodes, changes, diagnosis::find_absences(nodes));
   if (globals.json) {
-    std::cout << Json{{"cluster", topology->cluster},
-                      {"placement", topology->placement.by_slots ? "slots" : "hash"},
-                      {"whole_databases", topology::whole_databases_in(topology->placement)},
+    std::cout << Json{{"cluster", topology.cluster},
+                      {"placement", topology.placement.by_slots ? "slots" : "hash"},
+                      {"whole_databases", topology::whole_databases_in(topology.placement)},
                       {"stretched", found.stretched},
                       {"unserved", found.unserved},
                       {"backup_age_ms", found.backup_age_ms ? Json(*found.backup_age_ms) : Json()},
@@ -185,12 +185,12 @@ int run_status(const Globals& globals) {
                      .dump()
               << "\n";
   } else {
-    print_status(nodes, topology->is_stretched());
+    print_status(nodes, topology.is_stretched());
     if (!found.stretched.is_null()) print_sites(found.stretched);
-    const std::string file = topology->file_digest();
+    const std::string file = topology.file_digest();
     if (std::ranges::any_of(nodes, [&](const Json& node) { return text_of(node, "topology") == file; }))
-      std::cout << "cluster " << topology->cluster << ": "
-                << topology::describe_placement(topology->placement) << "\n";
+      std::cout << "cluster " << topology.cluster << ": " << topology::describe_placement(topology.placement)
+                << "\n";
     if (std::ranges::any_of(nodes, [](const Json& node) { return node.contains("backup_age_ms"); }))
       std::cout << "last backup: "
                 << (found.backup_age_ms ? span_text(*found.backup_age_ms) + " ago" : "none recorded") << "\n";
@@ -298,9 +298,9 @@ Json json_of(const Comparison& comparison) {
 }
 
 int run_digest(const Globals& globals, double wait_seconds) {
-  auto topology = load_topology(globals);
-  if (!topology) return report("digest", topology.error());
-  auto cluster = Cluster::open(*topology);
+  const auto known = load_cluster(globals);
+  if (!known) return report("digest", known.error());
+  auto cluster = Cluster::open(*known);
   if (!cluster) return report("digest", cluster.error());
   using std::chrono::steady_clock;
   const auto start = steady_clock::now();
@@ -311,11 +311,10 @@ int run_digest(const Globals& globals, double wait_seconds) {
     // Looks for a newer topology, also before reporting success: at first the nodes may have been down, and
     // the topology may have changed since.
     if (auto used = is_first || comparison.overall.equal
-                        ? find_topology_in_use(topology_path(globals), *topology)
+                        ? find_topology_in_use(topology_path(globals), *cluster)
                         : std::nullopt) {
       cluster = Cluster::open(*used);
       if (!cluster) return report("digest", cluster.error());
-      *topology = std::move(*used);
       comparison = compare_cluster(*cluster);
     }
     const double waited = std::chrono::duration<double>(steady_clock::now() - start).count();

@@ -18,7 +18,7 @@
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/connect/topology_in_use.h"
 #include "topology/places.h"
 
@@ -137,21 +137,17 @@ void warn_of_uncounted(const region::UncountedNode& node) {
 }
 
 int run_hot(const Globals& globals, const HotOptions& given) {
-  const auto topology = load_topology_in_use(globals);
-  if (!topology) return report("hot", topology.error());
-  client::Options options;
-  options.key_file = key_file();
-  options.region = given.region.empty() ? topology->regions.front().name : given.region;
-  options.wait_for_nodes = false;
-  const auto client = client::Client::open(*topology, options);
+  const auto known = load_cluster_in_use(globals);
+  if (!known) return report("hot", known.error());
+  const auto client = known->open_client({.region = given.region, .wait_for_nodes = false});
   if (!client) return report("hot", client.error());
   int status = 0;
   Json regions = Json::array();
   const char* gap = "";
-  for (const RegionId id : topology::present_regions(*topology)) {
-    const std::string& name = topology->region(id).name;
+  for (const RegionId id : topology::present_regions(known->topology())) {
+    const std::string& name = known->topology().region(id).name;
     if (!given.region.empty() && id != (*client)->region()) continue;
-    auto hot = ask_for_hot_keys(**client, *topology, id);
+    auto hot = ask_for_hot_keys(**client, known->topology(), id);
     if (!hot) {
       status = report("hot", hot.error());
       regions.push_back({{"region", name}, {"error", hot.error().message}});

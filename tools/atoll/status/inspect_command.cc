@@ -17,9 +17,8 @@
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/connect/topology_in_use.h"
-#include "tools/atoll/topology/topology_answers.h"
 #include "topology/ring.h"
 
 namespace atolldb::tools {
@@ -259,7 +258,7 @@ int run_inspect(const Globals& globals, KeyView key) {
   // A node that is out of the ring has been replaced by another replica.
   Topology rings = topology;
   if (std::ranges::any_of(replicas, [](const Replica& one) { return !one.answer.value("replica", false); }))
-    if (const auto now = ask_revision(topology); now && !now->out.empty()) {
+    if (const auto now = cluster->ask_revision(); now && !now->out.empty()) {
       rings = without_out(topology, now->out);
       replicas = ask_replicas(cluster->client(), rings, key);
     }

@@ -11,7 +11,7 @@
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/connect/topology_in_use.h"
 
 namespace atolldb::tools {

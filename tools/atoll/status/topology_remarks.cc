@@ -56,8 +56,9 @@ std::vector<std::string> remarks_on(const TopologyNews& news) {
   return lines;
 }
 
-std::vector<std::string> find_topology_remarks(const Topology& known,
+std::vector<std::string> find_topology_remarks(const KnownCluster& cluster,
                                                const std::vector<nlohmann::ordered_json>& nodes) {
+  const Topology& known = cluster.topology();
   Statuses statuses;
   bool fits = false;  // This becomes true if some node uses the file that -t names.
   for (size_t i = 0; i < nodes.size(); ++i) {
@@ -68,20 +69,20 @@ std::vector<std::string> find_topology_remarks(const Topology& known,
   std::vector<NodeNumber> answering;
   for (const auto& [node, status] : statuses) answering.push_back(node);
   if (answering.empty()) return {};
-  const auto now = ask_revision(known, answering);
+  const auto now = cluster.ask_revision({.nodes = answering});
   if (!now)
     return now.error().code == Errc::refused ? std::vector{now.error().message} : std::vector<std::string>();
   const bool is_outdated = now->number == 0
                                ? !fits
                                : known.file_hash() != without_empty_places(now->target()).file_hash() &&
                                      known.file_hash() != without_empty_places(now->file).file_hash();
-  const auto begun = find_begun(*now, answering);
+  const auto begun = find_begun(cluster, *now, answering);
   TopologyNews news{is_outdated, *now, {}, begun && !begun->is_by_steward()};
   if (now->moves()) {
     const Topology present = now->with_leaving();
     std::vector<NodeNumber> others = numbers_in(present);
     std::erase_if(others, [&](NodeNumber node) { return known.find(node) != nullptr; });
-    statuses.merge(ask_statuses(present, others));
+    statuses.merge(cluster.with(present).statuses(others));
     news.arrivals.note(*now, statuses);
   }
   std::vector<std::string> lines = remarks_on(news);

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "tools/atoll/topology/topology_answers.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/topology/topology_arrivals.h"
 
 namespace atolldb::tools {
@@ -17,8 +17,8 @@ struct TopologyNews {
   bool is_half_begun = false;  // The next revision has been proposed, but the nodes do not use it yet.
 };
 
-// Queries the nodes of `known` that have reported their status. `nodes` has the reports, in topology order.
-std::vector<std::string> find_topology_remarks(const topology::Topology& known,
+// Queries the nodes of `cluster` that have reported their status. `nodes` has the reports, in topology order.
+std::vector<std::string> find_topology_remarks(const KnownCluster& cluster,
                                                const std::vector<nlohmann::ordered_json>& nodes);
 std::vector<std::string> remarks_on(const TopologyNews& news);
 

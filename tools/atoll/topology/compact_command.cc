@@ -12,7 +12,7 @@
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/progress.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/connect/topology_in_use.h"
 
 namespace atolldb::tools {

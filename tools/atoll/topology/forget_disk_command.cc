@@ -8,34 +8,19 @@
 
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/connect/topology_in_use.h"
 
 namespace atolldb::tools {
 namespace {
 
-// Returns whether the node had an earlier disk.
-Result<bool> forget_disk_of(const Globals& globals, const std::string& name) {
-  const auto known = load_topology_in_use(globals);
-  if (!known) return known.error();
-  const topology::Node* node = known->find(name);
-  if (node == nullptr)
-    return {Errc::invalid,
-            "found the node \"" + name + "\", expected one of those that `atoll status` lists"};
-  region::Request request;
-  request.op = region::Op::forget_disk;
-  const auto response = ask_nodes(*known, {node->number}, request, Duration::seconds(5)).front().response;
-  if (!response) return {Errc::unavailable, name + " does not answer; start the node, and try again"};
-  if (response->outcome != region::Outcome::done) return {response->code, name + ": " + response->message};
-  return response->found;
-}
-
 int run_forget_disk(const Globals& globals, const std::string& name) {
-  const Result<bool> forgotten = forget_disk_of(globals, name);
-  if (!forgotten) return report("node forget-disk", forgotten.error());
+  const auto known = load_cluster_in_use(globals);
+  const auto answer = known ? known->order(name, region::Op::forget_disk) : known.error();
+  if (!answer) return report("node forget-disk", answer.error());
   if (globals.json)
-    std::cout << nlohmann::ordered_json{{"node", name}, {"forgotten", *forgotten}}.dump() << "\n";
-  else if (*forgotten)
+    std::cout << nlohmann::ordered_json{{"node", name}, {"forgotten", answer->found}}.dump() << "\n";
+  else if (answer->found)
     std::cout << "The cluster no longer waits for an earlier disk of " << name << ".\n";
   else
     std::cout << "The cluster was not waiting for an earlier disk of " << name << ".\n";

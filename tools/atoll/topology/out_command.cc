@@ -40,7 +40,7 @@ std::string outcome_of(const topology::Revision& now, const NodeOrder& order, co
 
 int run_order(const Globals& globals, const std::string& command, const ApplyOptions& options,
               const NodeOrder& order) {
-  const auto known = load_topology(globals);
+  const auto known = load_cluster(globals);
   if (!known) return report(command, known.error());
   ApplyOptions ordered = options;
   ordered.order = order;

@@ -46,9 +46,9 @@ std::vector<std::string> present_names(const topology::Revision& now, std::vecto
   return names;
 }
 
-Status check_own_key_stays(const topology::Revision& now, const Removal& removal) {
+Status check_own_key_stays(const KnownCluster& known, const topology::Revision& now, const Removal& removal) {
   const topology::Topology present = now.with_leaving();
-  const topology::Node* own = node_with_key(present, key_file());
+  const topology::Node* own = node_with_key(present, known.key().file);
   if (own == nullptr || !removal.covers(*own)) return ok();
   return {Errc::refused, "this command authenticates with the key of " + own->name +
                              ", which loses its rights before the removal ends. Run the command on a node "
@@ -87,9 +87,9 @@ void print_removed(const Globals& globals, const RemoveArguments& arguments, con
 }
 
 Status run_removal(const Globals& globals, const RemoveArguments& arguments) {
-  const auto known = load_topology(globals);
+  const auto known = load_cluster(globals);
   if (!known) return known.error();
-  const auto now = ask_revision(*known);
+  const auto now = known->ask_revision();
   if (!now) return now.error();
   const auto removal =
       (arguments.of_regions ? Removal::of_regions : Removal::of_nodes)(*now, arguments.names);
@@ -100,21 +100,22 @@ Status run_removal(const Globals& globals, const RemoveArguments& arguments) {
   }
   const auto file = edited_file(*now, *removal);
   if (!file) return file.error();
-  if (Status stays = check_own_key_stays(*now, *removal); !stays) return stays;
+  if (Status stays = check_own_key_stays(*known, *now, *removal); !stays) return stays;
   ApplyOptions options;
   options.megabytes_per_second = arguments.megabytes_per_second;
   if (arguments.dead) options.dead = present_names(*now, arguments.names);
   const PlanOutput output = !globals.json       ? PlanOutput::text
                             : arguments.dry_run ? PlanOutput::json
                                                 : PlanOutput::none;
-  if (Status possible = preview_change(*now, *file, options.dead, output); !possible || arguments.dry_run)
+  if (Status possible = preview_change(*known, *now, *file, options.dead, output);
+      !possible || arguments.dry_run)
     return possible;
   if (Status confirmed = arguments.yes ? ok() : ask_to_go_on(globals.json); !confirmed) return confirmed;
 
   const auto usual_handler = std::signal(SIGINT, end_interrupted_removal);
   std::optional<Progress> progress(stderr);
-  const auto after =
-      edit_topology(without_empty_places(now->file), as_confirmed(*removal, *file), options, *progress);
+  const auto after = edit_topology(known->with(without_empty_places(now->file)),
+                                   as_confirmed(*removal, *file), options, *progress);
   progress.reset();
   std::signal(SIGINT, usual_handler);
   if (!after) return after.error();

@@ -8,7 +8,7 @@
 
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/connect/topology_in_use.h"
 
 namespace atolldb::tools {
@@ -16,17 +16,10 @@ namespace {
 
 // Returns how many milliseconds the node's data time has moved forward.
 Result<int64_t> repair_time_of(const Globals& globals, const std::string& name) {
-  const auto known = load_topology_in_use(globals);
+  const auto known = load_cluster_in_use(globals);
   if (!known) return known.error();
-  const topology::Node* node = known->find(name);
-  if (node == nullptr)
-    return {Errc::invalid,
-            "found the node \"" + name + "\", expected one of those that `atoll status` lists"};
-  region::Request request;
-  request.op = region::Op::repair_time;
-  const auto response = ask_nodes(*known, {node->number}, request, Duration::seconds(5)).front().response;
-  if (!response) return {Errc::unavailable, name + " does not answer; start the node, and try again"};
-  if (response->outcome != region::Outcome::done) return {response->code, name + ": " + response->message};
+  const auto response = known->order(name, region::Op::repair_time);
+  if (!response) return response.error();
   return response->number;
 }
 

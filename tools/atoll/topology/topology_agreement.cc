@@ -48,13 +48,13 @@ struct Votes {
 };
 
 // Asks the nodes that the file lists; the others have no vote.
-Votes ask_for_votes(const Topology& present, std::vector<NodeNumber> nodes, const FileBallot& ballot) {
-  std::erase_if(nodes, [&](NodeNumber node) { return present.find(node) == nullptr; });
+Votes ask_for_votes(const KnownCluster& present, std::vector<NodeNumber> nodes, const FileBallot& ballot) {
+  std::erase_if(nodes, [&](NodeNumber node) { return present.topology().find(node) == nullptr; });
   region::Request request;
   request.op = region::Op::file;
   request.args.push_back(region::encode_ballot(ballot));
   Votes out;
-  for (const NodeAnswer& answer : ask_nodes(present, nodes, request, kVoteWithin)) {
+  for (const NodeAnswer& answer : present.ask_each(nodes, request, kVoteWithin)) {
     if (answer.response && answer.response->code == Errc::forbidden) out.forbidden = answer.response->message;
     if (!answer.done()) continue;
     if (const auto revision = region::decode_revision(answer.response->value))
@@ -89,15 +89,15 @@ bool takes_writes(const Topology& file, const Region& region, uint64_t number, c
   return votes >= std::min<ptrdiff_t>(region.w, std::ssize(replicas));
 }
 
-Written write_key(const Topology& present, const Region& region, uint64_t number, const Bytes& bytes,
+Written write_key(const KnownCluster& present, const Region& region, uint64_t number, const Bytes& bytes,
                   const Statuses& statuses) {
   region::Request request;
   request.key = key_of_file(number, region);
-  if (!takes_writes(present, region, number, statuses)) return Written::not_now;
+  if (!takes_writes(present.topology(), region, number, statuses)) return Written::not_now;
   const auto asked =
       std::ranges::find_if(region.nodes, [&](NodeNumber node) { return statuses.contains(node); });
   const auto ask = [&] {
-    auto answers = ask_nodes(present, {*asked}, request, kWriteWithin);
+    auto answers = present.ask_each({*asked}, request, kWriteWithin);
     return std::move(answers.front().response);
   };
   request.op = region::Op::set;
@@ -119,10 +119,11 @@ Key key_of_file(uint64_t number, const Region& region) {
   return Key("atoll:topology:" + std::to_string(number) + ":" + region.name);
 }
 
-Status agree_on(const Revision& now, const Revision& next, const std::vector<RegionId>& dead) {
+Status agree_on(const KnownCluster& known, const Revision& now, const Revision& next,
+                const std::vector<RegionId>& dead) {
   const Bytes bytes = region::encode_revision(next);
   const Topology present = now.with_leaving();
-  const Statuses statuses = ask_statuses(present, numbers_outside(present, dead));
+  const Statuses statuses = known.with(present).statuses(numbers_outside(present, dead));
   std::random_device entropy;
   // Older versions cannot read revisions with region changes or excluded nodes, and stewards write no keys.
   const auto is_old_form = [](const Revision& one) {
@@ -134,7 +135,7 @@ Status agree_on(const Revision& now, const Revision& next, const std::vector<Reg
     if (!has_keys) break;
     Written written = Written::not_now;  // The write is retried, as a failover may be in progress.
     for (const Instant end = monotonic_now() + kWriteWithin;; pause(entropy)) {
-      written = write_key(now.file, region, next.number, bytes, statuses);
+      written = write_key(known.with(now.file), region, next.number, bytes, statuses);
       if (written != Written::not_now || monotonic_now() >= end ||
           !takes_writes(now.file, region, next.number, statuses))
         break;
@@ -150,7 +151,7 @@ Status agree_on(const Revision& now, const Revision& next, const std::vector<Reg
     FileBallot ballot{next.number, ((highest >> kRoundShift) + 1) << kRoundShift | entropy(), {}};
     for (const bool accept : {false, true}) {
       if (accept) ballot.file = bytes;
-      const Votes votes = ask_for_votes(now.file, nodes, ballot);
+      const Votes votes = ask_for_votes(known.with(now.file), nodes, ballot);
       if (!votes.forbidden.empty()) return {Errc::forbidden, votes.forbidden};
       highest = std::max(highest, votes.highest);
       if (votes.known >= next.number) return {Errc::refused, another_file(next.number)};
@@ -174,9 +175,10 @@ Status agree_on(const Revision& now, const Revision& next, const std::vector<Reg
                                  "): nothing was handed over; start more of them, and apply again"};
 }
 
-std::optional<Revision> find_begun(const Revision& now, const std::vector<NodeNumber>& nodes) {
+std::optional<Revision> find_begun(const KnownCluster& known, const Revision& now,
+                                   const std::vector<NodeNumber>& nodes) {
   const uint64_t number = now.number + 1;
-  const Votes votes = ask_for_votes(now.file, nodes, {number, 0, {}});
+  const Votes votes = ask_for_votes(known.with(now.file), nodes, {number, 0, {}});
   if (votes.accepted.accepted > 0)
     if (auto found = region::decode_revision(votes.accepted.file)) return *found;
   if (!now.regions.empty() || now.excludes_nodes() || !now.invitations.empty()) return std::nullopt;
@@ -187,7 +189,7 @@ std::optional<Revision> find_begun(const Revision& now, const std::vector<NodeNu
   const auto is_first = [&](NodeNumber node) { return std::ranges::count(first.nodes, node) > 0; };
   const auto asked = std::ranges::find_if(nodes, is_first);
   if (asked == nodes.end()) return std::nullopt;
-  for (const NodeAnswer& answer : ask_nodes(now.file, {*asked}, read, kVoteWithin))
+  for (const NodeAnswer& answer : known.with(now.file).ask_each({*asked}, read, kVoteWithin))
     if (answer.done() && answer.response->found)
       if (auto found = region::decode_revision(answer.response->value)) return *found;
   return std::nullopt;

@@ -8,7 +8,7 @@
 #include <optional>
 #include <vector>
 
-#include "tools/atoll/topology/topology_answers.h"
+#include "tools/atoll/connect/known_cluster.h"
 
 namespace atolldb::tools {
 
@@ -17,11 +17,11 @@ Key key_of_file(uint64_t number, const topology::Region& region);
 
 // `now`: what the nodes go by. Errc::refused: another file gets the number. Errc::unavailable: too few nodes
 // answer; nobody has been told of the file.
-Status agree_on(const topology::Revision& now, const topology::Revision& next,
+Status agree_on(const KnownCluster& known, const topology::Revision& now, const topology::Revision& next,
                 const std::vector<RegionId>& dead = {});
 
 // The next file, which somebody has begun to agree on and not handed over; these nodes are asked.
-std::optional<topology::Revision> find_begun(const topology::Revision& now,
+std::optional<topology::Revision> find_begun(const KnownCluster& known, const topology::Revision& now,
                                              const std::vector<NodeNumber>& nodes);
 
 }  // namespace atolldb::tools

@@ -7,8 +7,8 @@
 
 #include "region/request/request_revision.h"
 #include "tools/atoll/base/clock.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/topology/topology_agreement.h"
-#include "tools/atoll/topology/topology_answers.h"
 #include "tools/atoll/topology/topology_arrivals.h"
 #include "tools/atoll/topology/topology_needs.h"
 #include "tools/atoll/topology/topology_regions.h"
@@ -40,15 +40,15 @@ bool is_given_up(const Revision& now, NodeNumber node) {
 
 class Applying {
  public:
-  Applying(const Topology& known, const ApplyOptions& options, Progress& progress)
+  Applying(const KnownCluster& known, const ApplyOptions& options, Progress& progress)
       : options_(options), known_(known), progress_(progress) {}
 
   Result<Revision> run() {
-    auto now = ask_revision(known_);
+    auto now = known_.ask_revision();
     if (!now) return now;
     now_ = std::move(*now);
     if (Status begun = begin_beside_stewards(); !begun) {
-      const Status allowed = check_may_see_statuses(known_);
+      const Status allowed = known_.check_may_see_statuses();
       return allowed ? begun.error() : allowed.error();
     }
     if (options_.no_wait) return now_;
@@ -57,7 +57,7 @@ class Applying {
   }
 
   Result<Revision> run(const TopologyEdit& edit) {
-    auto now = ask_revision(known_);
+    auto now = known_.ask_revision();
     if (!now) return now;
     now_ = std::move(*now);
     for (int attempt = 1;; ++attempt) {
@@ -70,12 +70,14 @@ class Applying {
       const Status done = attempt_edit(*file);
       if (done) return now_;
       if (done.error().code == Errc::refused && attempt < kEditAttempts && catch_up_beyond(number)) continue;
-      const Status allowed = check_may_see_statuses(now_.file);
+      const Status allowed = known_.with(now_.file).check_may_see_statuses();
       return allowed ? done.error() : allowed.error();
     }
   }
 
  private:
+  KnownCluster members() const { return known_.with(now_.with_leaving()); }
+
   bool is_target(const Topology& file) const {
     return file.file_hash() == without_empty_places(now_.target()).file_hash();
   }
@@ -109,17 +111,17 @@ class Applying {
   // Returns whether the nodes have a revision above `number`, after completing any unfinished proposal.
   bool catch_up_beyond(uint64_t number) {
     const auto is_beyond = [&] {
-      if (auto latest = ask_revision(now_.with_leaving()); latest && latest->number > now_.number)
+      if (auto latest = members().ask_revision(); latest && latest->number > now_.number)
         now_ = std::move(*latest);
       return now_.number > number;
     };
     if (is_beyond()) return true;
-    const auto begun = find_begun(now_, numbers_outside(now_.file, dead_.regions));
+    const auto begun = find_begun(known_, now_, numbers_outside(now_.file, dead_.regions));
     return (begun && agree(*begun)) || is_beyond();
   }
 
   Status note_dead(const Topology& file, const std::vector<std::string>& names) {
-    auto dead = find_dead(now_, file, names);
+    auto dead = find_dead(known_, now_, file, names);
     if (!dead) return dead.error();
     dead_ = std::move(*dead);
     return ok();
@@ -145,7 +147,7 @@ class Applying {
       auto loaded = topology::load(options_.file);
       if (!loaded) return loaded;
       if (std::string why = options_.own_file ? why_outdated(*options_.own_file, now_, *loaded, options_.file)
-                                              : why_outdated(known_, now_, *loaded);
+                                              : why_outdated(known_.topology(), now_, *loaded);
           !why.empty())
         return {Errc::refused, std::move(why)};
       return loaded;
@@ -168,9 +170,8 @@ class Applying {
   Status give_up_dead(Revision& next) const {
     if (dead_.nodes.empty() || !next.moves()) return ok();
     // All unreachable nodes are checked, not only those of --dead, as each partition needs a running replica.
-    const Topology present = now_.with_leaving();
-    std::vector<NodeNumber> silent = numbers_outside(present, dead_.regions);
-    for (const auto& [node, status] : ask_statuses(present, silent)) std::erase(silent, node);
+    std::vector<NodeNumber> silent = numbers_outside(now_.with_leaving(), dead_.regions);
+    for (const auto& [node, status] : members().statuses(silent)) std::erase(silent, node);
     if (const auto possible = topology::revision_without(next, silent); !possible) return possible.error();
     auto without = topology::revision_without(next, dead_.nodes);
     if (!without) return without.error();
@@ -181,13 +182,13 @@ class Applying {
   // Returns whether a steward (a node that takes failed nodes out of the ring) has won the next revision
   // number. If so, `now_` is updated to the nodes' latest revision.
   bool catch_up_with_steward() {
-    const auto latest = ask_revision(now_.with_leaving());
+    const auto latest = members().ask_revision();
     if (!latest) return false;
     if (latest->number > now_.number) {
       if (latest->is_by_steward()) now_ = *latest;
       return latest->is_by_steward();
     }
-    const auto begun = find_begun(now_, numbers_in(now_.file));
+    const auto begun = find_begun(known_, now_, numbers_in(now_.file));
     return begun && begun->is_by_steward() && agree(*begun);
   }
 
@@ -202,8 +203,7 @@ class Applying {
   }
 
   Status hold(const NodeOrder& order) {
-    const Topology present = now_.with_leaving();
-    const auto next = revision_with_holds(now_, order, ask_statuses(present, numbers_in(present)));
+    const auto next = revision_with_holds(now_, order, members().statuses());
     return next ? agree(*next) : next.error();
   }
 
@@ -214,7 +214,7 @@ class Applying {
     if (Status known = note_dead(*file, options_.dead); !known) return known;
     if (dead_.regions.empty()) return options_.resume ? resume() : change_to(*file);
     // Completes an unfinished proposal first. Only this command can do so without the dead regions' votes.
-    if (const auto begun = find_begun(now_, numbers_outside(now_.file, dead_.regions)))
+    if (const auto begun = find_begun(known_, now_, numbers_outside(now_.file, dead_.regions)))
       if (Status agreed = agree(*begun); !agreed) return agreed;
     return change_to(*file);
   }
@@ -274,7 +274,7 @@ class Applying {
   Status check_needs(const Revision& next) {
     std::vector<std::string> needs;
     for (const Instant end = monotonic_now() + kReadyWithin; monotonic_now() < end; sleep_for(kLookEvery)) {
-      const Statuses statuses = ask_old_and_new(now_, next.file, dead_.regions);
+      const Statuses statuses = ask_old_and_new(known_, now_, next.file, dead_.regions);
       needs = find_region_needs(now_, next, statuses);
       for (std::string& need : find_needs(now_, next.ring_file(), statuses, dead_))
         needs.push_back(std::move(need));
@@ -288,7 +288,7 @@ class Applying {
   }
 
   Status agree(const Revision& next) {
-    if (Status agreed = agree_on(now_, next, dead_.regions); !agreed) return agreed;
+    if (Status agreed = agree_on(known_, now_, next, dead_.regions); !agreed) return agreed;
     const Topology before = now_.with_leaving();
     const size_t told = hand_over(next, before), nodes = next.with_leaving().nodes.size();
     say("topology file number " + std::to_string(next.number) + " has reached " + std::to_string(told) +
@@ -301,7 +301,7 @@ class Applying {
   // Completes a proposal that an interrupted command has left unfinished, or else continues the change that
   // is under way.
   Status resume() {
-    if (const auto next = find_begun(now_, numbers_in(now_.file))) return agree(*next);
+    if (const auto next = find_begun(known_, now_, numbers_in(now_.file))) return agree(*next);
     if (now_.moves() || now_.changes_regions()) return go_on();
     say("no change is in progress, and nobody was interrupted");
     hand_over(now_, now_.file);
@@ -313,32 +313,30 @@ class Applying {
   // of -t lists get the revision last, and exit.
   size_t hand_over(const Revision& revision, const Topology& before) {
     const Topology present = revision.with_leaving();
-    const Bytes bytes = region::encode_revision(revision);
+    const region::Request request{.op = region::Op::file, .value = region::encode_revision(revision)};
     size_t told = 0;
     std::vector<NodeNumber> silent;
-    for (const NodeAnswer& answer : ask_nodes(present, numbers_in(present), region::Op::file, bytes)) {
+    for (const NodeAnswer& answer : known_.with(present).ask_all(request)) {
       told += answer.done() ? 1 : 0;
       const topology::Node* const was = before.find(answer.node);
       if (!answer.done() && was != nullptr && was->client.text() != present.find(answer.node)->client.text())
         silent.push_back(answer.node);
     }
-    if (!silent.empty())
-      for (const NodeAnswer& answer : ask_nodes(before, silent, region::Op::file, bytes))
-        told += answer.done() ? 1 : 0;
-    for (const Topology* earlier : {&before, &known_}) {
+    for (const NodeAnswer& answer : known_.with(before).ask_each(silent, request))
+      told += answer.done() ? 1 : 0;
+    for (const Topology* earlier : {&before, &known_.topology()}) {
       std::vector<NodeNumber> left = numbers_in(*earlier);
       std::erase_if(left, [&](NodeNumber node) {
         return present.find(node) != nullptr || is_given_up(revision, node) ||
-               (earlier == &known_ && before.find(node) != nullptr);
+               (earlier == &known_.topology() && before.find(node) != nullptr);
       });
-      if (!left.empty()) ask_nodes(*earlier, left, region::Op::file, bytes);
+      known_.with(*earlier).ask_each(left, request);
     }
     return told;
   }
 
   bool have_all_arrived() {
-    const Topology present = now_.with_leaving();
-    arrivals_.note(now_, ask_statuses(present, numbers_in(present)));
+    arrivals_.note(now_, members().statuses());
     return arrivals_.complete();
   }
 
@@ -348,7 +346,7 @@ class Applying {
     std::pair<uint64_t, uint64_t> before;
     Instant news = monotonic_now();
     while (now_.changes_regions()) {
-      const region::RegionReports reports = ask_reports(now_);
+      const region::RegionReports reports = ask_reports(known_, now_);
       const auto is_ahead = [&](const auto& one) { return one.second.revision > now_.number; };
       if (std::ranges::any_of(reports, is_ahead)) {
         if (Status same = look_again(); !same) return same;
@@ -380,7 +378,7 @@ class Applying {
     if (agreed || agreed.error().code != Errc::refused) return agreed;
     // Another operator has already agreed on this step, or was interrupted while proposing it.
     if (Status same = look_again(); !same || now_.number > number) return same;
-    const auto begun = find_begun(now_, numbers_in(now_.file));
+    const auto begun = find_begun(known_, now_, numbers_in(now_.file));
     if (begun && begun->target().file_hash() == now_.target().file_hash() && agree(*begun)) return ok();
     if (Status same = look_again(); !same || now_.number > number) return same;
     return agreed;
@@ -438,7 +436,7 @@ class Applying {
   // Fetches and adopts the nodes' latest revision. It may have another transfer rate or end the change, but
   // this fails if the revision leads to a different topology file.
   Status look_again() {
-    auto latest = ask_revision(now_.with_leaving());
+    auto latest = members().ask_revision();
     if (!latest) return latest.error();
     if (latest->target().file_hash() != now_.target().file_hash())
       return {Errc::refused,
@@ -452,7 +450,7 @@ class Applying {
   void say(const std::string& text) { progress_.line(text); }
 
   const ApplyOptions options_;
-  const Topology& known_;
+  const KnownCluster& known_;
   Progress& progress_;
   Dead dead_;
   Revision now_;
@@ -469,12 +467,12 @@ Result<Topology> edited_file(const Revision& now, const TopologyEdit& edit) {
   return topology::parse(topology::format(file), "the changed topology");
 }
 
-Result<Revision> edit_topology(const Topology& known, const TopologyEdit& edit, const ApplyOptions& options,
-                               Progress& progress) {
+Result<Revision> edit_topology(const KnownCluster& known, const TopologyEdit& edit,
+                               const ApplyOptions& options, Progress& progress) {
   return Applying(known, options, progress).run(edit);
 }
 
-Result<Revision> apply_topology(const Topology& known, const ApplyOptions& options, Progress& progress) {
+Result<Revision> apply_topology(const KnownCluster& known, const ApplyOptions& options, Progress& progress) {
   return Applying(known, options, progress).run();
 }
 

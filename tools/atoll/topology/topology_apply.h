@@ -32,8 +32,8 @@ struct ApplyOptions {
   uint64_t megabytes_per_second = 0;  // 0: as the change under way has it, or no limit for a new one
 };
 
-// `known`: some topology that the nodes have gone by. What they go by now.
-Result<topology::Revision> apply_topology(const topology::Topology& known, const ApplyOptions& options,
+// Returns the revision that the nodes use afterwards.
+Result<topology::Revision> apply_topology(const KnownCluster& known, const ApplyOptions& options,
                                           Progress& progress);
 
 // Changes `file`, which is the topology of `now` as an operator's file describes it. An edit must leave a
@@ -45,7 +45,7 @@ Result<topology::Topology> edited_file(const topology::Revision& now, const Topo
 
 // Applies the edit to the cluster's current topology. If another change is in the way or comes first, this
 // completes the other change, and edits the result.
-Result<topology::Revision> edit_topology(const topology::Topology& known, const TopologyEdit& edit,
+Result<topology::Revision> edit_topology(const KnownCluster& known, const TopologyEdit& edit,
                                          const ApplyOptions& options, Progress& progress);
 
 }  // namespace atolldb::tools

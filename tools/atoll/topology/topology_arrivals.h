@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-#include "tools/atoll/topology/topology_answers.h"
+#include "tools/atoll/connect/known_cluster.h"
 
 namespace atolldb::tools {
 

@@ -24,9 +24,9 @@
 #include "tools/atoll/base/output.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/connect/connect.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/topology/out_command.h"
 #include "tools/atoll/topology/survival.h"
-#include "tools/atoll/topology/topology_answers.h"
 #include "tools/atoll/topology/topology_apply.h"
 #include "tools/atoll/topology/topology_plan.h"
 #include "tools/atoll/topology/topology_regions.h"
@@ -185,8 +185,8 @@ void print_topology(const Topology& topology, const topology::OutNodes& nodes_ou
 // No file says which nodes are out of the ring, and those nodes decide what a stretched cluster survives.
 topology::OutNodes ask_nodes_out(const Globals& globals, const Topology& file) {
   if (!file.is_stretched() || file.nodes.size() == file.regions.front().n) return {};
-  const auto known = load_topology(globals);
-  auto revision = known ? ask_revision(*known) : Result<topology::Revision>(known.error());
+  const auto known = load_cluster(globals);
+  auto revision = known ? known->ask_revision() : Result<topology::Revision>(known.error());
   if (revision) revision = topology::next_revision(*revision, file, true);
   if (revision) return revision->out;
   std::cerr << "atoll: this summary assumes that all nodes are in the ring (" << revision.error().message
@@ -223,7 +223,7 @@ extern "C" void tell_and_end(int) {
 }
 
 int apply(const Globals& globals, ApplyOptions options, const TopologyEdit& edit = {}) {
-  const auto known = load_topology(globals);
+  const auto known = load_cluster(globals);
   if (!known) return report("topology apply", known.error());
   options.own_file = followed_topology_file(globals);
   std::optional<Progress> progress(stderr);
@@ -267,9 +267,9 @@ void register_feed_switch(CLI::App& parent, Globals& globals) {
 }
 
 int show(const Globals& globals) {
-  const auto known = load_topology(globals);
+  const auto known = load_cluster(globals);
   if (!known) return report("topology show", known.error());
-  const auto now = ask_revision(*known);
+  const auto now = known->ask_revision();
   if (!now) return report("topology show", now.error());
   const Topology file = without_empty_places(now->target());
   if (globals.json) {

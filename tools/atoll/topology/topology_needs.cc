@@ -192,12 +192,13 @@ std::string why_outdated(const std::string& own_file, const Revision& now, const
          "). Make your change in the output of `atoll topology show`, and keep its comments";
 }
 
-Statuses ask_old_and_new(const Revision& now, const Topology& file, const std::vector<RegionId>& dead) {
-  const Topology known = now.with_leaving();
-  Statuses out = ask_statuses(known, numbers_outside(known, dead));
+Statuses ask_old_and_new(const KnownCluster& known, const Revision& now, const Topology& file,
+                         const std::vector<RegionId>& dead) {
+  const Topology present = now.with_leaving();
+  Statuses out = known.with(present).statuses(numbers_outside(present, dead));
   std::vector<NodeNumber> fresh = numbers_in(file);
-  std::erase_if(fresh, [&](NodeNumber node) { return known.find(node) != nullptr; });
-  out.merge(ask_statuses(file, fresh));
+  std::erase_if(fresh, [&](NodeNumber node) { return present.find(node) != nullptr; });
+  out.merge(known.with(file).statuses(fresh));
   return out;
 }
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "tools/atoll/topology/topology_answers.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/topology/topology_regions.h"
 
 namespace atolldb::tools {
@@ -25,8 +25,8 @@ std::string why_outdated(const std::string& own_file, const topology::Revision& 
                          const topology::Topology& file, const std::string& path);
 
 // Asks the nodes that the cluster has, at their present addresses, and those that `file` adds.
-Statuses ask_old_and_new(const topology::Revision& now, const topology::Topology& file,
-                         const std::vector<RegionId>& dead = {});
+Statuses ask_old_and_new(const KnownCluster& known, const topology::Revision& now,
+                         const topology::Topology& file, const std::vector<RegionId>& dead = {});
 
 // Lists what to do, in this order; empty: nothing. `statuses`: from ask_old_and_new(). `dead`: nobody waits
 // for these. `file` is the next revision's ring_file().

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "tools/atoll/topology/topology_answers.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "topology/change.h"
 
 namespace atolldb::tools {

@@ -7,7 +7,7 @@
 
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/connect/connect.h"
-#include "tools/atoll/topology/topology_answers.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/topology/topology_arrivals.h"
 #include "tools/atoll/topology/topology_moves.h"
 #include "tools/atoll/topology/topology_needs.h"
@@ -88,7 +88,8 @@ void add_moves(const Revision& now, const Topology& to, const Statuses& statuses
   plan.seconds = std::max<uint64_t>(plan.seconds, seconds_of_steps(from, to));
 }
 
-void add_region_changes(const Revision& now, const Revision& next, const Statuses& statuses, Plan& plan) {
+void add_region_changes(const KnownCluster& known, const Revision& now, const Revision& next,
+                        const Statuses& statuses, Plan& plan) {
   for (const topology::RegionState& state : next.regions) {
     if (now.step_of(state.region) == state.step) continue;
     const topology::Region& region = next.file.region(state.region);
@@ -99,7 +100,7 @@ void add_region_changes(const Revision& now, const Revision& next, const Statuse
                                  " from the other regions, and refuse clients until they have caught up");
     } else if (state.given_up) {
       plan.risks.push_back(
-          describe_loss(region.name, region::shipped_until_ms(ask_reports(now), state.region)));
+          describe_loss(region.name, region::shipped_until_ms(ask_reports(known, now), state.region)));
     } else {
       plan.change.done.push_back(
           "region " + region.name +
@@ -109,7 +110,7 @@ void add_region_changes(const Revision& now, const Revision& next, const Statuse
 }
 
 // `objections` holds the reasons against the file that the caller has found.
-Plan make_plan(const Revision& now, bool answered, const Topology& file,
+Plan make_plan(const KnownCluster& known, const Revision& now, bool answered, const Topology& file,
                const std::vector<std::string>& dead_names, const std::vector<std::string>& objections = {}) {
   Plan plan;
   plan.answered = answered;
@@ -117,11 +118,11 @@ Plan make_plan(const Revision& now, bool answered, const Topology& file,
   plan.change = topology::change_of(now.target(), file);
   std::vector<std::string>& refused = plan.change.refused;
   refused.insert(refused.end(), objections.begin(), objections.end());
-  const auto dead = find_dead(now, file, dead_names);
+  const auto dead = find_dead(known, now, file, dead_names);
   if (!dead) refused.push_back(dead.error().message);
   if (!refused.empty()) return plan;
   plan.risks = risks_of(file);
-  const Statuses statuses = plan.answered ? ask_old_and_new(now, file, dead->regions) : Statuses();
+  const Statuses statuses = plan.answered ? ask_old_and_new(known, now, file, dead->regions) : Statuses();
   Arrivals arrivals;
   arrivals.note(now, statuses);
   const auto next = topology::next_revision(now, file, !now.moves() || arrivals.complete(), dead->regions);
@@ -137,7 +138,7 @@ Plan make_plan(const Revision& now, bool answered, const Topology& file,
   for (std::string& risk : risks_of_moved_nodes(now.file, to)) plan.risks.push_back(std::move(risk));
   for (const RegionId id : dead->regions)
     plan.change.done.push_back("gives up region " + now.file.region(id).name);
-  add_region_changes(now, *next, statuses, plan);
+  add_region_changes(known, now, *next, statuses, plan);
   if (plan.answered && !plan.change.done.empty()) {
     plan.needs = find_region_needs(now, *next, statuses);
     for (std::string& need : find_needs(now, to, statuses, *dead)) plan.needs.push_back(std::move(need));
@@ -225,23 +226,23 @@ Json json_of(const Plan& plan) {
 
 }  // namespace
 
-Status preview_change(const Revision& now, const Topology& file, const std::vector<std::string>& dead,
-                      PlanOutput output) {
-  Plan plan = make_plan(now, true, file, dead);
+Status preview_change(const KnownCluster& known, const Revision& now, const Topology& file,
+                      const std::vector<std::string>& dead, PlanOutput output) {
+  Plan plan = make_plan(known, now, true, file, dead);
   // Nodes take a few seconds to start, and to notice that others have stopped.
   for (const Instant end = monotonic_now() + Duration::seconds(5);
        !plan.needs.empty() && monotonic_now() < end;) {
     sleep_for(Duration::millis(300));
-    plan = make_plan(now, true, file, dead);
+    plan = make_plan(known, now, true, file, dead);
   }
   if (!plan.is_taken() && now.moves())
-    if (Plan later = make_plan(topology::settled_revision(now), true, file, dead); later.is_taken()) {
+    if (Plan later = make_plan(known, topology::settled_revision(now), true, file, dead); later.is_taken()) {
       plan = std::move(later);
       plan.change.done.insert(plan.change.done.begin(), "first completes the change that is in progress");
     }
   if (output == PlanOutput::json) std::cout << json_of(plan).dump(2) << "\n";
   if (!plan.is_taken() || !plan.needs.empty()) {
-    if (Status allowed = check_may_see_statuses(now.file); !allowed) return allowed;
+    if (Status allowed = known.with(now.file).check_may_see_statuses(); !allowed) return allowed;
     return {Errc::refused,
             "nothing was changed: " + joined(plan.is_taken() ? plan.needs : plan.change.refused, {}, "\n  ")};
   }
@@ -256,26 +257,28 @@ Status preview_change(const Revision& now, const Topology& file, const std::vect
 }
 
 int run_plan(const Globals& globals, const std::string& file, const std::vector<std::string>& dead) {
-  const auto known = load_topology(globals);
+  const auto known = load_cluster(globals);
   if (!known) return report("topology plan", known.error());
   const auto to = topology::load(file);
   if (!to) {
     std::cerr << to.error().message << "\n";
     return kFailedStatus;
   }
-  const auto asked = ask_revision(*known);
+  const auto asked = known->ask_revision();
   const bool answered = asked || asked.error().code != Errc::unavailable;
-  const Revision now = asked ? *asked : Revision(*known);
+  const Revision now = asked ? *asked : Revision(known->topology());
   const auto own_file = followed_topology_file(globals);
   std::vector<std::string> objections;
-  if (std::string why = own_file ? why_outdated(*own_file, now, *to, file) : why_outdated(*known, now, *to);
+  if (std::string why =
+          own_file ? why_outdated(*own_file, now, *to, file) : why_outdated(known->topology(), now, *to);
       !why.empty())
     objections.push_back(std::move(why));
   if (!asked && answered) objections.push_back(asked.error().message);
-  Plan plan = make_plan(now, answered, *to, dead, objections);
-  plan.is_outdated = !own_file && without_empty_places(now.target()).file_hash() != known->file_hash();
+  Plan plan = make_plan(*known, now, answered, *to, dead, objections);
+  plan.is_outdated =
+      !own_file && without_empty_places(now.target()).file_hash() != known->topology().file_hash();
   if (!plan.answered || !plan.needs.empty())
-    if (const Status allowed = check_may_see_statuses(*known); !allowed)
+    if (const Status allowed = known->check_may_see_statuses(); !allowed)
       return report("topology plan", allowed.error());
   std::string arguments = file;
   for (const std::string& name : dead) arguments += " --dead " + name;

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "tools/atoll/base/command.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "topology/revision.h"
 
 namespace atolldb::tools {
@@ -15,7 +16,8 @@ int run_plan(const Globals& globals, const std::string& file, const std::vector<
 
 enum class PlanOutput : uint8_t { none, text, json };
 // Prints what applying `file` would change. Fails with the reasons if the nodes would not take the file now.
-Status preview_change(const topology::Revision& now, const topology::Topology& file,
-                      const std::vector<std::string>& dead, PlanOutput output);
+Status preview_change(const KnownCluster& known, const topology::Revision& now,
+                      const topology::Topology& file, const std::vector<std::string>& dead,
+                      PlanOutput output);
 
 }  // namespace atolldb::tools

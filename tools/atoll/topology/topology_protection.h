@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "tools/atoll/topology/topology_answers.h"
+#include "tools/atoll/connect/known_cluster.h"
 
 namespace atolldb::tools {
 

@@ -85,7 +85,8 @@ std::string need_of_silence(const std::string& region, const Statuses& statuses)
 
 }  // namespace
 
-Result<Dead> find_dead(const Revision& now, const Topology& file, const std::vector<std::string>& names) {
+Result<Dead> find_dead(const KnownCluster& known, const Revision& now, const Topology& file,
+                       const std::vector<std::string>& names) {
   const Topology present = now.with_leaving();
   const auto is_named = [&](const std::string& name) { return std::ranges::count(names, name) > 0; };
   Dead dead;
@@ -112,7 +113,7 @@ Result<Dead> find_dead(const Revision& now, const Topology& file, const std::vec
       return {Errc::invalid, "--dead " + name + ": the cluster has no node or region of this name"};
   }
   if (silent.empty()) return dead;
-  for (const auto& [number, status] : ask_statuses(present, silent)) {
+  for (const auto& [number, status] : known.with(present).statuses(silent)) {
     const Node& node = *present.find(number);
     if (std::ranges::count(dead.regions, node.region) > 0)
       return {Errc::refused, "--dead " + present.region(node.region).name + ": its node " + node.name +
@@ -154,13 +155,12 @@ std::vector<std::string> find_region_needs(const Revision& now, const Revision& 
   return needs;
 }
 
-region::RegionReports ask_reports(const Revision& now) {
-  const Topology present = now.with_leaving();
+region::RegionReports ask_reports(const KnownCluster& known, const Revision& now) {
   region::Request request;
   request.op = region::Op::file;
   region::arg::WithRegionReport::set(request, true);
   region::RegionReports reports;
-  for (const NodeAnswer& answer : ask_nodes(present, numbers_in(present), request, kReportWithin)) {
+  for (const NodeAnswer& answer : known.with(now.with_leaving()).ask_all(request, kReportWithin)) {
     if (!answer.response || answer.response->values.empty()) continue;
     if (auto report = region::decode_report(answer.response->values.back()))
       reports[answer.node] = std::move(*report);

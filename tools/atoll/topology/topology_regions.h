@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "region/request/region_progress.h"
-#include "tools/atoll/topology/topology_answers.h"
+#include "tools/atoll/connect/known_cluster.h"
 
 namespace atolldb::tools {
 
@@ -18,14 +18,14 @@ struct Dead {
 
 // `file` is the topology to apply. A region that the file lacks is dead if `names` has the region's name or
 // the names of all its nodes. Fails with Errc::refused if a supposedly dead node answers.
-Result<Dead> find_dead(const topology::Revision& now, const topology::Topology& file,
-                       const std::vector<std::string>& names);
+Result<Dead> find_dead(const KnownCluster& known, const topology::Revision& now,
+                       const topology::Topology& file, const std::vector<std::string>& names);
 
 // Lists what has to be put right before the regions or the change feed can change as `next` says.
 std::vector<std::string> find_region_needs(const topology::Revision& now, const topology::Revision& next,
                                            const Statuses& statuses);
 
-region::RegionReports ask_reports(const topology::Revision& now);
+region::RegionReports ask_reports(const KnownCluster& known, const topology::Revision& now);
 
 // Says which step a region is at, in a sentence without a period.
 std::string describe_step(const topology::Revision& now, RegionId region);

@@ -23,8 +23,9 @@ void register_backup_inspection(CLI::App& parent, Globals& globals) {
   BackupCommand list(parent, globals, "backup list",
                      "List the backups in a folder, and the times that can be restored", backup::run_list);
   list.app.add_option("DIR", list.arguments().path, "The folder of the backups")->required();
-  list.add_span("--newer-than", list.arguments().newer_than_ms,
-                "Fail unless a complete backup has ended within this time, such as 15m");
+  add_time_option(list.app, "--newer-than", list.arguments().newer_than_ms,
+                  "Fail unless a complete backup has ended since this time or age, such as 15m")
+      ->each([&age_ms = list.arguments().age_max_ms](const std::string& text) { age_ms = span_ms(text); });
   list.app.add_flag("--quick", list.arguments().quick,
                     "Skip the checksums, and with them damage within files");
   list.app.add_flag("--json", globals.json, "Print JSON instead of text");

@@ -101,16 +101,19 @@ void print_table(const Folder& folder, const std::vector<Status>& links) {
 }
 
 Status check_age(const Folder& folder, const std::vector<Status>& links, const Timeline& timeline,
-                 uint64_t newer_than_ms, uint64_t now_ms) {
+                 uint64_t since_ms, uint64_t age_max_ms, uint64_t now_ms) {
   size_t usable = links.size();
   while (usable > 0 && !links[usable - 1]) --usable;
   if (usable == 0) return {Errc::not_found, "found no complete backup in " + folder.path()};
   const uint64_t ended_ms = folder.entries()[usable - 1].envelope->summary.ended_ms;
-  if (ended_ms + newer_than_ms >= now_ms) return ok();
-  if (!timeline.spans().empty() && timeline.spans().back().until_ms + newer_than_ms >= now_ms) return ok();
-  return {Errc::not_found, "the newest complete backup in " + folder.path() + " ended " +
-                               span_text(now_ms - ended_ms) + " ago, expected one within " +
-                               span_text(newer_than_ms)};
+  if (ended_ms >= since_ms) return ok();
+  if (!timeline.spans().empty() && timeline.spans().back().until_ms >= since_ms) return ok();
+  return {
+      Errc::not_found,
+      "the newest complete backup in " + folder.path() + " ended " +
+          (age_max_ms > 0
+               ? span_text(now_ms - ended_ms) + " ago, expected one within " + span_text(age_max_ms)
+               : "at " + precise_time_of(ended_ms) + ", expected one since " + precise_time_of(since_ms))};
 }
 
 // Parses every line of one file, including the lines that later increments supersede.
@@ -258,8 +261,9 @@ Status run_list(const Arguments& arguments) {
   const Timeline timeline = checked_timeline(arguments, *folder, recorded, problems);
   print_intervals(arguments, timeline);
   print_lacks(arguments, timeline);
-  if (arguments.newer_than_ms > 0)
-    problems.note(check_age(*folder, links, timeline, arguments.newer_than_ms, began_ms));
+  if (arguments.newer_than_ms)
+    problems.note(
+        check_age(*folder, links, timeline, *arguments.newer_than_ms, arguments.age_max_ms, began_ms));
   return problems.verdict();
 }
 

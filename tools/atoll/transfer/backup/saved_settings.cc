@@ -98,7 +98,7 @@ Status SettingsRestore::run(const Cluster& cluster) const {
     return ok();
   };
   Progress progress(stderr);
-  const auto applied = edit_topology(cluster.topology(), edit, {}, progress);
+  const auto applied = edit_topology(cluster, edit, {}, progress);
   if (applied) return ok();
   return {applied.error().code, "--settings: cannot set the change feed: " + applied.error().message};
 }

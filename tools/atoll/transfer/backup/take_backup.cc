@@ -7,7 +7,7 @@
 
 #include "crdt/base/human_bytes.h"
 #include "tools/atoll/base/times.h"
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/transfer/backup/choose_source.h"
 #include "tools/atoll/transfer/backup/cluster_watch.h"
 #include "tools/atoll/transfer/backup/feed_changes.h"
@@ -34,7 +34,8 @@ Result<Encryption> encryption_of_dump(const Arguments& arguments, const Cluster&
   if (arguments.recipients.empty()) return Encryption();
   Result<Bytes> index = parent != nullptr ? parent->newest().read_index() : Bytes();
   if (!index) return index.error();
-  std::string secret = cluster.secret_key();
+  const auto own = cluster.key().secret();
+  std::string secret = own ? *own : "";
   for (const BytesView half : {"backup index 1", "backup index 2"})
     secret += hex_word(siphash24(cluster.topology().placement.seed, half));
   return Encryption{arguments.recipients, std::move(secret), std::move(*index)};

@@ -34,7 +34,9 @@ struct Arguments {
 
   // Options of `atoll backup`.
   bool full = false, follow = false, quick = false;
-  uint64_t every_ms = 0, keep_ms = 0, overdue_after_ms = 0, newer_than_ms = 0;
+  uint64_t every_ms = 0, keep_ms = 0, overdue_after_ms = 0;
+  std::optional<uint64_t> newer_than_ms;
+  uint64_t age_max_ms = 0;  // This is 0 unless --newer-than was given as an age.
   std::string metrics_file;
   uint32_t page_keys = region::kDumpKeysMax;
   int nice = 10;

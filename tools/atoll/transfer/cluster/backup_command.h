@@ -23,11 +23,11 @@ struct BackupOptions {
   std::function<void()> check;
 
   Result<Cluster> connect(const Globals& globals, const std::string& region = {}) const {
-    const auto topology = load_topology_for(globals, whom);
-    if (!topology) return topology.error();
+    const auto known = load_cluster_for(globals, whom);
+    if (!known) return known.error();
     client::Options options = options_for(whom);
     if (!region.empty()) options.region = region;
-    return Cluster::connect(*topology, options, 1000 * retry_limit_seconds);
+    return Cluster::connect(*known, options, 1000 * retry_limit_seconds);
   }
 };
 
@@ -82,11 +82,7 @@ class BackupCommand {
   }
 
   CLI::Option* add_span(const std::string& name, uint64_t& ms, const std::string& about) {
-    const auto take = [name, &ms](const std::string& text) {
-      ms = span_ms(text);
-      if (ms == 0) throw CLI::ValidationError(name, "found \"" + text + "\", expected 90s, 30m, 2h or 7d");
-    };
-    return app.add_option_function<std::string>(name, take, about)->type_name("DURATION");
+    return add_span_option(app, name, ms, about)->type_name("DURATION");
   }
 
   CLI::Option* add_time(const std::string& name, std::optional<uint64_t>& ms, const std::string& about) {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/known_cluster.h"
 #include "tools/atoll/transfer/cluster/audit.h"
 #include "tools/atoll/transfer/cluster/load_steps.h"
 #include "tools/atoll/transfer/mirror/session.h"
@@ -33,10 +33,10 @@ Result<Cluster> connect_to_target(const ExportOptions& options, const Cluster& s
             file.error().message + "\n--follow takes a topology file, or a URL such as redis://HOST:PORT."};
   client::Options client;
   client.region = options.target_region;
-  client.key_file = options.target_key.empty() ? key_beside(options.target) : options.target_key;
-  if (client.key_file.empty()) client.key_file = key_file();
+  const std::string key = given_or_dev_key(options.target_key, options.target);
   client.wait_for_nodes = true;
-  auto cluster = Cluster::connect(*file, client, source.retry_limit_ms());
+  auto cluster =
+      Cluster::connect({*file, {key.empty() ? source.key().file : key}}, client, source.retry_limit_ms());
   if (!cluster)
     return {cluster.error().code, "in the cluster of " + options.target + ": " + cluster.error().message};
   if (are_one_cluster(cluster->topology(), source.topology()))
