@@ -54,6 +54,16 @@ class AccessTest(ClusterTest):
 
 
 class Verbs(AccessTest):
+    def test_a_change_among_many_users_is_on_disk_when_it_is_confirmed(self):
+        self.begin("eu-1")
+        self.use("ops", self.done("access init --cluster"))
+        self.site.write("users.acl", "".join("user u%d on >secret ~a +@all\n" % n for n in range(500)))
+        self.done("access import users.acl")
+        self.done("access remove u1")
+        self.site.start("eu-1", "cluster.toml")
+        self.assertGreater(os.path.getsize(self.site.path("eu-1", "users")), 64 << 10)
+        self.assertEqual([self.admits(name, "secret") for name in ("u1", "u2")], [False, True])
+
     def test_an_open_cluster_gets_users_and_every_verb_changes_them(self):
         self.begin("eu-1")
         for line in ("add shop --write a", "list", "check"):

@@ -164,6 +164,7 @@ class Add(Access):
         self.assertEqual(self.read().count(digest), 3)
         again = ["add", "shop0", "--password-from", "-"]
         self.assertIn("has already", self.refused(*again, given=OWN))
+        self.assertIn("has already", self.refused(*again, given="\ufeff" + OWN))
         self.assertIn("has already", self.refused(*again, given="\ufeff" + OWN + "\r\n\r\n"))
         self.assertIn("of 19 characters, expected 20", self.refused(*again, given="\u00e4" * 19))
         self.assertIn("more than one line", self.refused(*again, given=OWN + "\n" + OWN))
@@ -333,11 +334,11 @@ class Import(Access):
         self.assertIn("has a user \"alice\" already", self.refused("import", "users.acl"))
 
     def test_the_database_rules_of_valkey(self):
+        self.write("users.acl", "user plain on >a ~a alldbs +@all\n")
+        self.done("import", "users.acl")
         for rule in ("db=0,1", "resetdbs"):
             self.write("users.acl", f"user app on >a ~a {rule} +@all\n")
             self.assertIn(f'found "{rule}", expected alldbs', self.refused("import", "users.acl"))
-        self.write("users.acl", "user app on >a ~a alldbs +@all\n")
-        self.done("import", "users.acl")
 
     def test_nothing_is_added_when_one_rule_has_no_counterpart(self):
         self.write("users.acl", "user alice on >a ~a +@all\nuser bob on >b ~b +@all -del\n")
