@@ -1,10 +1,10 @@
 #include "tools/atoll/transfer/cluster/dump.h"
 
 #include <algorithm>
-#include <array>
 #include <optional>
 #include <random>
 #include <utility>
+#include <vector>
 
 #include "region/request/request_backup.h"
 #include "tools/atoll/connect/calls.h"
@@ -13,8 +13,6 @@
 namespace atolldb::tools::backup {
 namespace {
 
-// Each page occupies its coordinator's event loop, so more pages in flight would delay other clients.
-constexpr uint32_t kPartitionsInFlight = 3;
 // A large key or a partition is read again if its coordinator has lost the snapshot.
 constexpr uint32_t kSnapshotAttemptsMax = 5;
 
@@ -23,8 +21,13 @@ constexpr uint32_t kSnapshotAttemptsMax = 5;
 class Pages {
  public:
   Pages(const Cluster& cluster, const Selection& selection, Meter& meter, const DumpOptions& options)
-      : cluster_(cluster), selection_(selection), meter_(meter), options_(options), calls_(cluster.client()) {
-    for (uint32_t ahead = 0; ahead < kPartitionsInFlight; ++ahead) ask(partition_ + ahead, {});
+      : cluster_(cluster),
+        selection_(selection),
+        meter_(meter),
+        options_(options),
+        calls_(cluster.client()),
+        slots_(options.partitions_in_flight) {
+    for (uint32_t ahead = 0; ahead < options_.partitions_in_flight; ++ahead) ask(partition_ + ahead, {});
   }
 
   bool at_end() const { return partition_ >= partitions(); }
@@ -50,7 +53,7 @@ class Pages {
 
   // Requires: not at_end().
   Result<region::DumpPage> next() {
-    std::optional<region::Response>& slot = slots_[partition_ % kPartitionsInFlight];
+    std::optional<region::Response>& slot = slots_[partition_ % options_.partitions_in_flight];
     if (Status ran = calls_.run_until([&slot] { return slot.has_value(); }); !ran) return ran.error();
     const region::Response response = std::exchange(slot, std::nullopt).value_or(region::Response());
     if (is_within_partition_ && response.outcome != region::Outcome::done && response.code == Errc::not_found)
@@ -75,7 +78,7 @@ class Pages {
     if (!selection_.is_everything() && !page->next.empty())
       meter_.admit(options_.page_keys - std::min<size_t>(options_.page_keys, page->pieces.size()));
     if (page->next.empty())
-      ask(partition_++ + kPartitionsInFlight, {});
+      ask(partition_++ + options_.partitions_in_flight, {});
     else
       ask(partition_, page->next);
     return page;
@@ -138,7 +141,7 @@ class Pages {
     request.session = true;
     request.deadline_ms = cluster_.retry_limit_ms();
     calls_.start(std::move(request), cluster_.region().id, [this, partition](region::Response&& response) {
-      slots_[partition % kPartitionsInFlight] = std::move(response);
+      slots_[partition % options_.partitions_in_flight] = std::move(response);
       return ok();
     });
   }
@@ -150,7 +153,7 @@ class Pages {
   const std::vector<Key> routing_keys_ = own_routing_keys(cluster_);
   const bool at_one_moment_ = options_.keeps_groups && cluster_.topology().placement.by_slots;
   Calls calls_;
-  std::array<std::optional<region::Response>, kPartitionsInFlight> slots_;
+  std::vector<std::optional<region::Response>> slots_;
   uint32_t partition_ = options_.first_partition;
   Bytes token_;
   bool is_within_partition_ = false;  // The next page continues the snapshot of a partition.

@@ -16,6 +16,8 @@ struct DumpOptions {
   // Reads each group of keys in one state. With slots, `spool_folder` then holds a whole partition.
   bool keeps_groups = false;
   uint32_t first_partition = 0, end_partition = UINT32_MAX;  // Only this half-open range is read.
+  // Each page occupies its coordinator's event loop, so more pages in flight delay other clients.
+  uint32_t partitions_in_flight = 3;
 };
 
 // Visits every line of the selected keys, and returns a session token that covers all of them. The lines of a

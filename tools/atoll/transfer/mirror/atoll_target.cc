@@ -17,6 +17,8 @@ namespace atolldb::tools::migration {
 namespace {
 
 constexpr size_t kListedAtOnce = 500, kKeysBetweenFlushes = 20'000;
+// The application waits for the listing of a cut-over, and each page of a stretched cluster crosses sites.
+constexpr uint32_t kListedPartitions = 24;
 
 class AtollTarget final : public Target {
  public:
@@ -71,13 +73,15 @@ class AtollTarget final : public Target {
     backup::KeyCounter counter;
     backup::Meter silent("listing", 0, backup::Meter::Shown::no);
     Status visited = ok();
-    const auto dumped = backup::dump(cluster_, selection_, silent, [&](backup::Line&& line) {
+    const auto add = [&](backup::Line&& line) {
       if (!counter.add(line)) return ok();
       keys.push_back(line.piece.key);
       key_ends.push_back(end_of(line.piece.until_ms));
       if (keys.size() == kListedAtOnce) visited = visit(std::exchange(keys, {}), std::exchange(key_ends, {}));
       return visited;
-    });
+    };
+    const auto dumped =
+        backup::dump(cluster_, selection_, silent, add, {.partitions_in_flight = kListedPartitions});
     if (!visited) return visited;
     return dumped ? visit(keys, key_ends) : named(dumped.error());
   }
