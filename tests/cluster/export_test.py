@@ -9,8 +9,8 @@ from pathlib import Path
 
 import backups
 from backups import write
-from cluster import Cluster, SharedClusterTest, long_only, main, wait_until
-from imports import (SYNCS_AT_ONCE, Follower, ImportTest, RedisCluster, content, every_encoding, every_stream, fill,
+from cluster import Cluster, SharedClusterTest, long_only, main
+from imports import (Follower, ImportTest, RedisCluster, content, every_encoding, every_stream, fill,
                      large_keys, newest_server, set_feed_hours, timed_hashes)
 from redis_server import unused_port
 
@@ -145,16 +145,6 @@ class RedisTargets(ExportTest):
         follower.hear("is moving")
         target.end_move(slot, *target.servers)
         self.cut_over(follower, *target.servers)
-
-    def test_a_sentinel_fails_over(self):
-        self.write(*fill(50))
-        primary = self.redis(*SYNCS_AT_ONCE)
-        replica, sentinel = self.replica_of(primary), self.sentinel(primary)
-        follower = self.following(sentinel.url)
-        replica.await_sync(primary)
-        wait_until("the failover begins", lambda: sentinel.call("SENTINEL", "FAILOVER", "shop") == "OK")
-        self.write(*fill(50, "later:"))
-        self.cut_over(follower, replica)
 
     def test_a_prefix_goes_through_tls_with_the_rights_of_the_manual(self):
         key, certificate, password = (self.folder / name for name in ("key", "certificate", "password"))

@@ -22,6 +22,7 @@ from resp_client import Client, Error
 READS = {"string": ("GET",), "set": ("SMEMBERS",), "hash": ("HGETALL",), "list": ("LRANGE", 0, -1),
          "zset": ("ZRANGE", 0, -1, "WITHSCORES"), "stream": ("XRANGE", "-", "+")}
 MANUAL_RIGHTS = "~* +@connection +scan +dump +pttl +pexpiretime +info +memory|usage +config|get".split()
+IMPORT_MARK = b"atoll:import:incomplete"
 SYNCS_AT_ONCE = ("--repl-diskless-sync-delay", 0)
 
 
@@ -392,7 +393,8 @@ class ImportTest(BackupTest):
         write(self.cluster, [("FLUSHALL",)])
 
     def held(self, node="eu-1"):
-        return content(self.cluster.port(node))
+        found = content(self.cluster.port(node))
+        return {key: value for key, value in found.items() if not key[1].endswith(IMPORT_MARK)}
 
     def imported(self, source, *words, **options):
         """Imports a URL, or the bytes of a file through a pipe. Returns standard error."""

@@ -4,17 +4,17 @@ two clusters. The default run has only the tests that each direction names in `q
 
 import contextlib
 import os
-import shutil
 import signal
-import subprocess
-from pathlib import Path
 
-from backups import OtherShape, write
+from backups import write
 from cluster import LONG_RUN, main, wait_until
-from imports import (Follower, ImportTest, Redis, RedisCluster, content, every_encoding, every_stream, fill, large_keys,
-                     set_feed_hours)
+from imports import (IMPORT_MARK, Follower, ImportTest, RedisCluster, content, every_encoding, every_stream, fill,
+                     large_keys, set_feed_hours)
+from mirror_stores import (ClusterStore, ClusterWithReplicas, ClusterWithRing, RedisStore, RedisWithSentinel,
+                           RedisWithSlots)
 
 MARK = b"atoll:export:incomplete"
+MARKS = (MARK, IMPORT_MARK)
 KEEPS = "keeps the keys that"
 
 
@@ -22,85 +22,15 @@ def names(count, prefix="key:"):
     return [command[1] for command in fill(count, prefix)]
 
 
-class RedisStore(Redis):
-    def __init__(self, nodes=1):
-        super().__init__("--proto-max-bulk-len", "1mb")
-        self.address = self.url
-
-    def stop(self):
-        self.save()
-        self.kill()
-
-    def fall_back(self, backup=None):
-        """Loses all data, and starts again with the result of save(), or empty."""
-        self.kill()
-        Path(self.file).write_bytes(backup) if backup else Path(self.file).unlink(missing_ok=True)
-        self.start()
-
-    def run_unseen(self, follower, *commands):
-        self.drop_import(*commands)
-
-
-class ClusterStore:
-    """Has the methods of RedisStore."""
-
-    def __init__(self, nodes=1, **defaults):
-        self.cluster = OtherShape(4 * nodes, regions="eu", nodes=nodes)
-        self.cluster.defaults = defaults
-        self.cluster.placement += ["--feed-hours", "1"]
-        self.cluster.__enter__()
-        self.address, self.port = self.cluster.topology, self.cluster.port("eu-1")
-        self.run()
-
-    def close(self):
-        self.cluster.__exit__(None, None, None)
-
-    def run(self, *commands):
-        return write(self.cluster, commands)
-
-    def stop(self):
-        self.cluster.kill("eu")
-
-    def start(self):
-        self.cluster.start("eu")
-
-    def save(self):
-        folder = os.path.join(self.cluster.root, "backups")
-        shutil.rmtree(folder, ignore_errors=True)
-        self.cluster.atoll("backup", "--to", folder, "--nice", "0")
-        return folder
-
-    def lose_disk(self, node):
-        """Without another replica, the node serves only with the operator's consent."""
-        self.cluster.kill(node)
-        self.cluster.wipe(node)
-        with subprocess.Popen([self.cluster.program, "dev", "start", node, "--dir", self.cluster.dir]):
-            wait_until("the node asks", lambda: "forget-disk" in self.cluster.atoll("status", check=False))
-            self.cluster.run("node", "forget-disk", node, "-t", self.address)
-
-    def fall_back(self, backup=None):
-        self.stop()
-        self.cluster.wipe("eu-1")
-        self.start()
-        self.run()
-        if backup:
-            self.cluster.atoll("restore", backup, "--yes", "--rebuilt")
-
-    def run_unseen(self, follower, *commands):
-        with follower.paused():
-            set_feed_hours(self.cluster, 0)
-            self.run(*commands)
-            set_feed_hours(self.cluster, 1)
-
-
 class Mirror(ImportTest):
     """The tests of all directions. A direction names the classes of its source and its target in `stores`."""
     stores: tuple[type, ...] = ()
     quick: tuple[str, ...] = ()
 
-    def open(self, *commands, nodes=1):
+    def open(self, *commands, nodes=1, **defaults):
         """Starts both stores, and runs the commands at the source."""
-        self.source, self.target = (self.enterContext(contextlib.closing(store(nodes))) for store in self.stores)
+        self.source, self.target = (self.enterContext(contextlib.closing(store(nodes, **defaults)))
+                                    for store in self.stores)
         self.clusters = [store.cluster for store in (self.source, self.target) if isinstance(store, ClusterStore)]
         self.source.run(*commands)
 
@@ -114,7 +44,7 @@ class Mirror(ImportTest):
         return follower
 
     def held(self):
-        return {key: value for key, value in content(self.target.port).items() if not key[1].endswith(MARK)}
+        return {key: value for key, value in content(self.target.port).items() if not key[1].endswith(MARKS)}
 
     def cut_over(self, follower):
         super().cut_over(follower)
@@ -212,17 +142,48 @@ class Mirror(ImportTest):
         cluster.dev("remove", "eu")
         self.assert_stops(follower, "no complete copy")
 
-    def test_a_target_that_loses_its_keys_is_filled_again_or_gets_no_cut_over(self):
+    def test_a_target_that_loses_its_keys_is_filled_again(self):
         self.open(*fill(50))
         for harm in (self.target.fall_back, lambda: self.target.run(("FLUSHALL",))):
             follower = self.following("--replace")
             with follower.paused():
                 harm()
-            if self.stores[0] is RedisStore:  # An import keeps no marker in its target.
-                self.assert_no_cut_over(follower, "has found at least 50 keys")
+            follower.wait("the keys are back", lambda: len(self.held()) == 50)
+            self.cut_over(follower)
+
+    def test_a_flushed_database_of_the_target_is_reported_before_the_cut_over(self):
+        self.open(*fill(5), ("SELECT", 3), *fill(20))
+        follower = self.following()
+        self.target.run(("SELECT", 3), ("FLUSHDB",))
+        follower.hear("has been flushed" if self.stores[1] is RedisStore else "comparison has found at least 20 keys")
+
+    def move_both_sides(self, redis, cluster):
+        self.source, self.target = ((redis if store is RedisStore else cluster)(self) for store in self.stores)
+        self.source.run(*fill(50))
+        follower, keys = self.following(), iter(names(50))
+        for store in (self.source, self.target):
+            store.move(lambda: self.source.run(*((verb, next(keys)) for verb in ("DEL", "INCR") * 10)))
+            follower.wait("the changes are copied", lambda: self.held() == content(self.source.port))
+        self.cut_over(follower)
+
+    def test_failovers_of_both_sides_are_followed(self):
+        self.move_both_sides(RedisWithSentinel, ClusterWithReplicas)
+
+    def test_slots_of_both_sides_move(self):
+        self.move_both_sides(RedisWithSlots, ClusterWithRing)
+
+    def test_a_full_target_is_named_and_gets_all_keys_when_it_has_room(self):
+        self.open(*fill(20), memtable_bytes=1 << 20)
+        words = ("--prefix", "key:", "--retry-limit", 3)
+        follower = self.following(*words)
+        with self.target.full():
+            self.source.run(*(("SET", name, os.urandom(200_000)) for name in names(20)))
+            if isinstance(self.target, RedisStore):
+                self.assert_stops(follower, "OOM")
             else:
-                follower.wait("the keys are back", lambda: len(self.held()) == 50)
-                self.cut_over(follower)
+                follower.hear("full")
+        super().cut_over(follower if follower.process.poll() is None else self.following(*words))
+        self.assertTrue(self.target.run(("MGET", *names(20))) == self.source.run(("MGET", *names(20))))
 
     # ---- The cut-over
 
@@ -262,6 +223,48 @@ class Mirror(ImportTest):
         self.source.run(("SET", "new", 1))
         self.assert_keeps(self.follow("--retry-limit", 3, "--replace"), 40, "--allow-mass-deletion")
         self.cut_over(self.following("--allow-mass-deletion"))
+
+    def test_one_lost_key_stops_a_running_and_a_resumed_mirror(self):
+        self.open(*fill(40))
+        backup, follower = self.source.save(), self.following("--retry-limit", 3)
+        self.source.run(("SET", "new", 1))
+        follower.catch_up()
+        follower.close()
+        follower = self.following("--retry-limit", 3)
+        with follower.paused():
+            self.source.fall_back(backup)
+        self.assert_keeps(follower, 41)
+        self.assert_keeps(self.follow("--retry-limit", 3, "--replace"), 41)
+        self.cut_over(self.following("--allow-mass-deletion"))
+
+    def test_an_unfinished_first_copy_is_guarded(self):
+        self.open(*fill(1500))
+        backup = self.source.save()
+        self.source.run(*fill(100, "new:"))
+        follower = self.follow("--rate", 200, "--replace")
+        follower.wait("a new key is copied", lambda: self.target.run(("KEYS", "new:*"))[0])
+        follower.close()
+        self.source.fall_back(backup)
+        self.assert_no_cut_over(self.follow("--retry-limit", 3, "--replace"), KEEPS)
+        self.assertTrue(self.target.run(("KEYS", "new:*"))[0])
+
+    def test_a_pass_that_outlasts_the_disks_does_not_overwrite_the_copy(self):
+        def set_all(store, value):
+            store.run(*(("SET", name, value) for name in keys))
+
+        keys = names(5000, "{a}")  # One partition takes several pages.
+        self.open()
+        set_all(self.source, "old")
+        backup = self.source.save()
+        for store, value in ((self.source, "newest"), (self.target, "newer")):
+            set_all(store, value)
+            store.run(("SET", "new", 1))
+        follower = self.follow("--replace", "--retry-limit", 3, "--rate", 500)
+        follower.wait("the pass has begun", lambda: b"newest" in self.target.run(("MGET", *keys[:50]))[0])
+        with follower.paused():
+            self.source.fall_back(backup)
+        self.assert_no_cut_over(follower, KEEPS)
+        self.assertEqual(self.target.run(("MGET", *keys))[0].count(b"old"), 0)
 
     def test_the_only_key_outlasts_the_source(self):
         self.open(("SET", "k", 1))
@@ -361,7 +364,8 @@ class Mirror(ImportTest):
 
 class FromRedis(Mirror):
     stores, rate = (RedisStore, ClusterStore), 2000
-    quick = ("unseen_changes", "writers_on", "young_keys", "mass_deletions", "shortened_ttls", "a_burst", "turnover")
+    quick = ("unseen_changes", "writers_on", "young_keys", "mass_deletions", "shortened_ttls", "a_burst", "turnover",
+             "one_lost_key")
 
     def launch(self, *words):
         return Follower(self.command(self.target.cluster, "import", self.source.address, "--yes", *words))
@@ -373,9 +377,18 @@ class FromRedis(Mirror):
         self.source.address = spread.servers[0].url
         return lambda: (spread.servers[1].kill(), spread.servers[1].start())
 
+    def test_a_promoted_replica_that_lacks_a_key_stops_the_import(self):
+        self.open(("CONFIG", "SET", "repl-diskless-sync-delay", 0), *fill(40))
+        replica = self.replica_of(self.source)
+        replica.run(("REPLICAOF", "NO", "ONE"))
+        self.source.run(("SET", "new", 1))
+        self.following().close()
+        self.source.address = replica.url
+        self.assert_keeps(self.follow(), 41, '"new"')
+
 
 class Export(Mirror):
-    """Adds the tests of the marker and of repeated comparisons, which only an export has."""
+    """Adds the tests of cursors and of repeated comparisons, which only an export has."""
     rate = 100
 
     def launch(self, *words):
@@ -412,11 +425,14 @@ class Export(Mirror):
 
     def test_the_marker_of_version_0_5_is_resumed_and_guarded(self):
         self.open(*fill(40))
-        for deleted in (5, 35):
+        for verb in ("INCR", "DEL"):
             self.following("--replace").close()
             self.target.run(("SET", MARK, self.target.run(("GET", MARK))[0].splitlines()[0]))
-            self.source.run(("DEL", *names(deleted)))
-            self.cut_over(self.following()) if deleted == 5 else self.assert_keeps(self.follow(), 35)
+            self.source.run((verb, "key:1"))
+            if verb == "INCR":
+                self.cut_over(self.following())
+        for words in ((), ("--replace",)):
+            self.assert_keeps(self.follow(*words), 40, "has left no record")
 
     def test_a_later_run_stops_an_earlier_run_even_after_its_cut_over(self):
         self.open(("SET", "k", 1))

@@ -1,15 +1,14 @@
 #pragma once
-// The right of an export to overwrite its target. From the first write until the cut-over, the target has one
-// additional key, which names the source, the selection, and the run of the export. The key marks the target
-// as an incomplete copy, lets the same command resume after a kill, and stops an earlier run. Since the
-// cut-over deletes the key, a command that is repeated by mistake cannot overwrite what the application
-// writes.
+// The right of a mirror to overwrite its target. From the first write until the cut-over, the target has one
+// additional key, which names the selection, the run, and the source of an export. The key marks the target
+// as an incomplete copy, reveals that the target was emptied, and stops an earlier run. Since the cut-over
+// deletes the key, an export that is repeated by mistake cannot overwrite what the application writes.
 //
-// Once all keys have been copied, the key's second line holds a bookmark of the source in base64. A resumed
-// export learns from the bookmark whether the source has lost writes meanwhile.
+// The key's second line holds a bookmark of the source in base64, from which a resumed mirror learns whether
+// the source has lost writes meanwhile. A third line follows once all keys have been copied. The exports of
+// version 0.5 wrote only the first line.
 
 #include <cstdint>
-#include <optional>
 #include <string>
 
 #include "tools/atoll/transfer/mirror/target.h"
@@ -18,31 +17,39 @@ namespace atolldb::tools::migration {
 
 class Claim {
  public:
-  Claim(const Cluster& source, Target& target);
+  static Claim of_export(const Cluster& source, Target& target);
+  static Claim of_import(Target& target);
 
-  // The export neither copies nor compares this key.
+  // The mirror neither copies nor compares this key.
   const Key& key() const { return key_; }
-  // Fails if the target has keys that no run of this export has written, unless `replaces` is set.
-  // `keys` is a sample of the target's keys.
-  Status acquire(const KeyList& keys, bool replaces);
+  // Fails if the target has keys that no run of this mirror has written, unless `replaces` is set.
+  // `keys` is a sample of the target's keys. `present` becomes the bookmark if no run has left a key.
+  Status acquire(const KeyList& keys, bool replaces, const Bytes& present);
   // Fails with Errc::behind if the key has changed.
   Status check();
   Status release();
 
-  // Returns nothing if no run has saved a bookmark yet.
-  const std::optional<Bytes>& bookmark() const { return bookmark_; }
+  // The bookmark is empty if it was too large, or if the key has none.
+  const Bytes& bookmark() const { return bookmark_; }
+  bool has_copied_all() const { return has_copied_all_; }
+  // The next save_bookmark() records this fact.
+  void note_copied_all() { has_copied_all_ = true; }
   // Never creates the key, which another run's cut-over may have deleted.
   Status save_bookmark(const Bytes& bookmark);
 
  private:
+  Claim(Target& target, std::string command, uint8_t database, const std::string& origin, std::string remedy);
+
   Bytes first_line() const { return subject_ + std::to_string(run_); }
   Bytes value() const;
 
   Target& target_;
+  const std::string command_, remedy_;
   const Key key_;
   const Bytes subject_;
   int64_t run_ = 0;  // A later run has a higher number.
-  std::optional<Bytes> bookmark_;
+  Bytes bookmark_;
+  bool has_copied_all_ = false;
 };
 
 }  // namespace atolldb::tools::migration

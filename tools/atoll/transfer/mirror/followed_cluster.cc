@@ -21,7 +21,7 @@ constexpr Duration kTroubleShownAfter = Duration::seconds(3);
 // A region that lacks reported writes for this long counts as having lost them.
 constexpr Duration kLackingWritesLimit = Duration::seconds(10);
 // Nodes need longer than this to restart with other disks.
-constexpr Duration kStallMin = Duration::millis(500);
+constexpr Duration kRestartMin = Duration::millis(500);
 
 class FollowedCluster final : public Source {
  public:
@@ -40,6 +40,8 @@ class FollowedCluster final : public Source {
   Status start(Console& console) override {
     console_ = &console;
     has_lost_writes_ = false;
+    was_away_ = true;
+    accepted_at_.assign(parts(), monotonic_now());
     if (Status alive = cluster_.check_alive(); !alive) return alive;
     const auto cursors = feed::FeedReader::present_cursors(cluster_, reading());
     if (!cursors) return cursors.error();
@@ -51,12 +53,11 @@ class FollowedCluster final : public Source {
   }
 
   Result<Heard> listen(const std::vector<bool>& ignored) override {
-    probe_.reset();
-    progressed_at_ = monotonic_now();
     Heard heard;
     size_t weight = 0;
     const feed::FeedSink sink = [&](region::FeedStep&& step) {
       if (!step.reset.empty()) heard.gaps.push_back(note_gap(step));
+      accepted_at_[raw(step.partition)] = step.asked_at;
       if (ignored[raw(step.partition)]) return ok();
       for (const region::Change& change : step.changes) {
         weight += key_weight(change.piece.key);
@@ -114,7 +115,6 @@ class FollowedCluster final : public Source {
 
   Status read_keys(Keys keys, Purpose, const ContentVisitor& visit) override {
     return reader_.read(keys, [&](size_t, KeyContent&& key) {
-      if (Status current = check_after_stall(part_of(key.key())); !current) return current;
       meter_.admit(key.outline().items);
       return visit(std::move(key));
     });
@@ -126,6 +126,27 @@ class FollowedCluster final : public Source {
     const auto dumped = backup::dump(cluster_, selection_, meter_, join_lines(drops_field_ttls_, visit),
                                      {.first_partition = first, .end_partition = end});
     return dumped ? ok() : dumped.error();
+  }
+
+  // Reads outlast a restart, and may then return the content of an empty or older disk before listen() can
+  // notice the loss. Each key's partition must therefore have accepted the feed's cursor a moment ago.
+  Status check_reads(Keys overwritten) override {
+    const Instant recently = monotonic_now() - kRestartMin;
+    const auto is_doubtful = [&](const Key& key) { return accepted_at_[part_of(key)] < recently; };
+    if (std::ranges::none_of(overwritten, is_doubtful)) return ok();
+    auto probe = feed::FeedReader::open(cluster_, reading(), bookmark());
+    if (!probe) return probe.error();
+    const feed::FeedSink note = [this](region::FeedStep&& step) -> Status {
+      if (step.reset == "behind") return {Errc::behind, note_gap(step).text};
+      accepted_at_[raw(step.partition)] = step.asked_at;
+      return ok();
+    };
+    for (const Key& key : overwritten)
+      while (is_doubtful(key) && !probe->complete_until()) {
+        if (Status polled = probe->poll(note, kListenMin); !polled) return polled;
+        if (Status alive = probe->check_progress(); !alive) return alive;
+      }
+    return ok();
   }
 
   uint64_t estimate_keys(uint64_t keys, uint32_t parts_read) const override {
@@ -157,7 +178,10 @@ class FollowedCluster final : public Source {
       });
       if (!replayed) return replayed.error();
     }
-    return History{.is_broken = is_broken,
+    // A partition that has lost writes refuses the cursor only until its next fold, and then reports a sync.
+    const bool may_hide_loss = std::exchange(was_away_, false) && is_broken;
+    return History{.is_continuous = replay && !earlier.empty() && !has_lost_writes_ && !may_hide_loss,
+                   .is_broken = is_broken,
                    .has_lost_writes = std::exchange(has_lost_writes_, false),
                    .affects = [this, has_gap](KeyView key) -> bool { return has_gap[part_of(key)]; }};
   }
@@ -179,28 +203,6 @@ class FollowedCluster final : public Source {
             "the feed of partition " + std::to_string(part) + " has a gap (" + std::string(step.reset) + ")"};
   }
 
-  // Reads outlast a restart, and may then return the content of an empty or older disk before listen() can
-  // notice the loss. After a stall, each key therefore waits until its partition accepts the feed's cursor.
-  Status check_after_stall(uint32_t part) {
-    if (monotonic_now() - progressed_at_ >= kStallMin) {
-      auto opened = feed::FeedReader::open(cluster_, reading(), bookmark());
-      if (!opened) return opened.error();
-      probe_ = std::make_unique<feed::FeedReader>(std::move(*opened));
-      is_probed_.assign(parts(), false);
-    }
-    const auto note = [this](region::FeedStep&& step) -> Status {
-      is_probed_[raw(step.partition)] = true;
-      return step.reset == "behind" ? Error{Errc::behind, note_gap(step).text} : ok();
-    };
-    Status status = ok();
-    while (status && probe_ && !is_probed_[part] && !probe_->complete_until()) {
-      status = probe_->poll(note, kListenMin);
-      if (status) status = probe_->check_progress();
-    }
-    progressed_at_ = status ? monotonic_now() : Instant();
-    return status;
-  }
-
   bool has_listened_since(Instant began) const {
     const Duration spent = monotonic_now() - began;
     return spent >= kListenMax || (spent >= kListenMin && feed_->complete_until() >= began - kFeedInterval);
@@ -219,9 +221,9 @@ class FollowedCluster final : public Source {
   backup::Meter& meter_;
   const NamedKeys reader_{cluster_, selection_, drops_field_ttls_};
   Console* console_ = nullptr;
-  std::unique_ptr<feed::FeedReader> feed_, probe_;
-  std::vector<bool> is_probed_;
-  Instant progressed_at_;
+  std::unique_ptr<feed::FeedReader> feed_;
+  std::vector<Instant> accepted_at_;  // Each partition had all writes of the feed's cursor at this time.
+  bool was_away_ = true;  // The feed was not being read at some time since the latest history_since().
   bool is_troubled_ = false, has_lost_writes_ = false;
 };
 

@@ -10,6 +10,7 @@
 #include "tools/atoll/transfer/mirror/census.h"
 #include "tools/atoll/transfer/mirror/source.h"
 #include "tools/atoll/transfer/mirror/stream_watch.h"
+#include "tools/atoll/transfer/redis/lineage.h"
 #include "tools/atoll/transfer/redis/listener.h"
 
 namespace atolldb::tools::migration {
@@ -52,7 +53,9 @@ class FollowedRedis final : public Source {
     auto history = redis_.ask_history();
     if (!history) return history.error();
     history_ = std::move(*history);
-    return recount();
+    positions_.clear();
+    const Status located = check_reads({});
+    return located ? recount() : located;
   }
 
   Result<Heard> listen(const std::vector<bool>&) override {
@@ -119,6 +122,20 @@ class FollowedRedis final : public Source {
     return redis_.layout().check_same(census_.layout);
   }
 
+  // A replica keeps its connections while it loads the older data of a restarted primary.
+  Status check_reads(Keys) override {
+    std::string positions;
+    for (Server& server : redis_.servers()) {
+      const auto replication = server.ask_info("replication");
+      if (!replication) return replication.error();
+      positions += position_text(server.run_id(), *replication);
+    }
+    if (!positions_.empty() && positions != positions_ && !continues_positions(positions, positions_))
+      return {Errc::behind, name() + " has changed its replication history"};
+    positions_ = std::move(positions);
+    return ok();
+  }
+
   uint64_t estimate_keys(uint64_t, uint32_t) const override { return keys_; }
 
   // Only a scan can count the keys with a prefix.
@@ -136,14 +153,17 @@ class FollowedRedis final : public Source {
   }
 
   Result<uint64_t> count_evictions() override { return redis_.count_evictions(); }
-  Bytes bookmark() const override { return history_; }
+  Bytes bookmark() const override { return history_ + "\n" + positions_; }
 
   Result<History> history_since(const Bytes& earlier) override {
-    if (earlier.empty() || earlier == history_) return History{.has_restarted = redis_.has_restarted()};
+    const bool is_continuous = continues_positions(positions_, earlier);
+    if (earlier.empty() || earlier.starts_with(history_ + "\n"))
+      return History{.is_continuous = is_continuous, .has_restarted = redis_.has_restarted()};
     std::vector<bool> is_new;
     for (const Server& server : redis_.servers())
       is_new.push_back(earlier.find(server.run_id()) == Bytes::npos);
-    return History{.is_broken = true,
+    return History{.is_continuous = is_continuous,
+                   .is_broken = true,
                    .has_restarted = redis_.has_restarted(),
                    .affects = [this, is_new](KeyView key) -> bool {
                      return is_new[redis_.layout().server_of(key.bytes())];
@@ -201,7 +221,8 @@ class FollowedRedis final : public Source {
   Console* console_ = nullptr;
   std::vector<std::unique_ptr<Listener>> listeners_;
   StreamWatch streams_;
-  std::string history_;  // Each event that would change this text ends the session.
+  std::string history_;    // Each event that would change this text ends the session.
+  std::string positions_;  // These cover all content that has been written to the target.
   uint64_t keys_ = 0;
   Census census_;
   Findings findings_;

@@ -14,11 +14,12 @@ Result<Overlap> LossGuard::find_overlap(const History& history) {
   const auto add = [&](const Key& key, uint64_t held, uint64_t original) {
     overlap.is_occupied = true;
     if (held == kAbsent || is_about_to_expire(held)) return;
+    const bool is_lost = original == kAbsent || is_cut_short(held, original, wall_now_ms());
+    if (is_lost) overlap.all_lost.add(key);
     if (ledger_.is_watched(KeyHash()(key))) {
       ++overlap.watched;
       return;
     }
-    const bool is_lost = original == kAbsent || is_cut_short(held, original, wall_now_ms());
     ++(original == kAbsent ? overlap.lacking : is_lost ? overlap.cut_short : overlap.shared);
     if (!history.affects(key)) return;
     ++overlap.affected;
@@ -28,7 +29,7 @@ Result<Overlap> LossGuard::find_overlap(const History& history) {
     const auto originals = source_.ends(keys);
     if (!originals) return originals.error();
     for (size_t i = 0; i < keys.size(); ++i)
-      if (claim_ == nullptr || keys[i] != claim_->key()) add(keys[i], held[i], (*originals)[i]);
+      if (keys[i] != claim_.key()) add(keys[i], held[i], (*originals)[i]);
     return ok();
   });
   if (!listed) return listed.error();
@@ -40,9 +41,10 @@ void LossGuard::confirm(const Overlap& overlap) {
   origin_ = overlap.is_occupied ? Origin::own : Origin::none;
 }
 
-void LossGuard::inherit(bool replaces) {
-  bookmark_ = claim_->bookmark().value_or(Bytes());
-  origin_ = replaces && !claim_->bookmark() ? Origin::replaced : Origin::earlier_run;
+void LossGuard::inherit(Consent consent) {
+  bookmark_ = consent == Consent::prompt ? source_.bookmark() : claim_.bookmark();
+  if (consent == Consent::yes || consent == Consent::prompt) return;
+  origin_ = consent == Consent::replace && !claim_.has_copied_all() ? Origin::replaced : Origin::earlier_run;
 }
 
 Status LossGuard::check() {
@@ -55,6 +57,7 @@ Status LossGuard::check() {
     if (origin_ == Origin::replaced) confirm(*overlap);
     ledger_.recount(overlap->keys());
     if (Status judged = judge(*overlap, *history); !judged) return judged;
+    if (Status proven = require_continuity(*overlap, *history); !proven) return proven;
   }
   origin_ = Origin::own;
   return renew_bookmark();
@@ -87,15 +90,25 @@ Status LossGuard::judge(const Overlap& overlap, const History& history) {
   return missing >= kLostKeysMin && missing > *left ? loss(left_with(*left, all)) : ok();
 }
 
-// The claim gets no bookmark while the target may still have keys that --replace has to delete.
+Status LossGuard::require_continuity(const Overlap& overlap, const History& history) const {
+  if (history.is_continuous || overlap.all_lost.count == 0) return ok();
+  const std::string doubt =
+      bookmark_.empty() ? "the earlier run has left no record of the source's history"
+                        : "the source has had a restart, a failover or a repair, or is another server";
+  return {Errc::refused, source_.name() + " lacks " + counted(overlap.all_lost.count, "key") +
+                             " of the copy, or has much shorter TTLs for them:" + overlap.all_lost.lines +
+                             "\nNothing proves that clients have made these changes, because " + doubt +
+                             ". " + advice_};
+}
+
 Status LossGuard::renew_bookmark() {
-  bookmark_ = source_.bookmark();
-  return claim_ != nullptr && has_caught_up_ ? claim_->save_bookmark(bookmark_) : ok();
+  advance_bookmark();
+  return claim_.save_bookmark(bookmark_);
 }
 
 Status LossGuard::begin_following() {
   ledger_.begin_following(wall_now_ms());
-  has_caught_up_ = true;
+  claim_.note_copied_all();
   return renew_bookmark();
 }
 

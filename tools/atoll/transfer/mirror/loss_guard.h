@@ -1,9 +1,11 @@
 #pragma once
-// Keeps a mirror from deleting most of the copy, which may be the only one left. The guard judges the
-// losses themselves, and not their cause, so it covers restarts, flushes, failovers, evictions, deletions and
-// shortened TTLs alike. A key that expires at the time with which it was copied is no loss.
+// Keeps a mirror from destroying the copy, which may be the only one left. The guard has two rules:
 //
-// The guard also keeps a bookmark of the source, which reveals lost disks however few keys they held.
+// - A loss that the source has not reported is followed only if a bookmark proves that the source still has
+//   all its earlier writes. Otherwise a deletion by a client looks the same as an older disk.
+// - No loss of most keys is followed, whether flushes, evictions, deletions or shortened TTLs have caused it.
+//
+// A key that expires at the time with which it was copied is no loss.
 
 #include <algorithm>
 #include <cstdint>
@@ -25,6 +27,7 @@ struct Overlap {
   bool is_occupied = false;  // The target has a selected key, even if only one that is about to expire.
   uint64_t affected = 0,
            affected_lost = 0;  // These parts of keys() and lost() are those of History::affects.
+  KeyList all_lost = {};       // These are the keys of lost(), and the watched keys that are lost.
 
   uint64_t lost() const { return lacking + cut_short; }
   uint64_t keys() const { return shared + lost(); }
@@ -32,10 +35,18 @@ struct Overlap {
   bool is_mass_loss() const { return lost() >= std::max(kLostKeysMin, shared); }
 };
 
+// Says to which loss of the target's keys the operator has agreed at the start.
+enum class Consent : uint8_t {
+  none,
+  replace,  // --replace covers the keys that the target had before the first run.
+  yes,      // --yes covers the losses of LossGuard::confirm(), unless the source may have lost writes.
+  prompt,   // The operator has seen the losses of LossGuard::confirm(), and has accepted them.
+};
+
 class LossGuard {
  public:
-  // `claim` may be nullptr. `advice` ends each of the guard's errors.
-  LossGuard(Source& source, Target& target, Claim* claim, bool allows_all, std::string advice)
+  // `advice` ends each of the guard's errors.
+  LossGuard(Source& source, Target& target, Claim& claim, bool allows_all, std::string advice)
       : source_(source),
         target_(target),
         claim_(claim),
@@ -46,14 +57,14 @@ class LossGuard {
   Result<Overlap> find_overlap(const History& history = {});
   // Starts to count anew. The operator has agreed to these losses.
   void confirm(const Overlap& overlap);
-  // Takes over the keys that the claim has found. `replaces` confirms their loss, unless they are a finished
-  // copy.
-  void inherit(bool replaces);
+  // Takes over the keys and the bookmark that the claim has found.
+  void inherit(Consent consent);
 
-  // Must precede any write after changes may have been missed. Fails if the source has lost writes, or most
-  // of the target's established keys, however many other keys it has gained.
+  // Must precede any write after changes may have been missed. Applies both rules to all keys of the target.
   Status check();
   // Moves the bookmark to the present. Requires: the source has had no gap since check().
+  void advance_bookmark() { bookmark_ = source_.bookmark(); }
+  // Advances the bookmark, and saves it in the claim.
   Status renew_bookmark();
   // Takes the ends of a key before and after its copy.
   void note(KeyView key, uint64_t before, uint64_t after, uint64_t now_ms) {
@@ -70,6 +81,7 @@ class LossGuard {
   enum class Origin : uint8_t { none, own, earlier_run, replaced };
 
   Status judge(const Overlap& overlap, const History& history);
+  Status require_continuity(const Overlap& overlap, const History& history) const;
   Result<uint64_t> count_source(uint64_t kept, uint64_t enough);
   Error loss(const std::string& finding) const {
     return {Errc::refused, source_.name() + " " + finding + ". " + advice_};
@@ -77,13 +89,13 @@ class LossGuard {
 
   Source& source_;
   Target& target_;
-  Claim* const claim_;
+  Claim& claim_;
   const bool allows_all_;
   const std::string advice_;
   LossLedger ledger_{0, 0};
   Origin origin_ = Origin::own;
   Bytes bookmark_;
-  bool has_caught_up_ = false, is_scan_whole_ = false;
+  bool is_scan_whole_ = false;
   uint64_t scanned_ = 0;       // the keys of the latest scan
   uint64_t kept_at_scan_ = 0;  // The ledger had this many established and replacing keys then.
   Instant next_scan_at_;

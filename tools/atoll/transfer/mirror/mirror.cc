@@ -54,7 +54,7 @@ Status Mirror::find_surplus(const std::vector<bool>& parts,
 
 // A comparison writes nothing, so it may pause although the source has read ahead.
 Status Mirror::add(Batch& batch, KeyContent&& key) {
-  if (claim_ != nullptr && key.key() == claim_->key()) return ok();
+  if (key.key() == claim_.key()) return ok();
   if (Status fitted = target_.fit(key); !fitted) return fitted;
   batch.pass.seen(key);
   batch.read.add(std::move(key));
@@ -66,6 +66,10 @@ Status Mirror::handle_read(Batch& batch) {
   std::vector<KeyContent> keys = std::exchange(batch.read, {}).keys;
   const auto ends = choose(keys, batch.pass);
   if (!ends) return ends.error();
+  std::vector<Key> overwritten;
+  for (size_t i = 0; i < keys.size(); ++i)
+    if ((*ends)[i] != kAbsent) overwritten.push_back(keys[i].key());
+  if (Status checked = keys.empty() ? ok() : source_.check_reads(overwritten); !checked) return checked;
   const uint64_t now_ms = wall_now_ms();
   Contents harmless;
   for (size_t i = 0; i < keys.size(); ++i) {
@@ -115,7 +119,7 @@ bool Mirror::differ(const Fingerprint& original, const Fingerprint& held, Action
 }
 
 Status Mirror::write(Contents contents) {
-  Status status = claim_ == nullptr || contents.keys.empty() ? ok() : claim_->check();
+  Status status = contents.keys.empty() ? ok() : claim_.check();
   for (size_t i = 0; status && i < contents.keys.size(); ++i) status = target_.write(contents.keys[i]);
   return status;
 }

@@ -31,8 +31,7 @@ class Mirror {
     std::function<Status()> pause = [] { return ok(); };
   };
 
-  // `claim` may be nullptr.
-  Mirror(Source& source, Target& target, LossGuard& guard, Claim* claim)
+  Mirror(Source& source, Target& target, LossGuard& guard, Claim& claim)
       : source_(source), target_(target), guard_(guard), claim_(claim) {}
 
   // The keys must be distinct.
@@ -68,7 +67,7 @@ class Mirror {
   Source& source_;
   Target& target_;
   LossGuard& guard_;
-  Claim* const claim_;
+  Claim& claim_;
 };
 
 }  // namespace atolldb::tools::migration

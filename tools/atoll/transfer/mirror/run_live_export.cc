@@ -81,8 +81,8 @@ Status export_to(Target& target, const Cluster& cluster, const backup::Arguments
   for (const std::string& sentence : cluster.cut_off_regions()) arguments.warn(sentence);
   const std::string deed = "export that " + target.name() + " follows";
   backup::record_deed(cluster, arguments.selection, audit::Kind::exported, "start of an " + deed, ok());
-  Claim claim(cluster, target);
-  LossGuard guard(*source, target, &claim, options.allows_mass_deletion,
+  Claim claim = Claim::of_export(cluster, target);
+  LossGuard guard(*source, target, claim, options.allows_mass_deletion,
                   "The export stops, so that the target keeps the keys that the source has lost.\nIf the "
                   "loss is an accident, save the target's data now, "
                   "because the target may have the only copy. If the loss is intended, run the export again "
@@ -92,7 +92,8 @@ Status export_to(Target& target, const Cluster& cluster, const backup::Arguments
                                   target,
                                   guard,
                                   meter,
-                                  &claim,
+                                  claim,
+                                  arguments.replace ? Consent::replace : Consent::none,
                                   Duration::seconds(options.last_comparison_seconds)}
                             .run();
   backup::record_deed(cluster, arguments.selection, audit::Kind::exported,

@@ -66,8 +66,9 @@ class LiveImport {
     Findings skipped;
     const auto source = follow_redis(source_, cluster_, options_.skips_unsupported ? &skipped : nullptr);
     const auto target = open_cluster(cluster_, "the cluster", arguments_, source_.selection(), meter);
+    Claim claim = Claim::of_import(*target);
     LossGuard guard(
-        *source, *target, nullptr, options_.allows_mass_deletion,
+        *source, *target, claim, options_.allows_mass_deletion,
         "The import stops, so that Atoll keeps the keys that Redis has lost.\n"
         "If the loss is an accident, take a backup of the cluster now. If the loss is intended, run the "
         "import again and confirm the loss at the prompt, or pass --allow-mass-deletion.");
@@ -78,7 +79,8 @@ class LiveImport {
     const std::string deed = "import that follows " + source_.name();
     backup::record_deed(cluster_, source_.selection(), audit::Kind::imported, "start of an " + deed, ok());
     guard.confirm(*overlap);
-    const auto outcome = Following{arguments_, *source, *target, guard, meter}.run();
+    const Consent consent = arguments_.yes ? Consent::yes : Consent::prompt;
+    const auto outcome = Following{arguments_, *source, *target, guard, meter, claim, consent}.run();
     backup::record_deed(cluster_, source_.selection(), audit::Kind::imported,
                         outcome ? "cut-over of an " + deed : deed, outcome);
     if (!outcome) return outcome.error();

@@ -41,12 +41,14 @@ Result<KeyList> sample_keys(Target& target) {
 Result<Comparison> Following::run() {
   meter.lift_rate_while([this] { return is_awaited(); });
   std::string trouble;
-  for (bool is_first = true;; is_first = false) {
-    auto session = Session::begin(*this, is_first);
-    if (!session && is_first && claim != nullptr) return backup::unwritten(session.error());
+  // An import has already tried both sides, in order to count the losses that it has had confirmed.
+  const bool has_tried_sides = consent == Consent::yes || consent == Consent::prompt;
+  for (;;) {
+    auto session = Session::begin(*this);
+    if (!session && !has_claimed && !has_tried_sides) return backup::unwritten(session.error());
     Result<Comparison> compared = session ? session->run() : session.error();
     Status status = compared ? ok() : compared.error();
-    if (status && claim != nullptr) status = claim->release();
+    if (status) status = claim.release();
     if (status) return compared;
     const Error& error = status.error();
     if (const Status tolerated = tolerate(error); !tolerated)
@@ -67,17 +69,16 @@ Status Following::tolerate(const Error& trouble) {
   return now < cut_over_fails_at ? ok() : Error{trouble.code, "no cut-over: " + trouble.message};
 }
 
-// --replace applies only to the first session. Keys that appear later may belong to a running application.
-Result<Session> Session::begin(Following& following, bool is_first) {
+// Consent applies only to the first session. Keys that appear later may belong to a running application.
+Result<Session> Session::begin(Following& following) {
   if (Status connected = following.target.connect(); !connected) return connected.error();
   if (Status started = following.source.start(following.console); !started) return started.error();
   const auto keys = sample_keys(following.target);
   if (!keys) return keys.error();
-  if (following.claim != nullptr) {
-    const bool replaces = is_first && following.arguments.replace;
-    if (Status claimed = following.claim->acquire(*keys, replaces); !claimed) return claimed.error();
-    if (is_first) following.guard.inherit(replaces);
-  }
+  const bool replaces = !following.has_claimed && following.consent != Consent::none;
+  if (Status claimed = following.claim.acquire(*keys, replaces, following.source.bookmark()); !claimed)
+    return claimed.error();
+  if (!std::exchange(following.has_claimed, true)) following.guard.inherit(following.consent);
   if (keys->count == 0) following.guard.confirm({});
   return Session(following, keys->count == 0);
 }
@@ -134,7 +135,7 @@ Status Session::check_target() {
     next_bookmark_at_ = Instant::never();
     if (Status renewed = shared_.guard.renew_bookmark(); !renewed) return renewed;
   }
-  return shared_.claim != nullptr ? shared_.claim->check() : ok();
+  return shared_.claim.check();
 }
 
 Status Session::copy_changes() {
@@ -148,7 +149,9 @@ Status Session::copy_changes() {
   auto keys = source.keys_named(taken->names);
   if (!keys) return keys.error();
   std::erase_if(*keys, [&](const Key& key) -> bool { return stale_[source.part_of(key)]; });
-  if (Status copied = copy_keys(*keys); !copied) return copied;
+  Status copied = copy_keys(*keys);
+  if (!keys->empty() && !needs_copy_) shared_.guard.advance_bookmark();
+  if (!copied) return copied;
   if (!keys->empty()) next_bookmark_at_ = std::min(next_bookmark_at_, now + kBookmarkAfter);
   copied_until_ = std::min(heard_until_, large_keys_.complete_until());
   shared_.console.count_changes(taken->names.size());
@@ -193,6 +196,9 @@ Status Session::copy_keys(Keys keys) {
 
 void Session::note_copied(const KeyContent& key) {
   suspects_.erase(key.key());
+  Sample& sample = samples_[key.key().database()];
+  if (const uint64_t end = key.fingerprint().end(); end > sample.end || sample.key == key.key())
+    sample = {key.key(), end};
   if (key.omissions().siblings > 0 && !std::exchange(shared_.has_mentioned_siblings, true))
     shared_.console.say("warning: the key " + backup::key_text(key.key()) +
                         " has conflicting values; such keys are copied without their losing values");
@@ -284,9 +290,24 @@ Status Session::catch_up() {
   return ok();
 }
 
+Result<bool> Session::check_samples() {
+  if (monotonic_now() < next_samples_at_) return false;
+  next_samples_at_ = monotonic_now() + kTargetCheckEvery;
+  std::vector<Key> keys;
+  for (const auto& [database, sample] : samples_)
+    if (sample.end != kAbsent && !is_about_to_expire(sample.end)) keys.push_back(sample.key);
+  const auto ends = shared_.target.ends(keys);
+  if (!ends) return ends.error();
+  return std::ranges::count(*ends, kAbsent) > 0;
+}
+
 Status Session::compare_while_following() {
   const Instant began = monotonic_now();
-  if (!shared_.last_comparison || began < next_comparison_at_) return ok();
+  if (began < next_comparison_at_) return ok();
+  if (!shared_.last_comparison) {
+    const auto has_lost = check_samples();
+    if (!has_lost || !*has_lost) return has_lost ? ok() : has_lost.error();
+  }
   const auto differences = compare_all();
   if (!differences) return differences.error();
   if (differences->count > 0) shared_.console.say("warning: " + describe(*differences));

@@ -12,6 +12,7 @@
 // if the application has been switched too early, its writes are the differences.
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -36,16 +37,18 @@ struct Following {
   Source& source;
   Target& target;
   LossGuard& guard;
-  backup::Meter& meter;    // This meter applies --rate, until the application waits.
-  Claim* claim = nullptr;  // Without a claim, the operator has agreed to overwriting the target.
+  backup::Meter& meter;  // This meter applies --rate, until the application waits.
+  Claim& claim;
+  Consent consent;
   // With this limit, keys are compared while clients write, and for at most so long at the cut-over. Without
-  // a limit, only the cut-over compares keys, and compares them all.
+  // a limit, the cut-over compares all keys, and only a lost sample causes an earlier comparison.
   std::optional<Duration> last_comparison = {};
 
   Mirror mirror{source, target, guard, claim};
   Console console{arguments.command, source.backlog(), arguments.json};
   Instant cut_over_fails_at = Instant::never();
-  bool has_invited = false, has_mentioned_skipping = false, has_mentioned_siblings = false;
+  bool has_claimed = false, has_invited = false, has_mentioned_skipping = false,
+       has_mentioned_siblings = false;
 
   // Returns after the cut-over, or with an error that waiting cannot cure.
   Result<Comparison> run();
@@ -58,7 +61,7 @@ struct Following {
 class Session {
  public:
   // Starts to listen to the source, and claims the target.
-  static Result<Session> begin(Following& following, bool is_first);
+  static Result<Session> begin(Following& following);
   // Returns when the target is ready for the cut-over, with the latest complete comparison.
   Result<Comparison> run();
   bool has_copied_all() const { return has_copied_all_; }
@@ -68,6 +71,11 @@ class Session {
     bool is_watching = false;  // A change now means that clients are still writing.
     std::string obstacle = {};
     Instant compares_until = {};
+  };
+
+  struct Sample {
+    Key key = {};
+    uint64_t end = kAbsent;
   };
 
   Session(Following& following, bool is_target_empty);
@@ -87,6 +95,8 @@ class Session {
   uint32_t end_of_range(uint32_t first) const;
   void show_progress(Console::Phase phase, uint64_t keys, uint32_t parts_done);
 
+  // Returns whether the target has lost a sample, as it does when one of its databases is flushed.
+  Result<bool> check_samples();
   Status compare_while_following();
   // Returns the first differences. If it reaches the end without any, it renews `comparison_`.
   Result<KeyList> compare_all();
@@ -108,7 +118,8 @@ class Session {
   bool needs_copy_ = true, has_copied_all_ = false, is_cutting_over_ = false;
   CutOver cut_over_;
   std::optional<Comparison> comparison_;  // A difference voids the earlier comparison.
-  Instant next_comparison_at_;
+  Instant next_comparison_at_, next_samples_at_;
+  std::map<uint8_t, Sample> samples_;  // Each database has one long-lived key here that has been copied.
   std::set<Key, KeyLess> suspects_;
 };
 
