@@ -40,20 +40,20 @@ Status NamedKeys::read(std::span<const Key> keys, const Visitor& visit) const {
     return std::make_shared<Read>(Read{calls, visit, index, partition, {keys[index], drops_field_ttls_}});
   };
   std::vector<size_t> postponed;
-  size_t window = kNamedReadsMax;
+  window_ = std::max(window_, kNamedReadsMax);
   const auto try_small = [&](const std::shared_ptr<Read>& one) {
     calls.start(page_request(cluster_, selection_, routing_keys_[one->partition],
                              region::dump_cursor_at(placement, one->content.key())),
-                cluster_.region().id, [this, &postponed, &window, one](region::Response&& response) {
+                cluster_.region().id, [this, &postponed, one](region::Response&& response) {
                   const bool has_snapshot = response.found;
-                  window = has_snapshot || is_heavy_page(response)
-                               ? kNamedReadsMax
-                               : std::min(window + kSmallReadsStep, kSmallReadsMax);
+                  window_ = has_snapshot || is_heavy_page(response)
+                                ? kNamedReadsMax
+                                : std::min(window_ + kSmallReadsStep, kSmallReadsMax);
                   if (!has_snapshot) return take(one, response);
                   postponed.push_back(one->index);
                   return ok();
                 });
-    return calls.run_until_at_most(window - 1);
+    return calls.run_until_at_most(window_ - 1);
   };
   Status status = ok();
   for (size_t index = 0; status && index < keys.size(); ++index) {

@@ -41,6 +41,8 @@ class NamedKeys {
   const backup::Selection selection_;
   const bool drops_field_ttls_;
   const std::vector<Key> routing_keys_ = backup::own_routing_keys(cluster_);
+  // The number of small reads in flight is kept between calls, because its growth costs a round trip.
+  mutable size_t window_ = 0;
 };
 
 }  // namespace atolldb::tools::migration
