@@ -21,7 +21,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 from cluster import Cluster  # noqa: E402
-from imports import Follower, Redis, Writer, content  # noqa: E402
+from imports import IMPORT_MARK, Follower, Redis, Writer, content  # noqa: E402
 
 FILL = """for n = 1, ARGV[1] do
   redis.call('SET', 'key:' .. n, string.rep(redis.sha1hex(n), 2))
@@ -69,6 +69,7 @@ def follow(atoll: str) -> bool:
             follower.catch_up()
             seconds = time.perf_counter() - began
         found, expected = content(cluster.port("eu-1")), content(server.port)
+        found.pop((15, IMPORT_MARK), None)
         different = sum(found.get(key) != expected.get(key) for key in {*found, *expected})
         return report("follow", "%d writes, caught up in %.1f s, %d of %d keys differ" % (
             writer.count, seconds, different, len(expected)), seconds <= 2 and different == 0)

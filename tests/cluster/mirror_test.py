@@ -365,7 +365,7 @@ class Mirror(ImportTest):
 class FromRedis(Mirror):
     stores, rate = (RedisStore, ClusterStore), 2000
     quick = ("unseen_changes", "writers_on", "young_keys", "mass_deletions", "shortened_ttls", "a_burst", "turnover",
-             "one_lost_key")
+             "one_lost_key", "older_values")
 
     def launch(self, *words):
         return Follower(self.command(self.target.cluster, "import", self.source.address, "--yes", *words))
@@ -385,6 +385,39 @@ class FromRedis(Mirror):
         self.following().close()
         self.source.address = replica.url
         self.assert_keeps(self.follow(), 41, '"new"')
+
+    def test_older_values_stop_a_running_and_a_resumed_import(self):
+        self.open(*fill(20))
+        backup = self.source.save()
+        self.source.run(("INCR", "key:1"))
+        follower = self.following()
+        self.source.fall_back(backup)
+        self.assert_no_cut_over(follower, "has other values for 1 key")
+        self.source.run(*fill(20, "later:"))
+        self.assert_no_cut_over(self.follow(), "has other values for 1 key")
+        self.assertEqual(self.target.run(("GET", "key:1")), [b"2"])
+        self.cut_over(self.following("--allow-mass-deletion"))
+
+    def test_a_promoted_replica_with_an_older_value_stops_the_import(self):
+        self.open(("CONFIG", "SET", "repl-diskless-sync-delay", 0), *fill(40))
+        replica = self.replica_of(self.source)
+        replica.run(("REPLICAOF", "NO", "ONE"), *fill(20, "later:"))
+        self.source.run(("INCR", "key:1"))
+        self.following().close()
+        self.source.address = replica.url
+        self.assert_no_cut_over(self.follow(), "has other values for 1 key")
+
+    def test_writes_around_a_clean_restart_are_followed_with_a_warning(self):
+        self.open(*fill(20))
+        for before, after in ((0, 20), (20, 0)):
+            follower = self.following()
+            with follower.paused():
+                self.source.run(*(("INCR", name) for name in names(before)))
+                self.source.stop()
+                self.source.start()
+                self.source.run(*(("INCR", name) for name in names(after)))
+            self.cut_over(follower)
+            self.assertEqual(follower.said.count("has other values for 20 keys"), 2, follower.said)
 
 
 class Export(Mirror):
@@ -430,7 +463,9 @@ class Export(Mirror):
             self.target.run(("SET", MARK, self.target.run(("GET", MARK))[0].splitlines()[0]))
             self.source.run((verb, "key:1"))
             if verb == "INCR":
-                self.cut_over(self.following())
+                follower = self.following()
+                self.cut_over(follower)
+                self.assertIn("may have lost writes", follower.said)
         for words in ((), ("--replace",)):
             self.assert_keeps(self.follow(*words), 40, "has left no record")
 

@@ -5,6 +5,9 @@
 namespace atolldb::tools::migration {
 namespace {
 
+// This bookmark keeps a restarted mirror from taking later writes for the cause of the same differences.
+constexpr BytesView kFallenBackBookmark = "fallen back";
+
 uint64_t excess(uint64_t a, uint64_t b) { return a - std::min(a, b); }
 
 }  // namespace
@@ -42,12 +45,14 @@ void LossGuard::confirm(const Overlap& overlap) {
 }
 
 void LossGuard::inherit(Consent consent) {
-  bookmark_ = consent == Consent::prompt ? source_.bookmark() : claim_.bookmark();
+  is_prompted_ = consent == Consent::prompt;
+  bookmark_ = is_prompted_ ? source_.bookmark() : claim_.bookmark();
   if (consent == Consent::yes || consent == Consent::prompt) return;
   origin_ = consent == Consent::replace && !claim_.has_copied_all() ? Origin::replaced : Origin::earlier_run;
 }
 
-Status LossGuard::check() {
+Result<std::string> LossGuard::check(const Compare& compare) {
+  std::string warning;
   if (!allows_all_ && origin_ != Origin::none) {
     const auto history = source_.history_since(bookmark_);
     if (!history) return history.error();
@@ -56,11 +61,18 @@ Status LossGuard::check() {
     if (!overlap) return overlap.error();
     if (origin_ == Origin::replaced) confirm(*overlap);
     ledger_.recount(overlap->keys());
-    if (Status judged = judge(*overlap, *history); !judged) return judged;
-    if (Status proven = require_continuity(*overlap, *history); !proven) return proven;
+    if (Status judged = judge(*overlap, *history); !judged) return judged.error();
+    if (Status proven = require_continuity(*overlap, *history); !proven) return proven.error();
+    if (overlap->is_occupied) {
+      auto doubt = judge_values(*history, compare);
+      if (!doubt) return doubt;
+      warning = std::move(*doubt);
+    }
   }
   origin_ = Origin::own;
-  return renew_bookmark();
+  is_prompted_ = false;
+  if (Status renewed = renew_bookmark(); !renewed) return renewed.error();
+  return warning;
 }
 
 Status LossGuard::judge(const Overlap& overlap, const History& history) {
@@ -92,13 +104,40 @@ Status LossGuard::judge(const Overlap& overlap, const History& history) {
 
 Status LossGuard::require_continuity(const Overlap& overlap, const History& history) const {
   if (history.is_continuous || overlap.all_lost.count == 0) return ok();
-  const std::string doubt =
-      bookmark_.empty() ? "the earlier run has left no record of the source's history"
-                        : "the source has had a restart, a failover or a repair, or is another server";
   return {Errc::refused, source_.name() + " lacks " + counted(overlap.all_lost.count, "key") +
                              " of the copy, or has much shorter TTLs for them:" + overlap.all_lost.lines +
-                             "\nNothing proves that clients have made these changes, because " + doubt +
-                             ". " + advice_};
+                             "\nNothing proves that clients have made these changes, because " +
+                             describe_doubt() + ". " + advice_};
+}
+
+Result<std::string> LossGuard::judge_values(const History& history, const Compare& compare) {
+  std::string warning = source_.name() + " may have lost writes, because " + describe_doubt() +
+                        ". The copy takes over the source's data, even if that data is older.";
+  if (history.is_continuous) {
+    if (!is_prompted_) return std::string();
+    const auto whole = source_.history_since(claim_.bookmark());
+    if (!whole) return whole.error();
+    return whole->is_continuous ? std::string() : warning;
+  }
+  if (!history.count_changes) return warning;
+  const auto different = compare();
+  if (!different) return different.error();
+  if (different->count == 0)
+    return warning + " No copied value has changed, but deleted keys may have returned.";
+  const auto changes = history.count_changes();
+  if (!changes) return changes.error();
+  const std::string finding =
+      " has other values for " + counted(different->count, "key") + " of the copy:" + different->lines;
+  if (different->count <= *changes && bookmark_ != kFallenBackBookmark)
+    return warning + " The source" + finding;
+  if (Status saved = claim_.save_bookmark(Bytes(kFallenBackBookmark)); !saved) return saved.error();
+  return {Errc::refused, source_.name() + finding + "\nThese values may be older, because " +
+                             describe_doubt() + ". " + advice_};
+}
+
+std::string LossGuard::describe_doubt() const {
+  return bookmark_.empty() ? "the earlier run has left no record of the source's history"
+                           : "the source has had a restart, a failover or a repair, or is another server";
 }
 
 Status LossGuard::renew_bookmark() {

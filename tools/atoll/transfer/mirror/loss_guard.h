@@ -1,14 +1,17 @@
 #pragma once
-// Keeps a mirror from destroying the copy, which may be the only one left. The guard has two rules:
+// Keeps a mirror from destroying the copy, which may be the only one left. The guard has three rules:
 //
 // - A loss that the source has not reported is followed only if a bookmark proves that the source still has
 //   all its earlier writes. Otherwise a deletion by a client looks the same as an older disk.
+// - Without that proof, values are overwritten only if known writes can explain the differences, and only
+// with a warning.
 // - No loss of most keys is followed, whether flushes, evictions, deletions or shortened TTLs have caused it.
 //
 // A key that expires at the time with which it was copied is no loss.
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -45,6 +48,8 @@ enum class Consent : uint8_t {
 
 class LossGuard {
  public:
+  using Compare = std::function<Result<KeyList>()>;
+
   // `advice` ends each of the guard's errors.
   LossGuard(Source& source, Target& target, Claim& claim, bool allows_all, std::string advice)
       : source_(source),
@@ -60,8 +65,9 @@ class LossGuard {
   // Takes over the keys and the bookmark that the claim has found.
   void inherit(Consent consent);
 
-  // Must precede any write after changes may have been missed. Applies both rules to all keys of the target.
-  Status check();
+  // Must precede any write after changes may have been missed. Applies the rules to all keys of the target.
+  // `compare` returns the target's keys that differ at the source. The result is a warning, or is empty.
+  Result<std::string> check(const Compare& compare);
   // Moves the bookmark to the present. Requires: the source has had no gap since check().
   void advance_bookmark() { bookmark_ = source_.bookmark(); }
   // Advances the bookmark, and saves it in the claim.
@@ -82,6 +88,8 @@ class LossGuard {
 
   Status judge(const Overlap& overlap, const History& history);
   Status require_continuity(const Overlap& overlap, const History& history) const;
+  Result<std::string> judge_values(const History& history, const Compare& compare);
+  std::string describe_doubt() const;
   Result<uint64_t> count_source(uint64_t kept, uint64_t enough);
   Error loss(const std::string& finding) const {
     return {Errc::refused, source_.name() + " " + finding + ". " + advice_};
@@ -95,6 +103,7 @@ class LossGuard {
   LossLedger ledger_{0, 0};
   Origin origin_ = Origin::own;
   Bytes bookmark_;
+  bool is_prompted_ = false;  // The operator's consent has replaced the claim's bookmark for the next check.
   bool is_scan_whole_ = false;
   uint64_t scanned_ = 0;       // the keys of the latest scan
   uint64_t kept_at_scan_ = 0;  // The ledger had this many established and replacing keys then.

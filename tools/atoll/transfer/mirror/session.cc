@@ -215,10 +215,27 @@ void Session::show_progress(Phase phase, uint64_t keys, uint32_t parts_done) {
   shared_.console.show(phase, keys, shared_.source.estimate_keys(keys, parts_done));
 }
 
+Status Session::check_losses() {
+  const auto warning = shared_.guard.check([this]() -> Result<KeyList> {
+    KeyList found;
+    const Mirror::Pass pass{.action = Action::compare,
+                            .different = [&found](const Key& key) { found.add(key); }};
+    const Status listed = shared_.target.list(
+        [&](Keys keys, std::span<const uint64_t>) { return shared_.mirror.pass_keys(keys, pass); });
+    if (!listed) return listed.error();
+    return found;
+  });
+  if (!warning) return warning.error();
+  if (warning->empty()) return ok();
+  shared_.loss_warning = *warning;
+  shared_.console.say("warning: " + *warning);
+  return ok();
+}
+
 Status Session::copy_all() {
   while (std::exchange(needs_copy_, false)) {
     shared_.console.show(Phase::copying);
-    if (Status checked = shared_.guard.check(); !checked) return checked;
+    if (Status checked = check_losses(); !checked) return checked;
     if (Status copied = copy_stale_parts(); !copied) return copied;
     if (Status swept = needs_copy_ ? ok() : sweep(); !swept) return swept;
   }
@@ -274,6 +291,8 @@ Status Session::try_cut_over() {
     if (!warnings) return warnings.error();
     for (const std::string& warning : *warnings) shared_.console.say("warning: " + warning);
   }
+  if (!shared_.loss_warning.empty())
+    shared_.console.say("warning: as reported earlier, " + shared_.loss_warning);
   if (differences->count == 0) return ok();
   return {Errc::corrupt, "no cut-over: " + describe(*differences)};
 }

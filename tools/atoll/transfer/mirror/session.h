@@ -47,6 +47,7 @@ struct Following {
   Mirror mirror{source, target, guard, claim};
   Console console{arguments.command, source.backlog(), arguments.json};
   Instant cut_over_fails_at = Instant::never();
+  std::string loss_warning = {};  // The cut-over repeats the guard's latest warning.
   bool has_claimed = false, has_invited = false, has_mentioned_skipping = false,
        has_mentioned_siblings = false;
 
@@ -87,6 +88,7 @@ class Session {
   Status copy_changes_in_between();
   Status copy_keys(Keys keys);
   void note_copied(const KeyContent& key);
+  Status check_losses();
   // Copies and sweeps until no part is stale.
   Status copy_all();
   Status copy_stale_parts();

@@ -24,6 +24,9 @@ struct History {
   bool has_lost_writes = false;  // The source lacks writes that it had at the bookmark.
   // Returns whether the key's own server or partition has had a restart, a failover or a gap.
   std::function<bool(KeyView)> affects = [](KeyView) { return false; };
+  // Returns how many keys may differ from the copy by now if no write was lost, or UINT64_MAX if the number
+  // is unknown. A source that can never tell leaves the function empty.
+  std::function<Result<uint64_t>()> count_changes = {};
 };
 
 class Source : public Side {
