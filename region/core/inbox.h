@@ -7,14 +7,14 @@
 #include <vector>
 
 #include "region/core/cluster_reports.h"
-#include "region/core/election/coordinators.h"
-#include "region/core/election/fitness.h"
-#include "region/core/folding/folding.h"
+#include "region/core/coordinator/coordinators.h"
+#include "region/core/coordinator/fitness.h"
 #include "region/core/formats/message.h"
 #include "region/core/healing/steward.h"
 #include "region/core/hot_survey.h"
 #include "region/core/moves.h"
 #include "region/core/repair/exchange.h"
+#include "region/core/repair/folding.h"
 #include "region/core/repair/hints.h"
 #include "region/core/repair/memory.h"
 #include "region/core/replica/held_partitions.h"

@@ -6,7 +6,7 @@
 #include <functional>
 #include <utility>
 
-#include "region/core/election/coordinators.h"
+#include "region/core/coordinator/coordinators.h"
 #include "region/core/formats/message.h"
 #include "region/core/repair/exchange.h"
 #include "region/core/repair/hints.h"

@@ -5,7 +5,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
 #include "crdt/replica/expiry.h"
-#include "region/core/feed/partial_expiry.h"
+#include "region/core/replica/partial_expiry.h"
 #include "region/core/state/key_observer.h"
 
 namespace atolldb::region {

@@ -8,7 +8,7 @@
 
 #include "crdt/base/time.h"
 #include "region/request/request.h"
-#include "region/slow/waits.h"
+#include "region/services/slow/waits.h"
 
 namespace atolldb::http {
 

@@ -27,7 +27,7 @@
 #include "region/io/security/access_source.h"
 #include "region/node/engine.h"
 #include "region/script/interpreter.h"
-#include "region/slow/slow_log.h"
+#include "region/services/slow/slow_log.h"
 #include "storage/disk_store.h"
 #include "topology/topology.h"
 #include "wan/io/transport.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "region/audit/revisions.h"
+#include "region/services/audit/revisions.h"
 #include "topology/joining/invitations.h"
 
 namespace atolldb::node {

@@ -9,8 +9,8 @@
 #include <map>
 #include <vector>
 
-#include "region/audit/gossip.h"
 #include "region/core/node.h"
+#include "region/services/audit/gossip.h"
 
 namespace atolldb::node {
 

@@ -5,7 +5,7 @@
 #include <nlohmann/json_fwd.hpp>
 
 #include "region/core/node.h"
-#include "region/pubsub/broker.h"
+#include "region/services/pubsub/broker.h"
 
 namespace atolldb::node {
 

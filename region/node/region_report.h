@@ -3,7 +3,7 @@
 
 #include "region/core/node.h"
 #include "region/request/region_progress.h"
-#include "region/users/user_replica.h"
+#include "region/services/users/user_replica.h"
 #include "wan/core/streams.h"
 
 namespace atolldb::node {

@@ -10,7 +10,7 @@
 #include "region/node/health.h"
 #include "region/node/races/race_records.h"
 #include "region/node/users_port.h"
-#include "region/pubsub/broker.h"
+#include "region/services/pubsub/broker.h"
 #include "wan/core/detours.h"
 #include "wan/core/reach.h"
 #include "wan/core/streams.h"

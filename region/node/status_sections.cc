@@ -6,7 +6,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
-#include "region/core/folding/obstacles.h"
+#include "region/core/repair/obstacles.h"
 
 namespace atolldb::node {
 

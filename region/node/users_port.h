@@ -4,7 +4,7 @@
 #include <nlohmann/json_fwd.hpp>
 
 #include "region/core/node.h"
-#include "region/users/user_replica.h"
+#include "region/services/users/user_replica.h"
 
 namespace atolldb::node {
 

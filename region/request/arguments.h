@@ -110,7 +110,7 @@ using ProgramFlag =
     Flag<kBit, Op::script, Op::script_read, Op::script_alone, Op::transaction, Op::transaction_read>;
 using Resp3 = ProgramFlag<kScriptResp3>;
 using OnlyCompile = ProgramFlag<kScriptCheck>;
-// Without one of these two flags, scripts may not publish (region/pubsub/script_messages.h).
+// Without one of these two flags, scripts may not publish (region/services/pubsub/script_messages.h).
 using PublishesAnywhere = ProgramFlag<256>;
 using PublishesWhereListed = ProgramFlag<512>;  // The last argument lists the channels.
 // A further argument follows all others, and names the client for the audit trail.

@@ -14,7 +14,7 @@
 // declared keys. Without that flag, only the request's key may be used.
 //
 // Scripts that may publish add a flag and an argument, and their replies may begin with their messages
-// (region/pubsub/script_messages.h).
+// (region/services/pubsub/script_messages.h).
 //
 // Many or large replies come in portions. Response::value is then a cursor for Op::transaction_replies, and
 // the first value of the next portion continues the last value of this portion.

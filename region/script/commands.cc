@@ -6,13 +6,13 @@
 #include "crdt/base/ensure.h"
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
-#include "region/resp/audit/flushes.h"
 #include "region/resp/dispatch/channels.h"
+#include "region/resp/dispatch/flushes.h"
 #include "region/resp/dispatch/key_scope.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/render.h"
 #include "region/resp/dispatch/subcommands.h"
-#include "region/resp/key_commands.h"
+#include "region/resp/transactions/key_commands.h"
 #include "region/script/meter.h"
 
 namespace atolldb::script {

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "crdt/base/placement.h"
-#include "region/pubsub/script_messages.h"
 #include "region/request/request_script.h"
+#include "region/services/pubsub/script_messages.h"
 
 namespace atolldb::script {
 

@@ -5,9 +5,9 @@
 #include <lua5.1/lua.hpp>
 
 #include "crdt/base/prng.h"
-#include "region/pubsub/script_messages.h"
 #include "region/request/request_script.h"
 #include "region/resp/dispatch/writer.h"
+#include "region/services/pubsub/script_messages.h"
 
 namespace atolldb::script {
 

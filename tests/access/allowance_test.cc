@@ -5,7 +5,7 @@
 
 #include "region/io/security/access_rules.h"
 #include "region/io/security/user_allowances.h"
-#include "region/resp/connection.h"
+#include "region/resp/connection/connection.h"
 #include "tests/resp/encode.h"
 
 namespace atolldb::region {

@@ -10,7 +10,7 @@
 #include "region/http/protocol/exchange.h"
 #include "region/io/ports/gate.h"
 #include "region/node/engine.h"
-#include "region/resp/connection.h"
+#include "region/resp/connection/connection.h"
 #include "tests/resp/encode.h"
 #include "tests/storage/virtual_store.h"
 #include "tests/topology/small_topology.h"

@@ -1,12 +1,12 @@
 // One node's users with bad input, a full disk and long histories. tests/sim/user_runs.cc tests whole
 // clusters.
 
-#include "region/users/user_replica.h"
+#include "region/services/users/user_replica.h"
 
 #include <catch2/catch.hpp>
 
 #include "region/io/security/access_source.h"
-#include "region/users/acl_rules.h"
+#include "region/services/users/acl_rules.h"
 
 namespace atolldb::region {
 namespace {

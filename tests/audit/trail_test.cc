@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "crdt/base/prng.h"
-#include "region/audit/gossip.h"
+#include "region/services/audit/gossip.h"
 
 namespace atolldb::audit {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "region/diagnosis/checks.h"
+#include "region/services/diagnosis/checks.h"
 
 namespace atolldb::diagnosis {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "region/diagnosis/checks.h"
+#include "region/services/diagnosis/checks.h"
 #include "tests/topology/small_topology.h"
 
 namespace atolldb::diagnosis {

@@ -1,6 +1,6 @@
 // One incident is one finding, and a second incident is not hidden by the first.
 
-#include "region/diagnosis/incidents.h"
+#include "region/services/diagnosis/incidents.h"
 
 #include <catch2/catch.hpp>
 

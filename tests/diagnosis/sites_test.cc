@@ -2,8 +2,8 @@
 
 #include <catch2/catch.hpp>
 
-#include "region/diagnosis/checks.h"
-#include "region/diagnosis/diagnosis.h"
+#include "region/services/diagnosis/checks.h"
+#include "region/services/diagnosis/diagnosis.h"
 #include "tools/atoll/connect/dev_layout.h"
 
 namespace atolldb::diagnosis {

@@ -3,7 +3,7 @@
 
 #include <charconv>
 
-#include "region/resp/connection.h"
+#include "region/resp/connection/connection.h"
 #include "tests/fuzz/input.h"
 
 namespace atolldb::fuzz {

@@ -12,9 +12,8 @@ STORE = ["storage/interface/store.h", "storage/interface/outbox.h", "storage/int
 
 FORMS = ["crdt/base", "crdt", "topology", "region/request"]
 CORES = [*FORMS, "region/core", "wan/core"]
-DAEMON = [*CORES, "storage", "region/node", "wan/io", "region/resp", "region/script", "region/http",
-          "region/diagnosis", "region/pubsub", "region/users", "region/rdb", "region/checks", "region/audit",
-          "region/feed", "region/slow"]
+DAEMON = [*CORES, "storage", "region/node", "wan/io", "region/resp", "region/script", "region/http", "region/services",
+          "region/rdb"]
 
 # Layer -> what it may include besides itself. A name ending in ".h" is one header.
 LAYERS = {
@@ -23,23 +22,15 @@ LAYERS = {
     "topology": ["crdt/base"],
     "storage": ["crdt/base", "crdt"],
     "region/request": ["crdt/base", "crdt", "topology"],
-    "region/checks": ["crdt/base", "crdt", "region/request"],
-    "region/slow": ["crdt/base", "crdt", "region/request"],
-    "region/feed": ["crdt/base", "crdt", "region/request"],
-    "region/audit": FORMS,
+    "region/services": FORMS,
     "region/rdb": ["crdt/base", "crdt", "region/request"],
-    "region/diagnosis": ["crdt/base", "topology"],
-    "region/core": [*FORMS, *STORE, "region/checks", "region/feed/changes.h", "region/slow/trace.h"],
+    "region/core": [*FORMS, *STORE, "region/services/feed/changes.h", "region/services/slow/trace.h"],
     "wan/core": ["crdt/base", "crdt", "topology", *STORE],
-    "region/users": FORMS,
-    "region/pubsub": ["crdt/base", "crdt", "region/request"],
-    "region/node": [*CORES, *STORE, "region/users", "region/audit", "region/pubsub"],
-    "region/resp": ["crdt/base", "crdt/bits/bitmap.h", "crdt/bits/sketch.h", "region/request", "region/pubsub",
-                    "region/rdb", "region/checks", "region/users", "region/audit/event.h", "topology/slot_map.h",
-                    "region/slow"],
-    "region/script": ["crdt/base", "region/request", "region/pubsub", "region/resp"],
-    "region/http": ["crdt/base", "topology", "region/request", "region/checks", "region/diagnosis", "region/feed",
-                    "region/audit/event.h", "region/slow/waits.h"],
+    "region/node": [*CORES, *STORE, "region/services"],
+    "region/resp": ["crdt/base", "crdt/bits/bitmap.h", "crdt/bits/sketch.h", "region/request", "region/services",
+                    "region/rdb", "topology/slot_map.h"],
+    "region/script": ["crdt/base", "region/request", "region/services", "region/resp"],
+    "region/http": ["crdt/base", "topology", "region/request", "region/services"],
     "client": FORMS,
     "wan/io": [*CORES, "storage", "region/node"],
     "region/io": DAEMON,
@@ -54,12 +45,11 @@ SUB_FOLDERS = {
              "types/strings", "types/counters", "types/sets", "types/maps", "types/zsets", "types/lists",
              "types/streams", "types"],
     "storage": ["interface", "files", "log", "tables"],
-    "region/core": ["formats", "cluster", "state", "feed", "replica", "operations", "quorum", "coordinator", "election",
-                    "routing", "repair", "folding", "healing"],
+    "region/services": ["slow", "feed", "audit", "users", "pubsub", "diagnosis"],
+    "region/core": ["formats", "cluster", "state", "replica", "operations", "quorum", "commit", "scheduler",
+                    "coordinator", "routing", "repair", "healing"],
     "region/node": ["events", "races"],
-    "region/request": ["reads"],
-    "region/resp": ["protocol", "dispatch", "cluster", "commands", "commands/bits", "commands/geo", "waits", "audit",
-                    "reads"],
+    "region/resp": ["protocol", "dispatch", "cluster", "commands", "waits", "transactions", "connection"],
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "joining", "net", "ring", "ports"],
     "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "joining", "deploy", "keys",
@@ -80,7 +70,7 @@ LIBRARIES = [
     (r"lzf", r"region/rdb/input\.cc"),
     (r"CLI/", r"(region/io|tools)/.*"),
     (r"histedit", r"tools/atoll/base/line_editor\.cc"),
-    (r"nlohmann", r"(region/node|region/io|region/resp|region/http|region/diagnosis|client|tools)/.*"),
+    (r"nlohmann", r"(region/(node|io|resp|http|services/diagnosis)|client|tools)/.*"),
     (r"boost", r"region/http/protocol/head\.cc"),
     (r"msgpack", r"crdt/encoding/wire\.cc|region/script/library_msgpack\.cc"),
     (r"prometheus", r"region/http/metrics\.cc"),
@@ -89,8 +79,7 @@ LIBRARIES = [
 
 # Protocol logic owns no thread, socket, file, clock or dice.
 PURE_LAYERS = ("crdt/base", "crdt", "region/request", "region/core", "wan/core", "region/node", "region/resp",
-               "region/users", "region/slow",
-               "region/script", "region/http", "region/diagnosis", "region/pubsub", "region/rdb", "region/feed")
+               "region/services", "region/script", "region/http", "region/rdb")
 IMPURE = re.compile(r"^(thread|mutex|shared_mutex|condition_variable|future|semaphore|barrier|latch|chrono|ctime|"
                     r"random|iostream|fstream|filesystem|csignal|time\.h|unistd\.h|fcntl\.h|poll\.h|pthread\.h|"
                     r"sys/.*|netinet/.*|arpa/.*)$")

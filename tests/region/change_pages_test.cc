@@ -7,7 +7,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/replica/held_partitions.h"
 #include "region/core/upkeep.h"
-#include "region/feed/changes.h"
+#include "region/services/feed/changes.h"
 #include "tests/region/coordinator_rig.h"
 #include "tests/sim/feed_copy.h"
 

@@ -1,6 +1,6 @@
 // Who coordinates on this node, apart from what a coordinator does.
 
-#include "region/core/election/coordinators.h"
+#include "region/core/coordinator/coordinators.h"
 
 #include <catch2/catch.hpp>
 

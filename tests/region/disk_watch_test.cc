@@ -1,4 +1,4 @@
-#include "region/core/election/disk_watch.h"
+#include "region/core/coordinator/disk_watch.h"
 
 #include <catch2/catch.hpp>
 

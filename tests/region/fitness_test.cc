@@ -1,6 +1,6 @@
 // Who is to coordinate, as one node judges by what it hears and is told.
 
-#include "region/core/election/fitness.h"
+#include "region/core/coordinator/fitness.h"
 
 #include <catch2/catch.hpp>
 

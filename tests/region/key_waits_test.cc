@@ -1,4 +1,4 @@
-#include "region/core/coordinator/key_waits.h"
+#include "region/core/scheduler/key_waits.h"
 
 #include <catch2/catch.hpp>
 

@@ -5,8 +5,8 @@
 #include <catch2/catch.hpp>
 #include <set>
 
-#include "region/core/operations/batch.h"
 #include "region/core/routing/waiters.h"
+#include "region/core/scheduler/batch.h"
 #include "region/script/interpreter.h"
 #include "tests/crdt/site.h"
 #include "tests/region/transaction_world.h"

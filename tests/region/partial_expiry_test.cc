@@ -1,4 +1,4 @@
-#include "region/core/feed/partial_expiry.h"
+#include "region/core/replica/partial_expiry.h"
 
 #include <catch2/catch.hpp>
 

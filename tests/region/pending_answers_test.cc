@@ -1,4 +1,4 @@
-#include "region/core/coordinator/pending_answers.h"
+#include "region/core/commit/pending_answers.h"
 
 #include <catch2/catch.hpp>
 

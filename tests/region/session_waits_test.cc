@@ -1,4 +1,4 @@
-#include "region/core/coordinator/session_waits.h"
+#include "region/core/commit/session_waits.h"
 
 #include <catch2/catch.hpp>
 

@@ -1,4 +1,4 @@
-#include "region/core/election/signs_of_life.h"
+#include "region/core/coordinator/signs_of_life.h"
 
 #include <catch2/catch.hpp>
 

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "region/resp/connection.h"
+#include "region/resp/connection/connection.h"
 #include "tests/region/world.h"
 #include "tests/resp/encode.h"
 

@@ -5,7 +5,7 @@
 #include <optional>
 #include <vector>
 
-#include "region/resp/connection.h"
+#include "region/resp/connection/connection.h"
 #include "tests/resp/encode.h"
 
 namespace atolldb::resp {

@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "region/resp/connection.h"
+#include "region/resp/connection/connection.h"
 #include "tests/resp/encode.h"
 
 namespace atolldb::resp {

@@ -3,7 +3,7 @@
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_transaction.h"
-#include "region/resp/bundle.h"
+#include "region/resp/connection/bundle.h"
 #include "tests/resp/fixture.h"
 
 namespace atolldb::resp {

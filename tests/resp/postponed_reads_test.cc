@@ -1,6 +1,6 @@
 // Replies for which there is no room: the connection repeats their reads, and keeps the order of each key.
 
-#include "region/resp/protocol/postponed_reads.h"
+#include "region/resp/connection/postponed_reads.h"
 
 #include <catch2/catch.hpp>
 

@@ -1,8 +1,8 @@
-#include "region/slow/tracer.h"
+#include "region/services/slow/tracer.h"
 
 #include <catch2/catch.hpp>
 
-#include "region/slow/entry.h"
+#include "region/services/slow/entry.h"
 
 namespace atolldb::slow {
 namespace {

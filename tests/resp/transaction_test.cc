@@ -6,7 +6,7 @@
 #include <deque>
 
 #include "region/resp/dispatch/portions.h"
-#include "region/resp/key_commands.h"
+#include "region/resp/transactions/key_commands.h"
 #include "tests/resp/fixture.h"
 
 namespace atolldb::resp {

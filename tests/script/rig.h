@@ -1,7 +1,7 @@
 #pragma once
 // An interpreter, and one replica for the keys of its scripts.
 
-#include "region/core/operations/script_run.h"
+#include "region/core/scheduler/script_run.h"
 #include "region/script/interpreter.h"
 #include "tests/crdt/site.h"
 

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "region/core/operations/script_run.h"
+#include "region/core/scheduler/script_run.h"
 #include "region/io/os/clock.h"
 #include "region/script/interpreter.h"
 #include "tests/crdt/map_rows.h"

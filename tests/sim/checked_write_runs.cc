@@ -3,8 +3,8 @@
 #include <map>
 #include <set>
 
-#include "region/checks/write_checks.h"
 #include "region/request/arguments.h"
+#include "region/request/write_checks.h"
 #include "tests/sim/stage.h"
 
 namespace atolldb::sim {

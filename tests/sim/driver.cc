@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "region/core/replica/request_ids.h"
-#include "region/request/reads/findings.h"
+#include "region/request/findings.h"
 #include "region/request/request_conflict.h"
 #include "region/request/request_transaction.h"
 #include "tests/resp/encode.h"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "crdt/replica/replica.h"
-#include "region/feed/changes.h"
+#include "region/services/feed/changes.h"
 
 namespace atolldb::sim {
 

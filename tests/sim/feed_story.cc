@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <deque>
 
-#include "region/feed/partition_reader.h"
 #include "region/request/request_backup.h"
+#include "region/services/feed/partition_reader.h"
 #include "tests/sim/feed_copy.h"
 #include "tests/sim/feed_load.h"
 #include "tests/sim/redis_client.h"

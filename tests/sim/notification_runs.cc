@@ -6,7 +6,7 @@
 
 #include "crdt/encoding/wire.h"
 #include "region/node/events/event_handover.h"
-#include "region/pubsub/key_events.h"
+#include "region/services/pubsub/key_events.h"
 #include "tests/sim/stage.h"
 
 namespace atolldb::sim {

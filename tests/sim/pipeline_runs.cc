@@ -4,7 +4,7 @@
 
 #include "region/request/refusals.h"
 #include "region/request/request_transaction.h"
-#include "region/resp/connection.h"
+#include "region/resp/connection/connection.h"
 #include "tests/sim/replica_stage.h"
 
 namespace atolldb::sim {

@@ -5,7 +5,7 @@
 
 #include "crdt/deltas/delta.h"
 #include "region/core/formats/message.h"
-#include "region/feed/changes.h"
+#include "region/services/feed/changes.h"
 #include "tests/region/frames.h"
 #include "tests/sim/stage.h"
 #include "wan/core/message.h"

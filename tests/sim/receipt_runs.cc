@@ -5,7 +5,7 @@
 
 #include "region/request/request_move.h"
 #include "region/request/request_receipt.h"
-#include "region/resp/request_order.h"
+#include "region/resp/connection/request_order.h"
 #include "tests/resp/encode.h"
 #include "tests/sim/stage.h"
 

@@ -2,7 +2,7 @@
 
 #include <sstream>
 
-#include "region/resp/connection.h"
+#include "region/resp/connection/connection.h"
 
 namespace atolldb::sim {
 

@@ -3,7 +3,7 @@
 #include <array>
 #include <map>
 
-#include "region/resp/connection.h"
+#include "region/resp/connection/connection.h"
 #include "tests/sim/redis_client.h"
 #include "tests/sim/replica_stage.h"
 

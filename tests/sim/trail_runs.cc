@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <set>
 
-#include "region/audit/gossip.h"
 #include "region/node/events/event_handover.h"
 #include "region/node/events/event_setting.h"
 #include "region/node/races/race_detector.h"
-#include "region/pubsub/peer_messages.h"
-#include "region/users/user_replica.h"
+#include "region/services/audit/gossip.h"
+#include "region/services/pubsub/peer_messages.h"
+#include "region/services/users/user_replica.h"
 #include "tests/sim/stage.h"
 #include "wan/core/message.h"
 

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "region/users/user_set.h"
+#include "region/services/users/user_set.h"
 
 namespace atolldb::sim {
 

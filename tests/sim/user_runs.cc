@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <set>
 
-#include "region/users/user_set.h"
+#include "region/services/users/user_set.h"
 #include "tests/sim/stage.h"
 #include "tests/sim/user_history.h"
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "region/users/user_set.h"
+#include "region/services/users/user_set.h"
 #include "tests/sim/feed_load.h"
 #include "tests/sim/user_history.h"
 

@@ -6,7 +6,7 @@
 #include <memory>
 #include <string_view>
 
-#include "region/audit/trail.h"
+#include "region/services/audit/trail.h"
 #include "tests/sim/world.h"
 
 namespace atolldb::sim {

@@ -5,7 +5,7 @@
 #include <map>
 
 #include "crdt/base/prng.h"
-#include "region/feed/changes.h"
+#include "region/services/feed/changes.h"
 #include "tools/atoll/transfer/files/backup_writer.h"
 #include "tools/atoll/transfer/files/change_sorter.h"
 #include "tools/atoll/transfer/files/replay.h"

@@ -22,12 +22,12 @@
 #include <vector>
 
 #include "region/core/coordinator/incoming_updates.h"
-#include "region/core/coordinator/key_scheduler.h"
 #include "region/core/quorum/handover_offer.h"
 #include "region/core/quorum/horizons.h"
 #include "region/core/quorum/progress_reports.h"
 #include "region/core/quorum/ring_change.h"
 #include "region/core/quorum/sync_delegation.h"
+#include "region/core/scheduler/key_scheduler.h"
 
 namespace atolldb::region {
 

@@ -5,13 +5,13 @@
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
 #include "crdt/encoding/codec.h"
+#include "region/core/commit/retries.h"
 #include "region/core/coordinator/coordinator.h"
-#include "region/core/coordinator/move_steps.h"
-#include "region/core/coordinator/retries.h"
-#include "region/core/coordinator/watch_tokens.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/reads.h"
+#include "region/core/scheduler/move_steps.h"
+#include "region/core/scheduler/watch_tokens.h"
 #include "region/request/dispatch.h"
 
 namespace atolldb::region {

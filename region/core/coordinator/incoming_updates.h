@@ -9,9 +9,9 @@
 #include <optional>
 #include <utility>
 
+#include "region/core/commit/committer.h"
 #include "region/core/coordinator/arrivals.h"
-#include "region/core/coordinator/committer.h"
-#include "region/core/coordinator/key_waits.h"
+#include "region/core/scheduler/key_waits.h"
 
 namespace atolldb::region {
 

@@ -13,7 +13,7 @@
 #include <set>
 #include <string>
 
-#include "region/core/election/coordinators.h"
+#include "region/core/coordinator/coordinators.h"
 #include "region/core/healing/absences.h"
 #include "region/core/healing/file_voter.h"
 #include "region/core/healing/proposer.h"

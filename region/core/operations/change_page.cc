@@ -9,15 +9,15 @@
 #include "crdt/replica/list_versions.h"
 #include "crdt/replica/mutation.h"
 #include "crdt/replica/piece_type.h"
-#include "region/core/feed/change_entries.h"
-#include "region/core/feed/partial_expiry.h"
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/piece_times.h"
 #include "region/core/operations/reads.h"
+#include "region/core/replica/change_entries.h"
+#include "region/core/replica/partial_expiry.h"
 #include "region/core/replica/partition.h"
-#include "region/feed/changes.h"
 #include "region/request/request_own_keys.h"
+#include "region/services/feed/changes.h"
 
 namespace atolldb::region {
 

@@ -7,8 +7,8 @@
 #include "crdt/base/reply_records.h"
 #include "crdt/deltas/context_codec.h"
 #include "crdt/types/strings/strings.h"
-#include "region/checks/write_checks.h"
 #include "region/request/request_codec.h"
+#include "region/request/write_checks.h"
 
 namespace atolldb::region {
 

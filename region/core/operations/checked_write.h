@@ -1,5 +1,5 @@
 #pragma once
-// Runs a checked write (region/checks/write_checks.h) as the steps of a transaction: it reads the reply
+// Runs a checked write (region/request/write_checks.h) as the steps of a transaction: it reads the reply
 // record, reads the target of the preconditions, performs the write, and writes the record. The transaction
 // makes these steps atomic. Owned by Batch.
 

@@ -7,7 +7,7 @@
 #include <map>
 #include <optional>
 
-#include "region/core/election/coordinators.h"
+#include "region/core/coordinator/coordinators.h"
 #include "region/core/repair/hint_store.h"
 
 namespace atolldb::region {

@@ -4,7 +4,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
-#include "region/core/feed/change_entries.h"
+#include "region/core/replica/change_entries.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/key_observer.h"
 

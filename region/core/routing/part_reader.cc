@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
-#include "region/request/reads/findings.h"
+#include "region/request/findings.h"
 #include "region/request/request_own_keys.h"
 
 namespace atolldb::region {

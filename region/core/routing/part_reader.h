@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "region/core/election/coordinators.h"
+#include "region/core/coordinator/coordinators.h"
 #include "region/core/routing/replica_reads.h"
 
 namespace atolldb::region {

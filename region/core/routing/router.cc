@@ -5,7 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
-#include "region/core/coordinator/retries.h"
+#include "region/core/commit/retries.h"
 #include "region/core/operations/reads.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/patience.h"

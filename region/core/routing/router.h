@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "crdt/base/number_map.h"
-#include "region/core/election/coordinators.h"
+#include "region/core/coordinator/coordinators.h"
 #include "region/core/replica/held_partitions.h"
 #include "region/core/routing/forward_window.h"
 #include "region/core/routing/forwarded_scripts.h"

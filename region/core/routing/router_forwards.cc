@@ -5,7 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
-#include "region/core/coordinator/retries.h"
+#include "region/core/commit/retries.h"
 #include "region/core/routing/router.h"
 #include "region/request/request_codec.h"
 

@@ -4,12 +4,12 @@
 #include <memory>
 #include <utility>
 
-#include "region/checks/write_checks.h"
-#include "region/core/coordinator/retries.h"
+#include "region/core/commit/retries.h"
 #include "region/core/routing/router.h"
 #include "region/core/routing/ways.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_move.h"
+#include "region/request/write_checks.h"
 
 namespace atolldb::region {
 

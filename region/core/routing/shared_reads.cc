@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "region/core/routing/ways.h"
-#include "region/request/reads/findings.h"
+#include "region/request/findings.h"
 
 namespace atolldb::region {
 

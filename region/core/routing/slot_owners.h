@@ -9,7 +9,7 @@
 #include <map>
 #include <vector>
 
-#include "region/core/election/coordinators.h"
+#include "region/core/coordinator/coordinators.h"
 #include "region/core/formats/message.h"
 #include "region/core/state/node_state.h"
 

@@ -12,7 +12,7 @@
 #include "region/request/file_vote.h"
 #include "region/request/known_scripts.h"
 #include "region/request/request_script.h"
-#include "region/slow/trace.h"
+#include "region/services/slow/trace.h"
 #include "topology/revision.h"
 #include "topology/slot_map.h"
 

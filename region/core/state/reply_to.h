@@ -8,7 +8,7 @@
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
 #include "region/request/request.h"
-#include "region/slow/trace.h"
+#include "region/services/slow/trace.h"
 
 namespace atolldb::region {
 

@@ -4,10 +4,10 @@
 #include <map>
 #include <tuple>
 
-#include "region/diagnosis/checks.h"
-#include "region/diagnosis/diagnosis.h"
 #include "region/http/paths/console.h"
 #include "region/http/paths/gathered.h"
+#include "region/services/diagnosis/checks.h"
+#include "region/services/diagnosis/diagnosis.h"
 #include "topology/wording.h"
 
 namespace atolldb::http {

@@ -4,10 +4,10 @@
 
 #include <array>
 
-#include "region/feed/events.h"
-#include "region/feed/piece_json.h"
 #include "region/http/protocol/exchange.h"
 #include "region/http/protocol/names.h"
+#include "region/services/feed/events.h"
+#include "region/services/feed/piece_json.h"
 
 namespace atolldb::http {
 namespace {

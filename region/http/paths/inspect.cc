@@ -4,11 +4,11 @@
 #include <algorithm>
 #include <charconv>
 
-#include "region/diagnosis/key_content.h"
 #include "region/http/paths/console.h"
 #include "region/http/paths/gathered.h"
 #include "region/http/protocol/encoding.h"
 #include "region/request/request_own_keys.h"
+#include "region/services/diagnosis/key_content.h"
 
 namespace atolldb::http {
 namespace {

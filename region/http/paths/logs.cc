@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "region/audit/event.h"
 #include "region/http/paths/console.h"
 #include "region/request/arguments.h"
+#include "region/services/audit/event.h"
 #include "topology/wording.h"
 
 namespace atolldb::http {

@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "crdt/base/base64.h"
-#include "region/checks/write_checks.h"
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
+#include "region/request/write_checks.h"
 
 namespace atolldb::http {
 namespace {

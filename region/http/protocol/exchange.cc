@@ -3,8 +3,8 @@
 #include <charconv>
 #include <nlohmann/json.hpp>
 
-#include "region/checks/write_checks.h"
 #include "region/http/protocol/names.h"
+#include "region/request/write_checks.h"
 
 namespace atolldb::http {
 

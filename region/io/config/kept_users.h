@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "region/users/user_set.h"
+#include "region/services/users/user_set.h"
 
 namespace atolldb::region {
 

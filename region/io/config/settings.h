@@ -16,7 +16,7 @@
 #include "region/http/protocol/sites.h"
 #include "region/io/security/certificate.h"
 #include "region/request/request_script.h"
-#include "region/slow/log_limits.h"
+#include "region/services/slow/log_limits.h"
 #include "topology/topology.h"
 
 namespace atolldb::region {

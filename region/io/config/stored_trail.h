@@ -11,7 +11,7 @@
 #include <thread>
 
 #include "crdt/base/log.h"
-#include "region/audit/trail.h"
+#include "region/services/audit/trail.h"
 
 namespace atolldb::region {
 

@@ -7,7 +7,7 @@
 #include "region/request/arguments.h"
 #include "region/request/request_codec.h"
 #include "region/resp/dispatch/command.h"
-#include "region/users/user_set.h"
+#include "region/services/users/user_set.h"
 #include "topology/wording.h"
 
 namespace atolldb::region {

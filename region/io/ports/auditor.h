@@ -7,9 +7,9 @@
 #include <tuple>
 #include <unordered_map>
 
-#include "region/audit/trail.h"
 #include "region/io/ports/client_server.h"
 #include "region/resp/protocol/parser.h"
+#include "region/services/audit/trail.h"
 
 namespace atolldb::region {
 

@@ -1,12 +1,12 @@
 #include "region/io/ports/gate.h"
 
-#include "region/diagnosis/races.h"
 #include "region/io/log/log_line.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/ports/http_server.h"
 #include "region/io/ports/resp_server.h"
 #include "region/request/node_report.h"
 #include "region/request/request_transaction.h"
+#include "region/services/diagnosis/races.h"
 
 namespace atolldb::region {
 

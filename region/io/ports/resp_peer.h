@@ -14,7 +14,7 @@
 
 #include "region/io/security/certificate.h"
 #include "region/io/security/tls_stream.h"
-#include "region/resp/connection.h"
+#include "region/resp/connection/connection.h"
 
 namespace atolldb::region {
 

@@ -1,6 +1,6 @@
 #pragma once
 // The port for Redis clients. It serves TCP connections on the node's event loop, and each connection has its
-// own protocol state (region/resp/connection.h). The server owns the sockets. Helper classes hold the
+// own protocol state (region/resp/connection/connection.h). The server owns the sockets. Helper classes hold the
 // connections (resp_peer.h), schedule them fairly (resp_shares.h), and rate-limit the log (resp_log.h).
 //
 // Invariants:
@@ -32,7 +32,7 @@
 #include "region/io/ports/client_server.h"
 #include "region/io/ports/resp_log.h"
 #include "region/io/ports/resp_shares.h"
-#include "region/resp/connection.h"
+#include "region/resp/connection/connection.h"
 
 namespace atolldb::region {
 

@@ -10,7 +10,7 @@
 #include "region/http/meter.h"
 #include "region/io/os/fault_timer.h"
 #include "region/io/ports/client_server.h"
-#include "region/slow/slow_log.h"
+#include "region/services/slow/slow_log.h"
 #include "topology/topology.h"
 
 namespace atolldb::region {

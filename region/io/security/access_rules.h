@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "crdt/base/result.h"
-#include "region/users/user_facts.h"
+#include "region/services/users/user_facts.h"
 
 namespace atolldb::region {
 

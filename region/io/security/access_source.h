@@ -19,7 +19,7 @@
 #include "region/io/os/file_watch.h"
 #include "region/io/security/access_rules.h"
 #include "region/io/security/user_allowances.h"
-#include "region/users/user_set.h"
+#include "region/services/users/user_set.h"
 
 namespace atolldb::region {
 

@@ -16,7 +16,7 @@
 
 #include "crdt/replica/key_state.h"
 #include "region/core/coordinator/coordinator.h"
-#include "region/pubsub/key_events.h"
+#include "region/services/pubsub/key_events.h"
 
 namespace atolldb::node {
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "crdt/encoding/fields.h"
-#include "region/pubsub/key_events.h"
 #include "region/request/refusals.h"
+#include "region/services/pubsub/key_events.h"
 
 namespace atolldb::node {
 

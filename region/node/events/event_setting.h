@@ -13,7 +13,7 @@
 #include <utility>
 
 #include "region/core/node.h"
-#include "region/pubsub/port.h"
+#include "region/services/pubsub/port.h"
 
 namespace atolldb::node {
 

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "crdt/replica/key_state.h"
-#include "region/pubsub/key_events.h"
+#include "region/services/pubsub/key_events.h"
 
 namespace atolldb::node {
 

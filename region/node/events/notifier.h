@@ -20,7 +20,7 @@
 #include "region/core/state/key_observer.h"
 #include "region/node/events/event_handover.h"
 #include "region/node/events/key_change.h"
-#include "region/pubsub/broker.h"
+#include "region/services/pubsub/broker.h"
 
 namespace atolldb::node {
 

@@ -7,8 +7,8 @@
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/subcommands.h"
-#include "region/users/acl_rules.h"
-#include "region/users/user_requests.h"
+#include "region/services/users/acl_rules.h"
+#include "region/services/users/user_requests.h"
 
 namespace atolldb::resp {
 namespace {

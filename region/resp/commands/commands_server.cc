@@ -4,13 +4,13 @@
 #include <array>
 #include <bit>
 
-#include "region/pubsub/key_events.h"
 #include "region/resp/commands/commands_slowlog.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/info.h"
 #include "region/resp/dispatch/key_walk.h"
 #include "region/resp/dispatch/scan.h"
 #include "region/resp/dispatch/subcommands.h"
+#include "region/services/pubsub/key_events.h"
 
 namespace atolldb::resp {
 namespace {

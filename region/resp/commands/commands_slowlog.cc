@@ -2,7 +2,7 @@
 
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/subcommands.h"
-#include "region/slow/slow_log.h"
+#include "region/services/slow/slow_log.h"
 
 namespace atolldb::resp {
 namespace {

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "region/audit/event.h"
-#include "region/pubsub/key_events.h"
 #include "region/request/refusals.h"
+#include "region/services/audit/event.h"
+#include "region/services/pubsub/key_events.h"
 
 namespace atolldb::resp {
 

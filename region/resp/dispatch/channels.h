@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "region/pubsub/script_messages.h"
 #include "region/resp/dispatch/command.h"
+#include "region/services/pubsub/script_messages.h"
 
 namespace atolldb::resp {
 

@@ -21,7 +21,6 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/prng.h"
-#include "region/pubsub/script_messages.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 #include "region/resp/dispatch/render.h"
@@ -29,6 +28,7 @@
 #include "region/resp/protocol/output.h"
 #include "region/resp/protocol/room.h"
 #include "region/resp/protocol/words.h"
+#include "region/services/pubsub/script_messages.h"
 
 namespace atolldb::resp {
 

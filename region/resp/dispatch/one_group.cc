@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "region/checks/write_checks.h"
 #include "region/request/request_own_keys.h"
 #include "region/request/request_transaction.h"
+#include "region/request/write_checks.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/protocol/script_digest.h"
 

@@ -12,7 +12,6 @@
 #include "crdt/base/ids.h"
 #include "crdt/base/placement.h"
 #include "crdt/base/result.h"
-#include "region/pubsub/script_messages.h"
 #include "region/request/known_scripts.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
@@ -23,7 +22,8 @@
 #include "region/resp/dispatch/writer.h"
 #include "region/resp/dispatch/written.h"
 #include "region/resp/protocol/room.h"
-#include "region/slow/ticket.h"
+#include "region/services/pubsub/script_messages.h"
+#include "region/services/slow/ticket.h"
 #include "topology/slot_map.h"
 
 namespace atolldb::resp {

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "region/pubsub/subscriptions.h"
+#include "region/services/pubsub/subscriptions.h"
 
 namespace atolldb::resp {
 

@@ -1,5 +1,5 @@
 #pragma once
-// Real brokers (region/pubsub) on a network that loses, repeats and reorders their messages, in virtual time.
+// Real brokers (region/services/pubsub) on a network that loses, repeats and reorders their messages, in virtual time.
 // The mesh stands in for the rest of each node: heartbeats tell a node the processes of its peers, and both
 // ends of a cut notice it at once.
 
@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "crdt/base/prng.h"
-#include "region/pubsub/broker.h"
+#include "region/services/pubsub/broker.h"
 
 namespace atolldb::sim {
 

@@ -5,7 +5,7 @@
 #include <iostream>
 #include <set>
 
-#include "region/users/user_set.h"
+#include "region/services/users/user_set.h"
 #include "tools/atoll/access/access_edit.h"
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/output.h"

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "client/client.h"
-#include "region/users/user_requests.h"
+#include "region/services/users/user_requests.h"
 
 namespace atolldb::tools {
 

@@ -6,7 +6,7 @@
 #include "crdt/base/edited_line.h"
 #include "crdt/base/printable.h"
 #include "region/io/security/access_rules.h"
-#include "region/users/acl_rules.h"
+#include "region/services/users/acl_rules.h"
 
 namespace atolldb::tools {
 namespace {

@@ -2,7 +2,7 @@
 // Tells the cluster's audit trail what a command has done. The node adds the user, the address and the time.
 
 #include "client/client.h"
-#include "region/audit/event.h"
+#include "region/services/audit/event.h"
 
 namespace atolldb::tools {
 

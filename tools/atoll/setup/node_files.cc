@@ -12,7 +12,7 @@
 #include "region/io/config/kept_users.h"
 #include "region/io/config/token_key.h"
 #include "region/io/joining/join_messages.h"
-#include "region/users/user_set.h"
+#include "region/services/users/user_set.h"
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/connect/credential.h"
 #include "tools/atoll/setup/dev_files.h"

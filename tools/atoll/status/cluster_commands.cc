@@ -13,9 +13,9 @@
 #include <vector>
 
 #include "crdt/base/human_bytes.h"
-#include "region/diagnosis/checks.h"
-#include "region/diagnosis/diagnosis.h"
-#include "region/diagnosis/races.h"
+#include "region/services/diagnosis/checks.h"
+#include "region/services/diagnosis/diagnosis.h"
+#include "region/services/diagnosis/races.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"

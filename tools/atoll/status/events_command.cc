@@ -10,8 +10,8 @@
 #include <utility>
 
 #include "crdt/base/printable.h"
-#include "region/audit/event_set.h"
 #include "region/request/refusals.h"
+#include "region/services/audit/event_set.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/output.h"
 #include "tools/atoll/base/times.h"

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "crdt/base/utf8.h"
-#include "region/diagnosis/key_content.h"
+#include "region/services/diagnosis/key_content.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"

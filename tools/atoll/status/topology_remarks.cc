@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "region/diagnosis/checks.h"
+#include "region/services/diagnosis/checks.h"
 #include "tools/atoll/topology/topology_agreement.h"
 #include "tools/atoll/topology/topology_regions.h"
 

@@ -4,7 +4,7 @@
 #include <array>
 #include <string_view>
 
-#include "region/diagnosis/checks.h"
+#include "region/services/diagnosis/checks.h"
 
 namespace atolldb::tools {
 namespace {

@@ -6,8 +6,8 @@
 #include <functional>
 
 #include "region/core/formats/forms.h"
-#include "region/diagnosis/checks.h"
 #include "region/request/arguments.h"
+#include "region/services/diagnosis/checks.h"
 #include "topology/places.h"
 
 namespace atolldb::tools {

@@ -6,7 +6,7 @@
 #include <map>
 #include <string>
 
-#include "region/users/user_set.h"
+#include "region/services/users/user_set.h"
 #include "tools/atoll/connect/calls.h"
 #include "tools/atoll/transfer/cluster/arguments.h"
 #include "tools/atoll/transfer/files/page_file.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "region/pubsub/key_events.h"
+#include "region/services/pubsub/key_events.h"
 #include "tools/atoll/topology/topology_apply.h"
 #include "tools/atoll/transfer/backup/cluster_watch.h"
 #include "topology/format.h"

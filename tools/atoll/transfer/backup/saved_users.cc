@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "region/request/refusals.h"
-#include "region/users/user_set.h"
+#include "region/services/users/user_set.h"
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/transfer/files/folder.h"

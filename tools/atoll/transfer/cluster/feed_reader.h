@@ -8,7 +8,7 @@
 #include <optional>
 #include <string>
 
-#include "region/feed/partition_reader.h"
+#include "region/services/feed/partition_reader.h"
 #include "tools/atoll/connect/cluster.h"
 
 namespace atolldb::tools::feed {

@@ -8,7 +8,7 @@
 #include <csignal>
 #include <utility>
 
-#include "region/feed/events.h"
+#include "region/services/feed/events.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/transfer/cluster/cursor_file.h"
 #include "tools/atoll/transfer/cluster/feed_reader.h"

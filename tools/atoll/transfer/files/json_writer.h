@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "region/feed/piece_json.h"
+#include "region/services/feed/piece_json.h"
 #include "tools/atoll/transfer/files/line.h"
 
 namespace atolldb::tools::backup {

@@ -1,6 +1,6 @@
 #include "tools/atoll/transfer/files/patches.h"
 
-#include "region/feed/changes.h"
+#include "region/services/feed/changes.h"
 
 namespace atolldb::tools::backup {
 namespace {

@@ -1,0 +1,35 @@
+#include "region/core/commit/committer.h"
+
+#include <utility>
+
+namespace atolldb::region {
+
+Merged Committer::commit(const Update& update, std::span<PendingAnswer> answers) {
+  Partition& partition = term_.partition;
+  Work& work = term_.work;
+  const Merged merged = std::visit(
+      [&](auto* effect) { return partition.merge(term_.epoch, update.entry, *effect); }, update.effect);
+  if (merged != Merged::merged) return merged;
+  const auto note_change = [&](KeyView key) {
+    if (update.ends_watches) work.watches.note_change(key, term_.now());
+    // A conditional write adds no items until it is committed and applied, so it wakes blocked clients later.
+    if (!update.entry.pending()) work.awaited.note_change(key);
+  };
+  const auto* delta = std::get_if<const crdt::Delta*>(&update.effect);
+  if (delta == nullptr || (*delta)->more.empty()) {
+    note_change(update.key);
+  } else {
+    for (const auto& [key, parts] : (*delta)->sections())
+      if (!parts.empty() || (*delta)->omitted > 0) note_change(key);
+  }
+  work.effects.logged(term_.node.store.log_end(), partition.id, update.dot);
+  replicator_.send_newest(update.dot, update.entry, update.hints);
+  for (PendingAnswer& answer : answers) {
+    answer.own = answer.dot = update.dot;
+    answer.stamp = update.entry.stamp;
+    if (!answer.to.weak || !weak_.answer_update(answer)) pending_.add(std::move(answer));
+  }
+  return merged;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,443 @@
+#include "region/core/commit/write_path.h"
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/base/size_limits.h"
+#include "crdt/encoding/codec.h"
+#include "crdt/replica/expiry.h"
+#include "crdt/replica/journal.h"
+#include "crdt/rows/field_ttls.h"
+#include "crdt/rows/row_codec.h"
+#include "crdt/types/zsets/zsets.h"
+#include "region/core/commit/retries.h"
+#include "region/core/operations/conditions.h"
+#include "region/core/operations/grant_list.h"
+#include "region/core/operations/mutate_expiry.h"
+#include "region/core/operations/mutate_value.h"
+#include "region/core/operations/reads.h"
+#include "region/core/replica/late_increments.h"
+#include "region/core/state/cut_off.h"
+#include "region/core/state/key_observer.h"
+#include "region/core/state/value_share.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr const char* kNoRoom = "this node accepts no writes now: its disk or its memtables are full";
+constexpr const char* kNoSpaceForWrite =
+    "this node's disk has no space for a write of this size; give the disk more space";
+constexpr const char* kReserveOnly =
+    "this node accepts only deletes now: its disk or its memtables are full; delete what is not needed, or "
+    "give the disk more space";
+constexpr const char* kReplicasFull =
+    "the key accepts only deletes now: too many of its replicas have a full disk; delete what is not needed, "
+    "or give the disks more space";
+// This limits the rows of a single write's update. Scripts and transactions have a separate limit.
+constexpr size_t kPartsMax = 300'000;
+constexpr size_t kUncommittedOfKeyMax = 16'384;
+
+bool follows_expiry(const crdt::Delta& delta) {
+  return delta.any_part([](const crdt::Part& part) {
+    return std::ranges::any_of(part.live,
+                               [](const crdt::Live& l) { return l.renewed_ms != 0 || !l.earlier.empty(); });
+  });
+}
+
+bool writes_stream(const crdt::Delta& delta) {
+  return delta.any_part([](const crdt::Part& part) { return type_of(part.name.tag) == crdt::Type::stream; });
+}
+
+bool has_ttl(const crdt::Delta& delta) {
+  const auto expires = [](const crdt::Live& live) { return live.until_ms != crdt::kNever; };
+  return delta.any_part([&](const crdt::Part& part) {
+    return !part.timers.empty() || std::ranges::any_of(part.live, expires);
+  });
+}
+
+// Other regions order an update by its contexts (rule 48). The clock becomes a further context, because parts
+// would remove more if their own context grew.
+void add_clock(crdt::Delta& delta, const crdt::DotSet& clock) {
+  if (std::ranges::find(delta.contexts, clock) == delta.contexts.end()) delta.contexts.push_back(clock);
+}
+
+// Returns whether the Append to the node that forwarded this SET should omit the value, which that node has.
+// The value has to be the end of the update, where a TTL would follow it.
+bool sender_has_value(const NodeState& node, const Request& request, const ReplyTo& to) {
+  constexpr size_t kOmittedBytesMin = 512;
+  if (to.token == 0 || request.expiry.gives_deadline() || has_condition(request) ||
+      request.value.size() < kOmittedBytesMin || !node.compatibility.allows(Feature::omitted_values))
+    return false;
+  const Peer* sender = node.peers.find(to.via);
+  return sender != nullptr && sender->random == to.process;
+}
+
+bool has_options(const Request& write) {
+  return write.expiry.kind != Expiry::Kind::none || has_condition(write);
+}
+
+// An older replica would merge a pending SET at once if its Append named the replaced row.
+bool may_be_plain(const NodeState& node, const Request& request) {
+  return (!is_guarded(request) && !has_options(request)) || node.compatibility.allows(Feature::fast_guard);
+}
+
+// Returns nothing if the options of the SET need the general path.
+std::optional<crdt::strings::PlainValue> plain_value_of(const NodeState& node, const Request& set,
+                                                        crdt::Hlc stamp) {
+  if (set.want_old) return std::nullopt;
+  if (set.expiry.kind == Expiry::Kind::none) return {{set.value}};
+  if (!set.expiry.gives_deadline() || !node.compatibility.has_agreed()) return std::nullopt;
+  const uint64_t until_ms = expiry_time_of(set.expiry, stamp, {node.peers.time().lead_ms()});
+  if (until_ms <= stamp.wall_ms() || !crdt::fits_lone_deadline(until_ms)) return std::nullopt;
+  return {{set.value, until_ms}};
+}
+
+Entry with_verdict(Entry entry, const Request& request, const Epoch& epoch) {
+  if (entry.verdict = verdict_of(request); entry.verdict != Verdict::none) entry.epoch = entry.judged = epoch;
+  return entry;
+}
+
+// Returns, for each other region, the period in which it may have extended a TTL without this node knowing.
+std::vector<crdt::Unheard> unheard_periods(const NodeState& node, const Partition& partition) {
+  std::map<RegionId, Duration> down_for;
+  for (const auto& [number, peer] : node.peers.all()) {
+    if (peer.local) continue;
+    const Duration down = peer.up ? Duration{} : node.peers.down_for(node.now, peer);
+    Duration& shortest = down_for.try_emplace(peer.region, down).first->second;
+    shortest = std::min(shortest, down);
+  }
+  std::vector<crdt::Unheard> periods;
+  periods.reserve(down_for.size());
+  for (const auto& [region, down] : down_for)
+    periods.push_back({partition.remote.covered_of(region).wall_ms(),
+                       partition.data().time() - static_cast<uint64_t>(down.as_millis())});
+  return periods;
+}
+}  // namespace
+
+// -- Checks before a write
+
+// Answers an increment whose request id is invalid, uncertain or counted. Returns false if it has to run.
+bool WritePath::answer_by_id(const Request& request, const ReplyTo& to, Instant deadline,
+                             BytesView request_id) {
+  IdDecision decision = decide_by_id(term_, request, request_id);
+  if (decision.refusal) term_.replies.send(to, std::move(*decision.refusal));
+  if (!decision.counted) return decision.refusal.has_value();
+  PendingAnswer answer = answers_.make(request, to, deadline, {});
+  answer.write = true;
+  answer.bulk = !term_.partition.commits.bulk().empty();
+  answer.own = decision.counted;
+  if (!to.weak || !weak_.answer_retry(request, answer)) answers_.add(std::move(answer));
+  return true;
+}
+
+// The commit of a cancellation also proves that this epoch has entered, so every write that the election has
+// missed is superseded for good (rule 12).
+void WritePath::answer_inquiry(const Request& inquiry, const ReplyTo& to, Instant deadline) {
+  PendingAnswer answer = answer_to(inquiry, to, deadline, {});
+  IdDecision decision = decide_inquiry(term_, inquiry, answer.response);
+  if (decision.refusal) return term_.replies.send(to, std::move(*decision.refusal));
+  if (decision.counted) {
+    answer.own = answer.dot = *decision.counted;
+    answers_.await_key(answer, term_.partition.commits.uncommitted_of(inquiry.key));
+    return answers_.add(std::move(answer));
+  }
+  const Dot dot = term_.next_dot();
+  crdt::Delta nothing{.key = inquiry.key};
+  nothing.dots.insert(dot);
+  const Bytes bytes = crdt::encode(nothing), cancellation = Receipts::cancellation_of(inquiry);
+  const Entry entry{term_.next_stamp(), cancellation, bytes, term_.epoch, Verdict::superseded, kFinal};
+  if (!term_.may_enter() ||
+      committer_.commit({inquiry.key, dot, entry, &nothing, false}, {&answer, 1}) != Merged::merged)
+    term_.replies.reject(to, Errc::busy, "this node cannot log the end of a request now; try again soon");
+}
+
+// Room may have run out since the router's check. If the memtables are full, the request goes back to the
+// router and waits there. If the disk is full, the client gets an error.
+void WritePath::refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline) {
+  const auto wanted = removes(request) ? storage::Room::reserve : storage::Room::plenty;
+  if (!term_.node.store.disk_full(wanted)) return term_.work.effects.give_back(to, request, deadline);
+  term_.replies.reject(to, Errc::full, why_no_room());
+}
+
+const char* WritePath::why_no_room() const {
+  const storage::Room room = term_.node.store.room();
+  if (room == storage::Room::plenty)
+    return needs_full_disk(term_.node, term_.quorum.members()) ? kReplicasFull : kNoSpaceForWrite;
+  return room == storage::Room::reserve ? kReserveOnly : kNoRoom;
+}
+
+void WritePath::write(const Request& request, const ReplyTo& from, Instant deadline) {
+  const NodeState& node = term_.node;
+  if (is_inquiry(request)) return answer_inquiry(request, from, deadline);
+  if (may_be_cancelled(term_, request)) return term_.replies.reject(from, Errc::busy, kIdMayBeCancelled);
+  const Bytes request_id = request.id && !is_guarded(request) ? RequestIds::encode(*request.id) : Bytes();
+  if (!request_id.empty() && answer_by_id(request, from, deadline, request_id)) return;
+  if (!(removes(request) ? node.store.has_reserve() : node.store.has_room()))
+    return refuse_for_room(request, from, deadline);
+  // No earlier attempt was counted, so any refusal from here on can say that the write has had no effect.
+  ReplyTo sure;
+  if (from.unsure) (sure = from).unsure = false;
+  const ReplyTo& to = from.unsure ? sure : from;
+  if (needs_full_disk(node, term_.quorum.members()) && is_conditional(request) && !removes(request) &&
+      !is_own(request.key))
+    return term_.replies.reject(to, Errc::full, kReplicasFull);
+  auto earlier = term_.partition.commits.uncommitted_of(request.key);
+  if (!term_.has_few_uncommitted() || (earlier != nullptr && earlier->size() >= kUncommittedOfKeyMax))
+    return term_.replies.reject(
+        to, Errc::busy, "too many writes are not acknowledged by enough replicas yet; try again soon");
+  const Acked acked = to.weak ? weak_.acked_by(request) : Acked::by_quorum;
+  if (const char* why = acked != Acked::by_quorum ? weak_.why_busy(request, acked) : nullptr)
+    return term_.replies.reject(to, Errc::busy, why);
+
+  const bool is_weak_increment = acked == Acked::by_own_log && takes_request_id(request.op);
+  const Actor actor = canary(Canary::actor_kept)     ? Actor{node.self, 1, 1}
+                      : is_weak_increment            ? term_.partition.weak_actor()
+                      : acked == Acked::by_stand_ins ? node.hinting_actor()
+                                                     : node.actor();
+  Write write{request,
+              to,
+              deadline,
+              term_.next_dot(actor),
+              term_.next_stamp(),
+              request_id,
+              acked,
+              acked != Acked::by_quorum && weak_.is_closed(),
+              std::move(earlier)};
+  term_.partition.data().set_time(write.stamp.wall_ms());
+  if (!try_plain_set(write) && !try_plain_add(write) && !write_delta(write))
+    refuse_for_room(request, from, deadline);
+}
+
+// -- The three ways to make an update
+
+// The fast path of SET. Returns false, and changes nothing, if the write needs the general path.
+bool WritePath::try_plain_set(Write& write) {
+  const Request& request = write.request;
+  if (request.op != Op::set || !may_be_plain(term_.node, request) || write.acked == Acked::by_stand_ins ||
+      write.is_lone || request.value.size() > value_share(term_.node))
+    return false;
+  const auto value = plain_value_of(term_.node, request, write.stamp);
+  if (!value) return false;
+  Bytes delta;
+  auto set = term_.partition.prepare_set(term_.epoch, {request.key, write.dot}, *value, write.stamp, delta);
+  if (!set) return false;
+  if (!is_met(request.condition, set->place.before.has_value())) {
+    reads_.answer(request, write.to, write.deadline, {});
+    return true;
+  }
+  const SetHints hints{.over = set->place.before ? Append::Over::string : Append::Over::nothing,
+                       .replaced = set->place.before.value_or(crdt::Digest()),
+                       .forward = sender_has_value(term_.node, request, write.to) ? &write.to : nullptr,
+                       .value_bytes = request.value.size()};
+  const bool ends_watches = !canary(Canary::watch_misses_plain_set);
+  const Bytes receipt = is_guarded(request) ? Receipts::short_receipt(request, {}) : Bytes();
+  const Entry entry = with_verdict({write.stamp, receipt, delta}, request, term_.epoch);
+  const Merged merged = commit(write,
+                               {request.key, write.dot, entry, &*set, ends_watches,
+                                set->may_name_row || !entry.pending() ? hints : SetHints()},
+                               {.number = 1});
+  if (request.condition == Condition::absent && merged == Merged::merged &&
+      term_.work.grant_observer != nullptr) {
+    GrantList grants(term_.partition.data());
+    grants.note_creation(request, write.stamp);
+    report_grants(write.dot, grants);
+  }
+  return true;
+}
+
+// The fast path of INCR. Returns false, and changes nothing, if the write needs the general path.
+bool WritePath::try_plain_add(Write& write) {
+  const Request& request = write.request;
+  if (request.op != Op::add || write.to.weak || has_options(request) || !may_be_plain(term_.node, request) ||
+      !has_right_arguments(request))
+    return false;
+  int64_t sum = 0;
+  auto add =
+      term_.partition.prepare_add(term_.epoch, {request.key, write.dot}, request.amount, write.stamp, sum);
+  if (!add) return false;
+  Response response{.found = true, .value = std::to_string(sum)};
+  const Bytes receipt = is_guarded(request) ? Receipts::short_receipt(request, response.value) : Bytes();
+  // An election recognizes rivals by their contexts (rule 12), and other regions order by them (rule 48).
+  const bool has_context = is_guarded(request) || term_.node.topology.placement.by_slots;
+  const crdt::DotSet* context = has_context ? &term_.partition.data().clock() : nullptr;
+  const Bytes delta = crdt::counters::encode(*add, context, term_.node.compatibility.dot_form());
+  const Entry entry{write.stamp, receipt.empty() ? write.request_id : BytesView(receipt), delta};
+  commit(write, {request.key, write.dot, with_verdict(entry, request, term_.epoch), &*add},
+         std::move(response));
+  return true;
+}
+
+// This is the general path. Returns false, and sends no answer, if the store has no room.
+bool WritePath::write_delta(Write& write) {
+  const Request& request = write.request;
+  Partition& partition = term_.partition;
+  const auto refuse = [&](const Error& error) {
+    term_.replies.send(write.to, rejected(error));
+    return true;
+  };
+  auto mutation = execute_write(term_.node, partition, request, write.dot, write.stamp);
+  if (term_.is_damaged()) return refuse({Errc::unavailable, kBeingRepaired});
+  if (!mutation || !mutation->delta) {
+    reads_.answer(request, write.to, write.deadline,
+                  mutation ? response_of(request, *mutation) : rejected(mutation.error()));
+    return true;
+  }
+  GrantList grants(partition.data());
+  if (term_.work.grant_observer != nullptr) grants.note_write(request, *mutation, write.stamp);
+  give_deadline(partition.data(), request, write.stamp, *mutation);
+  crdt::Delta& delta = mutation->update();
+  if (delta.rows() > kPartsMax)
+    return refuse({Errc::too_large, "the update changes " + std::to_string(delta.rows()) +
+                                        " rows, which is too much at once: send it in smaller parts"});
+  // An election recognizes rivals by their contexts (rule 12), which an increment would otherwise lack.
+  if (is_guarded(request) && delta.contexts.empty()) delta.contexts.push_back(partition.data().clock());
+  const auto bytes = encode(delta);
+  if (!bytes) return refuse(bytes.error());
+  if (write.acked == Acked::by_stand_ins && !weak_.may_hint(delta))
+    return refuse({Errc::busy, kFollowsUncommitted});
+  Response response = response_of(request, *mutation);
+  Bytes receipt;
+  if (is_guarded(request)) Receipts::append(receipt, request, response, bytes->size());
+  if (!partition.secure_space(bytes->size() + receipt.size())) return refuse({Errc::full, kNoSpaceForWrite});
+
+  Entry entry{write.stamp, receipt.empty() ? write.request_id : BytesView(receipt), *bytes,
+              write.is_lone ? kLoneEpoch : Epoch{}};
+  const bool is_weak_increment = write.acked == Acked::by_own_log && takes_request_id(request.op);
+  const auto increment = is_weak_increment ? LateIncrement::of(delta) : std::nullopt;
+  const Bytes sum_before = increment ? increment->sum_before_at(partition.data()) : Bytes();
+  entry.sum_before = sum_before;
+  entry = with_verdict(entry, request, term_.epoch);
+  const Merged merged = commit(
+      write, {request.key, write.dot, entry, &delta, ends_watches(request, *mutation)}, std::move(response));
+  if (merged == Merged::damaged) return refuse({Errc::unavailable, kBeingRepaired});
+  ensure(merged == Merged::merged || merged == Merged::no_room, "a new delta merges");
+  if (KeyObserver* observer = term_.work.key_observer)
+    observer->after_writes(partition, write.dot, std::array{&request});
+  if (merged == Merged::merged) report_grants(write.dot, grants);
+  // Without a guard, such a write would have been merged from this object, too.
+  if (entry.pending() && !has_condition(request) && !has_trait(request.op, op_table::kReadsFirst))
+    partition.conditional.keep_decoded(std::move(delta));
+  return merged == Merged::merged;
+}
+
+// Most replies, unlike that of SET, reveal the key's state, so they also wait for the key's earlier updates.
+Merged WritePath::commit(Write& write, const Update& update, Response&& response) {
+  PendingAnswer answer = answer_to(write.request, write.to, write.deadline, std::move(response));
+  if (!has_trait(write.request.op, op_table::kBlindReply) && !canary(Canary::sum_before_settled))
+    answers_.await_key(answer, std::move(write.earlier));
+  answer.acked = write.acked;
+  if (write.to.weak && is_sloppy(write.request)) answer.sloppy_copies = weak_.copies(write.request);
+  return committer_.commit(update, {&answer, 1});
+}
+
+void WritePath::report_grants(const Dot& update, GrantList& grants) {
+  if (GrantObserver* observer = term_.work.grant_observer; observer != nullptr && grants.size() > 0)
+    observer->after_grants(term_.partition, term_.epoch, update, grants.take());
+}
+
+PendingAnswer WritePath::answer_to(const Request& request, const ReplyTo& to, Instant deadline,
+                                   Response&& response) const {
+  PendingAnswer answer = answers_.make(request, to, deadline, std::move(response));
+  answer.write = true;
+  if (write_quorum(request) > term_.quorum.members().w()) answer.copies = write_quorum(request);
+  return answer;
+}
+
+void WritePath::answer_after(const Dot& update, PendingAnswer&& answer) {
+  answer.own = answer.dot = update;
+  answers_.add(std::move(answer));
+}
+
+// Adds the updates that must be applied before this one, and keeps the key's conflict journal within bounds.
+Result<Bytes> WritePath::encode(crdt::Delta& delta) {
+  const NodeState& node = term_.node;
+  Partition& partition = term_.partition;
+  // The router cannot check the format for a script's or transaction's writes, so they are checked here. The
+  // error is Errc::version, because the router would retry Errc::unavailable.
+  if (!node.compatibility.has_agreed_on(Feature::ordered_types) && needs_ordered_types(delta))
+    return {Errc::version, node.why_not_agreed("sorted sets, lists and decimal increments can be used")};
+  if (!node.compatibility.has_agreed_on(Feature::streams) && writes_stream(delta))
+    return {Errc::version, node.why_not_agreed(op_table::kStreams)};
+  if (!node.compatibility.has_agreed() && has_ttl(delta))
+    return {Errc::version, node.why_not_agreed("keys can have TTLs")};
+  const auto has_field_ttls = [](const crdt::Part& part) { return crdt::any_field_ttl(part.live); };
+  if (!node.compatibility.has_agreed_on(Feature::field_ttls) && delta.any_part(has_field_ttls))
+    return {Errc::version, node.why_not_agreed(op_table::kFieldTtls)};
+  // Older nodes cannot read bounds, so ZADD GT and LT write plain scores until the upgrade is complete.
+  if (!node.compatibility.allows(Feature::score_bounds))
+    crdt::zsets::give_bound(delta, crdt::ScoreBound::none);
+  if (!node.compatibility.allows(Feature::kept_ttls)) crdt::unmark_ttls(delta);
+  if (Status fits = check_value_share(node, partition.data(), delta); !fits) return fits.error();
+  for (const auto& [key, parts] : delta.sections())
+    if (const auto* before = partition.backlog.prune_journalled(key); before != nullptr && !parts.empty())
+      delta.after.join(*before);
+  term_.work.counted.conflicts_dropped += crdt::bound_journal(partition.data(), delta);
+  if (node.topology.placement.by_slots) add_clock(delta, partition.data().clock());
+  Bytes bytes = crdt::encode(delta, node.compatibility.dot_form());
+  if (bytes.size() > limit_of(SizeLimit::update_bytes, crdt::kDeltaBytesMax))
+    return {Errc::too_large, "the update has " + std::to_string(bytes.size()) +
+                                 " bytes including the values that it overwrites; at most " +
+                                 std::to_string(crdt::kDeltaBytesMax) +
+                                 " are allowed: send it in smaller parts"};
+  // An unreadable update would stop every replica at every restart. Writes to a key that still stores expired
+  // values are rare and have the most intricate encoding, so they are decoded once as a check.
+  if (partition.data().dated() && follows_expiry(delta))
+    if (const auto read = crdt::decode_update(bytes); !read) return read.error();
+  return bytes;
+}
+
+// -- Updates of batches, and removals of expired values
+
+Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, BytesView receipts,
+                               std::span<PendingAnswer> answers) {
+  if (needs_full_disk(term_.node, term_.quorum.members()) && !crdt::only_removes(delta) &&
+      !canary(Canary::full_quorum_gets_writes))
+    return {Errc::full, why_no_room()};
+  Entry entry{term_.next_stamp(), receipts, encoded, term_.epoch, Verdict::unchanged, term_.epoch};
+  if (canary(Canary::script_without_verdict) || canary(Canary::batch_without_verdict))
+    entry = {entry.stamp, {}, encoded};
+  const auto earlier = term_.partition.commits.uncommitted_of(delta.key);
+  const bool follows_more = std::ranges::any_of(delta.more, [this](const crdt::Section& section) {
+    return term_.partition.commits.uncommitted_of(section.key) != nullptr;
+  });
+  for (PendingAnswer& answer : answers) {
+    answers_.await_key(answer, earlier);
+    answer.of_all_keys = answer.of_all_keys || follows_more;
+  }
+  const Merged merged = committer_.commit({delta.key, delta.dot(), entry, &delta, false}, answers);
+  if (merged == Merged::damaged) return {Errc::unavailable, kBeingRepaired};
+  if (merged == Merged::no_room) return {Errc::full, why_no_room()};
+  ensure(merged == Merged::merged, "a new delta merges");
+  return ok();
+}
+
+uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
+  constexpr uint64_t kSoonMs = 1'000, kLaterMs = 60'000;
+  crdt::Replica& data = term_.partition.data();
+  const crdt::Hlc stamp = term_.next_stamp();
+  if (term_.partition.conditional.waits_for(key) || term_.partition.conditional.has_inherited(key) ||
+      !term_.may_enter() || data.is_half_merged(key))
+    return stamp.wall_ms() + kSoonMs;
+  const Dot dot = term_.next_dot();
+  data.set_time(covered_ms);
+  idle_timers_.begin(data.place_of(key).hash, stamp.wall_ms(), covered_ms);
+  const bool has_third_region = term_.node.topology.regions.size() > 2;
+  crdt::Expired found = crdt::remove_expired(data, key, dot, has_third_region ? &idle_timers_ : nullptr);
+  if (idle_timers_.has_refused()) found.next_ms = std::min(found.next_ms, stamp.wall_ms() + kSoonMs);
+  data.set_time(stamp.wall_ms());
+  if (!found.delta)
+    found.delta = crdt::remove_surplus_lives(data, key, dot, unheard_periods(term_.node, term_.partition));
+  if (!found.delta) return found.next_ms;
+  const auto bytes = encode(*found.delta);
+  if (!bytes) return stamp.wall_ms() + kLaterMs;
+  if (committer_.commit({key, dot, {stamp, {}, *bytes}, &*found.delta, false}) != Merged::merged)
+    return stamp.wall_ms() + kSoonMs;
+  ++term_.work.counted.expired;
+  return found.has_more ? covered_ms : found.next_ms;
+}
+
+}  // namespace atolldb::region

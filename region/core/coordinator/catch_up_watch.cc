@@ -1,0 +1,53 @@
+#include "region/core/coordinator/catch_up_watch.h"
+
+#include <utility>
+
+#include "crdt/base/canary.h"
+
+namespace atolldb::region {
+
+namespace {
+// A lag of at most this size keeps no node busy, however old it is.
+constexpr uint64_t kHarmlessBytes = 4U << 10;
+
+// Counts the active coordinators of which `peer` is a replica, and for which `lags` holds.
+template <typename Lags>
+uint32_t count_partitions(const Coordinators& coordinators, NodeNumber peer, const Lags& lags) {
+  uint32_t count = 0;
+  coordinators.each([&](const Coordinator& coordinator) {
+    if (!coordinator.active() || coordinator.deposed()) return;
+    const Follower* follower = coordinator.term().quorum.find(peer);
+    if (follower != nullptr && follower->rings != 0 && lags(coordinator, *follower)) ++count;
+  });
+  return count;
+}
+}  // namespace
+
+void CatchUpWatch::note_return(NodeNumber peer) {
+  log_end_ = node_.store.log_end();  // The peer needs all updates that it has missed, even the recent ones.
+  const auto lags = [](const Coordinator& coordinator, const Follower& follower) {
+    return !follower.stream.acked().covers(coordinator.term().partition.data().clock()) &&
+           !canary(Canary::returned_node_is_current);
+  };
+  peers_.find(peer)->lagging_partitions = count_partitions(coordinators_, peer, lags);
+}
+
+void CatchUpWatch::tick_second() {
+  // Even a current replica acknowledges a guarded write only after two round trips and a progress report.
+  if (node_.now.monotonic < next_count_) return;
+  next_count_ = node_.now.monotonic + node_.peers.distance() * 4;
+  const storage::LogPosition due = std::exchange(log_end_, node_.store.log_end());
+  const auto lags = [&](const Coordinator& coordinator, const Follower& follower) {
+    if (canary(Canary::catch_up_ends_early)) return false;
+    const Backlog& backlog = coordinator.term().partition.backlog;
+    const uint64_t oldest = backlog.end() - follower.stream.behind(backlog);
+    const bool lacks_much =
+        oldest < backlog.end() && backlog.bytes_between(oldest, backlog.end()) > kHarmlessBytes;
+    return (lacks_much && backlog.at(oldest).at < due) || !coordinator.nearly_has_all(follower.node);
+  };
+  for (auto& [number, peer] : peers_.all())
+    if (peer.local && fitness_.is_catching_up(number))
+      peer.lagging_partitions = peer.up ? count_partitions(coordinators_, number, lags) : 0;
+}
+
+}  // namespace atolldb::region

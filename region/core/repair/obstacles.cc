@@ -1,0 +1,97 @@
+#include "region/core/repair/obstacles.h"
+
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "crdt/causality/floors.h"
+#include "crdt/deltas/difference.h"
+
+namespace atolldb::region {
+namespace {
+
+// While a ring or the regions change, updates move to nodes that the coordinator does not ask.
+bool has_other_topology(const NodeState& node, const AskFold& question) {
+  const topology::Revision& now = node.revision;
+  return (now.number != question.revision || now.moves() || now.changes_regions()) &&
+         !canary(Canary::fold_during_change);
+}
+
+// A hint may be an update of the compacted incarnations, or may delete only some of their totals (rule 40).
+bool has_hints(const HintStore& hints, const AskFold& question) {
+  return hints.count(question.partition) > 0 && !canary(Canary::fold_over_hints);
+}
+
+// Returns whether this replica has the same updates of the compacted incarnations as the coordinator. Pending
+// conditional writes and unmerged syncs are checked separately, because the version vector omits them.
+bool has_same_updates(const Partition& partition, const AskFold& question) {
+  const auto is_beneath = [&](const auto& write) { return question.floors.contains(write.first); };
+  if (std::ranges::any_of(partition.conditional.pending(), is_beneath) || partition.staging.any())
+    return false;
+  const crdt::DotSet held = crdt::beneath(partition.data().clock(), question.floors);
+  return crdt::hash_of_clock(held) == question.issued || (held.empty() && !partition.is_member());
+}
+
+// Returns whether this node would refuse every update of the compacted incarnations that is still in flight.
+// It does if it knows that those processes have ended and, as a replica, has promised the asker's epoch.
+bool refuses_stragglers(const NodeState& node, const Partition* partition, const AskFold& question) {
+  const auto has_ended = [&](const crdt::DotSet::Entry& floor) { return is_over(node, floor.actor); };
+  return std::ranges::all_of(question.floors.entries(), has_ended) &&
+         (partition == nullptr || !partition->is_member() || partition->promised() == question.epoch);
+}
+
+}  // namespace
+
+bool is_over(const NodeState& node, const Actor& actor) {
+  if (actor.node == node.self) return actor.start < node.own.start;
+  const Peer* peer = node.peers.find(actor.node);
+  if (peer == nullptr) return node.revision.has_left(actor.node);
+  return actor.start < peer->start || (actor.start == peer->start && canary(Canary::fold_of_running_start));
+}
+
+FoldObstacle find_obstacle(const NodeState& node, const Partition* partition, const HintStore& hints,
+                           const AskFold& question) {
+  if (!node.compatibility.allows(Feature::floors)) return FoldObstacle::older;
+  if (node.own.joining || node.own.standing != Standing::vote || !node.held.damaged.empty())
+    return FoldObstacle::recovering;
+  if (has_other_topology(node, question)) return FoldObstacle::topology;
+  if (node.own.earlier_disk_may_return && !canary(Canary::fold_after_lost_disk))
+    return FoldObstacle::lost_disk;
+  if (has_hints(hints, question)) return FoldObstacle::hints;
+  if (partition != nullptr && !has_same_updates(*partition, question) &&
+      !canary(Canary::fold_over_differences))
+    return FoldObstacle::behind;
+  const bool is_home = node.region_of(question.epoch.node) == node.region;
+  return !is_home || refuses_stragglers(node, partition, question) ? FoldObstacle::none
+                                                                   : FoldObstacle::behind;
+}
+
+// Updates from a sync or a restart's recovery (bulk) have no sequence numbers, so they all count as earlier.
+bool has_uncommitted_up_to(const Partition& partition, uint64_t last_entered) {
+  const auto is_earlier = [&](const auto& update) { return update.second.number <= last_entered; };
+  return !partition.commits.bulk().empty() ||
+         std::ranges::any_of(partition.commits.uncommitted(), is_earlier);
+}
+
+const char* to_string(FoldObstacle obstacle) {
+  switch (obstacle) {
+    case FoldObstacle::none:
+      return "none";
+    case FoldObstacle::silent:
+      return "silent";
+    case FoldObstacle::older:
+      return "older";
+    case FoldObstacle::recovering:
+      return "recovering";
+    case FoldObstacle::topology:
+      return "topology";
+    case FoldObstacle::lost_disk:
+      return "lost_disk";
+    case FoldObstacle::hints:
+      return "hints";
+    case FoldObstacle::behind:
+      return "behind";
+  }
+  return "unknown";
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,115 @@
+#include "region/core/replica/change_entries.h"
+
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "crdt/encoding/fields.h"
+#include "crdt/replica/key_state.h"
+#include "crdt/replica/list_versions.h"
+
+namespace atolldb::region {
+
+namespace {
+
+// Returns whether the part changes a string or counter, clears a collection, or only removes or closes
+// timers.
+bool changes_whole_key(const crdt::Part& part) {
+  if (crdt::is_item(part.name.tag) || part.name.tag == crdt::RowTag::journal) return false;
+  return part.timers.empty() || part.closes_timer() ||
+         !std::ranges::all_of(part.timers, &crdt::Timer::of_items) ||
+         std::ranges::any_of(part.live, &crdt::Live::is_added);
+}
+
+// Returns the time from which the part can make other items appear or vanish. A timer that continues an
+// earlier timer reaches the same items until one of the two passes. Any other timer may revive items at once.
+uint64_t reaches_other_items_from(const crdt::Part& part, const std::vector<crdt::Timer>& held) {
+  uint64_t from_ms = crdt::kNever;
+  for (const crdt::Timer& timer : held)
+    if (timer.scope && timer.scope->anchor_row == part.name) from_ms = std::min(from_ms, timer.until_ms);
+  for (const crdt::Timer& added : part.timers) {
+    if (std::ranges::find(held, added.since, &crdt::Timer::since) == held.end()) return 0;
+    from_ms = std::min({from_ms, added.until_ms, crdt::kNever - 1});
+    for (const crdt::Timer& timer : held)
+      if (timer.until_ms >= added.since.wall_ms()) from_ms = std::min(from_ms, timer.until_ms);
+  }
+  return from_ms;
+}
+
+uint64_t whole_from_ms(const crdt::Replica& data, const crdt::SectionView& section, uint64_t now_ms) {
+  if (std::ranges::any_of(section.parts, changes_whole_key) && !canary(Canary::feed_clear_as_items)) return 0;
+  if (crdt::may_switch_versions(data, section)) return 0;
+  if (canary(Canary::feed_extension_as_items)) return crdt::kNever;
+  const auto has_timer = [](const crdt::Part& part) { return !part.timers.empty(); };
+  if (!data.dated()) return std::ranges::any_of(section.parts, has_timer) ? 0 : crdt::kNever;
+  const crdt::ReadTime::Rewound now(data.read_time(), std::max(now_ms, data.time()));
+  const crdt::KeyState key(data, section.key, crdt::KeyState::to_read);
+  if (key.type() == crdt::Type::none && key.has_item_rows()) return 0;
+  uint64_t from_ms = key.deadline();
+  for (const crdt::Part& part : section.parts)
+    from_ms = std::min(from_ms, reaches_other_items_from(part, key.lifetimes().timers()));
+  return from_ms;
+}
+
+}  // namespace
+
+void append_packed(Bytes& out, const crdt::RowName& row) {
+  out.push_back(static_cast<char>(row.tag));
+  out.append(row.id.data(), row.id.size());
+}
+
+crdt::RowName unpack_row(BytesView bytes) {
+  crdt::RowName row{.tag = static_cast<crdt::RowTag>(bytes.front())};
+  bytes.copy(row.id.data(), row.id.size(), 1);
+  return row;
+}
+
+std::vector<crdt::RowName> ChangedKey::rows() const {
+  std::vector<crdt::RowName> out;
+  for (BytesView rest = packed_rows; rest.size() >= kPackedRowBytes; rest.remove_prefix(kPackedRowBytes))
+    out.push_back(unpack_row(rest));
+  return out;
+}
+
+void append_entry_head(Bytes& block, const Dot& dot, bool names_actor, size_t keys) {
+  crdt::FieldsOut out(block);
+  if (names_actor) out(dot.actor);
+  out(dot.counter, keys);
+}
+
+void append_fold(Bytes& block, const crdt::Fold& fold) {
+  crdt::FieldsOut(block, crdt::DotForm::packed)(fold.floors, fold.issued);
+}
+
+void append_whole_key(Bytes& block, KeyView key) { crdt::FieldsOut{block}(key, uint64_t{0}); }
+
+void append_section(Bytes& block, const crdt::Replica& data, const crdt::SectionView& section,
+                    uint64_t now_ms) {
+  const uint64_t from_ms = whole_from_ms(data, section, now_ms);
+  if (from_ms == 0) return append_whole_key(block, section.key);
+  crdt::FieldsOut{block}(section.key, from_ms);
+  const auto is_item = [](const crdt::Part& part) { return crdt::is_item(part.name.tag); };
+  const auto items = static_cast<size_t>(std::ranges::count_if(section.parts, is_item));
+  crdt::Writer(block).bin_header(items * kPackedRowBytes);
+  for (const crdt::Part& part : section.parts)
+    if (is_item(part)) append_packed(block, part.name);
+}
+
+const ChangeEntry* ChangeEntries::next() {
+  if (reader_.at_end()) return nullptr;
+  crdt::FieldsIn in(reader_, 0);
+  if (reader_.is_array()) in(entry_.dot.actor);
+  entry_.dot.counter = reader_.uint(kDotCounterMax);
+  entry_.keys.assign(reader_.uint(reader_.rest().size()), {});
+  for (ChangedKey& changed : entry_.keys) {
+    in(changed.key, changed.whole_from_ms);
+    if (changed.whole_from_ms != 0) in(changed.packed_rows);
+  }
+  entry_.fold.reset();
+  if (entry_.keys.empty()) {
+    crdt::Fold& fold = entry_.fold.emplace();
+    in(fold.floors, fold.issued);
+  }
+  return reader_.ok() ? &entry_ : nullptr;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,87 @@
+#pragma once
+// Runs requests of one group on a private copy of their keys (a draft), and combines their writes into
+// one update (docs/internals/replication.md, rule 23). Otherwise each would need a round trip to replicas.
+//
+// A request is a batched write such as LPUSH, a script, or the commands of a transaction on this group. The
+// three differ only in where their operations come from, and in the limits on their work.
+//
+// Invariants:
+// - A request that fails or is deferred leaves no trace in the draft, unless it is the batch's first request.
+//   If the first request has an error or is blocked, the batch must be dropped.
+// - Only the first request can pause, and only if it is a script or transaction.
+
+#include <memory>
+#include <optional>
+
+#include "region/core/scheduler/group_draft.h"
+#include "region/core/scheduler/script_run.h"
+
+namespace atolldb::region {
+
+Error too_many_keys();
+
+class Batch final : KeyDraft::Meter {
+ public:
+  enum class Progress : uint8_t {
+    ended,
+    paused,    // The request has used up its steps. The next call of run() must pass the same request.
+    deferred,  // The request cannot share this update, and has to begin the next batch.
+    blocked,   // The request has met a busy key, and has to start again when that key is free.
+  };
+  struct Ran {
+    Progress progress = Progress::ended;
+    Response response = {};
+    bool wrote = false;
+  };
+
+  // `stored`, `interpreter` and `gate` outlive the batch.
+  Batch(const crdt::Replica& stored, KeyView key, const KeyDraft::Setting& setting, Interpreter& interpreter,
+        GroupDraft::Gate* gate = nullptr)
+      : draft_(stored, key, setting, gate), interpreter_(interpreter) {}
+
+  // Runs or resumes a request. A script or transaction subtracts its work from `steps_left`.
+  // If a transaction is sent in parts and stays open, the next request must be its next part.
+  Result<Ran> run(const Request& request, uint64_t seed, uint64_t& steps_left);
+  bool is_full() const;
+
+  GroupDraft& draft() { return draft_; }
+  const GroupDraft& draft() const { return draft_; }
+  // Returns the size of the replies of the running transaction, or else of the latest transaction.
+  size_t reply_bytes() const { return commands_ ? commands_->reply_bytes() : 0; }
+  // Returns the script in which the request has paused, or nullptr.
+  const ScriptRun* paused_script() const { return script_.get(); }
+  // Undoes the script, if any, in which the request has just paused for the first time. The next call of
+  // run() starts that script again.
+  void cancel_script();
+
+ private:
+  Ran run_read(const Request& read);
+  Ran run_on_string_bytes(const Request& request);
+  Ran run_write(const Request& write);
+  Ran run_script(const Request& script, uint64_t seed, uint64_t& steps_left);
+  std::optional<Response> resume_script(const Request& script, uint64_t seed, uint64_t& steps_left);
+  Result<Ran> run_transaction(const Request& transaction, uint64_t seed, uint64_t& steps_left);
+  Result<Progress> run_commands(const Request& transaction, uint64_t& steps_left);
+  Status perform(const Request& request, uint64_t& steps_left);
+  Progress prepare_update(uint64_t& steps_left);
+  bool count(BytesView row, bool written) override;
+
+  GroupDraft draft_;
+  Interpreter& interpreter_;
+  size_t ended_ = 0;   // the number of requests that have ended
+  size_t weight_ = 0;  // the work of those requests, measured in written rows
+  std::unique_ptr<ScriptRun> script_;
+  std::optional<Response> script_response_;  // The response waits here while a large update is being built.
+
+  // The remaining fields describe the present transaction.
+  std::unique_ptr<TransactionCommands> commands_;
+  bool is_under_way_ = false;  // The transaction has paused, or stays open for a further part.
+  uint64_t seed_ = 0;
+  uint64_t steps_ = 0;  // the steps that have not been subtracted from `steps_left` yet
+  // While a large STORE result is written in portions, these fields count the arguments that have been stored
+  // so far, and the members that those arguments have added.
+  size_t replaced_ = 0;
+  int64_t replaced_count_ = 0;
+};
+
+}  // namespace atolldb::region

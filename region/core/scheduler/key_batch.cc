@@ -1,0 +1,83 @@
+#include "region/core/scheduler/key_batch.h"
+
+#include "region/core/operations/handlers.h"
+
+namespace atolldb::region {
+
+namespace {
+// This limits the total size of the requests whose writes a node's unfinished transactions are buffering.
+constexpr size_t kOpenDraftBytesMax = 256U << 20;
+}  // namespace
+
+KeyBatch::KeyBatch(Term& term, KeyWaits& waits, const Request& first, const KeyDraft::Setting& setting)
+    : batch(term.partition.data(), first.key, setting, *term.node.host.interpreter, this),
+      name(name_of_transaction(first)),
+      term_(term),
+      waits_(waits),
+      syncs_(term.syncs),
+      node_bytes_(term.work.load.open_draft_bytes) {
+  if (term.work.grant_observer != nullptr) batch.draft().collect_grants();
+}
+
+Result<Batch::Ran> KeyBatch::run(KeyWaits::Waiter& waiter, uint64_t seed, uint64_t& steps_left) {
+  running_ = &waiter;
+  runs_bundle_ = arg::IsBundle::of(waiter.request);
+  return batch.run(waiter.request, seed, steps_left);
+}
+
+void KeyBatch::note(const Request& operation) {
+  if (!runs_bundle_) return;
+  const AwaitedKeys& awaited = term_.work.awaited;
+  if (has_trait(operation.op, op_table::kAddsItems)) {
+    if (awaited.has_blocked_move(operation.key)) fed_sources_.insert(operation.key);
+  } else if (!fed_sources_.empty()) {
+    has_overtaken_move_ |=
+        awaited.any_upstream(operation.key, [this](KeyView key) { return fed_sources_.contains(key); });
+  }
+}
+
+bool KeyBatch::add_part(const Request& part) {
+  parts += part.value.empty() ? 0 : 1;
+  bytes_ += part.value.size();
+  return (node_bytes_ += part.value.size()) <= kOpenDraftBytesMax;
+}
+
+// The page also visits the keys of the partition's other groups, so none of them may be half merged.
+std::optional<Response> KeyBatch::take_and_list(const Request& keys) {
+  if (!waits_.take_group(*running_)) return std::nullopt;
+  const uint64_t time_ms = stored().time();
+  term_.partition.finish_merge();
+  if (stored().time() != time_ms) stored().set_time(time_ms);
+  Result<Response> page = read_keys(term_.node, term_.partition, keys);
+  return page ? std::move(*page) : rejected(page.error());
+}
+
+void Neighbours::add_those_of(const KeyWaits::Waiter& joined) {
+  if (waits_.empty()) return;
+  add_queue(joined.request.key);
+  if (!joined.claim) return add_claimants(joined.request.key);
+  for (const Key& key : joined.claim->keys()) {
+    add_queue(key);
+    add_claimants(key);
+  }
+}
+
+void Neighbours::add_queue(const Key& key) {
+  if (const std::optional<uint64_t> ticket = waits_.first_ticket(key)) by_ticket_.emplace(*ticket, key);
+}
+
+void Neighbours::add_claimants(const Key& key) {
+  const KeyClaims& claims = waits_.locks().claims;
+  if (!claims.has(key, KeyClaim::State::waiting) || !visited_.insert(key).second) return;
+  claims.any_on(key, [this](const KeyClaim& claim) {
+    if (claim.state() == KeyClaim::State::waiting) add_queue(claim.home());
+    return false;
+  });
+}
+
+std::optional<Key> Neighbours::take_oldest() {
+  if (by_ticket_.empty()) return std::nullopt;
+  return std::move(by_ticket_.extract(by_ticket_.begin()).value().second);
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,91 @@
+#pragma once
+// A Batch at its coordinator: the state that is needed to resume the batch after a pause, and the gate
+// through which its requests take further keys (docs/internals/replication.md, rules 23 and 49).
+
+#include <memory>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "region/core/quorum/term.h"
+#include "region/core/scheduler/batch.h"
+#include "region/core/scheduler/key_waits.h"
+
+namespace atolldb::region {
+
+struct KeyBatch final : private GroupDraft::Gate {
+  // Once its keys have expired this often, a request takes its whole group, and makes reads wait, too. Nobody
+  // can then see that further keys expire.
+  static constexpr uint8_t kExpiriesMax = 2;
+
+  KeyBatch(Term& term, KeyWaits& waits, const Request& first, const KeyDraft::Setting& setting);
+  ~KeyBatch() { node_bytes_ -= bytes_; }
+  KeyBatch(const KeyBatch&) = delete;
+  KeyBatch& operator=(const KeyBatch&) = delete;
+
+  // Runs or resumes the first request of a queue.
+  Result<Batch::Ran> run(KeyWaits::Waiter& waiter, uint64_t seed, uint64_t& steps_left);
+  // Counts one request of an unfinished transaction. Returns false if the requests of all unfinished
+  // transactions on this node are too large.
+  bool add_part(const Request& part);
+  // Records the first expiry time of the keys that have been used so far.
+  void note_expiry(const KeyWaits::Waiter& first) {
+    expires_ms = batch.draft().first_expiry(first.expiries >= kExpiriesMax);
+  }
+  // Other regions may remove an expired key, even if the draft is about to extend the key's TTL.
+  bool has_expired() const { return expires_ms && term_.next_stamp().wall_ms() >= *expires_ms; }
+  // The same holds for a field of a hash.
+  bool has_expired_field() const {
+    const uint64_t first_ms = batch.draft().first_field_expiry();
+    return first_ms != crdt::kNever && term_.next_stamp().wall_ms() >= first_ms;
+  }
+  // A sync may have changed any key.
+  bool is_outdated() const { return syncs_ != term_.syncs || has_expired() || has_expired_field(); }
+
+  Batch batch;
+  const Bytes name;  // This name identifies the transaction across its requests and keys.
+  // This is looked up only if the batch pauses or stays open.
+  std::optional<uint64_t> expires_ms;
+  // Counts the earlier requests whose commands have run in this batch. If there are any, it cannot restart.
+  uint32_t parts = 0;
+  // The present request has a place in the line of long scripts once it has paused inside a script.
+  std::unique_ptr<ScriptTurns::Place> place;
+  bool feeds_blocked_clients = false;  // A request may have filled a key on which clients block.
+
+ private:
+  bool take(KeyView key) override { return key == running_->request.key || waits_.take_key(*running_, key); }
+  std::optional<Response> take_and_list(const Request& keys) override;
+  crdt::Replica& stored() override { return term_.partition.data(); }
+  void note(const Request& operation) override;
+  bool has_overtaken_move() const override { return has_overtaken_move_; }
+
+  Term& term_;
+  KeyWaits& waits_;
+  KeyWaits::Waiter* running_ = nullptr;
+  const uint64_t syncs_;  // This was Term::syncs when the batch began.
+  size_t& node_bytes_;
+  size_t bytes_ = 0;
+  bool runs_bundle_ = false, has_overtaken_move_ = false;
+  std::set<Key, KeyLess> fed_sources_;  // A bundle has pushed to these sources of blocked moves.
+};
+
+// Finds the queues whose first requests share a key with a batch. Those requests would have to wait for the
+// batch's commit, so they should join the batch.
+class Neighbours {
+ public:
+  explicit Neighbours(const KeyWaits& waits) : waits_(waits) {}
+
+  // Requires: the request has joined the batch, and has left its queue.
+  void add_those_of(const KeyWaits::Waiter& joined);
+  std::optional<Key> take_oldest();
+
+ private:
+  void add_queue(const Key& key);
+  void add_claimants(const Key& key);
+
+  const KeyWaits& waits_;
+  std::set<std::pair<uint64_t, Key>> by_ticket_;
+  std::set<Key> visited_;  // The claimants of these keys have been added.
+};
+
+}  // namespace atolldb::region

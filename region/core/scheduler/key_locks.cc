@@ -1,0 +1,260 @@
+#include "region/core/scheduler/key_locks.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "region/request/request_list.h"
+
+namespace atolldb::region {
+
+namespace {
+// A key is kept free this long for a deferred update. Its sender retries much sooner, unless it has gone.
+constexpr Duration kArrivalAwaitedFor = Duration::millis(500);
+
+bool is_of_holder(const Request& request) {
+  return request.passes_holds && (reads_key(request.op) || is_transaction(request.op));
+}
+
+// A transaction that has locks does not wait for other locks. Its reads run, and its writes fail, so no two
+// transactions wait for each other. A lock between the parts of a split transaction admits only its owner.
+// The others wait, which cannot deadlock, because the owner's next part waits for no other key.
+bool is_admitted_by(const Request& request, const KeyClaim& hold) {
+  return is_of_holder(request) &&
+         (!hold.blocks_reads || (is_transaction(request.op) && hold.holder == name_of_transaction(request)));
+}
+
+bool yields_to_arrivals(const KeyLocks::Asker& asker) {
+  const Request& request = asker.request;
+  return !asker.is_short_read() && (is_yielding(request) || runs_script(request.op) || uses_group(request)) &&
+         !request.passes_holds && !canary(Canary::arrival_reserves_nothing);
+}
+
+// Redis serves its blocked clients before the next command, so no read finds their items. Keys outside of
+// groups do not promise that, because a waiting read also delays the pushes behind it.
+bool is_read_in_group(const Request& request, const Placement& placement) {
+  return reads_key(request.op) && (info_of(request.op).site == OpSite::value || runs_on_draft(request.op)) &&
+         request.r == 0 && !request.passes_holds &&
+         placement.group_of(request.key).size() != request.key.size();
+}
+}  // namespace
+
+// The workers of a queue may take each other's items. If their pops waited, so would the pushes behind them.
+bool may_take_from_woken(const Request& request) {
+  if (arg::Count::belongs_to(request.op) && request.value == kPopMayBlock) return false;
+  return !is_read(request.op) && !request.passes_holds && !has_trait(request.op, op_table::kAddsItems) &&
+         !arg::MayBlock::of(request) && !arg::IsWoken::of(request);
+}
+
+bool KeyLocks::passes_tickets(const Asker& asker) const {
+  const Request& request = asker.request;
+  return asker.is_short_read() || request.passes_holds || is_woken_pop(request) ||
+         step_of(request) == MoveStep::finish || members.is_holder(request);
+}
+
+bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView key) const {
+  if (&other == asker.claim) return false;
+  const Request& request = asker.request;
+  const bool is_simple_read =
+      reads_key(request.op) && !runs_on_draft(request.op) && !asks_for_member(request);
+  switch (other.state()) {
+    case KeyClaim::State::waiting:
+      return (other.ticket < asker.ticket || canary(Canary::places_without_tickets)) && !is_simple_read &&
+             !passes_tickets(asker) && !canary(Canary::undone_draft_has_no_places);
+    case KeyClaim::State::running:
+      if (canary(Canary::paused_draft_has_one_key) && key != other.home()) return false;
+      // The draft has checked its watches already, so no other transaction may claim the watched keys now.
+      return !(is_simple_read || asker.is_short_read()) || request.op == Op::watch || other.blocks_reads;
+    case KeyClaim::State::held:
+      if (canary(Canary::open_draft_holds_nothing) && !other.blocks_reads) return false;
+      return !is_admitted_by(request, other) &&
+             (!is_plain_read(request) || asks_for_member(request) || other.blocks_reads);
+    case KeyClaim::State::pending:
+      return !reads_key(request.op) && partition_.conditional.waits(other.dot) &&
+             !canary(Canary::write_passes_pending_reader);
+    case KeyClaim::State::unlisted:
+      break;
+  }
+  return false;
+}
+
+// A read of a chain's origin waits whatever its ticket, because it may have been queued behind the push.
+bool KeyLocks::waits_for_woken(const Asker& asker, const Key& key) const {
+  const Request& request = asker.request;
+  if (!may_take_from_woken(request) && !is_read_in_group(request, node_.topology.placement)) return false;
+  if (canary(Canary::woken_client_overtaken)) return false;
+  if (has_items_for_woken(request, key)) return true;
+  const auto comes_first = [&](const AwaitedKeys::Move& move, const Key& destination) {
+    const bool is_earlier = move.ticket < asker.ticket || (reads_key(request.op) && move.origin == key);
+    if (!is_earlier || move.until <= node_.now.monotonic) return false;
+    if (!move.has_run) return has_items_for_woken(request, move.source);
+    return partition_.conditional.waits_for(destination) || has_items_for_woken(request, destination);
+  };
+  return work_.awaited.any_move_toward(key, comes_first) && !canary(Canary::read_passes_woken_move);
+}
+
+// The pops of older nodes are not marked, and would wait for their own reservations.
+bool KeyLocks::has_items_for_woken(const Request& request, const Key& key) const {
+  const bool as_list = work_.awaited.is_reserved(key, false, node_.now.monotonic);
+  const bool as_sorted_set = work_.awaited.is_reserved(key, true, node_.now.monotonic);
+  if ((!as_list && !as_sorted_set) || !node_.compatibility.allows(Feature::woken_pops) ||
+      partition_.data().is_half_merged(key))
+    return false;
+  const crdt::Type type = partition_.data().type(key);
+  // Only DEL waits for a stream's readers, because scripts that add and trim would each wait for a round
+  // trip.
+  if (type == crdt::Type::stream) return as_list && request.op == Op::del;
+  return (as_list && type == crdt::Type::list) || (as_sorted_set && type == crdt::Type::zset);
+}
+
+bool KeyLocks::is_kept(const Asker& asker, const Key& key) const {
+  return claims.any_on(key, [&](const KeyClaim& other) { return is_blocked_by(asker, other, key); }) ||
+         (!arrivals_.empty() && yields_to_arrivals(asker) && arrivals_.contains(key)) ||
+         (work_.awaited.may_reserve_any() && waits_for_woken(asker, key));
+}
+
+bool KeyLocks::blocks(const Asker& asker) const {
+  return (members.blocks(asker.request) && !canary(Canary::held_member_is_free)) ||
+         is_kept(asker, asker.request.key);
+}
+
+bool KeyLocks::blocks_key(const Asker& asker, const Key& key) const {
+  return is_unsettled(asker.request, key) || is_kept(asker, key);
+}
+
+// KeyWaits makes the same checks for the request's own key.
+bool KeyLocks::is_unsettled(const Request& request, const Key& key) const {
+  if (partition_.conditional.waits_for(key)) return !canary(Canary::draft_takes_pending_key);
+  if (partition_.data().is_half_merged(key)) return true;
+  return !reads_key(request.op) &&
+         ((has_own_uncommitted(key) && !canary(Canary::draft_takes_uncommitted_key)) ||
+          members.holds_any_of(key) ||
+          !partition_.commits.committed().covers(partition_.backlog.journalled_of(key)));
+}
+
+// All keys of an update lie in one group, so its first key decides.
+bool KeyLocks::blocks_group(const Asker& asker) const {
+  const Key& home = asker.request.key;
+  const auto is_inside = [&](KeyView key) { return node_.topology.placement.are_in_one_group(key, home); };
+  const auto is_pending = [&](const auto& write) { return is_inside(write.second.key); };
+  const auto may_be_lost = [&](const auto& update) {
+    return is_ours(update.first.actor) && is_inside(update.second.of_key->key());
+  };
+  const auto is_awaited = [&](const auto& arrival) { return is_inside(arrival.first); };
+  return claims.any_in_group_of(home,
+                                [&](const KeyClaim& other) { return is_blocked_by(asker, other, home); }) ||
+         std::ranges::any_of(partition_.conditional.pending(), is_pending) ||
+         partition_.data().is_half_merged() ||
+         (!reads_key(asker.request.op) &&
+          std::ranges::any_of(partition_.commits.uncommitted(), may_be_lost)) ||
+         (yields_to_arrivals(asker) && std::ranges::any_of(arrivals_, is_awaited));
+}
+
+// A failover may lose this region's uncommitted updates, yet keep a script or transaction that has read them.
+// Updates of other regions do not count, because those regions would send them again.
+bool KeyLocks::has_own_uncommitted(KeyView key) const {
+  const auto is_of_region = [this](const crdt::DotSet::Entry& entry) { return is_ours(entry.actor); };
+  if (std::ranges::any_of(partition_.commits.bulk().entries(), is_of_region)) return true;
+  const auto of_key = partition_.commits.uncommitted_of(key);
+  return of_key != nullptr && std::ranges::any_of(partition_.commits.uncommitted(), [&](const auto& one) {
+           return one.second.is_among(of_key) && is_ours(one.first.actor);
+         });
+}
+
+bool KeyLocks::blocks_weak_write(KeyView key) const {
+  return claims.any_on(key, [](const KeyClaim& claim) { return claim.state() != KeyClaim::State::waiting; });
+}
+
+bool KeyLocks::blocks_reads(KeyView key) const {
+  return claims.any_on(key, [](const KeyClaim& claim) { return claim.blocks_reads; });
+}
+
+// -- Holds
+
+void KeyLocks::begin_hold(const Request& transaction, std::shared_ptr<KeyClaim> claim,
+                          std::shared_ptr<KeyBatch> open) {
+  claim->holder = name_of_transaction(transaction);
+  claim->blocks_reads = !is_uncommitted(transaction) && !canary(Canary::hidden_key_is_read);
+  claim->set_state(KeyClaim::State::held);
+  holds_[transaction.key] = {held_until(), std::move(claim), std::move(open)};
+}
+
+KeyLocks::Hold KeyLocks::end_hold(const Request& transaction) {
+  Hold hold = std::move(holds_.extract(transaction.key).mapped());
+  hold.claim->set_state(KeyClaim::State::unlisted);
+  return hold;
+}
+
+KeyClaim* KeyLocks::held_by(const Request& transaction) const {
+  const auto at = is_transaction(transaction.op) ? holds_.find(transaction.key) : holds_.end();
+  const bool is_own = at != holds_.end() && at->second.claim->holder == name_of_transaction(transaction);
+  return is_own ? at->second.claim.get() : nullptr;
+}
+
+bool KeyLocks::holds_any_for(const Request& request) const {
+  const auto is_own = [&](const auto& hold) {
+    return hold.second.claim->holder == name_of_transaction(request);
+  };
+  return is_transaction(request.op) && std::ranges::any_of(holds_, is_own);
+}
+
+bool KeyLocks::is_any_held(const KeyClaim& claim) const {
+  if (!holds_any()) return false;
+  const auto is_hold = [](const KeyClaim& other) { return other.state() == KeyClaim::State::held; };
+  if (claim.is_whole()) return claims.any_in_group_of(claim.home(), is_hold);
+  return std::ranges::any_of(claim.keys(), [this](const Key& key) { return is_held(key); });
+}
+
+bool KeyLocks::passes_hold(const Request& request) const {
+  if (!is_of_holder(request)) return false;
+  if (!is_held(request.key)) return claims.has(request.key, KeyClaim::State::waiting);
+  return claims.any_on(request.key, [&](const KeyClaim& other) {
+    return other.state() == KeyClaim::State::held && is_admitted_by(request, other);
+  });
+}
+
+// -- Updates
+
+void KeyLocks::keep_until_applied(std::unique_ptr<KeyClaim> claim, const Dot& update) {
+  claim->dot = update;
+  claim->set_state(KeyClaim::State::pending);
+  pending_.push_back(std::move(claim));
+}
+
+bool KeyLocks::defers_arrival(const crdt::Delta& update) {
+  if (claims.empty() && arrivals_.empty()) return false;
+  const bool is_taken = update.any_key([this](const Key& key) {
+    return (is_in_transaction(key) && !canary(Canary::arrival_enters_busy_key)) || is_held(key);
+  });
+  const Placement& placement = node_.topology.placement;
+  const Instant now = node_.now.monotonic, until = is_taken ? now + kArrivalAwaitedFor : now;
+  const auto is_reserved = [&](const Key& key) {
+    const auto at = arrivals_.find(key);
+    return at != arrivals_.end() && at->second > now;
+  };
+  if (!is_taken && !update.any_key(is_reserved)) return false;
+  for (const auto& [key, parts] : update.sections()) {
+    if (is_taken)
+      arrivals_[key] = until;
+    else if (!placement.by_slots || canary(Canary::reservation_ends_early))
+      claims.has_freed |= arrivals_.erase(key) > 0;
+  }
+  // A group's updates enter in order, so its reservations end together, in the first tick in which no update
+  // waits. Otherwise scripts on several keys would take turns in stopping the stream after each update.
+  for (auto& [key, reserved_until] : arrivals_)
+    if (placement.are_in_one_group(key, update.key)) reserved_until = until;
+  return is_taken;
+}
+
+void KeyLocks::expire(Instant due, std::vector<Key>& released) {
+  std::erase_if(holds_, [&](const auto& hold) {
+    if (due < hold.second.until) return false;
+    released.push_back(hold.first);
+    return true;
+  });
+  members.expire(due, released);
+  std::erase_if(arrivals_, [&](const auto& arrival) { return due >= arrival.second; });
+  std::erase_if(pending_, [this](const auto& claim) { return !partition_.conditional.waits(claim->dot); });
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,127 @@
+#pragma once
+// Decides whether a request may use a key now (docs/internals/replication.md, rules 24, 43 and 49). KeyWaits
+// owns this object, and adds the order within each key's queue. A key can be kept for:
+// - a paused script or transaction, or an older request that waits for several keys (key_claims.h);
+// - a transaction between two of its requests, or an SMOVE (member_holds.h). Such a lock is called a hold. It
+//   may end at any time, and its holder then fails;
+// - a pending update that has read the key;
+// - an update from another node that had to be deferred;
+// - blocked clients that are being woken.
+//
+// A request waits only for smaller tickets, and for what ends without waiting for a ticket. There is
+// therefore no deadlock. Plain reads pass all drafts, because buffered writes can be ordered after the read.
+
+#include <deque>
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "region/core/replica/partition.h"
+#include "region/core/scheduler/key_claims.h"
+#include "region/core/scheduler/member_holds.h"
+#include "region/core/state/node_state.h"
+#include "region/request/request_transaction.h"
+
+namespace atolldb::region {
+
+struct KeyBatch;
+
+inline bool asks_for_member(const Request& request) { return takes_hold(step_of(request)); }
+inline bool is_woken_pop(const Request& request) {
+  return (request.passes_holds && is_batched(request.op)) || arg::IsWoken::of(request);
+}
+// Returns whether the request has to leave a key's items to woken clients.
+bool may_take_from_woken(const Request& request);
+
+class KeyLocks {
+ public:
+  // A lock on a key or member expires this long after its holder's latest request.
+  static constexpr Duration kHeldFor = Duration::seconds(2);
+  // Returns when a lock expires that is taken now. A distant holder needs a round trip for each further lock.
+  Instant held_until() const { return node_.now.monotonic + kHeldFor + node_.peers.distance() * 6; }
+
+  struct Asker {
+    const Request& request;
+    uint64_t ticket;
+    const KeyClaim* claim = nullptr;  // The request's own claim does not block it.
+    bool pauses = false;              // The request is known to need more than one turn.
+
+    // A read of several keys that ends in its first turn passes other drafts, as a read of one key does.
+    bool is_short_read() const {
+      return !pauses && uses_group(request) && is_plain_read(request) && !is_uncommitted(request) &&
+             !request.passes_holds;
+    }
+  };
+  struct Hold {
+    Instant until;
+    std::shared_ptr<KeyClaim> claim;
+    std::shared_ptr<KeyBatch> open;  // This is the batch that the holder has left open, or nullptr.
+  };
+
+  KeyLocks(const NodeState& node, const Work& work, Partition& partition)
+      : claims(node.topology.placement), node_(node), work_(work), partition_(partition) {}
+
+  // Returns whether the request's own key is kept for others.
+  bool blocks(const Asker& asker) const;
+  // These return whether a draft must not use a further key yet, or all keys of its group. A draft that has
+  // the whole group still checks is_unsettled() for each key.
+  bool blocks_key(const Asker& asker, const Key& key) const;
+  bool blocks_group(const Asker& asker) const;
+  bool is_unsettled(const Request& request, const Key& key) const;
+  bool has_own_uncommitted(KeyView key) const;
+  // Returns whether the request goes ahead of older requests on several keys, which may be waiting for it.
+  bool passes_tickets(const Asker& asker) const;
+  // Returns whether a paused script or transaction has the key. No other update may change the key then.
+  bool is_in_transaction(KeyView key) const { return claims.has(key, KeyClaim::State::running); }
+  bool blocks_weak_write(KeyView key) const;
+  bool blocks_reads(KeyView key) const;
+
+  // -- Holds
+  // Locks the claim's keys until the transaction's next request. If this request is committed by itself
+  // instead of staying buffered in `open`, the lock also blocks reads. Requires: the keys are not locked.
+  void begin_hold(const Request& transaction, std::shared_ptr<KeyClaim> claim,
+                  std::shared_ptr<KeyBatch> open);
+  // Requires: is_holder(transaction).
+  Hold end_hold(const Request& transaction);
+  // Returns the keys that the transaction has locked together with the request's key, or nullptr.
+  KeyClaim* held_by(const Request& transaction) const;
+  bool is_holder(const Request& transaction) const { return held_by(transaction) != nullptr; }
+  bool holds_any() const { return !holds_.empty(); }
+  // Returns whether the request's transaction has locked any key of the partition.
+  bool holds_any_for(const Request& request) const;
+  bool is_held(KeyView key) const { return holds_any() && claims.has(key, KeyClaim::State::held); }
+  bool is_any_held(const KeyClaim& claim) const;
+  // Returns whether others may be waiting for a lock on the request's key, and the request does not.
+  bool passes_hold(const Request& request) const;
+
+  // Keeps writes away from the claim's keys while the update is pending.
+  void keep_until_applied(std::unique_ptr<KeyClaim> claim, const Dot& update);
+  void forget_applied() {
+    while (!pending_.empty() && !partition_.conditional.waits(pending_.front()->dot)) pending_.pop_front();
+  }
+  // Returns true if an update from another node must wait, because a transaction is using one of its keys.
+  // All its keys are then kept free for a while, so that the update's retry can succeed.
+  bool defers_arrival(const crdt::Delta& update);
+  // Ends the locks that expire by `due`, and appends their keys to `released`.
+  void expire(Instant due, std::vector<Key>& released);
+
+  KeyClaims claims;
+  MemberHolds members;
+
+ private:
+  bool is_kept(const Asker& asker, const Key& key) const;
+  bool is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView key) const;
+  bool waits_for_woken(const Asker& asker, const Key& key) const;
+  bool has_items_for_woken(const Request& request, const Key& key) const;
+  bool is_ours(const Actor& actor) const { return node_.region_of(actor.node) == node_.region; }
+
+  const NodeState& node_;
+  const Work& work_;
+  Partition& partition_;
+  std::map<Key, Hold> holds_;  // by the key of the holder's requests
+  std::deque<std::unique_ptr<KeyClaim>> pending_;
+  // Each of these keys is kept free until the given time, for the retry of a deferred update.
+  std::map<Key, Instant> arrivals_;
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,567 @@
+#include "region/core/scheduler/key_scheduler.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/encoding/digest.h"
+#include "region/core/commit/retries.h"
+#include "region/core/operations/checked_write.h"
+#include "region/core/operations/reads.h"
+#include "region/core/replica/origin.h"
+#include "region/core/scheduler/key_batch.h"
+#include "region/core/scheduler/watch_tokens.h"
+#include "region/core/state/cut_off.h"
+#include "region/core/state/key_observer.h"
+#include "region/request/arguments.h"
+
+namespace atolldb::region {
+
+namespace {
+// A transaction runs in time slices (turns) of about 10 ms. A turn has this many steps for each row of the
+// setting ClearSteps::at_once_max, so simulated nodes with a small setting pause small transactions, too.
+constexpr uint64_t kStepsOfTurnByRow = 3'000;
+// Only the first turn has the full length, so that small transactions need not pause and can share an update.
+// Later turns are shorter by this factor, because the requests of all other keys wait during a turn.
+constexpr uint64_t kShortTurnsInTurn = 10;
+// A draft (a transaction's buffered writes) is large if it has changed this many times at_once_max rows, or
+// has this many bytes of replies. To bound memory, a node lets the large drafts of only one transaction grow.
+constexpr size_t kRowsOfLargeDraftByRow = 130, kReplyBytesOfLargeDraft = 64U << 20;
+constexpr size_t kRowsOfFurtherKey = 4;  // The draft of a key needs as much memory as this many rows.
+// A draft's provisional dots lie this far ahead, to avoid the dots that other keys get while it pauses.
+constexpr uint64_t kProvisionalAhead = uint64_t{1} << 32;
+// A larger reply ends its batch, because the update has to carry the replies of all its guarded writes.
+constexpr size_t kSharedReceiptBytesMax = 64U << 10;
+// A request fails after this many restarts because of expiry, since its whole group is waiting by then.
+constexpr uint8_t kExpiriesUntilFailure = 10;
+
+constexpr const char* kKeysKeepExpiring =
+    "nothing was done: keys kept expiring while the request was changing them; change fewer keys at a time";
+constexpr const char* kHoldHasEnded =
+    "the transaction has lost its hold on the key: its earlier commands on the key have taken effect, and "
+    "this command has not";
+constexpr const char* kDraftWasLost =
+    "the command has lost its hold on one of its keys, and nothing was done to that key; try again";
+
+const char* why_hold_is_lost(const Request& request) {
+  const bool follows_commit =
+      has_flag(request, TransactionFlag::continues) && !stays_open(request) && !request.value.empty();
+  return follows_commit ? kHoldHasEnded : kDraftWasLost;
+}
+
+bool has_several_keys(const KeyWaits::Waiter& waiter) { return waiter.claim && waiter.claim->has_several(); }
+bool has_whole_group(const KeyWaits::Waiter& waiter) { return waiter.claim && waiter.claim->is_whole(); }
+
+// Version 0.4 sends the commands on a locked key several times, and expects the same random choices each
+// time.
+uint64_t seed_of(const Request& request, Prng& random) {
+  if (is_batched(request.op)) return 0;
+  if (!request.passes_holds || stays_open(request) || has_flag(request, TransactionFlag::continues))
+    return random.next();
+  return crdt::hash_of(name_of_transaction(request), request.key.bytes()).low;
+}
+
+uint64_t steps_of_turn(const NodeState& node, bool is_short) {
+  return kStepsOfTurnByRow *
+         std::max<uint64_t>(1, node.clears.at_once_max / (is_short ? kShortTurnsInTurn : 1));
+}
+
+// A replay with a larger W waits for the copies of its original's update, so it shares no other update.
+bool wants_further_copies(const Term& term, const Request& request) {
+  return arg::HasChecks::of(request) && write_quorum(request) > term.quorum.members().w();
+}
+
+bool takes_only_removals(const Term& term) {
+  return !term.node.store.has_room() || needs_full_disk(term.node, term.quorum.members());
+}
+}  // namespace
+
+KeyScheduler::KeyScheduler(Term& term, ReadPath& reads, WritePath& writes, KeyWaits::Execute execute)
+    : term_(term),
+      reads_(reads),
+      writes_(writes),
+      execute_(std::move(execute)),
+      waits_(term.node, term.work, term.partition, term.quorum, term.verdicts, term.replies),
+      snapshot_reads_(term.node, term.work, term.partition, term.replies) {}
+
+// -- When batches run
+
+bool KeyScheduler::take(const Request& request, const ReplyTo& to, Instant deadline) {
+  if (!waits_.hold(request, to, deadline, reads_.is_stale(request))) return false;
+  if (runs_on_draft(request.op)) run_due();
+  return true;
+}
+
+void KeyScheduler::run_ready() {
+  waits_.run(execute_);
+  run_due();
+}
+
+void KeyScheduler::run_released() {
+  waits_.run_released(execute_);
+  run_due();
+}
+
+void KeyScheduler::run_due() {
+  while (const std::optional<Key> key = waits_.take_due()) {
+    run_batch(*key, false);
+    waits_.run_released(execute_);
+  }
+}
+
+void KeyScheduler::take_turn(const ScriptTurns::Turn& turn) {
+  if (!term_.active) return;
+  if (turn.reads_snapshot) return read_snapshot(turn.key);
+  const KeyWaits::Waiter* first = waits_.next_ready(turn.key);
+  // Batched writes count no steps.
+  if (first != nullptr && is_batched(first->request.op)) term_.work.scripts.spend(ScriptTurns::kStepsAtOnce);
+  run_batch(turn.key, true);
+  run_ready();
+}
+
+void KeyScheduler::expire(Errc code, const char* why, Instant due) {
+  waits_.expire(code, why, due);
+  snapshot_reads_.expire(
+      code, code == Errc::timeout ? "the request timed out during large reads of its key" : why, due);
+}
+
+// -- One batch
+
+// Runs or resumes the key's first request, lets later requests join its batch, and submits their one update.
+void KeyScheduler::run_batch(const Key& key, bool has_turn) {
+  KeyWaits::Waiter* first = waits_.next_ready(key);
+  if (first == nullptr ||
+      !(runs_on_draft(first->request.op) ||
+        (is_guarded(first->request) && waits_.may_join_guarded(*first))) ||
+      (runs_script(first->request.op) && !has_turn))
+    return waits_.end_turn(key);
+  // The batch waits if replicas or a checkpoint must catch up. On a full disk it runs, since it may delete.
+  const storage::Store& store = term_.node.store;
+  if (!term_.may_enter() || (!store.has_room() && !store.disk_full(storage::Room::plenty)))
+    return waits_.pause(key);
+  const std::shared_ptr<KeyBatch> paused = first->batch;
+  if (paused && has_several_keys(*first) && paused->is_outdated()) return start_again(key, *first);
+  if (const Status begun = begin_or_resume(*first); !begun) return fail_first(key, begun.error());
+  const std::shared_ptr<KeyBatch> open = first->batch;
+  Batch& batch = open->batch;
+  // The WATCH tokens are checked when the request starts or restarts, but not when it resumes after a pause.
+  if (open != paused && is_transaction(first->request.op) && !watches_hold(term_, first->request)) {
+    term_.replies.send(waits_.take_first(key).to, Response{});
+    return waits_.end_turn(key);
+  }
+  if (wait_in_line(key, *open)) return;
+  if (!first->request.value.empty() && !try_grow(open)) return pause(key, *first);
+  const bool may_leave_queue = snapshot_reads_.takes(first->request);
+  uint64_t steps_left = runs_script(first->request.op)
+                            ? ScriptTurns::steps_of_turn(term_.node.clears.at_once_max, open != paused)
+                            : steps_of_turn(term_.node, may_leave_queue || open == paused);
+  auto ran = run_request(*open, *first, steps_left);
+  if (!ran) return fail_first(key, ran.error());
+  // A draft whose time stands still may just have met a key that has expired in an earlier pause.
+  if (open->expires_ms && has_whole_group(*first)) open->note_expiry(*first);
+  if (ran->progress == Batch::Progress::blocked || (has_whole_group(*first) && open->has_expired()) ||
+      open->has_expired_field())
+    return start_again(key, *first);
+  if (!term_.work.kept_replies.has_room_for(first->request, batch.reply_bytes()))
+    return fail_first(key, {Errc::busy, kNoRoomToKeepReplies});
+  if (ran->progress == Batch::Progress::paused) {
+    if (!waits_.try_pause(*first)) return start_again(key, *first);
+    line_up(*open);
+    first->has_long_script |= open->place != nullptr;
+    if (!may_leave_queue) return pause(key, *first);
+    snapshot_reads_.add(waits_.take_first(key));
+    return waits_.end_turn(key);
+  }
+  open->place.reset();
+  if (arg::IsDryRun::of(first->request)) return end_dry_run(key, batch.draft());
+  std::vector<Finished> finished;
+  finished.push_back({waits_.take_first(key), std::move(ran->response), ran->wrote});
+  if (is_uncommitted(finished.front().waiter.request)) {
+    keep_open(std::move(finished.front()), open);
+    return waits_.end_turn(key);
+  }
+  // No request joins a batch that has paused, because the batch's timestamp is too old for later requests.
+  if (!open->expires_ms) add_followers(key, *open, finished, steps_left);
+  submit(key, batch, finished);
+}
+
+void KeyScheduler::fail_first(const Key& key, const Error& error) {
+  waits_.refuse(waits_.take_first(key), error);
+  waits_.end_turn(key);
+}
+
+// Checks the draft's update as a commit would, and drops it.
+void KeyScheduler::end_dry_run(const Key& key, GroupDraft& draft) {
+  if (std::optional<crdt::Delta> update = draft.take_update(term_.next_dot())) {
+    const auto dropped = term_.work.counted.conflicts_dropped;
+    const Result<Bytes> encoded = writes_.encode(*update);
+    term_.work.counted.conflicts_dropped = dropped;
+    if (!encoded) return fail_first(key, encoded.error());
+    if (takes_only_removals(term_) && !crdt::only_removes(*update))
+      return fail_first(key, {Errc::full, writes_.why_no_room()});
+  }
+  term_.replies.send(waits_.take_first(key).to, Response{});
+  waits_.end_turn(key);
+}
+
+// Undoes a request on several keys that has met a busy key, or whose draft is outdated.
+void KeyScheduler::start_again(const Key& key, KeyWaits::Waiter& first) {
+  if (has_flag(first.request, TransactionFlag::continues))
+    return fail_first(key,
+                      {Errc::busy, first.batch->parts > 0 ? kDraftWasLost : why_hold_is_lost(first.request)});
+  if (first.batch->has_expired() && !is_uncommitted(first.request)) ++first.expiries;
+  if (first.expiries == kExpiriesUntilFailure && !canary(Canary::expiry_restarts_for_ever))
+    return fail_first(key, {Errc::timeout, kKeysKeepExpiring});
+  if (first.expiries == KeyBatch::kExpiriesMax) {
+    waits_.claim_of(first).add_whole_group();
+    first.claim->blocks_reads = true;
+  }
+  waits_.undo(first);
+  waits_.end_turn(key);
+}
+
+// The batch has not paused, so it has no claim, and its keys look free to the waiting requests.
+void KeyScheduler::add_followers(const Key& key, KeyBatch& open, std::vector<Finished>& finished,
+                                 uint64_t steps_left) {
+  const bool has_group = uses_group(finished.front().waiter.request);
+  Neighbours neighbours(waits_);
+  for (bool has_joined = true; steps_left > 0 && (has_joined || has_group) && !open.batch.is_full();) {
+    const Request& last = finished.back().waiter.request;
+    if (has_flag(last, TransactionFlag::goes_on)) return;
+    // A later write would get the same dot, so the context would name a value that its client has not seen.
+    if (arg::WantsContext::of(last) && !canary(Canary::context_names_later_write)) return;
+    if (is_guarded(last) && bytes_of_values(finished.back().response) > kSharedReceiptBytesMax) return;
+    if (std::exchange(has_joined, false) && has_group) neighbours.add_those_of(finished.back().waiter);
+    const std::optional<Key> other = neighbours.take_oldest();
+    if (has_group && !other) return;
+    const Key& queue = other ? *other : key;
+    KeyWaits::Waiter* next = waits_.next_ready(queue);
+    if (next == nullptr || next->batch || !may_follow(finished, *next, open)) continue;
+    auto ran = run_request(open, *next, steps_left);
+    has_joined = ran && ran->progress == Batch::Progress::ended;
+    if (has_joined)
+      finished.push_back({waits_.take_first(queue), std::move(ran->response), ran->wrote});
+    else
+      waits_.undo(*next);
+    if (other && *other != key) waits_.note_committed(*other);
+  }
+}
+
+// Makes the batch's update. Each guarded request's key gets a section, because inquiries wait for that key.
+void KeyScheduler::submit(const Key& key, Batch& batch, std::span<Finished> finished) {
+  KeyWaits::Waiter &first = finished.front().waiter, &last = finished.back().waiter;
+  if (has_flag(last.request, TransactionFlag::goes_on)) waits_.begin_hold(last, nullptr);
+  std::vector<KeyView> guarded;
+  for (const Finished& one : finished)
+    if (const Request& request = one.waiter.request; (is_guarded(request) || arg::HasChecks::of(request)) &&
+                                                     (batch.draft().further_keys() > 0 || request.key != key))
+      guarded.emplace_back(request.key);
+  const uint64_t passed = batch.draft().passed();
+  std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot(), std::move(guarded));
+  term_.partition.data().note_passed(passed);
+  for (Finished& one : finished)
+    if (update && arg::WantsContext::of(one.waiter.request))
+      add_written_context(one.waiter.request, update->dot(), one.response);
+  if (update && has_flag(first.request, TransactionFlag::continues)) {
+    forget_committed_parts();
+    for (const auto& [written, parts] : update->sections()) later_parts_[written] = update->dot();
+  }
+  // With no commit to wait for, the next batch would run at once, so a full batch yields the event loop.
+  const bool yields = !update && batch.is_full() && is_batched(last.request.op);
+  finish(finished, std::move(update), &batch.draft().grants());
+  yields ? waits_.pause(key) : waits_.end_turn(key);
+}
+
+// Gives a request that is about to begin the hold of its transaction, and refuses it at the holds of others.
+Status KeyScheduler::check_holds(KeyWaits::Waiter& first) {
+  const Request& request = first.request;
+  const KeyLocks& locks = waits_.locks();
+  const bool continues = has_flag(request, TransactionFlag::continues), is_holder = locks.is_holder(request);
+  if (continues && !is_holder && canary(Canary::lost_draft_commits)) return ok();
+  if (is_holder) waits_.end_hold(first);
+  const bool is_held_by_other = first.claim ? locks.is_any_held(*first.claim) : locks.is_held(request.key);
+  if ((continues && !is_holder) || (is_held_by_other && !is_plain_read(request)))
+    return {Errc::busy, why_hold_is_lost(request)};
+  const bool drops_parts = !continues && first.batch && first.batch->parts > 0;
+  if (!continues) first.batch = nullptr;
+  // A duplicate of the transaction's first request must not replace the draft that later requests built up.
+  if (drops_parts && stays_open(request) && !request.value.empty()) return {Errc::busy, kDraftWasLost};
+  // A delayed request of an earlier attempt may have dropped the buffered writes, or added to them.
+  const bool only_renews = stays_open(request) && request.value.empty() && arg::PartsBefore::of(request) == 0;
+  if (!only_renews && arg::PartsBefore::of(request) != (first.batch ? first.batch->parts : 0))
+    return {Errc::busy, kDraftWasLost};
+  return ok();
+}
+
+// Begins or resumes the request's batch, and sets the replica's time for expiry checks to the batch's time.
+Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
+  const Request& request = first.request;
+  if (first.batch == nullptr) {
+    if (term_.work.out.refused_forwards().overtakes(first.to)) return {Errc::unavailable, kWouldOvertake};
+    if (uses_group(request) && bytes_of(request) > kDraftKeysMax &&
+        declared_keys_of(request).size() > kDraftKeysMax)
+      return too_many_keys();
+    if (Status may_begin = check_holds(first); !may_begin) return may_begin;
+  }
+  term_.raise_to_seen(request);
+  KeyDraft::Setting setting{term_.next_dot(), term_.next_stamp(), term_.node.compatibility.dot_sharing()};
+  setting.origin = origin_of(term_.node);
+  if (!is_batched(request.op)) setting.first_dot.counter += kProvisionalAhead;
+  if (is_batched(request.op)) setting.direct = &term_.partition.data();
+  if (KeyBatch* open = first.batch.get()) {
+    if (!open->is_outdated()) {
+      // Nothing is written while a draft has its whole group, so the draft's time can stand still.
+      if (uses_group(request) && !has_whole_group(first)) open->batch.draft().advance(setting);
+      term_.partition.data().set_time(open->batch.draft().stamp().wall_ms());
+      return ok();
+    }
+    if (open->parts > 0) return {Errc::busy, kDraftWasLost};
+  }
+  term_.partition.data().set_time(setting.stamp.wall_ms());
+  first.batch = std::make_shared<KeyBatch>(term_, waits_, request, setting);
+  return ok();
+}
+
+// Returns false if the batch is large and has to wait until another transaction's large batch has ended.
+bool KeyScheduler::try_grow(const std::shared_ptr<KeyBatch>& open) {
+  const size_t rows_max = kRowsOfLargeDraftByRow * std::max<size_t>(1, term_.node.clears.at_once_max);
+  const GroupDraft& draft = open->batch.draft();
+  if (draft.rows_changed() + kRowsOfFurtherKey * draft.further_keys() <= rows_max &&
+      open->batch.reply_bytes() <= kReplyBytesOfLargeDraft)
+    return true;
+  if (term_.work.large_draft.expired()) term_.work.large_draft = open;
+  return is_growing(*open);
+}
+
+bool KeyScheduler::is_growing(const KeyBatch& open) const {
+  const std::shared_ptr<const KeyBatch> growing = term_.work.large_draft.lock();
+  return growing && (growing.get() == &open || (!open.name.empty() && growing->name == open.name));
+}
+
+// Gives a script a place when it first pauses. If too many scripts are ahead, the script is cancelled, so
+// that it needs no memory while it waits. Its key stays reserved.
+void KeyScheduler::line_up(KeyBatch& open) {
+  if (open.place || open.batch.paused_script() == nullptr) return;
+  open.place = std::make_unique<ScriptTurns::Place>(term_.work.scripts);
+  if (!open.place->may_run(0)) open.batch.cancel_script();
+}
+
+// Returns true if the key's turn has been put off until earlier scripts have ended. The node's one large
+// batch never waits here, because those scripts may be waiting for it in try_grow().
+bool KeyScheduler::wait_in_line(const Key& key, KeyBatch& open) {
+  const ScriptRun* script = open.batch.paused_script();
+  if (!open.place || open.place->may_run(script != nullptr ? script->memory_bytes() : 0) || is_growing(open))
+    return false;
+  open.place->wait({term_.partition.id, key});
+  return true;
+}
+
+// Runs one request in the batch, and reports its work to ScriptTurns.
+Result<Batch::Ran> KeyScheduler::run_request(KeyBatch& open, KeyWaits::Waiter& waiter, uint64_t& steps_left) {
+  const Request& request = waiter.request;
+  Work& work = term_.work;
+  const uint64_t steps = steps_left;
+  auto ran = open.run(waiter, seed_of(request, work.prng), steps_left);
+  work.scripts.spend(steps - steps_left);
+  // The write of an SMOVE has held its member until now, and ends that hold.
+  if (ran && ran->progress == Batch::Progress::ended && step_of(request) == MoveStep::finish) {
+    ran->response.number = 1;
+    waits_.release_member(request);
+  }
+  if (!ran || ran->progress != Batch::Progress::ended || is_uncommitted(request)) return ran;
+  const bool may_feed = uses_group(request) || has_trait(request.op, op_table::kAddsItems);
+  open.batch.draft().take_changed([&](KeyView key) {
+    // A later transaction that watches the key must fail, although this write is not committed yet.
+    work.watches.note_change(key, term_.now());
+    open.feeds_blocked_clients |= may_feed && work.awaited.has_waits(key);
+  });
+  if (arg::IsWoken::of(request))
+    for (const DeclaredKey& declared : declared_keys_of(request))
+      work.awaited.end_move(request.key, declared.key, term_.now());
+  return ran;
+}
+
+// Returns whether `next` may share the update of `earlier`. On a full disk, each request runs alone, because
+// only deletes are accepted. A request also runs alone if its session has seen a later time than the batch's.
+bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits::Waiter& next,
+                              KeyBatch& open) const {
+  const Request &request = next.request, &last = earlier.back().waiter.request;
+  Batch& batch = open.batch;
+  const auto is_later = [&](const SeenIn& seen) {
+    return crdt::Hlc{seen.stamp}.wall_ms() > batch.draft().stamp().wall_ms();
+  };
+  if (takes_only_removals(term_) || std::ranges::any_of(request.seen, is_later) ||
+      term_.work.out.refused_forwards().overtakes(next.to))
+    return false;
+  // finish() refuses the whole batch of a cancelled write, so such a write runs alone.
+  if (may_be_cancelled(term_, last) || may_be_cancelled(term_, request)) return false;
+  if (wants_further_copies(term_, last) || wants_further_copies(term_, request)) return false;
+  const bool must_wake =
+      (batch.draft().has_writes() && waits_.must_wake_between(last, request)) ||
+      (open.feeds_blocked_clients && (may_take_from_woken(request) || reads_key(request.op)));
+  if (must_wake && !canary(Canary::batch_hides_pushed_item)) return false;
+  // Each update of a bitmap writes the whole value, so reads of bits and renewals of the TTL do not end a
+  // batch.
+  if (has_trait(earlier.front().waiter.request.op, op_table::kOnStringBytes))
+    return (request.op == Op::expire || has_trait(request.op, op_table::kOnStringBytes)) &&
+           (is_batched(request.op) || waits_.may_join_guarded(next));
+  // Otherwise, only a batch that may use its whole group mixes the kinds of requests.
+  const Op kind = uses_group(earlier.front().waiter.request) ? request.op : last.op;
+  if (is_batched(kind)) return is_batched(request.op);
+  if (!runs_on_draft(kind)) return waits_.may_join_guarded(next);
+  if (term_.node.compatibility.dot_sharing() != crdt::DotSharing::within_rows) return false;
+  if (runs_script(kind)) return runs_script(request.op);
+  return is_transaction(request.op) && !request.passes_holds && !is_uncommitted(request) &&
+         !term_.work.kept_replies.is_full() && watches_hold(term_, request);
+}
+
+void KeyScheduler::pause(const Key& key, KeyWaits::Waiter& first) {
+  KeyBatch& open = *first.batch;
+  open.note_expiry(first);
+  waits_.claim_of(first).set_state(KeyClaim::State::running);
+  term_.work.large_updates.note(term_.now(), open.batch.draft().rows_changed());
+  waits_.pause(key);
+}
+
+// Ends one request of a transaction, and keeps its writes buffered. The request fails if a full disk would
+// refuse them, so that a transaction does not remove a member from one key and then fail to add it here.
+void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open) {
+  const Request& request = part.waiter.request;
+  GroupDraft& draft = open->batch.draft();
+  // Only the first commands need a read quorum. Afterwards, the transaction's lock keeps the key unchanged.
+  // Later commands on several keys may have taken a further key.
+  const bool needs_confirming = (open->parts == 0 || has_several_keys(part.waiter)) && !request.value.empty();
+  if (!open->add_part(request))
+    return waits_.refuse(part.waiter,
+                         {Errc::busy, "the open transactions of this node are too large; try again soon"});
+  if (takes_only_removals(term_) && !draft.only_removes())
+    return waits_.refuse(part.waiter, {Errc::full, writes_.why_no_room()});
+  open->note_expiry(part.waiter);
+  waits_.begin_hold(part.waiter, stays_open(request) ? open : nullptr);
+  term_.partition.data().note_passed(draft.passed());
+  if (!needs_confirming && !term_.is_damaged()) {
+    term_.work.kept_replies.keep_rest(request, part.response, term_.work.prng, term_.now());
+    return term_.replies.send(part.waiter.to, std::move(part.response));
+  }
+  finish({&part, 1}, std::nullopt);
+}
+
+// Hands a batch's update to the Committer, and answers its requests. A request that has only read waits for
+// the update, too, because it may have seen the writes of the other requests.
+void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, GrantList* grants) {
+  const auto refuse_all = [&](const Error& error) {
+    for (const Finished& one : all) waits_.refuse(one.waiter, error);
+  };
+  if (term_.is_damaged()) return refuse_all({Errc::unavailable, kBeingRepaired});
+  // Writes that cancel each other out still need a commit, because the later requests have seen them. That
+  // includes unguarded writes which have joined a guarded write without effect.
+  const auto needs_receipt = [](const Finished& one) { return is_guarded(one.waiter.request); };
+  if (!update && all.size() > 1 && std::ranges::any_of(all, &Finished::wrote) &&
+      std::ranges::any_of(all, needs_receipt)) {
+    std::vector<KeyView> keys;
+    for (const Finished& one : all) keys.emplace_back(one.waiter.request.key);
+    update = join_with_empty_sections({}, std::move(keys), term_.next_dot());
+    update->contexts = {term_.partition.data().clock()};
+  }
+  const auto is_late = [this](const Finished& one) { return may_be_cancelled(term_, one.waiter.request); };
+  if (update && std::ranges::any_of(all, is_late)) return refuse_all({Errc::busy, kIdMayBeCancelled});
+  const Result<Bytes> encoded = update ? writes_.encode(*update) : Result<Bytes>(Bytes());
+  if (!encoded) return refuse_all(encoded.error());
+  const auto writes = [&all] {
+    std::vector<const Request*> requests;
+    for (const Finished& one : all)
+      if (one.wrote) requests.push_back(&one.waiter.request);
+    return requests;
+  };
+  if (update && term_.node.host.on_batch) term_.node.host.on_batch(*encoded, writes());
+  const bool has_several = std::ranges::any_of(all, [&](const Finished& one) {
+    return has_several_keys(one.waiter) || one.waiter.request.key != all.front().waiter.request.key;
+  });
+  const bool awaits_all =
+      has_several && !canary(Canary::answer_awaits_one_key) &&
+      std::ranges::any_of(all, [this](const Finished& one) { return has_read_uncommitted(one.waiter); });
+  std::vector<PendingAnswer> answers;
+  Bytes receipts;
+  answers.reserve(update ? all.size() : 0);
+  for (auto& [waiter, response, wrote] : all) {
+    const Request& request = waiter.request;
+    if (!wrote) reads_.mark_if_behind(request, response);
+    if (update && is_guarded(request)) Receipts::append(receipts, request, response, encoded->size());
+    if (is_transaction(request.op) && !arg::HasChecks::of(request))
+      term_.work.kept_replies.keep_rest(request, response, term_.work.prng, term_.now());
+    if (const auto original =
+            wants_further_copies(term_, request) ? replayed_update(request, response) : std::nullopt) {
+      writes_.answer_after(*original,
+                           writes_.answer_to(request, waiter.to, waiter.deadline, std::move(response)));
+      continue;
+    }
+    if (!update) {
+      reads_.answer(request, waiter.to, waiter.deadline, std::move(response), awaits_all);
+      continue;
+    }
+    PendingAnswer& answer =
+        answers.emplace_back(writes_.answer_to(request, waiter.to, waiter.deadline, std::move(response)));
+    // A request that has a receipt must not be rejected, or a node might send it again under the same id.
+    if (answer.write = wrote || is_guarded(request); !wrote) answer.copies = 0;
+    answer.of_all_keys = awaits_all;
+  }
+  if (!update) return;
+  if (const Status committed = writes_.commit_draft(*update, *encoded, receipts, answers); !committed)
+    return refuse_all(committed.error());
+  if (KeyObserver* observer = term_.work.key_observer)
+    observer->after_writes(term_.partition, update->dot(), writes());
+  if (grants != nullptr) writes_.report_grants(update->dot(), *grants);
+  if (has_several) keep_read_keys(all, update->dot());
+}
+
+bool KeyScheduler::has_read_uncommitted(const KeyWaits::Waiter& waiter) const {
+  const auto has_any = [this](const Key& key) {
+    return term_.partition.commits.uncommitted_of(key) != nullptr;
+  };
+  if (!waiter.claim) return has_any(waiter.request.key);
+  return waiter.claim->is_whole() || std::ranges::any_of(waiter.claim->keys(), has_any);
+}
+
+// The keys with a section need no claim, because all their requests wait for the pending update anyway.
+void KeyScheduler::keep_read_keys(std::span<const Finished> all, const Dot& update) {
+  std::unique_ptr<KeyClaim> read;
+  const auto add = [&](const Key& key) {
+    if (!read) read = std::make_unique<KeyClaim>(waits_.locks().claims, key);
+    read->add(key);
+  };
+  const auto add_if_unwritten = [&](const Key& key) {
+    if (!term_.partition.conditional.waits_for(key)) add(key);
+  };
+  for (const Finished& one : all) {
+    if (has_whole_group(one.waiter)) {
+      add(one.waiter.request.key);
+      read->add_whole_group();
+    } else if (one.waiter.claim) {
+      std::ranges::for_each(one.waiter.claim->keys(), add_if_unwritten);
+    } else {
+      add_if_unwritten(one.waiter.request.key);
+    }
+  }
+  if (read) waits_.locks().keep_until_applied(std::move(read), update);
+}
+
+void KeyScheduler::forget_committed_parts() {
+  std::erase_if(later_parts_,
+                [this](const auto& part) { return !term_.partition.conditional.waits(part.second); });
+}
+
+void KeyScheduler::read_snapshot(const Key& key) {
+  forget_committed_parts();
+  const bool may_begin = !waits_.blocks_reads(key) && !later_parts_.contains(key);
+  std::optional<SnapshotReads::Ended> ended =
+      snapshot_reads_.run(key, term_.next_stamp(), steps_of_turn(term_.node, true), may_begin);
+  // Spending this much keeps further paused requests out of this iteration of the event loop.
+  term_.work.scripts.spend(ScriptTurns::kStepsAtOnce);
+  if (!ended) return;
+  if (ended->response.outcome != Outcome::done)
+    return term_.replies.send(ended->waiter.to, std::move(ended->response));
+  Finished read{std::move(ended->waiter), std::move(ended->response)};
+  finish({&read, 1}, std::nullopt);
+}
+
+}  // namespace atolldb::region

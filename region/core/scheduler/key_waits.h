@@ -1,0 +1,232 @@
+#pragma once
+// The queues in which requests wait for their keys (docs/internals/replication.md, rules 10, 12, 23, 24 and
+// 49).
+//
+// A request waits in these cases:
+// - A conditional write of its key is undecided. Nothing may overtake such a write, because the next
+//   coordinator could not tell what came before it.
+// - W replicas do not have the election's decisions on pending conditional writes (verdicts) yet. A read of
+//   all keys also waits until the writes that the election has upheld are applied.
+// - It writes, and too few replicas are up.
+// - It is a batched write, script or transaction, and so runs on a private copy of its key (a draft). It also
+//   waits until this region's updates of the key are committed. A paused request stays at the head.
+// - One of its keys is kept for others (key_locks.h).
+// - It writes, and an earlier coordinator's write of its group is pending (rule 47).
+// - It is a conditional write, and the partition's pending writes are at their size limit. Such writes get
+//   room in the order of their tickets, whatever their keys and kinds.
+// - It is a read that has waited before, and many large replies are in flight.
+//
+// A request on several keys waits in the queue of Request::key. From the head of that queue, it claims its
+// other keys under its ticket. Tickets never decrease along a queue: a request that passes another takes its
+// ticket.
+//
+// The requests of a key keep their order, with these exceptions:
+// - The holder of a lock goes ahead of the requests that wait for the lock.
+// - The pop of a woken client goes ahead of the requests that have not begun.
+// - An SMOVE that waits for its lock is passed by the requests that need no draft.
+// - A single command that runs as a transaction yields, as no later request of its connection is waiting.
+//   After each such command, the key's other requests and other regions' updates go ahead of the next one.
+
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "region/core/operations/replies.h"
+#include "region/core/quorum/quorum.h"
+#include "region/core/quorum/verdicts.h"
+#include "region/core/scheduler/key_locks.h"
+
+namespace atolldb::region {
+
+class KeyWaits {
+ public:
+  struct Waiter {
+    Request request;
+    ReplyTo to;
+    Instant deadline;
+    uint64_t ticket = 0;
+    // These are the keys that the request has declared or met so far, or nullptr for Request::key alone.
+    std::shared_ptr<KeyClaim> claim = nullptr;
+    bool has_declared = false;  // The declared keys have been added to `claim`.
+    bool pauses = false;        // See KeyLocks::Asker.
+    uint8_t expiries = 0;       // The request has started again so often because one of its keys had expired.
+    std::shared_ptr<KeyBatch> batch = nullptr;  // This is set once the request has begun.
+    bool has_long_script = false;  // The request's timeout does not allow for a script that pauses.
+    bool had_room = false;         // The request has been given its turn after it had waited for room.
+
+    KeyLocks::Asker asker() const { return {request, ticket, claim.get(), pauses}; }
+  };
+  using Execute = std::function<void(const Request& request, const ReplyTo& to, Instant deadline)>;
+
+  KeyWaits(const NodeState& node, Work& work, Partition& partition, const Quorum& quorum, Verdicts& verdicts,
+           const Replies& replies)
+      : node_(node),
+        work_(work),
+        partition_(partition),
+        quorum_(quorum),
+        verdicts_(verdicts),
+        replies_(replies),
+        locks_(node, work, partition) {}
+
+  uint64_t last_ticket() const { return last_ticket_; }
+  KeyLocks& locks() { return locks_; }
+  const KeyLocks& locks() const { return locks_; }
+  bool empty() const { return waiting_.empty(); }
+  size_t keys() const { return waiting_.size(); }
+  // Returns true if the request was queued, or refused because too many requests wait. `stale` marks a read
+  // that asks for fewer than R replicas. It may pass queued requests, but not an undecided conditional write.
+  bool hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale);
+  // Returns whether a plain read may run now. Unlike hold(), this never queues the read.
+  bool admit_shared_read(const Request& read);
+  // A conditional write of this key is committed, so the key's requests may go on.
+  void note_committed(const Key& key) {
+    locks_.forget_applied();
+    if (waiting_.contains(key)) released_.push_back(key);
+  }
+  // Executes the requests that need not wait any longer.
+  void run(const Execute& execute);
+  // Calls run() if a key has been unblocked, for example because its first request has timed out.
+  void run_released(const Execute& execute) {
+    if (!released_.empty() || locks_.claims.has_freed || can_grant_room()) run(execute);
+  }
+  // Makes the next run() check the requests that wait for replicas, for a lock or for a merge.
+  void release_held_back() { released_.insert(released_.end(), held_back_.begin(), held_back_.end()); }
+  // Shortens the timeouts of requests that wait for replicas, because the quorum is unreachable (cut_off.h).
+  void shorten_deadlines();
+  // Drops the paused scripts, which have had no effect, so that they do not delay a handover. They and the
+  // requests behind them return to the router, or are refused if the node is stopping.
+  void interrupt_long_scripts();
+  // Returns the queues in which no request has begun to the router, so that a handover need not wait for
+  // them.
+  void return_unstarted();
+  // Rejects the requests that time out by `due`; none has had an effect. Also ends the locks that expire.
+  void expire(Errc code, const char* why, Instant due);
+
+  // Answers that the request was not carried out.
+  void refuse(const Waiter& waiter, const Error& why) const;
+  // Returns whether the key's first request has paused in a script.
+  bool is_in_script(const Key& key) const {
+    return has_begun(key) && waiting_.at(key).front().has_long_script;
+  }
+  // Locks the keys of a transaction that has left its queue. See KeyLocks::begin_hold().
+  void begin_hold(Waiter& transaction, std::shared_ptr<KeyBatch> open);
+  // Hands the locked keys and the open batch, if any, to the holder's next request.
+  void end_hold(Waiter& transaction);
+  // Returns whether the key is between two parts of a split transaction, where no read may see it.
+  bool blocks_reads(const Key& key) const;
+  // Returns whether a request that needs no draft may run on one, to share the update of a guarded write. A
+  // busy key would otherwise take only one guarded write per round trip (rule 46).
+  bool may_join_guarded(const Waiter& waiter) const;
+
+  // These three manage SMOVE's lock on a set member. hold_member() requires that hold() has let the step run.
+  bool holds_member(const Request& step) const { return locks_.members.is_holder(step); }
+  void hold_member(const Request& step) { locks_.members.hold(step, locks_.held_until()); }
+  void release_member(const Request& step) {
+    locks_.members.release(step);
+    locks_.claims.has_freed |= !locks_.claims.empty();
+    note_committed(step.key);
+  }
+  // Returns a key whose first request is a transaction or batched write that can run now. The caller then
+  // runs the key's requests (the key's turn), and calls end_turn().
+  std::optional<Key> take_due();
+
+  // -- Weak writes that lack a quorum (rule 35). A candidate may call these functions, too.
+  // Returns whether the weak write may pass the key's waiting requests.
+  bool lets_weak_pass(const Request& request) const;
+  // Queues a weak write for which lets_weak_pass() is false.
+  void hold_until_quorum(const Request& request, const ReplyTo& to, Instant deadline);
+  // A candidate never calls run(), and may drop `released_`: the first run() finds all keys in `held_back_`.
+  void forget_released() { released_.clear(); }
+  // Removes and returns, in order, the queued weak writes that lack a quorum and may now pass the others.
+  std::vector<Waiter> take_weak(const std::function<bool(const Request&)>& lacks_quorum);
+
+  // -- While KeyScheduler runs the requests of a key
+  // Returns the key's first request if it need not wait any longer, or nullptr.
+  Waiter* next_ready(const Key& key);
+  // Returns the ticket of the key's first request, or nothing if no request waits.
+  std::optional<uint64_t> first_ticket(const Key& key) const;
+  // These add a key, or its whole group, to the claim of a running request. They return false if a key is
+  // busy.
+  bool take_key(Waiter& running, KeyView key);
+  bool take_group(Waiter& running);
+  // Returns false if the request has passed others as a short read, and therefore has to be undone.
+  bool try_pause(Waiter& running);
+  KeyClaim& claim_of(Waiter& waiter);
+  // Drops the request's draft. The request then waits for all keys of its claim.
+  void undo(Waiter& waiter);
+  // Returns whether `next` could remove items that `last` may have added for blocked clients.
+  bool must_wake_between(const Request& last, const Request& next) const;
+  // Requires: next_ready() has returned the request.
+  Waiter take_first(const Key& key);
+  // Schedules the key's first request to continue in a later iteration of the event loop.
+  void pause(const Key& key);
+  // Stops running the key's batch. The key's other requests go on with the next run().
+  void end_turn(const Key& key);
+
+ private:
+  using Queue = std::deque<Waiter>;
+
+  // Returns whether W replicas have the election's decisions on conditional writes, which all requests await.
+  // The first call that returns true schedules all waiting keys for the next run().
+  bool try_open();
+  bool is_held_back(const Request& request) const {
+    return lacks_replicas(request) || partition_.awaits_merge(request) || waits_for_inherited(request);
+  }
+  bool is_pending_full() const;
+  bool can_grant_room() const { return !room_line_.empty() && !room_kept_for_ && !is_pending_full(); }
+  uint64_t rank_for_room(const Request& request, uint64_t ticket) const;
+  bool lacks_room(const Request& request, uint64_t ticket) const;
+  void line_up_for_room(const Waiter& first);
+  void grant_room(const Execute& execute, size_t& items);
+  void return_queues(bool (*is_selected)(const Waiter& first));
+  bool must_wait(Waiter& first);
+  bool is_busy(const KeyLocks::Asker& asker, const Key& key) const;
+  bool is_any_busy(const KeyLocks::Asker& asker, KeyClaim& claim) const;
+  void claim_declared(Waiter& waiter);
+  void take_places(Waiter& first);
+  bool has_begun(const Key& key) const;
+  void run_queue(const Key& key, const Execute& execute, size_t& items);
+  bool goes_first(const Waiter& waiter) const;
+  bool waits_for_inherited(const Request& request) const;
+  bool stays_ahead_of_woken(const Waiter& waiter) const;
+  bool lacks_replicas(const Request& request) const;
+  bool is_behind_others(const Request& request, bool stale) const;
+  bool waits_for_replies(const Request& request, const ReplyTo& to) const;
+  bool has_room_for(const Request& request) const;
+  bool admit(const Request& request, const ReplyTo& to);
+  bool is_key_busy(const Request& request) const;
+  void ask_for_turn(const Request& first);
+  void forget(const Waiter& waiter);
+  void return_to_router(Waiter& waiter) const;
+  bool is_plain_move(const Request& step) const;
+
+  const NodeState& node_;
+  Work& work_;
+  Partition& partition_;
+  const Quorum& quorum_;
+  Verdicts& verdicts_;
+  const Replies& replies_;
+  KeyLocks locks_;
+  std::map<Key, Queue> waiting_;
+  std::vector<Key> released_;  // keys whose first request may go on
+  std::set<Key> held_back_;    // keys whose first request waits for replicas, a lock or a merge
+  std::set<Key> in_turn_;      // keys that are scheduled to run, in ScriptTurns or in due_
+  std::vector<Key> due_;
+  // The first requests of these keys wait for room among the pending writes, in the order of rank_for_room().
+  std::set<std::pair<uint64_t, Key>> room_line_;
+  std::optional<Key> room_kept_for_;  // This key has left the line, and its turn has yet to begin.
+  uint64_t last_ticket_ = 0;
+  // While run() executes a request, this is the request's ticket, which hold() then uses again. Otherwise it
+  // is 0.
+  uint64_t resumed_ticket_ = 0;
+};
+
+// Extends the timeout of a Redis request that waits for a busy key, up to kPatienceMaxMs (patience.h).
+void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter);
+
+}  // namespace atolldb::region

@@ -1,0 +1,123 @@
+// Ends the waits of requests that will not run here, because they time out or the partition is handed over.
+
+#include <algorithm>
+
+#include "region/core/operations/conditions.h"
+#include "region/core/scheduler/key_waits.h"
+#include "region/core/state/cut_off.h"
+#include "region/core/state/patience.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr const char* kLongTransaction =
+    "the request timed out during a large transaction on its key; send smaller transactions";
+constexpr const char* kLongMerge = "the request timed out while a large update of its key was being merged";
+constexpr const char* kLongHold = "the request timed out while commands on several keys held its key";
+constexpr const char* kTooFewUp = "nothing was done: too few replicas of the key are up for a write";
+constexpr const char* kBehindTooFewUp =
+    "nothing was done: too few replicas of the key are up for an earlier write, which this request follows";
+constexpr const char* kBehindCondition =
+    "the request timed out before an earlier conditional write of the key was committed";
+}  // namespace
+
+void KeyWaits::shorten_deadlines() {
+  for (auto& [key, queue] : waiting_)
+    for (Waiter& waiter : queue)
+      if (lacks_replicas(waiter.request) || partition_.conditional.waits_for(key) ||
+          !verdicts_.all_were_held())
+        waiter.deadline = shortened(waiter.deadline, node_.now.monotonic);
+}
+
+void KeyWaits::interrupt_long_scripts() {
+  return_queues([](const Waiter& first) { return first.has_long_script; });
+}
+
+void KeyWaits::return_unstarted() {
+  return_queues([](const Waiter& first) { return first.batch == nullptr; });
+}
+
+// A transaction that has locked keys stays, because another coordinator could not continue it.
+void KeyWaits::return_queues(bool (*is_selected)(const Waiter& first)) {
+  const auto has_locks = [this](const Waiter& waiter) {
+    return waiter.request.passes_holds || locks_.holds_any_for(waiter.request);
+  };
+  for (auto at = waiting_.begin(); at != waiting_.end();) {
+    if (!is_selected(at->second.front()) || std::ranges::any_of(at->second, has_locks)) {
+      ++at;
+      continue;
+    }
+    for (Waiter& waiter : at->second) {
+      forget(waiter);
+      if (node_.leaving && !waiter.to.unsure)
+        refuse(waiter, {Errc::unavailable, kScriptWasStopped});
+      else
+        return_to_router(waiter);
+    }
+    at = waiting_.erase(at);
+  }
+}
+
+void KeyWaits::expire(Errc code, const char* why, Instant due) {
+  locks_.expire(due, released_);
+  const Instant usual_deadline = node_.now.monotonic + Duration::millis(kDeadlineDefaultMs);
+  const Duration merge_pause = work_.large_updates.pause(node_.now.monotonic);
+  const bool commits_slowly = merge_pause + node_.peers.distance() > Duration{};
+  const bool serves = verdicts_.all_were_held() && !partition_.staging.is_merging();
+  const bool may_extend = !waiting_.empty() && quorum_.reaches() && !is_cut_off(node_, partition_.id);
+  for (auto at = waiting_.begin(); at != waiting_.end();) {
+    Waiter& first = at->second.front();
+    // Some waits end without an event, for example when a woken client lets its reservation expire, or when
+    // an earlier coordinator or a sync brings the outcome of the key's pending write.
+    const bool is_idle =
+        serves && !in_turn_.contains(at->first) && !partition_.conditional.waits_for(at->first);
+    if ((is_idle || held_back_.contains(at->first)) && !must_wait(first)) released_.push_back(at->first);
+    const bool awaits_slow_update = partition_.awaits_merge(first.request) ||
+                                    (commits_slowly && partition_.conditional.waits_for(at->first));
+    const bool is_claimed =
+        !first.batch && locks_.claims.any_on(at->first, [](const KeyClaim&) { return true; });
+    const bool has_holder = is_claimed || locks_.members.holds_any_of(at->first);
+    const bool makes_progress = may_extend && (first.batch || has_holder || awaits_slow_update);
+    const bool at_turn = in_turn_.contains(at->first) && !is_batched(at->second.front().request.op);
+    const bool of_transaction = is_transaction(at->second.front().request.op);
+    const auto lacks_quorum = [this](const Request& request) {
+      return !reads_key(request.op) && !quorum_.reaches(write_quorum(request));
+    };
+    const bool first_lacks_quorum = lacks_quorum(at->second.front().request);
+    const auto gone = std::erase_if(at->second, [&](Waiter& waiter) {
+      if (makes_progress && (!waiter.batch || waiter.has_long_script) && !lacks_quorum(waiter.request))
+        extend_deadline(node_, work_, waiter);
+      // A command that runs as its own transaction has a long timeout to wait for its key, not for replicas.
+      if (is_yielding(waiter.request) && !reads_key(waiter.request.op) &&
+          !quorum_.reaches(write_quorum(waiter.request)))
+        waiter.deadline = std::min(waiter.deadline, usual_deadline);
+      if (due < waiter.deadline) return false;
+      forget(waiter);
+      // A retried increment may have run before, so it cannot be rejected as not done.
+      if (waiter.to.unsure)
+        return_to_router(waiter);
+      else if (code == Errc::timeout && has_holder && !first_lacks_quorum)
+        refuse(waiter, {code, kLongHold});
+      else if (code == Errc::timeout && partition_.awaits_merge(waiter.request))
+        refuse(waiter, {code, kLongMerge});
+      else if (code == Errc::timeout && (lacks_quorum(waiter.request) || first_lacks_quorum))
+        refuse(waiter, {code, lacks_quorum(waiter.request) ? kTooFewUp : kBehindTooFewUp});
+      else if (code == Errc::timeout && at_turn)
+        refuse(waiter, {code, of_transaction ? kLongTransaction : kNoTurn});
+      else if (code == Errc::timeout && quorum_.reaches() && partition_.conditional.waits_for(at->first))
+        refuse(waiter, {code, kBehindCondition});
+      else
+        refuse(waiter, {code, why});
+      return true;
+    });
+    if (gone > 0) released_.push_back(at->first);  // A read behind the expired requests may be free to run.
+    at = at->second.empty() ? waiting_.erase(at) : std::next(at);
+  }
+  std::erase_if(room_line_, [this](const auto& place) {
+    const auto at = waiting_.find(place.second);
+    return at == waiting_.end() ||
+           rank_for_room(at->second.front().request, at->second.front().ticket) != place.first;
+  });
+}
+
+}  // namespace atolldb::region

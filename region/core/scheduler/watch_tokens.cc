@@ -1,0 +1,78 @@
+#include "region/core/scheduler/watch_tokens.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/base/canary.h"
+#include "crdt/replica/expiry.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr size_t kClaimantBytesMax = 32;
+
+// Returns when a read of the key may next change without a write. After concurrent writes in several regions,
+// single members, fields or increments can expire before the time that TTL reports.
+uint64_t first_expiry(crdt::Replica& data, KeyView key, const Dot& next) {
+  if (!data.dated()) return crdt::kNever;
+  const crdt::Life life = crdt::life_of(data, key);
+  // remove_expired() only computes a delta. The delta is discarded, so the key does not change.
+  return life.present ? std::min(life.until_ms, crdt::remove_expired(data, key, next).next_ms) : crdt::kNever;
+}
+
+Bytes watch_token(const Term& term, uint64_t version, uint64_t expires_ms) {
+  Bytes token;
+  const Epoch& epoch = term.epoch;
+  for (const uint64_t number :
+       {version, expires_ms, term.syncs, epoch.number, uint64_t{raw(epoch.node)} << 32 | epoch.start})
+    append_big_endian(token, number);
+  return token;
+}
+
+bool watch_holds(const Term& term, const Request& request, KeyView key, BytesView token) {
+  if (token.size() < 2 * sizeof(uint64_t)) return false;
+  const uint64_t version = read_big_endian(token.substr(0, sizeof(uint64_t)));
+  const uint64_t expires_ms = read_big_endian(token.substr(sizeof(uint64_t), sizeof(uint64_t)));
+  if (token != watch_token(term, version, expires_ms)) return canary(Canary::watch_survives_takeover);
+  return term.partition.data().time() < expires_ms &&
+         term.work.watches.holds(key, version, name_of_transaction(request), term.now());
+}
+}  // namespace
+
+bool watches_hold(const Term& term, const Request& transaction) {
+  const auto holds = [&](const DeclaredKey& one) {
+    return one.watch_token.empty() || (canary(Canary::watch_covers_one_key) && one.key != transaction.key) ||
+           (term.node.topology.placement.are_in_one_group(one.key, transaction.key) &&
+            watch_holds(term, transaction, one.key, one.watch_token));
+  };
+  return holds({transaction.key, watch_token_of(transaction)}) &&
+         std::ranges::all_of(declared_keys_of(transaction), holds);
+}
+
+// A new WATCH is answered like a read. Otherwise the client's next read could reach an earlier coordinator,
+// and return an older value than the one that the watch protects. The answer that a token is still valid
+// needs the replicas' confirmation, too. All other answers guarantee nothing, and are sent at once.
+void answer_watch(Term& term, ReadPath& reads, const Request& request, const ReplyTo& to, Instant deadline) {
+  const BytesView claimant = name_of_transaction(request);
+  const std::optional<WatchAction> action = WatchActionArg::of(request);
+  if (!action || claimant.size() > kClaimantBytesMax)
+    return term.replies.reject(to, Errc::invalid,
+                               "a watch has an action from 0 to 3, and a claim's name at most 32 bytes");
+  Watches& watches = term.work.watches;
+  term.partition.tell_time();
+  Response response;
+  if (action == WatchAction::begin)
+    response.value = watch_token(term, watches.begin(request.key, term.now()),
+                                 first_expiry(term.partition.data(), request.key, term.next_dot()));
+  else if (action == WatchAction::release)
+    watches.release(request.key, claimant);
+  else
+    response.found = watch_holds(term, request, request.key, watch_token_of(request));
+  if (action == WatchAction::begin ? canary(Canary::watch_on_unsettled_rows) : !response.found)
+    return term.replies.send(to, std::move(response));
+  if (action == WatchAction::claim) watches.claim(request.key, claimant, term.now());
+  reads.answer(request, to, deadline, std::move(response));
+}
+
+}  // namespace atolldb::region

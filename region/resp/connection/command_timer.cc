@@ -1,0 +1,46 @@
+#include "region/resp/connection/command_timer.h"
+
+#include "region/services/slow/slow_log.h"
+
+namespace atolldb::resp {
+namespace {
+
+// A sharded channel counts as a key elsewhere, but other rights apply to it.
+BytesView key_to_log(const Command& command, std::span<const BytesView> words) {
+  if (command.keys.empty() || (command.flags & (Command::kPublishes | Command::kSubscribes)) != 0) return {};
+  if (command.first_key == 1) return words[1];
+  const KeyRange keys = find_keys(command, command.keys.front(), words);
+  return keys.begin < keys.end && !keys.is_malformed ? words[keys.begin] : BytesView();
+}
+
+BytesView key_to_log(const Transaction* transaction) {
+  if (transaction == nullptr) return {};
+  for (const QueuedCommand& queued : transaction->commands())
+    if (queued.command->first_key == 1)
+      return key_to_log(*queued.command, std::array<BytesView, 2>{queued.words[0], queued.words[1]});
+  return {};
+}
+
+}  // namespace
+
+slow::Ticket CommandTimer::begin(const Command& command, std::span<const BytesView> words,
+                                 const Session& session, Instant began) const {
+  if (node_.slow_log == nullptr || transaction_ || (command.flags & Command::kOnCopies) != 0) return nullptr;
+  const BytesView key = words.empty() ? key_to_log(session.queued.get()) : key_to_log(command, words);
+  slow::Ticket ticket = node_.slow_log->begin(command.name, {key, session.database}, began);
+  if (began < node_.statistics->now()) node_.slow_log->charge(*ticket);
+  return ticket;
+}
+
+void CommandTimer::note_reply(const slow::Ticket& ticket) const {
+  if (ticket || transaction_) node_.slow_log->charge(ticket ? *ticket : *transaction_);
+}
+
+void CommandTimer::end(const slow::Ticket& ticket, const Session& session) const {
+  if (!ticket) return note_reply(ticket);
+  if (!node_.slow_log->is_slow(*ticket)) return;
+  node_.slow_log->add(*ticket, {session.endpoint.port, session.endpoint.peer, session.name,
+                                node_.access->user_of(session.who)});
+}
+
+}  // namespace atolldb::resp

@@ -1,0 +1,106 @@
+#include "region/resp/connection/lone_command.h"
+
+#include <algorithm>
+
+#include "region/resp/connection/request_order.h"
+#include "region/resp/dispatch/one_group.h"
+#include "region/resp/dispatch/portions.h"
+#include "region/resp/transactions/key_commands.h"
+
+namespace atolldb::resp {
+
+namespace {
+
+// The second attempt follows the first at once. Each further attempt waits for the connection's next tick.
+constexpr int kLoneAttemptsMax = 12;
+// This extends the timeout, because large commands on one key run one at a time and may each take seconds.
+constexpr uint32_t kLonePatienceMs = 30'000;
+constexpr size_t kOneRequestBytesMax = 1U << 20;
+
+bool is_large_zadd(const Command& command, const std::vector<BytesView>& words) {
+  return (command.flags & Command::kPortions) != 0 && words.size() > 2 + 2 * kElementsAtOnce;
+}
+
+bool is_conditional_zadd(const Command& command, const std::vector<BytesView>& words) {
+  if ((command.flags & Command::kPortions) == 0) return false;
+  const BytesView option = words[equals(words[2], "ch") ? 3 : 2];
+  return equals(option, "nx") || equals(option, "xx") || equals(option, "gt") || equals(option, "lt");
+}
+
+bool stores_into_source(const Command& command, const std::vector<BytesView>& words) {
+  if (writes_key_at(command, 0) == writes_key_at(command, 1)) return false;
+  const std::vector<BytesView> keys = keys_of(command, words);
+  return std::ranges::count(keys, keys.front()) > 1;
+}
+
+bool only_removes_items(const Command& command) {
+  const BytesView name = command.name;
+  return name == "srem" || name == "hdel" || name.starts_with("zrem");
+}
+
+}  // namespace
+
+// Blocking pops send transactions by themselves.
+Isolation isolation_of(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                       const Node& node) {
+  if (!session.write_checks.empty()) return Isolation::one_request;
+  if ((command.flags & Command::kBlocks) == 0 &&
+      spans_one_group(command, words, session.database, node.placement)) {
+    if (prefers_availability(command, words, session, node)) return Isolation::none;
+    const bool is_short =
+        (command.flags & Command::kOneStep) != 0 && Transaction::bytes_of(words) <= kOneRequestBytesMax;
+    return is_short ? Isolation::one_request : Isolation::lone_command;
+  }
+  const bool is_lone = (command.flags & Command::kIsolated) != 0 || comes_in_portions(words) ||
+                       is_large_zadd(command, words) || stores_into_source(command, words) ||
+                       repeats_its_key(command, words);
+  return is_lone ? Isolation::lone_command : Isolation::none;
+}
+
+bool restarts_as_transaction(const Command& command, const std::vector<BytesView>& words) {
+  if ((command.flags & Command::kLooksFirst) != 0) return true;
+  return (command.flags & (Command::kReadOnly | Command::kScript)) == Command::kReadOnly &&
+         sole_key_of(command, words).has_value();
+}
+
+// These conditions mirror way_of() in region/core/routing/ways.cc, which decides if a request needs a quorum.
+bool prefers_availability(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                          const Node& node) {
+  const auto is_elsewhere = [&node](const region::SeenIn& seen) { return seen.region != node.region_id; };
+  if ((command.flags & (Command::kIsolated | Command::kOneGroup)) != 0 ||
+      (session.on_behind != region::OnBehind::stale && std::ranges::any_of(session.seen, is_elsewhere)))
+    return false;
+  if ((command.flags & Command::kWrite) == 0)
+    return reads_weakly(session.r, node) && session.watched.tokens.empty();
+  const bool reads_first = command.routine != nullptr && (command.flags & Command::kOneStep) == 0;
+  return writes_weakly(session.w, node) && !reads_first && !is_conditional_zadd(command, words) &&
+         (command.flags & Command::kLooksFirst) == 0;
+}
+
+std::unique_ptr<Execution> LoneCommand::begin_attempt(const Session& session, const Node& node,
+                                                      Prng& random) {
+  ++attempts_;
+  return std::make_unique<Execution>(transaction_, grouping_, session, node, random);
+}
+
+// A command that is too large for a transaction is retried in batches. So is a removal that fails with FULL,
+// because a full disk may still have room for small removals.
+bool LoneCommand::retries_after(BytesView error) {
+  if (error.starts_with("BUSY ")) {
+    awaits_tick_ = attempts_ > 1;
+    return attempts_ < kLoneAttemptsMax;
+  }
+  const bool is_too_large = error.starts_with(kTooLarge) || error.starts_with("NOTOFFERED ") ||
+                            (error.starts_with("FULL ") && only_removes_items(command()));
+  return is_too_large && (command().flags & Command::kIsolated) == 0 &&
+         std::exchange(grouping_, Grouping::none) != Grouping::none;
+}
+
+// A session that may wait for another region keeps the usual timeout, so that it learns of the lag in time.
+void LoneCommand::make_patient(region::Request& request, const Session& session) {
+  if (!region::is_transaction(request.op)) return;
+  set_flag(request, region::TransactionFlag::yields);
+  if (!session.continued || request.seen.empty()) request.deadline_ms += kLonePatienceMs;
+}
+
+}  // namespace atolldb::resp

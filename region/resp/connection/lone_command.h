@@ -1,0 +1,60 @@
+#pragma once
+// A command outside MULTI that runs as a transaction of its own, because its ordinary routine would let other
+// clients in between its requests (docs/internals/replication.md, rule 24). The connection owns it, and
+// begins no later command until it is answered.
+//
+// Some commands show by their arguments that they need a transaction. The others begin as ordinary routines,
+// so that small collections cost nothing extra. Their first round of requests has no effect, and the routine
+// is dropped in favour of a transaction if it asks a second time.
+//
+// An attempt that has had no effect may be followed by another. A command that no transaction can hold runs
+// as its ordinary routine, unless it has the flag Command::kIsolated.
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "region/resp/dispatch/command.h"
+#include "region/resp/transactions/execution.h"
+
+namespace atolldb::resp {
+
+enum class Isolation : uint8_t {
+  none,         // The command begins as its ordinary routine.
+  one_request,  // It runs at the coordinator of its group, as a part of its pipeline (dispatch/one_group.h).
+  lone_command,
+};
+// Returns what a routine needs in order to be atomic, as far as its arguments show.
+Isolation isolation_of(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                       const Node& node);
+// Whether a routine that asks a second time has to begin again as a transaction.
+bool restarts_as_transaction(const Command& command, const std::vector<BytesView>& words);
+// Whether the session has chosen to be served this command without a quorum, which a transaction needs.
+bool prefers_availability(const Command& command, const std::vector<BytesView>& words, const Session& session,
+                          const Node& node);
+
+class LoneCommand {
+ public:
+  // `transaction` holds the one command.
+  explicit LoneCommand(std::shared_ptr<const Transaction> transaction)
+      : transaction_(std::move(transaction)) {}
+
+  const Command& command() const { return *transaction_->commands().front().command; }
+  bool is_due() const { return !awaits_tick_; }
+  void tick() { awaits_tick_ = false; }
+  std::unique_ptr<Execution> begin_attempt(const Session& session, const Node& node, Prng& random);
+  // The latest attempt has failed with this error, and has had no effect. Returns whether another follows.
+  bool retries_after(BytesView error);
+
+  // Lets a request of an attempt wait longer than others for its key, and lets those others pass it.
+  static void make_patient(region::Request& request, const Session& session);
+
+ private:
+  std::shared_ptr<const Transaction> transaction_;
+  Grouping grouping_ = Grouping::whole;
+  int attempts_ = 0;
+  bool awaits_tick_ = false;
+};
+
+}  // namespace atolldb::resp

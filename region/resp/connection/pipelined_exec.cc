@@ -1,0 +1,73 @@
+#include "region/resp/connection/pipelined_exec.h"
+
+#include <memory>
+#include <utility>
+
+#include "region/resp/connection/request_order.h"
+#include "region/resp/dispatch/one_group.h"
+#include "region/resp/transactions/execution.h"
+
+namespace atolldb::resp {
+
+namespace {
+
+// Larger transactions gain little from sharing a round trip, and many of them would fill the node's memory.
+constexpr size_t kPipelinedCommandsMax = 64, kPipelinedBytesMax = 64U << 10;
+constexpr size_t kReplyBytesOfTurn = 1U << 20;
+
+// Every request after the first publishes a message or fetches replies, and waits for its turn.
+Routine drive_execution(Conversation& c, const Node& node, std::unique_ptr<Execution> execution) {
+  for (bool has_asked = false; !execution->is_written();) {
+    if (c.output.size() > kReplyBytesOfTurn) {
+      c.awaits_turn = true;
+      co_await c.ask(request_of(Op::ping, {}));
+    }
+    if (execution->write_next(c.output)) continue;
+    execution->begin_step(true);
+    Conversation step({}, c.reply.protocol(), c.random, *node.statistics, Hold(*node.room));
+    for (step.run(execution->routine(step)); !step.done();) {
+      std::vector<Conversation::Asked> asked = step.take_asked();
+      std::vector<Request> requests;
+      requests.reserve(asked.size());
+      for (Conversation::Asked& one : asked) requests.push_back(std::move(one.request));
+      c.awaits_turn = std::exchange(has_asked, true);
+      std::vector<Response> responses = co_await c.ask_all(std::move(requests));
+      for (size_t i = 0; i < asked.size(); ++i) step.answer(asked[i].number, std::move(responses[i]));
+    }
+    execution->end_step({}, false, {});
+  }
+}
+
+}  // namespace
+
+std::optional<KeyView> group_of_pipelined_exec(const Session& session, const Node& node) {
+  const std::vector<QueuedCommand>& commands = session.queued->commands();
+  if (!node.placement.by_slots || !node.takes_transactions() || writes_weakly(session.w, node) ||
+      session.subscriber || !session.watched.tokens.empty() || commands.size() > kPipelinedCommandsMax ||
+      session.queued->bytes() > kPipelinedBytesMax)
+    return std::nullopt;
+  std::optional<KeyView> group;
+  for (const QueuedCommand& queued : commands) {
+    const Command& command = *queued.command;
+    if ((command.flags & Command::kPublishes) != 0) continue;
+    const std::optional<KeyView> key =
+        key_of_sole_group(command, queued.views(), session.database, node.placement);
+    if (!key || (group && node.placement.group_of(*key) != *group) || is_atolls_own(command))
+      return std::nullopt;
+    if (is_named(command, {"evalsha", "evalsha_ro"}) && node.scripts->find(lower(queued.words[1])) == nullptr)
+      return std::nullopt;
+    group = node.placement.group_of(*key);
+  }
+  return group;
+}
+
+Routine begin_pipelined_exec(Conversation& c, Session& session, const Node& node) {
+  c.names_databases = true;
+  for (const QueuedCommand& queued : session.queued->commands()) {
+    c.writes = c.writes || (queued.command->flags & Command::kWrite) != 0;
+    if (queued.command->entry != EntryKind::none) c.entry = EntryKind::script;
+  }
+  return drive_execution(c, node, std::make_unique<Execution>(session, node, c.random));
+}
+
+}  // namespace atolldb::resp

@@ -1,0 +1,90 @@
+#pragma once
+// Decides when the requests of one connection leave, so that they take effect in their order
+// (docs/internals/replication.md, rule 50). The router keeps that order only on each key.
+//
+// Invariants:
+// - For each group, either one request or requests on one single key are in flight. The requests that pile up
+//   meanwhile leave as a bundle (bundle.h).
+// - A write is not in flight behind an *unrecorded* request of its key, which may change nothing and then
+//   leaves no receipt. After a failover, such a request could neither be looked up nor be repeated.
+// - A queue entry waits for earlier writes of other groups (entry_gates.h). Only its own group waits with it.
+// - The oldest unanswered request is in flight after each call of release().
+//
+// A key that is the name of its group, such as any untagged key of database 0, usually needs only a record.
+// Its group gets a lane when a request arrives that could use another key of the group, or that has to wait.
+
+#include <array>
+#include <list>
+#include <optional>
+#include <unordered_map>
+#include <vector>
+
+#include "region/resp/connection/bundle.h"
+#include "region/resp/connection/entry_gates.h"
+
+namespace atolldb::resp {
+
+// These two return whether a session with this R or W has chosen to be served without a quorum. The requests
+// of a session that writes weakly keep their order only on each key, because a bundle needs a quorum.
+bool reads_weakly(uint8_t r, const Node& node);
+bool writes_weakly(uint8_t w, const Node& node);
+
+class RequestOrder {
+ public:
+  struct Answer {
+    uint32_t slot, number;
+    Response response;
+  };
+
+  explicit RequestOrder(const Node& node) : node_(node) {}
+
+  // Gives the last request of `asked` a new number, and takes it out if it may have to wait. `is_last` says
+  // that no further request is about to follow, with which it could share a bundle.
+  void admit(std::vector<Asked>& asked, EntryKind kind, bool is_last);
+  // Appends the requests that may leave now.
+  void release(std::vector<Asked>& asked) {
+    if (!due_.empty() || gates_.has_gated()) release_due(asked);
+  }
+  // Returns the request's original number, or nothing if the response is not for its command. Appends the
+  // answers to the members of a bundle, and to requests that will never leave, to `others`.
+  std::optional<uint32_t> finish(uint32_t number, Response& response, std::vector<Answer>& others);
+  bool may_hold_any() const { return !lanes_.empty(); }
+
+ private:
+  using Ticket = EntryGates::Ticket;
+  using Record = EntryGates::Record;
+  struct Lane {
+    std::list<Asked> held, bundled;
+    size_t in_flight = 0;  // A bundle counts once.
+    uint64_t key = 0;      // the Record::key of the requests in flight
+    size_t bundle_max = Bundle::kRequestsMax;
+    bool has_unrecorded = false;  // among the requests that have left since none was in flight
+    bool is_bulk = false;         // Writes do not wait for unrecorded requests.
+  };
+
+  Ticket ticket_of(uint32_t number) const;
+  Record& record_of(const Asked& asked) { return gates_[ticket_of(asked.number)]; }
+  void note_group(const Request& request, Record& record) const;
+  bool protects_reply(const Request& request) const;
+  void note_unrecorded(const Request& request, Record& record);
+  void hold_if_needed(Record& record, std::vector<Asked>& asked, bool is_last);
+  void give_lanes_to_earlier();
+  void release_due(std::vector<Asked>& asked);
+  void release_lane(Lane& lane, std::vector<Asked>& asked);
+  bool try_bundle(Lane& lane, std::vector<Asked>& asked);
+  void finish_bundle(Lane& lane, Response&& response, std::vector<Answer>& answers);
+  void refuse_followers(Ticket failed, EntryKind kind, const Response& failure, std::vector<Answer>& answers);
+  void refuse_lane(Lane& lane, const Response& outage, std::vector<Answer>& answers);
+  void conclude(const Asked& asked, Response&& response, std::vector<Answer>& answers);
+
+  const Node& node_;
+  EntryGates gates_;
+  std::unordered_map<uint64_t, Lane> lanes_;  // by Record::group
+  std::vector<uint64_t> due_;                 // These lanes have changed since release().
+  // This hash table lists the unrecorded requests by key, latest first. A link is a ticket plus one.
+  std::array<Ticket, 32> unrecorded_{};
+  Ticket in_lanes_until_ = 0;
+  bool owes_lane_ = false;  // The latest request has left without a lane, because it was the only request.
+};
+
+}  // namespace atolldb::resp

@@ -1,0 +1,48 @@
+#include "region/resp/dispatch/flushes.h"
+
+#include <algorithm>
+
+#include "region/resp/dispatch/key_walk.h"
+
+namespace atolldb::resp {
+
+namespace {
+void record_flush(const Node& node, const Session& session, const std::vector<Bytes>& words,
+                  int64_t database) {
+  if (!node.note_flush || !is_flush(words)) return;
+  const std::string what =
+      equals(words.front(), "flushall") ? "FLUSHALL" : "FLUSHDB for database " + std::to_string(database);
+  node.note_flush(*node.access, session, "sent " + what + (session.queued ? " in a transaction" : ""));
+}
+}  // namespace
+
+void note_flush(const Node& node, const Session& session, const std::vector<BytesView>& words) {
+  record_flush(node, session, {words.begin(), words.end()}, session.database);
+}
+
+void note_queued_flushes(const Node& node, const Session& session) {
+  const std::vector<QueuedCommand>& all = session.queued->commands();
+  if (std::ranges::none_of(all, [](const QueuedCommand& one) { return is_flush_command(*one.command); }))
+    return;
+  int64_t database = session.database;
+  for (const QueuedCommand& queued : all) {
+    if (is_flush_command(*queued.command)) record_flush(node, session, queued.words, database);
+    if (!is_named(*queued.command, {"select"})) continue;
+    const int64_t selected = parse_number(queued.words[1]).value_or(-1);
+    if (selected >= 0 && selected < kDatabases) database = selected;
+  }
+}
+
+void note_aborted_flushes(const Node& node, const Session& session, const Transaction& transaction) {
+  const auto flushes = [](const QueuedCommand& one) {
+    return is_flush_command(*one.command) && is_flush(one.words);
+  };
+  if (node.note_flush && std::ranges::any_of(transaction.commands(), flushes))
+    node.note_flush(*node.access, session, "flushed nothing, because the transaction was aborted");
+}
+
+pubsub::Message flush_notice(uint8_t database) {
+  return {pubsub::Kind::pattern, {}, "ran FLUSHDB for database " + std::to_string(database) + " in a script"};
+}
+
+}  // namespace atolldb::resp

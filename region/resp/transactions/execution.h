@@ -1,0 +1,125 @@
+#pragma once
+// Runs one EXEC from its first step to its last reply (transaction_plan.h defines the steps). The connection
+// begins the steps and sends their requests. It runs every step even if its client is gone or the node is
+// stopping.
+//
+// Only a refusal (refusal_check.h) or a failure in the region ends an execution early: if a step cannot be
+// carried out, no further step begins. The reply to EXEC is held back for as long as it may still become an
+// error (nothing was done) or null (a watched key has changed).
+//
+// An execution can also be one attempt of a lone command, which is a command outside MULTI that runs as a
+// transaction (lone_command.h). It then writes that command's reply, or none if it failed without an effect.
+
+#include <deque>
+#include <map>
+#include <memory>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "region/request/request_transaction.h"
+#include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/refusal_check.h"
+#include "region/resp/transactions/group_replies.h"
+#include "region/resp/transactions/held_keys.h"
+#include "region/resp/transactions/transaction_messages.h"
+#include "region/resp/transactions/transaction_replies.h"
+
+namespace atolldb::resp {
+
+class Execution {
+ public:
+  // Takes the session's queued commands and watched keys. `node` outlives the execution.
+  Execution(Session& session, const Node& node, Prng& random);
+  // Makes one attempt of a command outside MULTI. The session's watched keys are not affected.
+  Execution(std::shared_ptr<const Transaction> lone, Grouping grouping, const Session& session,
+            const Node& node, Prng& random);
+  Execution(const Execution&) = delete;
+  Execution& operator=(const Execution&) = delete;
+
+  // Returns whether the next step can begin, given the steps that are still running.
+  bool can_begin() const;
+  // Requires: can_begin(). Returns the command that the connection is to run, or nullptr if the step is
+  // carried out by routine(). With `needs_routine`, that holds even for a single command on one key.
+  const QueuedCommand* begin_step(bool needs_routine = false);
+  Routine routine(Conversation& conversation);
+  // Returns the sorted keys that the latest step's command on all keys, such as DBSIZE, must skip because
+  // other steps handle them (left_out.h). The span is valid until that step ends.
+  std::span<const KeyView> keys_left_out() const { return running_.back().left_out; }
+  // Returns the channels on which the transaction's scripts may publish.
+  const pubsub::Grant& grant() const { return grant_; }
+  // Ends the oldest running step with its command's reply.
+  void end_step(Output&& reply, bool of_script, const RefusalCheck& check);
+  // Returns whether locked keys wait for their commits. Steps then continue even if the client does not read.
+  bool holds_keys() const;
+  // Returns the requests that renew the locks on those keys. Their responses are ignored.
+  std::vector<region::Request> renewals() const;
+
+  // Writes the next part of EXEC's reply. Returns false if that part is not known yet, or all is written.
+  bool write_next(Output& output);
+  bool is_written() const { return is_written_; }
+  // Returns whether the execution was stopped before it had changed anything. error() then says why.
+  bool has_failed_without_effect() const { return !has_changed_ && !stopped_by_.empty(); }
+  bool is_aborted() const { return watch_failed_ || has_failed_without_effect(); }
+  const Transaction& transaction() const { return *transaction_; }
+  // Returns whether the execution was stopped, and has writes that may not have taken effect.
+  bool has_lost_writes() const;
+  const std::string& error() const { return stopped_by_; }
+
+ private:
+  Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys&& watched, bool is_lone,
+            Grouping grouping, const Session& session, const Node& node, Prng& random);
+
+  bool has_ended() const { return steps_.empty() && running_.empty() && messages_.empty(); }
+  bool adopt(Result<std::deque<Step>>&& steps);
+  bool is_fetch_due() const;
+  bool replies_must_wait(const Step& step) const;
+  bool is_guarded(const Step& step) const;
+  void note_reply(BytesView reply, bool changes, const RefusalCheck& check, bool of_script = false);
+  void note_done(bool changes);
+  void stop(BytesView why);
+  void skip_steps();
+  bool write_head(Output& output);
+  bool write_lone_reply(Output& output);
+
+  Routine run_group(Conversation& c, const Step& step, bool guarded);
+  Routine run_dry(Conversation& c, uint32_t before);
+  region::Request request_for(const Step& step, Protocol protocol);
+  void fail_group(GroupReplies& replies, const region::Response& response);
+  void split_group(const Step& step, GroupReplies& replies);
+  void end_portion(GroupReplies&& replies);
+  Routine fetch_replies(Conversation& c);
+  Routine publish_messages(Conversation& c);
+  void end_combining(const Step& step);
+  bool begin_again();
+
+  Routine check_watches(Conversation& c, bool claims);
+  Routine release_watches(Conversation& c);
+  region::Request watch_request(const Key& key, region::WatchAction action) const;
+
+  const Node& node_;
+  const Protocol protocol_;  // the connection's protocol at EXEC
+  const std::shared_ptr<const Transaction> transaction_;
+  const WatchedKeys watched_;
+  const TransactionPlan plan_;
+  std::deque<Step> steps_;    // the steps that have not begun
+  std::deque<Step> running_;  // in the order in which they began
+  TransactionReplies replies_;
+  TransactionMessages messages_;
+  const pubsub::Grant grant_;
+  const Bytes rights_;  // the user's rights to keys at EXEC
+  // The keys that have further replies waiting at their coordinators, by the next command that they answer.
+  std::multimap<uint32_t, GroupReplies> incomplete_;
+  Bytes name_;  // the name under which this transaction claims watched keys and locks keys
+  HeldKeys held_keys_;
+  int combinings_repeated_ = 0;
+  std::vector<Key> claimed_;
+  bool runs_guarded_ = false;  // The running step may yet find that a watched key has changed.
+  bool any_done_ = false;      // A command was carried out, or may have been.
+  bool has_changed_ = false;   // A command may have changed something, so the reply cannot be null.
+  bool watch_failed_ = false;
+  std::string stopped_by_;  // the error of the first step that was not carried out
+  bool has_head_ = false, is_written_ = false;
+};
+
+}  // namespace atolldb::resp

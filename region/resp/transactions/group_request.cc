@@ -1,0 +1,152 @@
+#include "region/resp/transactions/group_request.h"
+
+#include <algorithm>
+#include <array>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "region/request/request_codec.h"
+#include "region/resp/dispatch/one_group.h"
+#include "region/resp/dispatch/refusal_check.h"
+#include "region/resp/protocol/script_digest.h"
+
+namespace atolldb::resp {
+
+namespace {
+
+constexpr size_t kWordsInMillisecond = 4;
+constexpr size_t kCommandMs = 10;             // Any command may have to copy a large value.
+constexpr size_t kWholeCollectionMs = 2'000;  // A command may walk or pop many members that it does not name.
+// A busy node needs this long to put the largest value into a reply. Only kLargeValuesMax such replies fit.
+constexpr size_t kLargeValueMs = 500;
+constexpr size_t kLargeValuesMax = region::kTransactionReplyBytesMax / (16U << 20);
+
+// DEL and UNLINK are listed, because the deletion of a hash reads all of its values.
+bool reads_values(const Command& command) {
+  return is_named(command, {"del", "unlink", "get", "getdel", "getex", "getrange", "getset", "hget",
+                            "hgetdel", "hgetex", "hmget", "mget"});
+}
+
+bool walks_collection(const Command& command, const std::vector<BytesView>& words) {
+  const BytesView name = command.name;
+  if (is_named(command,
+               {"spop", "srandmember", "hrandfield", "zrandmember", "zpopmin", "zpopmax", "lpop", "rpop"}))
+    return words.size() > 2;
+  if (name.starts_with("zrange") || name.starts_with("zrevrange")) return true;
+  if (is_named(command, {"lindex", "linsert", "lpos", "lrem", "lset", "ltrim"})) return true;
+  return command.routine != nullptr && (command.flags & (Command::kOneStep | Command::kScript)) == 0;
+}
+
+// Returns a pop's count. Removing a popped member takes as long as removing a member that the command names.
+size_t members_popped(const Command& command, const std::vector<BytesView>& words) {
+  if (words.size() != 3 || !is_named(command, {"spop", "zpopmin", "zpopmax", "lpop", "rpop"})) return 0;
+  return static_cast<size_t>(
+      std::clamp<int64_t>(parse_number(words[2]).value_or(0), 0, region::kElementsMax));
+}
+
+bool names_digest(const Command& command) { return BytesView(command.name).starts_with("evalsha"); }
+
+}  // namespace
+
+void GroupCommands::add(const QueuedCommand& queued, const Piece& piece) {
+  const std::vector<BytesView> words = words_of(queued, piece);
+  append_command(bytes, words);
+  const bool walks = piece.left_out == 0 && walks_collection(*queued.command, words);
+  extra_ms += (words.size() + members_popped(*queued.command, words)) / kWordsInMillisecond +
+              (walks ? kWholeCollectionMs : kCommandMs);
+  value_reads += reads_values(*queued.command) ? 1 : 0;
+}
+
+void GroupCommands::add(const region::Request& request) {
+  const region::Request* const one[] = {&request};
+  append_command(bytes, std::array<BytesView, 2>{BytesView(), region::encode_requests(one)});
+  extra_ms += request.args.size() / kWordsInMillisecond + kCommandMs;
+}
+
+region::Request request_of_group(KeyView key, bool writes, GroupCommands&& commands, BytesView name) {
+  region::Request request;
+  request.op = writes ? region::Op::transaction : region::Op::transaction_read;
+  request.key = Key(key);
+  request.value = std::move(commands.bytes);
+  request.args = {Bytes(), Bytes(name)};
+  const size_t needed_ms = region::default_deadline_ms(request) + commands.extra_ms +
+                           kLargeValueMs * std::min(commands.value_reads, kLargeValuesMax);
+  request.deadline_ms = static_cast<uint32_t>(std::min<size_t>(needed_ms, region::kDeadlineMaxMs));
+  return request;
+}
+
+region::Request dry_run_of(const TransactionPlan& plan, const Step& group) {
+  GroupCommands commands;
+  for (const Piece& piece : group.pieces) commands.add(plan.commands()[piece.command], piece);
+  region::Request request = request_of_group(group.key, group.writes, std::move(commands), {});
+  make_dry(request);
+  return request;
+}
+
+void make_dry(region::Request& request) {
+  append_command(request.value, std::array<BytesView, 1>{"discard"});
+  set_flag(request, region::TransactionFlag::uncommitted);
+  region::arg::IsDryRun::set(request, true);
+}
+
+// An ordinary error comes from a coordinator that knows no dry runs.
+bool has_passed_dry_run(const region::Response& response) {
+  return response.outcome == region::Outcome::done ||
+         (response.code == Errc::invalid && !RefusalCheck().refusal_in("-" + failure_text(response)));
+}
+
+void open_to_group(region::Request& request, const TransactionPlan& plan, const Step& step,
+                   const Bytes& rights) {
+  if (!plan.placement().by_slots) return;
+  Bytes allowed = step.confined_to.empty() ? rights : region::KeyRights(rights).confined_to(step.confined_to);
+  if (has_flag(request, region::TransactionFlag::continues))
+    return region::use_group(request, std::move(allowed));
+  const std::span<const KeyView> watched = plan.watched_in_group_of(step.key);
+  std::set<KeyView, KeyLess> keys(watched.begin(), watched.end());
+  for (const Piece& piece : step.pieces) {
+    const QueuedCommand& queued = plan.commands()[piece.command];
+    if (piece.combined_keys == 0 && (piece.key_word != 0 || has_one_key(*queued.command))) {
+      keys.emplace(queued.words[std::max(1U, piece.key_word)], step.key.database());
+      continue;
+    }
+    for (const KeyView key : plan.keys_of(piece.command))
+      if (plan.placement().are_in_one_group(key, step.key)) keys.insert(key);
+  }
+  // Only a request on one key can read from a snapshot.
+  if (plan.is_lone() && keys.size() == 1 && region::reads_key(request.op) &&
+      (plan.commands().front().command->flags & Command::kIsolated) == 0)
+    return;
+  region::use_group(request, std::move(allowed));
+  for (const KeyView key : keys) region::declare_key(request, key);
+}
+
+region::Request lookup_of_texts(const TransactionPlan& plan, const Step& group, const Node& node) {
+  std::set<Bytes> missing;
+  for (const Piece& piece : group.pieces) {
+    const auto& [command, words] = plan.commands()[piece.command];
+    if ((command->flags & Command::kScript) == 0) continue;
+    if (!names_digest(*command))
+      node.scripts->add(script_digest(words[1]), words[1]);
+    else if (Bytes digest = lower(words[1]); node.scripts->find(digest) == nullptr)
+      missing.insert(std::move(digest));
+  }
+  region::Request lookup = request_of(region::Op::find_scripts, {});
+  lookup.args.assign(missing.begin(), missing.end());
+  return lookup;
+}
+
+void add_scripts(region::Request& request, const TransactionPlan& plan, std::span<const Piece> pieces,
+                 const Node& node, const pubsub::Grant& grant) {
+  std::set<const Bytes*> known;
+  bool has_script = false;
+  for (const Piece& piece : pieces) {
+    const QueuedCommand& queued = plan.commands()[piece.command];
+    has_script = has_script || (queued.command->flags & Command::kScript) != 0;
+    const Bytes* text = names_digest(*queued.command) ? node.scripts->find(lower(queued.words[1])) : nullptr;
+    if (text != nullptr && known.insert(text).second) request.args.push_back(*text);
+  }
+  if (has_script) grant.add_to(request);
+}
+
+}  // namespace atolldb::resp

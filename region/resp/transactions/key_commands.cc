@@ -1,0 +1,307 @@
+#include "region/resp/transactions/key_commands.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/size_limits.h"
+#include "region/request/arguments.h"
+#include "region/request/refusals.h"
+#include "region/request/request_codec.h"
+#include "region/request/request_script.h"
+#include "region/resp/dispatch/key_scope.h"
+#include "region/resp/dispatch/portions.h"
+#include "region/resp/dispatch/subcommands.h"
+#include "region/resp/protocol/script_digest.h"
+
+namespace atolldb::resp {
+
+namespace {
+// The replies of a bundle have to fit into its receipt (rule 46).
+constexpr size_t kRepliesOfBundleBytesMax = 1'792U << 10;
+
+bool is_within(const KeyScope& scope, const Command& command, std::span<const BytesView> keys,
+               uint8_t database) {
+  if ((command.flags & Command::kAtOnce) != 0) return false;
+  if (walks_database(command)) return scope.contains_database(database);
+  const bool is_free_script = (command.flags & Command::kScript) != 0 && scope.has_group();
+  return (is_free_script || !keys.empty()) && std::ranges::all_of(keys, [&](BytesView key) {
+           return (is_free_script && key.empty()) || scope.contains({key, database});
+         });
+}
+
+Error malformed_transaction(const std::string& found) {
+  return {Errc::invalid,
+          "found " + found + " in a transaction, expected commands on its key; nothing was done"};
+}
+}  // namespace
+
+Routine pop_in_portions(Conversation& c, const Node&) {
+  const auto count = std::min<int64_t>(parse_number(c.words[2]).value_or(0), region::kElementsMax + 1);
+  Response drawn = co_await c.ask(random_members(Op::sample, c.words[1], count, c.random));
+  if (c.failed(drawn)) co_return;
+  std::vector<Bytes>& members = drawn.values;
+  if (members.size() > limit_of(SizeLimit::taken_items, region::kElementsMax)) {
+    c.reply.error(kTooLarge + ("at most " + std::to_string(region::kElementsMax)) +
+                  " members are taken at once");
+    co_return;
+  }
+  for (size_t at = 0; at < members.size(); at += portion_size(c)) {
+    const auto portion = std::span(members).subspan(at, std::min(portion_size(c), members.size() - at));
+    region::Request removal = request_of(region::Op::srem, c.words[1]);
+    removal.args.assign(portion.begin(), portion.end());
+    const region::Response removed = co_await c.ask(std::move(removal));
+    if (c.failed(removed)) co_return;
+  }
+  c.reply.set(members.size());
+  for (Bytes& member : members) c.reply.bulk(std::move(member));
+}
+
+bool pops_in_portions(const std::vector<BytesView>& words) {
+  return words.size() == 3 && equals(words.front(), "spop") &&
+         parse_number(words[2]).value_or(0) > static_cast<int64_t>(kElementsAtOnce);
+}
+
+std::optional<BytesView> sole_key_of(const Command& command, std::span<const BytesView> words) {
+  if ((command.flags & Command::kAtOnce) != 0) return std::nullopt;
+  if (has_one_key(command)) return words[1];
+  const std::vector<BytesView> keys = keys_of(command, words);
+  if (keys.empty() || std::ranges::count(keys, keys.front()) != std::ssize(keys)) return std::nullopt;
+  return keys.front();
+}
+
+bool repeats_its_key(const Command& command, std::span<const BytesView> words) {
+  constexpr uint32_t kWritesInOneStep = Command::kWrite | Command::kOneStep;
+  if ((command.flags & kWritesInOneStep) != kWritesInOneStep || command.last_key >= 0) return false;
+  const size_t second = 1 + static_cast<size_t>(command.key_step);
+  return second < words.size() && words[second] == words[1] && sole_key_of(command, words).has_value();
+}
+
+// The memory budget (Room) is unlimited, because a command that was refused for lack of memory would leave a
+// gap in the transaction. Each command has size limits of its own.
+KeyCommands::KeyCommands(const Node& node, uint64_t seed) : node_(node), random_(seed) {
+  node_.room = std::make_shared<Room>(SIZE_MAX / 2);
+}
+
+Result<const region::Request*> KeyCommands::next(const region::Request& transaction) {
+  is_uncommitted_ = region::is_uncommitted(transaction);
+  transaction_ = &transaction;
+  const size_t bytes_max =
+      region::arg::IsBundle::of(transaction)
+          ? kRepliesOfBundleBytesMax
+          : limit_of(SizeLimit::transaction_reply_bytes, region::kTransactionReplyBytesMax);
+  while (reply_bytes_ <= bytes_max) {
+    if (failure_) return *failure_;
+    if (answered_ == asked_.size()) {
+      if (read_ == transaction.value.size()) return static_cast<const region::Request*>(nullptr);
+      if (const Status begun = begin_command(transaction); !begun) return begun.error();
+    } else if (region::Request& request = asked_[answered_].request; request.op == region::Op::find_scripts) {
+      answer({});  // No lookup is needed: the request has all script sources that the region knows.
+    } else if (const Status allowed = adopt(transaction, request); !allowed) {
+      answer(region::rejected(allowed.error()));
+    } else {
+      return static_cast<const region::Request*>(&request);
+    }
+  }
+  return {Errc::too_large, "the replies to a transaction's commands on one key have more than " +
+                               std::to_string(bytes_max >> 20) +
+                               " MiB together, and nothing was done to that key; read less at once"};
+}
+
+// Gives a command's request the transaction's database, and checks it. A script also gets the transaction's
+// key, group and rights, whatever its own request says.
+Status KeyCommands::adopt(const region::Request& transaction, region::Request& request) const {
+  const KeyScope scope(node_.placement, transaction);
+  if (!conversation_ || !conversation_->names_databases) request.key.move_to(transaction.key.database());
+  if (request.op == Op::script_alone) {
+    request.op = region::arg::ReadOnly::of(request) ? Op::script_read : Op::script;
+    request.key = transaction.key;
+  }
+  if (region::runs_script(request.op) && scope.has_group()) {
+    const bool has_keys = region::uses_group(request);
+    region::use_group(request, Bytes(region::key_rights_of(transaction)));
+    if (!has_keys) region::declare_key(request, request.key);
+    region::name_sender(request, region::named_sender_of(transaction));
+  } else if (region::uses_group(request)) {
+    request.args.erase(request.args.begin(), request.args.begin() + region::kGroupArgs);
+    region::arg::UsesGroup::set(request, false);
+  }
+  return scope.check(request);
+}
+
+Status KeyCommands::begin_command(const region::Request& transaction) {
+  parser_.next();
+  if (parser_.parse(BytesView(transaction.value).substr(read_)) != Parsed::command || parser_.words().empty())
+    return malformed_transaction("bytes that are no command");
+  read_ += parser_.size();
+  const std::vector<BytesView>& words = parser_.words();
+  asked_.clear();
+  answered_ = 0;
+  command_ = nullptr;
+  check_ = {};
+  if (words.front().empty()) return begin_encoded(transaction, words);
+  if (region::arg::IsDryRun::of(transaction) && equals(words.front(), "discard")) return ok();
+  const Command* command = command_ = find_command(words.front());
+  if (command == nullptr || !takes(command->arity, words.size()) || subcommand_fault(*command, words) ||
+      unfit_key(*command, words, transaction.key.database(), &node_))
+    return malformed_transaction("an unknown or malformed command");
+  const KeyScope scope(node_.placement, transaction);
+  const std::vector<BytesView> keys = keys_of(*command, words);
+  session_.database = transaction.key.database();
+  if (!is_within(scope, *command, keys, session_.database))
+    return malformed_transaction("a command on other keys");
+  if (transaction.op == region::Op::transaction_read && (command->flags & Command::kWrite) != 0)
+    return malformed_transaction("a write among reads");
+  if (has_short_read_ && may_destroy_unread(*command)) return {Errc::too_large, kWriteAfterShortRead};
+  session_.protocol = region::arg::Resp3::of(transaction) ? Protocol::resp3 : Protocol::resp2;
+  Output output;
+  if (const auto fault = scope.why_forbidden(*command, keys, session_.database)) {
+    Writer(output, session_.protocol, *node_.statistics).error(*fault);
+    end_command(std::move(output));
+    return ok();
+  }
+  if (command->routine != nullptr || comes_in_portions(words) || pops_in_portions(words)) {
+    begin_routine(transaction, *command, words);
+    return ok();
+  }
+  Call call{Words<BytesView>(words), session_, node_, random_,
+            Writer(output, session_.protocol, *node_.statistics)};
+  command->run(call);
+  render_ = call.render;
+  option_ = call.option;
+  if (call.request)
+    asked_.push_back({0, std::move(*call.request)});
+  else
+    end_command(std::move(output));
+  return ok();
+}
+
+Status KeyCommands::begin_encoded(const region::Request& transaction, const std::vector<BytesView>& words) {
+  auto requests = region::decode_requests(words.size() == 2 || words.size() == 3 ? words[1] : BytesView());
+  if (!requests || requests->size() != 1) return malformed_transaction("bytes that are no request");
+  region::Request& request = requests->front();
+  const bool is_on_value =
+      region::is_known(request.op) && region::info_of(request.op).site == region::OpSite::value;
+  const KeyScope scope(node_.placement, transaction);
+  if (!(is_on_value || (region::runs_script(request.op) && scope.has_group())) ||
+      !scope.contains(request.key))
+    return malformed_transaction("a request that is not on the key's value");
+  if (transaction.op == region::Op::transaction_read && !region::reads_key(request.op))
+    return malformed_transaction("a write among reads");
+  if (const size_t source = region::arg::SourceIndex::of(request); source != 0) {
+    if (source >= transaction.args.size()) return malformed_transaction("a script without a source");
+    request.value = transaction.args[source];
+  }
+  render_ = nullptr;
+  expected_digest_ = words.size() == 3 ? words[2] : BytesView();
+  asked_.push_back({0, std::move(request)});
+  return ok();
+}
+
+void KeyCommands::end_encoded(region::Response&& response) {
+  // The remaining TTL would change the digest. Only version 0.4 uses digests, and never keeps a draft open.
+  const bool has_digest =
+      !expected_digest_.empty() || (is_uncommitted_ && !region::stays_open(*transaction_));
+  if (asked_.front().request.op == region::Op::type && has_digest) {
+    response.number = 0;
+    response.values.clear();
+  }
+  const region::Response* const one[] = {&response};
+  if (!expected_digest_.empty()) {
+    if (script_digest(region::encode_responses(one)) != expected_digest_)
+      failure_ = {Errc::busy,
+                  "the key has changed since a command on several keys has read it, and nothing was done to "
+                  "this key"};
+    return;
+  }
+  reply_bytes_ +=
+      (is_uncommitted_ ? replies_of_part_ : replies_).emplace_back(region::encode_responses(one)).size();
+}
+
+bool KeyCommands::is_independent() const {
+  return region::arg::IsBundle::of(*transaction_) && !conversation_ && render_ == nullptr;
+}
+
+std::vector<Bytes> KeyCommands::end_part() {
+  read_ = 0;
+  knows_texts_ = false;
+  for (const Bytes& reply : replies_of_part_) reply_bytes_ -= reply.size();
+  return std::exchange(replies_of_part_, {});
+}
+
+void KeyCommands::begin_routine(const region::Request& transaction, const Command& command,
+                                const std::vector<BytesView>& words) {
+  if ((command.flags & Command::kScript) != 0 && !std::exchange(knows_texts_, true)) {
+    node_.scripts = std::make_shared<region::KnownScripts>();
+    const size_t first =
+        region::kTransactionTextsFrom + (region::uses_group(transaction) ? region::kGroupArgs : 0);
+    for (size_t i = first; i < pubsub::arguments_of(transaction).size(); ++i)
+      if (const Bytes& text = transaction.args[i]; text.size() <= region::kScriptBytesMax)
+        node_.scripts->add(script_digest(text), text);
+  }
+  Conversation& conversation =
+      conversation_.emplace(std::vector<Bytes>(words.begin(), words.end()), session_.protocol, random_,
+                            *node_.statistics, Hold(*node_.room));
+  if ((command.flags & Command::kScript) != 0) conversation.grant = pubsub::Grant::of(transaction);
+  conversation.is_in_group = true;
+  conversation.database = transaction.key.database();
+  const auto of_large_write = pops_in_portions(words) ? pop_in_portions : in_portions;
+  conversation.run((command.routine != nullptr ? command.routine : of_large_write)(conversation, node_));
+  take_asked();
+}
+
+// Collects the next requests of the command's coroutine, or the command's reply if the coroutine has ended.
+void KeyCommands::take_asked() {
+  if (!conversation_) return;
+  asked_ = conversation_->take_asked();
+  steps_ += std::exchange(conversation_->steps, 0);
+  answered_ = 0;
+  if (!conversation_->done()) return;
+  has_short_read_ |= conversation_->is_cut_short;
+  end_command(std::move(conversation_->output));
+  conversation_.reset();
+}
+
+void KeyCommands::answer(region::Response&& response) {
+  const Op op = asked_[answered_].request.op;
+  if (command_ != nullptr) check_.note(*command_, response);
+  has_written_ |= response.outcome == region::Outcome::done && !region::runs_script(op) &&
+                  region::info_of(op).effect == region::OpEffect::write;
+  if (op == Op::keys) KeyScope(node_.placement, *transaction_).hide(response);
+  const uint32_t number = asked_[answered_++].number;
+  if (conversation_) {
+    conversation_->answer(number, std::move(response));
+    if (answered_ == asked_.size()) take_asked();
+    return;
+  }
+  if (render_ == nullptr) return end_encoded(std::move(response));
+  Output output;
+  Writer reply(output, session_.protocol, *node_.statistics);
+  render_outcome(reply, std::move(response), render_, option_);
+  end_command(std::move(output));
+}
+
+// A single command outside MULTI keeps its error as a reply if there is nothing to discard. Its sender would
+// otherwise try it again without a transaction (lone_command.h).
+void KeyCommands::fail_if_refused(BytesView reply) {
+  if (!has_written_ && (region::is_yielding(*transaction_) || region::arg::HasChecks::of(*transaction_)))
+    return;
+  failure_ = check_.refusal_in(reply);
+  // Clients see both codes as UNAVAILABLE, but the router would repeat the request until its timeout.
+  if (failure_ && failure_->code == Errc::unavailable) failure_->code = Errc::version;
+}
+
+void KeyCommands::end_command(Output&& output) {
+  Bytes reply = std::move(output).joined();
+  fail_if_refused(reply);
+  if (reply.size() >= region::kLargeReplyBytes && !pubsub::has_messages(reply) &&
+      !region::arg::IsBundle::of(*transaction_)) {
+    if (last_large_ && replies_[*last_large_] == reply)
+      Bytes().swap(reply);
+    else
+      last_large_ = replies_.size();
+  }
+  reply_bytes_ += reply.size();
+  replies_.push_back(std::move(reply));
+}
+
+}  // namespace atolldb::resp

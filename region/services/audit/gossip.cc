@@ -1,0 +1,104 @@
+#include "region/services/audit/gossip.h"
+
+#include <numeric>
+
+#include "crdt/base/canary.h"
+#include "region/request/versioned.h"
+
+namespace atolldb::audit {
+
+namespace {
+constexpr uint8_t kAskEventsType = 105, kEventsType = 106;
+constexpr size_t kEventsOfAnswer = 256;  // An answer ends with the bucket that reaches this number.
+
+struct AskEvents {
+  std::vector<uint64_t> hashes;
+  uint32_t first_bucket = 0;
+};
+template <typename Io>
+void fields(Io& io, AskEvents& m) {
+  io(m.hashes, m.first_bucket);
+}
+
+struct Events {
+  std::vector<Event> events;
+  uint64_t digest = 0;
+  uint32_t next_bucket = EventSet::kBuckets;  // A push names no bucket.
+};
+template <typename Io>
+void fields(Io& io, Events& m) {
+  io(m.events, m.digest, m.next_bucket);
+}
+
+uint64_t digest_of(std::span<const uint64_t> hashes) {
+  return std::accumulate(hashes.begin(), hashes.end(), uint64_t{0});
+}
+
+uint64_t type_of(BytesView message) {
+  crdt::Reader reader(message);
+  reader.array();
+  return reader.uint(UINT8_MAX);
+}
+}  // namespace
+
+uint64_t Gossip::digest() const { return digest_of(trail_.events().hashes()); }
+
+void Gossip::push(std::span<const Peer> peers) {
+  if (peers.empty()) return;  // A node that has just started keeps its events for the first peers.
+  const Bytes message = region::encode_versioned(kEventsType, Events{trail_.take_unsent(), digest()});
+  for (const Peer& peer : peers) send_(peer.node, message);
+}
+
+void Gossip::ask_next(std::span<const Peer> peers) {
+  const uint64_t own = digest();
+  for (size_t tried = 0; tried < peers.size(); ++tried) {
+    const Peer& peer = peers[turn_++ % peers.size()];
+    const Known& known = known_[peer.node];
+    if (known.process == peer.process && known.digest == own) continue;
+    const EventSet::Hashes& hashes = trail_.events().hashes();
+    const AskEvents ask{{hashes.begin(), hashes.end()}, known.next_bucket};
+    return send_(peer.node, region::encode_versioned(kAskEventsType, ask));
+  }
+}
+
+void Gossip::answer(NodeNumber to, std::span<const uint64_t> hashes, uint32_t first) {
+  constexpr uint32_t kBuckets = EventSet::kBuckets;
+  Events reply{{}, digest(), first % kBuckets};
+  std::array<std::vector<const Event*>, kBuckets> differing;
+  if (reply.digest != digest_of(hashes))
+    for (const auto& [id, entry] : trail_.events().entries())
+      if (const size_t bucket = id % kBuckets; hashes[bucket] != trail_.events().hashes()[bucket])
+        differing[bucket].push_back(&entry.event);
+  for (size_t i = 0; i < kBuckets && reply.events.size() < kEventsOfAnswer; ++i) {
+    for (const Event* event : differing[reply.next_bucket]) reply.events.push_back(*event);
+    reply.next_bucket = (reply.next_bucket + 1) % kBuckets;
+  }
+  send_(to, region::encode_versioned(kEventsType, reply));
+}
+
+bool Gossip::is_own(BytesView message) {
+  const uint64_t type = type_of(message);
+  return type == kAskEventsType || type == kEventsType;
+}
+
+Status Gossip::handle_message(const Peer& from, BytesView message) {
+  Known& known = known_[from.node];
+  if (type_of(message) == kAskEventsType) {
+    const auto ask = region::decode_versioned<AskEvents>(kAskEventsType, message, "a request for events");
+    if (!ask) return ask.error();
+    if (ask->hashes.size() != EventSet::kBuckets)
+      return {Errc::corrupt, "a request for events has a wrong number of hashes"};
+    if (!canary(Canary::asker_digest_ignored))
+      known = {from.process, digest_of(ask->hashes), known.next_bucket};
+    answer(from.node, ask->hashes, ask->first_bucket);
+    return ok();
+  }
+  const auto sent = region::decode_versioned<Events>(kEventsType, message, "a peer's events");
+  if (!sent) return sent.error();
+  known = {from.process, sent->digest,
+           sent->next_bucket < EventSet::kBuckets ? sent->next_bucket : known.next_bucket};
+  for (const Event& event : sent->events) trail_.merge(event);
+  return ok();
+}
+
+}  // namespace atolldb::audit

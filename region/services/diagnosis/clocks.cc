@@ -1,0 +1,41 @@
+// Reports the faults of clocks that the nodes cannot settle by themselves (rule 67).
+
+#include <algorithm>
+
+#include "region/services/diagnosis/checks.h"
+
+namespace atolldb::diagnosis {
+
+// Only the node that is furthest ahead is named, because its repair also repairs the others.
+Lines find_stalled_expiry(const Reports& nodes) {
+  const auto stall_ms = [](const Json& node) { return node.value("expiry_stalled_ms", uint64_t{0}); };
+  const auto worst = std::ranges::max_element(nodes, {}, stall_ms);
+  if (worst == nodes.end() || stall_ms(*worst) == 0) return {};
+  const std::string name = worst->value("node", ""), span = std::to_string(stall_ms(*worst) / 1000) + " s";
+  return {"TTLs stand still at " + name + ", because a wrong clock has left timestamps " + span +
+              " in the future",
+          "  Correct the clocks. Then wait that long, or run `atoll node repair-time " + name + "`.",
+          "  The command shortens the TTLs that are still running, in all regions, by " + span + "."};
+}
+
+Lines find_disputed_time(const Reports& nodes) {
+  for (const Json& node : nodes)
+    if (const std::string name = node.value("node", ""); node.value("time_awaited", false))
+      return {name +
+                  " serves nothing until half of all nodes' clocks agree, because a wrong clock would expire "
+                  "keys",
+              "  Correct the clocks, and start or reconnect the other nodes.",
+              "  If those nodes stay away, run `atoll node repair-time " + name +
+                  "` to declare its clock right."};
+  const auto first =
+      std::ranges::find_if(nodes, [](const Json& node) { return node.value("time_disputed", false); });
+  if (first == nodes.end()) return {};
+  const std::string name = first->value("node", "");
+  return {name + " finds a wrong clock, and hears no majority of clocks that agree; it " +
+              (first->value("time_confirmed", false) ? "counts on from the last agreed time"
+                                                     : "has guessed the time, so TTLs may be wrong"),
+          "  Correct the clocks, and start the nodes that are down.",
+          "  If this finding remains, run `atoll node repair-time " + name + "` to declare its clock right."};
+}
+
+}  // namespace atolldb::diagnosis

@@ -1,0 +1,126 @@
+#include "region/services/diagnosis/races.h"
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <set>
+#include <tuple>
+
+#include "crdt/base/base64.h"
+#include "topology/wording.h"
+
+namespace atolldb::diagnosis {
+namespace {
+
+constexpr size_t kRacedKeysShownMax = 5;
+constexpr const char* kRemedyForRaces =
+    "use each queue or lock in only one region, or move it to a stretched cluster "
+    "(docs/operations/stretched.md)";
+
+struct RaceWording {
+  const char *kind, *finding, *noun;
+};
+constexpr RaceWording kRaceWordings[] = {
+    {"pop", "several regions have popped the same items, so jobs may have run twice", "pop"},
+    {"lock",
+     "several regions have each created the same keys with SET NX or a similar command, which is harmless "
+     "for a cache, but gives a lock two holders",
+     "creation"},
+    {"delivery", "several regions have delivered the same stream entries to a consumer group", "read"}};
+
+using CountsByRegion = std::map<std::string, uint64_t>;
+
+uint64_t highest_of(const CountsByRegion& counts) {
+  uint64_t highest = 0;
+  for (const auto& [region, count] : counts) highest = std::max(highest, count);
+  return highest;
+}
+
+struct RaceSum {
+  Json race;
+  CountsByRegion counts;
+  std::set<std::string> regions;
+  int64_t age_ms = INT64_MAX;
+};
+
+std::string describe_race(const Json& race, const std::string& noun) {
+  return "key \"" + race.value("key", "") + "\" of database " + std::to_string(race.value("database", 0)) +
+         ": at least " + counted(race.value("count", uint64_t{0}), "duplicate " + noun) + " in " +
+         joined(race.value("regions", Lines())) + ", the latest found " +
+         rounded_duration(race.value("age_ms", int64_t{0})) + " ago";
+}
+
+}  // namespace
+
+Json recent_races(const Reports& nodes) {
+  std::map<std::tuple<std::string, int, std::string>, RaceSum> sums;
+  for (const Json& node : nodes)
+    for (const Json& race : node.value("recent_races", Json::array())) {
+      RaceSum& sum = sums[{race.value("kind", ""), race.value("database", -1), race.value("key", "")}];
+      sum.race = race;
+      sum.counts[node.value("region", "")] += race.value("count", uint64_t{0});
+      sum.regions.insert(node.value("region", ""));
+      for (const std::string& other : race.value("other_regions", Lines())) sum.regions.insert(other);
+      sum.age_ms = std::min(sum.age_ms, race.value("age_ms", int64_t{0}));
+    }
+  std::vector<Json> races;
+  for (auto& [name, sum] : sums) {
+    Json& race = races.emplace_back(std::move(sum.race));
+    race.erase("other_regions");
+    race["count"] = highest_of(sum.counts);
+    race["age_ms"] = sum.age_ms;
+    race["regions"] = sum.regions;
+    race["remedy"] = kRemedyForRaces;
+  }
+  std::stable_sort(races.begin(), races.end(),
+                   [](const Json& a, const Json& b) { return a["count"] > b["count"]; });
+  return races;
+}
+
+Lines find_races(const Reports& nodes) {
+  const Json races = recent_races(nodes);
+  Lines lines;
+  for (const RaceWording& wording : kRaceWordings) {
+    size_t found = 0, shown = 0;
+    for (const Json& race : races) {
+      if (race.value("kind", "") != wording.kind) continue;
+      if (found++ == 0) lines.push_back(std::string(wording.finding) + "; " + kRemedyForRaces);
+      if (!race.contains("key") || shown == kRacedKeysShownMax) continue;
+      lines.push_back("  " + describe_race(race, wording.noun));
+      ++shown;
+    }
+    if (found > shown)
+      lines.emplace_back("  some keys are not named, because there are too many or you may not read them");
+  }
+  return lines;
+}
+
+uint64_t open_conflicts(const Reports& nodes) {
+  CountsByRegion counts;
+  for (const Json& node : nodes)
+    counts[node.value("region", "")] += node.value("conflicts_open", uint64_t{0});
+  return highest_of(counts);
+}
+
+Lines find_open_conflicts(const Reports& nodes) {
+  const uint64_t open = open_conflicts(nodes);
+  if (open == 0) return {};
+  return {"concurrent writes have left " + counted(open, "open conflict") + "; see `atoll conflicts`"};
+}
+
+// This function runs in the event loop, so it parses only a status that has races.
+void hide_keys_of_races(std::string& status, const std::function<bool(std::string_view key)>& may_read) {
+  if (status.find(R"("recent_races":[{)") == std::string::npos) return;
+  Json report = Json::parse(status, nullptr, false);
+  if (!report.is_object()) report = Json::object();
+  for (Json& race : report["recent_races"]) {
+    if (!race.is_object()) continue;
+    const Json& encoded = race["key_base64"];
+    const auto key = encoded.is_string() ? base64_decoded(encoded.get<std::string>()) : std::nullopt;
+    if (key && may_read(*key)) continue;
+    for (const char* field : {"key", "key_base64", "database"}) race.erase(field);
+  }
+  status = report.dump();
+}
+
+}  // namespace atolldb::diagnosis

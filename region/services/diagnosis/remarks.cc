@@ -1,0 +1,174 @@
+#include <algorithm>
+#include <cstdint>
+#include <cstdlib>
+#include <map>
+#include <set>
+
+#include "crdt/base/human_bytes.h"
+#include "region/services/diagnosis/checks.h"
+#include "topology/wording.h"
+
+namespace atolldb::diagnosis {
+namespace {
+
+constexpr int64_t kClockOffMs = 10'000;
+constexpr uint64_t kAloneForMs = 10'000;
+constexpr uint64_t kExpiredMany = 1'000, kExpiredCountedMax = 10'000;  // Nodes stop counting at the maximum.
+
+// Returns the names that any report lists in `field`, as "eu-3, us-1", or an empty string.
+std::string find_names(const Reports& nodes, const char* field) {
+  std::set<std::string> names;
+  for (const auto& node : nodes) {
+    if (node.value("standing", "") == "joining") continue;  // It has not heard from its peers yet.
+    for (const auto& name : node.value(field, Json::array())) names.insert(name.get<std::string>());
+  }
+  return joined(names);
+}
+
+struct Alone {
+  uint64_t count = 0, ms = 0;
+};
+
+// Counts each region's writes that no other region has, if the oldest of them is at least kAloneForMs old.
+std::map<std::string, Alone> find_alone(const Reports& nodes) {
+  std::map<std::string, Alone> out;
+  for (const auto& node : nodes) {
+    Alone& alone = out[node.value("region", "")];
+    alone.count += node.value("only_here", uint64_t{0});
+    alone.ms = std::max(alone.ms, node.value("only_here_ms", uint64_t{0}));
+  }
+  std::erase_if(out, [](const auto& one) { return one.second.ms < kAloneForMs; });
+  return out;
+}
+
+// Counts, for each pair of nodes, the partitions whose rows differ. Either node may have reported them.
+std::map<std::pair<std::string, std::string>, size_t> find_damaged(const Reports& nodes) {
+  std::map<std::pair<std::string, std::string>, size_t> out;
+  for (const auto& node : nodes) {
+    const std::string name = node.value("node", "");
+    const auto differing = node.value("differing", Json::object());
+    for (const auto& [other, partitions] : differing.items()) {
+      size_t& count = out[std::minmax(name, other)];
+      count = std::max(count, partitions.size());
+    }
+  }
+  return out;
+}
+
+// Returns a remark if no node has a secret for session tokens, or if the nodes' secrets differ. Nodes of
+// older versions do not report their secret, and are skipped.
+std::string find_token_keys(const Reports& nodes) {
+  std::map<std::string, std::string> names;  // Maps each secret to the names of its nodes.
+  const std::string none = "no token.key";
+  for (const auto& node : nodes) {
+    const auto key = node.find("token_key");
+    if (key == node.end()) continue;
+    std::string& group = names[key->is_string() ? "secret " + key->get<std::string>() : none];
+    group += (group.empty() ? "" : ", ") + node.value("node", "");
+  }
+  if (names.size() == 1 && names.contains(none))
+    return "these nodes have no token.key (see atolld --token-key), so clients can forge session tokens: " +
+           names.at(none);
+  if (names.size() < 2) return {};
+  std::string groups;
+  for (const auto& [secret, group] : names) groups += (groups.empty() ? "" : "; ") + secret + " on " + group;
+  return "the nodes refuse each other's session tokens (" + groups +
+         "): give every node the same token.key, and restart the nodes that had another";
+}
+
+// Names the nodes that lack the cluster port although another node of their region has it.
+std::string find_closed_cluster_ports(const Reports& nodes) {
+  const auto has_port = [](const Json& node) { return !node.value("cluster_port", "").empty(); };
+  std::string names;
+  for (const Json& node : nodes) {
+    const auto is_open_neighbour = [&](const Json& other) {
+      return has_port(other) && other.value("region", "") == node.value("region", "");
+    };
+    if (!node.contains("unreachable") && !has_port(node) && std::ranges::any_of(nodes, is_open_neighbour))
+      names += (names.empty() ? "" : ", ") + node.value("node", "");
+  }
+  return names;
+}
+
+}  // namespace
+
+Lines find_lasting_differences(const Reports& nodes) {
+  Lines lines;
+  for (const auto& [pair, count] : find_damaged(nodes))
+    lines.push_back(
+        pair.first + " and " + pair.second + " hold different rows in " + counted(count, "partition") +
+        ", though they have had the same updates: the replicas vote on a repair, for which all of "
+        "them may have to run");
+  for (const auto& node : nodes) {
+    const std::string name = node.value("node", "");
+    const auto lacking = node.value("lacking", Json::object());
+    for (const auto& [other, partitions] : lacking.items())
+      lines.push_back(name + " lacks updates in " + counted(partitions.size(), "partition") + " that " +
+                      other + " has and no node was sending: it is fetching them");
+    if (node.value("leaves_missing", uint64_t{0}) > 0)
+      lines.push_back(name + " has damaged or missing rows: it is asking the other replicas for them");
+  }
+  return lines;
+}
+
+Lines find_remarks(const Reports& nodes) {
+  Lines lines;
+  if (const std::string awaited = find_names(nodes, "awaits_upgrade_of"); !awaited.empty())
+    lines.push_back(
+        "TTLs and databases other than 0 are refused until these nodes run a version that supports them: " +
+        awaited);
+  else if (const std::string older = find_names(nodes, "older_nodes"); !older.empty())
+    lines.push_back("the features of the newest version stay off until these nodes run that version: " +
+                    older);
+  if (const std::string too_old = find_names(nodes, "too_old"); !too_old.empty())
+    lines.push_back(
+        "these nodes are refused because they were started with a version that cannot read the "
+        "cluster's data; upgrade and restart them: " +
+        too_old);
+  if (const std::string closed = find_closed_cluster_ports(nodes); !closed.empty())
+    lines.push_back(
+        "these nodes have no [cluster_port] in their settings, so cluster clients reach their keys through "
+        "other nodes: " +
+        closed);
+  for (const auto& [region, alone] : find_alone(nodes))
+    lines.push_back(region + " has " + std::to_string(alone.count) +
+                    " acknowledged writes that no other region has yet, the oldest for " +
+                    std::to_string(alone.ms / 1000) + " s: they would be lost with it");
+  if (std::string line = find_token_keys(nodes); !line.empty()) lines.push_back(std::move(line));
+  for (const auto& node : nodes) {
+    const std::string name = node.value("node", "");
+    if (node.value("disk_low", false))
+      lines.push_back(
+          name + " has little room left on its disk: " + human_bytes(node.value("disk_free_bytes", 0.0)) +
+          " of " + human_bytes(node.value("disk_bytes", 0.0)));
+    if (const auto expired = node.value("expired_waiting", uint64_t{0}); expired >= kExpiredMany)
+      lines.push_back(name + " has " + (expired >= kExpiredCountedMax ? "more than " : "") +
+                      std::to_string(expired) + " expired keys to remove; reads do not find them");
+    const auto ahead = node.value("clock_ahead_ms", int64_t{0});
+    if (std::abs(ahead) >= kClockOffMs)
+      lines.push_back("the clock of " + name + " is " + std::to_string(std::abs(ahead) / 1000) + " s " +
+                      (ahead > 0 ? "ahead of" : "behind") + " the others'");
+  }
+  return lines;
+}
+
+Lines find_catching_up(const Reports& nodes) {
+  Lines lines;
+  for (const Json& node : nodes)
+    if (node.value("catching_up", false))
+      lines.push_back(node.value("node", "") +
+                      " is catching up with the writes that it has missed, and gets its partitions back "
+                      "afterwards; do not stop another node of its region yet");
+  return lines;
+}
+
+Lines find_failed_waits(const Reports& nodes) {
+  Lines lines;
+  for (const Json& node : nodes)
+    if (const std::string why = node.value("copy_waits_fault", ""); !why.empty())
+      lines.push_back("writes that require other regions have failed at " + node.value("node", "") +
+                      " in the last minute: " + why);
+  return lines;
+}
+
+}  // namespace atolldb::diagnosis

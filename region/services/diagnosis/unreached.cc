@@ -1,0 +1,113 @@
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "region/services/diagnosis/checks.h"
+
+namespace atolldb::diagnosis {
+
+namespace {
+
+// Shorter outages are normal while a node starts or a link recovers, and the nodes do not log them either.
+constexpr int64_t kLastsMs = 10'000;
+
+// Version 0.1 does not report "unreached_ms", so its outages always count as long.
+bool is_unreached(const Json& peer) {
+  return !peer.value("reached", true) && !peer.contains("via") &&
+         peer.value("unreached_ms", kLastsMs) >= kLastsMs;
+}
+
+using RegionPair = std::pair<std::string, std::string>;
+
+std::set<RegionPair> cut_pairs(const Reports& nodes) {
+  std::set<RegionPair> pairs;
+  for (const Json& node : nodes) {
+    const std::string home = node.value("region", "");
+    const Json regions = node.value("regions", Json::object());
+    for (const auto& [name, region] : regions.items())
+      if (region.value("cut", false)) pairs.insert(std::minmax(home, name));
+  }
+  return pairs;
+}
+
+}  // namespace
+
+Lines find_regions_away(const Reports& nodes) {
+  std::map<RegionPair, bool> heard;  // The key is the sending and the receiving region.
+  for (const Json& node : nodes) {
+    if (node.value("standing", "") == "joining") continue;  // It has not heard the others yet.
+    const Json regions = node.value("regions", Json::object());
+    for (const auto& [name, region] : regions.items())
+      heard[{name, node.value("region", "")}] |= region.value("connected", true);
+  }
+  const std::set<RegionPair> cut = cut_pairs(nodes);
+  std::map<std::string, std::string> listeners;
+  for (const auto& [pair, is_heard] : heard) {
+    if (is_heard || cut.contains(std::minmax(pair.first, pair.second))) continue;
+    std::string& names = listeners[pair.first];
+    names += (names.empty() ? "" : ", ") + pair.second;
+  }
+  Lines lines;
+  lines.reserve(listeners.size());
+  for (const auto& [name, names] : listeners)
+    lines.push_back("region " + name + " is away: nothing of it arrives in " + names +
+                    ", so its nodes are down or its links have failed");
+  return lines;
+}
+
+Lines find_lagging(const Reports& nodes) {
+  std::map<RegionPair, int64_t> behind_ms;  // The key is the lagging and the leading region.
+  for (const Json& node : nodes) {
+    const Json regions = node.value("regions", Json::object());
+    for (const auto& [name, region] : regions.items()) {
+      int64_t& most = behind_ms[{node.value("region", ""), name}];
+      if (region.value("connected", false)) most = std::max(most, region.value("behind_ms", int64_t{0}));
+    }
+  }
+  Lines lines;
+  for (const auto& [pair, ms] : behind_ms)
+    if (ms >= kLastsMs)
+      lines.push_back(pair.first + " is " + std::to_string(ms / 1000) + " s behind " + pair.second +
+                      ", so its reads return older data");
+  return lines;
+}
+
+std::string via_text(const Json& region) {
+  std::string text;
+  for (const Json& third : region.value("via", Json::array()))
+    text += (text.empty() ? "" : " and ") + third.get<std::string>();
+  return text;
+}
+
+Lines find_detours(const Reports& nodes) {
+  std::set<std::string> lines;
+  for (const Json& node : nodes) {
+    const Json regions = node.value("regions", Json::object());
+    for (const auto& [name, region] : regions.items())
+      if (const std::string via = via_text(region); !via.empty())
+        lines.insert(node.value("region", "") + " reaches " + name + " via " + via +
+                     ", because the direct link has failed: see \"peer\" in the nodes' logs for the reason");
+  }
+  return {lines.begin(), lines.end()};
+}
+
+Lines find_unreached(const Reports& nodes) {
+  Lines lines;
+  for (const Json& to : nodes) {
+    if (!to.contains("peers")) continue;
+    std::string senders;
+    const std::string name = to.value("node", "");
+    for (const Json& from : nodes) {
+      const Json peers = from.value("peers", Json::object());
+      if (const auto peer = peers.find(name); peer != peers.end() && is_unreached(*peer))
+        senders += (senders.empty() ? "" : ", ") + from.value("node", "");
+    }
+    if (!senders.empty())
+      lines.push_back(name + " gets nothing from " + senders + ": see \"peer\" in their logs for the reason");
+  }
+  return lines;
+}
+
+}  // namespace atolldb::diagnosis

@@ -1,0 +1,87 @@
+#include "region/services/pubsub/script_messages.h"
+
+#include <utility>
+
+#include "crdt/encoding/fields.h"
+#include "region/request/arguments.h"
+#include "region/request/request_transaction.h"
+
+namespace atolldb::pubsub {
+
+namespace {
+std::span<const Bytes> without_sender(const region::Request& request) {
+  return std::span(request.args).first(request.args.size() - (region::names_sender(request) ? 1 : 0));
+}
+}  // namespace
+
+template <typename Io>
+void fields(Io& io, Message& m) {
+  io(m.kind, m.channel, m.payload);
+}
+
+Grant::Grant(const std::vector<region::KeyPattern>& channels) {
+  crdt::Writer writer(list_);
+  for (const region::KeyPattern& pattern : channels) {
+    writer.bin(pattern.text);
+    writer.boolean(pattern.all_that_begin_so);
+  }
+}
+
+Grant Grant::anywhere() {
+  Grant grant;
+  grant.is_anywhere_ = true;
+  return grant;
+}
+
+Grant Grant::of(const region::Request& request) {
+  if (region::arg::PublishesAnywhere::of(request)) return anywhere();
+  Grant grant;
+  const std::span<const Bytes> args = without_sender(request);
+  if (arguments_of(request).size() != args.size()) grant.list_ = args.back();
+  return grant;
+}
+
+void Grant::add_to(region::Request& request) const {
+  region::arg::PublishesAnywhere::set(request, is_anywhere_);
+  region::arg::PublishesWhereListed::set(request, !list_.empty());
+  if (!list_.empty()) request.args.push_back(list_);
+}
+
+bool Grant::allows(BytesView channel) const {
+  for (crdt::Reader reader(list_); reader.ok() && !reader.at_end();) {
+    const BytesView text = reader.bin();
+    const bool is_prefix = reader.boolean();
+    if (reader.ok() && (is_prefix ? channel.starts_with(text) : channel == text)) return true;
+  }
+  return is_anywhere_;
+}
+
+std::span<const Bytes> arguments_of(const region::Request& request) {
+  const std::span<const Bytes> args = without_sender(request);
+  const bool has_list = region::arg::PublishesWhereListed::of(request) && !args.empty();
+  return args.first(args.size() - (has_list ? 1 : 0));
+}
+
+void put_messages_before(Bytes& reply, std::vector<Message>&& messages) {
+  if (messages.empty()) return;
+  Bytes whole(1, '>');
+  crdt::FieldsOut out(whole);
+  out(std::exchange(messages, {}));
+  reply = std::move(whole.append(reply));
+}
+
+std::vector<Message> take_messages(Bytes& reply) {
+  std::vector<Message> messages;
+  if (!has_messages(reply)) return messages;
+  crdt::Reader reader(BytesView(reply).substr(1));
+  crdt::FieldsIn in(reader, 0);
+  in(messages);
+  if (reader.ok() && !reader.at_end()) {
+    reply = Bytes(reader.rest());
+    return messages;
+  }
+  reply = "-UNKNOWN the script has run, but its messages and its reply cannot be read\r\n";
+  return {};
+}
+
+}  // namespace atolldb::pubsub

@@ -1,0 +1,66 @@
+#pragma once
+// Translates between the rules of Redis' ACLs and Atoll's users. `atoll access import` accepts rules that
+// differ a little and says so. ACL SETUSER has no way to warn, so it refuses such rules.
+
+#include <functional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "region/services/users/user_facts.h"
+
+namespace atolldb::region {
+
+// For a channel, reading means subscribing, and writing means publishing.
+struct AclPattern {
+  KeyPattern keys;
+  bool read = false, write = false;
+};
+
+// The state of one user while its ACL rules are applied in order. Later rules override earlier rules.
+struct AclRules {
+  std::string name;
+  bool on = false;  // As in Redis, a new user is disabled.
+  bool no_password = false;
+  std::vector<std::string> secrets = {};
+  std::vector<AclPattern> patterns = {}, channels = {};
+  bool read = false, write = false, all = false;  // +@read, +@write, +@all
+  bool publish = false, subscribe = false;
+  std::string other_channels = {};  // the channel patterns that Atoll cannot express
+  // The first rule that allows single data commands. It is an error unless the user has +@read and +@write.
+  std::string_view narrow = {};
+  std::string withheld = {};  // the rules that forbid commands which Atoll cannot forbid individually
+  bool selects = false;       // Without SELECT, Redis confines the user to database 0.
+};
+
+// Returns the secret that stands for a password.
+using PasswordHash = std::function<std::string(BytesView password)>;
+
+inline constexpr const char* kRightsAreToKeys =
+    "+@all, +@read or +@write: rights are to keys, not to single commands";
+
+// Applies one rule, which outlives `rules`. Returns "", or else a description of what was expected.
+std::string take_acl_rule(AclRules& rules, std::string_view word, const PasswordHash& hash);
+// Names a rule in an error message. A rule that may be a password without its > is named only by its number.
+std::string shown_acl_rule(std::string_view rule, size_t number);
+// `remarks` gets a sentence wherever the user has other rights than in Redis, or none.
+User user_of_acl(const AclRules& rules, std::vector<std::string>& remarks);
+
+// Returns the user after ACL SETUSER. Fails with Errc::invalid if Atoll cannot express the rules.
+Result<User> with_acl_rules(User user, std::span<const BytesView> words, const PasswordHash& hash);
+
+// A user as ACL GETUSER shows it.
+struct AclDescription {
+  struct Selector {
+    std::string commands, keys, channels;
+  };
+  std::vector<std::string> flags, passwords;
+  Selector root;
+  std::vector<Selector> selectors;  // These hold the channels that are only for publishing or subscribing.
+};
+AclDescription describe_as_acl(const User& user);
+// Returns the user's line in ACL LIST.
+std::string acl_line_of(const User& user);
+
+}  // namespace atolldb::region
