@@ -86,7 +86,7 @@ bool Checkpointer::begin(Instant now) {
   if (!full_ || now >= retry_at_) {
     if (frozen_ && !table_.is_full()) {
       // A checkpoint must not become durable before the log records of its rows.
-      waits_for_log_ = log_.synced() < position_ && !canary(Canary::rows_before_records);
+      waits_for_log_ = log_.synced() < position_ && !canary("rows_before_records");
       if (!waits_for_log_) piece_ = Piece::checkpoint;
     }
     if (piece_ == Piece::look && table_.wants_merge()) piece_ = Piece::merge;

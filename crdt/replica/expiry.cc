@@ -319,7 +319,7 @@ bool is_awaited(const KeyRows& key, const Row& string, const Dot& named) {
 }
 
 void inherit_overwritten(std::vector<Dot> overwritten, std::vector<Dot>& names) {
-  if (canary(Canary::timer_forgets_overwritten)) return;
+  if (canary("timer_forgets_overwritten")) return;
   std::ranges::sort(overwritten);
   overwritten.erase(std::unique(overwritten.begin(), overwritten.end()), overwritten.end());
   const auto count_of_actor = [&](const Dot& dot) {
@@ -358,7 +358,7 @@ void keep_timers(const KeyRows& key, const Row& string, const std::vector<Dot>& 
 
 size_t record_expiry(const KeyRows& key, const RowName& name, const Row& stored, const Live& l,
                      Delta& delta) {
-  if (l.until_ms <= key.replica().time() || canary(Canary::expiry_not_journalled)) return 0;
+  if (l.until_ms <= key.replica().time() || canary("expiry_not_journalled")) return 0;
   JournalRecord record = data_type(name.tag).record(stored, l);
   record.until_ms = std::min(l.until_ms, key.replica().time() + kExpiryRecordMs);
   if (find_part(delta, name_of(record)) != nullptr) return 0;
@@ -500,7 +500,7 @@ Result<Mutation> set_deadline(const Replica& replica, KeyView name, uint64_t unt
   part.name = string_row();
   if (siblings.empty()) part = key.seen_part(string_row(), key.string());
   for (const Live& l : siblings)
-    if (!canary(Canary::expiry_forgets_values)) timer.names.push_back(l.dot);
+    if (!canary("expiry_forgets_values")) timer.names.push_back(l.dot);
   for (const Live& l : siblings)
     if (l.timed) timer.since = std::min(timer.since, l.hlc);
   if (siblings.empty()) key.leave_timers(part);

@@ -102,7 +102,7 @@ void keep_anchor(const KeyState& key, const Timer& timer, const Dot& anchor, Par
   if (const Live* value = stored.find(anchor);
       value == nullptr || value->is_total() || value->is_field_timer) {
     Baseline* baseline = baseline_over(part, anchor);
-    if (baseline != nullptr && may_have_dependents(key, timer) && !canary(Canary::baseline_without_anchor))
+    if (baseline != nullptr && may_have_dependents(key, timer) && !canary("baseline_without_anchor"))
       baseline->anchors.insert(std::ranges::lower_bound(baseline->anchors, anchor.counter), anchor.counter);
   } else if ((part.context != Part::kNoContext || part.extra.contains(anchor)) &&
              find(part.live, anchor) == nullptr && may_have_dependents(key, timer)) {
@@ -132,7 +132,7 @@ RowName mark_row(NodeNumber node) {
 }
 
 bool has_unseen_mark(const RowName& name, const Row& row, const TimerScope& scope) {
-  if (!row.baseline || !row.baseline->is_delete_mark() || canary(Canary::delete_mark_ignored)) return false;
+  if (!row.baseline || !row.baseline->is_delete_mark() || canary("delete_mark_ignored")) return false;
   const Int128 sum = row.baseline->sum;
   const Actor actor{actor_of(name).node, static_cast<uint32_t>(sum >> kMarkStartShift),
                     static_cast<uint32_t>(sum)};
@@ -236,14 +236,14 @@ bool relies_on_expired(const KeyState& key, const Timer& timer) {
   return key.type() != Type::none && std::ranges::any_of(of_key.timers(), has_passed_beside_it) &&
          !includes_anchor(key.get(timer.scope->anchor_row).value_or(Row{}), *timer.scope) &&
          may_have_dependents(key, timer, std::ranges::any_of(of_key.timers(), is_unseen)) &&
-         !canary(Canary::removal_ends_longer_ttl);
+         !canary("removal_ends_longer_ttl");
 }
 
 // Makes a write that overwrites an expired anchor keep that anchor, so that the items which expired through
 // it stay expired. Reissuing the timer with another anchor is no alternative: other regions would see a
 // concurrent EXPIRE.
 void keep_anchors(const KeyState& key, const Row& string, Delta& delta) {
-  if (canary(Canary::anchor_not_kept)) return;
+  if (canary("anchor_not_kept")) return;
   for (const Timer& timer : string.timers) {
     if (!timer.scope || timer.until_ms > key.replica().time()) continue;
     const TimerScope& scope = *timer.scope;

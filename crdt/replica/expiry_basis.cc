@@ -63,9 +63,9 @@ struct KeptTtl {
   void give_basis(const Row& stored, const Row& shown, Live& value) {
     for (const Live& l : stored.live)
       if (!l.is_field_timer && find_like(shown.live, l) != nullptr) values.push_back(&l);
-    if (canary(Canary::first_ttl_ignored)) return;
+    if (canary("first_ttl_ignored")) return;
     if (values.empty()) {
-      if (value.*own_ms == kNever && !canary(Canary::created_value_ignores_ttl))
+      if (value.*own_ms == kNever && !canary("created_value_ignores_ttl"))
         value.basis.push_back({value.dot, std::max(now_ms, value.hlc.wall_ms())});
       return;
     }

@@ -90,7 +90,7 @@ bool is_early_field_timer(const KeyRows& key, const Row& stored, const Live& l) 
 }
 
 void close_early_timers(const KeyRows& key, const Row& string, Delta& delta) {
-  if (canary(Canary::early_timer_removed)) return;
+  if (canary("early_timer_removed")) return;
   DotSet in_fields;
   for (Part& part : delta.parts) {
     if (part.name.tag == RowTag::string) close_key_timers(key, string, delta, part);

@@ -25,7 +25,7 @@ constexpr size_t kFieldsOfPortion = 256;
 // A hash stays in the expiry index for as long as it has field timers (see index_field_deadline()).
 constexpr uint64_t kLookAtFieldsMs = 86'400'000;
 
-bool timer_removals_overtake() { return canary(Canary::timer_removal_overtakes); }
+bool timer_removals_overtake() { return canary("timer_removal_overtakes"); }
 
 // A clear must list every item that holds a counter total, but an update's size is limited. Returns an update
 // that removes the first kItemsOfRemoval such items of an expired collection, or nothing if fewer are left,
@@ -430,7 +430,7 @@ std::optional<Delta> remove_surplus_lives(const Replica& replica, KeyView name, 
     return period.from_ms < to_ms && from_ms <= period.until_ms;
   };
   Removal removal(key, dot, from_ms, to_ms);
-  removal.take_lives(std::ranges::any_of(regions, overlaps) && !canary(Canary::heard_life_removed));
+  removal.take_lives(std::ranges::any_of(regions, overlaps) && !canary("heard_life_removed"));
   return removal.finish().delta;
 }
 

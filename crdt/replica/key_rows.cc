@@ -173,7 +173,7 @@ uint64_t KeyRows::count_items(RowTag tag) const {
 // The item count is maintained independently of the index, so a mismatch reveals lost rows or index nodes.
 std::optional<KeyRows::SortIndex> KeyRows::sort_index(RowTag tag) const {
   SortTree tree = SortIndexes::tree_of(replica_.rows(), prefix_, tag);
-  if (canary(Canary::index_shows_removed)) return SortIndex{tree, tree.size().value_or(0)};
+  if (canary("index_shows_removed")) return SortIndex{tree, tree.size().value_or(0)};
   const std::optional<uint64_t> count = replica_.counts().count(replica_, prefix_, tag);
   if (!count) return std::nullopt;
   if (replica_.sweeps().find(prefix_) != nullptr) {

@@ -209,7 +209,7 @@ void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const
         std::ranges::any_of(row.live, [&](const Live& l) { return is_early_field_timer(*this, row, l); });
     strip(item, row);
     header.extra.join(uncovered({}, row.live));
-    if (canary(Canary::contexts_of_rows_merged) && !clearing.collection->has_values)
+    if (canary("contexts_of_rows_merged") && !clearing.collection->has_values)
       header.extra.join(std::exchange(row.context, {}));
     Part part = clearing.type->remove_row(*this, item, row, dot, delta.parts);
     if (!row.context.empty() || !part.baselines.empty() || has_early_timer)

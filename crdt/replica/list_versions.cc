@@ -62,7 +62,7 @@ ListVersion ListVersion::next(const KeyRows& key, Hlc now, RegionId region) {
   const auto stored = find_versions(kStoredVersionsRead, [&](ListPosition from, const Rows::Visitor& visit) {
     key.replica().rows().walk(key_at(from), key_at(kVersionsEnd), visit);
   });
-  if (canary(Canary::list_version_without_region)) region = {};
+  if (canary("list_version_without_region")) region = {};
   const uint64_t first_ms = stored.empty() ? 0 : (stored.front().number_ >> kVersionRegionBits) + 1;
   const uint64_t time_ms = std::min(std::max(now.wall_ms(), first_ms), kVersionMsMax);
   return ListVersion(time_ms << kVersionRegionBits | static_cast<uint8_t>(region));

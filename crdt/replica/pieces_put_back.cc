@@ -40,7 +40,7 @@ Result<Hlc> stamp_of(const PieceValue& value, const PutBack& put, Hlc now) {
   if (wall_ms > now.wall_ms() + kStampAheadMaxMs)
     return {Errc::invalid, "a value's timestamp, " + std::to_string(wall_ms) +
                                " ms after 1970, is more than a day ahead of this node's clock"};
-  if (canary(Canary::put_back_with_fresh_stamps)) return now;
+  if (canary("put_back_with_fresh_stamps")) return now;
   return value.stamp == 0 ? Hlc::from_wall(wall_ms) : Hlc{value.stamp};
 }
 
@@ -77,7 +77,7 @@ Result<std::vector<WantedItem>> wanted_items(PutBack& put, const Dot& dot, Hlc n
     if (item->context.empty() || !may_go_beneath) continue;
     auto totals = decode_context(item->context, put.piece.key);
     if (!totals) return totals.error();
-    if (!canary(Canary::put_back_without_baselines)) out.back().totals = std::move(*totals);
+    if (!canary("put_back_without_baselines")) out.back().totals = std::move(*totals);
   }
   if (out.size() > 1) std::ranges::stable_sort(out, {}, &WantedItem::row);
   const auto same_row = [](const WantedItem& a, const WantedItem& b) { return a.row == b.row; };

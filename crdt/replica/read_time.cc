@@ -6,7 +6,7 @@
 namespace atolldb::crdt {
 
 bool ReadTime::keeps_expired() const {
-  return (!keeps_expired_ || keeps_expired_()) && !canary(Canary::write_removes_expired);
+  return (!keeps_expired_ || keeps_expired_()) && !canary("write_removes_expired");
 }
 
 void ReadTime::lay_over(const ReadTime& base) {

@@ -47,7 +47,7 @@ Bytes Replica::encode_state() const {
   Bytes out;
   Writer writer(out);
   const DotSet ahead = ahead_.dots(clock_);
-  const bool plain = ahead.empty() && (sweeps_.empty() || canary(Canary::sweep_not_kept));
+  const bool plain = ahead.empty() && (sweeps_.empty() || canary("sweep_not_kept"));
   const uint64_t version = plain ? kStateVersionPlain : kStateVersion;
   writer.array(kStateFields[version]);
   writer.uint(version);

@@ -52,7 +52,7 @@ bool stands_in(const Part& part, const Live& l) {
 
 // Whether an incoming sync has passed the row, so that the sender's version vector applies to it (rule 11).
 bool has_arrived(BytesView prefix, const RowName& name, BytesView cursor) {
-  if (canary(Canary::clock_before_range)) return true;
+  if (canary("clock_before_range")) return true;
   return is_item(name.tag) ? row_key(prefix, name) <= cursor : prefix <= cursor;
 }
 
@@ -213,7 +213,7 @@ void index_deadline(Rows& rows, BytesView prefix, const HeldRow& held) {
 
 }  // namespace
 
-bool deadlines_are_indexed() { return !canary(Canary::deadline_not_indexed); }
+bool deadlines_are_indexed() { return !canary("deadline_not_indexed"); }
 
 HeldRow held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, bool to_write) {
   HeldRow held;
@@ -245,7 +245,7 @@ void note_item(Rows& rows, BytesView prefix, const RowName& name, bool was_store
 // Returns the dots that rows need not keep in their contexts. While scans run, this is the version vector
 // from before the oldest scan (rule 10).
 const DotSet& Replica::retained() const {
-  return scans_.empty() || canary(Canary::scan_strips_all) ? clock_ : scans_.oldest_clock();
+  return scans_.empty() || canary("scan_strips_all") ? clock_ : scans_.oldest_clock();
 }
 
 HeldRow Replica::hold(const At& at, const RowName& name) const {
@@ -325,9 +325,8 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
   const Seen seen = seen_of(part, contexts);
   if (!row.live.empty()) {
     const auto voided = [&](const Live& l) {
-      if (canary(Canary::wall_clock_first) && !part.live.empty() && part.live.front().hlc < l.hlc)
-        return false;
-      if (canary(Canary::element_kept) && !part.live.empty()) return false;
+      if (canary("wall_clock_first") && !part.live.empty() && part.live.front().hlc < l.hlc) return false;
+      if (canary("element_kept") && !part.live.empty()) return false;
       return seen.contains(l) && !stands_in(part, l);
     };
     if (std::erase_if(row.live, voided) > 0) held.changed = true;
@@ -335,9 +334,9 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
   // A dot that is in the version vector but in no row was removed, so it must not be added again. The
   // exception is an update that is merged in steps, whose dot enters the version vector first.
   const auto gone = [&](const Live& l) {
-    return (clock_.contains(l.dot) && (!in_step_ || l.superseded) && !canary(Canary::removed_returns)) ||
+    return (clock_.contains(l.dot) && (!in_step_ || l.superseded) && !canary("removed_returns")) ||
            (!l.is_total() &&
-            ((canary(Canary::remove_by_name) ? !row.context.empty() : row.context.contains(l.dot)) ||
+            ((canary("remove_by_name") ? !row.context.empty() : row.context.contains(l.dot)) ||
              (excluded != nullptr && excluded->contains(l.dot)))) ||
            (pull_ && pull_->clock.contains(l.dot) && has_arrived(at.prefix, part.name, pull_->cursor));
   };
@@ -349,7 +348,7 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
   for (const Live& l : part.live) {
     const bool overrides = l.superseded && std::erase_if(row.live, std::bind_front(&Live::overrides, &l)) > 0;
     if (!overrides && (l.standing || find_like(row.live, l) != nullptr || gone(l))) continue;
-    if (canary(Canary::sibling_dropped) && part.name.tag == RowTag::string) row.live.clear();
+    if (canary("sibling_dropped") && part.name.tag == RowTag::string) row.live.clear();
     insert_sorted(row.live, l);
     row.subject = part.subject;
     held.changed = true;
@@ -363,7 +362,7 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
   DotSet context = rest == nullptr ? part.extra : join(*rest, part.extra);
   for (const Live& l : part.live) context.erase(l.dot);
   for (const Timer& timer : part.timers) context.erase(timer.dot);
-  if (canary(Canary::context_not_kept)) return;
+  if (canary("context_not_kept")) return;
   row.context.join(context);
 }
 
@@ -383,7 +382,7 @@ void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const
   const HeldRow* header = !rows.empty() && rows.front().name.tag == RowTag::header ? &rows.front() : nullptr;
   for (const Part& part : parts) {
     while (held != rows.end() && held->name < part.name) ++held;
-    const bool excludes = is_item(part.name.tag) && header != nullptr && !canary(Canary::clear_by_element);
+    const bool excludes = is_item(part.name.tag) && header != nullptr && !canary("clear_by_element");
     if (held != rows.end() && held->name == part.name)
       merge(at, *held, part, contexts, rests, excludes ? &header->row.context : nullptr);
     if (part.name.tag != RowTag::header || adds_nothing(part)) continue;
@@ -399,7 +398,7 @@ void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const
     }
   }
   const auto adds = [](const Part& part) { return !part.live.empty(); };
-  if (canary(Canary::remove_without_dot) && std::none_of(parts.begin(), parts.end(), adds)) joins = nullptr;
+  if (canary("remove_without_dot") && std::none_of(parts.begin(), parts.end(), adds)) joins = nullptr;
   // A superseded anchor or a closed timer can arrive before the update that has added it.
   const auto has_older_dot = [](const Part& part) {
     return part.closes_timer() || std::ranges::any_of(part.live, &Live::superseded);
@@ -427,7 +426,7 @@ void Replica::store(const At& at, HeldRow& held) {
   if (held.name.tag == RowTag::string) counts_.note_timers(at.prefix, row);
   if (is_item(held.name.tag))
     counts_.note_change(*this, {held.row_key, row, held.digest.has_value(), held.first_deadline});
-  if (is_item_with_value(held.name.tag) && !(held.present && canary(Canary::changed_field_not_named)))
+  if (is_item_with_value(held.name.tag) && !(held.present && canary("changed_field_not_named")))
     named_.note_change(held.row_key, row, held.present);
   const bool is_indexed_by_draft = is_copy_ && held.name.tag == RowTag::scored;
   if ((is_sorted_item(held.name.tag) && !is_indexed_by_draft) ||
@@ -437,8 +436,7 @@ void Replica::store(const At& at, HeldRow& held) {
   note_item(rows_, at.prefix, held.name, held.present, row);
   if (!sweeps_.empty() && is_item(held.name.tag)) sweeps_.note_item(at.prefix, held.name, !row.live.empty());
   if (row.empty()) {
-    if (held.changed && !canary(Canary::digest_left))
-      account(at.leaf, held.row_key, held.digest, std::nullopt);
+    if (held.changed && !canary("digest_left")) account(at.leaf, held.row_key, held.digest, std::nullopt);
     if (held.present) rows_.erase(held.row_key);
     return;
   }
@@ -506,7 +504,7 @@ void Replica::strip_rows(const std::vector<Bytes>& row_keys) {
 // Nodes are retired only if `issued` had arrived before all running scans began, because a scan needs the
 // contexts of all later dots (rule 10).
 void Replica::retire(const std::vector<NodeNumber>& nodes, const DotSet& issued) {
-  if (!retained().covers(issued) || canary(Canary::gone_actors_stay)) return;
+  if (!retained().covers(issued) || canary("gone_actors_stay")) return;
   for (const NodeNumber node : nodes)
     if (!is_retired(node)) retired_.insert(std::ranges::lower_bound(retired_, node), node);
 }
@@ -553,9 +551,9 @@ bool Replica::apply(const Delta& delta) {
 }
 
 bool Replica::ready(const Delta& delta) const {
-  if (delta.fold) return clock_.covers(delta.fold->issued) || canary(Canary::fold_before_its_updates);
+  if (delta.fold) return clock_.covers(delta.fold->issued) || canary("fold_before_its_updates");
   if (!delta.after.empty() && !clock_.covers(delta.after)) return false;
-  if (canary(Canary::adds_in_any_order)) return true;
+  if (canary("adds_in_any_order")) return true;
   const auto lacks = [this](const Dot& dot) { return !clock_.contains(dot); };
   return !delta.any_part([&](const Part& part) {
     return (part.after_add > 0 && lacks({actor_of(part.name), part.after_add})) ||

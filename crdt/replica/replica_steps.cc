@@ -102,7 +102,7 @@ void Replica::sweep(size_t rows_max) {
   for (HeldRow& held : cleared) store(at, held);
   keep_name(at.prefix);
   sweeps_.advance(std::move(last));
-  if (looked_at < rows_max || canary(Canary::sweep_ends_early)) {
+  if (looked_at < rows_max || canary("sweep_ends_early")) {
     counts_.drop_uncleared(prefix);
     sweeps_.end_pass();
   }

@@ -140,14 +140,14 @@ Part part_of(NamedRow&& item) {
   part.subject = std::move(item.row.subject);
   part.baseline = item.row.baseline;
   part.baselines = std::move(item.row.baselines);
-  if (!canary(Canary::exchange_without_timers)) part.timers = std::move(item.row.timers);
+  if (!canary("exchange_without_timers")) part.timers = std::move(item.row.timers);
   return part;
 }
 
 // Adds an empty part for each row that only the receiver holds, to remove what the sender has deleted. The
 // string row gets a part if either side has a header, string, total or journal row of the key.
 void add_absent(std::vector<RowName> held, std::vector<Part>& parts) {
-  if (canary(Canary::absent_not_spoken_for)) return;
+  if (canary("absent_not_spoken_for")) return;
   const auto in_unit = [](const RowName& name) { return !is_item(name.tag); };
   if (std::any_of(held.begin(), held.end(), in_unit) ||
       std::any_of(parts.begin(), parts.end(), [&](const Part& part) { return in_unit(part.name); }))
@@ -345,7 +345,7 @@ LeafSums Replica::sums() const {
 
 void Replica::begin_pull(const DotSet& sender_clock, const Difference& difference) {
   pull_ = Pull{sender_clock, {}, difference};
-  if (canary(Canary::clock_before_rows)) clock_.join(sender_clock);
+  if (canary("clock_before_rows")) clock_.join(sender_clock);
 }
 
 void Replica::go_on_by(const Difference& difference) {
@@ -367,7 +367,7 @@ Result<bool> Replica::receive(BytesView cursor, const Chunk& chunk, bool is_stag
   in_staged_chunk_ = false;
   drop_late(cursor, chunk.next);
   pull_->cursor = chunk.next;
-  if (!chunk.next.empty() && !canary(Canary::exchange_ends_early)) return false;
+  if (!chunk.next.empty() && !canary("exchange_ends_early")) return false;
   const DotSet sender = std::move(pull_->clock);
   pull_.reset();
   clock_.join(sender);
@@ -408,7 +408,7 @@ void Replica::merge_range(Units&& units, const std::vector<Bytes>& own) {
 // vector contains it, the sender must have removed that dot.
 void Replica::drop_late(BytesView cursor, BytesView next) {
   const Difference& difference = pull_->difference;
-  if (difference.equal.none() || canary(Canary::late_dots_stay)) return;
+  if (difference.equal.none() || canary("late_dots_stay")) return;
   const DotSet late = minus(pull_->clock, difference.had);
   if (late.empty()) return;
   const Leaves suspects = clock_.intersects(late) || ahead_.is_unknown() ? ~Leaves() : ahead_.leaves(clock_);

@@ -12,7 +12,7 @@ namespace {
 bool is_named_by(const Live& timer, const Dot& dot) {
   for (size_t at = 0; at < timer.value.size(); at += kDotBytes)
     if (unpack_dot(BytesView(timer.value).substr(at, kDotBytes)) == dot) return true;
-  return canary(Canary::field_timer_takes_unseen);
+  return canary("field_timer_takes_unseen");
 }
 
 std::optional<uint64_t> latest_that_names(const Row& row, const Dot& dot) {
@@ -102,7 +102,7 @@ uint64_t extended_by_timers(const Row& row, const Live& l, uint64_t until_ms) {
 // concurrent update has deleted the field. An increment of the timer's own update has the timer's dot.
 bool ends_unseen(const Live& timer, const Row& row, const Live& l) {
   if (!timer.is_field_timer || timer.since_ms == 0 || timer.field_until_ms == kNever) return false;
-  if (!l.is_total() || l.field_until_ms != kNever || canary(Canary::field_timer_spares_total)) return false;
+  if (!l.is_total() || l.field_until_ms != kNever || canary("field_timer_spares_total")) return false;
   if (timer.field_until_ms <= l.since_ms || timer.since_ms < l.renewed_ms || latest_that_names(row, l.dot))
     return false;
   // An HPERSIST has seen the increments of its own update without naming them.

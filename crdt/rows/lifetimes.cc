@@ -70,7 +70,7 @@ void raise_baseline(RowTag tag, Row& row, const Actor& actor, const Baseline& ob
 
 }  // namespace
 
-bool timers_outlive_writes() { return canary(Canary::timer_outlives_write); }
+bool timers_outlive_writes() { return canary("timer_outlives_write"); }
 
 bool depends_on_anchor(const Timer& timer, const Live& l) {
   return timer.scope && !timer.is_closed() && l.renewed_ms < timer.until_ms && timer.until_ms < l.until_ms &&
@@ -85,9 +85,9 @@ Lifetimes::Lifetimes(const Row& string, uint64_t now_ms, HoldsAnchor holds_ancho
   }
   if (timers_.empty() && string.live.size() < 2) return;
   for (const Live& l : string.live)
-    siblings_.push_back(
-        {l.dot, l.hlc, l.until_ms, l.renewed_ms, canary(Canary::kept_ttl_not_extended) ? 0 : l.since_ms,
-         is_sketch(l.value) && !canary(Canary::sketch_expires_alone), name_by_root(string, l)});
+    siblings_.push_back({l.dot, l.hlc, l.until_ms, l.renewed_ms,
+                         canary("kept_ttl_not_extended") ? 0 : l.since_ms,
+                         is_sketch(l.value) && !canary("sketch_expires_alone"), name_by_root(string, l)});
   for (size_t i = 0; i < siblings_.size(); ++i)
     if (name_created(string, string.live[i])) siblings_[i].is_reached_by_root = true;
   std::ranges::sort(timers_, {}, &Timer::since);
@@ -158,7 +158,7 @@ Lifetimes::Reach Lifetimes::reach(size_t index, RowTag tag, const Live& l) const
   if (!timer.names.empty() && std::ranges::none_of(siblings_, is_named)) return Reach::none;
   if (has_seen) return Reach::known;
   if (timer.until_ms <= l.renewed_ms) return Reach::none;
-  if (!timer.scope || timer.until_ms >= l.until_ms || canary(Canary::timer_takes_unseen)) return Reach::known;
+  if (!timer.scope || timer.until_ms >= l.until_ms || canary("timer_takes_unseen")) return Reach::known;
   return !timer.names.empty() || is_anchored(index) ? Reach::concurrent : Reach::unanchored;
 }
 
@@ -225,8 +225,7 @@ Lifetimes::Expiry Lifetimes::expiry_by_timers(RowTag tag, const Live& l) const {
   if (tag == RowTag::string) return {named_end(l.dot, l.until_ms)};
   std::optional<Expiry> given = given_by_timers(tag, l);
   if (!given) return {l.until_ms};
-  if (l.superseded && given->until_ms >= l.until_ms && !canary(Canary::kept_anchor_extended))
-    return {l.until_ms};
+  if (l.superseded && given->until_ms >= l.until_ms && !canary("kept_anchor_extended")) return {l.until_ms};
   const auto is_nameless = [](const Timer& timer) { return timer.names.empty(); };
   if (is_item(tag) || (timers_outlive_writes() && std::ranges::all_of(timers_, is_nameless))) return *given;
   for (size_t i = 0; i < timers_.size(); ++i)

@@ -75,8 +75,7 @@ void SortIndexes::note_change(Rows& rows, BytesView row_key, const Row& row, boo
   if (Bytes stored; was_stored && rows.get(row_key, stored))
     before = index_entries(name, decode_stored(name, stored));
   const IndexEntries after = index_entries(name, row);
-  if (before == after || (!before[0].empty() && !after[0].empty() && canary(Canary::index_keeps_old_score)))
-    return;
+  if (before == after || (!before[0].empty() && !after[0].empty() && canary("index_keeps_old_score"))) return;
   SortTree tree = tree_of(rows, prefix, name.tag);
   const bool is_broken = !broken_.empty() && broken_.erase(Bytes(prefix)) > 0;
   if (!is_broken && replace_entries(tree, before, after)) return;

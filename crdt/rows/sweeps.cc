@@ -27,7 +27,7 @@ const Sweep* Sweeps::find(BytesView prefix) const {
 }
 
 bool Sweeps::strip(BytesView prefix, const RowName& name, Row& row) const {
-  if (sweeps_.empty() || canary(Canary::cleared_row_shown)) return false;
+  if (sweeps_.empty() || canary("cleared_row_shown")) return false;
   const Sweep* sweep = find(prefix);
   return sweep != nullptr && sweep->strip(name, row);
 }

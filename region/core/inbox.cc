@@ -9,7 +9,7 @@ namespace atolldb::region {
 
 namespace {
 // A superseded coordinator learns of the higher epoch from a Fenced or a Handover message.
-bool hears_of_higher_epochs() { return !canary(Canary::fenced_goes_on); }
+bool hears_of_higher_epochs() { return !canary("fenced_goes_on"); }
 }  // namespace
 
 // Returns the partition, or nullptr if the message must be ignored. A message between replicas counts only if
@@ -18,7 +18,7 @@ Partition* Inbox::admit_sender(PartitionId id, const Epoch& epoch) {
   Partition* partition = parts_.partitions.wake(id);
   if (partition == nullptr || node_.own.joining || epoch.number > kEpochNumberMax) return nullptr;
   if (!partition->listens_to(from_) && !partition->counts_in(epoch, from_) &&
-      !canary(Canary::who_has_left_is_heard)) {  // The sender has left the ring, and may not know that.
+      !canary("who_has_left_is_heard")) {  // The sender has left the ring, and may not know that.
     if (epoch.number > 0 && epoch < partition->promised() && node_.region_of(from_) == node_.region)
       work_.out.send(from_, Fenced{id, partition->promised()});
     return nullptr;

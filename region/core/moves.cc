@@ -93,7 +93,7 @@ void Moves::look(uint64_t seconds) {
 // more, and begins to learn from nothing where it is to come back. False: there is no room for that now.
 bool Moves::reset_if_left(Partition& partition, const Epoch& epoch) {
   if (partition.reset_if_ring_has_changed(epoch)) return false;
-  if (!node_.rings.moves(partition.id) || canary(Canary::who_has_left_remembers)) return true;
+  if (!node_.rings.moves(partition.id) || canary("who_has_left_remembers")) return true;
   const uint32_t stage = stage_of(std::max(epoch, partition.promised()));
   if (partition.learns_in(stage) || node_.rings.members(partition.id, stage).has(node_.self)) return true;
   if (!partition.has_nothing()) {

@@ -58,15 +58,14 @@ bool Removals::step() {
 
 // Returns the time up to which all other regions' updates have arrived. Asks lagging regions for watermarks.
 uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_ms) {
-  if (canary(Canary::removal_waits_for_nobody)) return now_ms;
+  if (canary("removal_waits_for_nobody")) return now_ms;
   uint64_t out = now_ms;
   for (const topology::Region& region : node_.topology.regions) {
     const bool is_gone = node_.revision.step_of(region.id) == topology::RegionStep::gone;
-    if (region.id == node_.region || (is_gone && !canary(Canary::removal_waits_for_gone))) continue;
+    if (region.id == node_.region || (is_gone && !canary("removal_waits_for_gone"))) continue;
     const uint64_t covered_ms = partition.remote.covered_of(region.id).wall_ms();
     if (covered_ms >= now_ms) continue;
-    if (canary(Canary::removal_stops_waiting) && covered_ms != 0 && now_ms - covered_ms > 86'400'000)
-      continue;
+    if (canary("removal_stops_waiting") && covered_ms != 0 && now_ms - covered_ms > 86'400'000) continue;
     out = std::min(out, covered_ms);
     crdt::Hlc& wanted = work_.effects.for_streams().wanted[{partition.id, region.id}];
     wanted = std::max(wanted, crdt::Hlc::from_wall(now_ms));
@@ -89,7 +88,7 @@ bool Removals::is_everywhere(const Partition& partition, const crdt::DotSet& dot
 // Returns the time up to which a removal overtakes no update of another region at a third region (rule 48).
 // Requires: the other regions' updates up to `covered_ms` are committed here.
 uint64_t Removals::advance_spread(const Partition& partition, uint64_t covered_ms) {
-  if (node_.topology.regions.size() < 3 || canary(Canary::removal_overtakes)) return covered_ms;
+  if (node_.topology.regions.size() < 3 || canary("removal_overtakes")) return covered_ms;
   Spread& spread = spreads_[partition.id];
   if (spread.until_ms >= covered_ms) return covered_ms;
   crdt::DotSet arrivals = crdt::restrict_to(partition.commits.committed(), [this](const Actor& actor) {
@@ -106,7 +105,7 @@ uint64_t Removals::advance_spread(const Partition& partition, uint64_t covered_m
 // Returns this region's watermark. W logs have that timestamp, so no later coordinator can extend a TTL that
 // ended before it. Without this limit, a deposed coordinator could delete a key whose TTL was extended.
 uint64_t Removals::marked(Coordinator& coordinator, PartitionId partition, uint64_t now_ms) const {
-  if (canary(Canary::removal_by_deposed)) return now_ms;
+  if (canary("removal_by_deposed")) return now_ms;
   if (coordinator.watermark().wall_ms() < held_.deadlines.first_of(partition))
     coordinator.want_watermark(crdt::Hlc::from_wall(now_ms), false);
   return coordinator.watermark().wall_ms();

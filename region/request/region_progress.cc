@@ -77,7 +77,7 @@ class RegionProgress::View {
   const ReplicaReport* leader(RegionId region, PartitionId partition) const {
     const Replicas& all = replicas(region, partition);
     const topology::Region& quorums = now.file.region(region);
-    const bool may_omit_promises = older_nodes_.contains(region) || canary(Canary::deposed_leader_reports);
+    const bool may_omit_promises = older_nodes_.contains(region) || canary("deposed_leader_reports");
     if (all.size() < std::min(quorums.w, quorums.n - quorums.w + 1) && !may_omit_promises) return nullptr;
     const auto rank = [](const ReplicaReport* one) { return std::pair(one->promised, one->leads); };
     const auto best = std::ranges::max_element(all, {}, rank);
@@ -178,16 +178,16 @@ const RegionProgress::Snapshot* RegionProgress::snapshot_of_leaders(const View& 
   for (const RegionId other : view.present) {
     if (other == region) continue;
     const ReplicaReport* leader = view.leader(other, partition);
-    if (leader == nullptr || (leader->busy && !canary(Canary::step_misses_inherited))) {
+    if (leader == nullptr || (leader->busy && !canary("step_misses_inherited"))) {
       if (earlier == nullptr)
         wait(leader == nullptr ? view.trouble(other) : view.name(other) + " is still merging updates");
       return earlier;
     }
-    snapshot.dots.join(canary(Canary::step_misses_uncommitted) ? leader->committed : leader->clock);
+    snapshot.dots.join(canary("step_misses_uncommitted") ? leader->committed : leader->clock);
     for (const auto& [of, stamp] : leader->covered)
       if (of == region) snapshot.covered = std::max(snapshot.covered, stamp);
   }
-  if (earlier != nullptr && (snapshot.dots.covers(earlier->dots) || canary(Canary::step_awaits_lost_update)))
+  if (earlier != nullptr && (snapshot.dots.covers(earlier->dots) || canary("step_awaits_lost_update")))
     return earlier;
   return &(snapshots_[partition] = std::move(snapshot));
 }
@@ -195,8 +195,7 @@ const RegionProgress::Snapshot* RegionProgress::snapshot_of_leaders(const View& 
 bool RegionProgress::has_arrived(const View& view, RegionId region, PartitionId partition) {
   const Snapshot* snapshot = snapshot_of_leaders(view, region, partition);
   if (snapshot == nullptr) return false;
-  return covers(view, region, partition,
-                canary(Canary::region_opens_behind) ? crdt::DotSet() : snapshot->dots);
+  return covers(view, region, partition, canary("region_opens_behind") ? crdt::DotSet() : snapshot->dots);
 }
 
 // Returns whether a node of the leaving region has no weak write that its report does not show. A quorum
@@ -206,7 +205,7 @@ bool RegionProgress::is_at_rest(const View& view, NodeNumber node) {
   const std::string& name = view.nodes.find(node)->name;
   const auto found = view.reports.find(node);
   const bool counts = found != view.reports.end() && view.counts(found->second);
-  if (!counts && canary(Canary::region_leaves_weak_writes)) return true;
+  if (!counts && canary("region_leaves_weak_writes")) return true;
   if (found == view.reports.end())
     return ++silent_rounds_[name] > kSilentRoundsMax ||
            wait(name + " does not answer: start it, or the weak writes that only it holds are lost");
@@ -223,7 +222,7 @@ bool RegionProgress::is_at_rest(const View& view, NodeNumber node) {
 // Returns whether two consecutive rounds of reports show no requests and no hints. Nodes report at different
 // moments, so a hint that was just handed off may appear in its replicas' reports only in the next round.
 bool RegionProgress::has_come_to_rest(const View& view, RegionId region) {
-  if (canary(Canary::region_leaves_hints)) return true;
+  if (canary("region_leaves_hints")) return true;
   bool all = true;
   for (const NodeNumber node : view.now.file.region(region).nodes) all &= is_at_rest(view, node);
   return std::exchange(was_at_rest_, all) && all;
@@ -244,7 +243,7 @@ bool RegionProgress::has_handed_over(const View& view, RegionId region, Partitio
   crdt::DotSet needed = snapshots_.try_emplace(partition, Snapshot{held, {}}).first->second.dots;
   needed.subtract(view.issued_in(region, needed));
   needed.join(view.issued_in(region, held));
-  return canary(Canary::region_leaves_early) || std::ranges::all_of(view.present, [&](RegionId other) {
+  return canary("region_leaves_early") || std::ranges::all_of(view.present, [&](RegionId other) {
            return other == region || covers(view, other, partition, needed);
          });
 }
@@ -259,7 +258,7 @@ bool RegionProgress::is_level(const View& view, RegionId region, PartitionId par
     if (leader->busy) return wait(view.name(other) + " is still merging updates");
     needed.join(view.issued_in(region, leader->clock));
   }
-  return canary(Canary::levelling_ends_early) || std::ranges::all_of(view.present, [&](RegionId other) {
+  return canary("levelling_ends_early") || std::ranges::all_of(view.present, [&](RegionId other) {
            return covers(view, other, partition, needed);
          });
 }

@@ -31,7 +31,7 @@ uint64_t header_checksum(const HeaderBytes& bytes) {
 }
 
 uint64_t head_hash(const RecordHead& head, uint64_t position, uint64_t incarnation) {
-  if (canary(Canary::checksum_without_place)) position = incarnation = 0;
+  if (canary("checksum_without_place")) position = incarnation = 0;
   const uint64_t words[4] = {head.size, head.synced_below, position, incarnation};
   return XXH3_64bits(words, sizeof words);
 }

@@ -210,7 +210,7 @@ bool Recovery::synced_behind(const Segment& segment) const {
 Status Recovery::keep_unproven_tail() {
   Segment& last = *log_.kept.back();
   const uint64_t from = std::max(proven_, last.header.begin);
-  if (last.end <= from || canary(Canary::tail_not_synced)) return ok();
+  if (last.end <= from || canary("tail_not_synced")) return ok();
   if (from == last.header.begin)
     if (Status kept = last.segment.file->write_at(encode_segment_header(last.header), 0); !kept) return kept;
   const uint64_t offset = kSegmentHeaderBytes + (from - last.header.begin);

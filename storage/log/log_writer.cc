@@ -245,7 +245,7 @@ LogWriter::Part LogWriter::write_part(Instant now) {
   const BytesView bytes = writing_.bytes(written_, writing_.end_of(end - 1));
   const uint64_t offset = kSegmentHeaderBytes + (written_ - current_->header.begin);
   Status done = current_->segment.file->append_at(bytes, offset, current_->segment.bytes);
-  if (!done && !canary(Canary::refused_write_counts)) return refused(done.error(), now);
+  if (!done && !canary("refused_write_counts")) return refused(done.error(), now);
   retry_at_.reset();
   full_ = false;
   if (options_.periodic && synced_ == written_) sync_at_ = now + kPeriod;
@@ -324,7 +324,7 @@ void LogWriter::complete(Instant) {
   if (syncing_) {
     // Whatever a failed sync says, what it covered may be lost: there is no second try.
     Status synced = current_->segment.file->sync_data();
-    if (!synced && !canary(Canary::failed_sync_ignored)) return fail({Errc::io, synced.error().message});
+    if (!synced && !canary("failed_sync_ignored")) return fail({Errc::io, synced.error().message});
     syncs_.fetch_add(1, std::memory_order_relaxed);
     sync_at_ = Instant::never();
   }

@@ -246,7 +246,7 @@ std::vector<std::string> checkers() {
   return out;
 }
 
-Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
+Catch hunt(const char* canary, const std::string& where, uint64_t seed) {
   canary_on = canary;
   if (where == "model") {
     const auto wrong = crdt::random_history(seed);

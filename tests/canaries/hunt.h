@@ -21,22 +21,24 @@ namespace atolldb::canaries {
 // - A name with a colon, such as "fold: restore": a scripted run of tests/sim.
 // - A scenario of tests/sim/scenarios or tests/canaries/scenarios; some have faults in an order of their own.
 struct Hunt {
-  Canary canary;
+  const char* canary;
   const char* where;
   uint64_t first, last;  // seeds
+  const char* bug = "";
 };
 
-// One for each canary, in the order of their list.
-const std::vector<Hunt>& hunts();
+inline constexpr Hunt kHunts[] = {
+#include "tests/canaries/hunts.def"
+};
 
 // Who caught it, and what was said. Empty: nobody.
 struct Catch {
   std::string checker, what;
 };
 
-// One run of that seed with the canary; Canary::none is the program as it is. Throws std::runtime_error where
-// there is no such scenario.
-Catch hunt(Canary canary, const std::string& where, uint64_t seed);
+// One run of that seed with the canary; an empty name is the program as it is. Throws std::runtime_error
+// where there is no such scenario.
+Catch hunt(const char* canary, const std::string& where, uint64_t seed);
 
 // The names of all that may catch one.
 std::vector<std::string> checkers();

@@ -47,12 +47,6 @@ struct Job {
   double seconds() const { return std::chrono::duration<double>(ended - began).count(); }
 };
 
-CanaryText text_of(Canary canary) {
-  for (const CanaryText& text : kCanaries)
-    if (text.canary == canary) return text;
-  return {Canary::none, "-", "-"};
-}
-
 // In the child: says each seed before it runs, and the first catch.
 void run_seeds(const Hunt& hunt) {
   try {
@@ -157,7 +151,7 @@ void print(const Job& job) {
   seconds.precision(1);
   seconds << std::fixed << job.seconds();
   const bool caught = !job.caught.checker.empty();
-  std::cout << padded(text_of(job.hunt.canary).name, 28) << padded(caught ? job.caught.checker : "NOBODY", 30)
+  std::cout << padded(job.hunt.canary, 28) << padded(caught ? job.caught.checker : "NOBODY", 30)
             << padded(job.hunt.where, 14) << padded(std::to_string(job.seed), 8)
             << padded(std::to_string(job.seeds), 8) << padded(seconds.str(), 8)
             << (caught ? job.caught.what.substr(0, 110) : job.trouble) << "\n"
@@ -180,8 +174,7 @@ std::string silent_checkers(const std::vector<Job>& jobs) {
 void print_table(const std::vector<Job>& jobs) {
   std::cout << "| canary | what goes wrong | caught by | where | seeds |\n| --- | --- | --- | --- | --- |\n";
   for (const Job& job : jobs) {
-    const CanaryText text = text_of(job.hunt.canary);
-    std::cout << "| `" << text.name << "` | " << text.what << " | "
+    std::cout << "| `" << job.hunt.canary << "` | " << job.hunt.bug << " | "
               << (job.caught.checker.empty() ? "NOBODY" : job.caught.checker) << " | " << job.hunt.where
               << " | " << job.seeds << " |\n";
   }
@@ -198,7 +191,7 @@ std::vector<Job> clean_jobs(const std::vector<Job>& hunted) {
     for (const uint64_t seed : all) {
       const bool goes_on = !out.empty() && out.back().hunt.where == where &&
                            out.back().hunt.last + 1 == seed && seed - out.back().hunt.first < piece;
-      if (!goes_on) out.emplace_back().hunt = {Canary::none, where.data(), seed, seed};
+      if (!goes_on) out.emplace_back().hunt = {"", where.data(), seed, seed};
       out.back().hunt.last = seed;
     }
   }
@@ -216,9 +209,9 @@ struct Call {
 
 std::vector<Job> chosen(const Call& call) {
   std::vector<Job> out;
-  for (const Hunt& hunt : hunts()) {
-    const bool asked = call.only.empty() || std::find(call.only.begin(), call.only.end(),
-                                                      text_of(hunt.canary).name) != call.only.end();
+  for (const Hunt& hunt : kHunts) {
+    const bool asked =
+        call.only.empty() || std::find(call.only.begin(), call.only.end(), hunt.canary) != call.only.end();
     if (!asked) continue;
     Job job;
     job.hunt = hunt;
@@ -264,7 +257,7 @@ int run(const Call& call) {
   if (caught < jobs.size() && !call.search)
     std::cout
         << "To find a missed canary again, run `atoll-sim-canaries --search --only NAME`, and put the seed "
-           "into the range in tests/canaries/hunts.cc.\n";
+           "into the range in tests/canaries/hunts.def.\n";
   if (call.table) print_table(jobs);
   return caught == jobs.size() && false_alarms == 0 && silent.empty() ? 0 : 1;
 }
@@ -286,7 +279,7 @@ int main(int argc, char** argv) {
   app.add("--list", call.list, "Print the canaries and what goes wrong");
   if (const auto status = app.parse(argc, argv)) return *status;
   if (call.list) {
-    for (const CanaryText& text : kCanaries) std::cout << padded(text.name, 28) << text.what << "\n";
+    for (const Hunt& hunt : kHunts) std::cout << padded(hunt.canary, 28) << hunt.bug << "\n";
     return 0;
   }
   return run(call);

@@ -1,20 +1,19 @@
 #!/usr/bin/env python3
-"""Every canary of crdt/base/canary.h stands in the code exactly once, in a file that the second build has, and
-is hunted once (tests/canaries/hunts.cc)."""
+"""Every canary stands in the code exactly once, in a file that the second build has, and has one row in
+tests/canaries/hunts.def."""
 
 import os
 import re
 
 import tree
 
-LIST = "crdt/base/canary.h"
-HUNTS = "tests/canaries/hunts.cc"
+HEADER = "crdt/base/canary.h"
+HUNTS = "tests/canaries/hunts.def"
 BUILD = "tests/canaries/meson.build"
-NAME = re.compile(r"^\s*X\((\w+),")
-USE = re.compile(r"canary\(Canary::(\w+)\)")
+USE = re.compile(r'\bcanary\("([^"]*)"\)')
 INCLUDE = re.compile(r'^#include "(crdt/base/canary\.h)"')
 LISTED_FILES = re.compile(r"^(\w+_with_canaries) = files\(\n(.*?)^\)", re.M | re.S)
-HUNT = re.compile(r"^\s*\{Canary::(\w+),")
+HUNT = re.compile(r'^\{"(\w+)",')
 
 
 def found_in(root, paths, pattern):
@@ -64,19 +63,16 @@ def check_build(root, code):
     for path, place in built.items():
         if path not in held:
             findings.append("{}: found {}, which does not include {}; list it with the others of its layer".format(
-                place, path, LIST))
+                place, path, HEADER))
     return findings
 
 
 def check(root):
-    if not os.path.exists(os.path.join(root, LIST)):
-        return ["{}:1: found no file, expected the list of canaries".format(LIST)]
-    listed = found_in(root, [LIST], NAME)
     code = [path for path in tree.files(root, tree.CODE) if not path.startswith("tests/")]
     used = found_in(root, code, USE)
     hunted = found_in(root, [HUNTS], HUNT)
     findings = check_build(root, code)
-    for name, places in listed.items():
+    for name, places in (used | hunted).items():
         at = used.get(name, [])
         if len(at) != 1:
             findings.append("{}: found {} uses of the canary {}, expected one: {}".format(

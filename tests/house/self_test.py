@@ -65,15 +65,14 @@ class Built(HouseTest):
 
 
 class Canaries(HouseTest):
-    LIST = "#define LIST(X) \\\n  X(bug, \"what\")\n"
     INCLUDE = "#include \"crdt/base/canary.h\"\n"
-    USE = "if (canary(Canary::bug)) return;\n"
-    HUNT = '    {Canary::bug, "everything", 1, 20},  // hazard 1\n'
+    USE = "if (canary(\"bug\")) return;\n"
+    HUNT = '{"bug", "everything", 1, 20,  // hazard 1\n "a write is lost"},\n'
     LAYER = "crdt_with_canaries = files(\n  'a.cc',\n)\nx = library('x', 'b.cc')\n"
     BUILD = "x = [files('main.cc'), crdt_with_canaries]\n"
 
     def tree(self, uses=1, hunts=HUNT, layer=LAYER, build=BUILD, path="crdt/a.cc"):
-        return {"crdt/base/canary.h": self.LIST, path: self.INCLUDE + self.USE * uses, "tests/canaries/hunts.cc": hunts,
+        return {path: self.INCLUDE + self.USE * uses, "tests/canaries/hunts.def": hunts,
                 "crdt/meson.build": layer, "tests/canaries/meson.build": build}
 
     def test_one_use_in_a_file_that_is_built_and_one_hunt_are_accepted(self):

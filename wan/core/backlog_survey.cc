@@ -78,7 +78,7 @@ BacklogSurvey::Verdict BacklogSurvey::go_on(Port& port, int64_t& steps) {
   while (next_ < end_ && steps > 0) take_sample(port, steps);
   if (next_ < end_) return Verdict::open;
   if (!std::exchange(is_extrapolated_, true) && !extrapolate()) return Verdict::stream;
-  if (canary(Canary::backlog_sync_unweighed)) return Verdict::sync;
+  if (canary("backlog_sync_unweighed")) return Verdict::sync;
   for (; next_leaf_ < kTreeLeaves; ++next_leaf_) {
     if (!leaves_[next_leaf_]) continue;
     if (steps <= 0) return Verdict::open;

@@ -74,7 +74,7 @@ const crdt::DotSet* BacklogSyncs::take_offer(Instant now, const Stream& stream, 
     sync.offers = 0;
   sync.offered = now;
   if (++sync.offers <= kOffersMax + sync.survey.sync_bytes() / kSyncBytesOfOffer ||
-      canary(Canary::backlog_sync_awaited))
+      canary("backlog_sync_awaited"))
     return &sync.survey.lacks();
   sync.phase = Phase::failed;
   return nullptr;
@@ -91,7 +91,7 @@ void Streams::offer_backlog(const Key& key, Sending& sending) {
   const crdt::DotSet* lacks = syncs_.take_offer(now_.monotonic, key, port_.delay(sending.target));
   if (lacks == nullptr) return;
   send(sending.target, Exchange{key.first, *lacks});
-  if (canary(Canary::backlog_sync_assumed))
+  if (canary("backlog_sync_assumed"))
     sending.stream.acknowledge(now_.monotonic, port_.outbox(key.first), *lacks);
 }
 

@@ -75,7 +75,7 @@ void Confirmations::repeat(const Subject& subject, RegionId region, const Questi
   const auto oldest = std::ranges::find_if(
       questions, [region](const auto& entry) { return !entry.second.confirmed_by.contains(region); });
   if (oldest == questions.end() || now_ - oldest->second.asked < kQuestionEvery) return;
-  if (canary(Canary::question_not_repeated)) return;
+  if (canary("question_not_repeated")) return;
   NodeNumber& target = targets_[{subject.first, region}];
   target = next_live_replica(port_, subject.first, region, target);
   send_question(subject, region, oldest->second);
@@ -89,7 +89,7 @@ void Confirmations::on(const Reached& m) {
   targets_[{m.partition, region}] = from_;
   for (auto& [number, question] : at->second) {
     if (question.confirmed_by.contains(region)) continue;
-    if (!m.committed.covers(question.dots) && !canary(Canary::any_answer_confirms)) return;
+    if (!m.committed.covers(question.dots) && !canary("any_answer_confirms")) return;
     question.confirmed_by.insert(region);
     confirmed_.emplace_back(number, region);
   }
@@ -98,7 +98,7 @@ void Confirmations::on(const Reached& m) {
 // -- Answering
 
 const crdt::DotSet& Confirmations::held(PartitionId partition) const {
-  return canary(Canary::uncommitted_copy_confirms) ? port_.clock(partition) : port_.committed(partition);
+  return canary("uncommitted_copy_confirms") ? port_.clock(partition) : port_.committed(partition);
 }
 
 void Confirmations::on(const Await& m) {

@@ -63,7 +63,7 @@ void Streams::handle_regions(Now now) {
 
 // Offers the target the departed regions' updates that are committed here. Returns true if it has them all.
 bool Streams::offer_departed(PartitionId partition, Sending& sending) {
-  if (canary(Canary::departed_not_passed_on)) return true;
+  if (canary("departed_not_passed_on")) return true;
   const crdt::DotSet departed = crdt::restrict_to(port_.committed(partition), [this](const Actor& actor) {
     return !is_present(port_.region_of(actor.node));
   });
@@ -96,7 +96,7 @@ std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionI
   const uint64_t now_ms = port_.agreed_time_ms(now_);
   const bool is_idle =
       at_rest(partition, region) && port_.committed(partition).covers(port_.entered(partition));
-  if (is_idle || canary(Canary::unsent_writes_are_safe)) return now_ms;
+  if (is_idle || canary("unsent_writes_are_safe")) return now_ms;
   const auto at = sending_.find({partition, region});
   crdt::DotSet lacks =
       crdt::minus(of_region(port_.entered(partition), port_.region()), port_.confirmed(partition));
@@ -105,9 +105,8 @@ std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionI
   const storage::Outbox& outbox = port_.outbox(partition);
   const uint64_t first =
       at == sending_.end() ? outbox.begin() : outbox.end() - at->second.stream.behind(outbox);
-  const auto oldest = canary(Canary::estimated_time_is_safe)
-                          ? port_.first_stamp(partition, lacks)
-                          : read_oldest_stamp(port_, partition, lacks, first);
+  const auto oldest = canary("estimated_time_is_safe") ? port_.first_stamp(partition, lacks)
+                                                       : read_oldest_stamp(port_, partition, lacks, first);
   return oldest ? std::optional(std::min(oldest->wall_ms(), now_ms)) : std::nullopt;
 }
 

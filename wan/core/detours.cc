@@ -61,7 +61,7 @@ bool Detours::may_forward(NodeNumber neighbour) const {
 // Returns nothing if this node must not, or cannot, pass a message on between the two nodes.
 std::optional<Detours::Legs> Detours::legs_between(NodeNumber from, NodeNumber to) const {
   const auto in = leg(neighbour_), out = leg(to);
-  const bool is_first_hop = from == neighbour_ || canary(Canary::relayed_for_anybody);
+  const bool is_first_hop = from == neighbour_ || canary("relayed_for_anybody");
   if (!is_first_hop || !in || !out || in->region == out->region) return std::nullopt;
   return Legs{*in, *out};
 }
@@ -75,7 +75,7 @@ void Detours::pass_on(const Probe& m) {
     return;
   }
   port_.send(m.to, Probe{m.from, m.to, m.kind, saturated_millis(legs->in.delay)});
-  if (asks && legs->out.slow && !canary(Canary::far_leg_unreported))
+  if (asks && legs->out.slow && !canary("far_leg_unreported"))
     port_.send(m.from, Probe{m.to, m.from, Probe::Kind::delayed, saturated_millis(legs->out.delay)});
 }
 
@@ -94,7 +94,7 @@ void Detours::on(const Via& m) {
   if (m.to == port_.self()) {
     Path* path = vouched_path(m.from);
     if (path != nullptr) follow(m.from, *path);
-    if (path != nullptr || canary(Canary::any_origin_is_vouched_for)) arrived_ = m;
+    if (path != nullptr || canary("any_origin_is_vouched_for")) arrived_ = m;
   } else if (legs_between(m.from, m.to)) {
     ++relayed_.frames;
     relayed_.bytes += m.frame.size();
@@ -107,9 +107,9 @@ void Detours::on(const Via& m) {
 // The peer sends through the neighbour. If only one direction is cut, this node still hears the peer directly
 // and has not searched. If both ends have found a forwarder, the choice of the lower node number counts.
 void Detours::follow(NodeNumber peer, Path& path) {
-  if (canary(Canary::detour_counts_as_direct)) path.heard = now_;
+  if (canary("detour_counts_as_direct")) path.heard = now_;
   const bool follows = path.route ? path.route->forwarder != neighbour_ && peer < port_.self()
-                                  : now_ - path.failed < kRecovery && !canary(Canary::detour_not_followed);
+                                  : now_ - path.failed < kRecovery && !canary("detour_not_followed");
   if (follows && may_forward(neighbour_)) set_route(peer, path, neighbour_);
   if (path.route) path.route->carried = now_;
 }
@@ -123,7 +123,7 @@ void Detours::on(const Probe& m) {
   switch (m.kind) {
     case Probe::Kind::question:
       // The connections of a new process come up one after the other, which is no reason for a detour.
-      if (path->route || now_ - path->known >= patience() || canary(Canary::new_process_answers))
+      if (path->route || now_ - path->known >= patience() || canary("new_process_answers"))
         port_.send(neighbour_, Probe{m.to, m.from, Probe::Kind::answer});
       return;
     case Probe::Kind::answer:
@@ -159,7 +159,7 @@ void Detours::handle_tick(Now now) {
 void Detours::look(NodeNumber peer, Path& path, const Link& link) {
   if (is_silent(path) || !link.reached) path.failed = now_;
   if (path.route) {
-    const bool has_recovered = now_ - path.failed >= kRecovery && !canary(Canary::detour_kept);
+    const bool has_recovered = now_ - path.failed >= kRecovery && !canary("detour_kept");
     if (has_recovered || !holds(*path.route)) set_route(peer, path, std::nullopt);
   }
   if (path.route) {
@@ -169,7 +169,7 @@ void Detours::look(NodeNumber peer, Path& path, const Link& link) {
     if (now_ < path.next_probe) return;
     path.next_probe = now_ + port_.period();
     port_.send(route.forwarder, Probe{port_.self(), peer, Probe::Kind::question});
-    if (!canary(Canary::direct_link_untried)) port_.send_heartbeat(peer);
+    if (!canary("direct_link_untried")) port_.send_heartbeat(peer);
   } else if (!is_silent(path)) {
     path.candidates = 0;  // The next search begins afresh.
     path.next_probe = now_;
@@ -180,10 +180,10 @@ void Detours::look(NodeNumber peer, Path& path, const Link& link) {
 
 // Probes wait behind a large frame like everything else, so a link that is slow excuses missing answers.
 bool Detours::holds(Route& route) {
-  if (canary(Canary::lost_forwarder_kept)) return true;
+  if (canary("lost_forwarder_kept")) return true;
   const auto link = leg(route.forwarder);
   if (!link || !link->serves) return false;
-  if (link->slow && !canary(Canary::slow_leg_is_lost)) route.confirmed = now_;
+  if (link->slow && !canary("slow_leg_is_lost")) route.confirmed = now_;
   return now_ - route.confirmed < patience();
 }
 
@@ -217,10 +217,10 @@ void Detours::search(NodeNumber peer, Path& path, RegionId region) {
     path.next_probe = now_ + port_.period() * kSlowSearchPeriods;
   // Both ends begin with the same candidate, and different pairs of nodes with different candidates.
   const size_t place = size_t{raw(port_.self())} + raw(peer) + path.turn;
-  if (!canary(Canary::one_candidate_only)) ++path.turn;
+  if (!canary("one_candidate_only")) ++path.turn;
   const NodeNumber candidate = candidates[place % candidates.size()];
   port_.send(candidate, Probe{port_.self(), peer, Probe::Kind::question});
-  if (canary(Canary::detour_without_answer)) set_route(peer, path, candidate);
+  if (canary("detour_without_answer")) set_route(peer, path, candidate);
 }
 
 void Detours::set_route(NodeNumber peer, Path& path, std::optional<NodeNumber> forwarder) {

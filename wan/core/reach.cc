@@ -31,7 +31,7 @@ std::vector<NodeNumber> Reach::handle_tick(Now now, const std::function<Signs(No
     }
     // Where only the peer is silent, its own connection may be at fault, and it has been told.
     if (now_ - link.since < (is_unheard(link) ? link.patience : link.patience * 3)) continue;
-    if (canary(Canary::dead_connection_kept)) continue;
+    if (canary("dead_connection_kept")) continue;
     link.since = now_;
     link.patience = std::min(link.patience * 2, kPatienceMax);
     link.renewed = true;

@@ -130,8 +130,7 @@ void Streams::look_if_covered(const Key& key) {
   Receiving& receiving = receiving_[key];
   const crdt::DotSet& committed = port_.committed(key.first);
   for (auto* heard : {&receiving.told_elsewhere, &receiving.newest, &receiving.oldest}) {
-    if (!*heard || (!committed.covers((*heard)->clock) && !canary(Canary::marker_joined_before_rows)))
-      continue;
+    if (!*heard || (!committed.covers((*heard)->clock) && !canary("marker_joined_before_rows"))) continue;
     const crdt::Hlc stamp = (*heard)->stamp;
     if (heard == &receiving.newest) receiving.oldest.reset();
     heard->reset();

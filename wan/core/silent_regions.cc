@@ -14,7 +14,7 @@ void Streams::tell_of_silent_regions() {
     // A partition that is being synced is skipped, because the sync may bring everything that is missing.
     if (!port_.coordinates(partition) || port_.pulls(partition)) continue;
     const std::vector<RegionId> silent = silent_.of(partition, now_.monotonic);
-    if (silent.empty() || canary(Canary::silent_region_forgotten)) continue;
+    if (silent.empty() || canary("silent_region_forgotten")) continue;
     std::vector<NodeNumber> others;
     for (const RegionId region : port_.regions())
       if (const auto at = sending_.find({partition, region}); at != sending_.end() && at->second.open)

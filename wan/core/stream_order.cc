@@ -73,7 +73,7 @@ Bytes Streams::read_batch(PartitionId partition, const std::vector<uint64_t>& se
   Batch batch{partition, {deltas.begin(), deltas.end()}, {}, was_wanted};
   if (port_.placement().by_slots) {
     const crdt::DotSet all =
-        canary(Canary::held_without_pending) ? port_.clock(partition) : port_.entered(partition);
+        canary("held_without_pending") ? port_.clock(partition) : port_.entered(partition);
     batch.held = crdt::minus(crdt::minus(of_region(all, port_.region()), crdt::floors_of(all)),
                              port_.confirmed(partition));
   }
@@ -91,7 +91,7 @@ void Streams::send_wanted(PartitionId partition, Sending& sending, crdt::DotSet 
   wanted.intersect(port_.entered(partition));
   wanted.subtract(sending.stream.acked());
   if (wanted.empty() || !lacks.covers(wanted) || !outbox.can_deliver(lacks) ||
-      syncs_.holds({partition, port_.region_of(sending.target)}) || canary(Canary::wanted_ignored))
+      syncs_.holds({partition, port_.region_of(sending.target)}) || canary("wanted_ignored"))
     return;
   const std::vector<uint64_t> chosen =
       choose_wanted(outbox, outbox.end() - sending.stream.behind(outbox), wanted);
@@ -117,7 +117,7 @@ Backlog::Entered Streams::enter(const Key& key, BytesView delta, const crdt::Dot
                                 const Backlog::Delta* waiting) {
   const PartitionId partition = key.first;
   if (!port_.coordinates(partition)) return Backlog::Entered::never;  // The next coordinator gets it again.
-  if (!held.empty() && !canary(Canary::arrival_passes_context)) {
+  if (!held.empty() && !canary("arrival_passes_context")) {
     const crdt::DotSet& clock = port_.clock(partition);
     crdt::DotSet missing;
     const auto head = crdt::decode_head(delta, &missing);
@@ -126,7 +126,7 @@ Backlog::Entered Streams::enter(const Key& key, BytesView delta, const crdt::Dot
       missing.subtract(clock);
       missing.erase(head->dot);
       if (waiting != nullptr &&
-          (!backlog_.has_of_same_group(key, *waiting, missing) || canary(Canary::arrival_passes_own_group)))
+          (!backlog_.has_of_same_group(key, *waiting, missing) || canary("arrival_passes_own_group")))
         missing = backlog_.absent(key, std::move(missing));
       if (!missing.empty()) {
         missing.insert(head->dot);

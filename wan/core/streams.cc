@@ -108,7 +108,7 @@ void Streams::on(const Ack& m) {
   }
   // A new coordinator may acknowledge less than before, because its region has lost its disks, or because it
   // has just begun and lacks the latest updates. The earlier acknowledgements are then forgotten.
-  if (canary(Canary::outbox_dropped)) {
+  if (canary("outbox_dropped")) {
     sending.stream.acknowledge(now_.monotonic, port_.outbox(m.partition), port_.outbox(m.partition).dots());
   } else if ((another || opened) && !m.committed.covers(sending.stream.acked())) {
     sending.stream.forget();
@@ -149,12 +149,12 @@ void Streams::ask_for_exchange(PartitionId partition, Sending& sending) {
   const crdt::DotSet lacks =
       crdt::minus(of_region(port_.committed(partition), port_.region()), sending.stream.acked());
   const bool has_lost =
-      !port_.clock(partition).covers(sending.stream.acked()) && !canary(Canary::lost_updates_pulled_once);
+      !port_.clock(partition).covers(sending.stream.acked()) && !canary("lost_updates_pulled_once");
   sending.complete = offer_departed(partition, sending) && lacks.empty() && !has_lost;
   if (has_lost && port_.may_enter(partition) && !port_.pulls(partition))
     port_.pull(partition, sending.target, crdt::minus(sending.stream.acked(), port_.clock(partition)));
   if (lacks.empty() || port_.outbox(partition).can_deliver(lacks)) return;
-  if (canary(Canary::region_not_exchanged)) return;
+  if (canary("region_not_exchanged")) return;
   ++counted_[port_.region_of(sending.target)].exchanges;
   send(sending.target, Exchange{partition, lacks});
 }
@@ -311,7 +311,7 @@ void Streams::handle_tick(Now now) {
   // While the store is full, deletions skip the queue. Only a few do per tick, as they wait for a checkpoint.
   if (!port_.has_room())
     backlog_.drain_removes(kRemovesATick, enters);
-  else if (!canary(Canary::arrival_blocks_other_keys))
+  else if (!canary("arrival_blocks_other_keys"))
     backlog_.drain_small(SIZE_MAX, enters);
   invited_ = 0;
   invite_again();

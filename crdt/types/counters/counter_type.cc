@@ -139,8 +139,7 @@ class CounterType final : public DataType {
     part.name = name;
     part.baseline = row.baseline;
     for (const Live& l : row.live) {
-      if (!canary(Canary::set_leaves_totals))
-        part.baseline = later(part.baseline, Baseline{l.dot.counter, l.sum});
+      if (!canary("set_leaves_totals")) part.baseline = later(part.baseline, Baseline{l.dot.counter, l.sum});
       if (!register_of(key.string()).shows(l) && !register_of(key).shows(l))
         journal.push_back(journal_part(dot, record(row, l)));
     }

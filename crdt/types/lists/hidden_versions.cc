@@ -74,7 +74,7 @@ void journal_versions(const KeyRows& key, std::span<const ListVersion> versions,
                       const Dot& dot, std::vector<Part>& journal) {
   for (const ListVersion& version : versions) {
     const JournalRecord record = record_of_version(key, version);
-    if (record.value == kept || canary(Canary::losing_list_not_journalled)) continue;
+    if (record.value == kept || canary("losing_list_not_journalled")) continue;
     if (record.value.size() <= kValueBytesMax) {
       journal.push_back(journal_part(dot, record));
       continue;
@@ -140,7 +140,7 @@ void remove_hidden_versions(const KeyState& key, Delta& delta) {
   const auto has_version = [](const Part& part) { return ListVersion::of(part.name).has_value(); };
   if (!delta.any_part(has_version) || find_part(delta, header_row()) != nullptr) return;
   const std::vector<ListVersion> versions = versions_of(key);
-  if (versions.size() < 2 || canary(Canary::pop_uncovers_losing_list)) return;
+  if (versions.size() < 2 || canary("pop_uncovers_losing_list")) return;
   journal_losing_versions(key, delta.dot(), delta.parts);
   remove_versions(key, std::span(versions).subspan(1), delta);
 }

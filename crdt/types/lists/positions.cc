@@ -38,7 +38,7 @@ Result<ListPosition> position_to_push(const KeyRows& key, const Writing& by, End
   ListPosition position =
       kListMiddle + (ListPosition{std::min(by.hlc.value, kListStampMax)} << kBitsBelowStamp);
   walk(key, end, [&](const Item& outermost) {
-    if (!canary(Canary::push_by_clock_alone))
+    if (!canary("push_by_clock_alone"))
       position = std::max(position, outwards(list_position(outermost.name.id)) + kListGap);
     return false;
   });

@@ -164,7 +164,7 @@ Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValu
     if (row.live.empty()) ++added;
     is_change = is_change || !has_score(row, item.value);
     Part part = remove_field(key, item.name, row, true, dot, delta.parts);
-    if (canary(Canary::field_keeps_totals)) part.baselines.clear();
+    if (canary("field_keeps_totals")) part.baselines.clear();
     part.live.push_back(sibling(dot, hlc, item.value));
     part.live.back().field_until_ms = field_until_ms ? *field_until_ms : own_deadline(row);
     if (!field_until_ms) mark_kept_field_ttl(key, item.name, row, part.live.back());

@@ -28,7 +28,7 @@ Dot first_counted(const Live& total, const std::optional<Baseline>& baseline) {
 
 uint32_t start_of(const Live* total) { return total->dot.actor.start; }
 
-bool folds_cut_totals() { return canary(Canary::first_start_is_folded); }
+bool folds_cut_totals() { return canary("first_start_is_folded"); }
 
 // Returns the totals that a fold combines. The last one takes the sum.
 TotalsOfNode totals_to_fold(const TotalsOfNode& totals) {
@@ -165,8 +165,7 @@ Baselines fold_totals(const Row& row, const DotSet& stable_floors) {
 
 Status check_folded_totals(const Row& row, const NamedContext& named, const DotSet& clock) {
   for (const auto& [node, totals] : totals_beneath(row, clock))
-    if (!NamedTotals(totals, row.baselines, named).are_all_or_none() &&
-        !canary(Canary::context_splits_totals))
+    if (!NamedTotals(totals, row.baselines, named).are_all_or_none() && !canary("context_splits_totals"))
       return {Errc::invalid,
               "the context is too old: the increments that it names have been combined with later ones; read "
               "the key again, and write with the new context"};
@@ -174,7 +173,7 @@ Status check_folded_totals(const Row& row, const NamedContext& named, const DotS
 }
 
 Overlap overlap_of(const Row& row, const NamedContext& named, const DotSet& clock) {
-  if (canary(Canary::old_totals_count_as_intact)) return {Overlap::Kind::everything};
+  if (canary("old_totals_count_as_intact")) return {Overlap::Kind::everything};
   Overlap out;
   for (const auto& [node, totals] : totals_beneath(row, clock)) {
     const NamedTotals of_node(totals, row.baselines, named);

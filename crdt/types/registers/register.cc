@@ -15,13 +15,13 @@ namespace {
 // A total contributes its sum minus its baseline. A baseline from before the total started is ignored.
 Int128 contribution(const Live& total, const std::optional<Baseline>& baseline) {
   const bool before = baseline && baseline->counter < total.started;
-  if (before && canary(Canary::baseline_of_another_start)) return total.sum - baseline->sum;
+  if (before && canary("baseline_of_another_start")) return total.sum - baseline->sum;
   return !baseline || before ? total.sum : total.sum - baseline->sum;
 }
 
 Decimal decimal_contribution(const Live& total, const std::optional<Baseline>& baseline) {
   const bool applies = baseline && baseline->counter >= total.started;
-  if (!applies || canary(Canary::decimal_baseline_ignored)) return unpack_sum(total.sum);
+  if (!applies || canary("decimal_baseline_ignored")) return unpack_sum(total.sum);
   return unpack_sum(total.sum) - unpack_sum(baseline->sum);
 }
 
@@ -126,7 +126,7 @@ void apply_bounds(const Row& row, Register& shown) {
       if (best == nullptr || (bound == ScoreBound::none ? wins_over(l, *best) : exceeds(row, l, *best)))
         best = &l;
     }
-  if (best == nullptr || canary(Canary::latest_bound_wins)) return;
+  if (best == nullptr || canary("latest_bound_wins")) return;
   shown.winner = best;
   shown.number = parse_integer(best->value);
   for (const Live& l : row.live) {
@@ -156,7 +156,7 @@ void Register::count(const Live& l, const std::optional<Baseline>& baseline) {
   if (l.is_field_timer) return;
   ++siblings;
   if (winner != nullptr && wins_over(*winner, l)) return;
-  if (winner != nullptr && l.hlc == winner->hlc && canary(Canary::stamps_alone)) return;
+  if (winner != nullptr && l.hlc == winner->hlc && canary("stamps_alone")) return;
   winner = &l;
   number = parse_integer(l.value);
 }
@@ -262,7 +262,7 @@ void fold_total(const DraftWrites& writes, std::vector<Live>& values, std::vecto
   if (is_decimal_sum(total->sum)) return;  // Nodes that can read decimal totals can also read a shared dot.
   const std::optional<int64_t> number = parse_integer(value->value);
   ensure(number.has_value(), "increments go to numbers");
-  const bool faulty = canary(Canary::script_sum_in_value);
+  const bool faulty = canary("script_sum_in_value");
   if (may_share && !faulty) return;
   if (number == 0 && !faulty) {  // Without a value, the total is added to 0 anyway.
     values.erase(value);

@@ -178,7 +178,7 @@ void finish_write_back(const KeyRows& key, const WriteBack& request, std::vector
   Delta& delta = write.update();
   const RowName record = record_row(request.conflict);
   std::erase_if(delta.parts, [&](const Part& part) {
-    return part.name == record || (canary(Canary::restore_drops_others) && part.name.tag == RowTag::journal);
+    return part.name == record || (canary("restore_drops_others") && part.name.tag == RowTag::journal);
   });
   remove_records(key, {record}, delta);
   std::ranges::move(unseen, std::back_inserter(delta.parts));
@@ -210,7 +210,7 @@ Result<Mutation> write_back_sum(Replica& replica, const WriteBack& request, cons
   remove_records(key, history.records, delta);
   remove_records(key, history.marks, delta);
   const Mark mark{history.up_to, lost.started, item};
-  if (!canary(Canary::restore_leaves_no_mark))
+  if (!canary("restore_leaves_no_mark"))
     delta.parts.push_back(journal_part(request.dot, record_of_mark(mark, request.dot, history.sum)));
   sort_parts(delta.parts);
   out->count = 1;

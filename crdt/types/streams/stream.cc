@@ -40,7 +40,7 @@ bool has_branches(const TopSiblings& all) {
 // Returns 0 if runs tell all branches apart, which they cannot for additions from before format 14. Any other
 // result changes whenever a branch grows.
 uint64_t fork_in(const TopSiblings& all) {
-  if (!has_branches(all) || canary(Canary::stream_fork_ignored)) return 0;
+  if (!has_branches(all) || canary("stream_fork_ignored")) return 0;
   uint64_t hash = 0, branches = 0;
   std::map<Id, std::set<uint64_t>> series_from;
   for (const auto& [top, l] : all) {
@@ -58,11 +58,10 @@ Cursor merge_cursors(const std::vector<Group>& siblings, uint64_t generation, La
   std::vector<Cursor> cursors;
   for (const Group& one : siblings) {
     Cursor& cursor = cursors.emplace_back(one.cursor(lane));
-    if (one.generation != generation && !canary(Canary::stream_rewind_undone))
-      cursor = {cursor.to, cursor.to};
+    if (one.generation != generation && !canary("stream_rewind_undone")) cursor = {cursor.to, cursor.to};
   }
   std::ranges::sort(cursors, {}, &Cursor::from);
-  if (canary(Canary::stream_cursors_span_gaps))
+  if (canary("stream_cursors_span_gaps"))
     return {cursors.front().from, std::ranges::max(cursors, {}, &Cursor::to).to};
   Cursor merged{cursors.front().from, cursors.front().to};
   for (const Cursor& next : cursors)
@@ -121,13 +120,13 @@ std::optional<Item> Stream::item_like(const Item& item) const {
 void Stream::check_cursors(Group& sibling) {
   const auto is_here = [this](const Dot& dot) { return key_.clock().contains(dot); };
   const bool is_backed = !sibling.relies_on || std::ranges::all_of(*sibling.relies_on, is_here) ||
-                         canary(Canary::stream_cursor_trusted);
+                         canary("stream_cursor_trusted");
   for (auto& [lane, cursor] : sibling.cursors) {
     if (!is_backed)
       for (const auto& [from, to] : cursor.borrowed) cursor.reopen(from, to);
     if (const uint64_t fork = fork_of(lane); sibling.relies_on && fork != 0 && fork != cursor.fork)
       cursor = {cursor.from, cursor.from};
-    if (canary(Canary::stream_return_ignored)) continue;
+    if (canary("stream_return_ignored")) continue;
     for (const HeldRun& run : runs())
       if (run.lane == lane) cursor.reopen(run.seen_up_to(sibling.seen), run.to);
   }
@@ -283,7 +282,7 @@ void Stream::walk(const IdRange& range, bool descending, const EntryVisitor& vis
 void Stream::walk_unread(const Group& group, const EntryVisitor& visit) {
   Heads heads;
   for (const auto& [lane, first] : lanes()) {
-    Cursor cursor = canary(Canary::stream_has_one_cursor) ? Cursor{{}, group.last} : group.cursor(lane);
+    Cursor cursor = canary("stream_has_one_cursor") ? Cursor{{}, group.last} : group.cursor(lane);
     cursor.holes.emplace(cursor.to, kLastId);
     for (const auto& [from, to] : cursor.holes)
       if (const auto next = successor(from); next && first <= to)
@@ -293,7 +292,7 @@ void Stream::walk_unread(const Group& group, const EntryVisitor& visit) {
 }
 
 uint64_t Stream::count_unread(const Group& group, uint64_t at_most) {
-  if (canary(Canary::stream_wakes_by_last_id) && end_id(true) <= group.last) return 0;
+  if (canary("stream_wakes_by_last_id") && end_id(true) <= group.last) return 0;
   uint64_t count = 0;
   walk_unread(group, [&](const FoundEntry&) { return ++count < at_most; });
   return count;

@@ -47,7 +47,7 @@ void StreamUpdate::note_borrowed(Group& group, const Row& row) {
       if (one.generation != group.generation) continue;
       Cursor before = one.cursor(lane);
       for (const auto& [from, to] : before.delivered()) add_range(cursor.borrowed, from, to);
-      if ((one.writer && one.writer != group.writer) || canary(Canary::stream_doubts_all)) continue;
+      if ((one.writer && one.writer != group.writer) || canary("stream_doubts_all")) continue;
       for (const auto& [from, to] : before.borrowed) before.reopen(from, to);
       for (const auto& [from, to] : before.delivered()) add_range(own, from, to);
     }
@@ -60,8 +60,7 @@ void StreamUpdate::note_borrowed(Group& group, const Row& row) {
 bool StreamUpdate::has_deleted_behind(const HeldTop& held, const Id& id) const {
   const Origin& origin = replica_.origin();
   return held.top.max_deleted > id && held.top.owner.value_or(origin.region) != origin.region &&
-         origin.checks_deliveries && key_.clock().contains(held.dot) &&
-         !canary(Canary::stream_deletion_trusted);
+         origin.checks_deliveries && key_.clock().contains(held.dot) && !canary("stream_deletion_trusted");
 }
 
 // Returns updates that follow all XDELs of borrowed ids in other regions.
@@ -132,7 +131,7 @@ bool StreamUpdate::may_fill_without_run(const Id& gap_from, const FoundEntry& en
   if (replica_.origin().regions == 1 || replica_.origin().records_runs) return false;
   for (const HeldRun& run : runs())
     if (run.lane == entry.lane() && run.from < entry.id && gap_from < run.to &&
-        !canary(Canary::stream_return_hides_gap))
+        !canary("stream_return_hides_gap"))
       return true;
   std::optional<Actor> actor;
   if (previous != nullptr && previous->id == gap_from) actor = previous->dot.actor;
@@ -159,8 +158,8 @@ void StreamUpdate::limit_holes(Lane lane, Cursor& cursor) {
   auto hole = cursor.holes.upper_bound(cursor.from);
   while (cursor.holes.size() > kHolesMax + 1 && hole != cursor.holes.end()) {
     const auto is_above = [&](const HeldRun& run) { return run.lane == lane && run.from == hole->second; };
-    const bool has_rows = canary(Canary::stream_hole_closed) ? has_entry(lane, hole->first, hole->second)
-                                                             : is_stored(lane, hole->first, hole->second);
+    const bool has_rows = canary("stream_hole_closed") ? has_entry(lane, hole->first, hole->second)
+                                                       : is_stored(lane, hole->first, hole->second);
     if (has_rows || std::ranges::any_of(runs(), is_above)) {
       ++hole;
     } else {
@@ -180,7 +179,7 @@ void StreamUpdate::pass_entry(Cursor& cursor, const FoundEntry& entry, const Fou
     remove_range(cursor.holes, gap_from, id);
   }
   cursor.to = std::max(cursor.to, id);
-  if (canary(Canary::stream_holes_forgotten)) return;
+  if (canary("stream_holes_forgotten")) return;
   if (id == lanes().at(entry.lane())) return cursor.reopen(cursor.from, below);
   if (gap_from >= below) return;
   if ((replica_.passed() != 0 && is_stored(entry.lane(), gap_from, below)) ||
@@ -194,7 +193,7 @@ void StreamUpdate::pass_entry(Cursor& cursor, const FoundEntry& entry, const Fou
 // other entries keep their state, so a put-back neither undoes a rewind nor hides an entry that the backup
 // lacks.
 void StreamUpdate::pass_restored(Group&& group, const Group& saved, const Delta& put_back) {
-  if (canary(Canary::stream_put_back_repeats)) return;
+  if (canary("stream_put_back_repeats")) return;
   for (auto& [lane, cursor] : group.cursors) cursor.borrowed.clear();
   // Holes are limited first, because those for the entries of this update would still look empty.
   for (auto& [lane, cursor] : group.cursors) limit_holes(lane, cursor);

@@ -47,7 +47,7 @@ std::vector<Group> Stream::groups() {
 void Stream::rewind_to_unread(Group& group) const {
   for (auto& [lane, cursor] : group.cursors)
     for (const auto& [from, to] : std::exchange(cursor.holes, {}))
-      if (from < cursor.to && has_entry(lane, from, to) && !canary(Canary::stream_copy_skips_holes))
+      if (from < cursor.to && has_entry(lane, from, to) && !canary("stream_copy_skips_holes"))
         cursor.to = from;
 }
 

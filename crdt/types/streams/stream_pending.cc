@@ -61,7 +61,7 @@ Pending StreamUpdate::deliveries_of(GroupNumber group, const Id& id) const {
 StreamUpdate::Twins StreamUpdate::find_twins(const Pending& deliveries) {
   Twins twins;
   for (const Dot& dot : deliveries.awaited)
-    if (!key_.clock().contains(dot) && !canary(Canary::pending_dropped_early)) twins.dots.push_back(dot);
+    if (!key_.clock().contains(dot) && !canary("pending_dropped_early")) twins.dots.push_back(dot);
   const auto note = [&twins](const FoundEntry& entry) {
     if (std::count(twins.lanes.begin(), twins.lanes.end(), entry.lane()) > 0) return true;
     twins.lanes.push_back(entry.lane());
@@ -76,8 +76,7 @@ StreamUpdate::Twins StreamUpdate::find_twins(const Pending& deliveries) {
     const ReadTime::Rewound any_time(replica_.read_time());
     for (const Lane lane : known) walk_lane(lane, {deliveries.id, deliveries.id}, false, note);
   }
-  if (twins.shown == 0 || !canary(Canary::stream_hidden_twin_acked))
-    twins.hidden = twins.dots.size() - twins.shown;
+  if (twins.shown == 0 || !canary("stream_hidden_twin_acked")) twins.hidden = twins.dots.size() - twins.shown;
   return twins;
 }
 
@@ -86,7 +85,7 @@ StreamUpdate::Twins StreamUpdate::find_twins(const Pending& deliveries) {
 void StreamUpdate::limit_to_entries(Pending& deliveries) {
   Twins twins = find_twins(deliveries);
   const auto entries = std::max<uint64_t>({1, twins.shown + twins.hidden, deliveries.lanes.size()});
-  const bool counts = replica_.origin().checks_deliveries && !canary(Canary::stream_twins_share_ack);
+  const bool counts = replica_.origin().checks_deliveries && !canary("stream_twins_share_ack");
   deliveries.acks_owed = std::min<uint64_t>(deliveries.acks_owed, counts ? entries : 1);
   deliveries.awaited = std::move(twins.dots);
 }

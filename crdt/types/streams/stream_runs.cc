@@ -57,7 +57,7 @@ void StreamUpdate::begin_run(HeldTop& held) {
   if (!top.run) {
     const Id from = held.dot.counter == 0 ? Id{} : top.last;
     top.run = Run{new_series(top.lane), from, from};
-  } else if (!canary(Canary::stream_run_continued)) {
+  } else if (!canary("stream_run_continued")) {
     top.run->ancestors.emplace_back(std::exchange(top.run->series, new_series(top.lane)), top.run->to);
     limit_ancestors(top.lane, *top.run);
   }
@@ -75,7 +75,7 @@ void StreamUpdate::limit_ancestors(Lane lane, Run& run) const {
       const SeenRuns seen = std::get<Group>(decode_item(row.subject, l.value).value_or(Group())).seen;
       const auto latest = std::find_if(all.rbegin(), all.rend(),
                                        [&seen](const auto& one) { return seen.contains(one.first); });
-      if (latest != all.rend() && !canary(Canary::stream_ancestor_dropped)) needed.insert(latest->first);
+      if (latest != all.rend() && !canary("stream_ancestor_dropped")) needed.insert(latest->first);
     }
     return true;
   });
@@ -109,7 +109,7 @@ void StreamUpdate::put_top(HeldTop&& held) {
 // Before format 14, a lane that is put back from its beginning gets no run, because the groups that older
 // nodes put back would read the lane again. The pieces only follow each other.
 bool StreamUpdate::needs_no_run(Lane lane, const Id& first, DotSet& after) {
-  if (replica_.origin().records_runs && !canary(Canary::stream_put_back_silent)) return false;
+  if (replica_.origin().records_runs && !canary("stream_put_back_silent")) return false;
   const auto has_passed = [&](const Group& one) {
     return one.cursors.contains(lane) && one.cursor(lane).to >= first;
   };

@@ -127,7 +127,7 @@ class StateType final : public PlacedItems {
   // Groups find entries below their cursors through the runs in the lane's top. A value that a timer has
   // ended early must go, because it would come back without that timer.
   bool outlasts_expiry(const KeyState& key, const RowName& name) const override {
-    if (lane_or_group_in(name.id) != kLastLane + 1 || canary(Canary::stream_top_expires)) return false;
+    if (lane_or_group_in(name.id) != kLastLane + 1 || canary("stream_top_expires")) return false;
     const Row row = key.stored(name);
     bool is_needed = false;
     for (const Live& l : row.live) {
@@ -178,7 +178,7 @@ Bytes value_for_piece(Item&& item) {
 // searched, and tops are put back after all entries, so a new copy keeps even equal entries of two regions.
 // The imported lane is put back first, so its entries are also compared with lanes that have lost their top.
 bool is_in_another_lane(const KeyState& key, const WantedItem& entry) {
-  if (key.type() != Type::stream || canary(Canary::stream_put_back_doubles)) return false;
+  if (key.type() != Type::stream || canary("stream_put_back_doubles")) return false;
   std::vector<Lane> lanes;
   bool has_other_lanes = false;
   const auto note_lane = [&](BytesView row_key, BytesView row) {

@@ -63,7 +63,7 @@ bool StreamUpdate::remove(const Item& item) {
 
 // Only updates of this region are followed, so that no region waits for a third one.
 void StreamUpdate::follow(const Dot& earlier) {
-  if (earlier.counter != 0 && key_.clock().contains(earlier) && !canary(Canary::stream_in_any_order))
+  if (earlier.counter != 0 && key_.clock().contains(earlier) && !canary("stream_in_any_order"))
     after_.insert(earlier);
 }
 
@@ -94,8 +94,7 @@ bool StreamUpdate::is_stored(Lane lane, const Id& behind, const Id& up_to) const
 // deleted.
 void StreamUpdate::follow_own_tops() {
   for (const HeldTop& held : tops())
-    if (held.top.owner == replica_.origin().region && !canary(Canary::pending_overtakes_top))
-      follow(held.dot);
+    if (held.top.owner == replica_.origin().region && !canary("pending_overtakes_top")) follow(held.dot);
   for (const HeldRun& run : runs())
     if (run.restorer == replica_.origin().region) follow(run.dot);
 }
@@ -121,7 +120,7 @@ Top& StreamUpdate::own_top() {
 Stream::HeldTop& StreamUpdate::begin_lane() {
   Top top{.last = end_id(true), .owner = replica_.origin().region};
   Prng random(Prng(hlc_.value).next() + raw(dot_.actor.node));
-  if (canary(Canary::stream_reuses_lane)) random = Prng(raw(replica_.origin().region));
+  if (canary("stream_reuses_lane")) random = Prng(raw(replica_.origin().region));
   const auto has_its_lane = [&top](const HeldTop& one) { return one.top.lane == top.lane; };
   while (top.lane == kImportedLane || lanes().contains(top.lane) || std::ranges::any_of(tops(), has_its_lane))
     top.lane = static_cast<Lane>(random.next()) & kLastLane;

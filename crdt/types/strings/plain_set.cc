@@ -108,7 +108,7 @@ std::optional<PlainDelta> read_plain(BytesView delta) {
 std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& delta,
                                       const std::optional<Digest>& before) {
   if (!replica.is_quiet() ||
-      (!is_encoding_of(replica.clock(), delta.context) && !canary(Canary::plain_set_on_another_clock)))
+      (!is_encoding_of(replica.clock(), delta.context) && !canary("plain_set_on_another_clock")))
     return std::nullopt;
   const KeyPlace key = replica.placement().place(delta.key);
   if (key.partition != replica.partition()) return std::nullopt;
@@ -138,8 +138,8 @@ std::optional<PlainPlace> place_of_committed(const Replica& replica, const Plain
     const DotSet::Entry* there = seen.find(here.actor);
     return there != nullptr && *there == here;
   };
-  const bool is_unchanged = std::ranges::all_of(replica.clock().entries(), spares_key) ||
-                            canary(Canary::pending_set_misses_arrival);
+  const bool is_unchanged =
+      std::ranges::all_of(replica.clock().entries(), spares_key) || canary("pending_set_misses_arrival");
   if (found && is_unchanged && may_skip_read(replica, key, delta, *found))
     return PlainPlace{key, key_prefix(key, delta.key), found->digest};
   return read_place(replica, delta.key, &seen);

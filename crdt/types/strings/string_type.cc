@@ -82,8 +82,8 @@ class StringType final : public ValueType {
     const Register shown = register_of(row);
     for (const Live& l : row.live) {
       if (is_shown(shown, l)) continue;
-      if (canary(Canary::siblings_left)) let_stand(part, l.dot);
-      if (!canary(Canary::journal_dropped)) journal.push_back(journal_part(dot, record_of(l, key)));
+      if (canary("siblings_left")) let_stand(part, l.dot);
+      if (!canary("journal_dropped")) journal.push_back(journal_part(dot, record_of(l, key)));
     }
     return part;
   }

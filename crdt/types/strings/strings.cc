@@ -71,7 +71,7 @@ void unite_sketches(Row& row) {
   all.merge(united.value);
   const size_t others = std::erase_if(row.live, [&](const Live& l) {
     if (l.dot == united.dot || !is_sketch(l.value)) return false;
-    if (!canary(Canary::sketch_of_winner_alone)) all.merge(l.value);
+    if (!canary("sketch_of_winner_alone")) all.merge(l.value);
     return true;
   });
   if (others == 0) return;
@@ -157,7 +157,7 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, BytesView valu
   Part string = key.seen_part(string_row(), key.string());
   string.live.push_back(sibling(dot, hlc, value));
   if (Status few = leave_standing(key.string().live, named, string); !few) return few.error();
-  if (canary(Canary::context_of_the_future))
+  if (canary("context_of_the_future"))
     for (const auto& one : named.dots) string.extra.insert(one.dot);
   delta.parts.push_back(std::move(string));
   for (const HeldRow& total : key.totals()) {

@@ -49,7 +49,7 @@ Result<Mutation> add_to_score(Replica& replica, KeyView name, const Scored& amou
 // Changes a part that replaces a member, so that the new score includes the increments instead of removing
 // them. They then still count on top of a concurrent score (rule 54 of docs/internals/replication.md).
 void include_increments(const KeyState& key, Part& part) {
-  if (part.name.tag != kTag || part.baselines.empty() || canary(Canary::bound_removes_increments)) return;
+  if (part.name.tag != kTag || part.baselines.empty() || canary("bound_removes_increments")) return;
   const Row row = key.get(part.name).value_or(Row());
   Live score = part.live.front();
   if (!std::isfinite(score_in(score.value)) || !register_of(row).takes_increments()) return;

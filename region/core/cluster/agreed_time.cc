@@ -38,7 +38,7 @@ int64_t clock_ahead_in(const ClockRecord& r) { return static_cast<int64_t>(r.wal
 // -- The agreed time
 
 uint64_t AgreedTime::agreed_ms(Now now) const {
-  if (!agreed_ || canary(Canary::wall_clock_unbounded)) return now.wall_ms;
+  if (!agreed_ || canary("wall_clock_unbounded")) return now.wall_ms;
   const int64_t own = offset_of(now.wall_ms, now);
   if (is_within(own, *agreed_, kOwnClockMs)) return now.wall_ms;
   // Delayed frames make other clocks look slow, so a clock that has not jumped may be further ahead.
@@ -68,7 +68,7 @@ void AgreedTime::refresh(Now now, const Survey& survey) {
   if (!is_confirmed_) agreed_ = guess(now, survey, clocks);
   inherit(own, survey);
   int64_t agreed = agreed_.value_or(own);
-  const size_t majority = (canary(Canary::clocks_up_are_majority) ? clocks.size() : survey.nodes) / 2 + 1;
+  const size_t majority = (canary("clocks_up_are_majority") ? clocks.size() : survey.nodes) / 2 + 1;
   has_majority_ = false;
   if (clocks.size() >= majority) {
     // Every majority includes a right clock, so the real time lies between these two.
@@ -82,7 +82,7 @@ void AgreedTime::refresh(Now now, const Survey& survey) {
   is_confirmed_ = is_confirmed_ || has_majority_ || (is_backed_ && !is_joining_ && survey.nodes >= 3);
   is_unanimous_ = clocks.back() - clocks.front() <= kAgreeMs;
   is_disputed_ = !has_majority_ && std::max(agreed - clocks.front(), clocks.back() - agreed) > kOwnClockMs;
-  may_lead_ = survey.may_lead && !canary(Canary::data_time_stands_still);
+  may_lead_ = survey.may_lead && !canary("data_time_stands_still");
   if (!is_confirmed_) return;
   if (is_within(own, agreed, kAgreeMs)) steady_ = own;
   const uint64_t earlier_lead_ms = lead_ms_;
@@ -106,7 +106,7 @@ int64_t AgreedTime::guess(Now now, const Survey& survey, const std::vector<int64
   if (!std::ranges::all_of(times, lacks_backing)) std::erase_if(times, lacks_backing);
   std::ranges::sort(times);
   const auto plausible = std::ranges::lower_bound(times, earliest);
-  return plausible == times.end() || canary(Canary::latest_clock_guessed) ? times.back() : *plausible;
+  return plausible == times.end() || canary("latest_clock_guessed") ? times.back() : *plausible;
 }
 
 // Takes over a peer's confirmed time. A node whose time is confirmed does so only if its own clock sides with
@@ -130,7 +130,7 @@ bool AgreedTime::is_doubtful(Now now) const {
 
 // A node that has never known the time founds a cluster, whose only clocks are those that have started.
 bool AgreedTime::is_awaited(bool has_lost_disk) const {
-  if (is_confirmed_ || is_backed_ || !is_joining_ || canary(Canary::guessed_time_serves)) return false;
+  if (is_confirmed_ || is_backed_ || !is_joining_ || canary("guessed_time_serves")) return false;
   return before_boot_.agreed_ms > 0 || has_lost_disk || !is_unanimous_;
 }
 
@@ -144,14 +144,14 @@ void AgreedTime::resume_lead(Now now, const Survey& survey, bool has_inherited) 
   for (const Reading& peer : survey.peers)
     if (peer.logged_ms > latest.first) latest = {peer.logged_ms, peer.lead_ms};
   lead_ms_ = has_inherited ? 0 : latest.second;
-  if (canary(Canary::outdated_lead_resumed)) lead_ms_ = before_boot_.lead_ms;
+  if (canary("outdated_lead_resumed")) lead_ms_ = before_boot_.lead_ms;
   if (lead_ms_ == 0 && before_boot_.lead_ms == 0) return;
   const int64_t agreed = agreed_.value_or(0);
   const int64_t reached =
       offset_of(std::clamp(survey.stamp_ms, logged_ms, logged_ms + 2 * kClockRecordEveryMs), now);
   const bool has_regained_date =
       lead_ms_ > kOutageMaxMs && agreed + kStallMaxMs >= offset_of(latest.first, now);
-  if (has_regained_date || canary(Canary::outage_uses_lead)) lead_ms_ = 0;
+  if (has_regained_date || canary("outage_uses_lead")) lead_ms_ = 0;
   const int64_t data = agreed + static_cast<int64_t>(lead_ms_);
   data_ = reached > data + kClockNoiseMs ? reached : data;
   lead_ms_ = static_cast<uint64_t>(*data_ - agreed);
@@ -178,7 +178,7 @@ void AgreedTime::keep_data_time(const std::vector<Reading>& peers) {
   else if (lead_ms_ == 0)
     lead_to(step < -kStallMaxMs ? data : agreed);
   else if (std::abs(step) > kClockNoiseMs)
-    lead_to(step > 0 && canary(Canary::lead_never_shrinks) ? data + step : data);
+    lead_to(step > 0 && canary("lead_never_shrinks") ? data + step : data);
 }
 
 // Nodes whose agreed times match get exactly the same lead, so that they translate expiry times alike.
@@ -193,7 +193,7 @@ void AgreedTime::follow_leads(Now now, const Survey& survey) {
   // If all nodes have timestamps in the future, no further key expires when the time goes on from there.
   uint64_t everywhere_ms = survey.peers.size() + 1 == survey.nodes ? survey.stamp_ms : 0;
   for (const Reading& peer : survey.peers) everywhere_ms = std::min(everywhere_ms, peer.stalled_at_ms);
-  if (canary(Canary::future_stamp_spreads)) everywhere_ms = survey.stamp_ms;
+  if (canary("future_stamp_spreads")) everywhere_ms = survey.stamp_ms;
   if (stall_ms(now, everywhere_ms) > 0) lead_to(offset_of(everywhere_ms, now));
 }
 
@@ -237,7 +237,7 @@ std::optional<ClockRecord> AgreedTime::next_record(Now now, uint64_t boot, const
 
 // The monotonic clock runs on while a process restarts, but not while its machine reboots.
 void AgreedTime::restore(uint64_t boot, const ClockRecord& record) {
-  if (canary(Canary::restart_forgets_time)) return;
+  if (canary("restart_forgets_time")) return;
   if (boot == 0 || boot != record.boot) {
     before_boot_ = record;
     return;

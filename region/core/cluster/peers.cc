@@ -24,7 +24,7 @@ constexpr Duration kTimerSlack = Duration::millis(50);
 // A peer counts as gone after being down this long. A peer that was never heard may still be starting.
 constexpr Duration kGoneAfter = Duration::seconds(1), kUnheardIsGoneAfter = Duration::seconds(5);
 
-bool sees_slow_links() { return !canary(Canary::slow_link_is_silent); }
+bool sees_slow_links() { return !canary("slow_link_is_silent"); }
 
 // A peer's times are bounded, so that no sum of them overflows.
 uint64_t bounded_time(uint64_t ms) { return std::min(ms, crdt::kDeadlineMax); }
@@ -66,7 +66,7 @@ void Peers::adopt(const topology::Topology& topology, NodeNumber self) {
   const auto remote = static_cast<int64_t>(peers_.size()) - local;
   const Duration near = std::max(kHeartbeatLocal, Duration::millis(1000 * local / kLocalBeatsPerSecond));
   const Duration far = std::max(kHeartbeatRemote, Duration::millis(1000 * remote / kRemoteBeatsPerSecond));
-  distance_ = canary(Canary::distance_ignored) ? Duration{} : topology::site_distance(topology);
+  distance_ = canary("distance_ignored") ? Duration{} : topology::site_distance(topology);
   // Each retransmission of a lost packet holds up its connection for more than a round trip.
   local_ = {near, std::max(kSuspectAfterMin, near * 3) + distance_ * 2,
             std::max(kSuspectAfter, near * 4) + distance_};
@@ -75,7 +75,7 @@ void Peers::adopt(const topology::Topology& topology, NodeNumber self) {
 
 Duration Peers::pause_until(Instant now) const {
   if (!began_ || now - ran_ <= kHeartbeatLocal + kTimerSlack) return {};
-  return canary(Canary::own_pause_counts) ? Duration{} : now - ran_ - kHeartbeatLocal;
+  return canary("own_pause_counts") ? Duration{} : now - ran_ - kHeartbeatLocal;
 }
 
 // Records that this node is running. Returns listening_time(), the time without this node's own pauses.

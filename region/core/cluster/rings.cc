@@ -33,8 +33,7 @@ Rings::Rings(const topology::Revision& revision, RegionId home)
   for (const RingMembers& ring : members_of(file, home, of(home)))
     target_.push_back(distinct.try_emplace(ring, std::vector{ring}).first->second);
   if (!revision.moves()) return;
-  const topology::Topology other =
-      canary(Canary::old_ring_forgets_out) ? revision.other : revision.ring_other();
+  const topology::Topology other = canary("old_ring_forgets_out") ? revision.other : revision.ring_other();
   for (const topology::Region& region : revision.file.regions) {
     const topology::Ring before(other, region.id);
     if (region.id == home) other_ = members_of(other, home, before);
@@ -75,7 +74,7 @@ Members Rings::members(PartitionId partition, uint32_t stage) const {
 // After an undo, the ring that is being left counts only in the stages between the first and the last.
 bool Rings::may_count(PartitionId partition, uint32_t stage, NodeNumber node) const {
   if (target(partition).has(node)) return true;
-  if (canary(Canary::lost_disk_after_an_undo)) return members(partition, stage).has(node);
+  if (canary("lost_disk_after_an_undo")) return members(partition, stage).has(node);
   return moves(partition) && stage != 2 * change_ && other_[raw(partition)].has(node);
 }
 

@@ -26,10 +26,10 @@ void Suspicion::take_sample(const Rhythm& rhythm) {
 
 // A square root is rounded exactly, so the result is the same on every machine.
 Duration Suspicion::timeout(const Rhythm& rhythm) const {
-  if (samples_ < kSamplesMin || canary(Canary::timeout_stays_longest)) return rhythm.timeout_max;
-  if (canary(Canary::rhythm_not_learned)) return rhythm.timeout_min;
+  if (samples_ < kSamplesMin || canary("timeout_stays_longest")) return rhythm.timeout_max;
+  if (canary("rhythm_not_learned")) return rhythm.timeout_min;
   const auto margin_us = static_cast<int64_t>(kDeviationsAtPhi8 * std::sqrt(static_cast<double>(variance_)));
-  const Duration least = canary(Canary::timeout_without_floor) ? rhythm.heartbeat * 2 : rhythm.timeout_min;
+  const Duration least = canary("timeout_without_floor") ? rhythm.heartbeat * 2 : rhythm.timeout_min;
   return std::clamp(Duration::micros(mean_us_ + margin_us), least, rhythm.timeout_max);
 }
 

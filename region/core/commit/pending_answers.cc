@@ -65,7 +65,7 @@ bool PendingAnswers::is_ripe(const PendingAnswer& answer) const {
     return false;
   if (answer.copies > 0 && !quorum_.has_copies(answer.dot, answer.copies)) return false;
   if (!answer.confirm) return true;
-  if (answer.round == 0 && !canary(Canary::confirmed_before_the_read)) return false;
+  if (answer.round == 0 && !canary("confirmed_before_the_read")) return false;
   return quorum_.is_confirmed(answer.round, answer.r);
 }
 
@@ -108,7 +108,7 @@ void PendingAnswers::expire() {
 void PendingAnswers::resign(const char* why) {
   for (const PendingAnswer& answer : answers_) {
     Response response = rejected(Errc::unavailable, why);
-    if (answer.write && !canary(Canary::deposed_is_rejected)) response.outcome = Outcome::unknown;
+    if (answer.write && !canary("deposed_is_rejected")) response.outcome = Outcome::unknown;
     // This reply names no coordinator, because this node cannot say which node coordinates the partition.
     work_.out.reply(answer.to, std::move(response));
     forget(answer);

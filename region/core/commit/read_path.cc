@@ -20,8 +20,8 @@ void ReadPath::mark_if_behind(const Request& request, Response& response) const 
 }
 
 bool ReadPath::is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const {
-  const bool is_promised = to.promised_epoch == term_.epoch.number ||
-                           (to.token != 0 && canary(Canary::promise_of_any_epoch_confirms));
+  const bool is_promised =
+      to.promised_epoch == term_.epoch.number || (to.token != 0 && canary("promise_of_any_epoch_confirms"));
   const Peer* sender = is_promised ? term_.node.peers.find(to.via) : nullptr;
   return sender != nullptr && sender->random == to.process && sender->start == to.promised_in_start &&
          term_.quorum.is_confirmed_by(to.via, r);
@@ -39,25 +39,24 @@ void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadlin
   PendingAnswer answer = answers_.make(request, to, deadline, std::move(response));
   if (to.weak && weak_.answer_without_update(request, answer)) return;
   if (!partition.epochs.has_logged_entered(term_.epoch)) log_entered_();
-  if (!canary(Canary::read_before_entered) && !verdicts_are_faulty()) answer.entered = term_.epoch;
+  if (!canary("read_before_entered") && !verdicts_are_faulty()) answer.entered = term_.epoch;
   answer.r = request.r;
-  if (canary(Canary::promise_confirms_later_reads) && is_confirmed_by_sender(to, answer.r))
+  if (canary("promise_confirms_later_reads") && is_confirmed_by_sender(to, answer.r))
     term_.quorum.find(to.via)->stands_round = UINT64_MAX;
   const bool is_confirmed =
       is_confirmed_by_sender(to, answer.r) && !PendingAnswers::is_paced(answer.response);
   answer.confirm =
-      term_.quorum.needs_confirming(answer.r) && !is_confirmed && !canary(Canary::read_without_confirming);
-  if (canary(Canary::promise_of_write_ignored) && !is_read(request.op)) answer.confirm = true;
-  if (canary(Canary::write_needs_no_promise) && !is_read(request.op) && to.token != 0) answer.confirm = false;
+      term_.quorum.needs_confirming(answer.r) && !is_confirmed && !canary("read_without_confirming");
+  if (canary("promise_of_write_ignored") && !is_read(request.op)) answer.confirm = true;
+  if (canary("write_needs_no_promise") && !is_read(request.op) && to.token != 0) answer.confirm = false;
   answers_.await_key(answer, partition.commits.uncommitted_of(request.key));
   answer.of_all_keys = of_all_keys || has_trait(request.op, op_table::kReadsPartition);
-  if (canary(Canary::feed_replies_before_commit) && request.op == Op::changes) answer.of_all_keys = false;
-  if (const uint64_t passed = partition.data().passed(); passed > 0 && !canary(Canary::expired_not_raised)) {
+  if (canary("feed_replies_before_commit") && request.op == Op::changes) answer.of_all_keys = false;
+  if (const uint64_t passed = partition.data().passed(); passed > 0 && !canary("expired_not_raised")) {
     answer.raised = crdt::Hlc::from_wall(passed);
     if (watermarks_.latest() < answer.raised) watermarks_.want(answer.raised, false);
   }
-  if (canary(Canary::read_before_settled) ||
-      (canary(Canary::delete_not_waited_for) && !answer.response.found))
+  if (canary("read_before_settled") || (canary("delete_not_waited_for") && !answer.response.found))
     answer.of_key.reset();
   answers_.add(std::move(answer));
 }
@@ -65,7 +64,7 @@ void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadlin
 Response ReadPath::read_committed(const Request& request, Bytes& memory) const {
   Partition& partition = term_.partition;
   const auto uncommitted = partition.commits.uncommitted_of(request.key);
-  const bool is_settled = (!uncommitted || uncommitted->empty() || canary(Canary::shared_read_uncommitted)) &&
+  const bool is_settled = (!uncommitted || uncommitted->empty() || canary("shared_read_uncommitted")) &&
                           partition.commits.bulk().empty() && !partition.staging.is_merging() &&
                           !partition.data().is_half_merged() &&
                           partition.epochs.has_logged_entered(term_.epoch) &&

@@ -15,7 +15,7 @@ constexpr const char* kIdIsForgotten = "the request id is older than the ids tha
 // Returns whether the dot may be a no-op that compaction of the version vector has filled in (rule 38). A
 // request id can name such a dot if the id has outlasted its increment, on an old disk or in an aborted sync.
 bool may_be_filler(const Partition& partition, const Dot& dot) {
-  return crdt::is_beneath_floor(partition.data().clock(), dot.actor) && !canary(Canary::filler_was_counted);
+  return crdt::is_beneath_floor(partition.data().clock(), dot.actor) && !canary("filler_was_counted");
 }
 
 // Returns whether every replica has reported its updates, and none has lost data since the id was made.
@@ -30,7 +30,7 @@ bool nobody_else_can_bring(const Term& term, const RequestId& id) {
 // Returns whether a replica that has left the ring may still deliver an earlier attempt of this increment
 // (rule 41). That can happen long after the request id is forgotten, so the retry must not run.
 bool may_have_left_the_ring(const Term& term, const Request& retry, const RequestId& id) {
-  if (stage_of(id.epoch) == stage_of(term.epoch) || canary(Canary::weak_retry_in_new_ring)) return false;
+  if (stage_of(id.epoch) == stage_of(term.epoch) || canary("weak_retry_in_new_ring")) return false;
   if (write_quorum(retry) != 0) return write_quorum(retry) == 1;
   const NodeState& node = term.node;
   const auto acknowledges_alone = [&node](const topology::Topology& file) {
@@ -68,7 +68,7 @@ IdDecision decide_by_id(const Term& term, const Request& request, BytesView enco
   // A client's topology file omits removed regions, so its region id may be wrong. The epoch's node is used.
   const RegionId named = term.node.region_of(id.epoch.node);
   const RegionId origin = named == topology::kNoRegion ? id.region : named;
-  if (origin != term.node.region && !canary(Canary::request_id_of_elsewhere))
+  if (origin != term.node.region && !canary("request_id_of_elsewhere"))
     return refuse_id(
         if_unsure, Errc::behind,
         "the request id was made in another region: only that region can tell whether it was counted");
@@ -84,11 +84,11 @@ IdDecision decide_by_id(const Term& term, const Request& request, BytesView enco
                      "the request id contains a timestamp that no node of this region has issued");
   if (id.made_ms <= partition.request_ids.forgotten_ms())
     return refuse_id(if_unsure, Errc::behind, kIdIsForgotten);
-  if (id.epoch == term.epoch || (!term.active && canary(Canary::lone_id_of_any_epoch))) return {};
+  if (id.epoch == term.epoch || (!term.active && canary("lone_id_of_any_epoch"))) return {};
   if (is_first)
     return refuse_id(Outcome::rejected, Errc::behind,
                      "the partition has a new coordinator: make a new request id");
-  if (canary(Canary::retry_runs_early)) return {};
+  if (canary("retry_runs_early")) return {};
   if (!nobody_else_can_bring(term, id))
     return refuse_id(
         Outcome::unknown, Errc::unavailable,
@@ -126,7 +126,7 @@ std::optional<Response> check_receipt_id(const Term& term, const Request& reques
 }
 
 bool may_be_cancelled(const Term& term, const Request& request) {
-  if (!request.id || !is_guarded(request) || canary(Canary::cancelled_write_runs)) return false;
+  if (!request.id || !is_guarded(request) || canary("cancelled_write_runs")) return false;
   const RequestIds& ids = term.partition.request_ids;
   return request.id->made_ms <= std::max(ids.forgotten_ms(), ids.receipts.forgotten().cancelled_ms) ||
          ids.receipts.is_cancelled(request);
@@ -146,7 +146,7 @@ IdDecision decide_inquiry(const Term& term, const Request& inquiry, Response& re
     return {.counted = receipt->dot};
   }
   const uint64_t forgotten_ms = std::max(ids.forgotten_ms(), ids.receipts.forgotten().any_ms);
-  if (inquiry.id && inquiry.id->made_ms <= forgotten_ms && !canary(Canary::forgotten_receipt_cancels))
+  if (inquiry.id && inquiry.id->made_ms <= forgotten_ms && !canary("forgotten_receipt_cancels"))
     return refuse_id(Outcome::unknown, Errc::behind,
                      "the write is older than the replies that its replicas have kept; it may have happened");
   return {};

@@ -22,7 +22,7 @@ crdt::Hlc SessionWaits::covered_of(RegionId region) const {
 
 // What a session saw in this region needs no check: the coordinator has it, as the quorum will confirm.
 std::optional<Behind> SessionWaits::most_missing(const Request& request, bool with_gone) const {
-  if (canary(Canary::token_ignored)) return std::nullopt;
+  if (canary("token_ignored")) return std::nullopt;
   std::optional<Behind> out;
   for (const SeenIn& seen : request.seen) {
     if (with_gone && term_.node.predates_disks(seen)) return Behind{seen.region, 0};

@@ -18,13 +18,13 @@ bool may_enter_any_time(const crdt::Delta& delta) {
   const auto adds = [](const crdt::Part& part) {
     return std::ranges::any_of(part.live, [](const crdt::Live& live) { return live.is_total(); });
   };
-  return (delta.more.empty() && !delta.any_part(adds)) || canary(Canary::increments_hinted);
+  return (delta.more.empty() && !delta.any_part(adds)) || canary("increments_hinted");
 }
 
 // -- This node's log
 
 void WeakAnswers::add(Answer&& answer) {
-  answer.after = canary(Canary::weak_reply_before_sync) ? storage::LogPosition{} : node_.store.log_end();
+  answer.after = canary("weak_reply_before_sync") ? storage::LogPosition{} : node_.store.log_end();
   work_.out.want_sync(answer.after);
   ++work_.load.waiting;
   answer.to.trace.wait_for(slow::Cause::log_sync, node_.now.monotonic);

@@ -21,7 +21,7 @@ bool may_keep_weak_writes(const NodeState& node, PartitionId partition, const Me
 }
 
 bool WeakWrites::is_closed() const {
-  return (!term_.active || !term_.verdicts.all_held()) && !canary(Canary::lone_write_enters_epoch);
+  return (!term_.active || !term_.verdicts.all_held()) && !canary("lone_write_enters_epoch");
 }
 
 uint32_t WeakWrites::copies(const Request& request) const {
@@ -52,7 +52,7 @@ bool WeakWrites::may_be_lost(const Dot& dot) const {
 bool WeakWrites::may_hint(const crdt::Delta& delta) const {
   return may_enter_any_time(delta) && (!any_predecessor(delta, [this](const Dot& dot) {
            return may_be_lost(dot);
-         }) || canary(Canary::hint_without_predecessor));
+         }) || canary("hint_without_predecessor"));
 }
 
 bool WeakWrites::answer_without_update(const Request& request, PendingAnswer& answer) {

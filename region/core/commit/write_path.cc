@@ -194,7 +194,7 @@ void WritePath::write(const Request& request, const ReplyTo& from, Instant deadl
     return term_.replies.reject(to, Errc::busy, why);
 
   const bool is_weak_increment = acked == Acked::by_own_log && takes_request_id(request.op);
-  const Actor actor = canary(Canary::actor_kept)     ? Actor{node.self, 1, 1}
+  const Actor actor = canary("actor_kept")           ? Actor{node.self, 1, 1}
                       : is_weak_increment            ? term_.partition.weak_actor()
                       : acked == Acked::by_stand_ins ? node.hinting_actor()
                                                      : node.actor();
@@ -233,7 +233,7 @@ bool WritePath::try_plain_set(Write& write) {
                        .replaced = set->place.before.value_or(crdt::Digest()),
                        .forward = sender_has_value(term_.node, request, write.to) ? &write.to : nullptr,
                        .value_bytes = request.value.size()};
-  const bool ends_watches = !canary(Canary::watch_misses_plain_set);
+  const bool ends_watches = !canary("watch_misses_plain_set");
   const Bytes receipt = is_guarded(request) ? Receipts::short_receipt(request, {}) : Bytes();
   const Entry entry = with_verdict({write.stamp, receipt, delta}, request, term_.epoch);
   const Merged merged = commit(write,
@@ -327,7 +327,7 @@ bool WritePath::write_delta(Write& write) {
 // Most replies, unlike that of SET, reveal the key's state, so they also wait for the key's earlier updates.
 Merged WritePath::commit(Write& write, const Update& update, Response&& response) {
   PendingAnswer answer = answer_to(write.request, write.to, write.deadline, std::move(response));
-  if (!has_trait(write.request.op, op_table::kBlindReply) && !canary(Canary::sum_before_settled))
+  if (!has_trait(write.request.op, op_table::kBlindReply) && !canary("sum_before_settled"))
     answers_.await_key(answer, std::move(write.earlier));
   answer.acked = write.acked;
   if (write.to.weak && is_sloppy(write.request)) answer.sloppy_copies = weak_.copies(write.request);
@@ -395,11 +395,10 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
 Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, BytesView receipts,
                                std::span<PendingAnswer> answers) {
   if (needs_full_disk(term_.node, term_.quorum.members()) && !crdt::only_removes(delta) &&
-      !canary(Canary::full_quorum_gets_writes))
+      !canary("full_quorum_gets_writes"))
     return {Errc::full, why_no_room()};
   Entry entry{term_.next_stamp(), receipts, encoded, term_.epoch, Verdict::unchanged, term_.epoch};
-  if (canary(Canary::script_without_verdict) || canary(Canary::batch_without_verdict))
-    entry = {entry.stamp, {}, encoded};
+  if (canary("script_without_verdict") || canary("batch_without_verdict")) entry = {entry.stamp, {}, encoded};
   const auto earlier = term_.partition.commits.uncommitted_of(delta.key);
   const bool follows_more = std::ranges::any_of(delta.more, [this](const crdt::Section& section) {
     return term_.partition.commits.uncommitted_of(section.key) != nullptr;

@@ -27,7 +27,7 @@ void CatchUpWatch::note_return(NodeNumber peer) {
   log_end_ = node_.store.log_end();  // The peer needs all updates that it has missed, even the recent ones.
   const auto lags = [](const Coordinator& coordinator, const Follower& follower) {
     return !follower.stream.acked().covers(coordinator.term().partition.data().clock()) &&
-           !canary(Canary::returned_node_is_current);
+           !canary("returned_node_is_current");
   };
   peers_.find(peer)->lagging_partitions = count_partitions(coordinators_, peer, lags);
 }
@@ -38,7 +38,7 @@ void CatchUpWatch::tick_second() {
   next_count_ = node_.now.monotonic + node_.peers.distance() * 4;
   const storage::LogPosition due = std::exchange(log_end_, node_.store.log_end());
   const auto lags = [&](const Coordinator& coordinator, const Follower& follower) {
-    if (canary(Canary::catch_up_ends_early)) return false;
+    if (canary("catch_up_ends_early")) return false;
     const Backlog& backlog = coordinator.term().partition.backlog;
     const uint64_t oldest = backlog.end() - follower.stream.behind(backlog);
     const bool lacks_much =

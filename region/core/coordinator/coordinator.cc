@@ -23,7 +23,7 @@ constexpr Duration kActiveWithin = Duration::seconds(3);
 using HeldDots = SmallVector<Dot, 8>;
 
 Epoch epoch_for(const NodeState& node, const Partition& partition, uint32_t stage, bool alone) {
-  if (alone && canary(Canary::lone_without_promise)) return partition.highest();
+  if (alone && canary("lone_without_promise")) return partition.highest();
   return {std::max(partition.highest().number + 1, first_number_of(stage)), node.self, node.own.start};
 }
 }  // namespace
@@ -108,7 +108,7 @@ void Coordinator::on_caught_up() {
 void Coordinator::count_promises() {
   for (Follower& follower : term_.quorum.followers()) {
     if (!follower.open_promise) continue;
-    if (!has_all(*follower.open_promise) && !canary(Canary::promise_counts_too_early)) continue;
+    if (!has_all(*follower.open_promise) && !canary("promise_counts_too_early")) continue;
     const Promise promise = *std::exchange(follower.open_promise, std::nullopt);
     follower.promise_counts = true;
     follower.progress_whole = true;
@@ -172,7 +172,7 @@ void Coordinator::activate() {
   term_.verdicts.begin();
   for (Follower& follower : term_.quorum.followers())
     if (follower.promise_counts) replicator_.pump(follower);
-  if (canary(Canary::takeover_settles_all)) term_.partition.mark_committed(term_.partition.data().clock());
+  if (canary("takeover_settles_all")) term_.partition.mark_committed(term_.partition.data().clock());
   commit_held();
   term_.work.effects.for_streams().committed.emplace(
       term_.partition.id,
@@ -428,7 +428,7 @@ bool Coordinator::tick() {
                     term_.now());
   if (handing_over() || term_.node.leaving) scheduler_.waits().interrupt_long_scripts();
   if (handover_.is_slow(term_.now()) && !term_.node.leaving && term_.quorum.reaches() &&
-      !canary(Canary::pause_awaits_queues))
+      !canary("pause_awaits_queues"))
     scheduler_.waits().return_unstarted();
   scheduler_.run_released();
   answers_.expire();
@@ -460,7 +460,7 @@ void Coordinator::tick_followers() {
     if (!term_.node.peers.up(follower.node)) continue;
     // The link's queueing delay is subtracted, so that a replica behind a slow link is not asked twice.
     const Instant judged_at = term_.now() - term_.node.peers.delay(term_.node.now, follower.node);
-    const bool asks = !follower.promise_counts && !canary(Canary::promise_asked_once);
+    const bool asks = !follower.promise_counts && !canary("promise_asked_once");
     if (asks && judged_at - follower.asked > (follower.open_promise ? kPartEvery : kPrepareEvery))
       prepare(follower);
     if (!term_.active) continue;

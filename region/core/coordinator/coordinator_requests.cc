@@ -50,7 +50,7 @@ void Coordinator::Handlers::read_frontier() const {
   const Term& term = self.term_;
   crdt::DotSet dots = term.partition.data().clock();
   for (const auto& [dot, pending] : term.partition.conditional.pending()) dots.insert(dot);
-  if (canary(Canary::frontier_of_committed)) dots = term.partition.commits.committed();
+  if (canary("frontier_of_committed")) dots = term.partition.commits.committed();
   if (!request.value.empty()) {
     crdt::Reader reader(request.value);
     dots = crdt::read_dot_set(reader);
@@ -63,7 +63,7 @@ void Coordinator::Handlers::read_frontier() const {
   }
   response.number = term.quorum.count_holders(crdt::restrict_to(
       dots, [&](const Actor& actor) { return term.node.region_of(actor.node) == term.node.region; }));
-  if (canary(Canary::frontier_of_deposed)) return term.replies.send(to, std::move(response));
+  if (canary("frontier_of_deposed")) return term.replies.send(to, std::move(response));
   self.reads_.answer(request, to, deadline, std::move(response));
 }
 

@@ -36,7 +36,7 @@ bool Fitness::is_settled() const {
 
 bool Fitness::note_report(NodeNumber from, const Hearing& report) {
   Peer* peer = peers_.find(from);
-  if (peer == nullptr || !peer->local || canary(Canary::heartbeats_suffice)) return false;
+  if (peer == nullptr || !peer->local || canary("heartbeats_suffice")) return false;
   const Hearing said{report.troubles, {}, report.catching_up};
   const bool news = std::exchange(reports_[from], said) != said;
   if (news) reports_changed_ = node_.now.monotonic;
@@ -174,7 +174,7 @@ bool Fitness::has_room(NodeNumber node) const {
 Fitness::Preference Fitness::by_preference(const Members& members) const {
   const std::string& home = node_.home().home_zone;
   const auto is_at_home = [&](NodeNumber replica) {
-    if (home.empty() || canary(Canary::home_zone_ignored)) return false;
+    if (home.empty() || canary("home_zone_ignored")) return false;
     const topology::Node* node = node_.topology.find(replica);
     return node != nullptr && node->zone == home && members.rings().front().has(replica);
   };

@@ -6,7 +6,7 @@
 namespace atolldb::region {
 
 Merged IncomingUpdates::commit(Update&& update) {
-  update.ends_watches = !canary(Canary::watch_misses_arrivals);
+  update.ends_watches = !canary("watch_misses_arrivals");
   const Merged merged = committer_.commit(update);
   if (merged == Merged::merged && !update.entry.pending())
     arrivals_.add(term_.now(), update.dot, update.entry.delta.size());
@@ -86,7 +86,7 @@ void IncomingUpdates::take_hint(const Entry& hint) {
   const auto head = crdt::decode_head(hint.delta);
   if (!head || term_.partition.data().clock().contains(head->dot)) return;
   const bool may_fill = term_.epoch >= hint.epoch && !term_.partition.conditional.waits(head->dot) &&
-                        (term_.quorum.has_all_promises() || canary(Canary::filler_by_some));
+                        (term_.quorum.has_all_promises() || canary("filler_by_some"));
   if (hint.epoch != kLoneEpoch && !may_fill) return;
   if (hint.weak()) return take_increment(hint);
   enter(Entry{{}, hint.request_id, hint.delta, kLoneEpoch});
@@ -103,7 +103,7 @@ void IncomingUpdates::take_increment(const Entry& hint) {
     return;
   auto increment = LateIncrement::of(*delta);
   Bytes changed;
-  if (increment && increment->contains_deleted(partition.data()) && !canary(Canary::late_total_whole)) {
+  if (increment && increment->contains_deleted(partition.data()) && !canary("late_total_whole")) {
     if (partition.commits.uncommitted_of(delta->key) != nullptr || !partition.commits.bulk().empty()) return;
     increment->exclude_earlier(hint.sum_before);
     changed = crdt::encode(*delta, term_.node.compatibility.dot_form());
@@ -118,8 +118,7 @@ std::optional<HandedOff> IncomingUpdates::take_hints(const Handoff& m) {
   if (m.dots.empty()) return std::nullopt;
   const Partition& partition = term_.partition;
   HandedOff out{partition.id, m.dots, crdt::minus(m.dots, partition.data().clock())};
-  out.done.intersect(canary(Canary::hint_dropped_early) ? partition.data().clock()
-                                                        : partition.commits.committed());
+  out.done.intersect(canary("hint_dropped_early") ? partition.data().clock() : partition.commits.committed());
   // A region that is being removed skips the wait for extra copies, which a dead replica would make endless.
   if (m.copies <= term_.quorum.members().w() || !term_.node.region_serves()) return out;
   crdt::DotSet copied;

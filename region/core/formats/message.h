@@ -458,7 +458,8 @@ struct Report {
 struct AskSlowLog {  // Asks for a Report with the latest entries of the receiver's slow log.
   uint64_t token = 0, count = 0;
 };
-struct Waited {  // Says where the forwarded requests have waited whose replies follow (region/services/slow/tracer.h).
+struct Waited {  // Says where the forwarded requests have waited whose replies follow
+                 // (region/services/slow/tracer.h).
   BytesView explanations;
 };
 // Lets replicas with the same version vector compare their rows (comparisons.h).

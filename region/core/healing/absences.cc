@@ -27,7 +27,7 @@ void Absences::tick(Duration steady) {
   const Duration step = std::min(kStepMax, now - std::exchange(looked_, now).value_or(now));
   const bool hears_most = is_most(heard());
   in_minority_ = hears_most ? Duration{} : in_minority_ + step;
-  const bool counts = hears_most || canary(Canary::minority_counts_silence);
+  const bool counts = hears_most || canary("minority_counts_silence");
   const std::map<NodeNumber, Duration> before = std::exchange(missed_, {});
   for (const NodeNumber node : node_.home().nodes) {
     const auto known = before.find(node);
@@ -57,7 +57,7 @@ std::vector<NodeNumber> Absences::back_for(Duration least) const {
     const Peer* peer = node_.peers.find(out.node);
     const bool votes = peer != nullptr && peer->local && peer->up && node_.peers.votes(out.node);
     const bool is_steady =
-        votes && (node_.now.monotonic - peer->up_since >= least || canary(Canary::node_returns_at_once));
+        votes && (node_.now.monotonic - peer->up_since >= least || canary("node_returns_at_once"));
     if (is_steady || out.node == node_.self) nodes.push_back(out.node);
   }
   return nodes;

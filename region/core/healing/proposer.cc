@@ -66,12 +66,12 @@ void Proposer::advance() {
 void Proposer::begin_to_accept() {
   if (accepted_.accepted > 0) {
     auto found = decode_revision(accepted_.file);
-    if (!found || (!found->is_by_steward() && !canary(Canary::steward_completes_any_file))) {
+    if (!found || (!found->is_by_steward() && !canary("steward_completes_any_file"))) {
       state_ = State::idle;
       trouble_ = Trouble::foreign;
       return;
     }
-    if (!canary(Canary::steward_ignores_accepted)) value_ = std::move(*found);
+    if (!canary("steward_ignores_accepted")) value_ = std::move(*found);
   }
   ballot_.file = encode_revision(value_);
   given_.clear();

@@ -27,7 +27,7 @@ class Doctor {
       : now_(now), found_(found), home_(now.file.region(found.region)) {
     for (const NodeNumber node : home_.nodes) {
       const topology::OutNode* out = find_out(now.out, node);
-      const bool may_return = out != nullptr && (!out->by_hand || canary(Canary::out_by_hand_returns));
+      const bool may_return = out != nullptr && (!out->by_hand || canary("out_by_hand_returns"));
       if (may_return && found.back.contains(node) && is_able(node)) due_.insert(due_.begin(), node);
       if (out == nullptr && found.overdue.contains(node)) due_.push_back(node);
     }
@@ -51,7 +51,7 @@ class Doctor {
  private:
   bool is_able(NodeNumber node) const { return found_.able.contains(node); }
   bool is_held(NodeNumber node) const {
-    return now_.is_held(node, found_.wall_ms) && !canary(Canary::hold_ignored);
+    return now_.is_held(node, found_.wall_ms) && !canary("hold_ignored");
   }
   std::string name(NodeNumber node) const { return names({node}); }
   std::string names(const std::vector<NodeNumber>& nodes) const {
@@ -111,7 +111,7 @@ class Doctor {
 
   std::optional<Obstacle> find_small_disk(const std::map<NodeNumber, uint32_t>& newcomers,
                                           const topology::Topology& to) const {
-    if (canary(Canary::steward_fills_disks)) return std::nullopt;
+    if (canary("steward_fills_disks")) return std::nullopt;
     std::map<NodeNumber, uint64_t> data_bytes;
     for (const auto& [node, disk] : found_.able) data_bytes[node] = disk.data_bytes;
     auto extra =
@@ -155,7 +155,7 @@ class Doctor {
     const topology::Topology from = now_.ring_file();
     const topology::Topology to = without_out(now_.file, out);
     auto newcomers = topology::find_newcomers(from, to, home_.id);
-    if (auto absent = find_absent(from, to); absent && !canary(Canary::steward_begins_what_cannot_end))
+    if (auto absent = find_absent(from, to); absent && !canary("steward_begins_what_cannot_end"))
       return absent;
     std::erase_if(newcomers, [this](const auto& one) { return !is_able(one.first); });
     return find_small_disk(newcomers, to);
@@ -165,7 +165,7 @@ class Doctor {
   bool is_zone_down(const std::string& zone) const {
     std::vector<NodeNumber> nodes = home_.nodes;
     std::erase_if(nodes, [&](NodeNumber node) { return now_.file.find(node)->zone != zone; });
-    return !zone.empty() && nodes.size() > 1 && !canary(Canary::whole_zone_goes_out) &&
+    return !zone.empty() && nodes.size() > 1 && !canary("whole_zone_goes_out") &&
            std::ranges::none_of(nodes, [this](NodeNumber node) { return is_able(node); });
   }
 
@@ -179,7 +179,7 @@ class Doctor {
     // The forwarding nodes of a fixed home do not count.
     const auto forwarding = static_cast<size_t>(
         home_.stretched ? std::ranges::count_if(now_.out, &topology::OutNode::by_hand) : 0);
-    if (3 * (out - forwarding) > home_.nodes.size() - forwarding && !canary(Canary::out_beyond_a_third))
+    if (3 * (out - forwarding) > home_.nodes.size() - forwarding && !canary("out_beyond_a_third"))
       return Obstacle{"too_many_out", "more than a third of the region would be out" + by_hand};
     if (const std::string& zone = now_.file.find(node)->zone; is_zone_down(zone))
       return Obstacle{"zone_down", "all nodes of zone " + zone + " are down" + by_hand};
@@ -245,7 +245,7 @@ class Doctor {
     };
     return std::ranges::any_of(topology::find_newcomers(now_.ring_other(), now_.ring_file(), home_.id),
                                has_died) &&
-           !is_taken_over() && !find_obstacle(now_.other_out) && !canary(Canary::stalled_change_stays);
+           !is_taken_over() && !find_obstacle(now_.other_out) && !canary("stalled_change_stays");
   }
 
   // A steward also ends an operator's change that has arrived, but only if that change is in its way.
@@ -253,7 +253,7 @@ class Doctor {
     const bool is_own = now_.moves_automatically() && !found_.moves_elsewhere;
     const bool may_end = is_own || (first_due() && !found_.moves_elsewhere);
     const std::string text = describe(now_, now_.other_out);
-    if (may_end && (found_.has_arrived || canary(Canary::steward_ends_change_early)))
+    if (may_end && (found_.has_arrived || canary("steward_ends_change_early")))
       return {Remedy::State::moving, {}, text, topology::settled_revision(now_)};
     if (!is_own)
       return wait_if_due(

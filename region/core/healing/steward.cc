@@ -164,7 +164,7 @@ Findings Steward::gather() const {
     for (const auto& [id, bytes] : said.sizes) found.sizes[id] = std::max(found.sizes[id], bytes);
   }
   for (const auto& [node, count] : missed_by)
-    if (absences_.is_most(count) || canary(Canary::one_witness_takes_out)) found.overdue.insert(node);
+    if (absences_.is_most(count) || canary("one_witness_takes_out")) found.overdue.insert(node);
   for (const auto& [node, count] : heard_by)
     if (absences_.is_most(count)) found.back.insert(node);
   for (const NodeNumber node : absences_.missed_for(out_after_ + kDisputedAfter))
@@ -186,7 +186,7 @@ std::optional<Remedy> Steward::why_not_propose() const {
     // A proposed revision carries this node's topology file, and would overwrite a peer's hand-edited file.
     const Configurations::Other* other = node_.configurations.find(node);
     if (other != nullptr && other->file != node_.configurations.own().file && !peer.joining &&
-        !canary(Canary::steward_overwrites_edited_file))
+        !canary("steward_overwrites_edited_file"))
       return Remedy::wait("files_differ", node_.name_of(node) + " uses another topology file than " +
                                               node_.name_of(node_.self) + ". Give all nodes the same file");
   }
@@ -241,7 +241,7 @@ Remedy Steward::act() {
   const auto is_begun = [&](const auto& one) {
     return one.second.revision == now.number && one.second.has_proposal;
   };
-  if (std::ranges::any_of(surveys_, is_begun) && !canary(Canary::stewards_proposal_stays)) {
+  if (std::ranges::any_of(surveys_, is_begun) && !canary("stewards_proposal_stays")) {
     Remedy same;
     same.next = now;
     ++same.next->number;

@@ -67,7 +67,7 @@ class ChangeWalk {
         page_(page) {}
 
   ResetCause read() {
-    const bool minds_gaps = !canary(Canary::feed_skips_gaps);
+    const bool minds_gaps = !canary("feed_skips_gaps");
     if (minds_gaps && !cursor_.done.covers(index_.base())) return ResetCause::trimmed;
     if (cursor_.within.is_of_expiry() && !continue_expiry()) return ResetCause::none;
     size_t index_bytes = 0;
@@ -126,7 +126,7 @@ class ChangeWalk {
     }
     within = {};
     cursor_.done.insert(entry.dot);
-    if (entry.fold && cursor_.done.covers(entry.fold->issued) && !canary(Canary::feed_resets_on_folds))
+    if (entry.fold && cursor_.done.covers(entry.fold->issued) && !canary("feed_resets_on_folds"))
       cursor_.done.join(entry.fold->floors);
     return true;
   }
@@ -411,7 +411,7 @@ Result<ChangePage> read_changes(const NodeState& node, Partition& partition, con
                                 FeedCursor&& cursor) {
   const crdt::DotSet& clock = partition.data().clock();
   const uint64_t now_ms = partition.data().time(), repaired_ms = partition.changes.repaired_ms();
-  if (!clock.covers(cursor.shown) && !canary(Canary::feed_never_behind))
+  if (!clock.covers(cursor.shown) && !canary("feed_never_behind"))
     return ChangePage{.cursor = query.cursor, .behind = true, .time_ms = now_ms};
   ChangePage page{.time_ms = now_ms};
   // An incomplete page may have shown updates that are not done. A new floor in `shown` would hide them.
@@ -435,7 +435,7 @@ Result<ChangePage> read_changes(const NodeState& node, Partition& partition, con
     page.reset = ResetCause::start;
   else if (has_other_times)
     page.reset = ResetCause::clock;
-  else if (repaired_ms > cursor.repairs_ms && !canary(Canary::feed_ignores_repairs))
+  else if (repaired_ms > cursor.repairs_ms && !canary("feed_ignores_repairs"))
     page.reset = ResetCause::repaired;
   else
     page.reset = walk.read();

@@ -133,7 +133,7 @@ class CheckedWrite final : public TransactionCommands {
     if (!is_read || target.found) tag = is_read ? entity_tag_of(target.value) : "";
     if (checks_.preconditions.passes_match(tag) && checks_.preconditions.passes_none_match(tag))
       return write();
-    if (canary(Canary::refusal_not_recorded)) checks_.kept_ms = 0;
+    if (canary("refusal_not_recorded")) checks_.kept_ms = 0;
     write_record({});
   }
 

@@ -7,7 +7,7 @@
 namespace atolldb::region {
 
 namespace {
-bool asks_only_some() { return canary(Canary::horizon_by_some); }
+bool asks_only_some() { return canary("horizon_by_some"); }
 }  // namespace
 
 // The answer needs promises from all replicas, so that no unknown update of an earlier coordinator can
@@ -39,7 +39,7 @@ uint64_t Horizons::confirm_revision() {
 
 crdt::DotSet Horizons::seen_by_all() const {
   crdt::DotSet seen = term_.partition.commits.committed();
-  if (!asks_only_some() && !canary(Canary::horizon_without_acks)) seen.intersect(term_.quorum.held_by_all());
+  if (!asks_only_some() && !canary("horizon_without_acks")) seen.intersect(term_.quorum.held_by_all());
   return seen;
 }
 

@@ -39,12 +39,12 @@ void Quorum::set_learners(const RingMembers& ring) {
     if (node == node_.self || find(node) != nullptr) continue;
     Follower& follower = followers_.emplace_back();
     follower.node = node;
-    if (canary(Canary::newcomers_vote)) follower.rings = follower.counts = 1;
+    if (canary("newcomers_vote")) follower.rings = follower.counts = 1;
   }
 }
 
 uint32_t Quorum::promises_needed(const RingMembers& ring) {
-  return canary(Canary::takeover_by_one) ? 1 : ring.promises();
+  return canary("takeover_by_one") ? 1 : ring.promises();
 }
 
 Follower* Quorum::find(NodeNumber node) {
@@ -64,7 +64,7 @@ bool Quorum::are_enough(const Counts& counts, uint32_t RingMembers::*needed, uin
 bool Quorum::has_promises() const {
   if (!own_promise_) return false;
   const Counts promised = count(true, [](const Follower& follower) { return follower.promise_counts; });
-  const size_t asked = canary(Canary::promises_from_one_ring) ? 1 : members_.rings().size();
+  const size_t asked = canary("promises_from_one_ring") ? 1 : members_.rings().size();
   for (size_t i = 0; i < asked; ++i)
     if (promised[i] < promises_needed(members_.rings()[i])) return false;
   return true;
@@ -88,7 +88,7 @@ bool Quorum::has_promises_of_readers() const {
   for (size_t i = 0; i < members_.rings().size(); ++i) {
     const RingMembers& ring = members_.rings()[i];
     if (promised[i] < std::min(ring.n() - ring.r + 1, ring.w))
-      return canary(Canary::verdicts_without_readers) || verdicts_are_faulty();
+      return canary("verdicts_without_readers") || verdicts_are_faulty();
   }
   return true;
 }
@@ -111,8 +111,8 @@ bool Quorum::has_copies(const Dot& dot, uint32_t copies) const {
 
 bool Quorum::holds(const Dot& dot) const {
   Counts holders = count(own_.contains(dot), [&](const Follower& follower) { return has(follower, dot); });
-  if (canary(Canary::acknowledge_at_w_minus_1)) ++holders[0], ++holders[1];
-  if (canary(Canary::writes_in_one_ring)) holders[0] = std::max(holders[0], members_.rings().front().w);
+  if (canary("acknowledge_at_w_minus_1")) ++holders[0], ++holders[1];
+  if (canary("writes_in_one_ring")) holders[0] = std::max(holders[0], members_.rings().front().w);
   return are_enough(holders, &RingMembers::w);
 }
 
@@ -215,8 +215,8 @@ uint32_t Quorum::left_without(const RingMembers& ring, uint64_t revision) const 
 // such writes later, so on a busy partition they have never applied all commits.
 bool Quorum::is_in(const RingMembers& ring, const crdt::DotSet& dots) const {
   const auto has_all = [&](const Follower& follower) {
-    return canary(Canary::ring_awaits_applied) ? follower.stream.acked().covers(dots)
-                                               : has_logged_all(follower, dots);
+    return canary("ring_awaits_applied") ? follower.stream.acked().covers(dots)
+                                         : has_logged_all(follower, dots);
   };
   uint32_t holders = ring.has(node_.self) && own_.covers(dots) ? 1 : 0;
   for (const Follower& follower : followers_)

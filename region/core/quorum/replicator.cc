@@ -63,7 +63,7 @@ void Replicator::limit_catch_up(Follower& follower, const Peer& peer) const {
   };
   const bool is_needed =
       1 + std::ranges::count_if(term_.quorum.followers(), can_commit) < int64_t{term_.quorum.members().w()};
-  if (is_needed || peer.full || canary(Canary::catch_up_floods_link)) return;
+  if (is_needed || peer.full || canary("catch_up_floods_link")) return;
   follower.stream.limit_window(
       std::max(kCatchUpWindowBytes / peer.lagging_partitions, kCatchUpShareBytesMin));
 }
@@ -75,7 +75,7 @@ void Replicator::pump(Follower& follower, Newest* newest) {
   if (peer->is_catching_up()) limit_catch_up(follower, *peer);
   Backlog& backlog = term_.partition.backlog;
   sequences_.clear();
-  const bool gets_all = follower.rings != 0 || canary(Canary::learners_get_all);
+  const bool gets_all = follower.rings != 0 || canary("learners_get_all");
   const auto may_leave = [&](const Backlog::Entry& entry) {
     return gets_all || term_.partition.commits.committed().contains(entry.dot);
   };
@@ -129,7 +129,7 @@ void Replicator::ask_for_sync(Follower& follower) {
       follower.promise_counts || (follower.open_promise && term_.verdicts.waits_for_exchange());
   if (!has_promised || term_.now() - follower.exchange_asked < kAskForSyncEvery) return;
   const crdt::DotSet& all = term_.partition.data().clock();
-  if (canary(Canary::replica_not_exchanged) || follower.stream.acked().covers(all)) return;
+  if (canary("replica_not_exchanged") || follower.stream.acked().covers(all)) return;
   follower.exchange_asked = term_.now();
   if (!term_.partition.backlog.can_deliver(crdt::minus(all, follower.stream.acked())))
     term_.work.out.send(follower.node, NeedExchange{term_.partition.id, term_.epoch});

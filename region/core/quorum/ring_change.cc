@@ -33,7 +33,7 @@ void RingChange::teach() {
 
 // Returns whether the future replicas have nearly caught up, and enough have for the new ring's quorums.
 bool RingChange::have_learned() const {
-  if (canary(Canary::ring_begins_unlearned)) return true;
+  if (canary("ring_begins_unlearned")) return true;
   const RingMembers& target = term_.node.rings.target(term_.partition.id);
   const auto has_all = [this](NodeNumber node) {
     return node == term_.node.self ||
@@ -51,7 +51,7 @@ std::optional<uint32_t> RingChange::next_stage() const {
   const RingMembers& target = term_.node.rings.target(term_.partition.id);
   const uint32_t last = 2 * term_.node.rings.change();
   if (rings.size() == 1 && rings.front() == target) return std::nullopt;
-  if (rings.size() > 1 && canary(Canary::way_back_direct)) return last;
+  if (rings.size() > 1 && canary("way_back_direct")) return last;
   if (stage_of(term_.epoch) + 1 < last) {
     // Future replicas receive only committed updates, so they cannot catch up without a write quorum. An
     // election in the same stage gets a quorum that leaves out the replicas declared dead.
@@ -59,9 +59,9 @@ std::optional<uint32_t> RingChange::next_stage() const {
     return rings.size() > 1 || have_learned() ? std::optional(last - 1) : std::nullopt;
   }
   if (counts_otherwise()) return last - 1;
-  const bool is_known = has_left_behind(rings.back(), 0) || canary(Canary::old_ring_goes_on);
-  const bool is_there = term_.quorum.is_in(target, term_.partition.commits.committed()) ||
-                        canary(Canary::ring_begins_without_data);
+  const bool is_known = has_left_behind(rings.back(), 0) || canary("old_ring_goes_on");
+  const bool is_there =
+      term_.quorum.is_in(target, term_.partition.commits.committed()) || canary("ring_begins_without_data");
   return target.has(term_.node.self) && is_known && is_there && has_passed_entered_on() ? std::optional(last)
                                                                                         : std::nullopt;
 }
@@ -70,7 +70,7 @@ std::optional<uint32_t> RingChange::next_stage() const {
 // because all replicas that confirmed earlier reads may leave (rule 12). The check is skipped if full disks
 // keep the coordinator from serving, because the ring change may be the operator's way to get disk space.
 bool RingChange::has_passed_entered_on() const {
-  if (canary(Canary::ring_forgets_entered)) return true;
+  if (canary("ring_forgets_entered")) return true;
   if (term_.partition.epochs.has_logged_entered(term_.epoch))
     return term_.quorum.has_entered_in(term_.node.rings.target(term_.partition.id));
   return !term_.verdicts.all_held() &&

@@ -42,8 +42,7 @@ bool SyncDelegation::is_worth_waiting() const {
     return follower.open_promise && term_.node.peers.up(follower.node);
   };
   return keeps_serving() && !is_possible() && ring.w < ring.n() && term_.quorum.reaches() &&
-         std::ranges::none_of(term_.quorum.followers(), awaits_fetch) &&
-         !canary(Canary::sync_never_postponed);
+         std::ranges::none_of(term_.quorum.followers(), awaits_fetch) && !canary("sync_never_postponed");
 }
 
 bool SyncDelegation::begin(NodeNumber source, const crdt::DotSet& clock) {
@@ -94,7 +93,7 @@ void SyncDelegation::tick() {
   const Peers& peers = term_.node.peers;
   const Duration delay = peers.find(source_) != nullptr ? peers.delay(term_.node.now, source_) : Duration{};
   const bool is_stuck =
-      term_.now() - progressed_ > kDelegationPatience + delay && !canary(Canary::delegated_sync_awaited);
+      term_.now() - progressed_ > kDelegationPatience + delay && !canary("delegated_sync_awaited");
   if (is_stuck || !is_possible()) {
     ++failures_;
     return goal_.clear();
@@ -105,7 +104,7 @@ void SyncDelegation::tick() {
     term_.work.out.send(follower, question_for(follower, follower == able[failures_ % able.size()]));
 }
 
-bool SyncDelegation::holds_ring() const { return is_running() && !canary(Canary::ring_moves_during_sync); }
+bool SyncDelegation::holds_ring() const { return is_running() && !canary("ring_moves_during_sync"); }
 
 std::optional<NodeNumber> SyncDelegation::heir() const {
   std::vector<NodeNumber> holders = able_followers();
@@ -113,7 +112,7 @@ std::optional<NodeNumber> SyncDelegation::heir() const {
     const auto at = states_.find(node);
     return at == states_.end() || at->second.is_busy || !at->second.clock.covers(goal_);
   });
-  const size_t needed = canary(Canary::heir_alone_has_sync) ? 1 : term_.quorum.members().w();
+  const size_t needed = canary("heir_alone_has_sync") ? 1 : term_.quorum.members().w();
   return holders.size() >= needed ? std::optional(holders.front()) : std::nullopt;
 }
 

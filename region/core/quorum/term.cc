@@ -8,14 +8,14 @@ namespace atolldb::region {
 
 crdt::Hlc Term::next_stamp() const {
   const crdt::Hlc issued = work.hlc.issue(node.data_time_ms());
-  const crdt::Hlc above_ids = canary(Canary::stamps_above_lost_ids)
+  const crdt::Hlc above_ids = canary("stamps_above_lost_ids")
                                   ? crdt::Hlc::from_wall(partition.request_ids.forgotten_ms() + 1)
                                   : crdt::Hlc{};
   return std::max({issued, crdt::Hlc{partition.stamp().value + 1}, above_ids});
 }
 
 void Term::raise_to_seen(const Request& request) const {
-  if (request.seen.empty() || !partition.data().dated() || canary(Canary::session_raises_no_stamp)) return;
+  if (request.seen.empty() || !partition.data().dated() || canary("session_raises_no_stamp")) return;
   const uint64_t wall_max = node.peer_time_ms_max();
   for (const SeenIn& seen : request.seen)
     if (const crdt::Hlc stamp{seen.stamp}; stamp.wall_ms() <= wall_max) partition.raise_stamp(stamp);

@@ -38,7 +38,7 @@ bool may_have_seen(const crdt::Delta& delta, const Dot& other) {
 // that has a rival which a higher epoch has allowed to take effect.
 void find_losers(std::vector<Holding>& of_group, bool by_slots, std::set<Dot>& losers) {
   const auto are_isolated = [by_slots](const Holding& a, const Holding& b) {
-    return by_slots && a.write->epoch == b.write->epoch && !canary(Canary::rivals_within_epoch);
+    return by_slots && a.write->epoch == b.write->epoch && !canary("rivals_within_epoch");
   };
   std::ranges::sort(of_group, std::greater<>{}, [](const Holding& one) { return one.write->judged; });
   if (of_group.front().write->judged == of_group.back().write->judged ||
@@ -67,11 +67,11 @@ std::set<Dot> Verdicts::never_committed() const {
   std::map<KeyView, std::vector<Holding>> by_group;
   for (const auto& [dot, write] : partition_.conditional.pending()) {
     if (write.verdict == Verdict::superseded) continue;
-    if (write.judged < partition_.epochs.entered() && !canary(Canary::takeover_gives_no_verdict))
+    if (write.judged < partition_.epochs.entered() && !canary("takeover_gives_no_verdict"))
       out.insert(dot);
     else
-      by_group[canary(Canary::rivals_by_key) ? KeyView(write.key) : placement.stored_group_of(write.key)]
-          .push_back({dot, &write});
+      by_group[canary("rivals_by_key") ? KeyView(write.key) : placement.stored_group_of(write.key)].push_back(
+          {dot, &write});
   }
   if (!rivals_are_judged()) return out;
   for (auto& [group, writes] : by_group) find_losers(writes, placement.by_slots, out);
@@ -102,7 +102,7 @@ bool Verdicts::judge_all() {
 void Verdicts::judge_late(Entry& entry, const crdt::Delta& delta) const {
   ensure(entry.pending() && partition_.conditional.find_pending(delta.dot()) == nullptr,
          "a late write waits for its verdict, and the takeover has not judged it");
-  if (!canary(Canary::late_condition_holds)) entry.verdict = Verdict::superseded;
+  if (!canary("late_condition_holds")) entry.verdict = Verdict::superseded;
   entry.judged = epoch_;
 }
 
@@ -115,7 +115,7 @@ void Verdicts::begin() {
   for (const auto& [dot, pending] : partition_.conditional.pending()) open_.insert(dot);
   if (!partition_.conditional.pending().empty() && outcomes_enter_epochs())
     opening_key_ = partition_.conditional.pending().begin()->second.key;
-  if (!canary(Canary::dropped_outcomes_ignored)) {
+  if (!canary("dropped_outcomes_ignored")) {
     unlisted_ = crdt::restrict_to(partition_.data().clock(), [this](const Actor& actor) {
       return node_.region_of(actor.node) == node_.region;
     });
@@ -141,7 +141,7 @@ bool Verdicts::all_held() const {
 
 // The log can drop a listed update at any time, because the updates of other regions go on arriving.
 bool Verdicts::waits_for_exchange() const {
-  return !unlisted_.empty() || (!canary(Canary::late_drop_ignored) && (!open_.empty() || opening_key_));
+  return !unlisted_.empty() || (!canary("late_drop_ignored") && (!open_.empty() || opening_key_));
 }
 
 void Verdicts::note_all_held() {
@@ -157,7 +157,7 @@ bool Verdicts::has_opened() const {
   return all_held() && (!opening_key_ || (opening_ && quorum_.holds(*opening_)));
 }
 
-bool Verdicts::may_tell_outcomes() const { return has_opened() || canary(Canary::takeover_opens_early); }
+bool Verdicts::may_tell_outcomes() const { return has_opened() || canary("takeover_opens_early"); }
 
 std::vector<Dot> Verdicts::take_released() {
   std::vector<Dot> out;

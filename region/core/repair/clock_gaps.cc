@@ -20,7 +20,7 @@ bool leads(const Partition& partition) {
 void ClockGaps::tell_delivered(NodeNumber peer, bool peer_leads, const Partition& partition) {
   const RegionId there = node_.region_of(peer);
   const crdt::DotSet& streamed =
-      canary(Canary::lag_is_a_difference) ? partition.commits.committed() : partition.backlog.confirmed();
+      canary("lag_is_a_difference") ? partition.commits.committed() : partition.backlog.confirmed();
   crdt::DotSet dots;
   if (there == node_.region) {
     if (peer_leads)
@@ -84,7 +84,7 @@ void ClockGaps::fetch(PartitionId partition, NodeNumber from, const Gap& gap, Ex
                "updates are missing that no node is sending partition=" + std::to_string(raw(partition)) +
                    " peer=" + node_.name_of(from) + " updates=" + std::to_string(gap.dots.size()));
   }
-  if (!canary(Canary::missing_updates_stay)) exchanges.want(partition, from, false, gap.dots);
+  if (!canary("missing_updates_stay")) exchanges.want(partition, from, false, gap.dots);
 }
 
 }  // namespace atolldb::region

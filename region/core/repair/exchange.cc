@@ -148,7 +148,7 @@ bool Exchanges::begin(Partition& partition, Running& running, const Chunk& chunk
     return true;
   }
   if (difference.had.empty() || !partition.data().clock().covers(difference.had)) return false;
-  if (canary(Canary::late_by_present_clock)) difference.had = partition.data().clock();
+  if (canary("late_by_present_clock")) difference.had = partition.data().clock();
   batch.records.push_back(
       to_bytes(DifferenceBeginRecord{partition.id, chunk.clock, chunk.equal, difference.had}));
   partition.staging.begin(chunk.clock, std::move(difference));
@@ -269,7 +269,7 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
 // stage is accepted, because it may have become a member without this replica knowing.
 bool Exchanges::is_from_former_replica(const Partition& partition, NodeNumber from,
                                        const Chunk& chunk) const {
-  if (!is_near(from) || partition.members().has(from) || canary(Canary::leaver_is_synced)) return false;
+  if (!is_near(from) || partition.members().has(from) || canary("leaver_is_synced")) return false;
   return chunk.last && stage_of(chunk.promised) <= stage_of(partition.promised());
 }
 

@@ -31,7 +31,7 @@ bool Exchanges::try_postpone(const Partition& partition, const Chunk& chunk) {
       !is_long_sync(partition, chunk, kTimesAsLong))
     return false;
   Postponed& postponed = postponed_[partition.id];
-  if (partition.data().clock().covers(postponed.clock) || canary(Canary::sync_postponed_for_ever)) {
+  if (partition.data().clock().covers(postponed.clock) || canary("sync_postponed_for_ever")) {
     postponed = {chunk.clock, node_.now.monotonic + node_.clears.sync_postponed_max};
     node_.note(LogLevel::warn,
                "a long sync waits for more replicas partition=" + std::to_string(raw(partition.id)));

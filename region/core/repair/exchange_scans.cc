@@ -40,7 +40,7 @@ bool commits_after_recovery(const NodeState& node, const Partition& partition) {
 // predecessors, and the receiver's region would show that state (rule 48).
 bool needs_coordinator(const NodeState& node, NodeNumber from, const Pull& pull) {
   return node.topology.placement.by_slots && node.region_of(from) != node.region && pull.lost_start == 0 &&
-         !canary(Canary::far_scan_anywhere);
+         !canary("far_scan_anywhere");
 }
 
 // Requires: the partition has a coordinator on this node.
@@ -173,7 +173,7 @@ bool Exchanges::is_outside(const Partition& partition, NodeNumber to) const {
 
 bool Exchanges::admit_scan(const Partition& partition, NodeNumber to, const Pull& pull) {
   if (scans_.size() >= kScansMax || is_being_mended(node_, partition.id)) return false;
-  if (partition.data().is_half_merged() && !canary(Canary::half_merged_is_scanned)) return false;
+  if (partition.data().is_half_merged() && !canary("half_merged_is_scanned")) return false;
   if (needs_coordinator(node_, to, pull) && !has_applied_all_committed(node_, partition)) return false;
   const auto told = told_uncommitted_.find(partition.id);
   if (told == told_uncommitted_.end() || !is_outside(partition, to)) return true;
@@ -329,8 +329,7 @@ void Exchanges::fill_ids(Partition& partition, bool local, Chunk& out, Held& hel
   const BytesView cursor = out.cursor.empty() ? BytesView() : out.cursor.substr(1);
   auto& ids = held.ids;
   const bool is_in_receipts = cursor.starts_with(kReceiptsCursor);
-  if (local && !is_in_receipts && partition.request_ids.count() > 0 &&
-      !canary(Canary::request_ids_not_exchanged))
+  if (local && !is_in_receipts && partition.request_ids.count() > 0 && !canary("request_ids_not_exchanged"))
     partition.request_ids.walk(cursor, [&](BytesView id, BytesView entry) {
       ids.emplace_back(id, entry);
       return ids.size() < kIdsPerChunk;

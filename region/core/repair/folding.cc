@@ -59,8 +59,8 @@ crdt::DotSet Folding::choose_floors(const Partition& partition) const {
 std::set<NodeNumber> Folding::whom_to_ask() const {
   std::set<NodeNumber> out;
   for (const auto& [number, peer] : node_.peers.all()) {
-    if (!peer.up && canary(Canary::fold_without_the_silent)) continue;
-    if (!peer.local && canary(Canary::fold_without_other_regions)) continue;
+    if (!peer.up && canary("fold_without_the_silent")) continue;
+    if (!peer.local && canary("fold_without_other_regions")) continue;
     out.insert(number);
   }
   return out;
@@ -190,7 +190,7 @@ void Folding::ask_for_horizon(const Partition& partition, size_t& rounds_left) {
   };
   if (rounds_left == 0 || !node_.compatibility.allows(Feature::whole_totals)) return;
   if (std::ranges::none_of(data.clock().entries(), is_unstable)) return;
-  if (canary(Canary::totals_fold_before_horizon))
+  if (canary("totals_fold_before_horizon"))
     partitions_.wake(partition.id)->data().note_stable_floors(crdt::floors_of(data.clock()));
   --rounds_left;
   partition.coordinator()->horizons().advance();

@@ -36,7 +36,7 @@ void Hints::on_hint(NodeNumber from, const Hint& m) {
   const bool kept = fits && node_.compatibility.allows(Feature::weak_quorums) && may_enter_any_time(*delta) &&
                     store_.keep(HintRecord{m.partition, entry, m.copies}, dot);
   work_.hint_bytes = store_.bytes();
-  if (kept && !canary(Canary::hint_acknowledged_before_sync))
+  if (kept && !canary("hint_acknowledged_before_sync"))
     work_.out.send_when(node_.store.log_end(), from, HintKept{m.partition, dot, true});
   else
     work_.out.send(from, HintKept{m.partition, dot, kept});
@@ -50,8 +50,8 @@ bool is_worth_handing_off(const crdt::Replica& data, const DeltaRecord& record, 
   if (record.verdict != Verdict::none) return false;
   const auto increment = record.weak() ? LateIncrement::of(delta) : std::nullopt;
   if (!increment) return may_enter_any_time(delta);
-  return !canary(Canary::weak_writes_filled) &&
-         (!increment->is_deleted_at(data) || canary(Canary::deleted_increment_hinted));
+  return !canary("weak_writes_filled") &&
+         (!increment->is_deleted_at(data) || canary("deleted_increment_hinted"));
 }
 }  // namespace
 
@@ -100,7 +100,7 @@ void Hints::watch_weak_writes(const Partitions& partitions) {
 // uncommitted updates bounds their size, and their data is already on this disk.
 bool Hints::keep_weak_writes(const Partition& partition) {
   const crdt::DotSet weak = partition.weak_writes().dots;
-  if (weak.empty() || canary(Canary::weak_writes_left_behind)) return true;
+  if (weak.empty() || canary("weak_writes_left_behind")) return true;
   deliveries_[partition.id] = {node_.now.monotonic + kLeavingRest, {}, {}};
   crdt::DotSet coming = partition.commits.committed();
   crdt::DotSet followed;  // Weak writes may depend on these updates of other nodes (journalled.h).

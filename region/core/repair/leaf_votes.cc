@@ -65,7 +65,7 @@ std::optional<RivalLeaf> find_rival(uint64_t own, const std::vector<uint64_t>& v
     if (digest != own && (!best || count(digest) > count(*best))) best = digest;
   }
   if (!best) return std::nullopt;
-  if (2 * count(*best) > replicas || canary(Canary::any_rows_win)) return RivalLeaf{*best, false};
+  if (2 * count(*best) > replicas || canary("any_rows_win")) return RivalLeaf{*best, false};
   if (votes.size() < replicas || count(*best) < count(own)) return std::nullopt;
   return RivalLeaf{*best, count(*best) == count(own)};
 }

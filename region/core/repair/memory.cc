@@ -17,7 +17,7 @@ void Memory::begin(uint32_t disk_start, storage::LogPosition disk_position, bool
   own_.gap = disk_start == 0 ? HistoryGap::undecided() : own_.logged.gap;
   own_.start = disk_start + 1;
   own_.random = static_cast<uint32_t>(work_.prng.next() >> 32) | 1;
-  if (canary(Canary::random_not_of_the_seed)) {
+  if (canary("random_not_of_the_seed")) {
     static uint32_t starts = 0;
     own_.random += 2 * ++starts;
   }
@@ -52,7 +52,7 @@ void Memory::on_hello(NodeNumber from, const Hello& hello) {
   answer.running = peer.runs_beside(hello.random, node_.now.monotonic);
   // A peer with an older topology revision is sent the later revision, and then asks again. A second process
   // is always answered, because `peer` has the revision of the first process.
-  if (peer.revision < node_.revision.number && (!answer.running || canary(Canary::twin_with_older_revision)))
+  if (peer.revision < node_.revision.number && (!answer.running || canary("twin_with_older_revision")))
     return;
   answer.start = hello.start;
   answer.random = hello.random;
@@ -74,7 +74,7 @@ void Memory::on_hello(NodeNumber from, const Hello& hello) {
 // that has left the cluster, and that node may return under the same node number.
 uint32_t Memory::highest_start_in_clocks(NodeNumber node) const {
   uint32_t highest = 0;
-  if (canary(Canary::starts_in_clocks_unsaid)) return highest;
+  if (canary("starts_in_clocks_unsaid")) return highest;
   for (const Partition* partition : partitions_())
     for (const auto& entry : partition->data().clock().entries())
       if (entry.actor.node == node) highest = std::max(highest, entry.actor.start);
@@ -88,7 +88,7 @@ void Memory::start_above_floors() {
   own_.start = std::max(own_.start, highest_start_in_clocks(node_.self) + 1);
   const bool is_confirmed = is_vouched_for_ || regions_answered();
   own_.vouches = is_confirmed && !lost_;
-  if (!is_confirmed && !canary(Canary::unconfirmed_start_stays_low))
+  if (!is_confirmed && !canary("unconfirmed_start_stays_low"))
     own_.start = jumped_to_ = std::max(own_.start, start_by_time(node_.now.wall_ms));
 }
 
@@ -155,7 +155,7 @@ void Memory::on_position(NodeNumber from, const Position& position) {
     return;
   }
   const auto known = std::pair(position.known_start, position.known_position);
-  const bool older = known > std::pair(disk_start_, disk_position_) && !canary(Canary::old_disk_votes);
+  const bool older = known > std::pair(disk_start_, disk_position_) && !canary("old_disk_votes");
   is_outdated_ = is_outdated_ || older;
   if (!lost_ && older) {
     lost_ = true;
@@ -227,7 +227,7 @@ bool Memory::is_to_be_told() const {
 // Returns whether the node is new, and could be asked for data that it has never had. That cannot happen if a
 // ring change brings the node its data, or if each of its partitions has a voting replica.
 bool Memory::may_be_of_new_region() const {
-  if (disk_start_ != 0 || lost_ || canary(Canary::new_region_votes_empty)) return false;
+  if (disk_start_ != 0 || lost_ || canary("new_region_votes_empty")) return false;
   if (node_.revision.moves() && node_.revision.other.find(node_.self) == nullptr) return false;
   const auto votes = [this](NodeNumber node) { return peers_.votes(node); };
   return std::ranges::any_of(
@@ -245,7 +245,7 @@ bool Memory::awaits_word_of_data() const {
 // Returns whether this node seems new, and a node of its region has yet to answer. Without this wait, two
 // nodes that have lost their disks together would convince each other that the region is new.
 bool Memory::awaits_word_of_history() const {
-  if (disk_start_ != 0 || lost_ || canary(Canary::empty_disks_vouch)) return false;
+  if (disk_start_ != 0 || lost_ || canary("empty_disks_vouch")) return false;
   return std::ranges::any_of(
       peers_.all(), [this](const auto& one) { return one.second.local && !agreed_.contains(one.first); });
 }
@@ -324,7 +324,7 @@ void Memory::try_join() {
   if (has_local_peers() ? witnesses == 0 || age < kHearAtLeast : !alone && age < kRegionsWithin) return;
   // An empty disk may belong to an old node in a region that has lost all disks. Only other regions then know
   // the node's earlier incarnations.
-  if (canary(Canary::start_waits_for_regions) && !regions_answered()) return;
+  if (canary("start_waits_for_regions") && !regions_answered()) return;
   if (disk_start_ == 0 && !regions_answered() && age < kRegionsWithin) return;
   // The clocks of other regions may yet show that the clocks of this region are wrong (rule 67).
   constexpr Duration kClocksWithin = Duration::seconds(10);
@@ -434,7 +434,7 @@ bool Memory::can_regain_now(const Partition& partition) const {
 // Returns how many other replicas of the ring a recovering node has to pull from.
 uint32_t Memory::needed(const RingMembers& ring, NodeNumber self) {
   const uint32_t others = ring.n() - (ring.has(self) ? 1 : 0);
-  return std::min(others, canary(Canary::memory_from_one) ? 1 : ring.alone());
+  return std::min(others, canary("memory_from_one") ? 1 : ring.alone());
 }
 
 bool Memory::has_enough(const Partition& partition, const std::set<NodeNumber>& given_back) const {

@@ -13,12 +13,12 @@ namespace {
 bool has_other_topology(const NodeState& node, const AskFold& question) {
   const topology::Revision& now = node.revision;
   return (now.number != question.revision || now.moves() || now.changes_regions()) &&
-         !canary(Canary::fold_during_change);
+         !canary("fold_during_change");
 }
 
 // A hint may be an update of the compacted incarnations, or may delete only some of their totals (rule 40).
 bool has_hints(const HintStore& hints, const AskFold& question) {
-  return hints.count(question.partition) > 0 && !canary(Canary::fold_over_hints);
+  return hints.count(question.partition) > 0 && !canary("fold_over_hints");
 }
 
 // Returns whether this replica has the same updates of the compacted incarnations as the coordinator. Pending
@@ -45,7 +45,7 @@ bool is_over(const NodeState& node, const Actor& actor) {
   if (actor.node == node.self) return actor.start < node.own.start;
   const Peer* peer = node.peers.find(actor.node);
   if (peer == nullptr) return node.revision.has_left(actor.node);
-  return actor.start < peer->start || (actor.start == peer->start && canary(Canary::fold_of_running_start));
+  return actor.start < peer->start || (actor.start == peer->start && canary("fold_of_running_start"));
 }
 
 FoldObstacle find_obstacle(const NodeState& node, const Partition* partition, const HintStore& hints,
@@ -54,11 +54,9 @@ FoldObstacle find_obstacle(const NodeState& node, const Partition* partition, co
   if (node.own.joining || node.own.standing != Standing::vote || !node.held.damaged.empty())
     return FoldObstacle::recovering;
   if (has_other_topology(node, question)) return FoldObstacle::topology;
-  if (node.own.earlier_disk_may_return && !canary(Canary::fold_after_lost_disk))
-    return FoldObstacle::lost_disk;
+  if (node.own.earlier_disk_may_return && !canary("fold_after_lost_disk")) return FoldObstacle::lost_disk;
   if (has_hints(hints, question)) return FoldObstacle::hints;
-  if (partition != nullptr && !has_same_updates(*partition, question) &&
-      !canary(Canary::fold_over_differences))
+  if (partition != nullptr && !has_same_updates(*partition, question) && !canary("fold_over_differences"))
     return FoldObstacle::behind;
   const bool is_home = node.region_of(question.epoch.node) == node.region;
   return !is_home || refuses_stragglers(node, partition, question) ? FoldObstacle::none

@@ -41,7 +41,7 @@ std::optional<Dot> Acceptor::merge_plain(const Append& m, const Entry& entry) {
 }
 
 void Acceptor::append(NodeNumber from, const Append& m) {
-  if (canary(Canary::append_below_the_promise)) partition_.epochs.break_promise(m.epoch);
+  if (canary("append_below_the_promise")) partition_.epochs.break_promise(m.epoch);
   if (refuse_if_outdated(from, m.epoch)) return;
   crdt::DotSet dots;
   ArrivalGate gate(partition_, store_, m.before, m.entries);
@@ -254,7 +254,7 @@ void Acceptor::raise(NodeNumber from, const Raise& m) {
 void Acceptor::ask_for_lacking(Instant now) {
   lacking_.subtract(partition_.data().clock());
   if (lacking_.contains(awaited_)) {
-    if (now - awaited_since_ < kLackingPatience || canary(Canary::read_repair_not_asked)) return;
+    if (now - awaited_since_ < kLackingPatience || canary("read_repair_not_asked")) return;
     missed_.out_of_order(partition_, {partition_.promised(), awaited_, true});
   }
   awaited_since_ = now;

@@ -9,7 +9,7 @@
 
 namespace atolldb::region {
 
-bool outcomes_enter_epochs() { return !canary(Canary::outcome_enters_no_epoch); }
+bool outcomes_enter_epochs() { return !canary("outcome_enters_no_epoch"); }
 
 // An outcome proves that the epoch which decided the write (`judged`) has begun to serve, because that
 // epoch's coordinator applied no decision before W replicas had all its decisions (rule 12).

@@ -36,9 +36,9 @@ uint64_t reaches_other_items_from(const crdt::Part& part, const std::vector<crdt
 }
 
 uint64_t whole_from_ms(const crdt::Replica& data, const crdt::SectionView& section, uint64_t now_ms) {
-  if (std::ranges::any_of(section.parts, changes_whole_key) && !canary(Canary::feed_clear_as_items)) return 0;
+  if (std::ranges::any_of(section.parts, changes_whole_key) && !canary("feed_clear_as_items")) return 0;
   if (crdt::may_switch_versions(data, section)) return 0;
-  if (canary(Canary::feed_extension_as_items)) return crdt::kNever;
+  if (canary("feed_extension_as_items")) return crdt::kNever;
   const auto has_timer = [](const crdt::Part& part) { return !part.timers.empty(); };
   if (!data.dated()) return std::ranges::any_of(section.parts, has_timer) ? 0 : crdt::kNever;
   const crdt::ReadTime::Rewound now(data.read_time(), std::max(now_ms, data.time()));

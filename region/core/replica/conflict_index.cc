@@ -142,7 +142,7 @@ bool ConflictIndex::look_at(const KeyPlace& at, KeyView key, const crdt::RowName
 std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::SectionView& section, bool fresh,
                                                       storage::Batch& batch) {
   if (may_leave_values(section)) fresh = false;
-  if (canary(Canary::conflict_not_listed)) fresh = true;
+  if (canary("conflict_not_listed")) fresh = true;
   const bool journals = crdt::journals(section.parts);
   if (fresh && !journals && !watches_any()) return {};
   const KeyPlace at = placement_.place(section.key);

@@ -17,7 +17,7 @@ namespace {
 // reserve from a coordinator that still accepts writes.
 bool is_blocking(const NodeState& node, const Partition& partition, const Entry& write) {
   constexpr uint64_t kAgeMinMs = 1'000;
-  if (canary(Canary::full_disk_refuses_pending)) return false;
+  if (canary("full_disk_refuses_pending")) return false;
   return (write.epoch != Epoch{} && write.epoch != write.judged) ||
          (write.stamp.wall_ms() + kAgeMinMs < node.data_time_ms() &&
           needs_full_disk(node, partition.members()));
@@ -34,7 +34,7 @@ bool is_still_fresh(const Partition& partition, const ConditionalWrites::Pending
   if (write.receipts.empty() || write.epoch != partition.epochs.entered() || delta.contexts.size() != 1 ||
       delta.omitted > 0 || delta.any_part(is_other) || !partition.data().is_quiet())
     return false;
-  if (canary(Canary::pending_write_stays_fresh)) return true;
+  if (canary("pending_write_stays_fresh")) return true;
   const crdt::DotSet unseen = crdt::minus(partition.data().clock(), delta.contexts.front());
   const auto is_earlier = [dot = delta.dot()](const crdt::DotSet::Entry& entry) {
     return entry.actor == dot.actor && entry.last() < dot.counter;
@@ -44,11 +44,11 @@ bool is_still_fresh(const Partition& partition, const ConditionalWrites::Pending
 
 // A logged write may use the reserve, because its keys can be neither read nor deleted until it is applied.
 bool has_room_to_apply(const NodeState& node) {
-  return canary(Canary::full_disk_keeps_pending) ? node.store.has_room() : node.store.has_reserve();
+  return canary("full_disk_keeps_pending") ? node.store.has_room() : node.store.has_reserve();
 }
 }  // namespace
 
-bool rivals_are_judged() { return !canary(Canary::rivals_both_hold); }
+bool rivals_are_judged() { return !canary("rivals_both_hold"); }
 bool verdicts_are_faulty() { return !rivals_are_judged() || !outcomes_enter_epochs(); }
 
 Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRows& held, PartitionId id_in)
@@ -78,7 +78,7 @@ const Members& Partition::members() const {
 }
 
 bool Partition::may_count() const {
-  if (canary(Canary::lost_disk_of_a_newcomer)) return is_member();
+  if (canary("lost_disk_of_a_newcomer")) return is_member();
   return node_.rings.may_count(id, stage_of(highest()), node_.self);
 }
 
@@ -98,7 +98,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
                      entry.stamp,  entry.request_id,
                      entry.delta,  entry.verdict,
                      entry.judged, entry.sum_before};
-  if (is_held && canary(Canary::verdict_without_epoch)) record.verdict = held->second.verdict;
+  if (is_held && canary("verdict_without_epoch")) record.verdict = held->second.verdict;
   storage::Batch batch;
   batch.from_reserve = from_reserve;
   batch.records.emplace_back().reserve(kRecordFixedBytes + entry.request_id.size() + entry.delta.size());
@@ -117,8 +117,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
     apply(delta, entry.stamp, Receipts::kept_of(entry.request_id, record.verdict), fresh, batch, entry.delta);
     if (held_.damaged.contains(id)) return Merged::damaged;  // The partition will be reset; store nothing.
   }
-  if (canary(Canary::feed_indexes_when_logged) && waits && changes.is_on())
-    changes.add_before_merge(delta, stamp_);
+  if (canary("feed_indexes_when_logged") && waits && changes.is_on()) changes.add_before_merge(delta, stamp_);
   const storage::LogPosition at = journal_.commit(std::move(batch));
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
   if (promises) epochs.note_promise_logged(node_.store.log_end());
@@ -156,7 +155,7 @@ bool Partition::log_entered(const Epoch& epoch) {
   enter_epoch(epoch);
   if (!node_.store.has_reserve()) return false;
   storage::Batch batch;
-  if (!canary(Canary::entered_not_logged) && !verdicts_are_faulty())
+  if (!canary("entered_not_logged") && !verdicts_are_faulty())
     batch.records.push_back(to_bytes(StampRecord{id, logged_stamp_, epoch}));
   journal_.commit_from_reserve(std::move(batch));
   epochs.note_entered_logged(epoch, node_.store.log_end());
@@ -189,7 +188,7 @@ void Partition::enter_epoch(const Epoch& epoch) {
 // of a write made without a quorum (rule 35), and of a write of an earlier epoch. The latter can still be
 // made here, because a Progress of a later epoch does not depose the coordinator on this node.
 bool Partition::follow_epoch(const Epoch& epoch, const crdt::Delta& delta) {
-  if (epoch == kLoneEpoch || (epoch < epochs.entered() && !canary(Canary::deposed_write_unexpected)))
+  if (epoch == kLoneEpoch || (epoch < epochs.entered() && !canary("deposed_write_unexpected")))
     for (const auto& section : delta.sections()) conflicts.expect(section.key);
   if (epoch == kLoneEpoch) return false;
   const bool promises = epochs.promise_at_least(epoch);
@@ -385,7 +384,7 @@ Status Partition::replay_reset() {
 void Partition::promise(const Epoch& epoch, storage::Batch&& batch) {
   epochs.promise(epoch);
   dirty_ = true;
-  if (!canary(Canary::promise_not_logged)) batch.records.push_back(to_bytes(PromiseRecord{id, epoch}));
+  if (!canary("promise_not_logged")) batch.records.push_back(to_bytes(PromiseRecord{id, epoch}));
   journal_.commit_from_reserve(std::move(batch));
   epochs.note_promise_logged(node_.store.log_end());
 }

@@ -11,7 +11,7 @@ namespace atolldb::region {
 // rule 38). The stray may have overwritten values that all other replicas keep, and a sync would spread the
 // removal of those values.
 bool Partition::reset_for_strays(const crdt::DotSet& strays) {
-  if (strays.empty() || canary(Canary::strays_stay)) return false;
+  if (strays.empty() || canary("strays_stay")) return false;
   if (held_.damaged.insert(id).second)
     node_.note(LogLevel::warn,
                "this disk is older than a fold, and may hold writes that the cluster has given up: the "
@@ -32,7 +32,7 @@ bool Partition::reset_if_outdated(const crdt::DotSet& clock) {
 // increment would count twice (rule 21).
 bool Partition::reset_if_ring_has_changed(const Epoch& heard) {
   if (node_.own.standing != Standing::lost || !node_.own.earlier_disk_may_return || resets_ > 0) return false;
-  if (change_of(heard) <= change_of(promised()) || canary(Canary::old_disk_of_leaver_stays)) return false;
+  if (change_of(heard) <= change_of(promised()) || canary("old_disk_of_leaver_stays")) return false;
   if (commits.committed().covers(data_.clock())) return false;
   if (held_.damaged.insert(id).second)
     node_.note(LogLevel::warn,

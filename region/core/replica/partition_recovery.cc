@@ -93,7 +93,7 @@ Status Partition::replay(const DeltaRecord& record, storage::LogPosition at) {
   const bool fresh = record.verdict == Verdict::none && is_fresh(delta->dot(), record.epoch, record.stamp);
   note_logged_stamp(record.stamp);
   if (data_.clock().covers(delta->dots)) return ok();
-  if (canary(Canary::dot_forgotten) && delta->dot().counter % 8 == 0) return ok();
+  if (canary("dot_forgotten") && delta->dot().counter % 8 == 0) return ok();
   const Dot dot = delta->dot();
   if (is_pending(record.verdict, record.judged)) {
     keep(dot, {delta->key, record.stamp, Bytes(record.delta), record.epoch, record.verdict, record.judged, at,

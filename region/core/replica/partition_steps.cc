@@ -17,7 +17,7 @@ constexpr size_t kHalfMergedMax = 16;
 bool reads_other_keys(const Request& request) { return info_of(request.op).site == OpSite::partition; }
 }  // namespace
 
-bool checkpoints_await_merges() { return !canary(Canary::half_merged_is_kept); }
+bool checkpoints_await_merges() { return !canary("half_merged_is_kept"); }
 
 Result<crdt::Delta> Partition::decode(BytesView update) const {
   auto delta = crdt::decode_outline(update, node_.clears.merged_at_once_max);
@@ -76,8 +76,7 @@ void Partition::finish_merge() {
 }
 
 bool Partition::needs_half_merged(const Request& request) const {
-  return (data_.is_half_merged(request.key) || reads_other_keys(request)) &&
-         !canary(Canary::half_merged_is_read);
+  return (data_.is_half_merged(request.key) || reads_other_keys(request)) && !canary("half_merged_is_read");
 }
 
 }  // namespace atolldb::region

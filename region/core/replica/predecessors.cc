@@ -58,8 +58,8 @@ std::optional<Dot> ArrivalGate::dot_if_awaited(const Entry& entry) const {
 
 // A full disk refuses the missing arrival until removals have made room, so it takes those at once.
 bool ArrivalGate::must_follow(const Entry& entry) const {
-  if (!entry.pending()) return dot_if_awaited(entry) && !canary(Canary::arrival_logged_early);
-  if (!store_.disk_full(storage::Room::plenty)) return !canary(Canary::pending_logged_early);
+  if (!entry.pending()) return dot_if_awaited(entry) && !canary("arrival_logged_early");
+  if (!store_.disk_full(storage::Room::plenty)) return !canary("pending_logged_early");
   const auto delta = crdt::decode_outline(entry.delta, 0);
   return !delta || !crdt::only_removes(*delta);
 }

@@ -108,7 +108,7 @@ Bytes Receipts::cancellation_of(const Request& inquiry) {
 BytesView Receipts::kept_of(BytesView request_id, Verdict verdict) {
   const bool is_void = verdict == Verdict::superseded &&
                        (request_id.starts_with(kReceiptsMark) || request_id.starts_with(kShortMark));
-  return is_void && !canary(Canary::superseded_receipt_counts) ? BytesView() : request_id;
+  return is_void && !canary("superseded_receipt_counts") ? BytesView() : request_id;
 }
 
 crdt::Delta Receipts::superseded(const crdt::Delta& delta, BytesView request_id) {
@@ -117,7 +117,7 @@ crdt::Delta Receipts::superseded(const crdt::Delta& delta, BytesView request_id)
 
 void Receipts::add(BytesView request_id, const Dot& dot) {
   const bool cancels = request_id.front() == kCancellationMark;
-  if (!cancels && canary(Canary::receipt_not_kept)) return;
+  if (!cancels && canary("receipt_not_kept")) return;
   const uint64_t made_ms = latest_made_ms(request_id);
   up_to_last_ = latest_of(updates_.empty() ? Forgotten() : up_to_last_, {made_ms, cancels ? made_ms : 0});
   updates_.push_back({dot, Bytes(request_id), second_, up_to_last_});
@@ -181,7 +181,7 @@ Bytes Receipts::page_for_sync(uint64_t& cursor) const {
   for (size_t bytes = 0; end < updates_.size() && bytes < kSyncPageBytes; ++end)
     bytes += sizeof(Dot) + updates_[end].request_id.size();
   cursor = end == updates_.size() ? 0 : dropped_ + end;
-  return canary(Canary::receipts_not_exchanged) ? Bytes() : page(begin, end, forgotten_);
+  return canary("receipts_not_exchanged") ? Bytes() : page(begin, end, forgotten_);
 }
 
 void Receipts::adopt(BytesView page, const crdt::DotSet& known) {

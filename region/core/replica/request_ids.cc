@@ -67,7 +67,7 @@ void RequestIds::restore(uint64_t forgotten_ms, uint64_t count) {
 void RequestIds::remember(BytesView id, const Dot& dot, storage::Batch& batch) {
   if (id.empty()) return;
   if (Receipts::are_in(id)) return receipts.add(id, dot);
-  if (made_ms(id) <= forgotten_ms_ || canary(Canary::request_id_not_kept)) return;
+  if (made_ms(id) <= forgotten_ms_ || canary("request_id_not_kept")) return;
   if (!adopted_ || !find(id)) add_to_count(1);
   put(id, dot, batch);
 }

@@ -7,7 +7,7 @@
 namespace atolldb::region {
 
 void KeyOrder::add(Job&& job, Way way) {
-  if (!is_ordered(job) || canary(Canary::ways_overtake)) return start_(std::move(job), way, {});
+  if (!is_ordered(job) || canary("ways_overtake")) return start_(std::move(job), way, {});
   const auto line = lines_.try_emplace(connection_key(job)).first;
   if (line->second.unanswered == 0 || (line->second.way == way && line->second.waiting.empty()))
     return begin(line, std::move(job), way);

@@ -70,7 +70,7 @@ Response PartReader::read_key(KeyView key, bool is_weak, Answer& answer) {
 bool PartReader::confirm(Coordinator& coordinator, Answer& answer) {
   const Term& term = coordinator.term();
   if (coordinator.reads().is_confirmed_by_sender(answer.to, 0) || !term.quorum.needs_confirming(0) ||
-      canary(Canary::shared_read_unconfirmed))
+      canary("shared_read_unconfirmed"))
     return true;
   if (term.quorum.may_be_passed_over()) return false;
   answer.unconfirmed.emplace_back(term.partition.id, term.epoch);

@@ -72,7 +72,7 @@ std::optional<ReplicaReads::Refusal> ReplicaReads::why_unreadable(const Partitio
 std::optional<NodeNumber> ReplicaReads::better_source(const Partition& partition, KeyView key) const {
   const bool is_behind =
       partitions_.acceptor(partition.id).is_behind() || partition.conditional.waits_for(key);
-  if (!is_behind || !has_running_coordinator(node_, partition) || canary(Canary::behind_replica_answers))
+  if (!is_behind || !has_running_coordinator(node_, partition) || canary("behind_replica_answers"))
     return std::nullopt;
   return partition.promised().node;
 }
@@ -112,7 +112,7 @@ void ReplicaReads::answer_local(const Job& job) {
   const Partition* partition = partitions_.peek(job.partition);
   if (job.request.forwarded || why_unreadable(partition, job.request) ||
       !partition->conditional.waits_for(job.request.key) || !has_running_coordinator(node_, *partition) ||
-      canary(Canary::local_read_passes_pending))
+      canary("local_read_passes_pending"))
     return answer_now(job);
   // The coordinator may have acknowledged the pending write already. Later writes do not prolong the wait.
   if (!admit_waiting(node_, work_, job)) return;

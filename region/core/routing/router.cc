@@ -66,7 +66,7 @@ static_assert(std::ranges::all_of(kOperations, has_usable_form),
 // Returns why the region takes no requests, or an empty string.
 std::string why_closed(const NodeState& node) {
   const bool arrives = node.step == topology::RegionStep::arriving;
-  if (node.region_serves() || (!arrives && canary(Canary::closed_region_serves))) return {};
+  if (node.region_serves() || (!arrives && canary("closed_region_serves"))) return {};
   return "region " + node.home().name +
          (arrives ? " is being added to the cluster, and serves once `atoll topology apply` has completed"
                   : " is being removed from the cluster; use another region");
@@ -411,7 +411,7 @@ void Router::on_peer_down(NodeNumber node) {
 }
 
 void Router::on_disconnect(NodeNumber node) {
-  if (canary(Canary::forward_passes_reconnect)) return;
+  if (canary("forward_passes_reconnect")) return;
   for (const uint64_t token : forwarded_.keys_where([node](const auto& job) { return job->sent_to == node; }))
     window_of(channel_of(**forwarded_.find(token))).give_up();
 }

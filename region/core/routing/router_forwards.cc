@@ -81,7 +81,7 @@ bool Router::has_nobody_else(const Job& job, NodeNumber to) const {
 
 void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forward) {
   const bool fresh = seen_[from].take(process, forward.token);
-  if (!fresh && !canary(Canary::forwarded_twice)) return;
+  if (!fresh && !canary("forwarded_twice")) return;
   Request request;
   if (!decode_forwarded(forward.request, request)) return;
   request.forwarded = true;
@@ -101,7 +101,7 @@ void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forwar
   to.weak = forward.weak && can_be_weak(request);
   const bool lacks_source = may_have_sources(request) &&
                             !scripts_.restore(forward.omitted_sources, request) &&
-                            !canary(Canary::digest_runs_as_source);
+                            !canary("digest_runs_as_source");
   if (lacks_source || work_.out.refused_forwards().overtakes(to)) {
     // Even this refusal names the coordinator, because the sender routes by the latest reply.
     partitions_.wake(to.partition);

@@ -107,7 +107,7 @@ void SlotOwners::look_at_peers(View& view) const {
                           (view.led.empty() || !std::ranges::all_of(view.led, has_quorum));
   view.is_down = is_cut_off || node_.own.joining || (view.is_new && !has_heard_all);
   view.is_withdrawn =
-      own_.withdraws && !view.others.empty() && (is_withdrawal_known || canary(Canary::withdraws_unheard));
+      own_.withdraws && !view.others.empty() && (is_withdrawal_known || canary("withdraws_unheard"));
 }
 
 void SlotOwners::assign(SlotMap& map) const {

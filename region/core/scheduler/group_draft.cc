@@ -132,7 +132,7 @@ void GroupDraft::note_write(const Request& write) {
   if (!latest_->draft->has_writes()) return;
   (savepoints_.empty() ? has_writes_ : savepoints_.back().has_writes) = true;
   // The value of a SET does not depend on the life of the value that it replaces.
-  const bool may_extend = !removes(write) && (write.op != Op::set || canary(Canary::set_extends_life));
+  const bool may_extend = !removes(write) && (write.op != Op::set || canary("set_extends_life"));
   if (latest_ != &first_ && may_extend && !std::exchange(latest_->may_be_extended, true))
     extended_.push_back(latest_);
 }
@@ -165,7 +165,7 @@ uint64_t GroupDraft::first_expiry(bool only_extended) {
     expires_ms_ = std::min(expires_ms_.value_or(crdt::kNever), until_ms);
   };
   if (!expires_ms_) note(&first_);
-  if (!canary(Canary::further_key_never_expires))
+  if (!canary("further_key_never_expires"))
     std::ranges::for_each(only_extended ? std::span(extended_) : std::span(in_order_).subspan(dated_), note);
   extended_.clear();
   dated_ = in_order_.size();

@@ -169,14 +169,14 @@ void KeyDraft::flush_buffer() {
 Result<crdt::Mutation> KeyDraft::prepare(const Request& write) {
   crdt::Replica& shown = data();
   shown.set_origin(setting_.origin);
-  const bool is_faulty = canary(Canary::batch_on_stored_rows) && setting_.direct != nullptr && removes(write);
+  const bool is_faulty = canary("batch_on_stored_rows") && setting_.direct != nullptr && removes(write);
   return mutate_value(is_faulty ? *setting_.direct : shown, write,
                       &shown == &stored_ ? setting_.first_dot : rows().next_dot(), setting_.stamp);
 }
 
 void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
   layers_.back()->has_changes |= ends_watches(write, mutation);
-  if (!mutation.delta || (canary(Canary::batch_drops_guarded_write) && write.id && has_writes())) return;
+  if (!mutation.delta || (canary("batch_drops_guarded_write") && write.id && has_writes())) return;
   enter_delta(write, mutation);
   record(write);
 }

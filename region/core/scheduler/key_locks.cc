@@ -27,7 +27,7 @@ bool is_admitted_by(const Request& request, const KeyClaim& hold) {
 bool yields_to_arrivals(const KeyLocks::Asker& asker) {
   const Request& request = asker.request;
   return !asker.is_short_read() && (is_yielding(request) || runs_script(request.op) || uses_group(request)) &&
-         !request.passes_holds && !canary(Canary::arrival_reserves_nothing);
+         !request.passes_holds && !canary("arrival_reserves_nothing");
 }
 
 // Redis serves its blocked clients before the next command, so no read finds their items. Keys outside of
@@ -59,19 +59,19 @@ bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView 
       reads_key(request.op) && !runs_on_draft(request.op) && !asks_for_member(request);
   switch (other.state()) {
     case KeyClaim::State::waiting:
-      return (other.ticket < asker.ticket || canary(Canary::places_without_tickets)) && !is_simple_read &&
-             !passes_tickets(asker) && !canary(Canary::undone_draft_has_no_places);
+      return (other.ticket < asker.ticket || canary("places_without_tickets")) && !is_simple_read &&
+             !passes_tickets(asker) && !canary("undone_draft_has_no_places");
     case KeyClaim::State::running:
-      if (canary(Canary::paused_draft_has_one_key) && key != other.home()) return false;
+      if (canary("paused_draft_has_one_key") && key != other.home()) return false;
       // The draft has checked its watches already, so no other transaction may claim the watched keys now.
       return !(is_simple_read || asker.is_short_read()) || request.op == Op::watch || other.blocks_reads;
     case KeyClaim::State::held:
-      if (canary(Canary::open_draft_holds_nothing) && !other.blocks_reads) return false;
+      if (canary("open_draft_holds_nothing") && !other.blocks_reads) return false;
       return !is_admitted_by(request, other) &&
              (!is_plain_read(request) || asks_for_member(request) || other.blocks_reads);
     case KeyClaim::State::pending:
       return !reads_key(request.op) && partition_.conditional.waits(other.dot) &&
-             !canary(Canary::write_passes_pending_reader);
+             !canary("write_passes_pending_reader");
     case KeyClaim::State::unlisted:
       break;
   }
@@ -82,7 +82,7 @@ bool KeyLocks::is_blocked_by(const Asker& asker, const KeyClaim& other, KeyView 
 bool KeyLocks::waits_for_woken(const Asker& asker, const Key& key) const {
   const Request& request = asker.request;
   if (!may_take_from_woken(request) && !is_read_in_group(request, node_.topology.placement)) return false;
-  if (canary(Canary::woken_client_overtaken)) return false;
+  if (canary("woken_client_overtaken")) return false;
   if (has_items_for_woken(request, key)) return true;
   const auto comes_first = [&](const AwaitedKeys::Move& move, const Key& destination) {
     const bool is_earlier = move.ticket < asker.ticket || (reads_key(request.op) && move.origin == key);
@@ -90,7 +90,7 @@ bool KeyLocks::waits_for_woken(const Asker& asker, const Key& key) const {
     if (!move.has_run) return has_items_for_woken(request, move.source);
     return partition_.conditional.waits_for(destination) || has_items_for_woken(request, destination);
   };
-  return work_.awaited.any_move_toward(key, comes_first) && !canary(Canary::read_passes_woken_move);
+  return work_.awaited.any_move_toward(key, comes_first) && !canary("read_passes_woken_move");
 }
 
 // The pops of older nodes are not marked, and would wait for their own reservations.
@@ -114,7 +114,7 @@ bool KeyLocks::is_kept(const Asker& asker, const Key& key) const {
 }
 
 bool KeyLocks::blocks(const Asker& asker) const {
-  return (members.blocks(asker.request) && !canary(Canary::held_member_is_free)) ||
+  return (members.blocks(asker.request) && !canary("held_member_is_free")) ||
          is_kept(asker, asker.request.key);
 }
 
@@ -124,11 +124,10 @@ bool KeyLocks::blocks_key(const Asker& asker, const Key& key) const {
 
 // KeyWaits makes the same checks for the request's own key.
 bool KeyLocks::is_unsettled(const Request& request, const Key& key) const {
-  if (partition_.conditional.waits_for(key)) return !canary(Canary::draft_takes_pending_key);
+  if (partition_.conditional.waits_for(key)) return !canary("draft_takes_pending_key");
   if (partition_.data().is_half_merged(key)) return true;
   return !reads_key(request.op) &&
-         ((has_own_uncommitted(key) && !canary(Canary::draft_takes_uncommitted_key)) ||
-          members.holds_any_of(key) ||
+         ((has_own_uncommitted(key) && !canary("draft_takes_uncommitted_key")) || members.holds_any_of(key) ||
           !partition_.commits.committed().covers(partition_.backlog.journalled_of(key)));
 }
 
@@ -174,7 +173,7 @@ bool KeyLocks::blocks_reads(KeyView key) const {
 void KeyLocks::begin_hold(const Request& transaction, std::shared_ptr<KeyClaim> claim,
                           std::shared_ptr<KeyBatch> open) {
   claim->holder = name_of_transaction(transaction);
-  claim->blocks_reads = !is_uncommitted(transaction) && !canary(Canary::hidden_key_is_read);
+  claim->blocks_reads = !is_uncommitted(transaction) && !canary("hidden_key_is_read");
   claim->set_state(KeyClaim::State::held);
   holds_[transaction.key] = {held_until(), std::move(claim), std::move(open)};
 }
@@ -224,7 +223,7 @@ void KeyLocks::keep_until_applied(std::unique_ptr<KeyClaim> claim, const Dot& up
 bool KeyLocks::defers_arrival(const crdt::Delta& update) {
   if (claims.empty() && arrivals_.empty()) return false;
   const bool is_taken = update.any_key([this](const Key& key) {
-    return (is_in_transaction(key) && !canary(Canary::arrival_enters_busy_key)) || is_held(key);
+    return (is_in_transaction(key) && !canary("arrival_enters_busy_key")) || is_held(key);
   });
   const Placement& placement = node_.topology.placement;
   const Instant now = node_.now.monotonic, until = is_taken ? now + kArrivalAwaitedFor : now;
@@ -236,7 +235,7 @@ bool KeyLocks::defers_arrival(const crdt::Delta& update) {
   for (const auto& [key, parts] : update.sections()) {
     if (is_taken)
       arrivals_[key] = until;
-    else if (!placement.by_slots || canary(Canary::reservation_ends_early))
+    else if (!placement.by_slots || canary("reservation_ends_early"))
       claims.has_freed |= arrivals_.erase(key) > 0;
   }
   // A group's updates enter in order, so its reservations end together, in the first tick in which no update

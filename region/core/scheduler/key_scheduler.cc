@@ -210,7 +210,7 @@ void KeyScheduler::start_again(const Key& key, KeyWaits::Waiter& first) {
     return fail_first(key,
                       {Errc::busy, first.batch->parts > 0 ? kDraftWasLost : why_hold_is_lost(first.request)});
   if (first.batch->has_expired() && !is_uncommitted(first.request)) ++first.expiries;
-  if (first.expiries == kExpiriesUntilFailure && !canary(Canary::expiry_restarts_for_ever))
+  if (first.expiries == kExpiriesUntilFailure && !canary("expiry_restarts_for_ever"))
     return fail_first(key, {Errc::timeout, kKeysKeepExpiring});
   if (first.expiries == KeyBatch::kExpiriesMax) {
     waits_.claim_of(first).add_whole_group();
@@ -229,7 +229,7 @@ void KeyScheduler::add_followers(const Key& key, KeyBatch& open, std::vector<Fin
     const Request& last = finished.back().waiter.request;
     if (has_flag(last, TransactionFlag::goes_on)) return;
     // A later write would get the same dot, so the context would name a value that its client has not seen.
-    if (arg::WantsContext::of(last) && !canary(Canary::context_names_later_write)) return;
+    if (arg::WantsContext::of(last) && !canary("context_names_later_write")) return;
     if (is_guarded(last) && bytes_of_values(finished.back().response) > kSharedReceiptBytesMax) return;
     if (std::exchange(has_joined, false) && has_group) neighbours.add_those_of(finished.back().waiter);
     const std::optional<Key> other = neighbours.take_oldest();
@@ -277,7 +277,7 @@ Status KeyScheduler::check_holds(KeyWaits::Waiter& first) {
   const Request& request = first.request;
   const KeyLocks& locks = waits_.locks();
   const bool continues = has_flag(request, TransactionFlag::continues), is_holder = locks.is_holder(request);
-  if (continues && !is_holder && canary(Canary::lost_draft_commits)) return ok();
+  if (continues && !is_holder && canary("lost_draft_commits")) return ok();
   if (is_holder) waits_.end_hold(first);
   const bool is_held_by_other = first.claim ? locks.is_any_held(*first.claim) : locks.is_held(request.key);
   if ((continues && !is_holder) || (is_held_by_other && !is_plain_read(request)))
@@ -399,7 +399,7 @@ bool KeyScheduler::may_follow(std::span<const Finished> earlier, const KeyWaits:
   const bool must_wake =
       (batch.draft().has_writes() && waits_.must_wake_between(last, request)) ||
       (open.feeds_blocked_clients && (may_take_from_woken(request) || reads_key(request.op)));
-  if (must_wake && !canary(Canary::batch_hides_pushed_item)) return false;
+  if (must_wake && !canary("batch_hides_pushed_item")) return false;
   // Each update of a bitmap writes the whole value, so reads of bits and renewals of the TTL do not end a
   // batch.
   if (has_trait(earlier.front().waiter.request.op, op_table::kOnStringBytes))
@@ -478,7 +478,7 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
     return has_several_keys(one.waiter) || one.waiter.request.key != all.front().waiter.request.key;
   });
   const bool awaits_all =
-      has_several && !canary(Canary::answer_awaits_one_key) &&
+      has_several && !canary("answer_awaits_one_key") &&
       std::ranges::any_of(all, [this](const Finished& one) { return has_read_uncommitted(one.waiter); });
   std::vector<PendingAnswer> answers;
   Bytes receipts;

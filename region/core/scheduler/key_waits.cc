@@ -82,11 +82,10 @@ bool KeyWaits::try_open() {
 }
 
 bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale) {
-  if (canary(Canary::transaction_overtaken) && !runs_on_draft(request.op) && has_begun(request.key))
-    return false;
+  if (canary("transaction_overtaken") && !runs_on_draft(request.op) && has_begun(request.key)) return false;
   const bool behind = !partition_.conditional.pending().empty() &&
-                      partition_.conditional.waits_for(request.key) && !canary(Canary::verdict_overtaken) &&
-                      !(canary(Canary::inquiry_passes_pending) && is_inquiry(request));
+                      partition_.conditional.waits_for(request.key) && !canary("verdict_overtaken") &&
+                      !(canary("inquiry_passes_pending") && is_inquiry(request));
   const bool queued = !waiting_.empty() && is_behind_others(request, stale);
   const uint64_t ticket = resumed_ticket_ != 0 ? resumed_ticket_ : ++last_ticket_;
   const bool held_back =
@@ -203,9 +202,9 @@ bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
 bool KeyWaits::waits_for_inherited(const Request& request) const {
   if (!partition_.conditional.has_inherited()) return false;
   if (has_trait(request.op, op_table::kListsKeys | op_table::kReadsPartition))
-    return !canary(Canary::scan_misses_inherited);
+    return !canary("scan_misses_inherited");
   return !reads_key(request.op) && node_.topology.placement.by_slots &&
-         partition_.conditional.has_inherited(request.key) && !canary(Canary::write_passes_inherited);
+         partition_.conditional.has_inherited(request.key) && !canary("write_passes_inherited");
 }
 
 // -- Requests on several keys
@@ -289,7 +288,7 @@ bool KeyWaits::take_key(Waiter& running, KeyView key) {
 
 bool KeyWaits::take_group(Waiter& running) {
   KeyClaim& claim = claim_of(running);
-  if (claim.is_whole() || canary(Canary::listing_takes_no_group)) return true;
+  if (claim.is_whole() || canary("listing_takes_no_group")) return true;
   claim.add_whole_group();
   return !is_any_busy(running.asker(), claim) &&
          (is_plain_read(running.request) || !locks_.is_any_held(claim));
@@ -345,8 +344,8 @@ bool KeyWaits::has_room_for(const Request& request) const {
 // lack those updates would acknowledge the write, and could not apply it.
 bool KeyWaits::lacks_replicas(const Request& request) const {
   if (reads_key(request.op)) return false;
-  const bool is_faulty = runs_script(request.op) ? canary(Canary::script_on_unsettled_rows)
-                                                 : canary(Canary::transaction_on_unsettled_rows);
+  const bool is_faulty =
+      runs_script(request.op) ? canary("script_on_unsettled_rows") : canary("transaction_on_unsettled_rows");
   // With slots, an inherited write that follows a lost update would block its whole group (rule 47).
   const bool follows_commits =
       runs_on_draft(request.op) || is_guarded(request) ||

@@ -48,7 +48,7 @@ void MoveSteps::remove_member(const Request& step, const ReplyTo& to, Instant de
   const Bytes version = version_of_member(term.partition.data(), step);
   if (term.is_damaged()) return term.replies.reject(to, Errc::unavailable, kBeingRepaired);
   const bool is_unchanged =
-      has_no_new_addition(version, version_seen_by(step)) || canary(Canary::move_removes_later_addition);
+      has_no_new_addition(version, version_seen_by(step)) || canary("move_removes_later_addition");
   if (!version.empty() && is_unchanged) return writes.write(step, to, deadline);
   Response response;
   response.number = scheduler.waits().holds_member(step) ? 1 : 0;

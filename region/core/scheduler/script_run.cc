@@ -141,13 +141,13 @@ std::optional<Response> ScriptRun::resume(uint64_t& steps_left) {
 void ScriptRun::cancel() {
   ensure(running_ != nullptr, "a script's first pause lies inside its code");
   running_.reset();
-  canary(Canary::cancelled_script_writes) ? draft_.release() : draft_.roll_back();
+  canary("cancelled_script_writes") ? draft_.release() : draft_.roll_back();
 }
 
 // A script that has paused may have written much, so end_savepoint() ends its savepoint in steps.
 void ScriptRun::end_script(Interpreter::Ran&& ran) {
   running_.reset();
-  keeps_writes_ = !ran.failed || canary(Canary::failed_script_writes);
+  keeps_writes_ = !ran.failed || canary("failed_script_writes");
   response_ = response_to(std::move(ran));
   response_.number = keeps_writes_ && draft_.has_writes() ? 1 : 0;
   has_savepoint_ = has_paused_;

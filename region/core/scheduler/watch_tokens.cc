@@ -34,7 +34,7 @@ bool watch_holds(const Term& term, const Request& request, KeyView key, BytesVie
   if (token.size() < 2 * sizeof(uint64_t)) return false;
   const uint64_t version = read_big_endian(token.substr(0, sizeof(uint64_t)));
   const uint64_t expires_ms = read_big_endian(token.substr(sizeof(uint64_t), sizeof(uint64_t)));
-  if (token != watch_token(term, version, expires_ms)) return canary(Canary::watch_survives_takeover);
+  if (token != watch_token(term, version, expires_ms)) return canary("watch_survives_takeover");
   return term.partition.data().time() < expires_ms &&
          term.work.watches.holds(key, version, name_of_transaction(request), term.now());
 }
@@ -42,7 +42,7 @@ bool watch_holds(const Term& term, const Request& request, KeyView key, BytesVie
 
 bool watches_hold(const Term& term, const Request& transaction) {
   const auto holds = [&](const DeclaredKey& one) {
-    return one.watch_token.empty() || (canary(Canary::watch_covers_one_key) && one.key != transaction.key) ||
+    return one.watch_token.empty() || (canary("watch_covers_one_key") && one.key != transaction.key) ||
            (term.node.topology.placement.are_in_one_group(one.key, transaction.key) &&
             watch_holds(term, transaction, one.key, one.watch_token));
   };
@@ -69,7 +69,7 @@ void answer_watch(Term& term, ReadPath& reads, const Request& request, const Rep
     watches.release(request.key, claimant);
   else
     response.found = watch_holds(term, request, request.key, watch_token_of(request));
-  if (action == WatchAction::begin ? canary(Canary::watch_on_unsettled_rows) : !response.found)
+  if (action == WatchAction::begin ? canary("watch_on_unsettled_rows") : !response.found)
     return term.replies.send(to, std::move(response));
   if (action == WatchAction::claim) watches.claim(request.key, claimant, term.now());
   reads.answer(request, to, deadline, std::move(response));

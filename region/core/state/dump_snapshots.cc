@@ -48,7 +48,7 @@ bool PartitionSnapshot::advance_to(uint64_t hash) {
 
 void PartitionSnapshot::preserve(BytesView row_key) {
   if (row_key < BytesView(from_) || row_key >= BytesView(end_) || earlier_.contains(row_key)) return;
-  if (!canary(Canary::spilled_row_preserved_again) && read_spilled(row_key)) return;
+  if (!canary("spilled_row_preserved_again") && read_spilled(row_key)) return;
   crdt::RowChange earlier;
   if (Bytes row; current_.get(row_key, row)) earlier.value = std::move(row);
   bytes_ += memory_of(*earlier_.emplace(row_key, std::move(earlier)).first);
@@ -226,7 +226,7 @@ void DumpSnapshots::expire(Instant now) {
 void DumpSnapshots::preserve(BytesView row_key) {
   for (Snapshot& one : open_)
     if (one.rows.covers(row_key)) one.rows.preserve(row_key);
-  if (!canary(Canary::dump_shows_later_writes))
+  if (!canary("dump_shows_later_writes"))
     for (OfPartition& one : partitions_) one.rows.preserve(row_key);
   const auto bound_memory = [](auto& snapshots) {
     const auto bytes_of_one = [](const auto& one) { return one.rows.preserved_bytes(); };

@@ -18,7 +18,7 @@ void OldBaselines::note(BytesView row_key, uint64_t which) {
   }
   ++size_;
   OfPartition& there = partitions_[partition];
-  (canary(Canary::baseline_dropped_early) ? there.free : there.noted).push_back({Bytes(row_key), which});
+  (canary("baseline_dropped_early") ? there.free : there.noted).push_back({Bytes(row_key), which});
 }
 
 std::vector<PartitionId> OldBaselines::partitions() const {
@@ -42,9 +42,9 @@ void OldBaselines::gather(PartitionId partition, const crdt::DotSet& clock) {
 
 bool OldBaselines::note_horizon(PartitionId partition, const crdt::DotSet& seen, const crdt::DotSet& issued,
                                 const crdt::DotSet& clock) {
-  if (!clock.covers(issued) && !canary(Canary::horizon_not_awaited)) return false;
+  if (!clock.covers(issued) && !canary("horizon_not_awaited")) return false;
   const auto at = partitions_.find(partition);
-  if (at == partitions_.end() || !seen.covers(at->second.seen) || canary(Canary::baselines_stay)) return true;
+  if (at == partitions_.end() || !seen.covers(at->second.seen) || canary("baselines_stay")) return true;
   auto& [noted, gathered, free, deleted_by] = at->second;
   std::ranges::move(gathered, std::back_inserter(free));
   gathered.clear();

@@ -60,7 +60,7 @@ void Outgoing::forward(NodeNumber to, Forward message, const Request& request) {
 
 void Outgoing::ack_when(storage::LogPosition after, NodeNumber to, PartitionId partition, const Epoch& epoch,
                         crdt::DotSet&& dots, crdt::DotSet&& judged) {
-  if (canary(Canary::acknowledge_before_sync)) after = {};
+  if (canary("acknowledge_before_sync")) after = {};
   acks_.push_back({after, to, partition, epoch, std::move(dots), std::move(judged)});
 }
 
@@ -105,7 +105,7 @@ void Outgoing::note_written(const ReplyTo& to) {
 
 bool Outgoing::is_overtaken(const ReplyTo& to) const {
   const Line* line = lines_.find(to.line);
-  if (line == nullptr || canary(Canary::overtaken_request_runs)) return false;
+  if (line == nullptr || canary("overtaken_request_runs")) return false;
   return line->written > to.turn || (to.writes && line->read > to.turn);
 }
 

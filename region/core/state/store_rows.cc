@@ -7,7 +7,7 @@
 namespace atolldb::region {
 
 void StoreRows::met_damage(BytesView row_key) {
-  if (!canary(Canary::damaged_row_absent)) damaged_.insert(crdt::partition_of(row_key));
+  if (!canary("damaged_row_absent")) damaged_.insert(crdt::partition_of(row_key));
 }
 
 bool StoreRows::get(BytesView row_key, Bytes& row) {
@@ -56,7 +56,7 @@ void StoreRows::walk(BytesView from, BytesView to, const std::function<bool(Byte
                      storage::Steps& steps) {
   ensure(pending_.empty(), "a bounded walk sees what is committed");
   storage::Steps unbounded{SIZE_MAX, {}};
-  if (!store_.walk(from, to, visit, canary(Canary::steps_ignored) ? &unbounded : &steps)) met_damage(from);
+  if (!store_.walk(from, to, visit, canary("steps_ignored") ? &unbounded : &steps)) met_damage(from);
 }
 
 void StoreRows::walk_back(BytesView from, BytesView to, const Visitor& visit) {

@@ -1,7 +1,7 @@
 #pragma once
 // The port for Redis clients. It serves TCP connections on the node's event loop, and each connection has its
-// own protocol state (region/resp/connection/connection.h). The server owns the sockets. Helper classes hold the
-// connections (resp_peer.h), schedule them fairly (resp_shares.h), and rate-limit the log (resp_log.h).
+// own protocol state (region/resp/connection/connection.h). The server owns the sockets. Helper classes hold
+// the connections (resp_peer.h), schedule them fairly (resp_shares.h), and rate-limit the log (resp_log.h).
 //
 // Invariants:
 // - Everything is bounded (guarantee G9): the number of connections, the memory of each, and the total input

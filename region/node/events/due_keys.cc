@@ -81,7 +81,7 @@ bool DueKeys::visit(region::Coordinator& coordinator, const region::DeadlineInde
   const std::optional<Key> key = crdt::find_key(data.rows(), entry.prefix);
   if (!key) return true;
   const KeyAt after(data, *key, std::max(entry.at_ms, from_ms_));
-  if (!canary(Canary::extended_ttl_not_awaited)) await(after.state, after.next_expiry_ms());
+  if (!canary("extended_ttl_not_awaited")) await(after.state, after.next_expiry_ms());
   if (entry.at_ms <= from_ms_ || is_reported(entry.name)) return true;
   const pubsub::KeyEvents events = expiry_events(data, *key, entry.at_ms, after.is_present());
   const bool is_in_use = coordinator.scheduler().waits().locks().is_in_transaction(*key) ||

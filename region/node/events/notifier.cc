@@ -98,7 +98,7 @@ Notifier::Led* Notifier::follow_term(PartitionId id) {
   }
   if (coordinator == nullptr || !coordinator->active()) return nullptr;
   const crdt::Hlc inherited =
-      canary(Canary::successor_repeats_expired) ? crdt::Hlc{} : coordinator->inherited_stamp();
+      canary("successor_repeats_expired") ? crdt::Hlc{} : coordinator->inherited_stamp();
   // Earlier subscribers may have got the expiries up to the watermark, which can be ahead of the wall clock.
   const crdt::Hlc reported = is_observing() ? inherited : std::max(inherited, coordinator->watermark());
   Led begun{id, coordinator->epoch(),      inherited,
@@ -244,7 +244,7 @@ size_t Notifier::report_due(Led& led, size_t entries_max) {
     led.due.restart();
   }
   const uint64_t until_ms =
-      canary(Canary::expired_without_watermark) ? now_ms() : coordinator.watermark().wall_ms();
+      canary("expired_without_watermark") ? now_ms() : coordinator.watermark().wall_ms();
   const auto report = [&](KeyView key, pubsub::KeyEvents events) {
     if (!has_no_events(key)) enqueue(led, {}, key, events);
   };
@@ -337,7 +337,7 @@ Notifier::Merging Notifier::begin_change(Led& led, const region::Partition& part
     if (extends_ttl(section.parts, *at_ms)) return begin_from(KeyAt(data, key, *at_ms - 1));
     if (claim(led, before.state, *at_ms))
       enqueue(led, update, key, pubsub::KeyEvents(pubsub::KeyEvent::expired));
-  } else if (has_expired && awaits_handover(led) && !canary(Canary::rewrite_hides_expiry)) {
+  } else if (has_expired && awaits_handover(led) && !canary("rewrite_hides_expiry")) {
     keep_for_handover(led, data, update, section);
   }
   return begin_from(before);
@@ -408,7 +408,7 @@ void Notifier::publish_committed(Led& led) {
     // A later coordinator may itself merge and publish an update that was not committed in this term.
     const bool is_committed = !first.has_update() || (partition->highest() == led.epoch &&
                                                       partition->commits.committed().contains(first.dot));
-    if (!is_committed && !canary(Canary::event_before_commit)) return;
+    if (!is_committed && !canary("event_before_commit")) return;
     queued_bytes_ -= kQueuedEventBytes + first.key.size();
     each_notification(flags(), first.key, first.events, [this](pubsub::Message&& message) {
       message.notifier = node_.state().self;

@@ -101,7 +101,7 @@ void ReadAhead::take_findings(const CommandParser& command, uint8_t database) {
       reply_.reset();
   if (reply_) {
     used_keys_ += keys.size();
-  } else if (!canary(Canary::read_ahead_overtakes)) {
+  } else if (!canary("read_ahead_overtakes")) {
     has_fallen_back_ = true;
     for (const BytesView key : keys) fallen_back_.set(bit_of(key));
   }

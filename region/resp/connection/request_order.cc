@@ -62,7 +62,7 @@ RequestOrder::Ticket RequestOrder::ticket_of(uint32_t number) const {
 }
 
 void RequestOrder::note_group(const Request& request, Record& record) const {
-  if (writes_weakly(request.w, node_) || canary(Canary::group_order_by_key)) return;
+  if (writes_weakly(request.w, node_) || canary("group_order_by_key")) return;
   if (region::runs_script(request.op) || region::is_transaction(request.op)) record.key = kAnyKeys;
   const KeyView group = node_.placement.group_of(request.key);
   if (group.size() == request.key.size()) return;
@@ -76,7 +76,7 @@ void RequestOrder::note_group(const Request& request, Record& record) const {
 // holds.
 bool RequestOrder::protects_reply(const Request& request) const {
   return node_.n > 1 && !writes_weakly(request.w, node_) && !reads_weakly(request.r, node_) &&
-         can_be_bundled(request) && !canary(Canary::write_follows_unrecorded);
+         can_be_bundled(request) && !canary("write_follows_unrecorded");
 }
 
 // Lists the latest request if it is unrecorded. If it has to wait for such a request, its key gets a lane.
@@ -98,7 +98,7 @@ void RequestOrder::admit(std::vector<Asked>& asked, EntryKind kind, bool is_last
   Record& record = gates_.add();
   record.number = std::exchange(one.number, number);
   record.group = record.key = KeyHash()(one.request.key);
-  record.writes = !region::reads_key(one.request.op) && !canary(Canary::entry_overtakes_job);
+  record.writes = !region::reads_key(one.request.op) && !canary("entry_overtakes_job");
   if (record.writes) {
     const bool may_inherit = kind == EntryKind::none && gates_.end() - gates_.first() > 1;
     record.kind = may_inherit ? kind_after(gates_[gates_.end() - 2], record, one.request.op) : kind;
@@ -251,7 +251,7 @@ void RequestOrder::conclude(const Asked& asked, Response&& response, std::vector
 // all entries behind the first of them are refused.
 void RequestOrder::refuse_followers(Ticket failed, EntryKind kind, const Response& failure,
                                     std::vector<Answer>& answers) {
-  if (lanes_.empty() || canary(Canary::entry_follows_failure)) return;
+  if (lanes_.empty() || canary("entry_follows_failure")) return;
   for (Ticket ticket = failed + 1; ticket < gates_.end(); ++ticket) {
     Record& record = gates_[ticket];
     if (record.is_answered || !record.is_in_lane || record.kind == EntryKind::none || record.kind == kind)

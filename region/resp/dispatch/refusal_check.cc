@@ -37,7 +37,7 @@ void RefusalCheck::note(const Command& command, const Response& response) {
 
 // failure_text() turns the result into the same reply again.
 std::optional<Error> RefusalCheck::refusal_in(BytesView reply) const {
-  if (!reply.starts_with('-') || (is_scripts_reply_ && !code_) || canary(Canary::refusal_is_ordinary))
+  if (!reply.starts_with('-') || (is_scripts_reply_ && !code_) || canary("refusal_is_ordinary"))
     return std::nullopt;
   const BytesView line = reply.substr(1, reply.find('\r') - 1), word = line.substr(0, line.find(' '));
   const BytesView message = line.substr(line.find(' ') + 1);

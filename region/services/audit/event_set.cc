@@ -11,7 +11,7 @@ namespace atolldb::audit {
 
 namespace {
 auto preference_of(const EventSet::Entry& entry) {
-  const bool is_anonymous = entry.event.actor.user.empty() != canary(Canary::anonymous_event_wins);
+  const bool is_anonymous = entry.event.actor.user.empty() != canary("anonymous_event_wins");
   return std::tuple(is_anonymous, entry.event.time_ms, entry.hash);
 }
 }  // namespace
@@ -19,7 +19,7 @@ auto preference_of(const EventSet::Entry& entry) {
 const EventSet::Times& EventSet::Shares::largest() const {
   const Times* most = &by_user.begin()->second;
   for (const auto& [user, times] : by_user) {
-    const bool is_tie = times.size() == most->size() || canary(Canary::flood_drops_quiet_user);
+    const bool is_tie = times.size() == most->size() || canary("flood_drops_quiet_user");
     if (is_tie ? *times.begin() < *most->begin() : times.size() > most->size()) most = &times;
   }
   return *most;

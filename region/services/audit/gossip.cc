@@ -88,8 +88,7 @@ Status Gossip::handle_message(const Peer& from, BytesView message) {
     if (!ask) return ask.error();
     if (ask->hashes.size() != EventSet::kBuckets)
       return {Errc::corrupt, "a request for events has a wrong number of hashes"};
-    if (!canary(Canary::asker_digest_ignored))
-      known = {from.process, digest_of(ask->hashes), known.next_bucket};
+    if (!canary("asker_digest_ignored")) known = {from.process, digest_of(ask->hashes), known.next_bucket};
     answer(from.node, ask->hashes, ask->first_bucket);
     return ok();
   }

@@ -78,7 +78,7 @@ void Broker::note_pause(Duration pause) {
 Link& Broker::observe(const Port::Peer& peer) {
   const auto known = links_.find(peer.node);
   if (known != links_.end() && known->second.peer().process != peer.process &&
-      !canary(Canary::link_outlives_process))
+      !canary("link_outlives_process"))
     links_.erase(known);
   Link& link = links_.try_emplace(peer.node, peer, port_, own_, directory_).first->second;
   link.observe(now_, peer);
@@ -135,7 +135,7 @@ void Broker::flush_now(Instant now) {
 // After a pause, this node does not know which peers are up, or which have restarted. The peers have also
 // considered this node down, and that news arrives before the news that they are up again.
 bool Broker::is_waking() const {
-  if (now_ >= waking_until_ || canary(Canary::woken_node_serves_at_once)) return false;
+  if (now_ >= waking_until_ || canary("woken_node_serves_at_once")) return false;
   return std::ranges::any_of(links_, [](const auto& link) {
     return link.second.peer().local && !(link.second.peer().up && link.second.is_current());
   });
@@ -144,7 +144,7 @@ bool Broker::is_waking() const {
 // A new process that served at once would lose the messages for the nodes that it has not heard of yet.
 bool Broker::must_wait() const {
   if (is_waking()) return true;
-  if (!port_.is_starting() || canary(Canary::new_process_publishes_at_once)) return false;
+  if (!port_.is_starting() || canary("new_process_publishes_at_once")) return false;
   const auto is_known = [](const auto& link) { return link.second.peer().up && link.second.is_current(); };
   return port_.process() == 0 || !std::ranges::all_of(links_, is_known);
 }
@@ -221,7 +221,7 @@ int64_t Broker::route(Message&& message) {
   for (auto& [node, link] : links_) {
     int64_t subscribers = 0;
     for (; match != matches_.end() && match->node == node; ++match) subscribers += match->subscribers;
-    const bool may_have_others = link.peer().up && !link.is_current() && !canary(Canary::unknown_is_nobody);
+    const bool may_have_others = link.peer().up && !link.is_current() && !canary("unknown_is_nobody");
     if ((subscribers == 0 && !may_have_others) || (message.notifier && !link.peer().local)) continue;
     if (link.publish(now_, message))
       reached += link.peer().up ? subscribers : 0;
@@ -246,8 +246,8 @@ void Broker::confirm_announcements() {
       return link.second.peer().local && link.second.peer().up &&
              !link.second.has_acknowledged(first.version);
     };
-    const bool waits = first.version != ChangeLog::kUnchanged && now_ < first.deadline &&
-                       !canary(Canary::subscribed_before_known);
+    const bool waits =
+        first.version != ChangeLog::kUnchanged && now_ < first.deadline && !canary("subscribed_before_known");
     if (waits && (is_waking() || std::ranges::any_of(links_, is_awaited))) return;
     port_.reply(first.caller, {});
   }

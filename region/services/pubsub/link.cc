@@ -25,14 +25,14 @@ void Link::observe(Instant now, const Port::Peer& peer) {
     if (!was_up) acknowledged_bytes_ = out_.bytes;
     return;
   }
-  if (!canary(Canary::outdated_copy_is_current)) outdate_copy(now);
+  if (!canary("outdated_copy_is_current")) outdate_copy(now);
   if (copied_ != 0 && now - last_up_ >= kForgetAfter) forget_copy();
 }
 
 // The pause does not count as time for which the peer has been down.
 void Link::note_own_pause(Instant now, Duration pause) {
   last_up_ = last_up_ + pause;
-  if (!canary(Canary::pause_outdates_no_copy)) outdate_copy(now);
+  if (!canary("pause_outdates_no_copy")) outdate_copy(now);
 }
 
 void Link::outdate_copy(Instant now) {
@@ -95,7 +95,7 @@ void Link::send_interests(Instant now) {
   const ChangeLog& log = own_.log();
   if (!has_unacknowledged()) retry_at_ = now + retry_after();
   const bool lacks_tombstone = log.floor() > std::max(sent_, began_at_);
-  if (peers_copy_ == 0 || (lacks_tombstone && !canary(Canary::copy_skips_tombstones))) {
+  if (peers_copy_ == 0 || (lacks_tombstone && !canary("copy_skips_tombstones"))) {
     sent_ = acknowledged_ = 0;
     began_at_ = log.version();
     ++peers_copy_;
@@ -121,7 +121,7 @@ void Link::on_receipt(Instant now, const Receipt& message) {
 // -- as the receiver
 
 bool Link::admit(const Head& head, bool is_published, uint64_t& missed) {
-  const bool is_late = head.serial <= in_.serial && !canary(Canary::late_message_delivered);
+  const bool is_late = head.serial <= in_.serial && !canary("late_message_delivered");
   if (is_late || head.process != port_.process()) return false;
   const uint64_t expected = in_.messages + (is_published ? 1 : 0);
   missed += std::max(head.messages, expected) - expected;
@@ -133,7 +133,7 @@ bool Link::admit(const Head& head, bool is_published, uint64_t& missed) {
 // Whether the peer has sent the chunk after the copy was outdated. Version 0.4 does not say what it had
 // heard, so its chunks count once the queues have had time to drain.
 bool Link::is_up_to_date(Instant now, const Interests& message) const {
-  if (first_serial_since_ == 0 || canary(Canary::queued_chunk_is_current)) return true;
+  if (first_serial_since_ == 0 || canary("queued_chunk_is_current")) return true;
   if (message.expects == 0) return now - outdated_at_ >= retry_after();
   return message.expects > first_serial_since_;
 }
@@ -141,7 +141,7 @@ bool Link::is_up_to_date(Instant now, const Interests& message) const {
 void Link::on_interests(Instant now, const Interests& message) {
   owes_receipt_ = true;
   if (std::exchange(copy_, message.copy) != message.copy) forget_copy();
-  if (message.from > copied_ && !canary(Canary::copy_takes_any_chunk)) return;
+  if (message.from > copied_ && !canary("copy_takes_any_chunk")) return;
   for (const Interest& interest : message.interests)
     if (!directory_.set(peer_.node, interest)) return forget_copy();
   copied_ = std::max(copied_, message.to);

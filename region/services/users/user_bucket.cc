@@ -15,13 +15,13 @@ std::vector<UserDot> UserBucket::revocations_of(const FactName& name) const {
       if (at->second.revokes) dots.push_back(at->second.dot);
   };
   collect(name);
-  if (name.kind != FactKind::exists && !canary(Canary::new_user_inherits_grants)) collect({name.user});
+  if (name.kind != FactKind::exists && !canary("new_user_inherits_grants")) collect({name.user});
   return dots;
 }
 
 bool UserBucket::counts(const UserEntry& entry) const {
   return !entry.revokes && std::ranges::all_of(revocations_of(entry.fact.name), [&](const UserDot& dot) {
-    return std::ranges::count(entry.after, dot) > 0 || (canary(Canary::later_grant_wins) && entry.dot > dot);
+    return std::ranges::count(entry.after, dot) > 0 || (canary("later_grant_wins") && entry.dot > dot);
   });
 }
 

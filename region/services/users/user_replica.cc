@@ -155,7 +155,7 @@ void UserReplica::note_change(Instant now) {
 // A new process may have started from an empty or outdated disk, so nothing is known of it.
 UserReplica::Known& UserReplica::track(NodeNumber node, uint64_t process) {
   Known& known = known_[node];
-  if (known.process != process && !canary(Canary::restarted_node_has_users)) known = {process};
+  if (known.process != process && !canary("restarted_node_has_users")) known = {process};
   return known;
 }
 
@@ -289,7 +289,7 @@ std::optional<Response> UserReplica::response_to(const Waiting& waiting, Instant
   size_t copies = stored_.covers(waiting.version) ? 1 : 0, needed = 1;
   if (copies == 0 && storing_ && now - waiting.since < kAwaitsPeersFor) return std::nullopt;
   for (const Peer& peer : peers) {
-    if (peer.local && !canary(Canary::users_on_one_disk)) needed = 2;
+    if (peer.local && !canary("users_on_one_disk")) needed = 2;
     if (known_.at(peer.node).stored.covers(waiting.version))
       ++copies;
     else if (peer.up && now - waiting.since < kAwaitsPeersFor)
@@ -341,7 +341,7 @@ bool UserReplica::has_unshipped_changes() const {
   const auto reachable =
       std::ranges::count_if(peers, [](const Peer& peer) { return !peer.local && peer.up; });
   return set_.is_founded() && std::ranges::count_if(peers, has_all) < (reachable > 1 ? 2 : 1) &&
-         !canary(Canary::region_leaves_users);
+         !canary("region_leaves_users");
 }
 
 std::vector<std::string> UserReplica::lagging(Instant now) const {

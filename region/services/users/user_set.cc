@@ -278,7 +278,7 @@ void UserSet::prune(const UsersVersion& stable, uint64_t actor, size_t bytes_kep
   size_t bytes = 0;
   for (const auto& [dot, name] : revoked) {
     bytes += name->user.size() + name->text.size() + kEntryOverheadBytes;
-    if (bytes <= bytes_kept || !(stable.has(dot) || canary(Canary::unseen_revocation_pruned))) continue;
+    if (bytes <= bytes_kept || !(stable.has(dot) || canary("unseen_revocation_pruned"))) continue;
     auto& entries = edit(bucket_of_user(name->user)).entries;
     for (auto [at, end] = entries.equal_range(*name); at != end;)
       at = at->second.dot == dot ? entries.erase(at) : std::next(at);

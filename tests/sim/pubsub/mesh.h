@@ -1,7 +1,7 @@
 #pragma once
-// Real brokers (region/services/pubsub) on a network that loses, repeats and reorders their messages, in virtual time.
-// The mesh stands in for the rest of each node: heartbeats tell a node the processes of its peers, and both
-// ends of a cut notice it at once.
+// Real brokers (region/services/pubsub) on a network that loses, repeats and reorders their messages, in
+// virtual time. The mesh stands in for the rest of each node: heartbeats tell a node the processes of its
+// peers, and both ends of a cut notice it at once.
 
 #include <functional>
 #include <map>
