@@ -20,12 +20,9 @@ struct RegionPlacement {
   friend bool operator==(const RegionPlacement& a, const RegionPlacement& b) {
     return a.name == b.name && a.n == b.n && a.r == b.r && a.w == b.w && a.replicas == b.replicas;
   }
+  // Lists the fields for encoding and decoding (crdt/encoding/fields.h).
+  void fields(auto& io) { io(name, n, r, w, nodes, replicas); }
 };
-// Lists the fields for encoding and decoding (crdt/encoding/fields.h).
-template <typename Io>
-void fields(Io& io, RegionPlacement& p) {
-  io(p.name, p.n, p.r, p.w, p.nodes, p.replicas);
-}
 
 // Describes the quorums of a Region or a RegionPlacement.
 std::string quorums_of(const auto& region) {

@@ -40,6 +40,7 @@ struct RegionState {
   std::vector<Node> nodes;   // They are asked whether they run after all.
   uint64_t safe_ms = 0;      // Its writes before this time have survived; 0 if that is unknown.
   uint64_t safe_stamp = 0;   // Sessions have seen nothing there up to this stamp that is lost.
+  void fields(auto& io) { io(region, step, left_in, given_up, given_up_ms, nodes, safe_ms, safe_stamp); }
 };
 
 // A node that stays in the file and holds no partitions (docs/internals/replication.md, rule 32).
@@ -47,6 +48,7 @@ struct OutNode {
   NodeNumber node{};
   bool by_hand = false;  // An operator took the node out, so only an operator brings it back.
   friend bool operator==(const OutNode&, const OutNode&) = default;
+  void fields(auto& io) { io(node, by_hand); }
 };
 using OutNodes = std::vector<OutNode>;
 
@@ -61,6 +63,7 @@ Topology without_out(Topology file, const OutNodes& out);
 struct Hold {
   NodeNumber node{};
   uint64_t until_ms = 0;
+  void fields(auto& io) { io(node, until_ms); }
 };
 
 // Lets one machine join the cluster as this node (rule 62). An invitation holds no secret.
@@ -74,6 +77,10 @@ struct Invitation {
   std::string node_key;     // the public key of the machine that has claimed the invitation, or empty
   // The inviting command has authenticated with this public key. The field is empty before format 15.
   std::string inviter = {};
+  void fields(auto& io) {
+    io(name, region, zone, number, replaces, replicas, expires_ms, token_key, node_key);
+    io.behind(!inviter.empty(), inviter);
+  }
 };
 inline constexpr std::string_view kAnonymousInviter = "none";
 
@@ -153,6 +160,17 @@ struct Revision {
   std::string region_name_of(NodeNumber node) const;
   // The file's topology with the nodes that partitions are about to leave: they are in no region's list.
   Topology with_leaving() const;
+  void fields(auto& io) {
+    io(number, file, change, base, other, began, left, bytes_per_second);
+    const bool heals = excludes_nodes() || !holds.empty() || steward_number > 0 || !invitations.empty();
+    const bool with_replaced = !replaced.empty() || !regions.empty() || heals;
+    io.behind(!left_identities.empty() || !dead.empty() || with_replaced, left_identities);
+    io.behind(!dead.empty() || with_replaced, dead);
+    io.behind(with_replaced, replaced);
+    io.behind(!regions.empty() || heals, regions);
+    io.behind(heals, out, other_out, holds, steward_number, steward_change);
+    io.behind(!invitations.empty(), invitations);
+  }
 };
 
 // What follows on `now` when `file` is applied. Errc::refused says why it cannot be. `ended`: all partitions
@@ -170,62 +188,5 @@ void note_left(const Revision& before, Revision& next);
 Result<Revision> revision_without(const Revision& now, const std::vector<NodeNumber>& dead);
 // Ends the change that is under way: nodes that partitions have left belong to the cluster no more.
 Revision settled_revision(const Revision& now);
-
-// As bytes (crdt/encoding/fields.h).
-template <typename Io>
-void fields(Io& io, Address& a) {
-  io(a.host, a.port);
-}
-template <typename Io>
-void fields(Io& io, Node& n) {
-  io(n.name, n.number, n.region, n.zone, n.resp, n.http, n.peer, n.client, n.ring, n.public_key);
-}
-template <typename Io>
-void fields(Io& io, Region& r) {
-  io(r.name, r.id, r.n, r.r, r.w, r.nodes);
-  io.behind(r.stretched, r.stretched, r.home_zone, r.zone_delay_ms);
-}
-template <typename Io>
-void fields(Io& io, Link& l) {
-  io(l.a, l.b, l.delay_ms, l.bytes_per_second_max);
-}
-template <typename Io>
-void fields(Io& io, Topology& t) {
-  io(t.cluster, t.placement.seed.k0, t.placement.seed.k1, t.placement.partitions, t.durability,
-     t.strict_disks, t.outbox_bytes_max, t.memtable_bytes, t.regions, t.nodes, t.links, t.digest);
-  const bool has_feed = t.has_feed_settings();
-  io.behind(t.placement.by_slots || has_feed, t.placement.by_slots, t.placement.whole_databases);
-  io.behind(t.first_format != 0 || has_feed, t.first_format);
-  io.behind(has_feed, t.feed_hours, t.feed_bytes_max);
-}
-template <typename Io>
-void fields(Io& io, RegionState& s) {
-  io(s.region, s.step, s.left_in, s.given_up, s.given_up_ms, s.nodes, s.safe_ms, s.safe_stamp);
-}
-template <typename Io>
-void fields(Io& io, OutNode& o) {
-  io(o.node, o.by_hand);
-}
-template <typename Io>
-void fields(Io& io, Hold& h) {
-  io(h.node, h.until_ms);
-}
-template <typename Io>
-void fields(Io& io, Invitation& i) {
-  io(i.name, i.region, i.zone, i.number, i.replaces, i.replicas, i.expires_ms, i.token_key, i.node_key);
-  io.behind(!i.inviter.empty(), i.inviter);
-}
-template <typename Io>
-void fields(Io& io, Revision& r) {
-  io(r.number, r.file, r.change, r.base, r.other, r.began, r.left, r.bytes_per_second);
-  const bool heals = r.excludes_nodes() || !r.holds.empty() || r.steward_number > 0 || !r.invitations.empty();
-  const bool replaced = !r.replaced.empty() || !r.regions.empty() || heals;
-  io.behind(!r.left_identities.empty() || !r.dead.empty() || replaced, r.left_identities);
-  io.behind(!r.dead.empty() || replaced, r.dead);
-  io.behind(replaced, r.replaced);
-  io.behind(!r.regions.empty() || heals, r.regions);
-  io.behind(heals, r.out, r.other_out, r.holds, r.steward_number, r.steward_change);
-  io.behind(!r.invitations.empty(), r.invitations);
-}
 
 }  // namespace atolldb::topology

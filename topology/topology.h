@@ -24,6 +24,7 @@ struct Address {
     return (ipv6 ? "[" + host + "]" : host) + ":" + std::to_string(port);
   }
   std::string endpoint() const { return "tcp://" + text(); }
+  void fields(auto& io) { io(host, port); }
 };
 
 struct Node {
@@ -34,6 +35,7 @@ struct Node {
   Address resp, http, peer, client;
   Address ring;            // for the other nodes of its region; peer is for those of other regions
   std::string public_key;  // CURVE, Z85, 40 characters
+  void fields(auto& io) { io(name, number, region, zone, resp, http, peer, client, ring, public_key); }
 };
 
 struct Region {
@@ -44,12 +46,17 @@ struct Region {
   bool stretched = false;         // The zones are distant sites, and every operation is linearizable.
   std::string home_zone = {};     // Replicas in this zone are preferred as coordinators. It may be empty.
   uint32_t zone_delay_ms = 0;     // Development clusters add this delay in each direction between zones.
+  void fields(auto& io) {
+    io(name, id, n, r, w, nodes);
+    io.behind(stretched, stretched, home_zone, zone_delay_ms);
+  }
 };
 
 struct Link {
   RegionId a{}, b{};
   uint32_t delay_ms = 0;              // added in each direction, for dev clusters
   uint64_t bytes_per_second_max = 0;  // 0: no cap
+  void fields(auto& io) { io(a, b, delay_ms, bytes_per_second_max); }
 };
 
 inline constexpr uint32_t kFeedHoursMax = 365 * 24;
@@ -89,6 +96,14 @@ struct Topology {
   uint64_t file_hash() const;
   // Returns file_hash() in hexadecimal digits, for people to compare.
   std::string file_digest() const;
+  void fields(auto& io) {
+    io(cluster, placement.seed.k0, placement.seed.k1, placement.partitions, durability, strict_disks,
+       outbox_bytes_max, memtable_bytes, regions, nodes, links, digest);
+    const bool has_feed = has_feed_settings();
+    io.behind(placement.by_slots || has_feed, placement.by_slots, placement.whole_databases);
+    io.behind(first_format != 0 || has_feed, first_format);
+    io.behind(has_feed, feed_hours, feed_bytes_max);
+  }
 };
 
 // By default, the ring port is this far above the peer port.

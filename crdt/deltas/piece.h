@@ -24,6 +24,7 @@ struct PieceValue {
   // The expiry time of a string's losing sibling; 0: never. All other values expire with their piece.
   uint64_t until_ms = 0;
   friend bool operator==(const PieceValue&, const PieceValue&) = default;
+  void fields(auto& io) { io(value, stamp, until_ms); }
 };
 
 // A string, one member of a set, or one field of a map. A member of a sorted set is like a field whose values
@@ -39,6 +40,10 @@ struct PieceItem {
   Bytes context;
   uint64_t until_ms = 0;  // when a field of a map expires by a TTL of its own; 0: it has none
   friend bool operator==(const PieceItem&, const PieceItem&) = default;
+  void fields(auto& io) {
+    io(name, values, context);
+    io.behind(until_ms != 0, until_ms);
+  }
 };
 
 // A string, or up to kPieceItemsMax members or fields of a collection.
@@ -61,6 +66,7 @@ struct Piece {
   uint64_t until_ms = 0;         // when the key expires, or the lost value; 0: never
   std::vector<PieceItem> items;  // at least one, and exactly one for a string
   friend bool operator==(const Piece&, const Piece&) = default;
+  void fields(auto& io) { io(key, hash, kind, state, until_ms, items); }
 };
 
 inline bool has_field_ttls(const Piece& piece) {
@@ -105,6 +111,11 @@ struct PutBack {
   // - A list has one item here, whose name is a row id of the saved version, or empty if the list had none.
   std::vector<PieceItem> context_items = {};
   friend bool operator==(const PutBack&, const PutBack&) = default;
+  // The request itself names the key, because rights and routing depend on it.
+  void fields(auto& io) {
+    io(mode, time_ms, piece.kind, piece.state, piece.until_ms, piece.items);
+    io.behind(!context_items.empty(), context_items);
+  }
 };
 
 }  // namespace atolldb::crdt

@@ -1,13 +1,13 @@
 #pragma once
-// One description of a message serves both directions: a codec file lists a struct's fields once, as
+// One description of a message serves both directions: a struct lists its fields once, as
 //
-//   template <typename Io> void fields(Io& io, Append& m) { io(m.partition, m.epoch, m.entries); }
+//   void fields(auto& io) { io(partition, epoch, entries); }
 //
 // and FieldsOut writes them in that order, FieldsIn reads them back. A message is an array whose first
 // element is its type. Readers take messages that have more fields than they know (a newer version's) and
 // refuse those that have fewer. Optional fields come last, and are written only if a condition holds:
 //
-//   io.behind(m.verdict != Verdict::none, m.verdict, m.judged);
+//   io.behind(verdict != Verdict::none, verdict, judged);
 
 #include <cstdint>
 #include <limits>
@@ -102,9 +102,9 @@ class FieldsOut {
   requires std::is_class_v<T>
   void put(const T& nested) {
     FieldsCount count;
-    fields(count, const_cast<T&>(nested));
+    const_cast<T&>(nested).fields(count);
     writer_.array(count.count);
-    fields(*this, const_cast<T&>(nested));
+    const_cast<T&>(nested).fields(*this);
   }
 
   Bytes& out_;
@@ -191,11 +191,11 @@ class FieldsIn {
   requires std::is_class_v<T>
   void get(T& nested) {
     FieldsCount count;
-    fields(count, nested);
+    nested.fields(count);
     const size_t found = reader_.array();
     if (found < count.count) return reader_.fail("a field is missing");
     FieldsIn inner(reader_, found - count.count);
-    fields(inner, nested);
+    nested.fields(inner);
     inner.skip_rest();
   }
 
@@ -207,25 +207,25 @@ class FieldsIn {
 template <typename Message>
 void encode_typed(uint8_t type, const Message& message, Bytes& out, DotForm dots = DotForm::plain) {
   FieldsCount count;
-  fields(count, const_cast<Message&>(message));
+  const_cast<Message&>(message).fields(count);
   Writer writer(out);
   writer.array(1 + count.count);
   writer.uint(type);
   FieldsOut io(out, dots);
-  fields(io, const_cast<Message&>(message));
+  const_cast<Message&>(message).fields(io);
 }
 
 // Decodes a message's fields. The caller has already read the array's size (`elements`) and the type.
 template <typename Message>
 bool decode_typed(Reader& reader, size_t elements, Message& message) {
   FieldsCount count;
-  fields(count, message);
+  message.fields(count);
   if (elements < 1 + count.count) {
     reader.fail("a field is missing");
     return false;
   }
   FieldsIn io(reader, elements - 1 - count.count);
-  fields(io, message);
+  message.fields(io);
   io.skip_rest();
   return reader.ok();
 }

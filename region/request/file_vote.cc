@@ -4,15 +4,6 @@
 
 namespace atolldb::region {
 
-template <typename Io>
-void fields(Io& io, FileBallot& ballot) {
-  io(ballot.number, ballot.ballot, ballot.file);
-}
-template <typename Io>
-void fields(Io& io, FileVote& vote) {
-  io(vote.number, vote.promised, vote.accepted, vote.file);
-}
-
 namespace {
 constexpr uint8_t kVoteVersion = 1;
 }  // namespace

@@ -14,6 +14,7 @@ struct FileBallot {
   uint64_t number = 0;  // of the file
   uint64_t ballot = 0;  // 0: only asks
   Bytes file;           // an encoded revision, to be accepted; empty: a promise is asked for
+  void fields(auto& io) { io(number, ballot, file); }
 };
 
 // One node's promise and vote for the topology file that it was asked about last.
@@ -34,6 +35,7 @@ struct FileVote {
     file = asked.file;
     return true;
   }
+  void fields(auto& io) { io(number, promised, accepted, file); }
 };
 
 Bytes encode_ballot(const FileBallot& ballot);

@@ -7,24 +7,6 @@
 
 namespace atolldb::region {
 
-template <typename Io>
-void fields(Io& io, HotPartition& p) {
-  io(p.partition, p.coordinator, p.rates.reads, p.rates.writes);
-}
-template <typename Io>
-void fields(Io& io, HotKey& k) {
-  io(k.key, k.partition, k.coordinator, k.rates.reads, k.rates.writes);
-}
-template <typename Io>
-void fields(Io& io, UncountedNode& n) {
-  io(n.node, n.why);
-}
-template <typename Io>
-void fields(Io& io, HotReport& r) {
-  io(r.region, r.window_ms, r.has_all_keys, r.has_totals, r.keys, r.partitions, r.total.reads, r.total.writes,
-     r.missing);
-}
-
 namespace {
 
 constexpr uint8_t kHotReportVersion = 1;

@@ -36,6 +36,7 @@ struct HotPartition {
   PartitionId partition{};
   std::string coordinator;  // The node's name, or empty if no coordinator is known.
   RequestRates rates;
+  void fields(auto& io) { io(partition, coordinator, rates.reads, rates.writes); }
 };
 
 struct HotKey {
@@ -43,12 +44,14 @@ struct HotKey {
   PartitionId partition{};
   std::string coordinator;
   RequestRates rates;
+  void fields(auto& io) { io(key, partition, coordinator, rates.reads, rates.writes); }
 };
 
 // A node of the region whose requests the report lacks.
 struct UncountedNode {
   std::string node;
   std::string why;  // "down", "older" or "silent"
+  void fields(auto& io) { io(node, why); }
 };
 
 struct HotReport {
@@ -63,6 +66,9 @@ struct HotReport {
 
   // Keeps the `count` hottest partitions, and as many keys of the database, with the hottest first.
   void keep_hottest(size_t count, std::optional<uint8_t> database = std::nullopt);
+  void fields(auto& io) {
+    io(region, window_ms, has_all_keys, has_totals, keys, partitions, total.reads, total.writes, missing);
+  }
 };
 
 // Adds up the reports of a region's nodes. Partitions without requests are left out.

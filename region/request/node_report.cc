@@ -8,11 +8,6 @@ namespace {
 constexpr uint8_t kNodeReportVersion = 1;
 }  // namespace
 
-template <typename Io>
-void fields(Io& io, NodeReport& r) {
-  io(r.node, r.state, r.ms, r.votes, r.version, r.json);
-}
-
 Bytes encode_node_report(const NodeReport& report) { return encode_versioned(kNodeReportVersion, report); }
 
 Result<NodeReport> decode_node_report(BytesView bytes) {

@@ -27,6 +27,7 @@ struct NodeReport {
   bool votes = false;  // The node is up, and its heartbeats say that it is a voting member.
   Bytes version;       // of the node's program; empty if it is unknown
   Bytes json;          // docs/internals/formats/reports.md; empty unless `state` is `reported`
+  void fields(auto& io) { io(node, state, ms, votes, version, json); }
 };
 
 Bytes encode_node_report(const NodeReport& report);

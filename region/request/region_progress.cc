@@ -14,15 +14,6 @@ namespace atolldb::region {
 using topology::RegionState;
 using topology::RegionStep;
 
-template <typename Io>
-void fields(Io& io, ReplicaReport& r) {
-  io(r.partition, r.leads, r.busy, r.promised, r.clock, r.committed, r.covered);
-}
-template <typename Io>
-void fields(Io& io, RegionReport& r) {
-  io(r.revision, r.votes, r.has_given_notice, r.is_idle, r.held, r.fetched, r.replicas, r.shipped_ms);
-}
-
 namespace {
 
 constexpr uint8_t kReportVersion = 1;

@@ -26,6 +26,7 @@ struct ReplicaReport {
   Epoch promised;
   crdt::DotSet clock, committed;
   std::vector<std::pair<RegionId, crdt::Hlc>> covered;  // the watermarks of other regions (rule 18)
+  void fields(auto& io) { io(partition, leads, busy, promised, clock, committed, covered); }
 };
 
 struct RegionReport {
@@ -39,6 +40,9 @@ struct RegionReport {
   std::vector<ReplicaReport> replicas;
   // For each other region, a time before which all its writes have reached this region (wan::Shipments).
   std::vector<std::pair<RegionId, uint64_t>> shipped_ms;
+  void fields(auto& io) {
+    io(revision, votes, has_given_notice, is_idle, held, fetched, replicas, shipped_ms);
+  }
 };
 using RegionReports = std::map<NodeNumber, RegionReport>;
 

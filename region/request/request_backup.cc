@@ -10,33 +10,6 @@
 #include "crdt/rows/row_key.h"
 #include "region/request/arguments.h"
 
-namespace atolldb::crdt {
-
-template <typename Io>
-void fields(Io& io, PieceValue& value) {
-  io(value.value, value.stamp, value.until_ms);
-}
-
-template <typename Io>
-void fields(Io& io, PieceItem& item) {
-  io(item.name, item.values, item.context);
-  io.behind(item.until_ms != 0, item.until_ms);
-}
-
-template <typename Io>
-void fields(Io& io, Piece& piece) {
-  io(piece.key, piece.hash, piece.kind, piece.state, piece.until_ms, piece.items);
-}
-
-// The request itself names the key, because rights and routing depend on it.
-template <typename Io>
-void fields(Io& io, PutBack& put) {
-  io(put.mode, put.time_ms, put.piece.kind, put.piece.state, put.piece.until_ms, put.piece.items);
-  io.behind(!put.context_items.empty(), put.context_items);
-}
-
-}  // namespace atolldb::crdt
-
 namespace atolldb::region {
 
 namespace {

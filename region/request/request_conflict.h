@@ -39,16 +39,14 @@ struct ConflictEntry {
   crdt::Type item_of = crdt::Type::none;
   // The type of the key, if the conflict is a whole sorted set or list. Use shown_collection().
   crdt::Type shown_type = crdt::Type::none;
+  void fields(auto& io) {
+    io(id, key, lost, what, in_field, field, value, value_bytes, dot, wall_ms, by, shown, shown_bytes,
+       shown_dot, shown_ms);
+    const bool has_types = item_of != crdt::Type::none || shown_type != crdt::Type::none;
+    io.behind(until_ms != 0 || !context.empty() || has_types, until_ms, context);
+    io.behind(has_types, item_of, shown_type);
+  }
 };
-
-template <typename Io>
-void fields(Io& io, ConflictEntry& e) {
-  io(e.id, e.key, e.lost, e.what, e.in_field, e.field, e.value, e.value_bytes, e.dot, e.wall_ms, e.by,
-     e.shown, e.shown_bytes, e.shown_dot, e.shown_ms);
-  const bool has_types = e.item_of != crdt::Type::none || e.shown_type != crdt::Type::none;
-  io.behind(e.until_ms != 0 || !e.context.empty() || has_types, e.until_ms, e.context);
-  io.behind(has_types, e.item_of, e.shown_type);
-}
 
 inline constexpr uint8_t kConflictEntryVersion = 1;
 

@@ -12,12 +12,6 @@
 
 namespace atolldb::region {
 
-template <typename Io>
-void fields(Io& io, WriteChecks& checks) {
-  io(checks.record_id, checks.fingerprint, checks.kept_ms, checks.preconditions.match,
-     checks.preconditions.none_match, checks.field, checks.is_command);
-}
-
 std::string entity_tag_of(BytesView value) { return '"' + crdt::to_hex(crdt::hash_of({}, value)) + '"'; }
 
 // If-Match compares strongly, and If-None-Match weakly (RFC 9110, 13.1).

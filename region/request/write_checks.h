@@ -37,6 +37,9 @@ struct WriteChecks {
   Preconditions preconditions = {};
   std::vector<Bytes> field = {};  // The preconditions apply to this one field, or else to the key's string.
   bool is_command = false;        // The transaction's value is a Redis command instead of an encoded Request.
+  void fields(auto& io) {
+    io(record_id, fingerprint, kept_ms, preconditions.match, preconditions.none_match, field, is_command);
+  }
 };
 
 // These numbers are sent between nodes, so they must never change.

@@ -19,10 +19,7 @@ using namespace atolldb::region;
 const std::string kZeroKey(40, '0'), kClaimant(40, '1');
 
 struct SignedInput : JoinEnvelope {
-  template <typename Io>
-  friend void fields(Io& io, SignedInput& envelope) {
-    io(envelope.sender, envelope.receiver, envelope.body);
-  }
+  void fields(auto& io) { io(sender, receiver, body); }
 };
 
 Bytes signed_with_token(const uint8_t* data, size_t size) {

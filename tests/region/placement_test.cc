@@ -138,11 +138,8 @@ struct OldNode {
   uint8_t standing = 1;
   crdt::Hlc stamp;
   std::vector<Bytes> known;
+  void fields(auto& io) { io(start, random, standing, stamp, known); }
 };
-template <typename Io>
-void fields(Io& io, OldNode& n) {
-  io(n.start, n.random, n.standing, n.stamp, n.known);
-}
 
 std::string refused_with(storage::VirtualDisk disk, const topology::Topology& topology) {
   storage::VirtualStore store(disk, {}, 2);

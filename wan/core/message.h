@@ -43,6 +43,10 @@ enum class MessageType : uint8_t {
 struct Open {  // Asks which updates of the sender's region the receiver has. An Ack answers.
   PartitionId partition{};
   bool reads_changes = false;  // Later Acks need only name the version vector entries that have changed.
+  void fields(auto& io) {
+    io(partition);
+    io.behind(reads_changes, reads_changes);
+  }
 };
 struct Batch {
   PartitionId partition{};
@@ -51,6 +55,10 @@ struct Batch {
   // those of them that it had seen (rule 48).
   crdt::DotSet held = {};
   bool was_wanted = false;  // The batch answers Ack::wanted, and the stream then starts again.
+  void fields(auto& io) {
+    io(partition, deltas);
+    io.behind(!held.empty() || was_wanted, held, was_wanted);
+  }
 };
 // Says whether the receiver of a stream has updates that it could not apply yet, and has queued or dropped.
 enum class Held : uint8_t {
@@ -67,6 +75,14 @@ struct Ack {
   bool changes = false;  // `committed` has only the version vector entries that changed since the last Ack.
   crdt::DotSet wanted =
       {};  // The receiver has refused deltas, and needs these updates out of turn (rule 48).
+  void fields(auto& io) {
+    io(partition, coordinator, committed);
+    const bool says_changes = changes || !wanted.empty();
+    io.behind(again || held != Held::no || says_changes, again);
+    io.behind(held != Held::no || says_changes, held);
+    io.behind(says_changes, changes);
+    io.behind(!wanted.empty(), wanted);
+  }
 };
 // A watermark. Every update that the sender's region made in the partition with a timestamp up to `stamp` is
 // in the version vector `clock`, or has already been acknowledged by the receiver.
@@ -74,21 +90,28 @@ struct Marker {
   PartitionId partition{};
   crdt::Hlc stamp;
   crdt::DotSet clock;
+  void fields(auto& io) { io(partition, stamp, clock); }
 };
 struct Exchange {  // Asks the receiver to pull the updates `lacks`, and others, by an anti-entropy sync.
   PartitionId partition{};
   crdt::DotSet lacks;
+  void fields(auto& io) {
+    io(partition);
+    io.behind(!lacks.empty(), lacks);
+  }
 };
 
 // Precedes the Ack that answers an Open. It counts the sending region's updates that the receiver may lack.
 struct Unsent {
   PartitionId partition{};
   uint64_t updates = 0;
+  void fields(auto& io) { io(partition, updates); }
 };
 
 struct AskMarker {  // Requests a watermark at or above `stamp`, for which a session at the sender waits.
   PartitionId partition{};
   crdt::Hlc stamp;
+  void fields(auto& io) { io(partition, stamp); }
 };
 // A watermark for sessions. The version vector `clock` has every update, of any region, that the sender's
 // partition has logged or will ever log with a timestamp up to `stamp`.
@@ -96,6 +119,7 @@ struct SessionMarker {
   PartitionId partition{};
   crdt::Hlc stamp;
   crdt::DotSet clock;
+  void fields(auto& io) { io(partition, stamp, clock); }
 };
 
 // Advances the session watermark of each of these partitions from timestamp `from` to timestamp `to`, with an
@@ -103,6 +127,7 @@ struct SessionMarker {
 struct SameMarkers {
   crdt::Hlc from, to;
   std::vector<PartitionId> partitions;
+  void fields(auto& io) { io(from, to, partitions); }
 };
 
 struct Inventory {  // Lets the receiver pull updates of regions that the sender has long not heard from.
@@ -111,35 +136,43 @@ struct Inventory {  // Lets the receiver pull updates of regions that the sender
   // The silent regions, each with the timestamp up to which the sender has all of that region's updates.
   std::vector<std::pair<RegionId, crdt::Hlc>> silent;
   bool answer = false;  // This replies to an Inventory whose sender lacked something, and gets no reply.
+  void fields(auto& io) { io(partition, clock, silent, answer); }
 };
 // Answers an Exchange that offers updates of departed regions. The sender's region has committed `dots`.
 struct Holds {
   PartitionId partition{};
   crdt::DotSet dots;
+  void fields(auto& io) { io(partition, dots); }
 };
 // The receiver's region has acknowledged every write that the sender's region made in these partitions before
 // `until_ms`.
 struct Shipped {
   uint64_t until_ms = 0;  // by the sender's wall clock
   BytesView partitions;   // a bit for each partition
+  void fields(auto& io) { io(until_ms, partitions); }
 };
 // Asks for a Reached as soon as the receiver's region has committed `dots` (confirmations.h).
 struct Await {
   PartitionId partition{};
   bool of_all_regions = false;  // Otherwise both messages name only updates of the asking region.
   crdt::DotSet dots;
+  void fields(auto& io) { io(partition, of_all_regions, dots); }
 };
 struct Reached {
   PartitionId partition{};
   bool of_all_regions = false;
   crdt::DotSet committed;
+  void fields(auto& io) { io(partition, of_all_regions, committed); }
 };
-struct Unheard {};  // Says that the sender hears nothing on the receiver's connection (reach.h).
+struct Unheard {  // Says that the sender hears nothing on the receiver's connection (reach.h).
+  void fields(auto&) {}
+};
 
 // A frame of node `from` for node `to`, which a node of a third region passes on unchanged (detours.h).
 struct Via {
   NodeNumber from{}, to{};
   BytesView frame;
+  void fields(auto& io) { io(from, to, frame); }
 };
 // Tests a route through a third region. It travels like a Via, but does not count as a frame of node `from`.
 struct Probe {
@@ -152,6 +185,7 @@ struct Probe {
   NodeNumber from{}, to{};
   Kind kind = Kind::question;
   uint32_t delay_ms = 0;  // How long messages queue between the forwarder and `from`. The forwarder sets it.
+  void fields(auto& io) { io(from, to, kind, delay_ms); }
 };
 
 // Appends the encoded message to `out`. Its version vectors, if it has any, are written in the form `dots`.

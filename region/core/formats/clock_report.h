@@ -20,6 +20,7 @@ struct ClockRecord {
   uint64_t boot = 0;          // Host::boot_id
   uint64_t monotonic_ms = 0;  // This includes the time for which the machine was suspended.
   uint64_t wall_ms = 0, agreed_ms = 0, lead_ms = 0;
+  void fields(auto& io) { io(boot, monotonic_ms, wall_ms, agreed_ms, lead_ms); }
 };
 
 }  // namespace atolldb::region

@@ -26,14 +26,12 @@ struct Entry {
 
   bool weak() const { return !sum_before.empty(); }
   bool pending() const { return is_pending(verdict, judged); }
+  void fields(auto& io) {
+    io(stamp, request_id, delta);
+    io.behind(epoch.number != 0 || verdict != Verdict::none || weak(), epoch);
+    io.behind(verdict != Verdict::none || weak(), verdict, judged);
+    io.behind(weak(), sum_before);
+  }
 };
-
-template <typename Io>
-void fields(Io& io, Entry& e) {
-  io(e.stamp, e.request_id, e.delta);
-  io.behind(e.epoch.number != 0 || e.verdict != Verdict::none || e.weak(), e.epoch);
-  io.behind(e.verdict != Verdict::none || e.weak(), e.verdict, e.judged);
-  io.behind(e.weak(), e.sum_before);
-}
 
 }  // namespace atolldb::region

@@ -21,8 +21,8 @@
 #include "crdt/encoding/wire.h"
 #include "region/core/formats/clock_report.h"
 #include "region/core/formats/entry.h"
-#include "region/core/formats/history_gap.h"
 #include "region/core/formats/protections.h"
+#include "region/core/formats/repair_messages.h"
 #include "storage/interface/store.h"
 #include "topology/region_placement.h"
 #include "topology/revision.h"
@@ -126,6 +126,20 @@ struct FrameHeader {
   uint64_t large_update_rows = 0;
   uint64_t hint_bytes = 0;  // the size of the hints that the sender keeps as a stand-in (rule 36)
   ClockReport time = {};
+  [[gnu::flatten]] void fields(auto& io) {
+    io(start, random, vote, joining, leaving, full, wall_ms, cluster, synced.value, forgot);
+    io.behind(sessions != crdt::Hlc{} || revision > 0 || forms > 0, sessions);
+    io.behind(revision > 0 || forms > 0, revision);
+    io.behind(forms > 0, forms);
+    const bool hints = forms > 0 && (hint_bytes > 0 || disk_full || time.is_present),
+               rows = hints || (forms > 0 && large_update_rows > 0);
+    io.behind(rows || (forms > 0 && gives_notice), gives_notice);
+    io.behind(rows, large_update_rows);
+    io.behind(hints, hint_bytes);
+    io.behind(hints && (disk_full || time.is_present), disk_full);
+    io.behind(hints && time.is_present, time.is_present, time.agreed_ms, time.lead_ms, time.stalled_at_ms);
+    io.behind(hints && time.is_present && time.logged_ms > 0, time.logged_ms);
+  }
 };
 
 // A coordinator begins no sloppy write that needs a stand-in whose `hint_bytes` have reached this limit.
@@ -148,6 +162,12 @@ struct Append {  // The coordinator asks a replica to log these updates under it
   uint64_t value_of_forward = 0;
   // The sender's uncommitted updates of other regions, up to and including the last entry (rule 48).
   crdt::DotSet before = {};
+  [[gnu::flatten]] void fields(auto& io) {
+    io(partition, epoch, entries);
+    io.behind(over != Append::Over::unsaid || !before.empty(), over, replaced.high, replaced.low);
+    io.behind(value_of_forward != 0 || !before.empty(), value_of_forward);
+    io.behind(!before.empty(), before);
+  }
 };
 struct Ack {  // Answers an Append with all dots that the replica has of the actors in that Append.
   PartitionId partition{};
@@ -155,15 +175,21 @@ struct Ack {  // Answers an Append with all dots that the replica has of the act
   crdt::DotSet dots;
   // These conditional writes of the Append are pending at the replica, as decided by this epoch (rule 12).
   crdt::DotSet judged;
+  [[gnu::flatten]] void fields(auto& io) {
+    io(partition, epoch, dots);
+    io.behind(!judged.empty(), judged);
+  }
 };
 struct Fenced {  // Tells the receiver that its epoch is outdated. This is only a hint, and proves nothing.
   PartitionId partition{};
   Epoch promised;
+  void fields(auto& io) { io(partition, promised); }
 };
 struct Prepare {  // A candidate asks a replica to promise to reject all lower epochs (rule 3).
   PartitionId partition{};
   Epoch epoch;
   crdt::DotSet clock;  // the candidate's version vector; the replica sends what this vector lacks
+  void fields(auto& io) { io(partition, epoch, clock); }
 };
 struct Promise {  // Grants a Prepare, and reports which updates the replica has (rule 4).
   PartitionId partition{};
@@ -177,11 +203,21 @@ struct Promise {  // Grants a Prepare, and reports which updates the replica has
   // These pending conditional writes are not in `clock`. Each comes with the epoch that last decided on it.
   std::vector<std::pair<Dot, Epoch>> pending;
   uint64_t ids_forgotten_ms = 0;  // Request ids made up to this time may be missing at this replica.
+  void fields(auto& io) {
+    io(partition, epoch, clock, committed, stamp, lost_epoch, needs_exchange);
+    io.behind(entered.number != 0 || !pending.empty() || ids_forgotten_ms != 0, entered);
+    io.behind(!pending.empty() || ids_forgotten_ms != 0, pending);
+    io.behind(ids_forgotten_ms != 0, ids_forgotten_ms);
+  }
 };
 struct Late {  // Carries updates that the receiver lacks: repairs, or those ahead of a promise (rule 11).
   PartitionId partition{};
   std::vector<Entry> entries;
   crdt::DotSet before = {};  // as in Append
+  void fields(auto& io) {
+    io(partition, entries);
+    io.behind(!before.empty(), before);
+  }
 };
 // These two round numbers of Confirm are reserved for ring changes (rule 21), and higher numbers serve reads.
 // Every round except kRoundOfVotes also makes the replica log that the epoch has begun to serve (rule 12).
@@ -189,10 +225,12 @@ inline constexpr uint64_t kRoundOfVotes = 0, kRoundOfEntering = 1;
 struct Confirm {  // Before it answers reads, a coordinator asks whether its epochs are current (rule 9).
   uint64_t round = 0;
   std::vector<std::pair<PartitionId, Epoch>> epochs;
+  void fields(auto& io) { io(round, epochs); }
 };
 struct Stands {
   uint64_t round = 0;
   std::vector<std::pair<PartitionId, Epoch>> epochs;
+  void fields(auto& io) { io(round, epochs); }
 };
 struct Progress {  // Tells a replica which updates are committed, and which all replicas and regions have.
   PartitionId partition{};
@@ -204,15 +242,22 @@ struct Progress {  // Tells a replica which updates are committed, and which all
   // change, so that the next coordinator knows them.
   std::vector<std::pair<RegionId, crdt::Hlc>> covered;
   crdt::DotSet applied = {};  // updates of this region that W replicas have durably applied (rule 12)
+  void fields(auto& io) {
+    io(partition, epoch, committed, confirmed, whole, number);
+    io.behind(!covered.empty() || !applied.empty(), covered);
+    io.behind(!applied.empty(), applied);
+  }
 };
 struct ProgressLost {  // A Progress of this epoch was lost, so the replica asks for a complete report.
   PartitionId partition{};
   Epoch epoch;
+  void fields(auto& io) { io(partition, epoch); }
 };
 struct Hello {  // Asks whether the sender's disk is current (rule 15).
   uint32_t start = 0, random = 0;
   uint32_t disk_start = 0;             // the last incarnation that the disk knows
   storage::LogPosition disk_position;  // the end of the disk's log
+  void fields(auto& io) { io(start, random, disk_start, disk_position.value); }
 };
 struct Position {
   uint32_t start = 0, random = 0;  // copied from the Hello that is being answered
@@ -224,82 +269,12 @@ struct Position {
   crdt::Hlc marked;
   bool has_data = false;  // The sender is in another region, and holds updates.
   bool vouches = false;   // The sender knows that its own disk is current (OwnStart::vouches, rule 39).
-};
-struct NeedExchange {
-  PartitionId partition{};
-  Epoch epoch;
-};
-// Names updates that have long been uncommitted at the sending replica. Unless the coordinator has them all,
-// it pulls the partition from that replica.
-struct Offer {
-  PartitionId partition{};
-  Epoch epoch;
-  crdt::DotSet dots;
-};
-// A coordinator asks a follower for its SyncState (rule 51). Unless `lacks` is empty, the follower first
-// begins to pull those updates from `source`.
-struct AskSync {
-  PartitionId partition{};
-  Epoch epoch;
-  NodeNumber source{};
-  crdt::DotSet lacks = {};
-};
-struct SyncState {
-  PartitionId partition{};
-  Epoch epoch;
-  crdt::DotSet clock;
-  bool is_busy = false;  // A sync of the partition is queued, or is being received or merged.
-  uint64_t chunks = 0;   // This grows whenever the sender receives or merges a chunk of any partition.
-};
-struct SendAgain {  // The sender dropped some updates of this epoch, and can accept them now.
-  PartitionId partition{};
-  Epoch epoch;
-};
-struct Pull {
-  PartitionId partition{};
-  uint64_t id = 0;          // chosen by the node that pulls
-  uint64_t scan = 0;        // 0 begins a new scan.
-  uint32_t lost_start = 0;  // the puller's incarnation if its disk is empty or outdated (rule 16), or 0
-  BytesView cursor;
-  // With scan 0, the puller's Merkle leaf digests and version vector ask for only the rows that differ.
-  BytesView sums = {};
-  crdt::DotSet had = {};
-};
-struct Chunk {
-  PartitionId partition{};
-  uint64_t id = 0, scan = 0;
-  crdt::DotSet clock;  // the sender's version vector before the scan
-  BytesView cursor, units, next;
-  bool last = false;
-  bool vote = false;  // The sender was a voting member when the scan began.
-  Epoch promised;     // the sender's promised epoch; only on the last chunk
-  crdt::DotSet committed;
-  uint64_t lost_epoch = 0;
-  uint64_t ids_forgotten_ms = 0;  // Request ids made up to this time may be missing from `request_ids`.
-  std::vector<std::pair<BytesView, BytesView>> request_ids;
-  std::vector<Entry> entries;  // updates that the sender has merged during the scan
-  // The next three fields are set only on a sync's last chunk inside a region. `entered` is as in Promise.
-  Epoch entered = {};
-  crdt::Hlc stamp;  // the highest timestamp that the sender knows for the partition
-  // For each key, these are the updates that must be applied before the key's next update (journalled.h).
-  std::vector<std::pair<KeyView, crdt::DotSet>> journalled = {};
-  // These Merkle leaves are equal at both nodes, so a sync that sends only differences leaves them out.
-  BytesView equal = {};
-};
-struct PullGone {  // The sender does not know the scan, or no longer does, so the puller must begin again.
-  PartitionId partition{};
-  uint64_t id = 0;
-};
-struct AskLeaf {  // The sender lacks rows in this leaf of its hash tree, and asks for the receiver's rows.
-  PartitionId partition{};
-  uint32_t leaf = 0;
-};
-struct Leaf {
-  PartitionId partition{};
-  uint32_t leaf = 0;
-  crdt::DotSet clock;
-  bool whole = false;  // `rows` has all of the leaf's rows that `clock` covers.
-  std::vector<std::pair<BytesView, BytesView>> rows;
+  void fields(auto& io) {
+    io(start, random, known_start, known_position.value, highest_start, running);
+    io.behind(marked != crdt::Hlc{} || has_data || vouches, marked);
+    io.behind(has_data || vouches, has_data);
+    io.behind(vouches, vouches);
+  }
 };
 // The trouble that a node has with another node of its region, mildest first.
 enum class Trouble : uint8_t {
@@ -313,6 +288,11 @@ struct Hearing {  // Names the nodes that the sender has trouble with. All other
   // These nodes have returned, and still lack old updates of partitions that the sender coordinates.
   std::vector<NodeNumber> catching_up = {};
   friend bool operator==(const Hearing&, const Hearing&) = default;
+  void fields(auto& io) {
+    io(troubles);
+    io.behind(!padding.empty() || !catching_up.empty(), padding);
+    io.behind(!catching_up.empty(), catching_up);
+  }
 };
 struct Forward {
   uint64_t token = 0;
@@ -323,57 +303,53 @@ struct Forward {
   // A forwarded read carries the epoch that the sender has durably promised, as a confirmation (rule 37).
   Epoch promised = {};
   uint64_t omitted_sources = 0;  // Each bit marks a string of the request that holds a script's digest.
+  [[gnu::flatten]] void fields(auto& io) {
+    io(token, request);
+    const bool omits = omitted_sources != 0, with_promised = omits || promised.number != 0;
+    const bool with_weak = with_promised || weak, alone = with_weak || nobody_else;
+    io.behind(alone || refused != 0, refused);
+    io.behind(alone, nobody_else);
+    io.behind(with_weak, weak);
+    io.behind(with_promised, promised);
+    io.behind(omits, omitted_sources);
+  }
 };
 struct ForwardReply {
   uint64_t token = 0;
   BytesView response;
+  [[gnu::flatten]] void fields(auto& io) { io(token, response); }
 };
 struct ReadKeys {  // Asks for the strings of several keys that the receiver coordinates (rule 66).
   uint64_t token = 0;
   uint64_t mark = 0;  // Request::correlation
   uint32_t database = 0;
   BytesView keys;  // PartReader::append_key()
+  void fields(auto& io) { io(token, mark, database, keys); }
 };
 struct KeysRead {
   uint64_t token = 0;
   uint64_t seen = 0;   // Response::seen
   BytesView findings;  // reads/findings.h
-};
-struct Hint {  // Asks a stand-in to keep this update for the partition's replicas (rule 36).
-  PartitionId partition{};
-  BytesView delta;
-  uint32_t copies = 0;  // the W of the hinted write
-};
-struct HintKept {
-  PartitionId partition{};
-  Dot dot;
-  bool kept = false;  // true: the hint is synced; false: the sender has no room for it
-};
-struct Handoff {  // A node that keeps hints offers or delivers them to the partition's coordinator.
-  PartitionId partition{};
-  std::vector<Entry> entries;  // hints that the coordinator lacks
-  crdt::DotSet dots;           // the dots of all hints, unless the message has entries
-  uint32_t copies = 0;
-};
-struct HandedOff {
-  PartitionId partition{};
-  crdt::DotSet done, lacks;  // hints that are committed, and hints that the coordinator does not have
+  void fields(auto& io) { io(token, seen, findings); }
 };
 struct Raise {  // Makes a replica log that all later updates get timestamps above `stamp` (rule 18).
   PartitionId partition{};
   Epoch epoch;
   crdt::Hlc stamp;
+  void fields(auto& io) { io(partition, epoch, stamp); }
 };
 struct Raised {  // Confirms that the replica has logged the Raise.
   PartitionId partition{};
   Epoch epoch;
   crdt::Hlc stamp;
+  void fields(auto& io) { io(partition, epoch, stamp); }
 };
 // Asks another region's coordinator which updates its region has issued without having seen `seen`. The
 // answers tell when the records of deleted counter totals (baselines) can be dropped (horizons.h).
 struct AskHorizon {
   PartitionId partition{};
   crdt::DotSet seen;
+  void fields(auto& io) { io(partition, seen); }
 };
 struct Horizon {  // Answers AskHorizon. Every future update is in `issued`, or has seen all of `seen`.
   PartitionId partition{};
@@ -381,47 +357,25 @@ struct Horizon {  // Answers AskHorizon. Every future update is in `issued`, or 
   // `issued` includes all surviving updates of the regions that were declared dead in this topology revision
   // or an earlier one (rule 30).
   uint64_t revision = 0;
+  void fields(auto& io) {
+    io(partition, seen, issued);
+    io.behind(revision != 0, revision);
+  }
 };
-// A coordinator asks whether it may compact the version vector (a fold, rule 38). Each of `floors` is one
-// entry that would replace the entries of a node's finished incarnations.
-struct AskFold {
-  PartitionId partition{};
-  uint64_t round = 0;
-  Epoch epoch;
-  uint64_t revision = 0;
-  crdt::DotSet floors;
-  uint64_t issued = 0;  // the hash of the coordinator's dots of those incarnations
-};
-
-// Says why a node does not agree to an AskFold. The numbers are part of the wire format, and never reused.
-enum class FoldObstacle : uint8_t {
-  none = 0,
-  silent = 1,      // The node does not answer.
-  older = 2,       // Some node may run a program that cannot read compacted version vectors.
-  recovering = 3,  // The node is not a voting member, or is repairing a damaged partition.
-  topology = 4,    // A topology change is in progress.
-  lost_disk = 5,   // An earlier disk of the node may come back.
-  hints = 6,       // The node keeps hints of the partition, or earlier updates are still uncommitted.
-  behind = 7,      // The node's updates differ, or it has missed an incarnation or an epoch.
-};
-
-struct FoldAnswer {
-  PartitionId partition{};
-  uint64_t round = 0;
-  FoldObstacle obstacle = FoldObstacle::none;
-};
-
 struct Handover {  // Asks the receiver to start an election, because `epoch` has stopped serving.
   PartitionId partition{};
   Epoch epoch;
+  void fields(auto& io) { io(partition, epoch); }
 };
 // Carries the sender's topology file to a node that uses an earlier file (rule 21).
 struct Revised {
   topology::Revision revision;
+  void fields(auto& io) { io(revision); }
 };
 // The steward, which takes failed nodes out of the ring, asks its region's nodes for their state (rule 33).
 struct AskSurvey {
   uint64_t asked = 0;  // the steward's monotonic time, by which it knows the age of an answer
+  void fields(auto& io) { io(asked); }
 };
 struct Survey {
   uint64_t asked = 0;
@@ -437,55 +391,43 @@ struct Survey {
   bool has_proposal = false;  // The sender has accepted a steward's proposal for the next revision.
   std::vector<std::pair<PartitionId, uint64_t>> sizes =
       {};  // the measured bytes of partitions, only with slots
+  void fields(auto& io) {
+    io(asked, revision, votes, overdue, back, arrived, partitions, data_bytes, free_bytes, has_proposal);
+    io.behind(!sizes.empty(), sizes);
+  }
 };
 // These carry a Paxos ballot for the next topology revision, and a node's vote (rule 22, file_vote.h).
 struct AskFileVote {
   BytesView ballot;
+  void fields(auto& io) { io(ballot); }
 };
 struct FileVoted {
   BytesView vote;
+  void fields(auto& io) { io(vote); }
 };
 // Asks any node of the cluster for a report, for the console (cluster_reports.h).
 struct AskReport {
   uint64_t token = 0;
   bool of_key = false;  // The report is to describe `key`, and not the node.
   Key key;
+  void fields(auto& io) {
+    io(token);
+    io.behind(of_key, of_key, key);
+  }
 };
 struct Report {
   uint64_t token = 0;
   BytesView json;
+  void fields(auto& io) { io(token, json); }
 };
 struct AskSlowLog {  // Asks for a Report with the latest entries of the receiver's slow log.
   uint64_t token = 0, count = 0;
+  void fields(auto& io) { io(token, count); }
 };
-struct Waited {  // Says where the forwarded requests have waited whose replies follow
-                 // (region/services/slow/tracer.h).
+// Says where the forwarded requests have waited whose replies follow (region/services/slow/tracer.h).
+struct Waited {
   BytesView explanations;
-};
-// Lets replicas with the same version vector compare their rows (comparisons.h).
-struct PartitionSum {
-  PartitionId partition{};
-  uint64_t clock = 0, digest = 0;  // the hash of the version vector; the lower half of the digest
-  bool leads = false;              // the sender is the partition's coordinator in its region
-};
-struct Compare {
-  std::vector<PartitionSum> sums;
-};
-// Answers a Compare that shows another version vector. The receiver should have these updates already, and
-// replication will not send them again (clock_gaps.h).
-struct Delivered {
-  PartitionId partition{};
-  crdt::DotSet dots;
-};
-// Asks for the digests of all Merkle leaves. Only replicas with this version vector answer (leaf_votes.h).
-struct AskLeafVote {
-  PartitionId partition{};
-  uint64_t clock = 0;
-};
-struct LeafVote {
-  PartitionId partition{};
-  uint64_t clock = 0;
-  BytesView digests;  // the digest of each Merkle leaf (crdt::LeafSums)
+  void fields(auto& io) { io(explanations); }
 };
 // Reports on a client's blocking pop of one key (rule 43). Only the step `ready` comes from the coordinator.
 struct ItemWait {
@@ -500,6 +442,10 @@ struct ItemWait {
   uint64_t connection = 0, since_us = 0;
   bool for_sorted_set = false;
   Bytes reader = {};  // This is set if the client reads a stream (request_list.h).
+  void fields(auto& io) {
+    io(step, key, connection, since_us, for_sorted_set);
+    io.behind(!reader.empty(), reader);
+  }
 };
 // Tells the region where the sender's cluster port is, and which partitions the sender has led (rule 56).
 struct Leads {
@@ -509,27 +455,36 @@ struct Leads {
   bool withdraws = false;                                // The sender wants neither clients nor partitions.
   bool knows_withdrawal = false;                         // The sender has heard the same from the receiver.
   std::vector<std::pair<PartitionId, uint64_t>> epochs;  // the sender's latest epoch numbers, by partition
+  void fields(auto& io) { io(number, host, port, withdraws, knows_withdrawal, epochs); }
 };
 // Asks the other nodes of the region for script sources (script_lookups.h).
 struct AskScripts {
   uint64_t token = 0;
   std::vector<Bytes> digests;  // the digests of the wanted sources; empty means "forget all sources"
+  void fields(auto& io) { io(token, digests); }
 };
 struct Scripts {
   uint64_t token = 0;
   std::vector<std::pair<BytesView, BytesView>> texts;  // pairs of digest and source
+  void fields(auto& io) { io(token, texts); }
 };
 // Asks another node of the region which keys its clients use most (hot_survey.h).
 struct AskHotKeys {
   uint64_t token = 0;
+  void fields(auto& io) { io(token); }
 };
 struct HotAnswer {
   uint64_t token = 0;
   BytesView report;  // an encoded HotReport
+  void fields(auto& io) { io(token, report); }
 };
 struct Refuse {  // Tells the receiver to exit, because the process named here has taken its node number.
   uint32_t start = 0;
   uint32_t random = 0;  // 0 if not given
+  void fields(auto& io) {
+    io(start);
+    io.behind(random != 0, random);
+  }
 };
 
 // Reports the sender's topology file and version. It is sent to joining nodes, and regularly to all nodes.
@@ -541,6 +496,15 @@ struct Configuration {
   uint32_t common = 0;  // the format that all nodes read, as far as the sender knows
   HistoryGap gap;       // the period whose updates the sender's region may have lost with its disks
   DeclaredProtection protection = {};
+  void fields(auto& io) {
+    io(file, version, placement);
+    io.behind(forms > 0, forms, common);
+    DeclaredProtection& p = protection;
+    const bool has_gap = forms > 0 && gap != HistoryGap{};
+    io.behind(has_gap || (forms > 0 && p.is_said()), p.has, p.missing, p.open, p.memory.required,
+              p.memory.waived);
+    io.behind(has_gap, gap.after, gap.before);
+  }
 };
 
 // Messages of these types belong to wan/core; region/core hands them over unread.
@@ -551,6 +515,7 @@ struct Relay {
   PartitionId partition{};
   NodeNumber origin{};
   BytesView message;
+  void fields(auto& io) { io(partition, origin, message); }
 };
 
 class MessageHandler {

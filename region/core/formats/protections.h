@@ -17,6 +17,7 @@ struct ProtectionMemory {
   Protections required = 0;  // All nodes of the cluster have had these at some time.
   Protections waived = 0;    // The operator lets this node run without these.
   friend bool operator==(const ProtectionMemory&, const ProtectionMemory&) = default;
+  void fields(auto& io) { io(required, waived); }
 };
 
 struct DeclaredProtection {

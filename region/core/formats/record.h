@@ -45,6 +45,10 @@ namespace atolldb::region {
 struct StartRecord {  // A process began. This is the first record of that process.
   uint32_t start = 0, random = 0;
   topology::RegionPlacements placement = {};  // the placement of the node's data; empty in older records
+  void fields(auto& io) {
+    io(start, random);
+    io.behind(!placement.empty(), placement);
+  }
 };
 // The bytes to reserve for encoding a DeltaRecord, not counting its delta and its request id.
 inline constexpr size_t kRecordFixedBytes = 80;
@@ -59,25 +63,34 @@ struct DeltaRecord {  // Logging a delta under an epoch also promises that epoch
   BytesView sum_before = {};  // only for increments with W = 1: the running total's previous sum (rule 41)
 
   bool weak() const { return !sum_before.empty(); }
+  [[gnu::flatten]] void fields(auto& io) {
+    io(partition, epoch, stamp, request_id, delta);
+    io.behind(verdict != Verdict::none || weak(), verdict, judged);
+    io.behind(weak(), sum_before);
+  }
 };
 // The decision on a conditional write (its verdict) is committed, and has been applied.
 struct VerdictRecord {
   PartitionId partition{};
   Dot dot;
+  [[gnu::flatten]] void fields(auto& io) { io(partition, dot); }
 };
 struct PromiseRecord {
   PartitionId partition{};
   Epoch epoch;
+  void fields(auto& io) { io(partition, epoch); }
 };
 struct KnownRecord {  // the highest synced log position that this node has heard from `node` (rule 15)
   NodeNumber node{};
   uint32_t start = 0, random = 0;
   uint64_t position = 0;
+  void fields(auto& io) { io(node, start, random, position); }
 };
 // The acknowledgements of `node`'s incarnations before `start` no longer count (rule 16).
 struct ForgotRecord {
   NodeNumber node{};
   uint32_t start = 0;
+  void fields(auto& io) { io(node, start); }
 };
 // Says whether a disk that this node used before its present disk may come back (rule 39).
 enum class EarlierDisk : uint8_t { unsaid = 0, may_return = 1, forgotten = 2 };
@@ -88,10 +101,17 @@ struct StandingRecord {
   EarlierDisk earlier_disk = EarlierDisk::unsaid;
   bool has_gap = false;
   HistoryGap gap;
+  void fields(auto& io) {
+    io(standing);
+    io.behind(forms > 0 || earlier_disk != EarlierDisk::unsaid || has_gap, forms);
+    io.behind(earlier_disk != EarlierDisk::unsaid || has_gap, earlier_disk);
+    io.behind(has_gap, has_gap, gap.after, gap.before);
+  }
 };
 struct PullBeginRecord {
   PartitionId partition{};
   crdt::DotSet clock;
+  void fields(auto& io) { io(partition, clock); }
 };
 // Begins an anti-entropy sync that leaves out equal rows. Older versions would treat those rows as deleted.
 // The record has its own type so that these versions refuse to start instead.
@@ -100,6 +120,7 @@ struct DifferenceBeginRecord {
   crdt::DotSet clock;
   BytesView equal;  // the leaves of the Merkle tree that are equal at both nodes
   crdt::DotSet had;
+  void fields(auto& io) { io(partition, clock, equal, had); }
 };
 struct PullChunkRecord {
   PartitionId partition{};
@@ -114,39 +135,56 @@ struct PullChunkRecord {
   Epoch entered = {};
   crdt::Hlc stamp;
   std::vector<std::pair<KeyView, crdt::DotSet>> journalled = {};
+  void fields(auto& io) {
+    io(partition, cursor, units, next, last, committed, ids_forgotten_ms, request_ids, entries);
+    io.behind(entered.number != 0 || stamp != crdt::Hlc{} || !journalled.empty(), entered);
+    io.behind(stamp != crdt::Hlc{} || !journalled.empty(), stamp);
+    io.behind(!journalled.empty(), journalled);
+  }
 };
 struct PullAbandonRecord {
   PartitionId partition{};
+  void fields(auto& io) { io(partition); }
 };
 struct PullAppliedRecord {  // The next stored chunk of an anti-entropy sync has been merged.
   PartitionId partition{};
+  void fields(auto& io) { io(partition); }
 };
 struct RegainedRecord {  // Every partition has been synced since the disk was found empty or outdated.
   std::vector<std::pair<PartitionId, uint64_t>> lost_epochs;
   // If too few disks survived, the request ids made up to this time may be lost.
   uint64_t ids_forgotten_ms = 0;
+  void fields(auto& io) { io(lost_epochs, ids_forgotten_ms); }
 };
 struct StampRecord {  // The partition's later updates get timestamps above `stamp`.
   PartitionId partition{};
   crdt::Hlc stamp;
   // The coordinator of this epoch has begun to serve (rule 12). Older versions skip the field.
   Epoch entered = {};
+  void fields(auto& io) {
+    io(partition, stamp);
+    io.behind(entered.number != 0, entered);
+  }
 };
 struct ResetRecord {  // A row was damaged, so the partition begins again with an empty version vector.
   PartitionId partition{};
+  void fields(auto& io) { io(partition); }
 };
 // A write that this node keeps for replicas that are away. The node need not be a replica (rule 36).
 struct HintRecord {
   PartitionId of{};
   Entry entry;
   uint32_t copies = 0;
+  void fields(auto& io) { io(of, entry, copies); }
 };
 struct WeakRecord {  // This incarnation acknowledges writes before they are committed (rule 35).
   uint32_t start = 0;
+  void fields(auto& io) { io(start); }
 };
 struct EventFlagsRecord {  // The region's `notify-keyspace-events`; the highest version wins (rule 60).
   uint64_t version = 0;
   uint32_t flags = 0;
+  void fields(auto& io) { io(version, flags); }
 };
 
 #define X(number, Type) void encode(const Type& record, Bytes& out);

@@ -18,11 +18,8 @@ struct KnownPeer {
   uint32_t start = 0, random = 0;
   uint64_t position = 0;
   uint32_t forgot = 0;
+  void fields(auto& io) { io(node, start, random, position, forgot); }
 };
-template <typename Io>
-void fields(Io& io, KnownPeer& k) {
-  io(k.node, k.start, k.random, k.position, k.forgot);
-}
 
 struct NodeImage {
   uint32_t start = 0, random = 0;
@@ -32,15 +29,14 @@ struct NodeImage {
   topology::RegionPlacements placement;
   bool earlier_disk_may_return = false;
   HistoryGap gap;
+  void fields(auto& io) {
+    io(start, random, standing, hlc, known);
+    const bool has_gap = gap != HistoryGap();
+    io.behind(!placement.empty() || earlier_disk_may_return || has_gap, placement);
+    io.behind(earlier_disk_may_return || has_gap, earlier_disk_may_return);
+    io.behind(has_gap, gap.after, gap.before);
+  }
 };
-template <typename Io>
-void fields(Io& io, NodeImage& n) {
-  io(n.start, n.random, n.standing, n.hlc, n.known);
-  const bool has_gap = n.gap != HistoryGap();
-  io.behind(!n.placement.empty() || n.earlier_disk_may_return || has_gap, n.placement);
-  io.behind(n.earlier_disk_may_return || has_gap, n.earlier_disk_may_return);
-  io.behind(has_gap, n.gap.after, n.gap.before);
-}
 
 Bytes partition_key(PartitionId id) {
   Bytes key = "p";

@@ -39,11 +39,7 @@ struct ChangeIndex::Head {
   crdt::DotSet clock;
   uint64_t last_ms = 0;
   uint64_t bytes_before = 0;  // This was State::stored_bytes before the block was stored.
-
-  template <typename Io>
-  friend void fields(Io& io, Head& h) {
-    io(h.clock, h.last_ms, h.bytes_before);
-  }
+  void fields(auto& io) { io(clock, last_ms, bytes_before); }
 };
 
 void ChangeIndex::configure(const topology::Topology& topology) {

@@ -87,11 +87,8 @@ class ChangeIndex {
     crdt::DotSet base;
     Bytes open;
     uint64_t last_ms = 0, repaired_ms = 0;
-
-    template <typename Io>
-    friend void fields(Io& io, State& s) {
-      io(s.is_on, s.oldest, s.first, s.next, s.stored_bytes, s.erased_bytes, s.base, s.open, s.last_ms,
-         s.repaired_ms);
+    void fields(auto& io) {
+      io(is_on, oldest, first, next, stored_bytes, erased_bytes, base, open, last_ms, repaired_ms);
     }
   };
 

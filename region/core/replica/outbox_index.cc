@@ -7,20 +7,6 @@
 
 namespace atolldb::region {
 
-template <typename Io>
-void fields(Io& io, OutboxImage::Uncommitted& u) {
-  io(u.dot, u.stamp, u.key);
-  io.behind(!u.more_keys.empty(), u.more_keys);
-}
-template <typename Io>
-void fields(Io& io, OutboxImage::Journalled& j) {
-  io(j.dot, j.key);
-}
-template <typename Io>
-void fields(Io& io, OutboxImage& i) {
-  io(i.partition, i.entries, i.carried_out, i.uncommitted, i.journalled);
-}
-
 namespace {
 constexpr uint8_t kRowVersion = 2;
 constexpr char kRowTag = 'o';
@@ -30,11 +16,8 @@ constexpr uint64_t kSegmentsMax = 4;
 
 struct Row {
   std::vector<OutboxImage> partitions;
+  void fields(auto& io) { io(partitions); }
 };
-template <typename Io>
-void fields(Io& io, Row& r) {
-  io(r.partitions);
-}
 
 // A row's key is 'o', followed by the begin and the end of its range.
 Bytes row_key(storage::LogRange range) {

@@ -28,6 +28,10 @@ struct OutboxImage {
     crdt::Hlc stamp;  // the timestamp with which this replica logged the update
     Key key;
     std::vector<Key> more_keys = {};
+    void fields(auto& io) {
+      io(dot, stamp, key);
+      io.behind(!more_keys.empty(), more_keys);
+    }
   };
   PartitionId partition{};
   Bytes entries;             // packed (storage/interface/packed_entries.h)
@@ -36,9 +40,11 @@ struct OutboxImage {
   struct Journalled {
     Dot dot;
     Key key;
+    void fields(auto& io) { io(dot, key); }
   };
   std::vector<Journalled> journalled;  // the updates that later updates depend on (journalled.h)
   bool empty() const { return entries.empty() && carried_out.empty(); }
+  void fields(auto& io) { io(partition, entries, carried_out, uncommitted, journalled); }
 };
 
 class OutboxIndex {

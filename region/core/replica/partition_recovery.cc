@@ -21,12 +21,11 @@ struct PendingImage {
   Epoch judged;
   uint64_t at = 0;
   Bytes receipts;
+  void fields(auto& io) {
+    io(dot, key, stamp, delta, epoch, verdict, judged, at);
+    io.behind(!receipts.empty(), receipts);
+  }
 };
-template <typename Io>
-void fields(Io& io, PendingImage& p) {
-  io(p.dot, p.key, p.stamp, p.delta, p.epoch, p.verdict, p.judged, p.at);
-  io.behind(!p.receipts.empty(), p.receipts);
-}
 
 struct State {
   crdt::DotSet committed, confirmed;
@@ -50,28 +49,27 @@ struct State {
   Bytes counts;
   Bytes receipts;  // a page of Receipts
   Bytes changes;   // the state of the ChangeIndex
+  void fields(auto& io) {
+    io(committed, confirmed, promised, stamp, lost_epoch, ids_forgotten_ms, ids, exchanging, sync.clock,
+       sync.staged, sync.merged, sync.complete, data);
+    const bool has_receipts = !changes.empty() || !receipts.empty();
+    const bool counted = has_receipts || !counts.empty(), aged = counted || !ages.empty();
+    const bool applied = aged || !applied_by_quorum.empty(), differs = applied || !equal.empty();
+    const bool idle = differs || !idle_sums.empty(), learns = idle || learns_in > 0,
+               with_journalled = learns || !journalled.empty();
+    io.behind(entered.number != 0 || !pending.empty() || with_journalled, entered);
+    io.behind(!pending.empty() || with_journalled, pending);
+    io.behind(with_journalled, journalled);
+    io.behind(learns, learns_in);
+    io.behind(idle, idle_sums);
+    io.behind(differs, equal, sync.difference.had);
+    io.behind(applied, applied_by_quorum);
+    io.behind(aged, ages);
+    io.behind(counted, counts);
+    io.behind(has_receipts, receipts);
+    io.behind(!changes.empty(), changes);
+  }
 };
-template <typename Io>
-void fields(Io& io, State& s) {
-  io(s.committed, s.confirmed, s.promised, s.stamp, s.lost_epoch, s.ids_forgotten_ms, s.ids, s.exchanging,
-     s.sync.clock, s.sync.staged, s.sync.merged, s.sync.complete, s.data);
-  const bool has_receipts = !s.changes.empty() || !s.receipts.empty();
-  const bool counted = has_receipts || !s.counts.empty(), aged = counted || !s.ages.empty();
-  const bool applied = aged || !s.applied_by_quorum.empty(), differs = applied || !s.equal.empty();
-  const bool idle = differs || !s.idle_sums.empty(), learns = idle || s.learns_in > 0,
-             journalled = learns || !s.journalled.empty();
-  io.behind(s.entered.number != 0 || !s.pending.empty() || journalled, s.entered);
-  io.behind(!s.pending.empty() || journalled, s.pending);
-  io.behind(journalled, s.journalled);
-  io.behind(learns, s.learns_in);
-  io.behind(idle, s.idle_sums);
-  io.behind(differs, s.equal, s.sync.difference.had);
-  io.behind(applied, s.applied_by_quorum);
-  io.behind(aged, s.ages);
-  io.behind(counted, s.counts);
-  io.behind(has_receipts, s.receipts);
-  io.behind(!s.changes.empty(), s.changes);
-}
 
 storage::Outbox::Entry image_of(const Dot& dot, const DeltaRecord& record, storage::LogPosition at) {
   const size_t receipt_bytes = Receipts::are_in(record.request_id) ? record.request_id.size() : 0;

@@ -23,11 +23,8 @@ constexpr size_t kCheckpointPageBytes = 8U << 10, kSyncPageBytes = 256U << 10;
 struct ReceiptPage {
   Receipts::Forgotten forgotten;
   std::vector<std::pair<Dot, BytesView>> updates;
+  void fields(auto& io) { io(forgotten.any_ms, forgotten.cancelled_ms, updates); }
 };
-template <typename Io>
-void fields(Io& io, ReceiptPage& page) {
-  io(page.forgotten.any_ms, page.forgotten.cancelled_ms, page.updates);
-}
 
 // The tag covers the key, so an inquiry finds only receipts of the key for which its rights were checked.
 Bytes receipt_tag(const Request& request) {

@@ -21,11 +21,8 @@ Bytes end_of(Bytes prefix) {  // Returns a key above all keys with this prefix.
 
 struct IdEntry {
   Dot dot;
+  void fields(auto& io) { io(dot); }
 };
-template <typename Io>
-void fields(Io& io, IdEntry& e) {
-  io(e.dot);
-}
 
 Result<IdEntry> decode_entry(BytesView bytes) { return decode_versioned<IdEntry>(1, bytes, "request id"); }
 }  // namespace

@@ -34,16 +34,6 @@ std::string room_of(const std::string& data_directory) { return data_directory +
 uint64_t checksum(BytesView bytes) { return crdt::hash_of("topology", bytes).low; }
 }  // namespace
 
-template <typename Io>
-void fields(Io& io, KeptTopology& kept) {
-  io(kept.revision, kept.followed);
-}
-
-template <typename Io>
-void fields(Io& io, ProtectionMemory& memory) {
-  io(memory.required, memory.waived);
-}
-
 void note_followed(KeptTopology& kept, uint64_t file_hash) {
   std::erase(kept.followed, file_hash);
   kept.followed.push_back(file_hash);

@@ -20,6 +20,7 @@ struct KeptTopology {
   // Hashes of files that it was started with or has gone by, the latest ones: each may still lie on its
   // machine.
   std::vector<uint64_t> followed;
+  void fields(auto& io) { io(revision, followed); }
 };
 
 // Replaces a file with a checksum atomically: after a power cut it has either its old or its new content.

@@ -12,20 +12,6 @@
 
 namespace atolldb::region {
 
-template <typename Io>
-void fields(Io& io, JoinRequest& m) {
-  io(m.node_key, m.claims, m.challenge);
-}
-template <typename Io>
-void fields(Io& io, JoinReply& m) {
-  io(m.challenge, m.revision, m.settings.text, m.settings.users, m.secrets.token_secret, m.secrets.users,
-     m.obstacle);
-}
-template <typename Io>
-void fields(Io& io, JoinEnvelope& m) {
-  io(m.sender, m.receiver, m.body);
-}
-
 namespace {
 
 // The numbers differ, so that no message can be taken for another kind.

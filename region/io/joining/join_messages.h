@@ -22,6 +22,7 @@ struct JoinRequest {
   std::string node_key;  // The machine's node has this public key.
   bool claims = false;   // Without a claim, the request changes nothing and gets no secrets.
   Bytes challenge;       // The reply repeats these random bytes.
+  void fields(auto& io) { io(node_key, claims, challenge); }
 };
 
 enum class JoinUsers : uint8_t { none, file, cluster };
@@ -42,12 +43,16 @@ struct JoinReply {
   SharedSettings settings;
   SharedSecrets secrets;  // These are empty until the nodes have agreed on the machine's claim.
   std::string obstacle;   // This says why the nodes cannot agree at the moment.
+  void fields(auto& io) {
+    io(challenge, revision, settings.text, settings.users, secrets.token_secret, secrets.users, obstacle);
+  }
 };
 
 // Anybody can read the two public keys.
 struct JoinEnvelope {
   std::string sender, receiver;
   Bytes body;
+  void fields(auto& io) { io(sender, receiver, body); }
 };
 Result<JoinEnvelope> decode_join_envelope(BytesView bytes);
 

@@ -8,15 +8,6 @@ namespace {
 constexpr uint8_t kEventHandoverType = 104;
 }  // namespace
 
-template <typename Io>
-void fields(Io& io, QueuedEvents& m) {
-  io(m.dot, m.stamp, m.key, m.events.bits);
-}
-template <typename Io>
-void fields(Io& io, EventHandover& m) {
-  io(m.partition, m.epoch, m.inherited, m.committed, m.due.from_ms, m.due.reported, m.due.claimed, m.queue);
-}
-
 bool EventHandover::is_one(BytesView message) {
   crdt::Reader reader(message);
   reader.array();

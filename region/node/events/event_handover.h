@@ -15,6 +15,7 @@ struct QueuedEvents {
   crdt::Hlc stamp;
   Key key;
   pubsub::KeyEvents events;
+  void fields(auto& io) { io(dot, stamp, key, events.bits); }
 };
 
 struct EventHandover {
@@ -31,6 +32,9 @@ struct EventHandover {
   crdt::DotSet committed;
   DueKeys::Position due;
   std::vector<QueuedEvents> queue;
+  void fields(auto& io) {
+    io(partition, epoch, inherited, committed, due.from_ms, due.reported, due.claimed, queue);
+  }
 };
 
 }  // namespace atolldb::node

@@ -17,11 +17,8 @@ struct EventFlagsMessage {
   uint64_t version = 0;
   uint32_t flags = 0;
   bool asks = false;
+  void fields(auto& io) { io(version, flags, asks); }
 };
-template <typename Io>
-void fields(Io& io, EventFlagsMessage& m) {
-  io(m.version, m.flags, m.asks);
-}
 }  // namespace
 
 Status EventSetting::check(const region::Request& request) const {

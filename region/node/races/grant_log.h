@@ -21,10 +21,15 @@ namespace atolldb::node {
 struct GrantNotice {
   struct Subject {
     uint64_t hash = 0, from_ms = 0, until_ms = 0;
+    void fields(auto& io) {
+      io(hash);
+      io.behind(until_ms != 0, from_ms, until_ms);
+    }
   };
   Dot dot;
   crdt::DotSet seen;  // The update's coordinator had merged these updates of other regions.
   std::vector<Subject> subjects;
+  void fields(auto& io) { io(dot, seen, subjects); }
 };
 
 class GrantLog {

@@ -7,17 +7,6 @@
 
 namespace atolldb::node {
 
-template <typename Io>
-void fields(Io& io, GrantNotice::Subject& subject) {
-  io(subject.hash);
-  io.behind(subject.until_ms != 0, subject.from_ms, subject.until_ms);
-}
-
-template <typename Io>
-void fields(Io& io, GrantNotice& notice) {
-  io(notice.dot, notice.seen, notice.subjects);
-}
-
 namespace {
 constexpr uint8_t kGrantsType = 107;
 constexpr Duration kAnnounceGrantsEvery = Duration::millis(100);
@@ -27,11 +16,8 @@ constexpr Duration kIdleGrantsKeptFor = Duration::seconds(600);
 struct GrantsMessage {
   PartitionId partition{};
   std::vector<GrantNotice> notices;
+  void fields(auto& io) { io(partition, notices); }
 };
-template <typename Io>
-void fields(Io& io, GrantsMessage& m) {
-  io(m.partition, m.notices);
-}
 }  // namespace
 
 void RaceDetector::after_grants(const region::Partition& partition, const Epoch& epoch, const Dot& dot,

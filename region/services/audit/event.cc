@@ -7,19 +7,6 @@
 
 namespace atolldb::audit {
 
-template <typename Io>
-void fields(Io& io, Query& q) {
-  io(q.since_ms, q.kinds, q.user, q.region, q.limit, q.after.process, q.after.arrival);
-}
-template <typename Io>
-void fields(Io& io, Page& p) {
-  io(p.events, p.has_earlier, p.dropped, p.unheard, p.next.process, p.next.arrival);
-}
-template <typename Io>
-void fields(Io& io, Report& r) {
-  io(r.kind, r.text, r.prefix, r.is_whole_backup);
-}
-
 namespace {
 constexpr uint8_t kVersion = 1;
 

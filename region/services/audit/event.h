@@ -56,14 +56,12 @@ struct Event {
   Bytes key = {};           // The event concerns this key or prefix. Only its readers may see it.
   bool is_key_cut = false;  // `key` is only the beginning of a long key.
   bool is_whole_backup = false;
+  void fields(auto& io) {
+    io(id, time_ms, kind, actor.user, actor.address, node, region, text, key, is_key_cut, is_whole_backup);
+  }
 };
 inline bool is_earlier(const Event& a, const Event& b) {
   return std::pair(a.time_ms, a.id) < std::pair(b.time_ms, b.id);
-}
-template <typename Io>
-void fields(Io& io, Event& e) {
-  io(e.id, e.time_ms, e.kind, e.actor.user, e.actor.address, e.node, e.region, e.text, e.key, e.is_key_cut,
-     e.is_whole_backup);
 }
 // Returns the event's key as printable text.
 std::string shown_key(const Event& event);
@@ -82,6 +80,7 @@ struct Query {
   std::string user = {}, region = {};
   uint32_t limit = UINT32_MAX;
   Cursor after = {};  // Another process ignores the cursor.
+  void fields(auto& io) { io(since_ms, kinds, user, region, limit, after.process, after.arrival); }
 };
 
 // The reply to Op::events.
@@ -92,6 +91,7 @@ struct Page {
   std::vector<std::pair<Kind, uint64_t>> dropped;
   std::vector<std::string> unheard;  // These nodes may have events that the answering node lacks.
   Cursor next;
+  void fields(auto& io) { io(events, has_earlier, dropped, unheard, next.process, next.arrival); }
 };
 
 // The argument of Op::report_event, by which a command says what it has done.
@@ -100,6 +100,7 @@ struct Report {
   std::string text = {};
   Bytes prefix = {};
   bool is_whole_backup = false;  // A backup of all keys has been completed.
+  void fields(auto& io) { io(kind, text, prefix, is_whole_backup); }
 };
 
 region::Request request_for(const Query& query);

@@ -14,21 +14,15 @@ constexpr size_t kEventsOfAnswer = 256;  // An answer ends with the bucket that 
 struct AskEvents {
   std::vector<uint64_t> hashes;
   uint32_t first_bucket = 0;
+  void fields(auto& io) { io(hashes, first_bucket); }
 };
-template <typename Io>
-void fields(Io& io, AskEvents& m) {
-  io(m.hashes, m.first_bucket);
-}
 
 struct Events {
   std::vector<Event> events;
   uint64_t digest = 0;
   uint32_t next_bucket = EventSet::kBuckets;  // A push names no bucket.
+  void fields(auto& io) { io(events, digest, next_bucket); }
 };
-template <typename Io>
-void fields(Io& io, Events& m) {
-  io(m.events, m.digest, m.next_bucket);
-}
 
 uint64_t digest_of(std::span<const uint64_t> hashes) {
   return std::accumulate(hashes.begin(), hashes.end(), uint64_t{0});

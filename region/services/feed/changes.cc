@@ -10,15 +10,6 @@
 
 namespace atolldb::region {
 
-template <typename Io>
-void fields(Io& io, FeedCursor& c) {
-  io(c.scope, c.done, c.shown, c.time_ms, c.repairs_ms, c.node, c.reordered, c.within.dot, c.within.keys_done,
-     c.within.row, c.within.began, c.interrupted, c.large_keys, c.expiries.until_ms, c.expiries.after,
-     c.expiries.large_keys);
-  io.behind(c.within.is_of_expiry() || c.lead_ms > 0, c.expiries.open);
-  io.behind(c.lead_ms > 0, c.lead_ms);
-}
-
 namespace {
 
 constexpr uint8_t kFeedVersion = 1;
@@ -29,21 +20,15 @@ struct ChangeOptions {
   uint8_t database_plus_one = 0;
   bool names_only = false;
   uint32_t page_size = kChangesMax;
+  void fields(auto& io) { io(database_plus_one, names_only, page_size); }
 };
-template <typename Io>
-void fields(Io& io, ChangeOptions& o) {
-  io(o.database_plus_one, o.names_only, o.page_size);
-}
 
 struct EncodedChange {
   Change::Kind kind = Change::Kind::deleted;
   bool continues = false;
   Bytes piece, removed;
+  void fields(auto& io) { io(kind, continues, piece, removed); }
 };
-template <typename Io>
-void fields(Io& io, EncodedChange& c) {
-  io(c.kind, c.continues, c.piece, c.removed);
-}
 
 struct EncodedChangePage {
   BytesView cursor;
@@ -51,11 +36,8 @@ struct EncodedChangePage {
   bool behind = false, complete = false;
   uint64_t time_ms = 0;
   std::vector<EncodedChange> changes = {};
+  void fields(auto& io) { io(cursor, reset, behind, complete, time_ms, changes); }
 };
-template <typename Io>
-void fields(Io& io, EncodedChangePage& p) {
-  io(p.cursor, p.reset, p.behind, p.complete, p.time_ms, p.changes);
-}
 
 template <typename Message>
 Status decode_feed_message(BytesView bytes, const char* what, Message& message) {

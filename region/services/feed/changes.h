@@ -119,6 +119,12 @@ struct FeedCursor {
   std::vector<std::pair<uint64_t, crdt::DotSet>> large_keys = {};
   Expiries expiries = {};
   uint64_t lead_ms = 0;  // The reader's expiry times were translated with this lead.
+  void fields(auto& io) {
+    io(scope, done, shown, time_ms, repairs_ms, node, reordered, within.dot, within.keys_done, within.row,
+       within.began, interrupted, large_keys, expiries.until_ms, expiries.after, expiries.large_keys);
+    io.behind(within.is_of_expiry() || lead_ms > 0, expiries.open);
+    io.behind(lead_ms > 0, lead_ms);
+  }
 };
 // Returns FeedCursor::scope.
 uint64_t feed_scope(BytesView cluster_digest, PartitionId partition, BytesView prefix,

@@ -65,12 +65,9 @@ std::optional<BytesView> without_checksum(BytesView bytes) {
 struct PartitionReader::SavedPosition {
   uint64_t scope = 0;
   Position at;
-
-  template <typename Io>
-  friend void fields(Io& io, SavedPosition& saved) {
-    auto& p = saved.at;
-    io(saved.scope, p.stage, p.cursor, p.is_complete);
-    io.behind(p.is_in_reset(), p.epoch, p.time_ms, p.dump_cursor, p.open_kind, p.open_until_ms);
+  void fields(auto& io) {
+    io(scope, at.stage, at.cursor, at.is_complete);
+    io.behind(at.is_in_reset(), at.epoch, at.time_ms, at.dump_cursor, at.open_kind, at.open_until_ms);
   }
 };
 

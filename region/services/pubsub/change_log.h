@@ -21,6 +21,7 @@ struct Interest {
   Kind kind = Kind::channel;
   BytesView name;
   uint32_t subscribers = 0;
+  void fields(auto& io) { io(kind, name, subscribers); }
 };
 
 class ChangeLog {

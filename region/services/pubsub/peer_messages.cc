@@ -6,29 +6,6 @@
 
 namespace atolldb::pubsub {
 
-template <typename Io>
-void fields(Io& io, Head& m) {
-  io(m.process, m.serial, m.messages, m.bytes);
-}
-template <typename Io>
-void fields(Io& io, Interest& m) {
-  io(m.kind, m.name, m.subscribers);
-}
-template <typename Io>
-void fields(Io& io, Published& m) {
-  io(m.head, m.kind, m.channel, m.payload);
-  io.behind(m.is_notification, m.is_notification);
-}
-template <typename Io>
-void fields(Io& io, Interests& m) {
-  io(m.head, m.copy, m.from, m.to, m.complete, m.interests);
-  io.behind(m.expects != 0, m.expects);
-}
-template <typename Io>
-void fields(Io& io, Receipt& m) {
-  io(m.head, m.bytes, m.copy, m.version, m.asks);
-}
-
 namespace {
 
 // The types follow the order of PeerMessage. On the wire: never renumber.

@@ -16,6 +16,7 @@ struct Head {
   uint64_t process = 0;              // of the receiver
   uint64_t serial = 0;               // rises with every message
   uint64_t messages = 0, bytes = 0;  // published so far, including this one
+  void fields(auto& io) { io(process, serial, messages, bytes); }
 };
 
 struct Published {
@@ -23,6 +24,10 @@ struct Published {
   Kind kind = Kind::channel;
   BytesView channel, payload;
   bool is_notification = false;
+  void fields(auto& io) {
+    io(head, kind, channel, payload);
+    io.behind(is_notification, is_notification);
+  }
 };
 
 // The sender's entries with versions above `from` and up to `to`.
@@ -33,6 +38,10 @@ struct Interests {
   bool complete = false;  // The sender has no later entries.
   std::vector<Interest> interests;
   uint64_t expects = 0;  // one more than the last serial that the sender had taken; 0 from version 0.4
+  void fields(auto& io) {
+    io(head, copy, from, to, complete, interests);
+    io.behind(expects != 0, expects);
+  }
 };
 
 struct Receipt {
@@ -40,6 +49,7 @@ struct Receipt {
   uint64_t bytes = 0;  // from the last head that has arrived
   uint64_t copy = 0, version = 0;
   bool asks = false;  // The copy may be incomplete or outdated.
+  void fields(auto& io) { io(head, bytes, copy, version, asks); }
 };
 
 using PeerMessage = std::variant<Published, Interests, Receipt>;

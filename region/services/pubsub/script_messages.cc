@@ -14,11 +14,6 @@ std::span<const Bytes> without_sender(const region::Request& request) {
 }
 }  // namespace
 
-template <typename Io>
-void fields(Io& io, Message& m) {
-  io(m.kind, m.channel, m.payload);
-}
-
 Grant::Grant(const std::vector<region::KeyPattern>& channels) {
   crdt::Writer writer(list_);
   for (const region::KeyPattern& pattern : channels) {

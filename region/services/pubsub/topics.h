@@ -31,6 +31,7 @@ struct Message {
   Kind kind = Kind::channel;  // Only a script's notice of a flush has Kind::pattern.
   Bytes channel, payload;
   std::optional<NodeNumber> notifier = {};  // For a keyspace notification, this node coordinates the key.
+  void fields(auto& io) { io(kind, channel, payload); }
 };
 
 inline Status check_name(BytesView name) {

@@ -16,6 +16,7 @@ namespace atolldb::region {
 struct AclPattern {
   KeyPattern keys;
   bool read = false, write = false;
+  void fields(auto& io) { io(keys.text, keys.all_that_begin_so, read, write); }
 };
 
 // The state of one user while its ACL rules are applied in order. Later rules override earlier rules.
@@ -32,6 +33,8 @@ struct AclRules {
   std::string_view narrow = {};
   std::string withheld = {};  // the rules that forbid commands which Atoll cannot forbid individually
   bool selects = false;       // Without SELECT, Redis confines the user to database 0.
+  // These members are kept in User::redis_rules.
+  void fields(auto& io) { io(patterns, channels, read, write, all, publish, subscribe); }
 };
 
 // Returns the secret that stands for a password.

@@ -11,16 +11,6 @@
 
 namespace atolldb::region {
 
-template <typename Io>
-void fields(Io& io, AclPattern& pattern) {
-  io(pattern.keys.text, pattern.keys.all_that_begin_so, pattern.read, pattern.write);
-}
-// These members are kept in User::redis_rules.
-template <typename Io>
-void fields(Io& io, AclRules& rules) {
-  io(rules.patterns, rules.channels, rules.read, rules.write, rules.all, rules.publish, rules.subscribe);
-}
-
 namespace {
 
 constexpr uint8_t kAclRulesVersion = 1;

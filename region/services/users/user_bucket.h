@@ -15,11 +15,8 @@ struct UserEntry {
   UserDot dot;
   bool revokes = false;
   std::vector<UserDot> after = {};  // A grant lists the revocations that it overrules.
+  void fields(auto& io) { io(fact, dot, revokes, after); }
 };
-template <typename Io>
-void fields(Io& io, UserEntry& entry) {
-  io(entry.fact, entry.dot, entry.revokes, entry.after);
-}
 
 struct UserBucket {
   std::multimap<FactName, UserEntry> entries;

@@ -42,11 +42,8 @@ struct FactName {
 struct UserFact {
   FactName name;
   Bytes value = {};  // Of two values, the one that sorts first is the stricter one.
+  void fields(auto& io) { io(name.user, name.kind, name.text, value); }
 };
-template <typename Io>
-void fields(Io& io, UserFact& fact) {
-  io(fact.name.user, fact.name.kind, fact.name.text, fact.value);
-}
 
 std::vector<UserFact> facts_of_rules(const AccessRules& rules);
 // Sorts the users by name. Their secrets and patterns keep the order of `facts`, which check_fact() accepts.

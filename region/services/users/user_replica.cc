@@ -25,13 +25,12 @@ struct UsersMessage {
   UserSet::Hashes known = {};        // The sender, which wants the set, has the buckets with these hashes.
   UserSet::Hashes hashes = {};       // If `set` lacks known buckets, these are the hashes of the whole set.
   std::vector<UserDot> stored = {};  // A sender that is still writing has stored this earlier version.
+  void fields(auto& io) {
+    io(version, is_stored, asks, wants_set, set);
+    io.behind(!known.empty() || !hashes.empty() || !stored.empty(), known, hashes);
+    io.behind(!stored.empty(), stored);
+  }
 };
-template <typename Io>
-void fields(Io& io, UsersMessage& m) {
-  io(m.version, m.is_stored, m.asks, m.wants_set, m.set);
-  io.behind(!m.known.empty() || !m.hashes.empty() || !m.stored.empty(), m.known, m.hashes);
-  io.behind(!m.stored.empty(), m.stored);
-}
 
 // Revocations get more room than grants, and the removal of a user always fits.
 Status check_size(const UserSet& before, const UserSet& after, bool only_revokes) {

@@ -11,11 +11,6 @@
 
 namespace atolldb::region {
 
-template <typename Io>
-void fields(Io& io, UserChange& change) {
-  io(change.added, change.removed);
-}
-
 namespace {
 constexpr uint8_t kUserChangeVersion = 1;
 

@@ -28,6 +28,7 @@ Result<AccessRules> decode_users(BytesView bytes);
 // The removal of a user names only the fact that the user exists.
 struct UserChange {
   std::vector<UserFact> added, removed;
+  void fields(auto& io) { io(added, removed); }
 };
 UserChange change_between(const AccessRules& before, const AccessRules& after);
 // The request holds only the difference, so it undoes no change that others have made since `before`.

@@ -20,11 +20,8 @@ constexpr size_t kDigestDigits = 12, kEntryOverheadBytes = 32;
 struct StoredUsers {
   std::vector<UserDot> version;
   std::vector<UserEntry> entries;
+  void fields(auto& io) { io(version, entries); }
 };
-template <typename Io>
-void fields(Io& io, StoredUsers& stored) {
-  io(stored.version, stored.entries);
-}
 
 size_t bucket_of_user(BytesView name) { return crdt::hash_of("users", name).low % UserSet::kBuckets; }
 }  // namespace

@@ -29,11 +29,8 @@ namespace atolldb::region {
 struct UserDot {
   uint64_t counter = 0, actor = 0;
   friend auto operator<=>(const UserDot&, const UserDot&) = default;  // NOLINT(modernize-use-nullptr)
+  void fields(auto& io) { io(counter, actor); }
 };
-template <typename Io>
-void fields(Io& io, UserDot& dot) {
-  io(dot.counter, dot.actor);
-}
 
 class UsersVersion {
  public:

@@ -32,10 +32,7 @@ struct SavedCursors {
   backup::Selection selection() const {
     return {prefix, database == kDatabases ? std::nullopt : std::optional(database)};
   }
-  template <typename Io>
-  friend void fields(Io& io, SavedCursors& saved) {
-    io(saved.cluster_name, saved.cluster_digest, saved.prefix, saved.database, saved.positions);
-  }
+  void fields(auto& io) { io(cluster_name, cluster_digest, prefix, database, positions); }
 };
 
 // Each partition is in `waiting_`, or in the `ready` set of a window, or has a request in flight.
