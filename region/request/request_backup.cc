@@ -25,7 +25,7 @@ constexpr uint64_t kCounterTag = 2;
 constexpr size_t kValueFields = 3, kTotalFields = 5;
 
 template <typename Message>
-Status decode_versioned(BytesView bytes, const char* what, Message& message) {
+Status decode_with_piece(BytesView bytes, const char* what, Message& message) {
   crdt::Reader reader(bytes);
   const size_t elements = reader.array();
   if (const uint64_t version = reader.uint();
@@ -175,7 +175,7 @@ Request put_back_request(const crdt::PutBack& put_back) {
 
 Result<crdt::PutBack> put_back_of(const Request& request) {
   crdt::PutBack put;
-  if (Status read = decode_versioned(request.value, "put-back", put); !read) return read.error();
+  if (Status read = decode_with_piece(request.value, "put-back", put); !read) return read.error();
   if (!is_of_known_kind(put.piece) || put.mode > crdt::PutBackMode::same_list)
     return {Errc::version, "the put-back has a type or mode that this node does not know: upgrade the node"};
   const uint64_t latest = latest_expiry_of(put.piece);
@@ -265,7 +265,7 @@ Request request_to_add(crdt::Piece&& piece) {
 
 Result<crdt::Piece> decode_piece(BytesView bytes) {
   crdt::Piece piece;
-  if (Status read = decode_versioned(bytes, "dumped key", piece); !read) return read.error();
+  if (Status read = decode_with_piece(bytes, "dumped key", piece); !read) return read.error();
   if (!is_of_known_kind(piece))
     return {Errc::version, "the node has dumped a type that this program does not know: upgrade it"};
   return piece;

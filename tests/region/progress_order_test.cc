@@ -1,6 +1,6 @@
-#include "region/core/replica/progress_order.h"
-
 #include <catch2/catch.hpp>
+
+#include "region/core/replica/progress_watch.h"
 
 using atolldb::Epoch;
 using atolldb::NodeNumber;

@@ -1,7 +1,7 @@
 #include <catch2/catch.hpp>
 #include <vector>
 
-#include "region/core/replica/uncommitted_watch.h"
+#include "region/core/replica/progress_watch.h"
 
 using atolldb::region::UncommittedWatch;
 

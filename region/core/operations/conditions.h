@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "region/core/formats/verdict.h"
+#include "region/core/formats/entry.h"
 #include "region/request/request.h"
 #include "region/request/request_receipt.h"
 

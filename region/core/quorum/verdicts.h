@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "crdt/deltas/delta.h"
-#include "region/core/formats/verdict.h"
+#include "region/core/formats/entry.h"
 #include "region/core/quorum/quorum.h"
 
 namespace atolldb::region {

@@ -33,11 +33,10 @@
 #include "region/core/replica/entered_deltas.h"
 #include "region/core/replica/epochs.h"
 #include "region/core/replica/outbox_index.h"
-#include "region/core/replica/progress_order.h"
+#include "region/core/replica/progress_watch.h"
 #include "region/core/replica/remote_progress.h"
 #include "region/core/replica/request_ids.h"
 #include "region/core/replica/staged_chunks.h"
-#include "region/core/replica/uncommitted_watch.h"
 #include "region/core/state/node_state.h"
 
 namespace atolldb::region {

@@ -12,7 +12,7 @@
 #include <set>
 
 #include "crdt/deltas/delta.h"
-#include "region/core/formats/verdict.h"
+#include "region/core/formats/entry.h"
 #include "region/request/request_receipt.h"
 
 namespace atolldb::region {

@@ -1,3 +1,5 @@
+// Finds changes, messages and writes that have not reached their readers or replicas.
+
 #include <cstdint>
 
 #include "crdt/base/human_bytes.h"
@@ -5,6 +7,38 @@
 #include "topology/wording.h"
 
 namespace atolldb::diagnosis {
+
+Lines find_late_feed_readers(const Reports& nodes) {
+  constexpr uint64_t kLatelyMs = 600'000;
+  Lines lines;
+  for (const auto& node : nodes) {
+    const auto feed = node.value("feed", Json::object());
+    const uint64_t ago_ms = feed.value("too_late_ms", kLatelyMs);
+    if (ago_ms >= kLatelyMs) continue;
+    lines.push_back(
+        "a reader of the change feed had to copy a partition again " + std::to_string(ago_ms / 1000) +
+        " s ago, because " + node.value("node", "") + " no longer had its changes; that node's index takes " +
+        human_bytes(feed.value("bytes", 0.0)) + " of " + human_bytes(feed.value("bytes_max", 0.0)));
+  }
+  return lines;
+}
+
+Lines find_lost_messages(const Reports& nodes) {
+  constexpr int64_t kShownForMs = 60'000;
+  Lines lines;
+  for (const auto& node : nodes) {
+    const auto pubsub = node.value("pubsub", Json::object());
+    const auto last = pubsub.find("last_loss_ms");
+    if (last == pubsub.end() || !last->is_number() || last->get<int64_t>() > kShownForMs) continue;
+    lines.push_back(
+        node.value("node", "") + " noticed lost messages of pub/sub " +
+        std::to_string(last->get<int64_t>() / 1000) + " s ago: since it started, it has dropped " +
+        std::to_string(pubsub.value("dropped", uint64_t{0})) + " for full links, and has missed " +
+        std::to_string(pubsub.value("missed", uint64_t{0})) + " from other nodes");
+  }
+  return lines;
+}
+
 namespace {
 
 // A healthy partition commits a weak write within milliseconds, so a wait this long is reported.
