@@ -30,7 +30,7 @@ constexpr int64_t kRemovedAtOnce = resp::kElementsAtOnceOnDraft;
 bool is_for_scripts(const Command& command, bool has_groups) {
   const bool stores = writes_key_at(command, 0) && !writes_key_at(command, 1);
   if (resp::walks_database(command) || stores) return has_groups;
-  if (is_named(command, {"echo", "ping", "publish", "select", "spublish", "time"})) return true;
+  if (command.has(Command::kAnywhere | Command::kPublishes | Command::kSelects)) return true;
   return !command.keys.empty() && (command.flags & (Command::kAtOnce | Command::kScript)) == 0 &&
          BytesView(command.group) != "atoll";
 }
@@ -38,9 +38,7 @@ bool is_for_scripts(const Command& command, bool has_groups) {
 // Scripts may probe for the other commands, such as INFO and OBJECT FREQ, with redis.pcall(). `command` is
 // nullptr if Atoll does not offer it.
 bool carries_data(const Command* command, const std::vector<BytesView>& words) {
-  if (command == nullptr)
-    return resp::equals(words[0], "migrate") || resp::equals(words[0], "swapdb") ||
-           resp::equals(words[0], "restore-asking");
+  if (command == nullptr) return resp::would_move_data(words[0]);
   if ((command->flags & (Command::kAtOnce | Command::kScript)) != 0 ||
       resp::subcommand_fault(*command, words))
     return false;
@@ -50,7 +48,7 @@ bool carries_data(const Command* command, const std::vector<BytesView>& words) {
 
 // Returns how many random draws with repetition the command requests through a negative count.
 size_t repetitions(const Command& command, const std::vector<BytesView>& words) {
-  if (!is_named(command, {"srandmember", "hrandfield", "zrandmember"}) || words.size() < 3) return 0;
+  if (!command.has(Command::kHasCount) || command.has(Command::kWrite) || words.size() < 3) return 0;
   return static_cast<size_t>(
       -std::clamp<int64_t>(resp::parse_number(words[2]).value_or(0), -resp::kRepeatedMax, 0));
 }
@@ -62,7 +60,7 @@ uint64_t own_steps(const Command& command, const std::vector<BytesView>& words) 
 
 // Returns how often the command may traverse its responses: once, and once per pattern character.
 size_t passes_of(const Command& command, const std::vector<BytesView>& words) {
-  if (!is_named(command, {"sscan", "hscan", "zscan", "scan", "keys"})) return 1;
+  if (!command.has(Command::kMatches)) return 1;
   size_t letters = 1;
   for (size_t i = command.first_key == 0 ? 1 : 3; i < words.size(); ++i) letters += words[i].size();
   return letters;

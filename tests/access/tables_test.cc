@@ -185,7 +185,7 @@ std::vector<Bytes> words_of(const resp::Command& command, const Bytes& key) {
   if (names_channel(command)) words[1] = key;  // These users have the channels of their keys.
   for (const resp::KeySpec& spec : command.keys) {
     if (spec.find == resp::KeySpec::Find::half) words[words.size() - 3] = spec.keyword;
-    const resp::KeyRange range = find_keys(command, spec, std::vector<BytesView>(words.begin(), words.end()));
+    const resp::KeyRange range = find_keys(spec, std::vector<BytesView>(words.begin(), words.end()));
     for (size_t i = range.begin; i < range.end; i += range.step) words[i] = key;
   }
   return words;

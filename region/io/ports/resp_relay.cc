@@ -17,28 +17,24 @@ constexpr size_t kRelayedReplyBytesMax = kClientFrameBytesMax - (1U << 20);
 // XREAD and XREADGROUP wait only with the option BLOCK.
 bool would_block(const resp::Command& command, const std::vector<BytesView>& words) {
   return (command.flags & resp::Command::kBlocks) != 0 &&
-         (!is_named(command, {"xread", "xreadgroup"}) || resp::find_option_value(words, 1, "block"));
+         (!command.is_in("stream") || resp::find_option_value(words, 1, "block"));
 }
 
 // Returns what to do instead, if the command needs a connection that lasts. Otherwise, returns nullptr.
 const char* remedy_without_connection(const resp::Command& command, const std::vector<BytesView>& words) {
-  if (is_named(command, {"multi", "exec", "discard", "watch", "unwatch"}))
-    return "send a script with EVAL, which is atomic too";
-  if (is_named(command, {"select"})) return "name the database in the request's options";
-  if (is_named(command, {"auth", "hello"})) return "send the request with a user's password or key";
-  if (is_named(command, {"atoll.quorum"})) return "name the quorums in the request's options";
+  using resp::Command;
+  if (command.is_in("transactions")) return "send a script with EVAL, which is atomic too";
+  if (command.has(Command::kSelects)) return "name the database in the request's options";
+  if (command.has(Command::kAuthenticates)) return "send the request with a user's password or key";
   if ((command.flags & resp::Command::kOnCopies) != 0)
     return "name the regions or the quorum in the write's options";
-  if (is_named(command, {"atoll.token"})) return "send the request in a session";
+  if (command.has(Command::kOnToken)) return "send the request in a session";
   if (would_block(command, words))
     return "use a form that does not wait, such as LPOP, or XREAD without BLOCK";
-  const auto is_second = [&](const char* name) { return words.size() > 1 && resp::equals(words[1], name); };
-  const bool is_on_itself = is_named(command, {"client"}) &&
-                            std::ranges::none_of(std::array{"list", "kill", "unblock", "help"}, is_second);
-  const bool subscribes = (command.flags & resp::Command::kSubscribes) != 0;
-  return is_on_itself || subscribes || is_named(command, {"atoll.bulk", "quit", "reset"})
-             ? "use a Redis client"
-             : nullptr;
+  if (command.has(Command::kOnConnection | Command::kSubscribes) && !command.has(Command::kAnywhere, words))
+    return "use a Redis client";
+  const bool sets_quorum = command.has(Command::kSetsQuorum) && !command.has(Command::kClusterPort);
+  return sets_quorum ? "name the quorums in the request's options" : nullptr;
 }
 
 Status check_relayed(const std::vector<BytesView>& words, const resp::ParserLimits& limits) {

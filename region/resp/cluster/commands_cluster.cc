@@ -189,23 +189,23 @@ constexpr Subcommand kOfCluster[] = {{"info", 2, "", cluster_info},
                                      {"keyslot", 3, "<key>", cluster_keyslot},
                                      {"myid", 2, "", cluster_myid},
                                      {"myshardid", 2, "", cluster_myid},
-                                     {"nodes", 2, "", unless_down<cluster_nodes>},
+                                     {"nodes", 2, "", unless_down<cluster_nodes>, kShowsSlots},
                                      {"replicas", 3, "<node-id>", cluster_replicas},
-                                     {"shards", 2, "", unless_down<cluster_shards>},
+                                     {"shards", 2, "", unless_down<cluster_shards>, kShowsSlots},
                                      {"slaves", 3, "<node-id>", cluster_replicas},
-                                     {"slots", 2, "", unless_down<cluster_slots>}};
+                                     {"slots", 2, "", unless_down<cluster_slots>, kShowsSlots}};
 
-constexpr uint32_t kOfClusterPort = Command::kClusterPort | Command::kConnection;
+constexpr uint64_t kOfClusterPort = kClusterPort | kConnection;
 
 constexpr Command kClusterCommands[] = {
-    {"asking", 1, kOfClusterPort | Command::kFast, 0, 0, 0, "cluster",
-     "Does nothing, because no node sends ASK.", asking, nullptr},
-    {"cluster", -2, kOfClusterPort, 0, 0, 0, "cluster", "Shows which node of the region serves each slot.",
+    {"asking", 1, kOfClusterPort | kFast, kKeyless, "cluster", "Does nothing, because no node sends ASK.",
+     asking},
+    {"cluster", -2, kOfClusterPort, kKeyless, "cluster", "Shows which node of the region serves each slot.",
      run_subcommand, nullptr, kOfCluster},
-    {"readonly", 1, kOfClusterPort | Command::kFast | Command::kSetsQuorum, 0, 0, 0, "cluster",
-     "Lets the connection read from one replica.", set_read_quorum<1>, nullptr},
-    {"readwrite", 1, kOfClusterPort | Command::kFast | Command::kSetsQuorum, 0, 0, 0, "cluster",
-     "Returns to the read quorum of the topology.", set_read_quorum<0>, nullptr},
+    {"readonly", 1, kOfClusterPort | kFast | kSetsQuorum, kKeyless, "cluster",
+     "Lets the connection read from one replica.", set_read_quorum<1>},
+    {"readwrite", 1, kOfClusterPort | kFast | kSetsQuorum, kKeyless, "cluster",
+     "Returns to the read quorum of the topology.", set_read_quorum<0>},
 };
 
 }  // namespace

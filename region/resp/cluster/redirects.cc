@@ -97,7 +97,7 @@ std::optional<std::string> Redirects::turn_away(const Command& command, const st
   if (moves || (is_closed && command_at_ < closed_until_byte_)) {
     for (const KeyView key : keys) close_lane(lane_of(slot_of(key.bytes())));
     // A pipelined EXEC must not go ahead without its watch.
-    if (is_named(command, {"watch"})) session.watched.failed = true;
+    if (watches_keys(command)) session.watched.failed = true;
     if (!moves) return kFollowsRetriedCommand;
     session.map_version = map_.version;
     owners_shown_.clear();
@@ -114,18 +114,17 @@ std::optional<std::string> Redirects::turn_away(const Command& command, const st
 std::optional<std::string> Redirects::turn_away_keyless(const Command& command,
                                                         const std::vector<BytesView>& words,
                                                         const Session& session) {
-  if (is_named(command, {"select"}) && parse_number(words[1]).value_or(0) != 0)
+  if (command.has(Command::kSelects) && parse_number(words[1]).value_or(0) != 0)
     return "ERR SELECT is not allowed in cluster mode";
   // The wait would confirm a write that the client has yet to repeat.
   if ((command.flags & Command::kOnCopies) != 0 && command_at_ < closed_until_byte_)
     return kFollowsRetriedCommand;
-  if (is_named(command, {"cluster"}) && !map_.is_down &&
-      (equals(words[1], "slots") || equals(words[1], "shards") || equals(words[1], "nodes"))) {
+  if (command.has(Command::kShowsSlots, words) && !map_.is_down) {
     owners_shown_ = sorted_slot_owners(node_);
     node_.shown_maps->note(session.endpoint.peer, owners_shown_);
   }
   // The client adds up the shares of the nodes that it knows. CLUSTERDOWN makes it reload its map.
-  if (!is_named(command, {"keys", "dbsize"}) || session.queued) return std::nullopt;
+  if (!command.has(Command::kPerNode) || session.queued) return std::nullopt;
   if (has_outdated_machine(session, node_) && node_.shown_maps->try_warn(session.endpoint.peer))
     return "CLUSTERDOWN a slot map that this client's machine has read lacks a node; reload it, and try "
            "again";
@@ -139,7 +138,7 @@ std::optional<std::string> Redirects::turn_away_keyless(const Command& command,
 // Most libraries pass a MOVED within a transaction on to the application, and ioredis does so for pipelines.
 bool Redirects::may_redirect(const Command& command, const Session& session) const {
   if (session.queued && !may_redirect_queued(session)) return false;
-  if (is_named(command, {"watch"}) || is_tied_to_connection(session)) return false;
+  if (watches_keys(command) || is_tied_to_connection(session)) return false;
   if (reads_one_replica(command, session) && !map_.is_withdrawn && !is_node_redis(session)) return false;
   return !session.lib_name.starts_with("ioredis") ||
          (command_at_ == latest_input_at_ && command_end_ == received_);

@@ -208,7 +208,7 @@ constexpr Subcommand kOfAcl[] = {{"whoami", 2, "", nullptr},
                                  {"users", 2, "", nullptr}};
 
 constexpr Command kAclCommands[] = {
-    {"acl", -2, Command::kAdmin, 0, 0, 0, "server", "Shows and changes the users.", nullptr, run_acl, kOfAcl},
+    {"acl", -2, kAdmin, kKeyless, "server", "Shows and changes the users.", nullptr, run_acl, kOfAcl},
 };
 
 }  // namespace

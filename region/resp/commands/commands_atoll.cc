@@ -132,23 +132,21 @@ void token(Call& call) {
 }
 
 constexpr Command kAtollCommands[] = {
-    {"atoll.bulk", -1, Command::kConnection, 0, 0, 0, "atoll",
-     "Lets this connection's queue entries overtake its writes of other groups: [ON|OFF].", bulk_mode,
-     nullptr},
-    {"atoll.conflicts", -1, Command::kWrite, 0, 0, 0, "atoll",
+    {"atoll.bulk", -1, kConnection | kOnConnection, kKeyless, "atoll",
+     "Lets this connection's queue entries overtake its writes of other groups: [ON|OFF].", bulk_mode},
+    {"atoll.conflicts", -1, kWrite, kKeyless, "atoll",
      "Lists, restores or drops conflicts: siblings, and values that were overwritten unseen.", nullptr,
      conflicts},
-    {"atoll.context", 2, Command::kReadOnly, 1, 1, 1, "atoll",
-     "Returns the context that identifies a key's siblings.", context, nullptr},
-    {"atoll.quorum", -1, Command::kConnection | Command::kSetsQuorum, 0, 0, 0, "atoll",
-     "Sets this connection's read and write quorums: r w [SLOPPY].", quorum, nullptr},
-    {"atoll.set", -4, Command::kWrite, 1, 1, 1, "atoll",
-     "Overwrites the siblings that a context identifies: key value context [field].", set_over, nullptr},
-    {"atoll.siblings", -2, Command::kReadOnly, 1, 1, 1, "atoll",
-     "Returns all concurrently written values: key [field].", siblings, nullptr},
-    {"atoll.token", -1, Command::kConnection, 0, 0, 0, "atoll",
-     "Returns this connection's session token, or continues from a token: [token] [WAIT|STALE|FAIL].", token,
-     nullptr},
+    {"atoll.context", 2, kReadOnly, one_key(kReads), "atoll",
+     "Returns the context that identifies a key's siblings.", context},
+    {"atoll.quorum", -1, kConnection | kSetsQuorum | kRepeatable, kKeyless, "atoll",
+     "Sets this connection's read and write quorums: r w [SLOPPY].", quorum},
+    {"atoll.set", -4, kWrite, one_key(kChanges), "atoll",
+     "Overwrites the siblings that a context identifies: key value context [field].", set_over},
+    {"atoll.siblings", -2, kReadOnly, one_key(kReads), "atoll",
+     "Returns all concurrently written values: key [field].", siblings},
+    {"atoll.token", -1, kConnection | kOnToken | kRepeatable, kKeyless, "atoll",
+     "Returns this connection's session token, or continues from a token: [token] [WAIT|STALE|FAIL].", token},
 };
 
 }  // namespace

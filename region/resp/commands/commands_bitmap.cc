@@ -173,20 +173,21 @@ Routine bitop(Conversation& c, const Node&) {
   if (!c.failed(done)) c.reply.integer(size);
 }
 
+uint16_t key_use_of_bitfield(std::span<const BytesView> words) {
+  return has_option(words.subspan(2), "set") || has_option(words.subspan(2), "incrby") ? kChanges : kReads;
+}
+
 constexpr Command kBitmapCommands[] = {
-    {"bitcount", -2, Command::kReadOnly, 1, 1, 1, "bitmap", "Counts the bits that are 1.", bitcount, nullptr},
-    {"bitfield", -2, Command::kWrite, 1, 1, 1, "bitmap",
-     "Reads and changes integers inside a string: GET, SET, INCRBY, OVERFLOW.", bitfield<true>, nullptr},
-    {"bitfield_ro", -2, Command::kRead, 1, 1, 1, "bitmap", "Reads integers inside a string.", bitfield<false>,
-     nullptr},
-    {"bitop", -4, Command::kWrite, 2, -1, 1, "bitmap", "Stores the AND, OR, XOR or NOT of bitmaps in a key.",
-     nullptr, bitop},
-    {"bitpos", -3, Command::kReadOnly, 1, 1, 1, "bitmap", "Finds the first bit that is 1, or 0.", bitpos,
-     nullptr},
-    {"getbit", 3, Command::kRead, 1, 1, 1, "bitmap", "Returns one bit.", single_bit<Op::bitfield_read>,
-     nullptr},
-    {"setbit", 4, Command::kWrite, 1, 1, 1, "bitmap", "Sets one bit, and returns its previous value.",
-     single_bit<Op::bitfield>, nullptr},
+    {"bitcount", -2, kReadOnly, one_key(kReads), "bitmap", "Counts the bits that are 1.", bitcount},
+    {"bitfield", -2, kWrite, varying_key(key_use_of_bitfield), "bitmap",
+     "Reads and changes integers inside a string: GET, SET, INCRBY, OVERFLOW.", bitfield<true>},
+    {"bitfield_ro", -2, kRead, one_key(kReads), "bitmap", "Reads integers inside a string.", bitfield<false>},
+    {"bitop", -4, kWrite, key_at(kReplaces, 2) + key_range(kReads, 3, -1), "bitmap",
+     "Stores the AND, OR, XOR or NOT of bitmaps in a key.", nullptr, bitop},
+    {"bitpos", -3, kReadOnly, one_key(kReads), "bitmap", "Finds the first bit that is 1, or 0.", bitpos},
+    {"getbit", 3, kRead, one_key(kReads), "bitmap", "Returns one bit.", single_bit<Op::bitfield_read>},
+    {"setbit", 4, kWrite, one_key(kChanges), "bitmap", "Sets one bit, and returns its previous value.",
+     single_bit<Op::bitfield>},
 };
 
 }  // namespace

@@ -278,33 +278,33 @@ Routine blocking_multi_pop(Conversation& c, const Node& node) {
   return pop_or_wait(c, node, std::move(command));
 }
 
-constexpr uint32_t kBlockingWrite = Command::kWrite | Command::kBlocks;
-constexpr uint32_t kMovesItem = Command::kWrite | Command::kOneStep | Command::kOneGroup;
+constexpr uint64_t kBlockingWrite = kWrite | kBlocks;
+constexpr uint64_t kMovesItem = kWrite | kOneStep | kOneGroup;
 
 constexpr Command kBlockingCommands[] = {
-    {"blmove", 6, kBlockingWrite | Command::kOneGroup, 1, 2, 1, "list",
+    {"blmove", 6, kBlockingWrite | kOneGroup | kSwaps, key_at(kTakes, 1) + key_at(kAdds, 2), "list",
      "Waits for an item, and does what LMOVE does.", nullptr, lmove<true>},
-    {"blmpop", -5, kBlockingWrite, 0, 0, 0, "list", "Waits for an item, and does what LMPOP does.", nullptr,
-     blocking_multi_pop<false>},
-    {"blpop", -3, kBlockingWrite, 1, -2, 1, "list",
+    {"blmpop", -5, kBlockingWrite | kPops, counted_keys(kTakes, 2), "list",
+     "Waits for an item, and does what LMPOP does.", nullptr, blocking_multi_pop<false>},
+    {"blpop", -3, kBlockingWrite | kPops, key_range(kTakes, 1, -2), "list",
      "Waits for an item in any of the lists, and pops the first one.", nullptr, blpop},
-    {"brpop", -3, kBlockingWrite, 1, -2, 1, "list",
+    {"brpop", -3, kBlockingWrite | kPops, key_range(kTakes, 1, -2), "list",
      "Waits for an item in any of the lists, and pops the last one.", nullptr, brpop},
-    {"brpoplpush", 4, kBlockingWrite | Command::kOneGroup, 1, 2, 1, "list",
+    {"brpoplpush", 4, kBlockingWrite | kOneGroup | kSwaps, key_at(kTakes, 1) + key_at(kAdds, 2), "list",
      "Waits for an item, and does what RPOPLPUSH does.", nullptr, rpoplpush<true>},
-    {"bzmpop", -5, kBlockingWrite, 0, 0, 0, "sorted-set", "Waits for a member, and does what ZMPOP does.",
-     nullptr, blocking_multi_pop<true>},
-    {"bzpopmax", -3, kBlockingWrite | Command::kFast, 1, -2, 1, "sorted-set",
+    {"bzmpop", -5, kBlockingWrite | kPops, counted_keys(kTakes, 2), "sorted-set",
+     "Waits for a member, and does what ZMPOP does.", nullptr, blocking_multi_pop<true>},
+    {"bzpopmax", -3, kBlockingWrite | kFast | kPops, key_range(kTakes, 1, -2), "sorted-set",
      "Waits for a member in any of the sorted sets, and pops the highest one.", nullptr, bzpopmax},
-    {"bzpopmin", -3, kBlockingWrite | Command::kFast, 1, -2, 1, "sorted-set",
+    {"bzpopmin", -3, kBlockingWrite | kFast | kPops, key_range(kTakes, 1, -2), "sorted-set",
      "Waits for a member in any of the sorted sets, and pops the lowest one.", nullptr, bzpopmin},
-    {"lmove", 5, kMovesItem, 1, 2, 1, "list", "Moves an item from one end of a list to an end of a list.",
-     nullptr, lmove<false>},
-    {"lmpop", -4, Command::kWrite, 0, 0, 0, "list", "Pops items from the first list that has any.", nullptr,
-     multi_pop<false>},
-    {"rpoplpush", 3, kMovesItem, 1, 2, 1, "list", "Moves the last item of a list to the front of a list.",
-     nullptr, rpoplpush<false>},
-    {"zmpop", -4, Command::kWrite, 0, 0, 0, "sorted-set",
+    {"lmove", 5, kMovesItem | kSwaps, key_at(kTakes, 1) + key_at(kAdds, 2), "list",
+     "Moves an item from one end of a list to an end of a list.", nullptr, lmove<false>},
+    {"lmpop", -4, kWrite | kPops, counted_keys(kTakes, 1), "list",
+     "Pops items from the first list that has any.", nullptr, multi_pop<false>},
+    {"rpoplpush", 3, kMovesItem | kSwaps, key_at(kTakes, 1) + key_at(kAdds, 2), "list",
+     "Moves the last item of a list to the front of a list.", nullptr, rpoplpush<false>},
+    {"zmpop", -4, kWrite | kPops, counted_keys(kTakes, 1), "sorted-set",
      "Pops members from the first sorted set that has any.", nullptr, multi_pop<true>},
 };
 

@@ -125,20 +125,22 @@ void hello(Call& call) {
   if (user) end_forbidden_subscriptions(call);
 }
 
-constexpr uint32_t kFlags = Command::kConnection | Command::kFast;
+constexpr uint64_t kFlags = kConnection | kFast;
 
 constexpr Command kConnectionCommands[] = {
-    {"auth", -2, kFlags | Command::kAnybody, 0, 0, 0, "connection",
-     "Authenticates the connection with a password.", auth, nullptr},
-    {"echo", 2, kFlags, 0, 0, 0, "connection", "Returns its argument.", echo, nullptr},
-    {"hello", -1, kFlags | Command::kAnybody, 0, 0, 0, "connection", "Chooses the version of the protocol.",
-     hello, nullptr},
-    {"ping", -1, kFlags, 0, 0, 0, "connection", "Answers PONG.", ping, nullptr},
-    {"quit", -1, kFlags | Command::kAtOnce | Command::kAnybody, 0, 0, 0, "connection",
-     "Closes the connection.", quit, nullptr},
-    {"reset", 1, kFlags | Command::kAtOnce | Command::kAnybody | Command::kSetsQuorum, 0, 0, 0, "connection",
-     "Puts the connection into the state of a new one.", reset, nullptr},
-    {"select", 2, kFlags, 0, 0, 0, "connection", "Switches to another database, 0 to 15.", select, nullptr},
+    {"auth", -2, kFlags | kAnybody | kAuthenticates, kKeyless, "connection",
+     "Authenticates the connection with a password.", auth},
+    {"echo", 2, kFlags | kAnywhere | kRepeatable, kKeyless, "connection", "Returns its argument.", echo},
+    {"hello", -1, kFlags | kAnybody | kAuthenticates | kSetsProtocol, kKeyless, "connection",
+     "Chooses the version of the protocol.", hello},
+    {"ping", -1, kFlags | kAnywhere | kWhileSubscribed | kRepeatable, kKeyless, "connection", "Answers PONG.",
+     ping},
+    {"quit", -1, kFlags | kAtOnce | kAnybody | kOnConnection | kWhileSubscribed, kKeyless, "connection",
+     "Closes the connection.", quit},
+    {"reset", 1, kFlags | kAtOnce | kAnybody | kSetsQuorum | kResets | kOnConnection | kWhileSubscribed,
+     kKeyless, "connection", "Puts the connection into the state of a new one.", reset},
+    {"select", 2, kFlags | kSelects, kKeyless, "connection", "Switches to another database, 0 to 15.",
+     select},
 };
 
 }  // namespace

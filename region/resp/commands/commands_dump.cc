@@ -130,9 +130,9 @@ Routine restore_payload(Conversation& c, const Node&) {
 }
 
 constexpr Command kDumpCommands[] = {
-    {"dump", 2, Command::kReadOnly, 1, 1, 1, "generic", "Returns a key's value as a payload for RESTORE.",
+    {"dump", 2, kReadOnly, one_key(kReads), "generic", "Returns a key's value as a payload for RESTORE.",
      nullptr, dump_payload},
-    {"restore", -4, Command::kWrite | Command::kIsolated | Command::kDangerous, 1, 1, 1, "generic",
+    {"restore", -4, kWrite | kIsolated | kDangerous, one_key(kReplaces), "generic",
      "Creates a key from the payload of a DUMP: REPLACE, ABSTTL.", nullptr, restore_payload},
 };
 

@@ -160,31 +160,34 @@ void render_until(Writer& reply, Response&& response, int64_t unit) {
               unit);
 }
 
+uint64_t flags_of_expire(std::span<const BytesView> words) {
+  return parse_number(words[2]).value_or(1) <= 0 ? kClears : kNoFlags;
+}
+
 constexpr Command kExpiryCommands[] = {
-    {"expire", -3, Command::kFastWrite, 1, 1, 1, "generic", "Sets a key's TTL in seconds: NX, XX, GT, LT.",
-     expire_in_seconds, nullptr},
-    {"expireat", -3, Command::kFastWrite, 1, 1, 1, "generic",
-     "Sets a key's expiry time as a Unix time in seconds.", expire_at_second, nullptr},
-    {"expiretime", 2, Command::kRead, 1, 1, 1, "generic",
+    {"expire", -3, kFastWrite, one_key(kUpdates), "generic", "Sets a key's TTL in seconds: NX, XX, GT, LT.",
+     expire_in_seconds, nullptr, kNoSubcommands, flags_of_expire},
+    {"expireat", -3, kFastWrite | kClears, one_key(kUpdates), "generic",
+     "Sets a key's expiry time as a Unix time in seconds.", expire_at_second},
+    {"expiretime", 2, kRead, one_key(kReads), "generic",
      "Returns a key's expiry time as a Unix time in seconds; -1 without a TTL, -2 for a missing key.",
-     plain<Op::type, render_until, kSecond>, nullptr},
-    {"getex", -2, Command::kFastWrite, 1, 1, 1, "string",
-     "Returns a value and changes its TTL: EX, PX, EXAT, PXAT, PERSIST.", getex, nullptr},
-    {"persist", 2, Command::kFastWrite, 1, 1, 1, "generic", "Removes a key's TTL.",
-     plain<Op::expire, render_number>, nullptr},
-    {"pexpire", -3, Command::kFastWrite, 1, 1, 1, "generic", "EXPIRE in milliseconds.", expire_in_ms,
-     nullptr},
-    {"pexpireat", -3, Command::kFastWrite, 1, 1, 1, "generic", "EXPIREAT in milliseconds.", expire_at_ms,
-     nullptr},
-    {"pexpiretime", 2, Command::kRead, 1, 1, 1, "generic", "EXPIRETIME in milliseconds.",
-     plain<Op::type, render_until, 1>, nullptr},
-    {"psetex", 4, Command::kWrite, 1, 1, 1, "string", "SETEX in milliseconds.", psetex, nullptr},
-    {"pttl", 2, Command::kRead, 1, 1, 1, "generic", "TTL in milliseconds.", plain<Op::type, render_left, 1>,
-     nullptr},
-    {"setex", 4, Command::kWrite, 1, 1, 1, "string", "Sets a value with a TTL in seconds.", setex, nullptr},
-    {"ttl", 2, Command::kRead, 1, 1, 1, "generic",
+     plain<Op::type, render_until, kSecond>},
+    {"getex", -2, kFastWrite | kReadsValues, one_key(kChanges), "string",
+     "Returns a value and changes its TTL: EX, PX, EXAT, PXAT, PERSIST.", getex},
+    {"persist", 2, kFastWrite, one_key(kUpdates), "generic", "Removes a key's TTL.",
+     plain<Op::expire, render_number>},
+    {"pexpire", -3, kFastWrite, one_key(kUpdates), "generic", "EXPIRE in milliseconds.", expire_in_ms,
+     nullptr, kNoSubcommands, flags_of_expire},
+    {"pexpireat", -3, kFastWrite | kClears, one_key(kUpdates), "generic", "EXPIREAT in milliseconds.",
+     expire_at_ms},
+    {"pexpiretime", 2, kRead, one_key(kReads), "generic", "EXPIRETIME in milliseconds.",
+     plain<Op::type, render_until, 1>},
+    {"psetex", 4, kWrite, one_key(kReplaces), "string", "SETEX in milliseconds.", psetex},
+    {"pttl", 2, kRead, one_key(kReads), "generic", "TTL in milliseconds.", plain<Op::type, render_left, 1>},
+    {"setex", 4, kWrite, one_key(kReplaces), "string", "Sets a value with a TTL in seconds.", setex},
+    {"ttl", 2, kRead, one_key(kReads), "generic",
      "Returns a key's remaining TTL in seconds; -1 without a TTL, -2 for a missing key.",
-     plain<Op::type, render_left, kSecond>, nullptr},
+     plain<Op::type, render_left, kSecond>},
 };
 
 }  // namespace

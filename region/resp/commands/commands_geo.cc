@@ -203,30 +203,31 @@ Routine search_as(Conversation& c, const Node&) {
   return run_search(c, parse_search(c.words, kForm, kMayStore));
 }
 
-constexpr uint32_t kSearches = Command::kReadOnly | Command::kIsolated;
-constexpr uint32_t kSearchesAndStores = Command::kWrite | Command::kIsolated;
+constexpr uint64_t kSearches = kReadOnly | kIsolated;
+constexpr uint64_t kSearchesAndStores = kWrite | kIsolated;
 
 constexpr Command kGeoCommands[] = {
-    {"geoadd", -5, Command::kWrite | Command::kOneStep | Command::kPortions, 1, 1, 1, "geo",
+    {"geoadd", -5, kWrite | kOneStep | kPortions | kEnqueues, one_key(kUpdates), "geo",
      "Sets the positions of members: NX, XX, CH.", nullptr, geoadd},
-    {"geodist", -4, Command::kReadOnly, 1, 1, 1, "geo", "Returns the distance between two members.", geodist,
-     nullptr},
-    {"geohash", -2, Command::kReadOnly, 1, 1, 1, "geo", "Returns the positions of members as geohashes.",
-     plain<Op::zscore, render_points, 1>, nullptr},
-    {"geopos", -2, Command::kReadOnly, 1, 1, 1, "geo", "Returns the positions of members.",
-     plain<Op::zscore, render_points>, nullptr},
-    {"georadius", -6, kSearchesAndStores, 1, 1, 1, "geo", "Returns or stores the members around a position.",
-     nullptr, search_as<SearchForm::radius, true>},
-    {"georadius_ro", -6, kSearches, 1, 1, 1, "geo", "GEORADIUS without STORE.", nullptr,
+    {"geodist", -4, kReadOnly, one_key(kReads), "geo", "Returns the distance between two members.", geodist},
+    {"geohash", -2, kReadOnly, one_key(kReads), "geo", "Returns the positions of members as geohashes.",
+     plain<Op::zscore, render_points, 1>},
+    {"geopos", -2, kReadOnly, one_key(kReads), "geo", "Returns the positions of members.",
+     plain<Op::zscore, render_points>},
+    {"georadius", -6, kSearchesAndStores,
+     key_at(kReads, 1) + key_after("STORE", kReplaces, 6) + key_after("STOREDIST", kReplaces, 6), "geo",
+     "Returns or stores the members around a position.", nullptr, search_as<SearchForm::radius, true>},
+    {"georadius_ro", -6, kSearches, one_key(kReads), "geo", "GEORADIUS without STORE.", nullptr,
      search_as<SearchForm::radius, false>},
-    {"georadiusbymember", -5, kSearchesAndStores, 1, 1, 1, "geo",
+    {"georadiusbymember", -5, kSearchesAndStores,
+     key_at(kReads, 1) + key_after("STORE", kReplaces, 5) + key_after("STOREDIST", kReplaces, 5), "geo",
      "Returns or stores the members around a member.", nullptr,
      search_as<SearchForm::radius_by_member, true>},
-    {"georadiusbymember_ro", -5, kSearches, 1, 1, 1, "geo", "GEORADIUSBYMEMBER without STORE.", nullptr,
-     search_as<SearchForm::radius_by_member, false>},
-    {"geosearch", -7, kSearches, 1, 1, 1, "geo", "Returns the members in a circle or box.", nullptr,
+    {"georadiusbymember_ro", -5, kSearches, one_key(kReads), "geo", "GEORADIUSBYMEMBER without STORE.",
+     nullptr, search_as<SearchForm::radius_by_member, false>},
+    {"geosearch", -7, kSearches, one_key(kReads), "geo", "Returns the members in a circle or box.", nullptr,
      search_as<SearchForm::search, false>},
-    {"geosearchstore", -8, kSearchesAndStores, 1, 2, 1, "geo",
+    {"geosearchstore", -8, kSearchesAndStores, key_at(kReplaces, 1) + key_at(kReads, 2), "geo",
      "Stores the members in a circle or box in a key.", nullptr, search_as<SearchForm::search, true>},
 };
 

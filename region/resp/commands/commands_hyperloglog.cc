@@ -52,12 +52,11 @@ Routine pfcount(Conversation& c, const Node&) { return unite_sketches(c, false);
 Routine pfmerge(Conversation& c, const Node&) { return unite_sketches(c, true); }
 
 constexpr Command kHyperLogLogCommands[] = {
-    {"pfadd", -2, Command::kFastWrite, 1, 1, 1, "hyperloglog", "Adds elements to a HyperLogLog.", pfadd,
-     nullptr},
-    {"pfcount", -2, Command::kReadOnly | Command::kOneStep, 1, -1, 1, "hyperloglog",
+    {"pfadd", -2, kFastWrite, one_key(kAdds), "hyperloglog", "Adds elements to a HyperLogLog.", pfadd},
+    {"pfcount", -2, kReadOnly | kOneStep, key_range(kReads, 1, -1), "hyperloglog",
      "Estimates the number of distinct elements in HyperLogLogs.", nullptr, pfcount},
-    {"pfmerge", -2, Command::kWrite, 1, -1, 1, "hyperloglog", "Adds other HyperLogLogs to a HyperLogLog.",
-     nullptr, pfmerge},
+    {"pfmerge", -2, kWrite, key_at(kMerges, 1) + key_range(kReads, 2, -1), "hyperloglog",
+     "Adds other HyperLogLogs to a HyperLogLog.", nullptr, pfmerge},
 };
 
 }  // namespace

@@ -274,28 +274,32 @@ Routine object(Conversation& c, const Node&) {
   if (!c.failed(value)) c.reply.bulk(BytesView(string_encoding(value.value)));
 }
 
-constexpr uint32_t kFlush = Command::kAllKeys | Command::kWrite | Command::kDangerous;
+constexpr uint64_t kFlush = kAllKeys | kWrite | kDangerous;
 
 constexpr Command kKeyCommands[] = {
-    {"dbsize", 1, Command::kReadOnly, 0, 0, 0, "server", "Counts the keys of the region, one by one.",
-     nullptr, dbsize},
-    {"del", -2, Command::kWrite | Command::kOneStep, 1, -1, 1, "generic", "Deletes keys.", nullptr, del},
-    {"exists", -2, Command::kRead | Command::kOneStep, 1, -1, 1, "generic",
+    {"dbsize", 1, kReadOnly | kWalksDatabase | kPerNode, kKeyless, "server",
+     "Counts the keys of the region, one by one.", nullptr, dbsize},
+    {"del", -2, kWrite | kOneStep | kReadsValues | kEachKey | kClears, key_range(kDeletes, 1, -1), "generic",
+     "Deletes keys.", nullptr, del},
+    {"exists", -2, kRead | kOneStep | kEachKey, key_range(kInspects, 1, -1), "generic",
      "Returns how many of the keys exist.", nullptr, exists},
-    {"flushall", -1, kFlush, 0, 0, 0, "server",
+    {"flushall", -1, kFlush, kKeyless, "server",
      "Deletes every key that the region has seen, of all databases.", nullptr, flush},
-    {"flushdb", -1, kFlush, 0, 0, 0, "server", "Deletes every key of the database that the region has seen.",
-     nullptr, flush},
-    {"keys", 2, Command::kReadOnly | Command::kDangerous, 0, 0, 0, "generic",
+    {"flushdb", -1, kFlush | kWalksDatabase, kKeyless, "server",
+     "Deletes every key of the database that the region has seen.", nullptr, flush},
+    {"keys", 2, kReadOnly | kDangerous | kWalksDatabase | kPerNode | kMatches, kKeyless, "generic",
      "Returns all keys that match a pattern.", nullptr, keys},
-    {"object", -2, Command::kReadOnly, 2, 2, 1, "generic", "Looks at a key: ENCODING.", nullptr, object,
+    {"object", -2, kReadOnly, key_at(kInspects, 2), "generic", "Looks at a key: ENCODING.", nullptr, object,
      kOfObject},
-    {"randomkey", 1, Command::kReadOnly, 0, 0, 0, "generic", "Returns a key at random.", nullptr, randomkey},
-    {"scan", -2, Command::kReadOnly, 0, 0, 0, "generic", "Iterates over all keys.", nullptr, scan},
-    {"touch", -2, Command::kRead | Command::kOneStep, 1, -1, 1, "generic",
+    {"randomkey", 1, kReadOnly | kWalksDatabase, kKeyless, "generic", "Returns a key at random.", nullptr,
+     randomkey},
+    {"scan", -2, kReadOnly | kWalksDatabase | kMatches, kKeyless, "generic", "Iterates over all keys.",
+     nullptr, scan},
+    {"touch", -2, kRead | kOneStep | kEachKey, key_range(kInspects, 1, -1), "generic",
      "Returns how many of the keys exist.", nullptr, exists},
-    {"type", 2, Command::kRead, 1, 1, 1, "generic", "Returns the type of a key.", type, nullptr},
-    {"unlink", -2, Command::kWrite | Command::kOneStep, 1, -1, 1, "generic", "Deletes keys.", nullptr, del},
+    {"type", 2, kRead, one_key(kInspects), "generic", "Returns the type of a key.", type},
+    {"unlink", -2, kWrite | kOneStep | kReadsValues | kEachKey | kClears, key_range(kDeletes, 1, -1),
+     "generic", "Deletes keys.", nullptr, del},
 };
 
 }  // namespace

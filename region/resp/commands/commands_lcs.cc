@@ -120,7 +120,7 @@ Routine lcs(Conversation& c, const Node&) {
 
 // Without Command::kOneStep, a pipeline runs one search at a time, and other clients are served in between.
 constexpr Command kLcsCommands[] = {
-    {"lcs", -3, Command::kReadOnly, 1, 2, 1, "string",
+    {"lcs", -3, kReadOnly, key_range(kReads, 1, 2), "string",
      "Finds a longest common subsequence: LEN, IDX, MINMATCHLEN, WITHMATCHLEN.", nullptr, lcs},
 };
 

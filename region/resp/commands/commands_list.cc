@@ -3,6 +3,7 @@
 #include <string>
 
 #include "region/request/arguments.h"
+#include "region/request/list_clearing.h"
 #include "region/resp/dispatch/commands.h"
 
 namespace atolldb::resp {
@@ -106,33 +107,39 @@ void lpos(Call& call) {
   call.ask(std::move(request), render_indexes, has_count ? 1 : 0);
 }
 
+uint64_t flags_of_ltrim(std::span<const BytesView> words) {
+  return region::is_always_empty(parse_number(words[2]), parse_number(words[3])) ? kClears : kNoFlags;
+}
+
 constexpr Command kListCommands[] = {
-    {"lindex", 3, Command::kReadOnly, 1, 1, 1, "list", "Returns the item at an index of a list.",
-     plain<Op::lindex, render_value>, nullptr},
-    {"linsert", 5, Command::kWrite, 1, 1, 1, "list", "Inserts an item beside another item of a list.",
-     linsert, nullptr},
-    {"llen", 2, Command::kRead, 1, 1, 1, "list", "Returns the length of a list.",
-     plain<Op::llen, render_number>, nullptr},
-    {"lpop", -2, Command::kFastWrite, 1, 1, 1, "list", "Removes the first items of a list, and returns them.",
-     pop_from_list<Op::lpop>, nullptr},
-    {"lpos", -3, Command::kReadOnly, 1, 1, 1, "list", "Returns the indexes of the items that equal a value.",
-     lpos, nullptr},
-    {"lpush", -3, Command::kFastWrite, 1, 1, 1, "list", "Prepends items to a list.",
-     push_to_list<Op::lpush, false>, nullptr},
-    {"lpushx", -3, Command::kFastWrite, 1, 1, 1, "list", "Prepends items to a list that exists.",
-     push_to_list<Op::lpush, true>, nullptr},
-    {"lrange", 4, Command::kReadOnly, 1, 1, 1, "list", "Returns a range of the items of a list.", nullptr,
+    {"lindex", 3, kReadOnly | kWalksItems, one_key(kReads), "list", "Returns the item at an index of a list.",
+     plain<Op::lindex, render_value>},
+    {"linsert", 5, kWrite | kEnqueues | kWalksItems, one_key(kAdds), "list",
+     "Inserts an item beside another item of a list.", linsert},
+    {"llen", 2, kRead, one_key(kInspects), "list", "Returns the length of a list.",
+     plain<Op::llen, render_number>},
+    {"lpop", -2, kFastWrite | kHasCount | kPops, one_key(kTakes), "list",
+     "Removes the first items of a list, and returns them.", pop_from_list<Op::lpop>},
+    {"lpos", -3, kReadOnly | kWalksItems, one_key(kReads), "list",
+     "Returns the indexes of the items that equal a value.", lpos},
+    {"lpush", -3, kFastWrite | kEnqueues, one_key(kAdds), "list", "Prepends items to a list.",
+     push_to_list<Op::lpush, false>},
+    {"lpushx", -3, kFastWrite | kEnqueues, one_key(kAdds), "list", "Prepends items to a list that exists.",
+     push_to_list<Op::lpush, true>},
+    {"lrange", 4, kReadOnly, one_key(kReads), "list", "Returns a range of the items of a list.", nullptr,
      lrange},
-    {"lrem", 4, Command::kWrite, 1, 1, 1, "list", "Removes the items that equal a value.", lrem, nullptr},
-    {"lset", 4, Command::kWrite, 1, 1, 1, "list", "Replaces the item at an index of a list.", lset, nullptr},
-    {"ltrim", 4, Command::kWrite, 1, 1, 1, "list", "Removes the items outside a range.",
-     plain<Op::ltrim, render_ok>, nullptr},
-    {"rpop", -2, Command::kFastWrite, 1, 1, 1, "list", "Removes the last items of a list, and returns them.",
-     pop_from_list<Op::rpop>, nullptr},
-    {"rpush", -3, Command::kFastWrite, 1, 1, 1, "list", "Appends items to a list.",
-     push_to_list<Op::rpush, false>, nullptr},
-    {"rpushx", -3, Command::kFastWrite, 1, 1, 1, "list", "Appends items to a list that exists.",
-     push_to_list<Op::rpush, true>, nullptr},
+    {"lrem", 4, kWrite | kWalksItems, one_key(kRemoves), "list", "Removes the items that equal a value.",
+     lrem},
+    {"lset", 4, kWrite | kWalksItems, one_key(kUpdates), "list", "Replaces the item at an index of a list.",
+     lset},
+    {"ltrim", 4, kWrite | kWalksItems, one_key(kRemoves), "list", "Removes the items outside a range.",
+     plain<Op::ltrim, render_ok>, nullptr, kNoSubcommands, flags_of_ltrim},
+    {"rpop", -2, kFastWrite | kHasCount | kPops, one_key(kTakes), "list",
+     "Removes the last items of a list, and returns them.", pop_from_list<Op::rpop>},
+    {"rpush", -3, kFastWrite | kEnqueues, one_key(kAdds), "list", "Appends items to a list.",
+     push_to_list<Op::rpush, false>},
+    {"rpushx", -3, kFastWrite | kEnqueues, one_key(kAdds), "list", "Appends items to a list that exists.",
+     push_to_list<Op::rpush, true>},
 };
 
 }  // namespace

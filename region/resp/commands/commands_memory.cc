@@ -65,7 +65,7 @@ Routine memory_usage(Conversation& c, const Node&) {
 }
 
 constexpr Subcommand kOfMemory[] = {{"usage", -3, "<key> [SAMPLES <count>]", nullptr}};
-constexpr Command kMemoryCommands[] = {{"memory", -2, Command::kReadOnly, 2, 2, 1, "server",
+constexpr Command kMemoryCommands[] = {{"memory", -2, kReadOnly, key_at(kInspects, 2), "server",
                                         "Estimates the size of a key: USAGE.", nullptr, memory_usage,
                                         kOfMemory}};
 

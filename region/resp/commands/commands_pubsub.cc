@@ -161,27 +161,27 @@ constexpr Subcommand kOfPubsub[] = {{"channels", -2, "[<pattern>]", nullptr},
                                     {"shardchannels", -2, "[<pattern>]", nullptr},
                                     {"shardnumsub", -2, "[<channel> ...]", nullptr}};
 
-constexpr uint32_t kPublishing = Command::kPublishes | Command::kFast;
+constexpr uint64_t kPublishing = kPublishes | kFast;
 
 constexpr Command kPubsubCommands[] = {
-    {"psubscribe", -2, Command::kSubscribes, 0, 0, 0, "pubsub",
+    {"psubscribe", -2, kSubscribes | kOnPatterns, kKeyless, "pubsub",
      "Subscribes to the channels that match patterns.", nullptr, subscribe<pubsub::Kind::pattern>},
-    {"publish", 3, kPublishing, 0, 0, 0, "pubsub",
-     "Sends a message to a channel's subscribers in all regions.", publish<pubsub::Kind::channel>, nullptr},
-    {"pubsub", -2, Command::kReadOnly, 0, 0, 0, "pubsub",
-     "Lists and counts the subscriptions of all regions.", nullptr, about_subscriptions, kOfPubsub},
-    {"punsubscribe", -1, Command::kSubscribes, 0, 0, 0, "pubsub", "Ends subscriptions to patterns.", nullptr,
-     unsubscribe<pubsub::Kind::pattern>},
-    {"spublish", 3, kPublishing, 0, 0, 0, "pubsub", "PUBLISH for a shard channel.",
-     publish<pubsub::Kind::shard>, nullptr},
-    {"ssubscribe", -2, Command::kSubscribes, 0, 0, 0, "pubsub", "Subscribes to shard channels.", nullptr,
+    {"publish", 3, kPublishing, kKeyless, "pubsub",
+     "Sends a message to a channel's subscribers in all regions.", publish<pubsub::Kind::channel>},
+    {"pubsub", -2, kReadOnly, kKeyless, "pubsub", "Lists and counts the subscriptions of all regions.",
+     nullptr, about_subscriptions, kOfPubsub},
+    {"punsubscribe", -1, kSubscribes | kOnPatterns | kUnsubscribes, kKeyless, "pubsub",
+     "Ends subscriptions to patterns.", nullptr, unsubscribe<pubsub::Kind::pattern>},
+    {"spublish", 3, kPublishing | kOnShards, kKeyless, "pubsub", "PUBLISH for a shard channel.",
+     publish<pubsub::Kind::shard>},
+    {"ssubscribe", -2, kSubscribes | kOnShards, kKeyless, "pubsub", "Subscribes to shard channels.", nullptr,
      subscribe<pubsub::Kind::shard>},
-    {"subscribe", -2, Command::kSubscribes, 0, 0, 0, "pubsub", "Subscribes to channels.", nullptr,
+    {"subscribe", -2, kSubscribes, kKeyless, "pubsub", "Subscribes to channels.", nullptr,
      subscribe<pubsub::Kind::channel>},
-    {"sunsubscribe", -1, Command::kSubscribes, 0, 0, 0, "pubsub", "Ends subscriptions to shard channels.",
-     nullptr, unsubscribe<pubsub::Kind::shard>},
-    {"unsubscribe", -1, Command::kSubscribes, 0, 0, 0, "pubsub", "Ends subscriptions to channels.", nullptr,
-     unsubscribe<pubsub::Kind::channel>},
+    {"sunsubscribe", -1, kSubscribes | kOnShards | kUnsubscribes, kKeyless, "pubsub",
+     "Ends subscriptions to shard channels.", nullptr, unsubscribe<pubsub::Kind::shard>},
+    {"unsubscribe", -1, kSubscribes | kUnsubscribes, kKeyless, "pubsub", "Ends subscriptions to channels.",
+     nullptr, unsubscribe<pubsub::Kind::channel>},
 };
 
 }  // namespace

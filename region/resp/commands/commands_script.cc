@@ -173,21 +173,21 @@ Routine about_scripts(Conversation& c, const Node& node) {
 constexpr Subcommand kOfScript[] = {{"exists", -3, "<sha1> ...", nullptr},
                                     {"flush", -2, "[ASYNC|SYNC]", nullptr},
                                     {"kill", 2, "", nullptr},
-                                    {"load", 3, "<script>", nullptr}};
+                                    {"load", 3, "<script>", nullptr, kConfigures}};
 
-constexpr uint32_t kEval = Command::kScript | Command::kOneStep;
+constexpr uint64_t kEval = kScript | kOneStep;
 
 constexpr Command kScriptCommands[] = {
-    {"eval", -3, kEval | Command::kWrite, 0, 0, 0, "scripting", "Runs a Lua script on the keys of one group.",
-     nullptr, eval<false, false>},
-    {"eval_ro", -3, kEval | Command::kReadOnly, 0, 0, 0, "scripting", "EVAL for a script that only reads.",
-     nullptr, eval<false, true>},
-    {"evalsha", -3, kEval | Command::kWrite, 0, 0, 0, "scripting", "Runs a known script, named by its SHA-1.",
-     nullptr, eval<true, false>},
-    {"evalsha_ro", -3, kEval | Command::kReadOnly, 0, 0, 0, "scripting",
+    {"eval", -3, kEval | kWrite, counted_keys(kChanges, 2), "scripting",
+     "Runs a Lua script on the keys of one group.", nullptr, eval<false, false>},
+    {"eval_ro", -3, kEval | kReadOnly, counted_keys(kReads, 2), "scripting",
+     "EVAL for a script that only reads.", nullptr, eval<false, true>},
+    {"evalsha", -3, kEval | kWrite | kByDigest | kOfCelery, counted_keys(kChanges, 2), "scripting",
+     "Runs a known script, named by its SHA-1.", nullptr, eval<true, false>},
+    {"evalsha_ro", -3, kEval | kReadOnly | kByDigest, counted_keys(kReads, 2), "scripting",
      "EVALSHA for a script that only reads.", nullptr, eval<true, true>},
-    {"script", -2, 0, 0, 0, 0, "scripting", "Manages the script cache: LOAD, EXISTS, FLUSH.", nullptr,
-     about_scripts, kOfScript},
+    {"script", -2, kRepeatable, kKeyless, "scripting", "Manages the script cache: LOAD, EXISTS, FLUSH.",
+     nullptr, about_scripts, kOfScript},
 };
 
 bool are_in_one_group(const Placement& placement, std::span<const BytesView> keys, uint8_t database) {
@@ -214,7 +214,7 @@ std::optional<std::string> script_fault(const Command& command, const std::vecto
   if (*keys > 1 &&
       !are_in_one_group(node->placement, std::span(words).subspan(3, static_cast<size_t>(*keys)), database))
     return cross_slot("the keys of the script are not in one group");
-  if (!BytesView(command.name).starts_with("evalsha"))
+  if (!command.has(kByDigest))
     if (auto fault = too_long(words[1])) return fault;
   size_t bytes = 0;
   for (size_t i = 3; i < words.size(); ++i) bytes += words[i].size();

@@ -42,34 +42,37 @@ void begin_spec_step(Writer& reply, const char* step, BytesView type, size_t fie
   reply.entry("spec").map(fields);
 }
 
-void write_key_spec(Writer& reply, const Command& command, const KeySpec& spec) {
+void write_key_spec(Writer& reply, const KeySpec& spec) {
   using enum KeySpec::Find;
   reply.map(3);
   write_key_use(reply.entry("flags"), spec.use);
   if (spec.keyword != nullptr) {
     begin_spec_step(reply, "begin_search", "keyword", 2);
     reply.entry("keyword").bulk(BytesView(spec.keyword));
-    // Clients search naively, so they must begin behind the names of the group and the consumer.
-    reply.entry("startfrom").integer(is_named(command, {"xreadgroup"}) ? 4 : spec.at);
+    reply.entry("startfrom").integer(spec.clients_at);
   } else {
     begin_spec_step(reply, "begin_search", "index", 1);
-    reply.entry("index").integer(spec.find == row ? command.first_key : spec.at);
+    reply.entry("index").integer(spec.at);
   }
   begin_spec_step(reply, "find_keys", spec.find == counted ? "keynum" : "range", 3);
   if (spec.find == counted) {
     reply.entry("keynumidx").integer(0);
     reply.entry("firstkey").integer(1);
-    return reply.entry("keystep").integer(1);
+    return reply.entry("keystep").integer(spec.step);
   }
-  const int last_of_row = command.last_key < 0 ? command.last_key : command.last_key - command.first_key;
-  reply.entry("lastkey").integer(spec.find == row ? last_of_row : spec.find == one ? 0 : -1);
-  reply.entry("keystep").integer(spec.find == row ? command.key_step : 1);
+  reply.entry("lastkey").integer(spec.last);
+  reply.entry("keystep").integer(spec.step);
   reply.entry("limit").integer(spec.find == half ? 2 : 0);
+}
+
+KeySpecs key_specs_of(const Command& command, const Subcommand* sub) {
+  if (sub == &kHelp) return kKeyless;
+  return sub != nullptr && sub->key_use != 0 ? key_at(sub->key_use, command.keys.front().at) : command.keys;
 }
 
 // Writes an entry of COMMAND INFO up to its last element, which is the list of subcommands.
 void begin_info(Writer& reply, const Command& command, const Subcommand* sub) {
-  const auto specs = sub != nullptr ? key_specs_of(command, sub->name) : command.keys;
+  const auto specs = key_specs_of(command, sub);
   reply.array(10);
   reply.bulk(sub != nullptr ? Bytes(command.name) + "|" + sub->name : Bytes(command.name));
   reply.integer(sub != nullptr ? sub->arity : command.arity);
@@ -83,7 +86,7 @@ void begin_info(Writer& reply, const Command& command, const Subcommand* sub) {
   for (const std::string& category : categories) reply.simple(category);
   reply.array(0);  // No command has tips.
   reply.array(specs.size());
-  for (const KeySpec& spec : specs) write_key_spec(reply, command, spec);
+  for (const KeySpec& spec : specs) write_key_spec(reply, spec);
 }
 
 void write_subcommand_info(Writer& reply, const Command& command, const Subcommand& sub) {
@@ -130,17 +133,6 @@ void docs(Call& call) {
 
 constexpr const char* kNoKeys = "ERR The command has no key arguments";
 
-// Returns what SET or BITFIELD does to its key with these options.
-uint16_t use_with_options(const Command& command, std::span<const BytesView> words) {
-  constexpr uint16_t kChanges = KeySpec::kRW | KeySpec::kAccess | KeySpec::kUpdate;
-  const auto has = [&](size_t from, const char* option) {
-    return std::any_of(words.begin() + static_cast<ptrdiff_t>(from), words.end(),
-                       [&](BytesView word) { return equals(word, option); });
-  };
-  if (is_named(command, {"set"})) return has(3, "get") ? kChanges : KeySpec::kOW | KeySpec::kUpdate;
-  return has(2, "set") || has(2, "incrby") ? kChanges : KeySpec::kRO | KeySpec::kAccess;
-}
-
 // The arguments of COMMAND GETKEYS may name an unknown command, or give that command too few arguments.
 template <bool kWithFlags>
 void get_keys(Call& call) {
@@ -150,7 +142,7 @@ void get_keys(Call& call) {
       found == nullptr || found->subcommands.empty() ? nullptr : find_subcommand(*found, words[1]);
   if (found == nullptr || (sub == nullptr && !found->subcommands.empty()))
     return call.reply.error("ERR Invalid command specified");
-  const auto specs = sub != nullptr ? key_specs_of(*found, sub->name) : found->keys;
+  const auto specs = key_specs_of(*found, sub);
   if (specs.empty()) return call.reply.error(kNoKeys);
   if (!takes(sub == nullptr ? found->arity : sub->arity, words.size()))
     return call.reply.error("ERR Invalid number of arguments specified for command");
@@ -158,8 +150,8 @@ void get_keys(Call& call) {
   std::vector<std::pair<BytesView, uint16_t>> keys;
   bool is_malformed = false;
   for (const KeySpec& spec : specs) {
-    const KeyRange range = find_keys(*found, spec, all);
-    const uint16_t use = (spec.use & KeySpec::kVariable) != 0 ? use_with_options(*found, all) : spec.use;
+    const KeyRange range = find_keys(spec, all);
+    const uint16_t use = spec.use_with != nullptr ? spec.use_with(all) : spec.use;
     for (size_t i = range.begin; i < range.end; i += range.step) keys.emplace_back(words[i], use);
     is_malformed |= range.is_malformed;
   }
@@ -320,7 +312,7 @@ Routine configure(Conversation& c, const Node& node) {
 
 constexpr Subcommand kOfConfig[] = {{"get", -3, "<pattern> ...", nullptr},
                                     {"resetstat", 2, "", nullptr},
-                                    {"set", -4, "<parameter> <value>", nullptr}};
+                                    {"set", -4, "<parameter> <value>", nullptr, kConfigures}};
 
 void time(Call& call) {
   const uint64_t now = call.node.wall_us();
@@ -337,14 +329,19 @@ void role(Call& call) {
   call.reply.array(0);
 }
 
+// Load balancers ask without a password whether the node is ready, and are told nothing else.
+uint64_t flags_of_info(std::span<const BytesView> words) {
+  return words.size() == 2 && equals(words[1], "replication") ? kAnybody : kNoFlags;
+}
+
 constexpr Command kServerCommands[] = {
-    {"command", -1, Command::kConnection, 0, 0, 0, "server", "Describes the commands.", command, nullptr,
-     kOfCommand},
-    {"config", -2, Command::kAdmin, 0, 0, 0, "server",
+    {"command", -1, kConnection, kKeyless, "server", "Describes the commands.", command, nullptr, kOfCommand},
+    {"config", -2, kAdmin, kKeyless, "server",
      "Shows settings, selects keyspace notifications, or resets statistics.", nullptr, configure, kOfConfig},
-    {"info", -1, Command::kReadOnly, 0, 0, 0, "server", "Returns information about the node.", nullptr, info},
-    {"role", 1, Command::kFast, 0, 0, 0, "server", "Says that the node accepts writes.", role, nullptr},
-    {"time", 1, Command::kFast, 0, 0, 0, "server", "Returns the node's time.", time, nullptr},
+    {"info", -1, kReadOnly, kKeyless, "server", "Returns information about the node.", nullptr, info,
+     kNoSubcommands, flags_of_info},
+    {"role", 1, kFast, kKeyless, "server", "Says that the node accepts writes.", role},
+    {"time", 1, kFast | kAnywhere | kRepeatable, kKeyless, "server", "Returns the node's time.", time},
 };
 
 }  // namespace

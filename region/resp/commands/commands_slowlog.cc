@@ -74,7 +74,7 @@ void reset_slowlog(Call& call) {
 constexpr Subcommand kOfSlowlog[] = {
     {"get", -2, "[<count>]", get_slowlog}, {"len", 2, "", count_slowlog}, {"reset", 2, "", reset_slowlog}};
 
-constexpr Command kSlowlogCommands[] = {{"slowlog", -2, Command::kAdmin, 0, 0, 0, "server",
+constexpr Command kSlowlogCommands[] = {{"slowlog", -2, kAdmin, kKeyless, "server",
                                          "Shows or clears the slow requests of this node's clients.",
                                          run_subcommand, nullptr, kOfSlowlog}};
 

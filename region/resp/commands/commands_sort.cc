@@ -195,9 +195,9 @@ Routine sort_elements(Conversation& c, const Node& node) {
 }
 
 constexpr Command kSortCommands[] = {
-    {"sort", -2, Command::kWrite | Command::kIsolated, 1, 1, 1, "generic",
-     "Sorts a list, a set or a sorted set: BY, GET, LIMIT, ALPHA, STORE.", nullptr, sort_elements},
-    {"sort_ro", -2, Command::kReadOnly | Command::kIsolated, 1, 1, 1, "generic", "SORT without STORE.",
+    {"sort", -2, kWrite | kIsolated | kComputesKeys, key_at(kReads, 1) + key_after("STORE", kReplaces, 2),
+     "generic", "Sorts a list, a set or a sorted set: BY, GET, LIMIT, ALPHA, STORE.", nullptr, sort_elements},
+    {"sort_ro", -2, kReadOnly | kIsolated | kComputesKeys, one_key(kReads), "generic", "SORT without STORE.",
      nullptr, sort_elements},
 };
 

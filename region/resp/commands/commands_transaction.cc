@@ -102,17 +102,17 @@ Routine watch(Conversation& c, const Node& node) {
   if (!c.any_failed(responses)) c.reply.ok();
 }
 
-constexpr uint32_t kTransactionFlags = Command::kFast | Command::kAtOnce;
+constexpr uint64_t kTransactionFlags = kFast | kAtOnce;
 
 constexpr Command kTransactionCommands[] = {
-    {"discard", 1, kTransactionFlags, 0, 0, 0, "transactions", "Drops what was queued since MULTI.", discard,
-     nullptr},
-    {"exec", 1, kTransactionFlags, 0, 0, 0, "transactions",
-     "Carries out what was queued since MULTI, each group's commands as one update.", exec, nullptr},
-    {"multi", 1, kTransactionFlags, 0, 0, 0, "transactions", "Queues the commands that follow, up to EXEC.",
-     multi, nullptr},
-    {"unwatch", 1, Command::kFast, 0, 0, 0, "transactions", "Forgets the watched keys.", unwatch, nullptr},
-    {"watch", -2, kTransactionFlags, 1, -1, 1, "transactions",
+    {"discard", 1, kTransactionFlags, kKeyless, "transactions", "Drops what was queued since MULTI.",
+     discard},
+    {"exec", 1, kTransactionFlags | kExecutes, kKeyless, "transactions",
+     "Carries out what was queued since MULTI, each group's commands as one update.", exec},
+    {"multi", 1, kTransactionFlags | kBegins, kKeyless, "transactions",
+     "Queues the commands that follow, up to EXEC.", multi},
+    {"unwatch", 1, kFast | kRepeatable, kKeyless, "transactions", "Forgets the watched keys.", unwatch},
+    {"watch", -2, kTransactionFlags, key_range(kInspects, 1, -1), "transactions",
      "Makes the next EXEC answer null if one of the keys changes.", nullptr, watch},
 };
 

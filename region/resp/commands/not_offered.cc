@@ -9,11 +9,13 @@ namespace {
 struct NotOffered {
   BytesView names;  // A space follows each name.
   const char* why;
+  bool moves_data = false;
 };
 
 constexpr NotOffered kNotOffered[] = {
-    {"restore-asking migrate ", "a node does not connect to other servers; use DUMP and RESTORE"},
-    {"swapdb ", "a key's database decides which nodes store it, so a swap would have to move every key"},
+    {"restore-asking migrate ", "a node does not connect to other servers; use DUMP and RESTORE", true},
+    {"swapdb ", "a key's database decides which nodes store it, so a swap would have to move every key",
+     true},
     {"monitor ", "no node sees all commands; atoll hot shows which keys are used most"},
     {"fcall fcall_ro function ", "Redis functions are not implemented; use EVAL instead"},
     {"module debug lolwut pfdebug pfselftest ", "these commands are specific to redis-server"},
@@ -42,14 +44,24 @@ constexpr NotOffered kNotOffered[] = {
     {"script|debug ", "a node cannot pause for a debugger; debug the script on a redis-server"},
 };
 
-}  // namespace
-
-const char* why_not_offered(BytesView name) {
+const NotOffered* find_not_offered(BytesView name) {
   const Bytes wanted = lower(name) + " ";
   for (const NotOffered& row : kNotOffered)
     for (size_t at = row.names.find(wanted); at != BytesView::npos; at = row.names.find(wanted, at + 1))
-      if (at == 0 || row.names[at - 1] == ' ') return row.why;
+      if (at == 0 || row.names[at - 1] == ' ') return &row;
   return nullptr;
+}
+
+}  // namespace
+
+const char* why_not_offered(BytesView name) {
+  const NotOffered* row = find_not_offered(name);
+  return row != nullptr ? row->why : nullptr;
+}
+
+bool would_move_data(BytesView name) {
+  const NotOffered* row = find_not_offered(name);
+  return row != nullptr && row->moves_data;
 }
 
 }  // namespace atolldb::resp

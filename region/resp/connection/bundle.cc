@@ -44,17 +44,12 @@ size_t replies_to(const Request& request) {
 }
 
 bool may_clear_list(const Command& command, const std::vector<BytesView>& words) {
-  if (is_named(command, {"ltrim"}))
-    return region::is_always_empty(parse_number(words[2]), parse_number(words[3]));
-  if (is_named(command, {"expire", "pexpire"})) return parse_number(words[2]).value_or(1) <= 0;
-  return (command.flags & (Command::kScript | Command::kIsolated)) != 0 ||
-         is_named(command, {"del", "unlink", "expireat", "pexpireat", "flushdb", "flushall"});
+  return command.has(Command::kScript | Command::kIsolated | Command::kAllKeys | Command::kClears, words);
 }
 
 bool may_add_to_list(const Command& command, const std::vector<BytesView>&) {
   return (command.flags & Command::kScript) != 0 ||
-         is_named(command, {"lpush", "rpush", "lpushx", "rpushx", "linsert", "lmove", "blmove", "rpoplpush",
-                            "brpoplpush"});
+         (command.entry != EntryKind::none && command.is_in("list"));
 }
 
 // Returns the keys of a transaction if one of its commands passes the test, and otherwise none.

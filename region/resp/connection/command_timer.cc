@@ -9,7 +9,7 @@ namespace {
 BytesView key_to_log(const Command& command, std::span<const BytesView> words) {
   if (command.keys.empty() || (command.flags & (Command::kPublishes | Command::kSubscribes)) != 0) return {};
   if (command.first_key == 1) return words[1];
-  const KeyRange keys = find_keys(command, command.keys.front(), words);
+  const KeyRange keys = find_keys(command.keys.front(), words);
   return keys.begin < keys.end && !keys.is_malformed ? words[keys.begin] : BytesView();
 }
 

@@ -274,7 +274,7 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
     node_.note_refused(session_, command->name);
     return reject(*fault);
   }
-  if (session_.queued && is_named(*command, {"client"}) && equals(words[1], "reply"))
+  if (session_.queued && command->has(Command::kMutes, words))
     return reject("NOTOFFERED 'client|reply' cannot be part of a transaction; send it before MULTI");
   if (session_.queued && (command->flags & Command::kOnCopies) != 0)
     return reject("NOTOFFERED '" + Bytes(command->name) + "' cannot be part of a transaction");

@@ -11,7 +11,7 @@
 namespace atolldb::resp {
 
 namespace {
-bool may_change_user(const Command& command) { return is_named(command, {"auth", "hello"}); }
+bool may_change_user(const Command& command) { return command.has(Command::kAuthenticates); }
 }  // namespace
 
 // A message must not overtake the writes that it announces. The broker keeps the order of a run of PUBLISH
@@ -32,7 +32,7 @@ std::optional<std::string> Connection::why_not_with_messages(const Command& comm
              "' cannot be part of a transaction; send it before MULTI or after EXEC";
     return (command.flags & Command::kPublishes) != 0 ? why_no_messages(node_) : std::nullopt;
   }
-  if (subscribes || session_.protocol == Protocol::resp3 || is_named(command, {"ping", "quit", "reset"}))
+  if (subscribes || session_.protocol == Protocol::resp3 || command.has(Command::kWhileSubscribed))
     return std::nullopt;
   return "ERR Can't execute '" + Bytes(name) +
          "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";

@@ -17,9 +17,8 @@ namespace {
 // Returns whether the command replies even after CLIENT REPLY OFF or SKIP.
 bool is_always_answered(const Command* command, const std::vector<BytesView>& words, const Session& session) {
   if (command == nullptr || !takes(command->arity, words.size())) return false;
-  if (is_named(*command, {"reset"})) return true;
-  const bool turns_on = is_named(*command, {"client"}) && words.size() == 3 && equals(words[1], "reply") &&
-                        equals(words[2], "on");
+  if (command->has(Command::kResets)) return true;
+  const bool turns_on = command->has(Command::kMutes, words) && words.size() == 3 && equals(words[2], "on");
   return !session.queued && (turns_on || (command->flags & Command::kSubscribes) != 0);
 }
 }  // namespace
@@ -136,13 +135,12 @@ void Connection::finish_slots() {
 bool Connection::follows_all(const Command* command, const std::vector<BytesView>& words) const {
   if (is_muted_ && is_always_answered(command, words, session_)) return true;
   if (session_.queued)
-    return equals(words.front(), "exec") &&
+    return command != nullptr && command->has(Command::kExecutes) &&
            (!exec_group_ || group_of_pipelined_exec(session_, node_) != KeyView(*exec_group_));
   if (command == nullptr || !takes(command->arity, words.size())) return false;
   if ((command->flags & Command::kSetsQuorum) != 0 || follows_for_messages(*command)) return true;
   if (exec_group_ && follows_pipelined_exec(*command, words)) return true;
-  if (order_.may_hold_any() && ((command->flags & Command::kBlocks) != 0 || is_named(*command, {"reset"})))
-    return true;
+  if (order_.may_hold_any() && command->has(Command::kBlocks | Command::kResets)) return true;
   if (command->routine == nullptr) return false;
   return looks_at_all_keys(*command) || escapes_order(*command, words) ||
          (command->entry != EntryKind::none && (command->flags & Command::kOneStep) == 0);
@@ -151,7 +149,7 @@ bool Connection::follows_all(const Command* command, const std::vector<BytesView
 // Commands on other groups take effect after an earlier EXEC, whichever way that EXEC runs.
 bool Connection::follows_pipelined_exec(const Command& command, const std::vector<BytesView>& words) const {
   const std::optional<KeyView> key = key_of_sole_group(command, words, session_.database, node_.placement);
-  return key ? node_.placement.group_of(*key) != exec_group_ : !is_named(command, {"multi"});
+  return key ? node_.placement.group_of(*key) != exec_group_ : !command.has(Command::kBegins);
 }
 
 // A session that writes weakly has an order only on each key. A request that uses several keys therefore runs
@@ -164,7 +162,7 @@ bool Connection::escapes_order(const Command& command, const std::vector<BytesVi
 
 bool Connection::refuse_after_failure(const Command& command) {
   const auto is_refused = [this](const QueuedCommand& queued) { return failed_.refuses(*queued.command); };
-  const bool executes = session_.queued && is_named(command, {"exec"});
+  const bool executes = session_.queued && command.has(Command::kExecutes);
   if (executes ? std::ranges::none_of(session_.queued->commands(), is_refused)
                : session_.is_bulk || !failed_.refuses(command))
     return false;

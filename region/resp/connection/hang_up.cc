@@ -6,19 +6,17 @@ namespace atolldb::resp {
 
 namespace {
 
-constexpr uint32_t kFlagsOfEffects = Command::kWrite | Command::kScript | Command::kPublishes;
+constexpr uint64_t kFlagsOfEffects = Command::kWrite | Command::kScript | Command::kPublishes;
 
 bool is_queued_read(const QueuedCommand& queued) {
   return (queued.command->flags & (Command::kReadOnly | kFlagsOfEffects)) == Command::kReadOnly;
 }
 
-// The options of ZADD make its result depend on the earlier score, and all of them precede the first score.
 bool overwrites_items(const QueuedCommand& queued) {
-  if (!is_named(*queued.command, {"zadd"}))
-    return is_named(*queued.command, {"hdel", "hset", "sadd", "srem", "zrem"});
-  const auto is_first = [&](const char* option) { return equals(queued.words[2], option); };
-  return std::ranges::none_of(std::initializer_list<const char*>{"nx", "xx", "gt", "lt", "ch", "incr"},
-                              is_first);
+  const Command& command = *queued.command;
+  if (!command.has(Command::kWrite)) return false;
+  return command.has(Command::kRepeatable) ||
+         (command.flags_with != nullptr && command.has(Command::kRepeatable, queued.views()));
 }
 
 // Reads and writes must not be mixed, because a repeated read would miss what the first attempt has removed.
@@ -31,12 +29,12 @@ bool is_harmless_to_repeat(const Transaction& transaction) {
 // abandoned jobs under a lock that expires by itself. The keys may have a prefix.
 bool is_celery_bookkeeping(const Command& command, const std::vector<BytesView>& words) {
   const size_t key_at = (command.flags & Command::kScript) != 0 ? 3 : 1;
-  if (key_at >= words.size()) return false;
+  if (!command.has(Command::kOfCelery) || key_at >= words.size()) return false;
   const BytesView key = words[key_at];
-  if (key.ends_with("unacked_mutex")) return is_named(command, {"set", "evalsha"});
-  if (words[0].size() == 3) return false;  // This spares GET and SET the search in their keys.
-  if (key.ends_with("unacked_index")) return is_named(command, {"zrevrangebyscore"});
-  return key.find("_kombu.binding.") != BytesView::npos && is_named(command, {"sadd", "srem", "smembers"});
+  if (key.ends_with("unacked_mutex")) return command.is_in("string") || command.has(Command::kScript);
+  if (words[0].size() == 3) return false;  // This spares SET the search in its key.
+  if (key.ends_with("unacked_index")) return command.is_in("sorted-set");
+  return key.find("_kombu.binding.") != BytesView::npos && command.is_in("set");
 }
 
 bool survives_reconnect(const Session& session) {
@@ -52,7 +50,7 @@ bool survives_reconnect(const Session& session) {
 void HangUp::note_command(const Command& command, const std::vector<BytesView>& words,
                           const Session& session) {
   ++pipeline_commands_;
-  const bool executes = session.queued && is_named(command, {"exec"});
+  const bool executes = session.queued && command.has(Command::kExecutes);
   const bool pops = (command.flags & (Command::kBlocks | Command::kOneGroup)) == Command::kBlocks &&
                     BytesView(command.group) != "stream";
   is_safe_ = (executes ? is_harmless_to_repeat(*session.queued)

@@ -33,10 +33,7 @@ bool stores_into_source(const Command& command, const std::vector<BytesView>& wo
   return std::ranges::count(keys, keys.front()) > 1;
 }
 
-bool only_removes_items(const Command& command) {
-  const BytesView name = command.name;
-  return name == "srem" || name == "hdel" || name.starts_with("zrem");
-}
+bool only_removes_items(const Command& command) { return key_use(command) == KeySpec::kRemoves; }
 
 }  // namespace
 
@@ -67,7 +64,7 @@ bool restarts_as_transaction(const Command& command, const std::vector<BytesView
 bool prefers_availability(const Command& command, const std::vector<BytesView>& words, const Session& session,
                           const Node& node) {
   const auto is_elsewhere = [&node](const region::SeenIn& seen) { return seen.region != node.region_id; };
-  if ((command.flags & (Command::kIsolated | Command::kOneGroup)) != 0 ||
+  if (command.has(Command::kIsolated | Command::kOneGroup, words) ||
       (session.on_behind != region::OnBehind::stale && std::ranges::any_of(session.seen, is_elsewhere)))
     return false;
   if ((command.flags & Command::kWrite) == 0)

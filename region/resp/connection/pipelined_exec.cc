@@ -54,7 +54,7 @@ std::optional<KeyView> group_of_pipelined_exec(const Session& session, const Nod
         key_of_sole_group(command, queued.views(), session.database, node.placement);
     if (!key || (group && node.placement.group_of(*key) != *group) || is_atolls_own(command))
       return std::nullopt;
-    if (is_named(command, {"evalsha", "evalsha_ro"}) && node.scripts->find(lower(queued.words[1])) == nullptr)
+    if (command.has(Command::kByDigest) && node.scripts->find(lower(queued.words[1])) == nullptr)
       return std::nullopt;
     group = node.placement.group_of(*key);
   }

@@ -10,16 +10,15 @@
 namespace atolldb::resp {
 
 pubsub::Kind kind_of(const Command& command) {
-  if (is_named(command, {"psubscribe", "punsubscribe"})) return pubsub::Kind::pattern;
-  const bool is_sharded = is_named(command, {"ssubscribe", "sunsubscribe", "spublish"});
+  if (command.has(Command::kOnPatterns)) return pubsub::Kind::pattern;
+  const bool is_sharded = command.has(Command::kOnShards);
   return is_sharded ? pubsub::Kind::shard : pubsub::Kind::channel;
 }
 
 bool may_use_channels(const region::Access& access, region::Who who, const Command& command,
                       const std::vector<BytesView>& words) {
   if ((command.flags & Command::kPublishes) != 0) return access.may(who, region::Need::publish, words[1]);
-  if ((command.flags & Command::kSubscribes) == 0 || BytesView(command.name).ends_with("unsubscribe"))
-    return true;
+  if ((command.flags & Command::kSubscribes) == 0 || command.has(Command::kUnsubscribes)) return true;
   const bool is_pattern = kind_of(command) == pubsub::Kind::pattern;
   return std::all_of(words.begin() + 1, words.end(),
                      [&](BytesView name) { return access.may_subscribe(who, name, is_pattern); });

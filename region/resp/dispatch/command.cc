@@ -8,6 +8,7 @@
 #include "region/request/arguments.h"
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/subcommands.h"
 
 namespace atolldb::resp {
 namespace {
@@ -16,18 +17,7 @@ char lower_letter(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 
 
 EntryKind entry_kind_of(const Command& command) {
   if ((command.flags & Command::kPublishes) != 0) return EntryKind::message;
-  if (is_named(command, {"eval", "evalsha"})) return EntryKind::script;
-  if (is_named(command, {"sadd"})) return EntryKind::sadd;
-  if (is_named(command, {"smove"})) return EntryKind::smove;
-  if (is_named(command, {"zadd"})) return EntryKind::zadd;
-  if (is_named(command, {"geoadd"})) return EntryKind::geoadd;
-  if (is_named(command, {"zincrby"})) return EntryKind::zincrby;
-  if (is_named(command, {"lpush"})) return EntryKind::lpush;
-  if (is_named(command, {"lpushx"})) return EntryKind::lpushx;
-  if (is_named(command, {"rpush"})) return EntryKind::rpush;
-  if (is_named(command, {"rpushx"})) return EntryKind::rpushx;
-  if (is_named(command, {"linsert"})) return EntryKind::linsert;
-  if (is_named(command, {"xadd"})) return EntryKind::xadd;
+  if (command.has(Command::kScript) && command.has(Command::kWrite)) return EntryKind::script;
   return (command.flags & Command::kOneGroup) != 0 ? EntryKind::list_move : EntryKind::none;
 }
 
@@ -53,16 +43,28 @@ std::optional<std::string> fault_of_isolated(const Command& command, std::span<c
   return std::nullopt;
 }
 
+void derive_fixed_keys(Command& command) {
+  for (const KeySpec& spec : command.keys) {
+    if (spec.find != KeySpec::Find::range || spec.keyword != nullptr) return;
+    command.first_key = command.keys.front().at;
+    command.last_key = spec.last + (spec.last < 0 ? 0 : spec.at);
+    command.key_step = spec.step;
+  }
+}
+
 std::vector<Command> sorted_commands() {
   std::vector<Command> out;
   for (const auto group : kCommandGroups) std::ranges::copy(group(), std::back_inserter(out));
   std::sort(out.begin(), out.end(),
             [](const Command& a, const Command& b) { return BytesView(a.name) < b.name; });
   for (size_t i = 0; i < out.size(); ++i) out[i].number = static_cast<uint16_t>(i);
+  auto kinds = static_cast<uint8_t>(EntryKind::first_own);
   for (Command& command : out) {
-    command.entry = entry_kind_of(command);
-    command.keys = key_specs_of(command);
+    command.entry =
+        command.has(Command::kEnqueues) ? static_cast<EntryKind>(kinds++) : entry_kind_of(command);
+    derive_fixed_keys(command);
   }
+  ensure(kinds <= kEntryKinds, "kEntryKinds counts every command with the flag kEnqueues");
   return out;
 }
 
@@ -73,6 +75,13 @@ std::unordered_map<BytesView, const Command*> commands_by_name() {
 }
 
 }  // namespace
+
+uint64_t Command::added_flags(std::span<const BytesView> words) const {
+  if (!takes(arity, words.size())) return 0;
+  if (flags_with != nullptr) return flags_with(words);
+  const Subcommand* sub = words.size() > 1 ? find_subcommand(*this, words[1]) : nullptr;
+  return sub != nullptr ? sub->flags : 0;
+}
 
 std::span<const Command> all_commands() {
   static const std::vector<Command> commands = sorted_commands();
@@ -103,7 +112,7 @@ std::string unknown_command(const std::vector<BytesView>& words, bool is_queued)
 std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words) {
   std::vector<BytesView> keys;
   for (const KeySpec& spec : command.keys) {
-    const KeyRange range = find_keys(command, spec, words);
+    const KeyRange range = find_keys(spec, words);
     for (size_t i = range.begin; i < range.end; i += range.step) keys.push_back(words[i]);
   }
   return keys;
@@ -112,8 +121,8 @@ std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView
 std::vector<KeyView> keys_in(uint8_t database, const Command& command, std::span<const BytesView> words) {
   std::vector<KeyView> keys;
   for (const BytesView key : keys_of(command, words)) keys.emplace_back(key, database);
-  if ((command.flags & Command::kIsolated) == 0 || !is_named(command, {"copy", "move"})) return keys;
-  const bool moves = is_named(command, {"move"});
+  if (!command.has(Command::kOtherDatabase)) return keys;
+  const bool moves = command.has(Command::kMoves);
   if (moves) keys.emplace_back(words[1], database);
   const std::optional<size_t> at = moves ? 2 : find_option_value(words, 3, "db");
   const int64_t other = at ? parse_number(words[*at]).value_or(-1) : -1;
@@ -131,11 +140,14 @@ std::optional<std::string> unfit_key(const Command& command, const std::vector<B
   if ((command.flags & Command::kScript) != 0) return script_fault(command, words, database, node);
   if ((command.flags & Command::kIsolated) != 0) return fault_of_isolated(command, words, database, node);
   if (!may_name_several_keys(command)) return std::nullopt;
-  if ((command.flags & Command::kOneGroup) != 0 && node != nullptr &&
-      !node->placement.are_in_one_group({words[1], database}, {words[2], database}))
-    return across_groups("'" + Bytes(command.name) + "'", node->placement);
+  if (command.has(Command::kOneGroup, words) && node != nullptr) {
+    const std::vector<BytesView> keys = keys_of(command, words);
+    for (size_t i = 1; i < keys.size(); ++i)
+      if (!node->placement.are_in_one_group({keys[0], database}, {keys[i], database}))
+        return across_groups("'" + Bytes(command.name) + "'", node->placement);
+  }
   for (const KeySpec& spec : command.keys) {
-    const KeyRange range = find_keys(command, spec, words);
+    const KeyRange range = find_keys(spec, words);
     for (size_t i = range.begin; i < range.end; i += range.step)
       if (auto fault = fault_of_key({words[i], database}, node)) return fault;
   }

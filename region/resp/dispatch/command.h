@@ -1,6 +1,7 @@
 #pragma once
 // The table of Redis commands, which drives dispatch, COMMAND and its documentation. A command's handler
 // either replies at once or makes one request (`run`), or is a coroutine with several requests (`routine`).
+// Each fact about a command stands in its row. Other code tests flags, and never compares names.
 
 #include <optional>
 #include <span>
@@ -49,49 +50,115 @@ struct Subcommand {
   int arity;                // includes the command and subcommand names; -n means at least n
   const char* form;         // the syntax of the arguments, for HELP
   void (*run)(Call& call);  // nullptr if the command's coroutine handles the subcommand
+  uint64_t flags = 0;       // are added to the command's flags
+  uint16_t key_use = 0;     // replaces the command's KeySpec::use
 };
+inline constexpr std::span<const Subcommand> kNoSubcommands;
 
 struct Command {
-  enum Flag : uint32_t {
-    kWrite = 1,
-    kReadOnly = 2,
-    kFast = 4,
-    kAdmin = 8,
-    kOneStep = 16,  // makes one round of requests, so later commands need not wait
-    kDangerous = 32,
-    kPublishes = 1U << 20,   // its first argument is a channel, and its second a message
-    kSubscribes = 1U << 21,  // changes the connection's subscriptions
-    kConnection = 64,
-    kAtOnce = 128,           // runs immediately even after MULTI, instead of being queued
-    kClusterPort = 512,      // exists only at the cluster port
-    kAllKeys = 1024,         // requires access to every key
-    kAnybody = 2048,         // is allowed before authentication
-    kScript = 4096,          // runs a script
-    kSetsQuorum = 1U << 15,  // the commands before it have to be answered first
-    kOnCopies = 1U << 17,    // concerns the copies of finished writes, so it cannot be part of a transaction
-    kBlocks = 1U << 24,      // may wait
-    kOneGroup = 1U << 25,    // its two keys have to be in one group
-    kPortions = 1U << 26,    // a coroutine that sends its arguments in batches, not in one request each
-    kLooksFirst = 1U << 27,  // a write whose first round of requests either completes it or has no effect
-    kIsolated = 1U << 28,    // its coroutine runs only inside a transaction or script
+  enum Flag : uint64_t {
+    // COMMAND INFO and the access rules use these flags.
+    kWrite = 1ULL << 0,
+    kReadOnly = 1ULL << 1,
+    kFast = 1ULL << 2,
+    kAdmin = 1ULL << 3,
+    kDangerous = 1ULL << 4,
+    kConnection = 1ULL << 5,
+    kAllKeys = 1ULL << 6,  // flushes, and so requires access to every key
+    kAnybody = 1ULL << 7,  // is allowed before authentication
+
+    // These flags say how the command runs.
+    kOneStep = 1ULL << 8,       // makes one round of requests, so later commands need not wait
+    kPortions = 1ULL << 9,      // a coroutine that sends its arguments in batches, not in one request each
+    kSplitsItems = 1ULL << 10,  // sends very many members or fields in portions (portions.h)
+    kSplitsPairs = 1ULL << 11,  // does so with pairs of a field and a value
+    kSplitsCount = 1ULL << 12,  // removes a large count of random members in portions
+    kLooksFirst = 1ULL << 13,   // a write whose first round of requests either completes it or has no effect
+    kIsolated = 1ULL << 14,     // its coroutine runs only inside a transaction or script
+    kBlocks = 1ULL << 15,       // may wait
+    kScript = 1ULL << 16,       // runs a script
+    kByDigest = 1ULL << 17,     // names its script by a digest
+    kAtOnce = 1ULL << 18,       // runs immediately even after MULTI, instead of being queued
+    kClusterPort = 1ULL << 19,  // exists only at the cluster port
+    kPerNode = 1ULL << 20,      // answers only for this node's slots at the cluster port
+    kAnywhere = 1ULL << 21,     // needs neither keys nor a connection, so scripts and other ports may run it
+    kWhileSubscribed = 1ULL << 22,  // is allowed to a RESP2 subscriber
+
+    // These flags say which keys or channels the command uses.
+    kOneGroup = 1ULL << 23,       // its keys have to be in one group
+    kEachKey = 1ULL << 24,        // does for each of its keys what it would do for that key alone
+    kWalksDatabase = 1ULL << 25,  // works on all keys of one database
+    kComputesKeys = 1ULL << 26,   // reads further keys, which follow from patterns with '*'
+    kOtherDatabase = 1ULL << 27,  // may put its destination into another database
+    kPublishes = 1ULL << 28,      // its first argument is a channel, and its second a message
+    kSubscribes = 1ULL << 29,     // changes the connection's subscriptions
+    kUnsubscribes = 1ULL << 30,   // only ends subscriptions, which needs no right
+    kOnPatterns = 1ULL << 31,
+    kOnShards = 1ULL << 32,
+
+    // These flags describe the command's effect on data.
+    kEnqueues = 1ULL << 33,  // may make an entry in a queue, and gets an EntryKind of its own
+    kMoves = 1ULL << 34,     // removes from its first key what it writes to the other, which commits first
+    kPops = 1ULL << 35,      // its reply has the only copy of the data that it takes
+    kSwaps = 1ULL << 36,     // pops, and also stores data
+    kSwapsWithGet = 1ULL << 37,  // does so with the option GET
+    kClears = 1ULL << 38,        // may delete a whole list at once
+    kIncrements = 1ULL << 39,    // fails on an integer overflow in Redis, too
+    kOnConsumers = 1ULL << 40,   // changes only a stream's consumer groups, and none of its entries
+    kRepeatable = 1ULL << 41,    // is harmless to run twice
+    kOfCelery = 1ULL << 42,      // is part of a Celery worker's bookkeeping (hang_up.cc)
+
+    // These flags describe costs, from which timeouts and the budgets of scripts follow.
+    kReadsValues = 1ULL << 43,  // reads values that may be large, as even the deletion of a hash does
+    kWalksItems = 1ULL << 44,   // may walk a whole collection in one request
+    kHasCount = 1ULL << 45,     // pops or draws as many items as its optional second argument says
+    kMatches = 1ULL << 46,      // matches a pattern against all that it reads
+
+    // These flags name the state of the connection or node that the command controls.
+    kBegins = 1ULL << 47,         // begins a transaction
+    kExecutes = 1ULL << 48,       // runs the queued transaction
+    kSelects = 1ULL << 49,        // its argument becomes the connection's database
+    kAuthenticates = 1ULL << 50,  // may change the connection's user
+    kSetsProtocol = 1ULL << 51,
+    kSetsQuorum = 1ULL << 52,  // the commands before it have to be answered first
+    kOnCopies = 1ULL << 53,  // concerns the copies of finished writes, so it cannot be part of a transaction
+    kOnToken = 1ULL << 54,   // returns or takes the session token
+    kMutes = 1ULL << 55,     // turns replies off or on
+    kResets = 1ULL << 56,    // resets all of the above
+    kOnConnection = 1ULL << 57,  // concerns other state, for which the other ports have no substitute
+    kShowsSlots = 1ULL << 58,    // gives the client a slot map
+    kConfigures = 1ULL << 59,    // stores a setting or a script in the node
+
+    kNoFlags = 0,
     kRead = kReadOnly | kFast,
     kFastWrite = kWrite | kFast,
   };
 
   const char* name;  // lower case
   int arity;         // includes the name; -n means at least n
-  uint32_t flags;
-  // The keys at fixed positions, or 0. A negative last_key counts from the end. A command that has other
-  // keys, or writes only some of its keys, needs an entry in key_specs.cc.
-  int first_key, last_key, key_step;
+  uint64_t flags;
+  KeySpecs keys;
   const char* group;
   const char* summary;
   void (*run)(Call& call);
-  Routine (*routine)(Conversation& conversation, const Node& node);
+  Routine (*routine)(Conversation& conversation, const Node& node) = nullptr;
   std::span<const Subcommand> subcommands = {};
+  // Returns the further flags that these arguments give the command. The arguments fit the arity.
+  uint64_t (*flags_with)(std::span<const BytesView> words) = nullptr;
+
+  // all_commands() derives the remaining fields.
   uint16_t number = 0;  // the command's index in all_commands()
   EntryKind entry = EntryKind::none;
-  std::span<const KeySpec> keys = {};  // all_commands() fills this in
+  // The keys at fixed positions, or 0. A negative last_key counts from the end.
+  int first_key = 0, last_key = 0, key_step = 0;
+
+  constexpr bool has(uint64_t any) const { return (flags & any) != 0; }
+  // Also considers the flags of the subcommand and of `flags_with`.
+  bool has(uint64_t any, std::span<const BytesView> words) const {
+    return has(any) || ((flags_with != nullptr || !subcommands.empty()) && (added_flags(words) & any) != 0);
+  }
+  uint64_t added_flags(std::span<const BytesView> words) const;
+  constexpr bool is_in(BytesView family) const { return family == group; }
 };
 
 std::span<const Command> all_commands();  // sorted by name
@@ -99,6 +166,8 @@ std::span<const Command> all_commands();  // sorted by name
 const Command* find_command(BytesView name);
 // Returns why Atoll does not support a Redis command, or nullptr if Redis has no such command either.
 const char* why_not_offered(BytesView name);
+// Returns whether an unsupported command would have moved data, so that a script must not go on without it.
+bool would_move_data(BytesView name);
 // These return the errors for an unknown command and a wrong argument count. Unsupported Redis commands avoid
 // the prefix ERR, because some libraries turn it into `false`, which their callers mistake for a result.
 std::string unknown_command(const std::vector<BytesView>& words, bool is_queued);
@@ -136,9 +205,11 @@ constexpr bool writes_key_at(const Command& command, size_t place) {
 }
 // Returns cross_slot() for something that needs keys of one group. `what` is the subject of its sentence.
 std::string across_groups(BytesView what, const Placement& placement);
-inline bool is_named(const Command& command, std::initializer_list<BytesView> names) {
-  return std::ranges::find(names, BytesView(command.name)) != names.end();
+constexpr bool watches_keys(const Command& command) {
+  return command.has(Command::kAtOnce) && !command.keys.empty();
 }
+// Returns what the command does to its first key, or 0.
+constexpr uint16_t key_use(const Command& command) { return command.keys.front().use; }
 // Returns whether a command or subcommand of this arity accepts `words` arguments, including its name.
 constexpr bool takes(int arity, size_t words) {
   const auto count = static_cast<int>(words);

@@ -8,6 +8,10 @@
 
 namespace atolldb::resp {
 
+// The rows name these constants without a prefix.
+using enum Command::Flag;
+using enum KeySpec::Purpose;
+
 std::span<const Command> connection_commands();
 std::span<const Command> client_commands();
 std::span<const Command> cluster_commands();

@@ -38,24 +38,9 @@ struct WatchedKeys;
 
 // Says how a command can make an entry in a queue. Such a command follows the connection's earlier writes of
 // all other kinds (docs/internals/replication.md, rule 50).
-enum class EntryKind : uint8_t {
-  none,
-  script,
-  sadd,
-  smove,
-  zadd,
-  zincrby,
-  geoadd,
-  lpush,
-  lpushx,
-  rpush,
-  rpushx,
-  linsert,
-  list_move,
-  xadd,
-  message
-};
-inline constexpr size_t kEntryKinds = static_cast<size_t>(EntryKind::message) + 1;
+// Each command with the flag Command::kEnqueues has a kind of its own, from `first_own` on.
+enum class EntryKind : uint8_t { none, script, list_move, message, first_own };
+inline constexpr size_t kEntryKinds = 15;
 
 // The coroutine of one command. Destroying a Routine cancels the coroutine wherever it is suspended.
 class Routine {

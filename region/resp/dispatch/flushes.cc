@@ -10,8 +10,9 @@ namespace {
 void record_flush(const Node& node, const Session& session, const std::vector<Bytes>& words,
                   int64_t database) {
   if (!node.note_flush || !is_flush(words)) return;
-  const std::string what =
-      equals(words.front(), "flushall") ? "FLUSHALL" : "FLUSHDB for database " + std::to_string(database);
+  const std::string what = !find_command(words.front())->has(Command::kWalksDatabase)
+                               ? "FLUSHALL"
+                               : "FLUSHDB for database " + std::to_string(database);
   node.note_flush(*node.access, session, "sent " + what + (session.queued ? " in a transaction" : ""));
 }
 }  // namespace
@@ -27,7 +28,7 @@ void note_queued_flushes(const Node& node, const Session& session) {
   int64_t database = session.database;
   for (const QueuedCommand& queued : all) {
     if (is_flush_command(*queued.command)) record_flush(node, session, queued.words, database);
-    if (!is_named(*queued.command, {"select"})) continue;
+    if (!queued.command->has(Command::kSelects)) continue;
     const int64_t selected = parse_number(queued.words[1]).value_or(-1);
     if (selected >= 0 && selected < kDatabases) database = selected;
   }

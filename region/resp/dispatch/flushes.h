@@ -11,9 +11,7 @@
 
 namespace atolldb::resp {
 
-inline bool is_flush_command(const Command& command) {
-  return (command.flags & Command::kAllKeys) != 0 && is_named(command, {"flushdb", "flushall"});
-}
+inline bool is_flush_command(const Command& command) { return command.has(Command::kAllKeys); }
 // Requires: `words` are those of a flush command.
 void note_flush(const Node& node, const Session& session, const std::vector<BytesView>& words);
 // Requires: the session is about to execute its transaction.

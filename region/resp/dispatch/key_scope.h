@@ -14,9 +14,7 @@
 namespace atolldb::resp {
 
 // Returns whether the command works on all keys of one database.
-inline bool walks_database(const Command& command) {
-  return command.first_key == 0 && is_named(command, {"dbsize", "flushdb", "keys", "randomkey", "scan"});
-}
+inline bool walks_database(const Command& command) { return command.has(Command::kWalksDatabase); }
 
 class KeyScope {
  public:

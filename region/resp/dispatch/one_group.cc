@@ -101,8 +101,10 @@ Routine run_checked(Conversation& c, const Node& node) {
         "groups; name the keys of one group, or leave the header out");
   region::WriteChecks checks = region::decode_checks(c.session->write_checks).value();
   Request request = as_transaction(c, node);
-  if (equals(c.words[0], "eval")) node.scripts->add(script_digest(c.words[1]), c.words[1]);
-  if (equals(c.words[0], "evalsha")) {
+  const bool runs_script = command.entry == EntryKind::script;
+  if (runs_script && !command.has(Command::kByDigest))
+    node.scripts->add(script_digest(c.words[1]), c.words[1]);
+  if (runs_script && command.has(Command::kByDigest)) {
     const Bytes digest = lower(c.words[1]);
     Request lookup = request_of(Op::find_scripts, {});
     lookup.args.push_back(digest);

@@ -21,7 +21,7 @@ constexpr std::array<std::pair<BytesView, Errc>, 7> kRefusalCodes{{{"TOOLARGE", 
 
 // Other overflows come from reading the sum of several regions, or from a decimal sum in version 0.5.
 bool is_ordinary_code(const Command& command, Errc code) {
-  if (code == Errc::overflow) return is_named(command, {"incr", "incrby", "decr", "decrby", "hincrby"});
+  if (code == Errc::overflow) return command.has(Command::kIncrements);
   return code == Errc::invalid || code == Errc::wrong_type || code == Errc::not_found;
 }
 

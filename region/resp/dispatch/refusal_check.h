@@ -17,7 +17,7 @@ namespace atolldb::resp {
 
 // A read that was cut short (Conversation::is_cut_short) is refused afterwards if such a command follows.
 inline bool may_destroy_unread(const Command& command) {
-  return (command.flags & Command::kWrite) != 0 && !is_named(command, {"xack", "xreadgroup"});
+  return (command.flags & Command::kWrite) != 0 && !command.has(Command::kOnConsumers);
 }
 inline constexpr const char* kWriteAfterShortRead =
     "a write follows a read of stream entries that do not fit into one reply; read fewer with COUNT";

@@ -13,11 +13,6 @@ constexpr const char* kNotSignedIn = "NOAUTH Authentication required.";
 constexpr const char* kNoKey =
     "NOPERM this user has no permissions to access one of the keys used as arguments";
 
-// Load balancers ask without a password whether the node is ready, and are told nothing else.
-bool asks_if_ready(const Command& command, const std::vector<BytesView>& words) {
-  return BytesView(command.name) == "info" && words.size() == 2 && equals(words[1], "replication");
-}
-
 bool may_touch_keys(const region::Access& access, region::Who who, const Command& command,
                     const std::vector<BytesView>& words) {
   size_t place = 0;
@@ -32,7 +27,7 @@ bool may_touch_keys(const region::Access& access, region::Who who, const Command
 }  // namespace
 
 bool is_for_anybody(const Command& command, const std::vector<BytesView>& words) {
-  return (command.flags & Command::kAnybody) != 0 || asks_if_ready(command, words);
+  return command.has(Command::kAnybody, words);
 }
 
 std::optional<std::string> why_forbidden(const region::Access& access, region::Who who,

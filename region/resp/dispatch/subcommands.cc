@@ -15,7 +15,8 @@ std::string upper(const char* name) {
 }  // namespace
 
 const Subcommand kHelp{"help", 2, "",
-                       [](Call& call) { write_help(call.reply, *find_command(call.words[0])); }};
+                       [](Call& call) { write_help(call.reply, *find_command(call.words[0])); },
+                       Command::kAnywhere};
 
 const Subcommand* find_subcommand(const Command& command, BytesView name) {
   const auto at = std::ranges::find_if(command.subcommands,

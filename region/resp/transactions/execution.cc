@@ -26,8 +26,7 @@ constexpr int kCombiningsRepeatedMax = 3;
 
 // Returns false for commands that are safe to repeat. EXEC may still reply with null after such commands.
 bool may_change_something(const Command& command) {
-  return (command.flags & Command::kReadOnly) == 0 &&
-         !is_named(command, {"atoll.quorum", "atoll.token", "echo", "ping", "script", "time", "unwatch"});
+  return command.has(Command::kWrite) || !command.has(Command::kReadOnly | Command::kRepeatable);
 }
 
 bool awaits_commit(const Step& step) {

@@ -22,30 +22,18 @@ constexpr size_t kWholeCollectionMs = 2'000;  // A command may walk or pop many 
 constexpr size_t kLargeValueMs = 500;
 constexpr size_t kLargeValuesMax = region::kTransactionReplyBytesMax / (16U << 20);
 
-// DEL and UNLINK are listed, because the deletion of a hash reads all of its values.
-bool reads_values(const Command& command) {
-  return is_named(command, {"del", "unlink", "get", "getdel", "getex", "getrange", "getset", "hget",
-                            "hgetdel", "hgetex", "hmget", "mget"});
-}
-
 bool walks_collection(const Command& command, const std::vector<BytesView>& words) {
-  const BytesView name = command.name;
-  if (is_named(command,
-               {"spop", "srandmember", "hrandfield", "zrandmember", "zpopmin", "zpopmax", "lpop", "rpop"}))
-    return words.size() > 2;
-  if (name.starts_with("zrange") || name.starts_with("zrevrange")) return true;
-  if (is_named(command, {"lindex", "linsert", "lpos", "lrem", "lset", "ltrim"})) return true;
+  if (command.has(Command::kHasCount)) return words.size() > 2;
+  if (command.has(Command::kWalksItems)) return true;
   return command.routine != nullptr && (command.flags & (Command::kOneStep | Command::kScript)) == 0;
 }
 
 // Returns a pop's count. Removing a popped member takes as long as removing a member that the command names.
 size_t members_popped(const Command& command, const std::vector<BytesView>& words) {
-  if (words.size() != 3 || !is_named(command, {"spop", "zpopmin", "zpopmax", "lpop", "rpop"})) return 0;
+  if (words.size() != 3 || !command.has(Command::kHasCount) || !command.has(Command::kWrite)) return 0;
   return static_cast<size_t>(
       std::clamp<int64_t>(parse_number(words[2]).value_or(0), 0, region::kElementsMax));
 }
-
-bool names_digest(const Command& command) { return BytesView(command.name).starts_with("evalsha"); }
 
 }  // namespace
 
@@ -55,7 +43,7 @@ void GroupCommands::add(const QueuedCommand& queued, const Piece& piece) {
   const bool walks = piece.left_out == 0 && walks_collection(*queued.command, words);
   extra_ms += (words.size() + members_popped(*queued.command, words)) / kWordsInMillisecond +
               (walks ? kWholeCollectionMs : kCommandMs);
-  value_reads += reads_values(*queued.command) ? 1 : 0;
+  value_reads += queued.command->has(Command::kReadsValues) ? 1 : 0;
 }
 
 void GroupCommands::add(const region::Request& request) {
@@ -126,7 +114,7 @@ region::Request lookup_of_texts(const TransactionPlan& plan, const Step& group, 
   for (const Piece& piece : group.pieces) {
     const auto& [command, words] = plan.commands()[piece.command];
     if ((command->flags & Command::kScript) == 0) continue;
-    if (!names_digest(*command))
+    if (!command->has(Command::kByDigest))
       node.scripts->add(script_digest(words[1]), words[1]);
     else if (Bytes digest = lower(words[1]); node.scripts->find(digest) == nullptr)
       missing.insert(std::move(digest));
@@ -143,7 +131,8 @@ void add_scripts(region::Request& request, const TransactionPlan& plan, std::spa
   for (const Piece& piece : pieces) {
     const QueuedCommand& queued = plan.commands()[piece.command];
     has_script = has_script || (queued.command->flags & Command::kScript) != 0;
-    const Bytes* text = names_digest(*queued.command) ? node.scripts->find(lower(queued.words[1])) : nullptr;
+    const Bytes* text =
+        queued.command->has(Command::kByDigest) ? node.scripts->find(lower(queued.words[1])) : nullptr;
     if (text != nullptr && known.insert(text).second) request.args.push_back(*text);
   }
   if (has_script) grant.add_to(request);

@@ -25,10 +25,13 @@ void add_to_number(Bytes& reply, size_t at, size_t more) {
   reply.replace(at + 1, digits.size(), std::to_string(sum));
 }
 
+// Only a listing with a cursor takes options.
+bool has_cursor(const Command& listing) { return listing.arity < 0; }
+
 // Requires: the command's arguments are valid. As in SCAN, the last occurrence of an option wins.
 bool is_selected(const QueuedCommand& queued, BytesView key, BytesView type) {
   const std::vector<Bytes>& words = queued.words;
-  if (BytesView(queued.command->name) == "keys") return matches(words[1], key);
+  if (queued.command->has(Command::kMatches) && !has_cursor(*queued.command)) return matches(words[1], key);
   bool is_matched = true, is_of_type = true;
   for (size_t i = 2; i + 1 < words.size(); i += 2) {
     if (equals(words[i], "match")) is_matched = matches(words[i + 1], key);
@@ -38,14 +41,14 @@ bool is_selected(const QueuedCommand& queued, BytesView key, BytesView type) {
 }
 
 // SCAN may return a key more than once, so the keys need not lie in the range of its page.
-Bytes listing_with(BytesView name, Bytes&& walked, const std::vector<BytesView>& keys) {
-  if (name == "dbsize") {
+Bytes listing_with(const Command& listing, Bytes&& walked, const std::vector<BytesView>& keys) {
+  if (walked.starts_with(':')) {
     add_to_number(walked, 0, keys.size());
-  } else if (name == "randomkey") {
+  } else if (!listing.has(Command::kMatches)) {
     const bool is_null = walked.starts_with('_') || walked.starts_with("$-1");
     if (is_null && !keys.empty()) append_bulk(walked.erase(), keys.front());
   } else {
-    add_to_number(walked, name == "scan" ? walked.find('*', 1) : 0, keys.size());
+    add_to_number(walked, has_cursor(listing) ? walked.find('*', 1) : 0, keys.size());
     for (const BytesView key : keys) append_bulk(walked, key);
   }
   return std::move(walked);
@@ -53,10 +56,12 @@ Bytes listing_with(BytesView name, Bytes&& walked, const std::vector<BytesView>&
 
 }  // namespace
 
-bool lists_keys(const Command& command) { return is_named(command, {"dbsize", "keys", "scan", "randomkey"}); }
+bool lists_keys(const Command& command) {
+  return command.has(Command::kWalksDatabase) && command.has(Command::kReadOnly);
+}
 
 bool flushes_keys(const QueuedCommand& queued) {
-  return is_named(*queued.command, {"flushdb", "flushall"}) && is_flush(queued.words);
+  return queued.command->has(Command::kAllKeys) && is_flush(queued.words);
 }
 
 std::vector<BytesView> words_for_left_out(const Command& command, std::optional<KeyView> key) {
@@ -82,7 +87,7 @@ Bytes reply_with_left_out(const QueuedCommand& queued, const std::vector<KeyView
     const BytesView key = keys[i].bytes(), type = first_line_of(replies[i + 1]);
     if (type != "none" && is_selected(queued, key, type)) shown.push_back(key);
   }
-  return listing_with(queued.command->name, std::move(replies.front()), shown);
+  return listing_with(*queued.command, std::move(replies.front()), shown);
 }
 
 }  // namespace atolldb::resp

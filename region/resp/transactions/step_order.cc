@@ -100,7 +100,7 @@ class FirstWrites {
   void add(const Step& step) {
     if (!step.writes) return;
     for (const Piece& piece : step.pieces) {
-      if (skips_deletes_ && step.entry != EntryKind::none && is_named(command_of(piece), {"del", "unlink"}))
+      if (skips_deletes_ && step.entry != EntryKind::none && key_use(command_of(piece)) == KeySpec::kDeletes)
         continue;
       uint32_t& first = first_.at(static_cast<size_t>(command_of(piece).entry));
       if (is_writing_piece(piece, command_of(piece))) first = std::min(first, piece.command);
@@ -305,8 +305,8 @@ bool writes_unlocked_keys(const std::deque<Step>& steps, const TransactionPlan& 
   bool has_locks = false;
   for (auto step = steps.rbegin(); step != steps.rend(); ++step) {
     has_locks = step->kind != Step::Kind::combine && (has_locks || has_combined_piece(*step));
-    if (has_locks && step->kind == Step::Kind::command && !step->has_key &&
-        is_named(*plan.commands()[step->pieces.front().command].command, {"mset", "del", "unlink"}))
+    if (has_locks && step->kind == Step::Kind::command && !step->has_key && step->writes &&
+        plan.commands()[step->pieces.front().command].command->has(Command::kEachKey))
       return true;
   }
   return false;

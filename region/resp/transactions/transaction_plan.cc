@@ -22,18 +22,19 @@ namespace {
 
 bool writes_keys(const Command& command) { return (command.flags & Command::kWrite) != 0; }
 
+bool manages_scripts(const Command& command) { return command.is_in("scripting") && command.keys.empty(); }
+
 // Returns whether the command does for each of its keys what it would do for that key alone.
 bool can_be_split(const QueuedCommand& queued) {
-  const size_t words = queued.words.size();
-  if (is_named(*queued.command, {"mset"})) return words > 3 && words % 2 == 1;
-  return words > 2 && is_named(*queued.command, {"del", "unlink", "exists", "touch", "mget"});
+  const size_t arguments = queued.words.size() - 1, step = queued.command->keys.front().step;
+  return queued.command->has(Command::kEachKey) && arguments > step && arguments % step == 0;
 }
 
 // Returns whether the command can name several keys, and its effect on one key depends on the others.
 bool combines_keys(const Command& command) {
   if ((command.flags & Command::kIsolated) != 0) return true;
-  return may_name_several_keys(command) && (command.flags & (Command::kScript | Command::kAtOnce)) == 0 &&
-         !is_named(command, {"del", "unlink", "exists", "touch", "mget", "mset"});
+  return may_name_several_keys(command) &&
+         !command.has(Command::kScript | Command::kAtOnce | Command::kEachKey);
 }
 
 bool combines_groups(const TransactionPlan& plan, uint32_t index) {
@@ -44,11 +45,11 @@ bool combines_groups(const TransactionPlan& plan, uint32_t index) {
 
 // Returns whether a command without keys may use any keys of its database, and no others.
 bool uses_its_database(const Command& command) {
-  return lists_keys(command) || is_named(command, {"flushdb"}) || (command.flags & Command::kScript) != 0;
+  return command.has(Command::kWalksDatabase | Command::kScript);
 }
 
 bool may_compute_keys(const QueuedCommand& queued) {
-  if (!is_named(*queued.command, {"sort", "sort_ro"})) return (queued.command->flags & Command::kScript) != 0;
+  if (!queued.command->has(Command::kComputesKeys)) return (queued.command->flags & Command::kScript) != 0;
   return std::any_of(queued.words.begin() + 2, queued.words.end(),
                      [](const Bytes& word) { return word.find('*') != Bytes::npos; });
 }
@@ -67,7 +68,7 @@ Contents contents_of(const TransactionPlan& plan) {
     contents.splits_by_key = contents.splits_by_key || can_be_split(queued);
     contents.has_script = contents.has_script || is_script;
     contents.has_evalsha_ro =
-        contents.has_evalsha_ro || (is_script && is_named(*queued.command, {"evalsha_ro"}));
+        contents.has_evalsha_ro || (queued.command->has(Command::kByDigest) && !writes_keys(*queued.command));
   }
   return contents;
 }
@@ -77,19 +78,18 @@ Contents contents_of(const TransactionPlan& plan) {
 // barrier if any command combines keys, because such a command runs first and would overtake the flush.
 bool ends_all_groups(const QueuedCommand& queued, const Contents& contents) {
   const Command& command = *queued.command;
-  if (is_named(command, {"atoll.token", "atoll.quorum", "hello"})) return queued.words.size() > 1;
-  if (is_named(command, {"readonly", "readwrite"})) return true;
-  if (is_named(command, {"script"}))
-    return equals(queued.words[1], "load") ? contents.has_evalsha_ro : contents.has_script;
-  if (is_named(command, {"flushdb", "flushall"})) return contents.combines_keys && flushes_keys(queued);
-  return looks_at_all_keys(command) && !lists_keys(command) &&
-         !is_named(command, {"acl", "config", "info", "pubsub"});
+  if (command.has(Command::kOnToken | Command::kSetsQuorum | Command::kSetsProtocol))
+    return queued.words.size() > 1 || command.arity == 1;
+  if (manages_scripts(command))
+    return command.has(Command::kConfigures, queued.views()) ? contents.has_evalsha_ro : contents.has_script;
+  if (command.has(Command::kAllKeys)) return contents.combines_keys && flushes_keys(queued);
+  return looks_at_all_keys(command) && writes_keys(command);
 }
 
 // Returns whether the command needs a group even if it is its key's only command. Outside a group, it would
 // read in pages or write in batches and so not be isolated, or it would block its node for a long time.
 bool takes_several_requests(const Command& command, const std::vector<BytesView>& words) {
-  const bool may_ask_again = BytesView(command.group) == "sorted-set" || is_named(command, {"geoadd"});
+  const bool may_ask_again = BytesView(command.group) == "sorted-set" || command.has(Command::kPortions);
   return command.routine != nullptr
              ? (command.flags & Command::kOneStep) == 0 || may_ask_again || repeats_its_key(command, words)
              : comes_in_portions(words) || pops_in_portions(words);
@@ -264,9 +264,9 @@ class Planner {
     } else if (lists_keys(command) || flushes_keys(commands_[index])) {
       (lists_keys(command) ? listings_ : flushes_).push_back({index, steps_.size()});
       ++steps_on_keys_;
-    } else if ((is_named(command, {"script"}) && contents_.has_script) || is_config_set(commands_[index])) {
+    } else if ((manages_scripts(command) && contents_.has_script) || is_config_set(commands_[index])) {
       ++steps_on_keys_;  // This keeps add_watches() from moving a watched key's group ahead of the command.
-    } else if (is_named(command, {"atoll.token"})) {
+    } else if (command.has(Command::kOnToken)) {
       tokens_.push_back(steps_.size());
     }
     add_alone(index).is_barrier = is_barrier;
@@ -298,7 +298,7 @@ class Planner {
   // before anything is written. SMOVE and RENAME commit their destination before their source.
   void add_held(uint32_t index, const std::vector<KeyView>& keys) {
     const Command& command = *commands_[index].command;
-    const bool renames = is_named(command, {"move", "rename", "renamenx"});
+    const bool renames = command.has(Command::kMoves) && command.has(Command::kIsolated);
     std::map<KeyView, uint32_t, KeyLess> places;  // for each group to lock, its first index in `keys`
     for (uint32_t place = 0; place < keys.size(); ++place)
       if (writes_key_at(command, place) || needs_hold(keys[place]) ||
@@ -313,7 +313,7 @@ class Planner {
     steps_[*combining_].pieces.push_back({index, 0, count});
     for (const auto& [group, place] : places) {
       const bool writes = writes_key_at(command, place);
-      const bool is_moved_from = place == 0 && (renames || is_named(command, {"smove"}));
+      const bool is_moved_from = place == 0 && command.has(Command::kMoves);
       const Step::Rank rank = !writes         ? Step::Rank::source
                               : is_moved_from ? Step::Rank::source_of_move
                                               : Step::Rank::ordinary;
@@ -322,7 +322,8 @@ class Planner {
     const auto step_of = [this](KeyView key) { return &steps_[open_.at(plan_.group_of(key))]; };
     if (renames) return renames_.push_back({step_of(keys[0]), step_of(keys[1])});
     const size_t target = writes_key_at(command, keys.size() - 1) ? keys.size() - 1 : 0;
-    if (!writes_key_at(command, target) || is_named(command, {"msetnx"})) return;
+    const bool only_overwrites = command.keys.size() == 1 && (key_use(command) & KeySpec::kOW) != 0;
+    if (!writes_key_at(command, target) || only_overwrites) return;
     for (const auto& [group, place] : places)
       copies_.push_back({step_of(keys[place]), step_of(keys[target]), index});
   }
@@ -445,7 +446,7 @@ class Planner {
                   std::to_string(kPassedGroupsMax)) +
                  " times; move commands such as DBSIZE to the beginning or the end of the transaction";
     if (plan_.database_of(walk.command) != group.key.database() &&
-        !is_named(*commands_[walk.command].command, {"flushall"}))
+        commands_[walk.command].command->has(Command::kWalksDatabase))
       return false;
     std::vector<KeyView>& keys = steps_[walk.step].left_out;
     for (const KeyView key : named) {
@@ -519,7 +520,7 @@ TransactionPlan::TransactionPlan(const std::vector<QueuedCommand>& commands, uin
   databases_.reserve(commands.size());
   for (const QueuedCommand& queued : commands) {
     const int64_t selected =
-        is_named(*queued.command, {"select"}) ? parse_number(queued.words[1]).value_or(-1) : -1;
+        queued.command->has(Command::kSelects) ? parse_number(queued.words[1]).value_or(-1) : -1;
     if (selected >= 0 && selected < kDatabases) database = static_cast<uint8_t>(selected);
     databases_.push_back(database);
   }

@@ -125,7 +125,7 @@ std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece
 inline bool is_atolls_own(const Command& command) { return BytesView(command.group) == "atoll"; }
 // CONFIG SET refuses settings with the code ERR, which programs expect. All its errors count as refusals.
 inline bool is_config_set(const QueuedCommand& queued) {
-  return is_named(*queued.command, {"config"}) && equals(queued.words[1], "set");
+  return queued.command->has(Command::kAdmin) && queued.command->has(Command::kConfigures, queued.views());
 }
 // Returns whether the command's result depends on keys that it does not name.
 bool looks_at_all_keys(const Command& command);

@@ -96,18 +96,18 @@ void set_regions(Call& call) {
   call.reply.ok();
 }
 
-constexpr uint32_t kWaitFlags = Command::kConnection | Command::kOnCopies;
+constexpr uint64_t kWaitFlags = kConnection | kOnCopies;
 constexpr Command kWaitCommands[] = {
-    {"atoll.regions", -1, kWaitFlags | Command::kSetsQuorum, 0, 0, 0, "atoll",
+    {"atoll.regions", -1, kWaitFlags | kSetsQuorum, kKeyless, "atoll",
      "Acknowledges this connection's writes only once so many regions hold them: regions [timeout].",
-     set_regions, nullptr},
-    {"atoll.wait", 3, kWaitFlags, 0, 0, 0, "atoll",
+     set_regions},
+    {"atoll.wait", 3, kWaitFlags, kKeyless, "atoll",
      "Waits until so many regions hold this connection's earlier writes: regions timeout.", nullptr,
      wait_for_copies<WaitCommand::regions>},
-    {"wait", 3, kWaitFlags, 0, 0, 0, "generic",
+    {"wait", 3, kWaitFlags, kKeyless, "generic",
      "Waits until so many further replicas of this region hold this connection's earlier writes.", nullptr,
      wait_for_copies<WaitCommand::replicas>},
-    {"waitaof", 4, kWaitFlags, 0, 0, 0, "generic",
+    {"waitaof", 4, kWaitFlags, kKeyless, "generic",
      "Waits until so many further replicas of this region have synced this connection's earlier writes.",
      nullptr, wait_for_copies<WaitCommand::logs>},
 };

@@ -7,6 +7,10 @@ namespace {
 
 constexpr WriteEffects kAllWriteEffects{.pops = true, .removes = true, .stores = true};
 
+bool is_named(const Command& command, std::initializer_list<BytesView> names) {
+  return std::ranges::find(names, BytesView(command.name)) != names.end();
+}
+
 WriteEffects effects_by_name(const Command& command) {
   if ((command.flags & Command::kWrite) == 0) return {};
   if (is_named(command, {"blmpop", "blpop", "brpop", "bzmpop", "bzpopmax", "bzpopmin", "getdel", "hgetdel",
