@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""Every source folder outside tests has a row in the architecture page that says what the folder is for and which file
-to read first."""
+"""Every source folder outside tests belongs to a part of the architecture page, and the files of each part exist."""
 
 import os
 import re
@@ -8,23 +7,24 @@ import re
 import tree
 
 PAGE = "docs/internals/architecture.md"
-ROW = re.compile(r"^\| `([\w/]+)` \| .+ \| `([\w.]+)` \|$")
+PART = re.compile(r"^\| [^|]+ \| [^|]+ \| (`[\w/`, ]+`) \| `([\w.]+)` \|$")
 
 
 def check(root: str) -> list[str]:
-    first_files = dict(row.groups() for row in map(ROW.match, tree.read_lines(root, PAGE)) if row)
+    code = tree.files(root, tree.CODE)
+    named = ["tests/"]
     findings = []
-    for folder in sorted({os.path.dirname(path) for path in tree.files(root, tree.CODE)}):
-        if folder.split("/")[0] == "tests":
-            continue
-        names = [entry.name for entry in os.scandir(os.path.join(root, folder)) if entry.is_file()]
-        if folder not in first_files:
-            findings.append("{}:1: found no row for {}, expected one with its purpose and the file to read "
-                            "first".format(PAGE, folder))
-        elif first_files[folder] not in names:
-            findings.append("{}:1: found no {}/{}, expected the file that the row names".format(
-                PAGE, folder, first_files[folder]))
-    return findings
+    for part in filter(None, map(PART.match, tree.read_lines(root, PAGE))):
+        folders = tuple(folder + "/" for folder in re.findall(r"[\w/]+", part[1]))
+        named += folders
+        findings += [f"{PAGE}:1: found no {folder}, expected the folder that a part names"
+                     for folder in folders if not os.path.isdir(os.path.join(root, folder))]
+        if not any(path.startswith(folders) and os.path.basename(path) == part[2] for path in code):
+            findings.append(f"{PAGE}:1: found no {part[2]} in {part[1]}, expected the file to read first")
+    # The files that lie above the folders of several parts wire those parts together.
+    return findings + [f"{PAGE}:1: found no part with {folder}, expected one that explains the folder"
+                       for folder in sorted({os.path.dirname(path) + "/" for path in code})
+                       if not any(folder.startswith(name) or name.startswith(folder) for name in named)]
 
 
 if __name__ == "__main__":

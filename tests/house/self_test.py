@@ -123,13 +123,14 @@ class Crossed(HouseTest):
 
 
 class Folders(HouseTest):
-    def tree(self, count, row="| `wan/core` | streams | `a0.h` |\n"):
-        return {folders_test.PAGE: row, **{"wan/core/a{}.h".format(number): "" for number in range(count)}}
+    def tree(self, folders="`wan/core`", first="a.h", other="wan/core/more/b.h"):
+        return {folders_test.PAGE: f"| WAN | streams | {folders} | `{first}` |\n", "wan/core/a.h": "", other: ""}
 
-    def test_a_folder_has_a_row_that_names_one_of_its_files(self):
-        self.accepted(folders_test.check, self.tree(2))
-        self.refused(folders_test.check, self.tree(1, ""), "found no row for wan/core")
-        self.refused(folders_test.check, self.tree(1, "| `wan/core` | streams | `b.h` |\n"), "found no wan/core/b.h")
+    def test_each_folder_belongs_to_a_part_whose_files_exist(self):
+        self.accepted(folders_test.check, self.tree())
+        self.refused(folders_test.check, self.tree(other="wan/io/b.h"), "found no part with wan/io/")
+        self.refused(folders_test.check, self.tree(folders="`wan/core`, `wan/io`"), "found no wan/io/")
+        self.refused(folders_test.check, self.tree(first="c.h"), "found no c.h in `wan/core`")
 
 
 class Includes(HouseTest):
