@@ -44,13 +44,16 @@ inline constexpr const char* kOnceAllSupport =
     " once every node of all regions runs a version that supports them";
 inline constexpr const char* kRefusesClients = "this node refuses clients, because ";
 
-// Returns whether the request has failed because nodes are down, slow or stopping. Two refusals with the same
-// code do not count, because they last until an operator acts on their messages.
+// These two refusals have the code of an outage, but last until an operator acts on their messages.
+inline bool is_lasting_refusal(BytesView message) {
+  return message.find(kOnceAllSupport) != BytesView::npos || message.find(kRefusesClients) != BytesView::npos;
+}
+
+// Returns whether the request has failed because nodes are down, slow or stopping.
 inline bool is_outage(const Response& response) {
   return response.outcome != Outcome::done &&
          (response.code == Errc::unavailable || response.code == Errc::timeout) &&
-         response.message.find(kOnceAllSupport) == std::string::npos &&
-         !response.message.starts_with(kRefusesClients);
+         !is_lasting_refusal(response.message);
 }
 
 // Returns whether the node does not know the operation. A node with a users file says so with kUnknownRight.

@@ -163,6 +163,7 @@ struct Response {
   std::string message;        // a human-readable error, unless the outcome is `done`
   bool found = false;  // get, hget, sismember, siblings, type, getdel: a value exists; set: one existed
   bool stale = false;  // The read used less than the topology's R, or the region lags behind the session.
+  bool follows_failure = false;  // The port has refused the request after a failed write. This is never sent.
   // get, hget, add, hadd (decimal), inspect, status, digest (JSON); smembers, hgetall and scan: next cursor;
   // siblings: the context; set, getdel: the previous value; keys: the next cursor
   Bytes value;

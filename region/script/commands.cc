@@ -132,12 +132,13 @@ Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
   command_ = resp::find_command(words.front());
   check_ = {};
   run_command(run, words, out);
-  if (!run.budget.is_spent()) end_if_refused(run, words, out.front());
+  if (!run.budget.is_spent()) end_if_refused(run, words, out);
   return run.budget.spend_bytes(out.size()) ? std::move(out).joined() : Bytes();
 }
 
 // A script for Redis does not expect a refusal, and might go on to delete what it has failed to copy.
-void Commands::end_if_refused(Run& run, const std::vector<BytesView>& words, BytesView reply) const {
+void Commands::end_if_refused(Run& run, const std::vector<BytesView>& words,
+                              const resp::Output& reply) const {
   const std::optional<Error> refusal = check_.refusal_in(reply);
   if (!refusal) return;
   // Redis, too, checks the user's permissions while a script runs.
@@ -145,7 +146,7 @@ void Commands::end_if_refused(Run& run, const std::vector<BytesView>& words, Byt
     return;
   run.refusal = refusal->code;
   if (!carries_data(command_, words)) return;
-  run.fatal_error = reply.substr(1, reply.find('\r') - 1);
+  run.fatal_error = resp::Failure(reply).text;
   run.budget.spend_all();
 }
 

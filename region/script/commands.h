@@ -39,7 +39,7 @@ class Commands {
   std::optional<std::string> why_not_keys(const Run& run, const resp::Command& command,
                                           const std::vector<BytesView>& words) const;
   void run_command(Run& run, const std::vector<BytesView>& words, resp::Output& out);
-  void end_if_refused(Run& run, const std::vector<BytesView>& words, BytesView reply) const;
+  void end_if_refused(Run& run, const std::vector<BytesView>& words, const resp::Output& reply) const;
   void publish(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
                resp::Output& out) const;
   void run_handler(Run& run, const resp::Command& command, const std::vector<BytesView>& words,

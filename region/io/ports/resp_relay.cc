@@ -49,26 +49,16 @@ Status check_relayed(const std::vector<BytesView>& words, const resp::ParserLimi
           "NOTOFFERED '" + Bytes(command->name) + "' needs a connection to the Redis port; " + remedy};
 }
 
-// Turns an error reply back into an outcome and a code. resp::failure_text() does the opposite.
-void move_error_to_outcome(Response& response) {
-  constexpr std::pair<BytesView, Errc> kCodes[] = {{"WRONGTYPE ", Errc::wrong_type},
-                                                   {"TOOLARGE ", Errc::too_large},
-                                                   {"BUSY ", Errc::busy},
-                                                   {"FULL ", Errc::full},
-                                                   {"UNAVAILABLE ", Errc::unavailable},
-                                                   {"BEHIND ", Errc::behind},
-                                                   {"TIMEOUT ", Errc::timeout},
-                                                   {"UNKNOWN ", Errc::timeout},
-                                                   {"UNREPLICATED ", Errc::unreplicated},
-                                                   {"NOPERM ", Errc::forbidden},
-                                                   {"NOAUTH ", Errc::forbidden},
-                                                   {"NOSCRIPT ", Errc::not_found}};
-  response.message = response.value.substr(1, response.value.find('\r') - 1);
-  response.value.clear();
-  response.outcome = response.message.starts_with("UNKNOWN ") ? Outcome::unknown : Outcome::rejected;
-  for (const auto& [prefix, code] : kCodes)
-    if (response.message.starts_with(prefix)) response.code = code;
-  if (response.code == Errc::unreplicated) response.outcome = Outcome::unknown;
+// An error of a command that has run stays a value, because clients repeat some rejected requests.
+void move_error_to_outcome(Response& response, bool has_run) {
+  using resp::ErrorCode;
+  const ErrorCode code = resp::decode_outcome(response.value).code;
+  if (code == ErrorCode::none || code == ErrorCode::counted || (has_run && code != ErrorCode::unreplicated))
+    return;
+  response.message = resp::Failure(resp::decode_reply(std::exchange(response.value, {}))).text;
+  response.outcome =
+      code == ErrorCode::unknown || code == ErrorCode::unreplicated ? Outcome::unknown : Outcome::rejected;
+  response.code = resp::errc_of(code);
 }
 
 }  // namespace
@@ -115,7 +105,6 @@ void RespPeer::Relayed::append(const std::vector<Bytes>& output) {
   }
 }
 
-// An error of a command that has run stays a value, because clients repeat some rejected requests.
 void RespServer::end_relay(Peer& peer) {
   Peer::Relayed& relayed = *peer.relayed;
   Response& response = relayed.response;
@@ -131,10 +120,8 @@ void RespServer::end_relay(Peer& peer) {
     response.code = Errc::too_large;
     response.message = "TOOLARGE the reply has more than " + std::to_string(kRelayedReplyBytesMax >> 20) +
                        " MiB; read less at once";
-  } else if (response.value.starts_with('-') && !response.value.starts_with("-COUNTED ") &&
-             (!peer.connection.session().has_run_despite_error ||
-              response.value.starts_with("-UNREPLICATED "))) {
-    move_error_to_outcome(response);
+  } else {
+    move_error_to_outcome(response, peer.connection.session().has_run_despite_error);
   }
   relayed_replies_.push_back({{std::move(relayed.route)}, std::move(response)});
 }

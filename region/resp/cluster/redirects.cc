@@ -4,7 +4,6 @@
 #include <array>
 #include <set>
 
-#include "region/request/refusals.h"
 #include "region/resp/dispatch/one_group.h"
 #include "region/resp/protocol/script_digest.h"
 
@@ -18,13 +17,6 @@ constexpr const char* kFollowsRetriedCommand =
 
 bool reads_one_replica(const Command& command, const Session& session) {
   return session.r == 1 && (command.flags & Command::kReadOnly) != 0;
-}
-
-// A queue entry that follows a failed write must not be repeated, because its job may still be missing.
-bool is_worth_retrying(BytesView error) {
-  const auto says = [&](BytesView text) { return error.find(text) != BytesView::npos; };
-  return (error.starts_with("UNAVAILABLE ") || error.starts_with("TIMEOUT ") || error.starts_with("BUSY ")) &&
-         !says(kFollowsFailedWrite) && !says(region::kOnceAllSupport) && !says(region::kRefusesClients);
 }
 
 Bytes digest_of_command(const std::vector<BytesView>& words) {
@@ -185,26 +177,24 @@ void Redirects::count(const Command& command, const Session& session, BytesView 
 
 // After CLUSTERDOWN, redis-py repeats a whole pipeline, including the commands that have succeeded. That
 // error is therefore kept for the case in which the client must look for another node.
-std::string Redirects::make_retryable(BytesView error, const Session& session,
-                                      std::optional<uint32_t> number) {
+Failure Redirects::make_retryable(const Failure& error, const Session& session,
+                                  std::optional<uint32_t> number) {
   const auto failed = std::ranges::find(begun_, number.value_or(number_), &Begun::number);
-  if (failed == begun_.end() || !is_worth_retrying(error) || is_tied_to_connection(session))
-    return std::string(error);
+  if (failed == begun_.end() || !error.is_retryable || is_tied_to_connection(session)) return error;
   const auto shares_lane = [&](const Begun& later) {
     return later.lane == failed->lane || later.lane == kSeveralSlots || failed->lane == kSeveralSlots;
   };
-  if (std::any_of(std::next(failed), begun_.end(), shares_lane)) return std::string(error);
+  if (std::any_of(std::next(failed), begun_.end(), shares_lane)) return error;
   close_lane(failed->lane);
-  if (map_.is_withdrawn) return redirect(failed->slot);
-  return (map_.is_down ? "CLUSTERDOWN " : "TRYAGAIN ") + std::string(error);
+  if (map_.is_withdrawn) return Failure(redirect(failed->slot));
+  return Failure((map_.is_down ? "CLUSTERDOWN " : "TRYAGAIN ") + error.text);
 }
 
 bool Redirects::offer_retry(Output& reply, const Session& session, uint32_t number) {
-  const BytesView line = reply.front();
-  if (!line.starts_with('-')) return false;
-  const std::string error = make_retryable(line.substr(1, line.size() - 3), session, number);
-  reply = {};
-  reply.append("-" + error + "\r\n");
+  if (!reply.outcome().is_retryable) return false;
+  const Failure offered = make_retryable(Failure(reply), session, number);
+  if (offered.code == reply.outcome().code) return false;
+  reply = offered.reply();
   return true;
 }
 

@@ -56,8 +56,8 @@ class Redirects {
                                        Session& session, bool is_muted);
   // Returns an error that clients retry if that is safe, and otherwise `error`. Without a `number`, the
   // failed command is the latest one. Requires: the error is the node's own, and not a script's.
-  std::string make_retryable(BytesView error, const Session& session, std::optional<uint32_t> number = {});
-  // Does the same for an encoded reply. Returns false if the reply is no error.
+  Failure make_retryable(const Failure& error, const Session& session, std::optional<uint32_t> number = {});
+  // Does the same for a written reply. Returns whether it has replaced the reply.
   bool offer_retry(Output& reply, const Session& session, uint32_t number);
 
  private:

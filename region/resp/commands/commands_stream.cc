@@ -184,7 +184,7 @@ class StreamRead {
   bool answer_woken(Response&& read, size_t index) {
     const bool is_gone = read.outcome == region::Outcome::rejected &&
                          (read.code == Errc::wrong_type || read.code == Errc::not_found);
-    if (is_gone || read.message.starts_with("NOGROUP ")) {
+    if (is_gone || (read.outcome != region::Outcome::done && Failure(read).code == ErrorCode::no_group)) {
       if (of_group_)
         c_.reply.error(is_gone ? "UNBLOCKED the stream key no longer exists"
                                : "NOGROUP the consumer group this client was blocked on no longer exists");

@@ -178,8 +178,8 @@ bool Connection::refuse_after_failure(const Command& command) {
 void Connection::refuse_for_memory(const Command& command) {
   if (!execution_ && (command.flags & Command::kWrite) != 0)
     failed_.note(next_slot() - 1, command.entry, Errc::busy);
-  const std::string error = std::string("BUSY ") + kNoRoomForCommands;
-  reply_error(redirects_ && !execution_ ? redirects_->make_retryable(error, session_) : error);
+  const Failure error(ErrorCode::busy, kNoRoomForCommands);
+  reply_error(redirects_ && !execution_ ? redirects_->make_retryable(error, session_).text : error.text);
 }
 
 // Returns whether a read's reply fits into the node's memory for unread replies. For the oldest command, the

@@ -72,10 +72,10 @@ void Connection::end_execution() {
   const std::unique_ptr<Execution> ended = std::move(execution_);
   if (!lone_ && ended->is_aborted()) note_aborted_flushes(node_, session_, ended->transaction());
   if (lone_ && !has_hung_up_ && ended->has_failed_without_effect()) {
-    if (lone_->retries_after(ended->error())) return;
+    if (lone_->retries_after(ended->error().code)) return;
     node_.statistics->go_on(lone_->command().number);
     writer(replies(), session_.protocol)
-        .error(redirects_ ? redirects_->make_retryable(ended->error(), session_) : Bytes(ended->error()));
+        .error(redirects_ ? redirects_->make_retryable(ended->error(), session_) : ended->error());
     output_bytes_ = output_.size();
   }
   if (ended->has_lost_writes()) {

@@ -82,13 +82,13 @@ std::unique_ptr<Execution> LoneCommand::begin_attempt(const Session& session, co
 
 // A command that is too large for a transaction is retried in batches. So is a removal that fails with FULL,
 // because a full disk may still have room for small removals.
-bool LoneCommand::retries_after(BytesView error) {
-  if (error.starts_with("BUSY ")) {
+bool LoneCommand::retries_after(ErrorCode error) {
+  if (error == ErrorCode::busy) {
     awaits_tick_ = attempts_ > 1;
     return attempts_ < kLoneAttemptsMax;
   }
-  const bool is_too_large = error.starts_with(kTooLarge) || error.starts_with("NOTOFFERED ") ||
-                            (error.starts_with("FULL ") && only_removes_items(command()));
+  const bool is_too_large = error == ErrorCode::too_large || error == ErrorCode::not_offered ||
+                            (error == ErrorCode::full && only_removes_items(command()));
   return is_too_large && (command().flags & Command::kIsolated) == 0 &&
          std::exchange(grouping_, Grouping::none) != Grouping::none;
 }

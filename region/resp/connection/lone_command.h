@@ -45,7 +45,7 @@ class LoneCommand {
   void tick() { awaits_tick_ = false; }
   std::unique_ptr<Execution> begin_attempt(const Session& session, const Node& node, Prng& random);
   // The latest attempt has failed with this error, and has had no effect. Returns whether another follows.
-  bool retries_after(BytesView error);
+  bool retries_after(ErrorCode error);
 
   // Lets a request of an attempt wait longer than others for its key, and lets those others pass it.
   static void make_patient(region::Request& request, const Session& session);

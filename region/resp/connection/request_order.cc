@@ -261,6 +261,7 @@ void RequestOrder::refuse_followers(Ticket failed, EntryKind kind, const Respons
         std::ranges::find_if(held, [&](const Asked& one) { return ticket_of(one.number) >= ticket; });
     if (at == held.end() || ticket_of(at->number) != ticket) continue;
     answers.push_back({at->slot, record.number, region::rejected(code_after(failure), kFollowsFailedWrite)});
+    answers.back().response.follows_failure = true;
     held.erase(at);
     due_.push_back(record.group);
     gates_.note_answered(record);

@@ -1,23 +1,11 @@
 #include "region/resp/dispatch/refusal_check.h"
 
-#include <array>
-#include <utility>
-
 #include "crdt/base/canary.h"
 #include "region/request/request_script.h"
 
 namespace atolldb::resp {
 
 namespace {
-
-// Redis has NOPERM too, but checks the permissions before a transaction begins.
-constexpr std::array<std::pair<BytesView, Errc>, 7> kRefusalCodes{{{"TOOLARGE", Errc::too_large},
-                                                                   {"BUSY", Errc::busy},
-                                                                   {"FULL", Errc::full},
-                                                                   {"UNAVAILABLE", Errc::unavailable},
-                                                                   {"BEHIND", Errc::behind},
-                                                                   {"TIMEOUT", Errc::timeout},
-                                                                   {"NOPERM", Errc::forbidden}}};
 
 // Other overflows come from reading the sum of several regions, or from a decimal sum in version 0.5.
 bool is_ordinary_code(const Command& command, Errc code) {
@@ -36,16 +24,17 @@ void RefusalCheck::note(const Command& command, const Response& response) {
 }
 
 // failure_text() turns the result into the same reply again.
-std::optional<Error> RefusalCheck::refusal_in(BytesView reply) const {
-  if (!reply.starts_with('-') || (is_scripts_reply_ && !code_) || canary("refusal_is_ordinary"))
-    return std::nullopt;
-  const BytesView line = reply.substr(1, reply.find('\r') - 1), word = line.substr(0, line.find(' '));
-  const BytesView message = line.substr(line.find(' ') + 1);
-  for (const auto& [name, code] : kRefusalCodes)
-    if (word == name) return Error{code, Bytes(message)};
-  if (word == "NOTOFFERED" || word == "CROSSSLOT") return Error{Errc::invalid, Bytes(line)};
-  if (!code_ || (word == "UNKNOWN" && !is_scripts_reply_)) return std::nullopt;
-  return Error{*code_, (code_ == Errc::invalid ? "NOTOFFERED " : "") + Bytes(message)};
+std::optional<Error> RefusalCheck::refusal_in(const Output& reply) const {
+  using enum ErrorCode;
+  const ErrorCode code = reply.outcome().code;
+  if (code == none || (is_scripts_reply_ && !code_) || canary("refusal_is_ordinary")) return std::nullopt;
+  const Bytes line = Failure(reply).text, message = line.substr(line.find(' ') + 1);
+  // Redis has NOPERM too, but checks the permissions before a transaction begins.
+  for (const ErrorCode refusal : {too_large, busy, full, unavailable, behind, timeout, no_permission})
+    if (code == refusal) return Error{errc_of(code), message};
+  if (code == not_offered || code == cross_slot) return Error{Errc::invalid, line};
+  if (!code_ || (code == unknown && !is_scripts_reply_)) return std::nullopt;
+  return Error{*code_, (code_ == Errc::invalid ? "NOTOFFERED " : "") + message};
 }
 
 }  // namespace atolldb::resp

@@ -6,8 +6,8 @@
 // commands may delete what the refused command should have read or copied, so a refusal discards the
 // transaction or script.
 //
-// Only codes decide, and never messages. These are the codes of the responses, and the code with which the
-// reply begins. A handler that refuses a command by itself must therefore not use the code ERR.
+// Only codes decide, and never messages. These are the codes of the responses, and the code of the
+// reply's outcome. A handler that refuses a command by itself must therefore not use the code ERR.
 
 #include <optional>
 
@@ -27,8 +27,8 @@ class RefusalCheck {
  public:
   // Takes each response that the command gets.
   void note(const Command& command, const Response& response);
-  // Returns the refusal, if the command's reply is one. The first line of the reply suffices.
-  std::optional<Error> refusal_in(BytesView reply) const;
+  // Returns the refusal, if the command's reply is one.
+  std::optional<Error> refusal_in(const Output& reply) const;
 
  private:
   std::optional<Errc> code_;

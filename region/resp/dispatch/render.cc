@@ -3,42 +3,10 @@
 #include <charconv>
 
 namespace atolldb::resp {
-namespace {
 
-const char* prefix_of(const region::Response& response) {
-  if (response.outcome == region::Outcome::unknown)
-    return response.code == Errc::unreplicated ? "UNREPLICATED " : "UNKNOWN ";
-  switch (response.code) {
-    case Errc::wrong_type:
-      return "WRONGTYPE ";
-    case Errc::too_large:
-      return "TOOLARGE ";
-    case Errc::busy:
-      return "BUSY ";
-    case Errc::full:
-      return "FULL ";
-    case Errc::unavailable:
-    case Errc::version:
-      return "UNAVAILABLE ";
-    case Errc::behind:
-      return "BEHIND ";
-    case Errc::timeout:
-      return "TIMEOUT ";
-    case Errc::refused:
-    case Errc::forbidden:
-      return "NOPERM ";
-    default:
-      for (const char* own_code : {"CROSSSLOT ", "NOTOFFERED ", "INVALIDOBJ ", "NOGROUP ", "BUSYGROUP "})
-        if (response.message.starts_with(own_code)) return "";
-      return "ERR ";
-  }
-}
+std::string failure_text(const region::Response& response) { return Failure(response).text; }
 
-}  // namespace
-
-std::string failure_text(const region::Response& response) { return prefix_of(response) + response.message; }
-
-void render_failure(Writer& reply, const region::Response& response) { reply.error(failure_text(response)); }
+void render_failure(Writer& reply, const region::Response& response) { reply.error(Failure(response)); }
 
 void render_value(Writer& reply, region::Response&& response, int64_t) {
   if (!response.found) return reply.null();

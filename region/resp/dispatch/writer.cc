@@ -20,12 +20,11 @@ void Writer::simple(BytesView text) {
   out.append(text).append("\r\n");
 }
 
-void Writer::error(BytesView text) {
-  statistics_->fail(text);
-  Bytes& out = out_->tail();
-  out.push_back('-');
-  for (const char c : text) out.push_back(c == '\r' || c == '\n' ? ' ' : c);
-  out.append("\r\n");
+void Writer::error(BytesView text) { error(Failure(text)); }
+
+void Writer::error(const Failure& failure) {
+  statistics_->fail(failure.text);
+  out_->append(failure.reply());
 }
 
 // The buffer grows once. Otherwise the line end after the value would move the whole value.

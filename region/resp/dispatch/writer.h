@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "crdt/base/bytes.h"
+#include "region/resp/dispatch/failure.h"
 #include "region/resp/dispatch/statistics.h"
 #include "region/resp/protocol/output.h"
 
@@ -27,6 +28,7 @@ class Writer {
   void ok() { out_->append(BytesView("+OK\r\n")); }
   // `text` has the format "CODE sentence". Line breaks are replaced with spaces.
   void error(BytesView text);
+  void error(const Failure& failure);
   void integer(int64_t number) { line(':', number); }
   void bulk(BytesView value);
   void bulk(Bytes&& value);

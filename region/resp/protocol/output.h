@@ -9,9 +9,19 @@
 
 namespace atolldb::resp {
 
+enum class ErrorCode : uint8_t;  // dispatch/failure.h
+
+struct ReplyOutcome {
+  ErrorCode code{};
+  bool is_retryable = false;  // The command has had no effect, and its client may simply send it again.
+};
+
 class Output {
  public:
   static constexpr size_t kOwnBufferBytes = 16u << 10;  // values from this size on keep theirs
+
+  Output() = default;
+  explicit Output(ReplyOutcome outcome) : outcome_(outcome) {}
 
   // The buffer that small pieces are appended to.
   Bytes& tail() {
@@ -36,7 +46,8 @@ class Output {
     other = {};
   }
   bool empty() const { return buffers_.empty(); }
-  // How it begins.
+  // Both describe the first reply.
+  ReplyOutcome outcome() const { return outcome_; }
   BytesView front() const { return buffers_.empty() ? BytesView() : BytesView(buffers_.front()); }
   size_t size() const {
     size_t size = 0;
@@ -45,6 +56,7 @@ class Output {
   }
   std::vector<Bytes> take() {
     closed_ = false;
+    outcome_ = {};
     return std::exchange(buffers_, {});
   }
   // All bytes in one buffer.
@@ -57,6 +69,7 @@ class Output {
  private:
   std::vector<Bytes> buffers_;
   bool closed_ = false;  // the last one is a value's own
+  ReplyOutcome outcome_;
 };
 
 }  // namespace atolldb::resp

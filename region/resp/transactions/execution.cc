@@ -13,13 +13,12 @@ namespace atolldb::resp {
 
 namespace {
 
-constexpr BytesView kNobodyKnows = "-UNKNOWN ";
 constexpr const char* kWrongReplies = "the key's coordinator has not sent one reply for each command";
 constexpr const char* kNoRoomForReplies =
-    "-BUSY replies that wait for earlier ones fill this node's memory for them; read less in one transaction";
+    "replies that wait for earlier ones fill this node's memory for them; read less in one transaction";
 constexpr const char* kWatchNeedsOneUpdate =
-    "-NOTOFFERED a command on siblings cannot share one update with the key's other writes, which WATCH "
-    "requires; send it outside the transaction\r\n";
+    "a command on siblings cannot share one update with the key's other writes, which WATCH "
+    "requires; send it outside the transaction";
 // Once this many bytes of replies wait for earlier ones, further replies stay at their coordinators.
 constexpr size_t kHeldReplyBytesMax = 32U << 20;
 constexpr int kCombiningsRepeatedMax = 3;
@@ -54,21 +53,13 @@ Result<std::deque<Step>> first_steps(const TransactionPlan& plan, Grouping group
   return steps;
 }
 
-// The statistics count this error later, once for each command that gets it as its reply.
-Bytes error_reply(const region::Response& response) {
-  Bytes text = failure_text(response);
-  std::ranges::replace_if(
-      text, [](char c) { return c == '\r' || c == '\n'; }, ' ');
-  return "-" + text + "\r\n";
-}
-
-// Returns the error with which a dry run stops its transaction, or an empty string.
-Bytes error_of_dry_run(const region::Response& response, bool may_split) {
+// Returns the error with which a dry run stops its transaction, if there is one.
+Failure error_of_dry_run(const region::Response& response, bool may_split) {
   if (has_passed_dry_run(response)) return {};
   if (response.outcome == region::Outcome::unknown)
-    return error_reply(region::rejected(code_after(response), "the coordinator of a key has not replied"));
-  if (response.code == Errc::refused) return may_split ? "" : kWatchNeedsOneUpdate;
-  return error_reply(response);
+    return Failure(region::rejected(code_after(response), "the coordinator of a key has not replied"));
+  if (response.code != Errc::refused) return Failure(response);
+  return may_split ? Failure() : Failure(ErrorCode::not_offered, kWatchNeedsOneUpdate);
 }
 
 }  // namespace
@@ -102,7 +93,7 @@ Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys
 // Replaces the steps that have not begun. If planning has failed, this stops the execution and returns false.
 bool Execution::adopt(Result<std::deque<Step>>&& steps) {
   if (!steps) {
-    stopped_by_ = steps.error().message;
+    stopped_by_ = Failure(steps.error().message);
     return false;
   }
   steps_ = std::move(*steps);
@@ -170,25 +161,25 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
   if (step.kind == Step::Kind::command) {
     const Piece& piece = step.pieces.front();
     const QueuedCommand& queued = transaction_->commands()[piece.command];
-    if (is_config_set(queued) && reply.front().starts_with('-'))
-      stop(reply.front());
+    if (is_config_set(queued) && reply.outcome().code != ErrorCode::none)
+      stop(Failure(reply));
     else
-      note_reply(reply.front(), may_change_something(*queued.command), check, of_script);
+      note_reply(reply, may_change_something(*queued.command), check, of_script);
     if (of_script) messages_.take_from_script(piece.command, reply);
     replies_.set(piece, std::move(reply));
   } else if (step.kind == Step::Kind::combine) {
     end_combining(step);
   }
   running_.pop_front();
-  if (replies_.is_overfull()) stop(kNoRoomForReplies);
-  if (watch_failed_ || !stopped_by_.empty()) skip_steps();
+  if (replies_.is_overfull()) stop({ErrorCode::busy, kNoRoomForReplies});
+  if (watch_failed_ || is_stopped()) skip_steps();
 }
 
 bool Execution::has_lost_writes() const {
   const auto writes = [](const QueuedCommand& queued) {
     return (queued.command->flags & Command::kWrite) != 0;
   };
-  return !stopped_by_.empty() && std::ranges::any_of(transaction_->commands(), writes);
+  return is_stopped() && std::ranges::any_of(transaction_->commands(), writes);
 }
 
 bool Execution::holds_keys() const {
@@ -214,8 +205,8 @@ void Execution::end_combining(const Step& step) {
     return;
   }
   if (outcome.failure && outcome.failure->code == Errc::version)
-    return stop("-NOTOFFERED " + outcome.failure->message);
-  if (outcome.failure) return stop(error_reply(*outcome.failure));
+    return stop({ErrorCode::not_offered, outcome.failure->message});
+  if (outcome.failure) return stop(Failure(*outcome.failure));
   if (!outcome.gave_up && step.needs_dry_run) {
     steps_.emplace_front(step).needs_dry_run = false;
     return steps_.push_front({.kind = Step::Kind::unhold});
@@ -226,7 +217,7 @@ void Execution::end_combining(const Step& step) {
   }
   const bool releases = steps_.back().kind == Step::Kind::release;
   if (!adopt(plan_.steps_without_holds(step.position))) {
-    stopped_by_ += ": " + *outcome.gave_up;
+    stopped_by_.text += ": " + *outcome.gave_up;
     return;
   }
   if (held_keys_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
@@ -236,19 +227,18 @@ void Execution::end_combining(const Step& step) {
 // Repeats a transaction whose first commit has found its draft lost. Returns false if any other step may have
 // had an effect or a reply, or if the transaction has claimed watched keys.
 bool Execution::begin_again() {
-  if (any_done_ || running_.size() > 1 || !stopped_by_.empty() || !watched_.tokens.empty() ||
-      plan_.is_lone() || ++combinings_repeated_ > kCombiningsRepeatedMax ||
-      !adopt(plan_.steps(grouping_of_exec(node_))))
+  if (any_done_ || running_.size() > 1 || is_stopped() || !watched_.tokens.empty() || plan_.is_lone() ||
+      ++combinings_repeated_ > kCombiningsRepeatedMax || !adopt(plan_.steps(grouping_of_exec(node_))))
     return false;
   steps_.push_front({.kind = Step::Kind::unhold});
   return true;
 }
 
-// `reply` is the beginning of the step's reply. A lone command stops only for a reason that may pass.
-void Execution::note_reply(BytesView reply, bool changes, const RefusalCheck& check, bool of_script) {
+// A lone command stops only for a reason that may pass.
+void Execution::note_reply(const Output& reply, bool changes, const RefusalCheck& check, bool of_script) {
   const std::optional<Error> refusal = check.refusal_in(reply);
-  if (refusal && (!plan_.is_lone() || is_temporary(refusal->code))) return stop(reply);
-  if (!of_script && reply.starts_with(kNobodyKnows)) stop(reply);
+  if (refusal && (!plan_.is_lone() || is_temporary(refusal->code))) return stop(Failure(reply));
+  if (!of_script && reply.outcome().code == ErrorCode::unknown) stop(Failure(reply));
   note_done(changes);
 }
 
@@ -257,14 +247,15 @@ void Execution::note_done(bool changes) {
   has_changed_ = has_changed_ || changes;
 }
 
-void Execution::stop(BytesView why) {
-  if (stopped_by_.empty()) stopped_by_ = why.substr(1, why.find('\r') - 1);
+void Execution::stop(const Failure& why) {
+  if (!is_stopped()) stopped_by_ = why;
 }
 
 // Gives an error to each command that has not begun. The steps that release locked and claimed keys remain.
 void Execution::skip_steps() {
-  const auto reply = std::make_shared<const Bytes>(
-      "-EXECABORT not begun, because one before it was not carried out: " + stopped_by_ + "\r\n");
+  const Failure skipped("EXECABORT not begun, because one before it was not carried out: " +
+                        stopped_by_.text);
+  const auto reply = std::make_shared<const Bytes>(skipped.reply().joined());
   for (; !steps_.empty() && steps_.front().kind != Step::Kind::release; steps_.pop_front())
     if (steps_.front().kind != Step::Kind::combine)
       for (const Piece& piece : steps_.front().pieces) replies_.set(piece, reply);
@@ -282,7 +273,7 @@ Routine Execution::publish_messages(Conversation& c) {
     Output output;
     Writer reply(output, protocol_, *node_.statistics);
     render_outcome(reply, std::move(responses[request]), render_number);
-    note_reply(output.front(), true, {});
+    note_reply(output, true, {});
     replies_.set({command}, std::move(output));
   }
 }
@@ -307,11 +298,11 @@ bool Execution::write_head(Output& output) {
   if (is_open && !has_ended()) return false;
   Writer reply(output, protocol_, *node_.statistics);
   node_.statistics->leave();
-  is_written_ = watch_failed_ || (!any_done_ && !stopped_by_.empty());
+  is_written_ = watch_failed_ || (!any_done_ && is_stopped());
   if (watch_failed_)
     reply.null_array();
   else if (is_written_)
-    reply.error("EXECABORT nothing was done: " + stopped_by_);
+    reply.error("EXECABORT nothing was done: " + stopped_by_.text);
   else
     reply.array(transaction_->commands().size());
   return true;
@@ -334,10 +325,8 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
       region::add_watch(request, key, watched_.tokens.find(key)->second);
   GroupReplies replies(step, plan_, *node_.statistics, replies_, messages_);
   Hold held(*node_.room);
-  if (!held.grow(region::bytes_of(request))) {
-    fail_group(replies, region::rejected(Errc::busy, kNoRoomForCommands));
-    co_return;
-  }
+  if (!held.grow(region::bytes_of(request)))
+    co_return fail_group(replies, Failure(ErrorCode::busy, kNoRoomForCommands));
   region::Response response = co_await c.ask(std::move(request));
   const bool wrote = response.number != 0;
   const bool is_refused = response.outcome == region::Outcome::rejected && response.code == Errc::refused;
@@ -353,11 +342,11 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
     if (name_.empty()) name_ = random_place(c.random);
     split_group(step, replies);
   } else if (response.outcome != region::Outcome::done) {
-    fail_group(replies, response);
+    fail_group(replies, Failure(response));
   } else if (!response.found && guarded) {
     watch_failed_ = true;
   } else if (!replies.take(std::move(response))) {
-    fail_group(replies, region::uncertain(Errc::corrupt, kWrongReplies));
+    fail_group(replies, Failure(ErrorCode::unknown, kWrongReplies));
   } else {
     note_done(wrote);
     held_keys_.note_committed(step);
@@ -367,7 +356,7 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
 
 // Makes the dry runs of the groups that begin before the command with the index `before`.
 Routine Execution::run_dry(Conversation& c, uint32_t before) {
-  for (size_t next = 0; next < steps_.size() && stopped_by_.empty();) {
+  for (size_t next = 0; next < steps_.size() && !is_stopped();) {
     std::vector<region::Request> requests;
     Hold held(*node_.room);
     for (; next < steps_.size() && requests.size() < Conversation::kAskedAtOnce; ++next) {
@@ -379,29 +368,25 @@ Routine Execution::run_dry(Conversation& c, uint32_t before) {
       region::Request& request = requests.emplace_back(dry_run_of(plan_, step));
       open_to_group(request, plan_, step, rights_);
       add_scripts(request, plan_, step.pieces, node_, grant_);
-      if (!held.grow(region::bytes_of(request))) co_return stop(Bytes("-BUSY ") + kNoRoomForCommands);
+      if (!held.grow(region::bytes_of(request))) co_return stop(Failure(ErrorCode::busy, kNoRoomForCommands));
     }
     const std::vector<region::Response> responses = co_await c.ask_all(std::move(requests));
     for (const region::Response& response : responses)
-      if (const Bytes error = error_of_dry_run(response, watched_.tokens.empty()); !error.empty())
-        stop(error);
+      stop(error_of_dry_run(response, watched_.tokens.empty()));
   }
 }
 
 // Splits a key's commands into several updates, which lock the key against all other clients. The parts can
 // fail separately, so a transaction that watches keys is refused instead.
 void Execution::split_group(const Step& step, GroupReplies& replies) {
-  if (!watched_.tokens.empty()) {
-    stop(kWatchNeedsOneUpdate);
-    return replies.fail(kWatchNeedsOneUpdate);
-  }
+  if (!watched_.tokens.empty()) return fail_group(replies, {ErrorCode::not_offered, kWatchNeedsOneUpdate});
   const std::vector<Step> parts = plan_.parts_of(step);
   steps_.insert(steps_.begin(), parts.begin(), parts.end());
 }
 
 // A coordinator of version 0.5 commits its group despite a refusal. The later groups still do not run.
 void Execution::end_portion(GroupReplies&& replies) {
-  if (!replies.refusal().empty() && !plan_.is_lone()) stop(replies.refusal());
+  if (!plan_.is_lone()) stop(replies.refusal());
   if (replies.is_complete()) return;
   const uint32_t command = replies.next_command();
   incomplete_.emplace(command, std::move(replies));
@@ -414,9 +399,8 @@ Routine Execution::fetch_replies(Conversation& c) {
   const bool has_come = response.outcome == region::Outcome::done;
   const std::string why = has_come ? kWrongReplies : response.message;
   if (!has_come || !replies.take(std::move(response))) {
-    if (plan_.is_lone() && !has_changed_) stop("-BUSY the reply was lost: " + why);
-    const Bytes lost = error_reply(
-        region::uncertain(Errc::corrupt, "the command was carried out, but its reply was lost: " + why));
+    if (plan_.is_lone() && !has_changed_) stop(Failure(ErrorCode::busy, "the reply was lost: " + why));
+    const Failure lost(ErrorCode::unknown, "the command was carried out, but its reply was lost: " + why);
     if (!plan_.is_lone()) stop(lost);
     replies.fail(lost, !plan_.is_lone());
   }
@@ -443,11 +427,10 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
 }
 
 // Gives the error to each command of the group, and stops the execution.
-void Execution::fail_group(GroupReplies& replies, const region::Response& response) {
-  const Bytes reply = error_reply(response);
-  stop(reply);
-  if (response.outcome == region::Outcome::unknown) note_done(true);
-  replies.fail(reply, !plan_.is_lone() || !has_failed_without_effect());
+void Execution::fail_group(GroupReplies& replies, const Failure& error) {
+  stop(error);
+  if (error.code == ErrorCode::unknown || error.code == ErrorCode::unreplicated) note_done(true);
+  replies.fail(error, !plan_.is_lone() || !has_failed_without_effect());
 }
 
 // -- Watches
@@ -465,14 +448,14 @@ region::Request Execution::watch_request(const Key& key, region::WatchAction act
 Routine Execution::check_watches(Conversation& c, bool claims) {
   const auto action = claims ? region::WatchAction::claim : region::WatchAction::check;
   auto key = watched_.tokens.begin();
-  while (key != watched_.tokens.end() && !watch_failed_ && stopped_by_.empty()) {
+  while (key != watched_.tokens.end() && !watch_failed_ && !is_stopped()) {
     const auto end = claims && key == watched_.tokens.begin() ? std::next(key) : watched_.tokens.end();
     std::vector<region::Request> requests;
     for (auto at = key; at != end; ++at) requests.push_back(watch_request(at->first, action));
     const std::vector<region::Response> responses = co_await c.ask_all(std::move(requests));
     for (const region::Response& response : responses) {
       if (response.outcome != region::Outcome::done)
-        stop(error_reply(response));
+        stop(Failure(response));
       else if (!response.found)
         watch_failed_ = true;
       else if (claims)

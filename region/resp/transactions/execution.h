@@ -14,7 +14,6 @@
 #include <map>
 #include <memory>
 #include <span>
-#include <string>
 #include <vector>
 
 #include "region/request/request_transaction.h"
@@ -59,25 +58,26 @@ class Execution {
   bool write_next(Output& output);
   bool is_written() const { return is_written_; }
   // Returns whether the execution was stopped before it had changed anything. error() then says why.
-  bool has_failed_without_effect() const { return !has_changed_ && !stopped_by_.empty(); }
+  bool has_failed_without_effect() const { return !has_changed_ && is_stopped(); }
   bool is_aborted() const { return watch_failed_ || has_failed_without_effect(); }
   const Transaction& transaction() const { return *transaction_; }
   // Returns whether the execution was stopped, and has writes that may not have taken effect.
   bool has_lost_writes() const;
-  const std::string& error() const { return stopped_by_; }
+  const Failure& error() const { return stopped_by_; }
 
  private:
   Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys&& watched, bool is_lone,
             Grouping grouping, const Session& session, const Node& node, Prng& random);
 
+  bool is_stopped() const { return stopped_by_.code != ErrorCode::none; }
   bool has_ended() const { return steps_.empty() && running_.empty() && messages_.empty(); }
   bool adopt(Result<std::deque<Step>>&& steps);
   bool is_fetch_due() const;
   bool replies_must_wait(const Step& step) const;
   bool is_guarded(const Step& step) const;
-  void note_reply(BytesView reply, bool changes, const RefusalCheck& check, bool of_script = false);
+  void note_reply(const Output& reply, bool changes, const RefusalCheck& check, bool of_script = false);
   void note_done(bool changes);
-  void stop(BytesView why);
+  void stop(const Failure& why);
   void skip_steps();
   bool write_head(Output& output);
   bool write_lone_reply(Output& output);
@@ -85,7 +85,7 @@ class Execution {
   Routine run_group(Conversation& c, const Step& step, bool guarded);
   Routine run_dry(Conversation& c, uint32_t before);
   region::Request request_for(const Step& step, Protocol protocol);
-  void fail_group(GroupReplies& replies, const region::Response& response);
+  void fail_group(GroupReplies& replies, const Failure& error);
   void split_group(const Step& step, GroupReplies& replies);
   void end_portion(GroupReplies&& replies);
   Routine fetch_replies(Conversation& c);
@@ -118,7 +118,7 @@ class Execution {
   bool any_done_ = false;      // A command was carried out, or may have been.
   bool has_changed_ = false;   // A command may have changed something, so the reply cannot be null.
   bool watch_failed_ = false;
-  std::string stopped_by_;  // the error of the first step that was not carried out
+  Failure stopped_by_;  // the error of the first step that was not carried out
   bool has_head_ = false, is_written_ = false;
 };
 

@@ -38,7 +38,9 @@ bool GroupReplies::take(region::Response&& portion) {
 void GroupReplies::set_next(Bytes&& reply) {
   const bool of_script = (plan_.commands()[next_command()].command->flags & Command::kScript) != 0;
   const bool had_messages = of_script && messages_.take_from_script(next_command(), reply);
-  if (!of_script && RefusalCheck().refusal_in(reply)) refusal_ = reply;
+  if (!of_script && reply.starts_with('-'))
+    if (const Output error = decode_reply(Bytes(reply)); RefusalCheck().refusal_in(error))
+      refusal_ = Failure(error);
   count_call(reply);
   const Piece& piece = pieces_[next_++];
   const bool is_large = !had_messages && reply.size() >= region::kLargeReplyBytes;
@@ -46,16 +48,14 @@ void GroupReplies::set_next(Bytes&& reply) {
     if (is_large) large_ = std::make_shared<const Bytes>(std::move(reply));
     return replies_.set(piece, large_);
   }
-  Output output;
-  output.append(std::move(reply));
-  replies_.set(piece, std::move(output));
+  replies_.set(piece, decode_reply(std::move(reply)));
 }
 
-void GroupReplies::fail(const Bytes& error, bool reaches_client) {
-  const auto shared = std::make_shared<const Bytes>(error);
+void GroupReplies::fail(const Failure& error, bool reaches_client) {
+  const auto shared = std::make_shared<const Bytes>(error.reply().joined());
   for (const Piece& piece : std::exchange(combined_, {})) replies_.set(piece, shared);
   for (; !is_complete(); ++next_) {
-    if (reaches_client) count_call(error);
+    if (reaches_client) count_call(*shared);
     replies_.set(pieces_[next_], shared);
   }
 }

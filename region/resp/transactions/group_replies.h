@@ -21,10 +21,10 @@ class GroupReplies {
   // Takes the next portion of replies. Returns false, and takes nothing, if their number is wrong.
   bool take(region::Response&& portion);
   // Gives the error to all pieces without a reply. The statistics count it only if it reaches the client.
-  void fail(const Bytes& error, bool reaches_client = true);
+  void fail(const Failure& error, bool reaches_client = true);
 
-  // Returns the latest reply that is a refusal (refusal_check.h), or an empty string.
-  const Bytes& refusal() const { return refusal_; }
+  // Returns the latest reply that is a refusal (refusal_check.h), if there is one.
+  const Failure& refusal() const { return refusal_; }
   bool is_complete() const { return next_ == pieces_.size(); }
   // Both require: !is_complete().
   uint32_t next_command() const { return pieces_[next_].command; }
@@ -43,7 +43,8 @@ class GroupReplies {
   std::vector<Piece> combined_;  // pieces of commands like SMOVE, kept until the group is known to have run
   size_t next_ = 0;              // the index in `pieces_` of the next piece to get a reply
   Bytes begun_;                  // the beginning of that reply, if the last portion ended inside it
-  Bytes cursor_, refusal_;
+  Bytes cursor_;
+  Failure refusal_;
   std::shared_ptr<const Bytes> large_;  // the latest large reply, which an empty reply stands for
 };
 

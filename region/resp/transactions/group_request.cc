@@ -81,7 +81,7 @@ void make_dry(region::Request& request) {
 // An ordinary error comes from a coordinator that knows no dry runs.
 bool has_passed_dry_run(const region::Response& response) {
   return response.outcome == region::Outcome::done ||
-         (response.code == Errc::invalid && !RefusalCheck().refusal_in("-" + failure_text(response)));
+         (response.code == Errc::invalid && !RefusalCheck().refusal_in(Failure(response).reply()));
 }
 
 void open_to_group(region::Request& request, const TransactionPlan& plan, const Step& step,

@@ -282,7 +282,7 @@ void KeyCommands::answer(region::Response&& response) {
 
 // A single command outside MULTI keeps its error as a reply if there is nothing to discard. Its sender would
 // otherwise try it again without a transaction (lone_command.h).
-void KeyCommands::fail_if_refused(BytesView reply) {
+void KeyCommands::fail_if_refused(const Output& reply) {
   if (!has_written_ && (region::is_yielding(*transaction_) || region::arg::HasChecks::of(*transaction_)))
     return;
   failure_ = check_.refusal_in(reply);
@@ -291,8 +291,8 @@ void KeyCommands::fail_if_refused(BytesView reply) {
 }
 
 void KeyCommands::end_command(Output&& output) {
+  fail_if_refused(output);
   Bytes reply = std::move(output).joined();
-  fail_if_refused(reply);
   if (reply.size() >= region::kLargeReplyBytes && !pubsub::has_messages(reply) &&
       !region::arg::IsBundle::of(*transaction_)) {
     if (last_large_ && replies_[*last_large_] == reply)

@@ -51,7 +51,7 @@ class KeyCommands final : public region::TransactionCommands {
   void begin_routine(const region::Request& transaction, const Command& command,
                      const std::vector<BytesView>& words);
   void take_asked();
-  void fail_if_refused(BytesView reply);
+  void fail_if_refused(const Output& reply);
   void end_command(Output&& output);
 
   Node node_;

@@ -76,7 +76,7 @@ Bytes reply_with_left_out(const QueuedCommand& queued, const std::vector<KeyView
   const auto has_failed = [](const Bytes& reply) { return reply.starts_with('-'); };
   if (const auto error = std::ranges::find_if(replies, has_failed); error != replies.end()) {
     const auto did_nothing = [&](const Bytes& one) {
-      return has_failed(one) && !one.starts_with("-UNKNOWN");
+      return has_failed(one) && decode_outcome(one).code != ErrorCode::unknown;
     };
     if (lists || !did_nothing(*error) || std::ranges::all_of(replies, did_nothing)) return *error;
     return "-UNKNOWN some keys may be deleted, and others are not: " + error->substr(1);

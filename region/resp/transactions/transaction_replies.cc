@@ -16,8 +16,8 @@ bool is_error(const Bytes& reply) { return reply.starts_with('-'); }
 Bytes error_of_split(const Command& command, const std::vector<Bytes>& replies) {
   const Bytes& first = *std::ranges::find_if(replies, is_error);
   const auto done = std::ssize(replies) - std::ranges::count_if(replies, is_error);
-  const auto unknown =
-      std::ranges::find_if(replies, [](const Bytes& one) { return one.starts_with("-UNKNOWN"); });
+  const auto unknown = std::ranges::find_if(
+      replies, [](const Bytes& one) { return decode_outcome(one).code == ErrorCode::unknown; });
   if (done == 0 || (command.flags & Command::kWrite) == 0) return unknown != replies.end() ? *unknown : first;
   return "-UNKNOWN done for " + std::to_string(done) + " of " + std::to_string(replies.size()) +
          " keys, and not for others: " + first.substr(1);
@@ -30,7 +30,7 @@ Output reply_of_split(const Command& command, std::vector<Bytes>&& replies, bool
   const auto has_value = [&](const Bytes& one) { return one.starts_with(kArrayOfOne); };
   const bool has_values = std::ranges::any_of(replies, has_value);
   if (std::ranges::any_of(replies, is_error) && !(has_values && keeps_values)) {
-    out.append(error_of_split(command, replies));
+    out = decode_reply(error_of_split(command, replies));
   } else if (replies.front().starts_with('+')) {
     out.append(std::move(replies.front()));
   } else if (has_values) {
@@ -90,18 +90,15 @@ void TransactionReplies::set_part_of_walk(const Piece& piece, Output&& reply) {
   split.replies[piece.left_out] = std::move(reply).joined();
   if (++split.arrived < split.replies.size()) return;
   Reply& whole = replies_[piece.command];
-  whole.own.append(reply_with_left_out(commands_[piece.command], keys, std::move(split.replies)));
+  whole.own = decode_reply(reply_with_left_out(commands_[piece.command], keys, std::move(split.replies)));
   whole.is_set = true;
   splits_.erase(piece.command);
   left_out_.erase(piece.command);
 }
 
 void TransactionReplies::set(const Piece& piece, const std::shared_ptr<const Bytes>& reply) {
-  if (piece.key_word != 0 || left_out_.contains(piece.command)) {
-    Output copy;
-    copy.append(Bytes(*reply));
-    return set(piece, std::move(copy));
-  }
+  if (piece.key_word != 0 || left_out_.contains(piece.command))
+    return set(piece, decode_reply(Bytes(*reply)));
   if (std::exchange(last_shared_, reply.get()) != reply.get()) hold(piece.command, reply->size());
   replies_[piece.command].shared = reply;
   replies_[piece.command].is_set = true;
@@ -122,10 +119,7 @@ void TransactionReplies::hold(uint32_t command, size_t bytes) {
 void TransactionReplies::write_next(Output& output) {
   Reply reply = std::exchange(replies_[written_++], {});
   hold_.shrink_to(hold_.bytes() - reply.held);
-  if (reply.shared)
-    output.append(Bytes(*reply.shared));
-  else
-    output.append(std::move(reply.own));
+  output.append(reply.shared ? decode_reply(Bytes(*reply.shared)) : std::move(reply.own));
 }
 
 }  // namespace atolldb::resp

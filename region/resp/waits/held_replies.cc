@@ -93,8 +93,9 @@ void HeldReplies::end_slot(uint32_t slot) {
 // Two errors say that a write exists: that of a counted increment, and that of an existing consumer group.
 void HeldReplies::end_reply(bool of_script, Output& output) {
   const BytesView text = open_.reply.front();
-  if (text.starts_with('-') && !of_script && !open_.has_begun && !text.starts_with("-COUNTED") &&
-      !text.starts_with("-BUSYGROUP"))
+  const ErrorCode code = open_.reply.outcome().code;
+  if (code != ErrorCode::none && code != ErrorCode::counted && code != ErrorCode::busy_group && !of_script &&
+      !open_.has_begun)
     open_.need = {};
   const WriteEffects& effects = open_.need.effects;
   if (effects.pops || (effects.removes && (open_.has_begun || contains_bulk_string(text))))
@@ -165,7 +166,7 @@ bool HeldReplies::answer(uint32_t number, const Response& response, bool may_go_
     bytes_ -= std::exchange(held.reply, {}).size();
     node.statistics->leave();
     Writer(held.reply, Protocol::resp2, *node.statistics)
-        .error(failure_text(region::unreplicated(reached, held.need.regions)));
+        .error(Failure(region::unreplicated(reached, held.need.regions)));
     bytes_ += held.reply.size();
   }
   held.need = {};

@@ -1,0 +1,105 @@
+#include "region/resp/dispatch/failure.h"
+
+#include <algorithm>
+
+#include "region/request/refusals.h"
+
+namespace atolldb::resp {
+namespace {
+
+// A response has the code itself, or its message begins with the word, or only replies have the code.
+enum class CodeSource : uint8_t { errc, message, reply };
+struct ErrorRow {
+  ErrorCode code;
+  BytesView word;
+  CodeSource source;
+  Errc errc = Errc::invalid;
+};
+constexpr ErrorRow kErrorRows[] = {
+    {ErrorCode::other, "ERR", CodeSource::reply},
+    {ErrorCode::wrong_type, "WRONGTYPE", CodeSource::errc, Errc::wrong_type},
+    {ErrorCode::too_large, "TOOLARGE", CodeSource::errc, Errc::too_large},
+    {ErrorCode::busy, "BUSY", CodeSource::errc, Errc::busy},
+    {ErrorCode::full, "FULL", CodeSource::errc, Errc::full},
+    {ErrorCode::unavailable, "UNAVAILABLE", CodeSource::errc, Errc::unavailable},
+    {ErrorCode::unavailable, "UNAVAILABLE", CodeSource::errc, Errc::version},
+    {ErrorCode::behind, "BEHIND", CodeSource::errc, Errc::behind},
+    {ErrorCode::timeout, "TIMEOUT", CodeSource::errc, Errc::timeout},
+    {ErrorCode::no_permission, "NOPERM", CodeSource::errc, Errc::forbidden},
+    {ErrorCode::no_permission, "NOPERM", CodeSource::errc, Errc::refused},
+    {ErrorCode::not_offered, "NOTOFFERED", CodeSource::message},
+    {ErrorCode::cross_slot, "CROSSSLOT", CodeSource::message},
+    {ErrorCode::invalid_object, "INVALIDOBJ", CodeSource::message},
+    {ErrorCode::no_group, "NOGROUP", CodeSource::message},
+    {ErrorCode::busy_group, "BUSYGROUP", CodeSource::message},
+    {ErrorCode::no_auth, "NOAUTH", CodeSource::reply, Errc::forbidden},
+    {ErrorCode::no_script, "NOSCRIPT", CodeSource::reply, Errc::not_found},
+    {ErrorCode::counted, "COUNTED", CodeSource::reply},
+    {ErrorCode::unknown, "UNKNOWN", CodeSource::reply, Errc::timeout},
+    {ErrorCode::unreplicated, "UNREPLICATED", CodeSource::reply, Errc::unreplicated}};
+
+// Returns the first row with this value, or the row of ERR.
+template <typename T>
+const ErrorRow& error_row(T ErrorRow::*column, T value) {
+  const ErrorRow* row = std::ranges::find(kErrorRows, value, column);
+  return row == std::end(kErrorRows) ? kErrorRows[0] : *row;
+}
+const ErrorRow& row_of_line(BytesView line) {
+  return error_row(&ErrorRow::word, line.substr(0, line.find(' ')));
+}
+BytesView error_line(BytesView reply) { return reply.substr(1, reply.find('\r') - 1); }
+
+bool may_retry_after(ErrorCode code, BytesView text) {
+  return (code == ErrorCode::unavailable || code == ErrorCode::timeout || code == ErrorCode::busy) &&
+         !region::is_lasting_refusal(text);
+}
+
+Failure failure_of_response(const region::Response& response) {
+  if (response.outcome == region::Outcome::unknown)
+    return {response.code == Errc::unreplicated ? ErrorCode::unreplicated : ErrorCode::unknown,
+            response.message};
+  if (const ErrorRow& row = error_row(&ErrorRow::errc, response.code); row.source == CodeSource::errc)
+    return {row.code, response.message};
+  if (row_of_line(response.message).source == CodeSource::message) return Failure(response.message);
+  return {ErrorCode::other, response.message};
+}
+
+}  // namespace
+
+Failure::Failure(ErrorCode code_in, BytesView sentence)
+    : code(code_in),
+      is_retryable(may_retry_after(code, sentence)),
+      text(error_row(&ErrorRow::code, code).word) {
+  text.append(" ").append(sentence);
+}
+
+// A queue entry that follows a failed write must not be repeated, because its job may still be missing.
+Failure::Failure(const region::Response& response) : Failure(failure_of_response(response)) {
+  is_retryable = is_retryable && !response.follows_failure;
+}
+
+Failure::Failure(const Output& reply)
+    : code(reply.outcome().code),
+      is_retryable(reply.outcome().is_retryable),
+      text(error_line(reply.front())) {}
+
+Failure::Failure(BytesView line)
+    : code(row_of_line(line).code), is_retryable(may_retry_after(code, line)), text(line) {}
+
+Output Failure::reply() const {
+  Output output(ReplyOutcome{code, is_retryable});
+  Bytes& out = output.tail().append("-");
+  for (const char c : text) out.push_back(c == '\r' || c == '\n' ? ' ' : c);
+  out.append("\r\n");
+  return output;
+}
+
+Errc errc_of(ErrorCode code) { return error_row(&ErrorRow::code, code).errc; }
+
+ReplyOutcome decode_outcome(BytesView reply) {
+  if (!reply.starts_with('-')) return {};
+  const Failure failure(error_line(reply));
+  return {failure.code, failure.is_retryable};
+}
+
+}  // namespace atolldb::resp
