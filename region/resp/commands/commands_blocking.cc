@@ -174,12 +174,12 @@ Routine move_between_lists(Conversation& c, bool from_right, bool to_right) {
 }
 
 // The first reply shows whether the source is still a list. If it is not, the client goes on waiting.
-Request woken_move(const Conversation& c, const Node& node) {
-  Request move = as_transaction(c, node);
+GroupCall woken_move(const Conversation& c, const Node& node) {
+  GroupCall move = call_of_command(c, node);
   Bytes count;
   append_command(count, std::array<BytesView, 2>{"llen", c.words[1]});
-  move.value.insert(0, count);
-  region::arg::IsWoken::set(move, true);
+  move.request.value.insert(0, count);
+  region::arg::IsWoken::set(move.request, true);
   return move;
 }
 
@@ -200,9 +200,9 @@ Routine pop_or_wait(Conversation& c, const Node& node, const PopCommand command)
                                  spans_one_group(*find_command(words[0]), words, c.database, node.placement);
   if (tries_all_at_once) {
     if (gives_up(c)) co_return;
-    Request all = as_transaction(c, node);
-    region::arg::MayBlock::set(all, true);
-    Response tried = co_await c.ask_replies(std::move(all));
+    GroupCall all = call_of_command(c, node);
+    region::arg::MayBlock::set(all.request, true);
+    Response tried = co_await c.ask_replies(all);
     if (!has_found_nothing(tried)) co_return write_last_reply(c, std::move(tried));
   }
   for (size_t i = command.first_key; i < command.first_key + command.keys && !tries_all_at_once; ++i) {
@@ -219,8 +219,8 @@ Routine pop_or_wait(Conversation& c, const Node& node, const PopCommand command)
     const Response ended = co_await c.ask(blocked.begin_wait());
     if (!blocked.end_wait(ended)) co_return;
     if (moves_to_other_list(c, command)) {
-      Request move = woken_move(c, node);
-      Response tried = co_await c.ask_replies(std::move(move));
+      GroupCall move = woken_move(c, node);
+      Response tried = co_await c.ask_replies(move);
       if (has_found_nothing(tried) || (!tried.values.empty() && tried.values.front().starts_with('-')))
         continue;
       co_return write_last_reply(c, std::move(tried));

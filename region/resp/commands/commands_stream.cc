@@ -256,7 +256,8 @@ Routine read_or_wait(Conversation& c, const Node& node, bool of_group) {
   }
   if (read.may_wait() && gives_up(c)) co_return;
   if (reads_all_at_once && may_find_entries) {
-    Response tried = co_await c.ask_replies(as_transaction(c, node));
+    GroupCall call = call_of_command(c, node);
+    Response tried = co_await c.ask_replies(call);
     if (!has_found_nothing(tried)) co_return write_last_reply(c, std::move(tried));
   } else if (may_find_entries) {
     std::vector<Request> requests;

@@ -59,14 +59,9 @@ void Conversation::answer(uint32_t number, region::Response&& response) {
 // Returns false after the last page, which then gets the values of all pages.
 bool Conversation::ask_next_page(Response& page) {
   keep(page);
-  if (paging_->next.op == Op::transaction_replies && !paging_->values.empty()) {
-    if (page.values.empty())
-      page = region::uncertain(Errc::corrupt,
-                               "the command was carried out, but its reply was lost: " + page.message);
-    else
-      page.values.front().insert(0, paging_->values.back());
-    paging_->values.pop_back();
-  }
+  GroupCall* const call = paging_->call;
+  if (call != nullptr && !call->take(page))
+    page = region::uncertain(Errc::corrupt, kReplyLost + page.message);
   std::ranges::move(page.values, std::back_inserter(paging_->values));
   if (page.outcome != region::Outcome::done || page.value.empty()) {
     page.values = std::move(paging_->values);
@@ -77,7 +72,7 @@ bool Conversation::ask_next_page(Response& page) {
   Request& next = paging_->next;
   if (next.args.empty()) next.args.emplace_back();
   (next.op == Op::lrange || next.op == Op::zrange ? next.value : next.args.front()) = std::move(page.value);
-  begin({next});
+  begin({call != nullptr ? call->next_request() : next});
   return true;
 }
 

@@ -23,6 +23,7 @@
 #include "crdt/base/prng.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
+#include "region/resp/dispatch/group_call.h"
 #include "region/resp/dispatch/render.h"
 #include "region/resp/dispatch/writer.h"
 #include "region/resp/protocol/output.h"
@@ -163,10 +164,11 @@ class Conversation {
     return ask(std::move(first));
   }
 
-  // Asks for a transaction. The answer has its replies, also if they arrive in portions.
-  auto ask_replies(Request&& transaction) {
-    paging_ = std::make_unique<Paging>(Paging{{.op = Op::transaction_replies, .key = transaction.key}, {}});
-    return ask(std::move(transaction));
+  // Makes the call. The answer has all of its replies, or is the first failure.
+  auto ask_replies(GroupCall& call) {
+    paging_ = std::make_unique<Paging>();
+    paging_->call = &call;
+    return ask(call.next_request());
   }
 
   // Declares how much response data the command keeps during its next round of requests. The memory reserved
@@ -201,6 +203,7 @@ class Conversation {
   struct Paging {
     Request next;
     std::vector<Bytes> values;
+    GroupCall* call = nullptr;  // If this is set, it makes the requests instead of `next`.
   };
 
   void begin(std::vector<region::Request>&& requests);

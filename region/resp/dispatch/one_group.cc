@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "region/request/request_own_keys.h"
-#include "region/request/request_transaction.h"
 #include "region/request/write_checks.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/protocol/script_digest.h"
@@ -53,41 +52,32 @@ bool spans_one_group(const Command& command, std::span<const BytesView> words, u
          std::ranges::any_of(keys_of(command, words), [&](BytesView key) { return key != first->bytes(); });
 }
 
-void append_command(Bytes& out, std::span<const BytesView> words) {
-  out.append("*").append(std::to_string(words.size())).append("\r\n");
-  for (const BytesView word : words) append_bulk(out, word);
-}
-
-Request as_transaction(const Conversation& c, const Node& node) {
-  constexpr uint32_t kKeyMs = 10;  // Each key may have a large value.
+GroupCall call_of_command(const Conversation& c, const Node& node) {
   const std::vector<BytesView> words(c.words.begin(), c.words.end());
   const std::vector<KeyView> keys =
       placed_keys_of(*find_command(words.front()), words, c.database, node.placement);
-  Request request{.op = c.writes ? Op::transaction : Op::transaction_read, .key = Key(keys.front())};
-  append_command(request.value, words);
-  request.args.resize(region::kTransactionTextsFrom);
+  GroupCall call(keys.front(), c.writes);
+  call.add(words, std::min<size_t>(GroupCall::kCommandMs * keys.size(), region::kDeadlineDefaultMs));
   if (node.placement.by_slots) {
-    region::use_group(request, node.access->key_rights(c.who));
-    for (const KeyView key : keys) region::declare_key(request, key);
+    region::use_group(call.request, node.access->key_rights(c.who));
+    for (const KeyView key : keys) region::declare_key(call.request, key);
   }
-  region::arg::Resp3::set(request, c.reply.three());
-  request.deadline_ms = region::default_deadline_ms(request) +
-                        std::min(kKeyMs * static_cast<uint32_t>(keys.size()), region::kDeadlineDefaultMs);
-  return request;
+  region::arg::Resp3::set(call.request, c.reply.three());
+  return call;
 }
 
 void write_last_reply(Conversation& c, Response&& response) {
   if (c.failed(response)) return;
   if (response.values.empty()) return c.reply.error("UNKNOWN the keys' coordinator has sent no reply");
   Bytes& reply = response.values.back();
-  if (reply.starts_with('-')) return c.reply.error(BytesView(reply).substr(1, reply.find('\r') - 1));
+  if (reply.starts_with('-')) return c.reply.error(Failure(decode_reply(std::move(reply))));
   c.output.append(std::move(reply));
 }
 
 namespace {
 Routine run_unchecked(Conversation& c, const Node& node) {
-  Request request = as_transaction(c, node);
-  Response response = co_await c.ask_replies(std::move(request));
+  GroupCall call = call_of_command(c, node);
+  Response response = co_await c.ask_replies(call);
   write_last_reply(c, std::move(response));
 }
 
@@ -100,7 +90,7 @@ Routine run_checked(Conversation& c, const Node& node) {
         "NOTOFFERED found an Idempotency-Key with a command that names no key, or keys of several "
         "groups; name the keys of one group, or leave the header out");
   region::WriteChecks checks = region::decode_checks(c.session->write_checks).value();
-  Request request = as_transaction(c, node);
+  Request request = call_of_command(c, node).next_request();
   const bool runs_script = command.entry == EntryKind::script;
   if (runs_script && !command.has(Command::kByDigest))
     node.scripts->add(script_digest(c.words[1]), c.words[1]);

@@ -19,10 +19,8 @@ std::optional<KeyView> key_of_sole_group(const Command& command, std::span<const
 bool spans_one_group(const Command& command, std::span<const BytesView> words, uint8_t database,
                      const Placement& placement);
 
-// Appends the command in the Redis protocol.
-void append_command(Bytes& out, std::span<const BytesView> words);
-// Returns a transaction that consists of the conversation's command.
-Request as_transaction(const Conversation& c, const Node& node);
+// Returns a call whose transaction consists of the conversation's command.
+GroupCall call_of_command(const Conversation& c, const Node& node);
 // Passes on the last reply of such a transaction, or its failure.
 void write_last_reply(Conversation& c, Response&& response);
 // If the session has write checks, the command runs as a checked write (rule 58), or is refused.

@@ -18,9 +18,9 @@ namespace {
 constexpr size_t kWordsInMillisecond = 4;
 constexpr size_t kCommandMs = 10;             // Any command may have to copy a large value.
 constexpr size_t kWholeCollectionMs = 2'000;  // A command may walk or pop many members that it does not name.
-// A busy node needs this long to put the largest value into a reply. Only kLargeValuesMax such replies fit.
-constexpr size_t kLargeValueMs = 500;
-constexpr size_t kLargeValuesMax = region::kTransactionReplyBytesMax / (16U << 20);
+// A busy node needs this long to put the largest value into a reply. Only kLargeRepliesMax such replies fit.
+constexpr size_t kLargeReplyMs = 500;
+constexpr size_t kLargeRepliesMax = region::kTransactionReplyBytesMax / (16U << 20);
 
 bool walks_collection(const Command& command, const std::vector<BytesView>& words) {
   if (command.has(Command::kHasCount)) return words.size() > 2;
@@ -59,7 +59,7 @@ region::Request request_of_group(KeyView key, bool writes, GroupCommands&& comma
   request.value = std::move(commands.bytes);
   request.args = {Bytes(), Bytes(name)};
   const size_t needed_ms = region::default_deadline_ms(request) + commands.extra_ms +
-                           kLargeValueMs * std::min(commands.value_reads, kLargeValuesMax);
+                           kLargeReplyMs * std::min(commands.value_reads, kLargeRepliesMax);
   request.deadline_ms = static_cast<uint32_t>(std::min<size_t>(needed_ms, region::kDeadlineMaxMs));
   return request;
 }
