@@ -111,9 +111,8 @@ void RespServer::end_relay(Peer& peer) {
   response.number = peer.connection.session().check_result;
   // A large reply that has failed to reach other regions lacks its end (held_replies.h).
   if (response.value.ends_with('\r'))
-    response.value = "-" +
-                     resp::failure_text(unreplicated(1, regions_required(peer.connection.session(), node_))) +
-                     "\r\n";
+    response.value =
+        resp::Failure(unreplicated(1, regions_required(peer.connection.session(), node_))).reply().joined();
   if (relayed.reply_bytes > kRelayedReplyBytesMax) {
     response.value = Bytes();
     response.outcome = relayed.writes ? Outcome::unknown : Outcome::rejected;

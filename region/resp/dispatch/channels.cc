@@ -81,7 +81,7 @@ std::optional<std::string> why_no_messages(const Node& node) {
   return subscribers ? std::nullopt : std::optional(text_of(subscribers.error()));
 }
 
-std::string text_of(const Error& error) { return failure_text(region::rejected(error)); }
+std::string text_of(const Error& error) { return Failure(region::rejected(error)).text; }
 
 region::Request publish_request(pubsub::Message&& message) {
   if (message.kind == pubsub::Kind::pattern)  // This is a script's notice of a flush (audit/flushes.h).

@@ -23,7 +23,7 @@ void RefusalCheck::note(const Command& command, const Response& response) {
     code_ = response.code;
 }
 
-// failure_text() turns the result into the same reply again.
+// render_failure() turns the result into the same reply again.
 std::optional<Error> RefusalCheck::refusal_in(const Output& reply) const {
   using enum ErrorCode;
   const ErrorCode code = reply.outcome().code;

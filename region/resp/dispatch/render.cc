@@ -4,8 +4,6 @@
 
 namespace atolldb::resp {
 
-std::string failure_text(const region::Response& response) { return Failure(response).text; }
-
 void render_failure(Writer& reply, const region::Response& response) { reply.error(Failure(response)); }
 
 void render_value(Writer& reply, region::Response&& response, int64_t) {

@@ -16,7 +16,6 @@ using Render = void (*)(Writer& reply, region::Response&& response, int64_t opti
 // Requires: the outcome is not `done`. The error's first word tells programs what to do. ERR and WRONGTYPE
 // mean that the command is wrong. BUSY, FULL, UNAVAILABLE, BEHIND and TIMEOUT mean that it had no effect and
 // can be retried. UNKNOWN means that it may have taken effect.
-std::string failure_text(const region::Response& response);
 void render_failure(Writer& reply, const region::Response& response);
 
 // Renders the response with `render`, or as an error if its request was not done.

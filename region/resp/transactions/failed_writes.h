@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "region/request/refusals.h"
 #include "region/resp/dispatch/command.h"
 
 namespace atolldb::resp {
@@ -44,10 +45,7 @@ class FailedWrites {
   bool refuses(const Command& command) const {
     return command.entry != EntryKind::none && (kinds_ & ~bit_of(command.entry)) != 0;
   }
-  std::string refusal() const {
-    return failure_text(
-        {.outcome = region::Outcome::rejected, .code = code_, .message = kFollowsFailedWrite});
-  }
+  std::string refusal() const { return Failure(region::rejected(code_, kFollowsFailedWrite)).text; }
 
  private:
   static uint32_t bit_of(EntryKind kind) { return 1U << static_cast<uint32_t>(kind); }
