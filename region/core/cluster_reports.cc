@@ -3,7 +3,6 @@
 #include <string>
 #include <utility>
 
-#include "region/core/routing/job.h"
 #include "region/request/request_revision.h"
 
 namespace atolldb::region {
@@ -35,11 +34,11 @@ NodeReport ClusterReports::own_report(Bytes&& json) const {
           votes,      node_.configurations.own().version, std::move(json)};
 }
 
-void ClusterReports::reply(const ReplyTo& to, const std::map<NodeNumber, NodeReport>& reports) {
+Response ClusterReports::response_of(const Reports& reports) const {
   Response response;
   response.value = encode_revision(node_.revision);
   for (const auto& [number, report] : reports) response.values.push_back(encode_node_report(report));
-  respond(node_, work_, to, std::move(response));
+  return response;
 }
 
 void ClusterReports::ask_if_due(NodeNumber number, Source& source) {
@@ -55,7 +54,7 @@ void ClusterReports::ask_if_due(NodeNumber number, Source& source) {
 
 void ClusterReports::answer_cluster(const ReplyTo& to) {
   const Instant now = last_request_ = node_.now.monotonic;
-  std::map<NodeNumber, NodeReport> reports;
+  Reports reports;
   reports[node_.self] = own_report(node_.host.status_report());
   for (const auto& [number, peer] : node_.peers.all()) {
     NodeReport& report = reports[number] = without_report(number);
@@ -75,7 +74,7 @@ void ClusterReports::answer_cluster(const ReplyTo& to) {
       report.ms = static_cast<uint64_t>((now - source.owed_since).as_millis());
     }
   }
-  reply(to, reports);
+  respond(node_, work_, to, response_of(reports));
 }
 
 void ClusterReports::begin_inspection(const ReplyTo& to, const Key& key) {
@@ -85,20 +84,18 @@ void ClusterReports::begin_inspection(const ReplyTo& to, const Key& key) {
                       std::to_string(kKeyBytesMax));
   if (inspections_.size() >= kInspectionsMax)
     return reject(node_, work_, to, Errc::busy, "too many keys are being inspected; try again soon");
-  const uint64_t token = next_token();
-  Inspection inspection{to, node_.now.monotonic + kInspectionPatience, {}, {}};
+  Reports reports;
+  std::vector<NodeNumber> peers;
   const PartitionId partition = node_.topology.placement.place(key).partition;
   for (const RegionId home : node_.present)
     for (const NodeNumber number : node_.rings.replicas(home, partition)) {
-      NodeReport& report = inspection.replicas[number];
+      NodeReport& report = reports[number];
       report = number == node_.self ? own_report(node_.host.key_report(key)) : without_report(number);
       if (report.state != NodeReport::State::awaited) continue;
       report.ms = static_cast<uint64_t>(kInspectionPatience.as_millis());
-      inspection.awaited.insert(number);
-      work_.out.send(number, AskReport{token, true, key});
+      peers.push_back(number);
     }
-  if (inspection.awaited.empty()) return reply(to, inspection.replicas);
-  inspections_.emplace(token, std::move(inspection));
+  inspections_.ask(to, peers, AskReport{next_token(), true, key}, kInspectionPatience, std::move(reports));
 }
 
 void ClusterReports::collect_slow_logs(const ReplyTo& to, int64_t count) {
@@ -110,17 +107,15 @@ void ClusterReports::collect_slow_logs(const ReplyTo& to, int64_t count) {
   if (inspections_.size() >= kInspectionsMax)
     return reject(node_, work_, to, Errc::busy, "too many reports are being collected; try again soon");
   const AskSlowLog question{next_token(), static_cast<uint64_t>(count == 0 ? kCountDefault : count)};
-  Inspection inspection{to, node_.now.monotonic + kInspectionPatience, {}, {}};
-  inspection.replicas[node_.self] = own_report(node_.host.slow_report(question.count));
+  Reports reports;
+  std::vector<NodeNumber> peers;
+  reports[node_.self] = own_report(node_.host.slow_report(question.count));
   for (const auto& [number, peer] : node_.peers.all()) {
-    NodeReport& report = inspection.replicas[number] = without_report(number);
+    NodeReport& report = reports[number] = without_report(number);
     if (peer.up && !has_feature(peer, Feature::slow_log)) report.state = NodeReport::State::too_old;
-    if (report.state != NodeReport::State::awaited) continue;
-    inspection.awaited.insert(number);
-    work_.out.send(number, question);
+    if (report.state == NodeReport::State::awaited) peers.push_back(number);
   }
-  if (inspection.awaited.empty()) return reply(to, inspection.replicas);
-  inspections_.emplace(question.token, std::move(inspection));
+  inspections_.ask(to, peers, question, kInspectionPatience, std::move(reports));
 }
 
 void ClusterReports::on_asked(NodeNumber from, const AskSlowLog& asked) {
@@ -135,15 +130,13 @@ void ClusterReports::on_asked(NodeNumber from, const AskReport& asked) {
 }
 
 void ClusterReports::on_report(NodeNumber from, uint32_t process, const Report& report) {
-  if (const auto inspection = inspections_.find(report.token); inspection != inspections_.end()) {
-    if (inspection->second.awaited.erase(from) == 0) return;
-    NodeReport& replica = inspection->second.replicas[from];
+  inspections_.collect(from, report.token, [&](Reports& reports) {
+    NodeReport& replica = reports[from];
     replica.state = NodeReport::State::reported;
     replica.ms = 0;
     replica.json = report.json;
-    if (inspection->second.awaited.empty()) finish(inspection);
-    return;
-  }
+    return true;
+  });
   const auto found = sources_.find(from);
   if (found == sources_.end() || report.token == 0 || found->second.token != report.token) return;
   Source& source = found->second;
@@ -155,15 +148,8 @@ void ClusterReports::on_report(NodeNumber from, uint32_t process, const Report& 
 }
 
 void ClusterReports::tick() {
-  const Instant now = node_.now.monotonic;
-  if (now - last_request_ > kKeptFor) sources_.clear();
-  for (auto next = inspections_.begin(); next != inspections_.end();)
-    if (const auto inspection = next++; inspection->second.until <= now) finish(inspection);
-}
-
-void ClusterReports::finish(Inspections::iterator inspection) {
-  reply(inspection->second.to, inspection->second.replicas);
-  inspections_.erase(inspection);
+  if (node_.now.monotonic - last_request_ > kKeptFor) sources_.clear();
+  inspections_.tick();
 }
 
 }  // namespace atolldb::region

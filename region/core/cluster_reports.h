@@ -9,10 +9,9 @@
 // - A report is shown only while it is recent and the process that wrote it is up.
 
 #include <map>
-#include <optional>
-#include <set>
 
 #include "region/core/formats/message.h"
+#include "region/core/routing/peer_survey.h"
 #include "region/core/state/node_state.h"
 #include "region/request/node_report.h"
 
@@ -52,27 +51,20 @@ class ClusterReports {
     Instant written;       // The report was written after this time, at which it was asked for.
     Instant received;
   };
-  struct Inspection {
-    ReplyTo to;
-    Instant until;
-    std::map<NodeNumber, NodeReport> replicas;
-    std::set<NodeNumber> awaited;
-  };
-  using Inspections = std::map<uint64_t, Inspection>;  // by token
+  using Reports = std::map<NodeNumber, NodeReport>;
 
   uint64_t next_token();
   // Says why a peer's report is missing. The state is `awaited` if the peer can be asked.
   NodeReport without_report(NodeNumber number) const;
   NodeReport own_report(Bytes&& json) const;
   void ask_if_due(NodeNumber number, Source& source);
-  void reply(const ReplyTo& to, const std::map<NodeNumber, NodeReport>& reports);
-  void finish(Inspections::iterator inspection);
+  Response response_of(const Reports& reports) const;
 
   const NodeState& node_;
   Work& work_;
   std::map<NodeNumber, Source> sources_;
   Instant last_request_{INT64_MIN / 2};
-  Inspections inspections_;
+  PeerSurvey<Reports> inspections_{node_, work_, [this](const Reports& all) { return response_of(all); }};
   uint32_t tokens_ = 0;
 };
 

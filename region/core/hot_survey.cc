@@ -4,7 +4,6 @@
 
 #include "region/core/formats/forms.h"
 #include "region/core/repair/clock_gaps.h"
-#include "region/core/routing/job.h"
 
 namespace atolldb::region {
 
@@ -13,24 +12,17 @@ bool counts_hot_keys(const Peer& peer) { return has_feature(peer, Feature::peer_
 }  // namespace
 
 void HotSurvey::begin(const ReplyTo& to) {
-  if (open_.size() >= kOpenMax)
+  if (survey_.size() >= kOpenMax)
     return reject(node_, work_, to, Errc::busy, "too many clients are asking for hot keys; try again soon");
-  const auto at = open_.try_emplace(++last_token_).first;
-  Round& survey = at->second;
-  survey.to = to;
-  survey.until = node_.now.monotonic + kPatience + node_.peers.distance();
-  survey.reports.push_back(own_report());
-  ++work_.load.waiting;
+  Tally tally{{own_report()}, {}};
+  std::vector<NodeNumber> peers;
   for (const auto& [number, peer] : node_.peers.all()) {
     if (!peer.local) continue;
-    if (peer.up && counts_hot_keys(peer)) {
-      work_.out.send(number, AskHotKeys{at->first});
-      survey.awaited.insert(number);
-    } else {
-      survey.missing[number] = peer.up ? "older" : "down";
-    }
+    tally.missing[number] = !peer.up ? "down" : counts_hot_keys(peer) ? "silent" : "older";
+    if (peer.up && counts_hot_keys(peer)) peers.push_back(number);
   }
-  if (survey.awaited.empty()) end(at);
+  ++work_.load.waiting;
+  survey_.ask(to, peers, AskHotKeys{++last_token_}, kPatience + node_.peers.distance(), std::move(tally));
 }
 
 // Returns this node's hot keys, and names the partitions that it coordinates, even those without requests.
@@ -57,29 +49,26 @@ void HotSurvey::on_asked(NodeNumber from, const AskHotKeys& asked) {
 }
 
 void HotSurvey::on_answer(NodeNumber from, const HotAnswer& answer) {
-  const auto at = open_.find(answer.token);
-  if (at == open_.end() || at->second.awaited.erase(from) == 0) return;
-  if (auto report = decode_hot_report(answer.report))
-    at->second.reports.push_back(std::move(*report));
-  else
-    at->second.missing[from] = "silent";
-  if (at->second.awaited.empty()) end(at);
+  survey_.collect(from, answer.token, [&](Tally& tally) {
+    if (auto report = decode_hot_report(answer.report)) {
+      tally.reports.push_back(std::move(*report));
+      tally.missing.erase(from);
+    }
+    return true;
+  });
 }
 
 void HotSurvey::tick() {
   keys_.tick(node_.now.monotonic);
-  while (!open_.empty() && open_.begin()->second.until <= node_.now.monotonic) end(open_.begin());
+  survey_.tick();
 }
 
-void HotSurvey::end(Open::iterator at) {
-  Round& survey = at->second;
-  for (const NodeNumber number : survey.awaited) survey.missing[number] = "silent";
-  HotReport report = sum_of(survey.reports);
+Response HotSurvey::finish(const Tally& tally) {
+  HotReport report = sum_of(tally.reports);
   report.region = node_.home().name;
-  for (const auto& [number, why] : survey.missing) report.missing.push_back({node_.name_of(number), why});
-  respond(node_, work_, survey.to, {.value = encode_hot_report(report)});
+  for (const auto& [number, why] : tally.missing) report.missing.push_back({node_.name_of(number), why});
   --work_.load.waiting;
-  open_.erase(at);
+  return {.value = encode_hot_report(report)};
 }
 
 }  // namespace atolldb::region

@@ -4,11 +4,11 @@
 // contribute is named in the reply, and is waited for at most kPatience. Owned by Node.
 
 #include <map>
-#include <set>
 #include <vector>
 
 #include "region/core/formats/message.h"
 #include "region/core/replica/held_partitions.h"
+#include "region/core/routing/peer_survey.h"
 #include "region/core/state/hot_keys.h"
 #include "region/core/state/node_state.h"
 
@@ -30,24 +30,20 @@ class HotSurvey {
   void tick();
 
  private:
-  struct Round {
-    ReplyTo to;
-    Instant until;
+  struct Tally {
     std::vector<HotReport> reports;
-    std::set<NodeNumber> awaited;
     std::map<NodeNumber, const char*> missing;  // with UncountedNode::why
   };
-  using Open = std::map<uint64_t, Round>;  // by token, and so by age
 
   HotReport own_report() const;
   std::optional<NodeNumber> coordinator_to_report(const Partition& partition) const;
-  void end(Open::iterator at);
+  Response finish(const Tally& tally);
 
   const NodeState& node_;
   Work& work_;
   const HeldPartitions& partitions_;
   HotKeys keys_;
-  Open open_;
+  PeerSurvey<Tally> survey_{node_, work_, [this](const Tally& tally) { return finish(tally); }};
   uint64_t last_token_ = 0;
 };
 

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "region/core/routing/job.h"
-
 namespace atolldb::region {
 
 namespace {
@@ -12,7 +10,7 @@ constexpr size_t kTextBytesMax = 1u << 20;  // limits the script source in one r
 }  // namespace
 
 void ScriptLookups::begin(const ReplyTo& to, const Request& request) {
-  if (open_.size() >= kOpenMax)
+  if (survey_.size() >= kOpenMax)
     return reject(node_, work_, to, Errc::busy, "too many scripts are being looked for; try again soon");
   AskScripts asked{++last_token_, {}};
   const bool forgets = request.op == Op::forget_scripts;
@@ -20,20 +18,12 @@ void ScriptLookups::begin(const ReplyTo& to, const Request& request) {
   for (const Bytes& digest : request.args)
     if (!forgets && digest.size() == kDigestLetters && asked.digests.size() < kDigestsMax)
       asked.digests.push_back(digest);
-  const auto lookup =
-      open_
-          .emplace(asked.token,
-                   Lookup{to, node_.now.monotonic + kPatience + node_.peers.distance(), asked.digests, {}})
-          .first;
+  std::vector<NodeNumber> peers;
+  if (forgets || !asked.digests.empty())
+    for (const auto& [number, peer] : node_.peers.all())
+      if (peer.local && peer.up && has_feature(peer, Feature::script_lookups)) peers.push_back(number);
   ++work_.load.waiting;
-  for (const auto& [number, peer] : node_.peers.all()) {
-    if (!peer.local || !peer.up || !has_feature(peer, Feature::script_lookups) ||
-        (!forgets && asked.digests.empty()))
-      continue;
-    work_.out.send(number, asked);
-    lookup->second.awaited.insert(number);
-  }
-  if (lookup->second.awaited.empty()) end(lookup);
+  survey_.ask(to, peers, asked, kPatience + node_.peers.distance(), asked.digests);
 }
 
 void ScriptLookups::on_asked(NodeNumber from, const AskScripts& asked) {
@@ -51,23 +41,12 @@ void ScriptLookups::on_asked(NodeNumber from, const AskScripts& asked) {
 }
 
 void ScriptLookups::on_answer(NodeNumber from, const Scripts& answer) {
-  const auto lookup = open_.find(answer.token);
-  if (lookup == open_.end() || lookup->second.awaited.erase(from) == 0) return;
-  std::vector<Bytes>& missing = lookup->second.digests;
-  for (const auto& [digest, text] : answer.texts)
-    if (text.size() <= kScriptBytesMax && std::erase(missing, digest) > 0)
-      node_.host.scripts->add(digest, text);
-  if (lookup->second.awaited.empty() || (missing.empty() && !answer.texts.empty())) end(lookup);
-}
-
-void ScriptLookups::tick() {
-  while (!open_.empty() && open_.begin()->second.until <= node_.now.monotonic) end(open_.begin());
-}
-
-void ScriptLookups::end(Open::iterator lookup) {
-  respond(node_, work_, lookup->second.to, {});
-  --work_.load.waiting;
-  open_.erase(lookup);
+  survey_.collect(from, answer.token, [&](std::vector<Bytes>& missing) {
+    for (const auto& [digest, text] : answer.texts)
+      if (text.size() <= kScriptBytesMax && std::erase(missing, digest) > 0)
+        node_.host.scripts->add(digest, text);
+    return !missing.empty() || answer.texts.empty();
+  });
 }
 
 }  // namespace atolldb::region

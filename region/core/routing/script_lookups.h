@@ -3,11 +3,10 @@
 // and tells them to forget theirs. So a client may load a script at one node and call it at another. Nodes
 // that do not answer soon are not waited for; a client that is told of a missing script sends its text.
 
-#include <map>
-#include <set>
 #include <vector>
 
 #include "region/core/formats/message.h"
+#include "region/core/routing/peer_survey.h"
 #include "region/core/state/node_state.h"
 
 namespace atolldb::region {
@@ -23,22 +22,16 @@ class ScriptLookups {
   void begin(const ReplyTo& to, const Request& request);
   void on_asked(NodeNumber from, const AskScripts& asked);
   void on_answer(NodeNumber from, const Scripts& answer);
-  void tick();
+  void tick() { survey_.tick(); }
 
  private:
-  struct Lookup {
-    ReplyTo to;
-    Instant until;
-    std::vector<Bytes> digests;
-    std::set<NodeNumber> awaited;
-  };
-  using Open = std::map<uint64_t, Lookup>;  // by token, and so by age
-
-  void end(Open::iterator lookup);
-
   const NodeState& node_;
   Work& work_;
-  Open open_;
+  // The tally holds the digests whose scripts are still missing.
+  PeerSurvey<std::vector<Bytes>> survey_{node_, work_, [this](const std::vector<Bytes>&) {
+                                           --work_.load.waiting;
+                                           return Response();
+                                         }};
   uint64_t last_token_ = 0;
 };
 
