@@ -7,7 +7,6 @@
 #include "region/io/os/clock.h"
 #include "region/io/ports/auditor.h"
 #include "region/io/ports/descriptors.h"
-#include "wan/io/zap_handler.h"
 
 namespace atolldb::region {
 namespace {
@@ -99,12 +98,14 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
                                     listen_addresses(listen.client, daemon.self->client));
   if (!clients) return {{ExitCode::address, clients.error().message}};
   daemon.clients = std::move(*clients);
+  daemon.client_keys = std::make_unique<ClientKeys>(
+      log, "region=" + daemon.topology.region(daemon.self->region).name + " node=" + daemon.self->name);
   daemon.open_keyed_port =
       [&daemon, &log, client_limits,
        at = listen_addresses(listen.client, topology::keyed_client(daemon.self->client))]() -> Status {
-    daemon.transport->zap().set_departed(daemon.kept.revision.left_identities);
-    daemon.transport->zap().set_access(daemon.access->latest());
-    auto keyed = ClientServer::open_keyed(daemon.transport->zap(), *daemon.self, client_limits, log, at,
+    daemon.client_keys->set_nodes(daemon.topology, daemon.kept.revision.left_identities);
+    daemon.client_keys->set_access(daemon.access->latest());
+    auto keyed = ClientServer::open_keyed(*daemon.client_keys, *daemon.self, client_limits, log, at,
                                           daemon.secret_key, daemon.tokens->cluster_secret_key());
     if (!keyed) return keyed.error();
     daemon.keyed_clients = std::move(*keyed);

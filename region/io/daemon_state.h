@@ -64,6 +64,7 @@ struct Daemon {
   Context context;
   std::unique_ptr<FileInquiry> inquiry;
   std::unique_ptr<wan::Transport> transport;
+  std::unique_ptr<ClientKeys> client_keys;
   std::unique_ptr<ClientServer> clients, keyed_clients;
   std::function<Status()> open_keyed_port;  // An open node has no such port until it gets users.
   std::unique_ptr<RingLinks> ring;

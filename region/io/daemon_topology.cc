@@ -8,7 +8,6 @@
 #include "region/io/log/log_line.h"
 #include "region/io/os/clock.h"
 #include "region/request/request_revision.h"
-#include "wan/io/zap_handler.h"
 
 namespace atolldb::region {
 namespace {
@@ -96,10 +95,10 @@ void adopt(EventLog& log, Daemon& daemon, const topology::Revision& revision) {
   daemon.topology = revision.with_leaving();
   daemon.inquiry->adopt(revision);
   admit_roots(daemon);
-  daemon.transport->zap().set_access(daemon.access->latest());
+  daemon.client_keys->set_access(daemon.access->latest());
   daemon.tokens->adopt(daemon.topology);
   daemon.transport->adopt(system_now().monotonic, daemon.topology);
-  daemon.transport->zap().set_departed(revision.left_identities);
+  daemon.client_keys->set_nodes(daemon.topology, revision.left_identities);
   daemon.ring->adopt(daemon.topology, *daemon.self, daemon.secret_key);
   daemon.http->adopt(revision);
   daemon.resp->adopt(daemon.topology.region(daemon.self->region));

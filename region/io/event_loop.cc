@@ -12,7 +12,6 @@
 
 #include "region/io/os/clock.h"
 #include "region/request/refusals.h"
-#include "wan/io/zap_handler.h"
 
 namespace atolldb::region {
 namespace {
@@ -136,7 +135,6 @@ void EventLoop::adopt_access() {
   if (!access) return;
   gate_.set_access(access);
   slow_.set_access(access);
-  parts_.transport.zap().set_access(access);
   parts_.clients.set_access(access);
   if (parts_.keyed_clients != nullptr) parts_.keyed_clients->set_access(access);
   parts_.resp.set_access(access);

@@ -32,7 +32,7 @@ LAYERS = {
     "region/script": ["crdt/base", "region/request", "region/services", "region/resp"],
     "region/http": ["crdt/base", "topology", "region/request", "region/services"],
     "client": FORMS,
-    "wan/io": [*CORES, "storage", "region/node"],
+    "wan/io": ["crdt/base", "topology"],
     "region/io": DAEMON,
     "tools": [*DAEMON, "region/io", "client"],
     "tests": [*DAEMON, "region/io", "client", "tools"],

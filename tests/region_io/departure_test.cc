@@ -10,7 +10,6 @@
 #include "region/io/ports/client_server.h"
 #include "region/request/request_revision.h"
 #include "tests/wan/transport_rig.h"
-#include "wan/io/zap_handler.h"
 
 namespace atolldb::region {
 namespace {
@@ -73,6 +72,7 @@ struct Asking {
   const NodeNumber self{1};
   wan::Cluster cluster{{2, 1}};
   wan::CapturingLog log;
+  ClientKeys client_keys{log, "node=eu-2"};
   void* const context;
   std::unique_ptr<FileInquiry> inquiry;
   std::vector<std::pair<std::unique_ptr<ClientServer>, Revision>> servers;
@@ -118,13 +118,10 @@ TEST_CASE("departure: a node with users tells nobody without a key, asked again 
   other.client.host = "127.39.0.1";  // where all ports are free
   // It goes by a file that has this node no more, but remembers its key.
   const Revision revision = rig.without(rig.self);
-  const auto zap = wan::ZapHandler::start(rig.context, revision.file, other);
-  REQUIRE(zap);
-  (*zap)->set_access(std::make_shared<Access>());
-  (*zap)->set_departed({{rig.self, rig.cluster.topology.nodes[0].public_key}});
+  rig.client_keys.set_nodes(revision.file, {{rig.self, rig.cluster.topology.nodes[0].public_key}});
   rig.open(2, revision);
-  auto keyed =
-      ClientServer::open_keyed(**zap, other, {}, rig.log, {}, rig.cluster.keys.at(other.number).secret_key);
+  auto keyed = ClientServer::open_keyed(rig.client_keys, other, {}, rig.log, {},
+                                        rig.cluster.keys.at(other.number).secret_key);
   REQUIRE(keyed);
   rig.servers.emplace_back(std::move(*keyed), revision);
   rig.inquiry->ask(monotonic_now(), other.number);

@@ -224,8 +224,9 @@ TEST_CASE("ZMTP port: more connections than its limit, the rest is refused (G9)"
 
 // A node's port for clients with keys. It lets in the keys of the cluster's nodes.
 struct KeyedPort {
-  KeyedPort() : zap(wan::ZapHandler::start(context.get(), cluster.topology, node()).value()) {
-    server = ClientServer::open_keyed(*zap, node(), {}, log, {node().client},
+  KeyedPort() {
+    client_keys.set_nodes(cluster.topology, {});
+    server = ClientServer::open_keyed(client_keys, node(), {}, log, {node().client},
                                       cluster.keys.at(node().number).secret_key)
                  .value();
   }
@@ -255,9 +256,8 @@ struct KeyedPort {
 
   wan::Cluster cluster{{2}};
   const wan::KeyPair known = cluster.keys.at(NodeNumber{2});
-  std::unique_ptr<void, int (*)(void*)> context{zmq_ctx_new(), zmq_ctx_term};
   wan::CapturingLog log;
-  std::unique_ptr<wan::ZapHandler> zap;
+  ClientKeys client_keys{log, "node=eu-1"};
   std::unique_ptr<ClientServer> server;
   size_t served = 0;
 };
@@ -283,7 +283,7 @@ TEST_CASE("keyed port: a client has a wrong key, nothing of it is served (G11)",
   KeyedPort port;
   const wan::KeyPair stranger = wan::make_keys();
   auto options = port.options(port.known);
-  std::string why;  // in the log; empty: the key is refused by the ZAP handler
+  std::string why = "the key belongs to no user";
   SECTION("an unknown key") { options = port.options(stranger); }
   SECTION("a known public key without its secret") {
     options[ZMQ_CURVE_SECRETKEY] = stranger.secret_key;
@@ -294,9 +294,7 @@ TEST_CASE("keyed port: a client has a wrong key, nothing of it is served (G11)",
     why = "HELLO that does not decrypt";
   }
   TestClient client(port.node().client, options);
-  CHECK(port.echoes_until(client, [&] {
-    return why.empty() ? port.zap->refused() > 0 : port.log.count(LogLevel::warn, why) > 0;
-  }));
+  CHECK(port.echoes_until(client, [&] { return port.log.count(LogLevel::warn, why) > 0; }));
   CHECK(port.server->stats().frames_received == 0);
 }
 

@@ -73,7 +73,6 @@ class ZmqTransport final : public Transport {
   Instant next_deadline() const override;
   void set_cut(const std::vector<RegionId>& regions) override;
   TransportStats stats() const override;
-  ZapHandler& zap() override { return *zap_; }
 
  private:
   struct Peer {

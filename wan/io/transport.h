@@ -47,8 +47,6 @@ struct TransportStats {
   uint64_t invalid = 0;  // received frames of another version or kind, in several parts, or damaged
 };
 
-class ZapHandler;
-
 class Transport {
  public:
   struct Received {
@@ -94,8 +92,6 @@ class Transport {
   // last call.
   virtual void set_cut(const std::vector<RegionId>& regions) = 0;
   virtual TransportStats stats() const = 0;
-  // Who is let in, at the port for clients with keys too: a context has one handler.
-  virtual ZapHandler& zap() = 0;
 };
 
 }  // namespace atolldb::wan

@@ -5,6 +5,7 @@
 #include <zmq.h>
 
 #include <array>
+#include <utility>
 
 #include "crdt/base/retry.h"
 #include "wan/io/curve_keys.h"
@@ -70,17 +71,6 @@ void ZapHandler::adopt(const topology::Topology& topology) {
   }
 }
 
-void ZapHandler::set_access(std::shared_ptr<const region::Access> access) {
-  const std::lock_guard lock(mutex_);
-  access_ = std::move(access);
-}
-
-void ZapHandler::set_departed(const std::vector<std::pair<NodeNumber, std::string>>& identities) {
-  const std::lock_guard lock(mutex_);
-  departed_.clear();
-  for (const auto& [number, public_key] : identities) departed_.insert(public_key);
-}
-
 ZapHandler::~ZapHandler() {
   eventfd_write(stop_fd_, 1);
   if (thread_.joinable()) thread_.join();
@@ -108,27 +98,6 @@ Result<std::string> ZapHandler::find_peer(const std::string& public_key) const {
   if (neighbours_.contains(public_key))
     return {Errc::forbidden, "it is a node of this region: those use the ring port"};
   return {Errc::forbidden, "the key does not stand in the topology"};
-}
-
-// A node's key authenticates only as root of that node, even if a user has the same key.
-Result<std::string> ZapHandler::find_client(const std::string& public_key) const {
-  const bool is_node = node_of_.contains(public_key) || neighbours_.contains(public_key) ||
-                       departed_.contains(public_key) || public_key == own_key_ ||
-                       access_->who_has_node_key(public_key) != region::kOtherNode;
-  const auto who =
-      is_node ? access_->who_has_node_key(public_key) : access_->who_has(region::kCurveSecret, public_key);
-  if (who) return std::to_string(who->number) + ' ' + public_key;
-  return {Errc::forbidden, "the key belongs to no user"};
-}
-
-std::optional<std::string> ZapHandler::authorize_client(const std::string& address,
-                                                        const std::string& public_key) {
-  std::unique_lock lock(mutex_);
-  auto found = find_client(public_key);
-  lock.unlock();
-  if (found) return std::move(*found);
-  note({address, public_key, found.error().message});
-  return std::nullopt;
 }
 
 void ZapHandler::answer_one() {

@@ -1,8 +1,8 @@
 #pragma once
-// Who may connect to the peer port, and to the port for clients with keys. CURVE alone proves that a peer
-// holds some key; this handler (ZAP, ZeroMQ RFC 27) accepts only keys of other regions' nodes in the
-// topology, and binds each to its node number: ZeroMQ then attaches the number to every message of that
-// connection as "User-Id", where the peer cannot touch it (hazard 32).
+// Decides who may connect to the peer port. CURVE alone proves that a peer holds some key; this handler (ZAP,
+// ZeroMQ RFC 27) accepts only keys of other regions' nodes in the topology, and binds each to its node
+// number: ZeroMQ then attaches the number to every message of that connection as "User-Id", where the peer
+// cannot touch it (hazard 32).
 //
 // Runs in a thread of its own, so that a busy protocol loop does not hold up handshakes. Whoever opens the
 // listening socket sets ZMQ_ZAP_DOMAIN, and drops messages that come without a user id: where no handler
@@ -13,7 +13,6 @@
 #include <map>
 #include <memory>
 #include <mutex>
-#include <optional>
 #include <set>
 #include <string>
 #include <thread>
@@ -21,7 +20,6 @@
 
 #include "crdt/base/ids.h"
 #include "crdt/base/result.h"
-#include "region/request/request_access.h"
 #include "topology/topology.h"
 #include "wan/io/zmq_socket.h"
 
@@ -46,14 +44,6 @@ class ZapHandler {
 
   // Whom it lets in from now on.
   void adopt(const topology::Topology& topology);
-  // The same of clients: those with the key of a user, and nodes, by their present keys
-  // and by these, of nodes that have left. User ids are the number of the region::Who and the
-  // public key, with a blank between them.
-  void set_access(std::shared_ptr<const region::Access> access);
-  void set_departed(const std::vector<std::pair<NodeNumber, std::string>>& identities);
-  // The port for clients with keys asks here, from its own thread. Nothing: the key is refused, and that is
-  // noted.
-  std::optional<std::string> authorize_client(const std::string& address, const std::string& public_key);
   uint64_t refused() const { return refused_.load(std::memory_order_relaxed); }
   int event_fd() const { return event_fd_; }  // readable when take_refusals() has something
   // The refusals since the last call, at most the last few: for the log. refused() counts all.
@@ -65,7 +55,6 @@ class ZapHandler {
   void answer_one();
   // The user id of a key, or why it is refused. Requires: mutex_ is held.
   Result<std::string> find_peer(const std::string& public_key) const;
-  Result<std::string> find_client(const std::string& public_key) const;
   void note(Refusal refusal);
 
   ZmqSocket socket_;
@@ -78,8 +67,6 @@ class ZapHandler {
   std::map<std::string, NodeNumber> node_of_;  // by public key
   std::set<std::string> neighbours_;           // keys of this region's nodes
   std::string own_key_;
-  std::set<std::string> departed_;  // keys of nodes that have left
-  std::shared_ptr<const region::Access> access_ = std::make_shared<region::Access>();
   std::vector<Refusal> refusals_;
   std::thread thread_;
 };

@@ -67,11 +67,11 @@ Result<std::unique_ptr<ClientServer>> ClientServer::open(const topology::Node& n
   auto listener = Listener::open(addresses.empty() ? ListenAddresses{node.client} : addresses, "client");
   if (!listener) return listener.error();
   return std::unique_ptr<ClientServer>(
-      new ClientServer(std::move(*listener), std::nullopt, node, limits, log));
+      new ClientServer(std::move(*listener), std::nullopt, nullptr, node, limits, log));
 }
 
 Result<std::unique_ptr<ClientServer>> ClientServer::open_keyed(
-    wan::ZapHandler& zap, const topology::Node& node, const ClientLimits& limits, EventLog& log,
+    ClientKeys& keys, const topology::Node& node, const ClientLimits& limits, EventLog& log,
     const std::vector<topology::Address>& addresses, const std::string& secret_key,
     const std::string& cluster_secret_key) {
   const topology::Address by_default = topology::keyed_client(node.client);
@@ -83,21 +83,22 @@ Result<std::unique_ptr<ClientServer>> ClientServer::open_keyed(
   auto listener = Listener::open(addresses.empty() ? ListenAddresses{by_default} : addresses, "client key");
   if (!listener) return listener.error();
   ZmtpSecurity security{CurveKeys(secret_key),
-                        [&zap](const std::string& address, const std::string& public_key) {
-                          return zap.authorize_client(address, public_key);
+                        [&keys](const std::string& address, const std::string& public_key) {
+                          return keys.authorize(address, public_key);
                         }};
   if (!cluster_secret_key.empty()) security.cluster_keys.emplace(cluster_secret_key);
-  return std::unique_ptr<ClientServer>(new ClientServer(std::move(*listener), security, node, limits, log));
+  return std::unique_ptr<ClientServer>(
+      new ClientServer(std::move(*listener), security, &keys, node, limits, log));
 }
 
-ClientServer::ClientServer(Listener listener, std::optional<ZmtpSecurity> security,
+ClientServer::ClientServer(Listener listener, std::optional<ZmtpSecurity> security, ClientKeys* keys,
                            const topology::Node& node, const ClientLimits& limits, EventLog& log)
     : node_(node),
       limits_(limits),
       log_(log),
-      keyed_(security.has_value()),
+      keys_(keys),
       sockets_(std::move(listener), std::move(security), limits.sockets, node.name, log),
-      in_flight_(limits.in_flight, keyed_ ? kFirstKeyed : 0) {}
+      in_flight_(limits.in_flight, keys_ != nullptr ? kFirstKeyed : 0) {}
 
 void ClientServer::set_linger(Duration duration) { sockets_.set_linger(duration); }
 
@@ -114,7 +115,7 @@ bool ClientServer::receive(Instant now, size_t frames_max, std::vector<Accepted>
 
 // Identifies the client. Returns nothing if the connection must be refused.
 std::optional<ClientServer::Sender> ClientServer::sender_of(const ZmtpSession::Client& client) const {
-  if (!keyed_) return Sender{{}, client.address};
+  if (keys_ == nullptr) return Sender{{}, client.address};
   // A client that chooses a routing id expects to get the replies to its earlier connections, and never will.
   if (client.named) return std::nullopt;
   const std::string_view user = client.user;

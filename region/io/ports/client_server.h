@@ -3,8 +3,8 @@
 // requests and gives frames of responses (docs/internals/formats/client.md). What is wrong with a frame is
 // answered, and the connection lives on.
 //
-// A node with users has a second one for clients that sign in with a CURVE key: the ZAP handler (wan/io)
-// binds each connection to its user.
+// A node with users has a second one for clients that sign in with a CURVE key: ClientKeys binds each
+// connection to its user.
 //
 // Bounds (G9): a frame's size; requests in flight for each client and for all, in number and bytes; response
 // bytes that wait for a client that does not read. Beyond the first limits a request is answered busy and
@@ -26,12 +26,12 @@
 #include "crdt/base/time.h"
 #include "region/io/net/zmtp_server.h"
 #include "region/io/ports/in_flight.h"
+#include "region/io/security/client_keys.h"
 #include "region/node/engine.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 #include "wan/io/counted_message.h"
 #include "wan/io/log_limit.h"
-#include "wan/io/zap_handler.h"
 
 namespace atolldb::region {
 
@@ -67,14 +67,17 @@ class ClientServer {
   static Result<std::unique_ptr<ClientServer>> open(const topology::Node& node, const ClientLimits& limits,
                                                     EventLog& log,
                                                     const std::vector<topology::Address>& addresses = {});
-  // For clients with keys. `secret_key`: the node's, Z85. `zap` says whose a key is, and outlives the server.
-  static Result<std::unique_ptr<ClientServer>> open_keyed(wan::ZapHandler& zap, const topology::Node& node,
+  // For clients with keys. `secret_key`: the node's, Z85. `keys` outlives the server.
+  static Result<std::unique_ptr<ClientServer>> open_keyed(ClientKeys& keys, const topology::Node& node,
                                                           const ClientLimits& limits, EventLog& log,
                                                           const std::vector<topology::Address>& addresses,
                                                           const std::string& secret_key,
                                                           const std::string& cluster_secret_key = {});
 
-  void set_access(std::shared_ptr<const Access> access) { access_ = std::move(access); }
+  void set_access(std::shared_ptr<const Access> access) {
+    if (keys_ != nullptr) keys_->set_access(access);
+    access_ = std::move(access);
+  }
   // Appends the requests of at most `frames_max` frames. True: there may be more.
   bool receive(Instant now, size_t frames_max, std::vector<Accepted>& requests);
   // Of a request that was received, before it is begun: answers to those before it may wait by now. False: it
@@ -115,8 +118,8 @@ class ClientServer {
     std::string from;
   };
 
-  ClientServer(Listener listener, std::optional<ZmtpSecurity> security, const topology::Node& node,
-               const ClientLimits& limits, EventLog& log);
+  ClientServer(Listener listener, std::optional<ZmtpSecurity> security, ClientKeys* keys,
+               const topology::Node& node, const ClientLimits& limits, EventLog& log);
   std::optional<Sender> sender_of(const ZmtpSession::Client& client) const;
   void take_frame(Instant now, const ZmtpServer::Message& message, std::vector<Accepted>& requests);
   bool admit(Instant now, uint32_t number, Who who, const Request& request);
@@ -133,7 +136,7 @@ class ClientServer {
   const topology::Node& node_;
   const ClientLimits limits_;
   EventLog& log_;
-  const bool keyed_;
+  ClientKeys* const keys_;  // This is null at the port without encryption.
   ZmtpServer sockets_;
   std::shared_ptr<const Access> access_ = std::make_shared<Access>();
   InFlight in_flight_;
