@@ -16,10 +16,6 @@ constexpr Duration kSenderKnownWithin = Duration::seconds(2);
 constexpr uint64_t kSameObservationMs = 5'000;
 constexpr size_t kObservedMax = 1024;
 
-bool shares_events(const region::Peer& peer) {
-  return peer.up && !peer.joining && has_feature(peer, region::Feature::audit_trail);
-}
-
 // Returns whether `answers` is news. The first answer is not.
 template <typename Name>
 bool note_answering(std::map<Name, bool>& known, Name name, bool answers) {
@@ -28,29 +24,11 @@ bool note_answering(std::map<Name, bool>& known, Name name, bool answers) {
 }
 }  // namespace
 
-AuditPort::AuditPort(region::Node& node, audit::Trail& trail)
-    : state_(node.state()),
-      trail_(trail),
-      gossip_(trail,
-              [&node](NodeNumber to, BytesView message) { node.work().out.send_encoded(to, message); }),
-      revision_(state_.revision) {}
-
-std::vector<audit::Gossip::Peer> AuditPort::listeners() const {
-  std::vector<audit::Gossip::Peer> peers;
-  for (const auto& [number, peer] : state_.peers.all())
-    if (shares_events(peer) && !state_.own.joining) peers.push_back({number, peer.random});
-  return peers;
-}
-
-Status AuditPort::handle_message(NodeNumber from, BytesView message) {
-  const region::Peer* peer = state_.peers.find(from);
-  return peer == nullptr ? ok() : gossip_.handle_message({from, peer->random}, message);
-}
-
 audit::Page AuditPort::find(const audit::Query& query) const {
   audit::Page page = trail_.find(query);
-  for (const auto& [number, peer] : state_.peers.all())
-    if (!shares_events(peer) || state_.own.joining) page.unheard.push_back(state_.name_of(number));
+  for (const auto& peer : peers_.peers())
+    if (!audit::Gossip::listens(peer) || state_.own.joining)
+      page.unheard.push_back(state_.name_of(peer.node));
   return page;
 }
 
@@ -69,7 +47,7 @@ void AuditPort::handle_tick() {
     if (!is_recorded(first->second)) trail_.record(std::move(first->second));
   if (now < next_ask_) return;
   next_ask_ = now + kAskForEventsEvery;
-  gossip_.ask_next(listeners());
+  if (!state_.own.joining) gossip_.ask_next();
 }
 
 void AuditPort::handle_claim(const topology::Revision& next) {

@@ -7,7 +7,6 @@
 // first observer fails too.
 
 #include <map>
-#include <vector>
 
 #include "region/core/node.h"
 #include "region/services/audit/gossip.h"
@@ -16,10 +15,11 @@ namespace atolldb::node {
 
 class AuditPort {
  public:
-  AuditPort(region::Node& node, audit::Trail& trail);
+  AuditPort(const region::NodeState& state, services::PeerPort& peers, audit::Trail& trail)
+      : state_(state), peers_(peers), trail_(trail), gossip_(trail, peers), revision_(state.revision) {}
 
   void handle_tick();
-  Status handle_message(NodeNumber from, BytesView message);
+  Status handle_message(NodeNumber from, BytesView message) { return gossip_.handle_message(from, message); }
   // The node may have adopted a topology from a peer or a steward.
   void handle_revision() { note_revision({}); }
   // The node may have adopted a topology from a client.
@@ -27,14 +27,13 @@ class AuditPort {
   // The node proposes `next`, in which the sender of a join token has claimed its invitation.
   void handle_claim(const topology::Revision& next);
   void flush() {
-    if (trail_.has_unsent()) gossip_.push(listeners());
+    if (trail_.has_unsent() && !state_.own.joining) gossip_.push();
   }
 
   audit::Page find(const audit::Query& query) const;
   uint64_t last_backup_ms() const { return trail_.last_backup_ms(); }
 
  private:
-  std::vector<audit::Gossip::Peer> listeners() const;
   void note_revision(const audit::Actor& actor);
   void look_at_nodes();
   void look_at_regions();
@@ -44,6 +43,7 @@ class AuditPort {
   bool is_recorded(const audit::Event& event) const;
 
   const region::NodeState& state_;
+  const services::PeerPort& peers_;
   audit::Trail& trail_;
   audit::Gossip gossip_;
   topology::Revision revision_;

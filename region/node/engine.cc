@@ -9,7 +9,6 @@
 #include "region/core/state/value_share.h"
 #include "region/node/admission.h"
 #include "region/node/audit_port.h"
-#include "region/node/broker_port.h"
 #include "region/node/console_report.h"
 #include "region/node/copy_waits.h"
 #include "region/node/departures.h"
@@ -21,6 +20,7 @@
 #include "region/node/races/race_detector.h"
 #include "region/node/region_report.h"
 #include "region/node/report.h"
+#include "region/node/service_port.h"
 #include "region/node/users_port.h"
 #include "region/node/wan_port.h"
 #include "region/request/arguments.h"
@@ -56,13 +56,13 @@ class Engine::Impl {
         detours(detour_port),
         health(node.state(), config.disk_space, [this](NodeNumber peer) { return reach.reaches(peer); }),
         departures(node.state()),
-        users(node, config.users, config.seed),
+        users(node, service_port, config.users, config.seed),
         subscriptions(config.subscriptions),
-        broker_port(node),
-        broker(broker_port, *subscriptions),
+        broker(service_port, *subscriptions),
         races(node, streams, config.reports_races) {
     node.host() = config.host;
-    if (config.trail != nullptr) audit_port = std::make_unique<AuditPort>(node, *config.trail);
+    if (config.trail != nullptr)
+      audit_port = std::make_unique<AuditPort>(node.state(), service_port, *config.trail);
     node.work().out.set_tracer(config.host.tracer);
     join_desk = config.answer_join;
     node.steward().voter().restore(config.vote);
@@ -81,12 +81,11 @@ class Engine::Impl {
   // `direct` is true if the frame came straight from its sender, and was not relayed through a third region.
   void handle_frame(Now now, NodeNumber from, BytesView frame, bool direct, size_t* done = nullptr) {
     const auto process = listens(from);
-    for (const auto& message : node.handle_frame(now, from, frame, done)) {
-      if (!wan::is_of_detours(message.bytes))
-        handle_wan_message(now, message);
-      else if (direct && !message.relayed)
-        handle_detour_message(now, message);
-    }
+    for (const auto& message : node.handle_frame(now, from, frame, done))
+      if (const Status handled = dispatch(now, message, direct); !handled)
+        node.state().note(LogLevel::warn,
+                          "a message of another region is broken peer=" + node.state().name_of(message.from) +
+                              " why=\"" + handled.error().message + "\"");
     if (const auto after = listens(from); after && after != process) streams.handle_peer_up(now, from);
   }
 
@@ -96,48 +95,47 @@ class Engine::Impl {
     handle_frame(now, from, frame, true, done);
   }
 
-  void handle_detour_message(Now now, const region::Node::WanMessage& message) {
-    const auto arrived = detours.handle_message(now, message.from, message.bytes);
-    if (!arrived) return note_broken(message.from, arrived.error());
+  Status handle_detour_message(Now now, NodeNumber from, BytesView message) {
+    const auto arrived = detours.handle_message(now, from, message);
+    if (!arrived) return arrived.error();
     if (const std::optional<wan::Via>& via = *arrived) handle_frame(now, via->from, via->frame, false);
+    return ok();
   }
 
-  void note_broken(NodeNumber from, const Error& why) const {
-    node.state().note(LogLevel::warn, "a message of another region is broken peer=" +
-                                          node.state().name_of(from) + " why=\"" + why.message + "\"");
-  }
-
-  void handle_wan_message(Now now, const region::Node::WanMessage& message) {
-    if (wan::is_unheard(message.bytes)) {
-      // Ignore a node's duplicate process: it hears nobody, because peers are connected to the first one.
-      if (!node.runs_beside_another(message.from)) reach.handle_unheard(now, message.from);
-      return;
+  // This table names the owner of each message type, and the conditions under which a message is dropped.
+  Status dispatch(Now now, const region::Node::WanMessage& message, bool direct) {
+    const auto& [from, bytes, relayed] = message;
+    const bool joining = node.state().own.joining;
+    port.set_relayed(relayed);
+    switch (wan::type_of(bytes)) {
+      case number_of(wan::MessageType::via):
+      case number_of(wan::MessageType::probe):
+        return relayed || !direct ? ok() : handle_detour_message(now, from, bytes);
+      case number_of(wan::MessageType::unheard):
+        // Ignore a node's duplicate process: it hears nobody, because peers are connected to the first one.
+        if (!node.runs_beside_another(from)) reach.handle_unheard(now, from);
+        return ok();
+      case services::kUsersType:
+        return relayed ? ok() : users.handle_message(from, bytes);
+      case services::kPublishedType:
+      case services::kInterestsType:
+      case services::kReceiptType:
+        return joining || relayed ? ok() : broker.handle_message(now.monotonic, from, bytes);
+      case services::kEventHandoverType:
+        return joining || relayed ? ok() : notifier.handle_message(from, bytes);
+      case services::kEventFlagsType:
+        return joining ? ok() : event_setting.handle_message(from, bytes);
+      case services::kAskEventsType:
+      case services::kEventsType:
+        return joining || !audit_port ? ok() : audit_port->handle_message(from, bytes);
+      case services::kGrantsType:
+        return joining ? ok() : races.handle_message(message);
+      case number_of(wan::MessageType::await):
+      case number_of(wan::MessageType::reached):
+        return joining ? ok() : confirmations.handle_message(now.monotonic, from, bytes);
+      default:
+        return joining ? ok() : streams.handle_message(now, from, bytes);
     }
-    if (region::UserReplica::is_own(message.bytes)) {
-      const Status handled = message.relayed ? ok() : users.handle_message(message.from, message.bytes);
-      return handled ? void() : note_broken(message.from, handled.error());
-    }
-    if (node.state().own.joining) return;
-    if (pubsub::is_peer_message(message.bytes) || EventHandover::is_one(message.bytes))
-      return handle_broker_message(now, message);
-    port.set_relayed(message.relayed);
-    const Status handled = audit_port && audit::Gossip::is_own(message.bytes)
-                               ? audit_port->handle_message(message.from, message.bytes)
-                           : EventSetting::is_own(message.bytes)
-                               ? event_setting.handle_message(message.from, message.bytes)
-                           : RaceDetector::is_own(message.bytes) ? races.handle_message(message)
-                           : wan::is_of_confirmations(message.bytes)
-                               ? confirmations.handle_message(now.monotonic, message.from, message.bytes)
-                               : streams.handle_message(now, message.from, message.bytes);
-    if (!handled) note_broken(message.from, handled.error());
-  }
-
-  void handle_broker_message(Now now, const region::Node::WanMessage& message) {
-    if (message.relayed) return;
-    const Status handled = pubsub::is_peer_message(message.bytes)
-                               ? broker.handle_message(now.monotonic, message.from, message.bytes)
-                               : notifier.handle_message(message.from, message.bytes);
-    if (!handled) note_broken(message.from, handled.error());
   }
 
   void explain_replies() {
@@ -404,12 +402,12 @@ class Engine::Impl {
   std::vector<RegionId> regions = node.state().present;  // the regions that the streams know of
   Health health;
   Departures departures;
+  ServicePort service_port{node};
   UsersPort users;
   const std::shared_ptr<const pubsub::Subscriptions> subscriptions;
-  BrokerPort broker_port;
   pubsub::Broker broker;
   RaceDetector races;
-  EventSetting event_setting{node, broker_port};
+  EventSetting event_setting{node, service_port};
   Notifier notifier{node, broker};
   std::unique_ptr<AuditPort> audit_port;
   region::KeyCounts keys_known{};

@@ -11,7 +11,7 @@
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/reads.h"
-#include "region/node/broker_port.h"
+#include "region/node/service_port.h"
 #include "region/node/status_sections.h"
 #include "region/request/request_conflict.h"
 #include "topology/known_nodes.h"

@@ -7,17 +7,6 @@
 
 namespace atolldb::node {
 
-std::vector<region::UserReplica::Peer> UsersPort::peers() const {
-  const region::NodeState& state = node_.state();
-  std::vector<region::UserReplica::Peer> out;
-  out.reserve(state.peers.all().size());
-  for (const auto& [number, peer] : state.peers.all())
-    out.push_back({number, peer.speaks, peer.local, peer.up,
-                   !has_feature(peer, region::Feature::cluster_users),
-                   peer.delay.round_trip(state.now.monotonic)});
-  return out;
-}
-
 // Anybody may give an open cluster its first users. A node that is open only because it has lost its disk or
 // its settings must not allow that, since those users would spread to the protected nodes.
 Status UsersPort::check_founding() const {
@@ -27,13 +16,13 @@ Status UsersPort::check_founding() const {
   for (const auto& [number, peer] : state.peers.all()) {
     if (!is_agreed && !has_feature(peer, region::Feature::cluster_users))
       return {Errc::refused, std::string("the cluster can keep its users") + region::kOnceAllSupport +
-                                 (peer.heard_of() ? ": upgrade " : ": start ") + name_of(number)};
+                                 (peer.heard_of() ? ": upgrade " : ": start ") + state.name_of(number)};
     if (is_open && !peer.up)
       return {Errc::refused, "all nodes have to be up when a cluster gets its first users: start or remove " +
-                                 name_of(number)};
+                                 state.name_of(number)};
     if (is_open && !node_.protection().is_known_to_be_open(number))
       return {Errc::refused,
-              "this node has no users, but " + name_of(number) +
+              "this node has no users, but " + state.name_of(number) +
                   " has users or is still starting: try again, or send the request to that node"};
   }
   if (!is_agreed)
@@ -75,12 +64,6 @@ void UsersPort::change(const region::ReplyTo& to, const region::Request& request
                                       " is being added or removed; change the users in another region"
                                       " (`atoll access` takes --region)"));
   replica_.handle_request(node_.state().now.monotonic, request, reply);
-}
-
-Status UsersPort::handle_message(NodeNumber from, BytesView message) {
-  const region::Peer* peer = node_.state().peers.find(from);
-  return peer == nullptr ? ok()
-                         : replica_.handle_message(node_.state().now.monotonic, from, peer->speaks, message);
 }
 
 void UsersPort::add_to_status(nlohmann::json& status) const {

@@ -1,5 +1,5 @@
 #pragma once
-// Connects the replica of the cluster's users with the node's peers and clients. Owned by the engine.
+// Connects the replica of the cluster's users with the node's state and clients. Owned by the engine.
 
 #include <nlohmann/json_fwd.hpp>
 
@@ -8,16 +8,13 @@
 
 namespace atolldb::node {
 
-class UsersPort final : public region::UserReplica::Port {
+class UsersPort {
  public:
-  // `node` outlives this object.
-  UsersPort(region::Node& node, const region::UsersHost& host, uint64_t seed)
-      : node_(node), may_invite_(host.may_invite), replica_(*this, host, seed) {}
-
-  std::vector<region::UserReplica::Peer> peers() const override;
-  std::string name_of(NodeNumber node) const override { return node_.state().name_of(node); }
-  Status check_founding() const override;
-  void send(NodeNumber to, BytesView message) override { node_.work().out.send_encoded(to, message); }
+  // `node` and `peers` outlive this object.
+  UsersPort(region::Node& node, services::PeerPort& peers, const region::UsersHost& host, uint64_t seed)
+      : node_(node),
+        may_invite_(host.may_invite),
+        replica_(peers, host, seed, [this] { return check_founding(); }) {}
 
   const region::UserReplica& replica() const { return replica_; }
   // The client ports have begun to use the latest users. Until this call, they admit by the earlier users.
@@ -30,11 +27,15 @@ class UsersPort final : public region::UserReplica::Port {
   // Answers Op::users and Op::export_users.
   void read(const region::Request& request, region::Response& response) const;
   void change(const region::ReplyTo& to, const region::Request& request);
-  Status handle_message(NodeNumber from, BytesView message);
+  Status handle_message(NodeNumber from, BytesView message) {
+    return replica_.handle_message(node_.state().now.monotonic, from, message);
+  }
   void flush() { replica_.flush(node_.state().now.monotonic); }
   void add_to_status(nlohmann::json& status) const;
 
  private:
+  Status check_founding() const;
+
   region::Node& node_;
   const std::function<bool(BytesView)> may_invite_;
   region::UserReplica replica_;

@@ -7,6 +7,7 @@
 
 #include "region/io/security/access_source.h"
 #include "region/services/users/acl_rules.h"
+#include "tests/access/fake_peers.h"
 
 namespace atolldb::region {
 namespace {
@@ -15,12 +16,8 @@ AccessRules one_user(const std::string& entries, const std::string& name = "shop
   return parse_access("plain = \"any\"\n[[user]]\nname = \"" + name + "\"\n" + entries, "file").value();
 }
 
-struct LoneReplica final : UserReplica::Port, EventLog {
+struct LoneReplica final : services::FakePeers, EventLog {
   explicit LoneReplica(uint64_t own_actor = 2) : actor(own_actor) {}
-  std::vector<UserReplica::Peer> peers() const override { return others; }
-  std::string name_of(NodeNumber /*node*/) const override { return "us-1"; }
-  Status check_founding() const override { return ok(); }
-  void send(NodeNumber /*to*/, BytesView message) override { sent.emplace_back(message); }
   void write(LogLevel /*level*/, std::string_view /*line*/) override {}
 
   Response call(const Request& request) {
@@ -34,8 +31,6 @@ struct LoneReplica final : UserReplica::Port, EventLog {
 
   uint64_t actor;
   Instant now;
-  std::vector<Bytes> sent;
-  std::vector<UserReplica::Peer> others;
   std::optional<Status> disk = ok();
   bool ends_write = false;
   AccessRules in_effect;
@@ -45,7 +40,8 @@ struct LoneReplica final : UserReplica::Port, EventLog {
        .keep =
            [this](const UserSet&) { return std::exchange(ends_write, false) ? std::optional(ok()) : disk; },
        .adopt = [this](const UserSet& users) { in_effect = users.rules(); }},
-      actor};
+      actor,
+      [] { return ok(); }};
 };
 
 TEST_CASE("users: a full disk, a change takes effect but is not acknowledged", "[access]") {
@@ -61,7 +57,8 @@ TEST_CASE("users: a full disk, a change takes effect but is not acknowledged", "
 
 TEST_CASE("users: changes overlap slow writes, each reply waits for exactly its own copies", "[access]") {
   LoneReplica here(2), there(3);
-  here.others = there.others = {UserReplica::Peer{NodeNumber{1}, 1, true, true, false, {}}};
+  here.others =
+      there.others = {{.node = NodeNumber{1}, .local = true, .heard_process = 1, .reachable = true}};
   LoneReplica& slow = GENERATE(false, true) ? here : there;
   slow.disk.reset();
   const auto talk = [&] {
@@ -69,8 +66,8 @@ TEST_CASE("users: changes overlap slow writes, each reply waits for exactly its 
       for (const auto& [from, to] : {std::pair(&here, &there), std::pair(&there, &here)}) {
         from->now = from->now + Duration::millis(1);
         from->replica.flush(from->now);
-        for (const Bytes& message : std::exchange(from->sent, {}))
-          REQUIRE(to->replica.handle_message(to->now, NodeNumber{1}, 1, message));
+        for (const auto& [receiver, message] : std::exchange(from->sent, {}))
+          REQUIRE(to->replica.handle_message(to->now, NodeNumber{1}, message));
       }
   };
   size_t done = 0;
@@ -212,12 +209,12 @@ AccessRules many_users(size_t count) {
 
 TEST_CASE("users: one change among many, a busy peer fetches only its bucket", "[access]") {
   LoneReplica here(2), there(3);
-  here.others = there.others = {{.process = 1, .up = true}};
+  here.others = there.others = {{.heard_process = 1, .reachable = true}};
   size_t bytes = 0;
   const auto deliver = [&bytes](LoneReplica& from, LoneReplica& to) {
-    for (const Bytes& message : std::exchange(from.sent, {})) {
+    for (const auto& [receiver, message] : std::exchange(from.sent, {})) {
       bytes = std::max(bytes, message.size());
-      REQUIRE(to.replica.handle_message(to.now, {}, 1, message));
+      REQUIRE(to.replica.handle_message(to.now, {}, message));
     }
     to.replica.flush(to.now);
   };

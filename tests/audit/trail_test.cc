@@ -6,6 +6,7 @@
 
 #include "crdt/base/prng.h"
 #include "region/services/audit/gossip.h"
+#include "tests/access/fake_peers.h"
 
 namespace atolldb::audit {
 namespace {
@@ -81,12 +82,15 @@ TEST_CASE("trail: texts have control characters and any length, they are escaped
 TEST_CASE("gossip: a node records before it hears a peer, the event is pushed later", "[audit]") {
   const uint64_t now_ms = 1;
   Trail trail = trail_at(now_ms);
-  Bytes sent;
-  Gossip gossip(trail, [&sent](NodeNumber, BytesView message) { sent = message; });
+  services::FakePeers port;
+  port.others = {{.node = NodeNumber{2}}, {.node = NodeNumber{3}, .up = true, .keeps_trail = false}};
+  Gossip gossip(trail, port);
   trail.record(Kind::start, {}, "eu-1 started");
-  gossip.push({});
-  gossip.push(std::array{Gossip::Peer{NodeNumber{2}, 1}});
-  CHECK(sent.find("eu-1 started") != Bytes::npos);
+  gossip.push();
+  port.others[0].up = true;
+  gossip.push();
+  REQUIRE(port.sent.size() == 1);
+  CHECK(port.sent[0].second.find("eu-1 started") != Bytes::npos);
 }
 
 class Network {
@@ -95,11 +99,9 @@ class Network {
     for (uint16_t node = 0; node < kNodes; ++node) start_empty(node);
   }
   void start_empty(uint16_t node) {
-    peers_[node] = {NodeNumber{node}, ++now_ms_};
+    peers_[node] = {.node = NodeNumber{node}, .process = ++now_ms_, .up = true};
     trails_[node] = std::make_unique<Trail>(trail_at(now_ms_, now_ms_));
-    gossips_[node] = std::make_unique<Gossip>(*trails_[node], [this, node](NodeNumber to, BytesView message) {
-      flying_.push_back({peers_[node], to, Bytes(message)});
-    });
+    gossips_[node] = std::make_unique<Gossip>(*trails_[node], ports_[node]);
   }
   Trail& trail(uint16_t node) { return *trails_[node]; }
 
@@ -107,9 +109,11 @@ class Network {
   bool settle() {
     for (int round = 0; round < 200; ++round) {
       for (uint16_t node = 0; node < kNodes; ++node) {
-        const std::array others{peers_[(node + 1) % kNodes], peers_[(node + 2) % kNodes]};
-        if (trail(node).has_unsent()) gossips_[node]->push(others);
-        gossips_[node]->ask_next(others);
+        ports_[node].others = {peers_[(node + 1) % kNodes], peers_[(node + 2) % kNodes]};
+        if (trail(node).has_unsent()) gossips_[node]->push();
+        gossips_[node]->ask_next();
+        for (const auto& [to, message] : std::exchange(ports_[node].sent, {}))
+          flying_.push_back({NodeNumber{node}, to, message});
       }
       if (flying_.empty()) return true;
       for (const Flying& one : std::exchange(flying_, {})) {
@@ -123,13 +127,13 @@ class Network {
  private:
   static constexpr uint16_t kNodes = 3;
   struct Flying {
-    Gossip::Peer from;
-    NodeNumber to;
+    NodeNumber from, to;
     Bytes message;
   };
   Prng random_;
   uint64_t now_ms_ = 0;
-  std::array<Gossip::Peer, kNodes> peers_;
+  std::array<services::PeerPort::Peer, kNodes> peers_;
+  std::array<services::FakePeers, kNodes> ports_;
   std::array<std::unique_ptr<Trail>, kNodes> trails_;
   std::array<std::unique_ptr<Gossip>, kNodes> gossips_;
   std::vector<Flying> flying_;

@@ -56,6 +56,8 @@ SUB_FOLDERS = {
                     "status", "bench", "drill", "transfer/files", "transfer/cluster", "transfer/backup",
                     "transfer/redis", "transfer/mirror"],
 }
+# This interface lies directly in its layer, but below all sub-folders.
+SHARED_BY_SUB_FOLDERS = "region/services/peer_port.h"
 
 # Library header -> files that may include it. Tests and benchmarks may include any.
 LIBRARIES = [
@@ -129,7 +131,7 @@ def own_header(root, path, layer, included):
     if not may_include(layer, included):
         allowed = ", ".join([layer] + LAYERS[layer])
         return 'found "{}" in {}, expected a header of {}'.format(included, layer, allowed)
-    if points_upward(path, included):
+    if included != SHARED_BY_SUB_FOLDERS and points_upward(path, included):
         return 'found "{}" in {}, expected a header of that folder or of one before it in SUB_FOLDERS'.format(
             included, os.path.dirname(path))
     return None

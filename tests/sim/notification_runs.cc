@@ -5,9 +5,11 @@
 #include <map>
 
 #include "crdt/encoding/wire.h"
-#include "region/node/events/event_handover.h"
+#include "region/core/formats/message.h"
+#include "region/services/peer_port.h"
 #include "region/services/pubsub/key_events.h"
 #include "tests/sim/stage.h"
+#include "wan/core/message.h"
 
 namespace atolldb::sim {
 namespace {
@@ -171,7 +173,7 @@ void notify_after_late_handover(uint64_t seed) {
     Bytes rest = header;
     for (crdt::Reader reader(frame); reader.ok() && !reader.at_end();) {
       const Bytes message(reader.value());
-      if (node::EventHandover::is_one(message))
+      if (wan::type_of(message) == services::kEventHandoverType)
         handover = header + message;
       else
         rest += message;

@@ -3,12 +3,9 @@
 #include <algorithm>
 #include <set>
 
-#include "region/node/events/event_handover.h"
-#include "region/node/events/event_setting.h"
-#include "region/node/races/race_detector.h"
-#include "region/services/audit/gossip.h"
-#include "region/services/pubsub/peer_messages.h"
-#include "region/services/users/user_replica.h"
+#include "region/core/formats/message.h"
+#include "region/services/audit/trail.h"
+#include "region/services/peer_port.h"
 #include "tests/sim/stage.h"
 #include "wan/core/message.h"
 
@@ -100,21 +97,14 @@ void keep_events_during_faults(uint64_t seed) {
     expect(world.trail(0).events().entries().contains(id), "an event that survived the faults is lost");
 }
 
-// Several parts of the engine share one range of message types, and the first part that claims a message gets
-// it.
+// The engine's table leaves all unlisted types to the streams, so the compiler cannot see a clash with those.
 void give_each_message_type_one_owner(uint64_t seed) {
 #define X(number, name, Message) number,
   const std::set<int> of_streams{ATOLL_WAN_MESSAGES(X)};
 #undef X
-  for (int type = 0; type < region::kWanTypesEnd; ++type) {
-    const Bytes message{'\x91', static_cast<char>(type)};
-    const std::array claims{type < region::kWanTypesFrom,         of_streams.contains(type),
-                            audit::Gossip::is_own(message),       region::UserReplica::is_own(message),
-                            pubsub::is_peer_message(message),     node::EventSetting::is_own(message),
-                            node::EventHandover::is_one(message), node::RaceDetector::is_own(message)};
-    expect(std::ranges::count(claims, true) <= 1,
+  for (const int type : of_streams)
+    expect(type >= region::kWanTypesFrom && (type < services::kPublishedType || type > services::kUsersType),
            "the message type " + std::to_string(type) + " has two owners");
-  }
   region::Request far_write{.op = region::Op::set, .key = Bytes("key")};
   far_write.regions = 2;
   TrailStage(seed, 2, 1).call(0, std::move(far_write));

@@ -3,17 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "crdt/encoding/wire.h"
-
 namespace atolldb::testing {
 
 namespace {
-
-wan::MessageType type_of(BytesView message) {
-  crdt::Reader reader(message);
-  reader.array();
-  return static_cast<wan::MessageType>(reader.uint(255));
-}
 
 size_t updates_in(BytesView message) {
   struct Batches : wan::MessageHandler {
@@ -40,7 +32,8 @@ void Link::send(NodeNumber to, BytesView message) {
 std::vector<Link::Message> Link::take_arrived() {
   std::vector<Message> arrived, delayed;
   for (Message& message : messages_)
-    (delays && delays(type_of(message.bytes)) ? delayed : arrived).push_back(std::move(message));
+    (delays && delays(static_cast<wan::MessageType>(wan::type_of(message.bytes))) ? delayed : arrived)
+        .push_back(std::move(message));
   messages_ = std::move(delayed);
   return arrived;
 }

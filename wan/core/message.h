@@ -193,9 +193,9 @@ struct Probe {
   void encode(const Message& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
 ATOLL_WAN_MESSAGES(X)
 #undef X
-bool is_unheard(BytesView message);
-bool is_of_confirmations(BytesView message);
-bool is_of_detours(BytesView message);  // Returns whether the message is a Via or a Probe.
+constexpr uint8_t number_of(MessageType type) { return static_cast<uint8_t>(type); }
+// Returns the message's type number, or 0 if the message is too malformed to have one.
+uint64_t type_of(BytesView message);
 
 class MessageHandler {
  public:

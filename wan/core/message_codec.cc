@@ -4,16 +4,6 @@
 namespace atolldb::wan {
 
 namespace {
-constexpr uint8_t type(MessageType t) { return static_cast<uint8_t>(t); }
-
-// Returns the message's type number, or 0 if the message is too malformed to have one.
-uint64_t type_of(BytesView message) {
-  crdt::Reader reader(message);
-  reader.array();
-  const uint64_t found = reader.uint(255);
-  return reader.ok() ? found : 0;
-}
-
 template <typename Message>
 Status deliver(crdt::Reader& reader, size_t elements, MessageHandler& handler) {
   Message message;
@@ -28,16 +18,11 @@ Status deliver(crdt::Reader& reader, size_t elements, MessageHandler& handler) {
 ATOLL_WAN_MESSAGES(X)
 #undef X
 
-bool is_unheard(BytesView message) { return type_of(message) == type(MessageType::unheard); }
-
-bool is_of_confirmations(BytesView message) {
-  const uint64_t found = type_of(message);
-  return found == type(MessageType::await) || found == type(MessageType::reached);
-}
-
-bool is_of_detours(BytesView message) {
-  const uint64_t found = type_of(message);
-  return found == type(MessageType::via) || found == type(MessageType::probe);
+uint64_t type_of(BytesView message) {
+  crdt::Reader reader(message);
+  reader.array();
+  const uint64_t found = reader.uint(255);
+  return reader.ok() ? found : 0;
 }
 
 Status dispatch(BytesView message, MessageHandler& handler) {
@@ -45,7 +30,7 @@ Status dispatch(BytesView message, MessageHandler& handler) {
   const size_t elements = reader.array();
   const uint64_t number = reader.uint(255);
   if (!reader.ok()) return reader.error("message of another region");
-  if (number == type(MessageType::unheard)) return ok();  // Callers detect this message with is_unheard().
+  if (number == number_of(MessageType::unheard)) return ok();  // The engine handles this message.
   switch (static_cast<MessageType>(number)) {
 #define X(number, name, Message) \
   case MessageType::name:        \

@@ -19,7 +19,6 @@ struct QueuedEvents {
 };
 
 struct EventHandover {
-  static bool is_one(BytesView message);
   // Errc::corrupt.
   static Result<EventHandover> decode(BytesView message);
   Bytes encode() const;

@@ -2,14 +2,13 @@
 
 #include <algorithm>
 
-#include "crdt/encoding/fields.h"
 #include "region/request/refusals.h"
+#include "region/request/versioned.h"
 #include "region/services/pubsub/key_events.h"
 
 namespace atolldb::node {
 
 namespace {
-constexpr uint8_t kEventFlagsType = 103;
 constexpr Duration kFlagsCheckEvery = Duration::millis(50), kFlagsOfferEvery = Duration::millis(250);
 constexpr size_t kWaitingSettersMax = 16'384;
 
@@ -54,24 +53,16 @@ EventSetting::Known& EventSetting::track(const pubsub::Port::Peer& peer) {
   return known;
 }
 
-bool EventSetting::is_own(BytesView message) {
-  crdt::Reader reader(message);
-  reader.array();
-  return reader.uint(UINT8_MAX) == kEventFlagsType && reader.ok();
-}
-
 Status EventSetting::handle_message(NodeNumber from, BytesView message) {
-  crdt::Reader reader(message);
-  const size_t elements = reader.array();
-  reader.uint(UINT8_MAX);
-  EventFlagsMessage decoded;
-  if (!crdt::decode_typed(reader, elements, decoded)) return reader.error("flags of keyspace notifications");
+  const auto decoded = region::decode_versioned<EventFlagsMessage>(services::kEventFlagsType, message,
+                                                                   "flags of keyspace notifications");
+  if (!decoded) return decoded.error();
   const std::optional<pubsub::Port::Peer> peer = port_.peer(from);
   if (!peer || !peer->local || !node_.state().compatibility.has_agreed_on(region::Feature::change_feed))
     return ok();
   Known& known = track(*peer);
-  known.has = std::max(known.has, Value(decoded.version, decoded.flags));
-  known.awaits_answer = known.awaits_answer || decoded.asks;
+  known.has = std::max(known.has, Value(decoded->version, decoded->flags));
+  known.awaits_answer = known.awaits_answer || decoded->asks;
   if (known.has > value() && node_.state().store.has_reserve()) store(known.has);
   next_flush_ = now();
   return ok();
@@ -86,9 +77,8 @@ EventSetting::Value EventSetting::offer_to_peers() {
     lowest = std::min(lowest, known.has);
     const bool asks = known.has < value() && (known.offered < value() || now() >= known.offer_again);
     if (!std::exchange(known.awaits_answer, false) && !asks) continue;
-    Bytes message;
-    crdt::encode_typed(kEventFlagsType, EventFlagsMessage{value().first, value().second, asks}, message);
-    port_.send(peer.node, message);
+    const EventFlagsMessage message{value().first, value().second, asks};
+    port_.send(peer.node, region::encode_versioned(services::kEventFlagsType, message));
     if (!asks) continue;
     known.offered = value();
     known.offer_again = now() + kFlagsOfferEvery;

@@ -25,7 +25,6 @@ class EventSetting {
   // Replies when all nodes of the region that are up have the value. Requires: check() has passed.
   void set(pubsub::Caller&& caller, const region::Request& request);
 
-  static bool is_own(BytesView message);
   // Errc::corrupt.
   Status handle_message(NodeNumber from, BytesView message);
   void flush() {

@@ -4,11 +4,11 @@
 
 #include "crdt/causality/restrict.h"
 #include "crdt/encoding/fields.h"
+#include "region/services/peer_port.h"
 
 namespace atolldb::node {
 
 namespace {
-constexpr uint8_t kGrantsType = 107;
 constexpr Duration kAnnounceGrantsEvery = Duration::millis(100);
 // The other direction of a link may lag behind, so a log outlasts its last announcement.
 constexpr Duration kIdleGrantsKeptFor = Duration::seconds(600);
@@ -81,14 +81,8 @@ void RaceDetector::announce(const region::Partition& partition, GrantLog& log, R
   const GrantsMessage grants{partition.id, log.take_notices(to, held)};
   if (grants.notices.empty()) return;
   Bytes message;
-  crdt::encode_typed(kGrantsType, grants, message, state.compatibility.dot_form());
+  crdt::encode_typed(services::kGrantsType, grants, message, state.compatibility.dot_form());
   node_.work().out.send_encoded(*target, message);
-}
-
-bool RaceDetector::is_own(BytesView message) {
-  crdt::Reader reader(message);
-  reader.array();
-  return reader.uint(UINT8_MAX) == kGrantsType && reader.ok();
 }
 
 // Any replica may have been the coordinator, so all replicas get the message. Most need not decode it.

@@ -24,7 +24,6 @@ class RaceDetector final : region::GrantObserver {
   RaceDetector(region::Node& node, const wan::Streams& streams, bool is_enabled)
       : node_(node), streams_(streams), is_enabled_(is_enabled) {}
 
-  static bool is_own(BytesView message);
   Status handle_message(const region::Node::WanMessage& message);
   void handle_tick();
   const RaceRecords& records() const { return records_; }

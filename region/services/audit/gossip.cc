@@ -8,7 +8,7 @@
 namespace atolldb::audit {
 
 namespace {
-constexpr uint8_t kAskEventsType = 105, kEventsType = 106;
+using services::kAskEventsType, services::kEventsType;
 constexpr size_t kEventsOfAnswer = 256;  // An answer ends with the bucket that reaches this number.
 
 struct AskEvents {
@@ -37,21 +37,28 @@ uint64_t type_of(BytesView message) {
 
 uint64_t Gossip::digest() const { return digest_of(trail_.events().hashes()); }
 
-void Gossip::push(std::span<const Peer> peers) {
-  if (peers.empty()) return;  // A node that has just started keeps its events for the first peers.
-  const Bytes message = region::encode_versioned(kEventsType, Events{trail_.take_unsent(), digest()});
-  for (const Peer& peer : peers) send_(peer.node, message);
+// A node that has just started keeps its events until a peer listens.
+void Gossip::push() {
+  Bytes message;
+  for (const auto& peer : port_.peers()) {
+    if (!listens(peer)) continue;
+    if (message.empty())
+      message = region::encode_versioned(kEventsType, Events{trail_.take_unsent(), digest()});
+    port_.send(peer.node, message);
+  }
 }
 
-void Gossip::ask_next(std::span<const Peer> peers) {
+void Gossip::ask_next() {
+  auto peers = port_.peers();
+  std::erase_if(peers, [](const auto& peer) { return !listens(peer); });
   const uint64_t own = digest();
   for (size_t tried = 0; tried < peers.size(); ++tried) {
-    const Peer& peer = peers[turn_++ % peers.size()];
+    const auto& peer = peers[turn_++ % peers.size()];
     const Known& known = known_[peer.node];
     if (known.process == peer.process && known.digest == own) continue;
     const EventSet::Hashes& hashes = trail_.events().hashes();
     const AskEvents ask{{hashes.begin(), hashes.end()}, known.next_bucket};
-    return send_(peer.node, region::encode_versioned(kAskEventsType, ask));
+    return port_.send(peer.node, region::encode_versioned(kAskEventsType, ask));
   }
 }
 
@@ -67,28 +74,25 @@ void Gossip::answer(NodeNumber to, std::span<const uint64_t> hashes, uint32_t fi
     for (const Event* event : differing[reply.next_bucket]) reply.events.push_back(*event);
     reply.next_bucket = (reply.next_bucket + 1) % kBuckets;
   }
-  send_(to, region::encode_versioned(kEventsType, reply));
+  port_.send(to, region::encode_versioned(kEventsType, reply));
 }
 
-bool Gossip::is_own(BytesView message) {
-  const uint64_t type = type_of(message);
-  return type == kAskEventsType || type == kEventsType;
-}
-
-Status Gossip::handle_message(const Peer& from, BytesView message) {
-  Known& known = known_[from.node];
+Status Gossip::handle_message(NodeNumber from, BytesView message) {
+  const auto peer = port_.peer(from);
+  if (!peer) return ok();
+  Known& known = known_[from];
   if (type_of(message) == kAskEventsType) {
     const auto ask = region::decode_versioned<AskEvents>(kAskEventsType, message, "a request for events");
     if (!ask) return ask.error();
     if (ask->hashes.size() != EventSet::kBuckets)
       return {Errc::corrupt, "a request for events has a wrong number of hashes"};
-    if (!canary("asker_digest_ignored")) known = {from.process, digest_of(ask->hashes), known.next_bucket};
-    answer(from.node, ask->hashes, ask->first_bucket);
+    if (!canary("asker_digest_ignored")) known = {peer->process, digest_of(ask->hashes), known.next_bucket};
+    answer(from, ask->hashes, ask->first_bucket);
     return ok();
   }
   const auto sent = region::decode_versioned<Events>(kEventsType, message, "a peer's events");
   if (!sent) return sent.error();
-  known = {from.process, sent->digest,
+  known = {peer->process, sent->digest,
            sent->next_bucket < EventSet::kBuckets ? sent->next_bucket : known.next_bucket};
   for (const Event& event : sent->events) trail_.merge(event);
   return ok();

@@ -7,31 +7,24 @@
 // - A node asks each peer again and again, until that peer's process has named the node's own digest.
 // - Nodes that know each other to be equal send nothing.
 
-#include <functional>
 #include <map>
 #include <span>
 
 #include "region/services/audit/trail.h"
+#include "region/services/peer_port.h"
 
 namespace atolldb::audit {
 
 class Gossip {
  public:
-  struct Peer {
-    NodeNumber node{};
-    uint64_t process = 0;
-  };
-  // A message may be lost, duplicated or overtaken.
-  using Send = std::function<void(NodeNumber to, BytesView message)>;
+  Gossip(Trail& trail, services::PeerPort& port) : trail_(trail), port_(port) {}
 
-  Gossip(Trail& trail, Send send) : trail_(trail), send_(std::move(send)) {}
-
-  void push(std::span<const Peer> peers);
+  static bool listens(const services::PeerPort::Peer& peer) { return peer.up && peer.keeps_trail; }
+  void push();
   // Asks the next of the peers that may differ.
-  void ask_next(std::span<const Peer> peers);
-  static bool is_own(BytesView message);
+  void ask_next();
   // Errc::corrupt.
-  Status handle_message(const Peer& from, BytesView message);
+  Status handle_message(NodeNumber from, BytesView message);
 
  private:
   uint64_t digest() const;
@@ -43,7 +36,7 @@ class Gossip {
   };
 
   Trail& trail_;
-  Send send_;
+  services::PeerPort& port_;
   std::map<NodeNumber, Known> known_;
   size_t turn_ = 0;
 };

@@ -14,7 +14,9 @@ constexpr uint64_t kChangesInFlightMax = 1024;
 constexpr size_t kHeadBytes = 32;  // of a published message, in the window
 }  // namespace
 
-Duration Link::retry_after() const { return (peer_.local ? kRetryNear : kRetryFar) + peer_.delay; }
+Duration Link::retry_after() const {
+  return (peer_.local ? kRetryNear : kRetryFar) + peer_.delay + peer_.distance;
+}
 
 // A peer that this node takes for down may have confirmed subscriptions without waiting for this node.
 void Link::observe(Instant now, const Port::Peer& peer) {

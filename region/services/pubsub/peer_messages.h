@@ -52,11 +52,10 @@ struct Receipt {
   void fields(auto& io) { io(head, bytes, copy, version, asks); }
 };
 
+// The order is that of the message types.
 using PeerMessage = std::variant<Published, Interests, Receipt>;
 
 void encode(const PeerMessage& message, Bytes& out);
-// Whether the encoded message has one of these types.
-bool is_peer_message(BytesView message);
 // Errc::corrupt.
 Result<PeerMessage> decode_peer_message(BytesView message);
 

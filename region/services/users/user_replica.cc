@@ -4,13 +4,12 @@
 #include <set>
 
 #include "crdt/base/canary.h"
-#include "crdt/encoding/fields.h"
 #include "region/request/refusals.h"
+#include "region/request/versioned.h"
 
 namespace atolldb::region {
 namespace {
 
-constexpr uint8_t kUsersMessageType = 110;
 constexpr Duration kUsersCheckEvery = Duration::millis(100), kUsersRetryAfter = Duration::millis(500);
 constexpr Duration kAwaitsPeersFor = Duration::seconds(2), kAwaitsCopyFor = Duration::seconds(3);
 constexpr Duration kLagsAfter = Duration::seconds(3), kUsersWritePollEvery = Duration::millis(1);
@@ -80,8 +79,10 @@ UserChange implied_revocations(const AccessRules& before, const AccessRules& aft
 
 }  // namespace
 
-UserReplica::UserReplica(Port& port, UsersHost host, uint64_t actor)
+UserReplica::UserReplica(services::PeerPort& port, UsersHost host, uint64_t actor,
+                         std::function<Status()> check_founding)
     : port_(port),
+      check_founding_(std::move(check_founding)),
       host_(std::move(host)),
       actor_(actor),
       set_(std::move(host_.kept)),
@@ -119,7 +120,7 @@ Result<UserSet> UserReplica::merged_with(BytesView encoded_set) const {
   if (!other->is_founded() || other->version().highest() > kMergedCounterMax)
     return {Errc::invalid, "this copy of the users has an impossible version"};
   if (!set_.is_founded())
-    if (const Status possible = port_.check_founding(); !possible) return possible.error();
+    if (const Status possible = check_founding_(); !possible) return possible.error();
   if (set_.version().covers(other->version())) return set_;
   UserSet next = set_;
   next.merge(*other);
@@ -152,41 +153,35 @@ void UserReplica::note_change(Instant now) {
 }
 
 // A new process may have started from an empty or outdated disk, so nothing is known of it.
-UserReplica::Known& UserReplica::track(NodeNumber node, uint64_t process) {
-  Known& known = known_[node];
-  if (known.process != process && !canary("restarted_node_has_users")) known = {process};
+UserReplica::Known& UserReplica::track(const Peer& peer) {
+  Known& known = known_[peer.node];
+  if (known.process != peer.heard_process && !canary("restarted_node_has_users"))
+    known = {peer.heard_process};
   return known;
 }
 
-bool UserReplica::is_own(BytesView message) {
-  crdt::Reader reader(message);
-  reader.array();
-  return reader.uint(UINT8_MAX) == kUsersMessageType && reader.ok();
-}
-
-Status UserReplica::handle_message(Instant now, NodeNumber from, uint64_t process, BytesView message) {
-  crdt::Reader reader(message);
-  const size_t elements = reader.array();
-  reader.uint(UINT8_MAX);
-  UsersMessage decoded;
-  if (!crdt::decode_typed(reader, elements, decoded)) return reader.error("a message about users");
-  Known& known = track(from, process);
+Status UserReplica::handle_message(Instant now, NodeNumber from, BytesView message) {
+  const std::optional<Peer> peer = port_.peer(from);
+  if (!peer) return ok();
+  const auto decoded = decode_versioned<UsersMessage>(services::kUsersType, message, "a message about users");
+  if (!decoded) return decoded.error();
+  Known& known = track(*peer);
   known.has_spoken = true;
-  known.has.add(decoded.version);
-  known.stored.add(decoded.is_stored ? decoded.version : decoded.stored);
-  known.awaits_answer = known.awaits_answer || decoded.asks;
-  known.wants_set = known.wants_set || decoded.wants_set;
+  known.has.add(decoded->version);
+  known.stored.add(decoded->is_stored ? decoded->version : decoded->stored);
+  known.awaits_answer = known.awaits_answer || decoded->asks;
+  known.wants_set = known.wants_set || decoded->wants_set;
   // A reply to other hashes is of no use to the peer, so the next reply is no repetition.
-  if (decoded.wants_set && std::exchange(known.hashes, decoded.known) != decoded.known) known.sent = 0;
+  if (decoded->wants_set && std::exchange(known.hashes, decoded->known) != decoded->known) known.sent = 0;
   next_flush_ = now;
-  if (decoded.set.empty() || set_.version().covers(known.has)) return ok();
-  auto other = UserSet::decode(decoded.set);
+  if (decoded->set.empty() || set_.version().covers(known.has)) return ok();
+  auto other = UserSet::decode(decoded->set);
   if (!other) return other.error();
   const auto is_completed_by = [&](const UserSet* own) {
-    return own != nullptr && other->complete_from(*own, decoded.hashes);
+    return own != nullptr && other->complete_from(*own, decoded->hashes);
   };
   // A late reply to an earlier question may lack buckets that this node no longer has. The node asks again.
-  if (!decoded.hashes.empty() && !is_completed_by(&set_) && !is_completed_by(known.asked_with.get()))
+  if (!decoded->hashes.empty() && !is_completed_by(&set_) && !is_completed_by(known.asked_with.get()))
     return ok();
   known.asked_with.reset();
   set_.merge(*other);
@@ -215,13 +210,13 @@ void UserReplica::store(Instant now) {
 void UserReplica::survey(Instant now, const std::vector<Peer>& peers) {
   bool all_agree = true, has_heard_one = peers.empty(), has_heard_all = true;
   for (const Peer& peer : peers) {
-    Known& known = track(peer.node, peer.process);
+    Known& known = track(peer);
     const bool lags = !known.stored.covers(set_.version()), is_ahead = !set_.version().covers(known.has);
     known.lags_since = lags ? std::optional(known.lags_since.value_or(now)) : std::nullopt;
     if (!is_ahead) known.asked_with.reset();
     all_agree = all_agree && !lags && !is_ahead;
-    has_heard_one = has_heard_one || peer.up;
-    if (is_ahead || (peer.up && !peer.is_older && !known.has_spoken)) has_heard_all = false;
+    has_heard_one = has_heard_one || peer.reachable;
+    if (is_ahead || (peer.reachable && peer.keeps_users && !known.has_spoken)) has_heard_all = false;
   }
   if (known_.size() > peers.size())
     std::erase_if(known_,
@@ -230,7 +225,7 @@ void UserReplica::survey(Instant now, const std::vector<Peer>& peers) {
   if (!started_) started_ = now;
   const bool has_waited = now - *started_ >= kAwaitsPeersFor, has_asked = has_heard_one && has_heard_all;
   // The first peer to answer may have an empty disk too, so the other peers get time to connect.
-  if (is_file_unconfirmed() && has_asked && (has_waited || std::ranges::all_of(peers, &Peer::up))) {
+  if (is_file_unconfirmed() && has_asked && (has_waited || std::ranges::all_of(peers, &Peer::reachable))) {
     host_.is_file_unconfirmed = false;
     host_.confirm_file();
   }
@@ -244,7 +239,7 @@ const UserReplica::Peer* UserReplica::choose_source(Instant now, const std::vect
   const auto rank = [this](const Peer& peer) { return std::pair(known_.at(peer.node).fetched, !peer.local); };
   const Peer* best = nullptr;
   for (const Peer& peer : peers)
-    if (peer.up && !set_.version().covers(known_.at(peer.node).has) &&
+    if (peer.reachable && !set_.version().covers(known_.at(peer.node).has) &&
         (best == nullptr || rank(peer) < rank(*best)))
       best = &peer;
   if (best == nullptr) return nullptr;
@@ -276,9 +271,7 @@ void UserReplica::tell(Instant now, const Peer& peer, bool wants_set) {
     known.send_again =
         now + peer.delay + Duration::millis(static_cast<int64_t>(message.set.size()) / kRepeatedBytesPerMs);
   }
-  Bytes bytes;
-  crdt::encode_typed(kUsersMessageType, message, bytes);
-  port_.send(peer.node, bytes);
+  port_.send(peer.node, encode_versioned(services::kUsersType, message));
 }
 
 // Returns nothing while the change should wait for more copies.
@@ -291,7 +284,7 @@ std::optional<Response> UserReplica::response_to(const Waiting& waiting, Instant
     if (peer.local && !canary("users_on_one_disk")) needed = 2;
     if (known_.at(peer.node).stored.covers(waiting.version))
       ++copies;
-    else if (peer.up && now - waiting.since < kAwaitsPeersFor)
+    else if (peer.reachable && now - waiting.since < kAwaitsPeersFor)
       return std::nullopt;
     else
       lacking.push_back(port_.name_of(peer.node));
@@ -318,7 +311,7 @@ void UserReplica::flush_now(Instant now) {
   survey(now, peers);
   const Peer* const chosen = choose_source(now, peers);
   for (const Peer& peer : peers)
-    if (peer.up && !peer.is_older) tell(now, peer, &peer == chosen);
+    if (peer.reachable && peer.keeps_users) tell(now, peer, &peer == chosen);
   for (; !waiting_.empty(); waiting_.pop_front()) {
     auto response = response_to(waiting_.front(), now, peers);
     if (!response) break;
@@ -338,7 +331,7 @@ bool UserReplica::has_unshipped_changes() const {
   // Two copies survive the loss of a disk, but the removal does not wait for a second node that is down.
   const std::vector<Peer> peers = port_.peers();
   const auto reachable =
-      std::ranges::count_if(peers, [](const Peer& peer) { return !peer.local && peer.up; });
+      std::ranges::count_if(peers, [](const Peer& peer) { return !peer.local && peer.reachable; });
   return set_.is_founded() && std::ranges::count_if(peers, has_all) < (reachable > 1 ? 2 : 1) &&
          !canary("region_leaves_users");
 }

@@ -14,36 +14,20 @@
 #include <string>
 #include <vector>
 
-#include "crdt/base/ids.h"
-#include "crdt/base/time.h"
+#include "region/services/peer_port.h"
 #include "region/services/users/users_host.h"
 
 namespace atolldb::region {
 
 class UserReplica {
  public:
-  struct Peer {
-    NodeNumber node{};
-    uint64_t process = 0;  // the process that was heard last
-    bool local = false, up = false;
-    bool is_older = false;  // The peer's version cannot keep users.
-    Duration delay;         // A message and its reply may be queued on a slow link for so long.
-  };
-  class Port {
-   public:
-    virtual ~Port() = default;
-    // Returns all other nodes of the cluster.
-    virtual std::vector<Peer> peers() const = 0;
-    virtual std::string name_of(NodeNumber node) const = 0;
-    // Fails if the cluster cannot begin to keep its users now.
-    virtual Status check_founding() const = 0;
-    // The message may be lost, duplicated or overtaken.
-    virtual void send(NodeNumber to, BytesView message) = 0;
-  };
+  using Peer = services::PeerPort::Peer;
   using Reply = std::function<void(Response&&)>;
 
-  // No other process may ever have the same `actor`.
-  UserReplica(Port& port, UsersHost host, uint64_t actor);
+  // No other process may ever have the same `actor`. `check_founding` fails if the cluster cannot begin to
+  // keep its users now.
+  UserReplica(services::PeerPort& port, UsersHost host, uint64_t actor,
+              std::function<Status()> check_founding);
 
   const UserSet& set() const { return set_; }
   UsersSource source() const { return set_.is_founded() ? UsersSource::cluster : host_.fallback; }
@@ -61,8 +45,7 @@ class UserReplica {
 
   // Carries out Op::change_users or Op::merge_users, and calls `reply` once, now or later.
   void handle_request(Instant now, const Request& request, Reply reply);
-  static bool is_own(BytesView message);
-  Status handle_message(Instant now, NodeNumber from, uint64_t process, BytesView message);
+  Status handle_message(Instant now, NodeNumber from, BytesView message);
   void flush(Instant now) {
     if (now >= next_flush_) flush_now(now);
   }
@@ -90,7 +73,7 @@ class UserReplica {
   Result<UserSet> changed_by(BytesView encoded_change) const;
   Result<UserSet> merged_with(BytesView encoded_set) const;
   void note_change(Instant now);
-  Known& track(NodeNumber node, uint64_t process);
+  Known& track(const Peer& peer);
   void flush_now(Instant now);
   void store(Instant now);
   void survey(Instant now, const std::vector<Peer>& peers);
@@ -99,7 +82,8 @@ class UserReplica {
   std::optional<Response> response_to(const Waiting& waiting, Instant now,
                                       const std::vector<Peer>& peers) const;
 
-  Port& port_;
+  services::PeerPort& port_;
+  const std::function<Status()> check_founding_;
   UsersHost host_;
   const uint64_t actor_;
   UserSet set_;

@@ -28,9 +28,9 @@ class Mesh::Member final : public pubsub::Port {
   std::optional<Peer> peer(NodeNumber node) const override {
     const uint32_t other = raw(node);
     if (other == self_) return std::nullopt;
-    return Peer{
-        node, heard[other], are_near(self_, other), heard[other] != 0 && mesh_.is_up(self_, other), {}};
+    return Peer{node, heard[other], are_near(self_, other), heard[other] != 0 && mesh_.is_up(self_, other)};
   }
+  std::string name_of(NodeNumber node) const override { return std::to_string(raw(node)); }
   void send(NodeNumber to, BytesView message) override { mesh_.send(self_, raw(to), message); }
   void reply(const pubsub::Caller& to, region::Response&& response) override {
     const OnReply done = std::move(awaited.at(to.correlation));

@@ -1,4 +1,4 @@
-#include "region/node/broker_port.h"
+#include "region/node/service_port.h"
 
 #include <nlohmann/json.hpp>
 #include <utility>
@@ -17,13 +17,13 @@ uint64_t process_name(uint32_t start, uint32_t random) {
 }  // namespace
 
 // Returns this process's id, or 0 until the node has joined and all nodes are known to support pub/sub.
-uint64_t BrokerPort::process() const {
+uint64_t ServicePort::process() const {
   const region::NodeState& state = node_.state();
   if (state.own.joining || !state.compatibility.has_agreed_on(region::Feature::pubsub)) return 0;
   return process_name(state.own.start, state.own.random);
 }
 
-std::string BrokerPort::why_unavailable() const {
+std::string ServicePort::why_unavailable() const {
   const region::NodeState& state = node_.state();
   if (state.own.joining) return "this node is starting, and has not joined its region yet; use another node";
   std::string why = "pub/sub works once every node of all regions runs version 0.4 or later";
@@ -33,36 +33,41 @@ std::string BrokerPort::why_unavailable() const {
   return why;
 }
 
-bool BrokerPort::is_starting() const {
+bool ServicePort::is_starting() const {
   const region::NodeState& state = node_.state();
   return state.own.joining || state.joined_at.ns == INT64_MIN ||
          state.now.monotonic - state.joined_at < kHearsAllWithin;
 }
 
-pubsub::Port::Peer BrokerPort::describe(const region::Peer& peer) const {
+ServicePort::Peer ServicePort::describe(const region::Peer& peer) const {
   const uint64_t name = process_name(peer.start, peer.random);
-  return {peer.node, name, peer.local, peer.up && !peer.joining && name != 0,
-          peer.delay.round_trip(node_.state().now.monotonic) + node_.state().peers.distance()};
+  return {.node = peer.node,
+          .process = name,
+          .local = peer.local,
+          .up = peer.up && !peer.joining && name != 0,
+          .heard_process = peer.speaks,
+          .reachable = peer.up,
+          .keeps_users = has_feature(peer, region::Feature::cluster_users),
+          .keeps_trail = has_feature(peer, region::Feature::audit_trail),
+          .delay = peer.delay.round_trip(node_.state().now.monotonic),
+          .distance = node_.state().peers.distance()};
 }
 
-std::vector<pubsub::Port::Peer> BrokerPort::peers() const {
+std::vector<ServicePort::Peer> ServicePort::peers() const {
   std::vector<Peer> out;
   out.reserve(node_.state().peers.all().size());
   for (const auto& [number, other] : node_.state().peers.all()) out.push_back(describe(other));
   return out;
 }
 
-std::optional<pubsub::Port::Peer> BrokerPort::peer(NodeNumber node) const {
+std::optional<ServicePort::Peer> ServicePort::peer(NodeNumber node) const {
   const region::Peer* found = node_.state().peers.find(node);
   return found == nullptr ? std::nullopt : std::optional(describe(*found));
 }
 
-void BrokerPort::reply(const pubsub::Caller& to, region::Response&& response) {
-  region::ReplyTo client;
-  client.client = to.client;
-  client.correlation = to.correlation;
-  response.node = node_.state().self;
-  node_.work().out.reply(client, std::move(response));
+void ServicePort::reply(const pubsub::Caller& to, region::Response&& response) {
+  region::respond(node_.state(), node_.work(), {.client = to.client, .correlation = to.correlation},
+                  std::move(response));
 }
 
 nlohmann::json pubsub_json(const pubsub::Broker& broker, Instant now) {

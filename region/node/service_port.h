@@ -1,5 +1,5 @@
 #pragma once
-// Connects pubsub::Broker with the node. The broker's messages travel in the node's ordinary frames, so they
+// Connects the node's services with their peers. Their messages travel in the node's ordinary frames, so they
 // follow detours and cuts like all other traffic. Owned by the engine.
 
 #include <nlohmann/json_fwd.hpp>
@@ -9,15 +9,16 @@
 
 namespace atolldb::node {
 
-class BrokerPort final : public pubsub::Port {
+class ServicePort final : public pubsub::Port {
  public:
-  explicit BrokerPort(region::Node& node) : node_(node) {}
+  explicit ServicePort(region::Node& node) : node_(node) {}
 
   uint64_t process() const override;
   std::string why_unavailable() const override;
   bool is_starting() const override;
   std::vector<Peer> peers() const override;
   std::optional<Peer> peer(NodeNumber node) const override;
+  std::string name_of(NodeNumber node) const override { return node_.state().name_of(node); }
   void send(NodeNumber to, BytesView message) override { node_.work().out.send_encoded(to, message); }
   void reply(const pubsub::Caller& to, region::Response&& response) override;
 
