@@ -4,7 +4,7 @@
 // is the record's owner. A record lies in its owner's group, so one update can write both.
 //
 // The id ends with a mark, which is a checksum of the id's beginning. A name without that mark is a user's
-// key, or an unmarked record, which only clusters of format 12 write.
+// key, or an unmarked record, which only clusters of format 12 wrote.
 
 #include "crdt/base/key.h"
 

@@ -53,12 +53,9 @@ class PieceType {
   // Appends the parts that add the first value that the item is to get, and supersede no value. Returns how
   // many values the item is to get. The parts may refer to context 0.
   virtual size_t add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const = 0;
-  // Completes a put-back's update for readers that keep a position in the key. Returns whether an item has to
-  // wait for a repetition of the put-back.
-  virtual bool announce(Replica&, Hlc, bool /*replaces*/, const std::vector<PieceItem>& /*groups*/,
-                        Delta&) const {
-    return false;
-  }
+  // Completes a put-back's update for readers that keep a position in the key.
+  virtual void announce(Replica&, Hlc, bool /*replaces*/, const std::vector<PieceItem>& /*groups*/,
+                        Delta&) const {}
   // Corrects the items of a shown piece whose content depends on other rows.
   virtual void finish_dump(const Replica&, Piece&) const {}
   // Appends the rows whose items finish_dump() may correct.

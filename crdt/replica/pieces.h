@@ -58,7 +58,7 @@ class KeySnapshot final : private Rows {
 // Mutation::count is a PutBackResult. With `equal`, Mutation::value has the size of a collection in decimal,
 // unless the mode is `replace`. Mutation::values names the items whose numbers cannot go beneath their
 // increments. The update is complete, so crdt::date() must not be called on it.
-// `announces` needs format 12, and an update that is no part of a draft (PieceType::announce()).
+// Without `announces`, the update skips PieceType::announce().
 // Errc::invalid, Errc::too_large, and the errors of decode_context().
 Result<Mutation> put_back(Replica& replica, PutBack&& put, const Dot& dot, Hlc hlc, bool announces = false);
 

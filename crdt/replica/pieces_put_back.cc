@@ -110,8 +110,7 @@ class PutBackUpdate {
     if (needs_same_list_ && !is_same_list()) return with_result(PutBackResult::other_list);
     if (!replaces_ && shows_other_version(context_items)) return with_result(PutBackResult::other_list);
     Delta delta = replaces_ ? replace() : add_missing();
-    if (announces && piece_type(type_).announce(replica_, hlc_, replaces_, context_items, delta))
-      has_more_ = true;
+    if (announces) piece_type(type_).announce(replica_, hlc_, replaces_, context_items, delta);
     Mutation out = delta.parts.empty() ? without_update() : with_update(std::move(delta));
     for (WantedItem& wanted : wanted_)
       if (wanted.lacks_its_number) out.values.push_back(std::move(wanted.name));

@@ -55,11 +55,8 @@ struct Units;
 struct Origin {
   RegionId region{};
   size_t regions = 1;
-  bool checks_deliveries = false;  // All nodes can read the longer values of consumer groups.
-  bool marks_records = false;      // All nodes look for marked reply records.
-  bool records_runs = false;       // All nodes can read the runs of streams, and shared pending entries.
-  bool versions_lists = false;     // All nodes show only one version of a list.
-  bool records_basis = false;  // There are several regions, and all nodes read Live::basis and delete marks.
+  bool versions_lists = false;  // All nodes show only one version of a list.
+  bool records_basis = false;   // There are several regions, and all nodes read Live::basis and delete marks.
 };
 
 class Replica {

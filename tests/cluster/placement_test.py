@@ -89,7 +89,7 @@ class NewClusters(PlacementTest):
             file, identity = site.topology("topology.toml", "eu-1", "us-1"), Path(site.path("eu-1", "identity"))
             site.start("eu-1", file)
             site.wait_until_ready("eu-1")
-            self.assertIn("format 10", identity.read_text())
+            self.assertIn("format 14", identity.read_text())
             site.first_format = 15
             edited = site.path(site.topology("edited.toml", "eu-1", "us-1"))
             site.start("us-1", file)

@@ -12,8 +12,7 @@ namespace {
 class StreamHistory : public StreamRegions {
  public:
   explicit StreamHistory(uint64_t seed)
-      : StreamRegions(true),
-        dice_(seed),
+      : dice_(seed),
         survivors_(1 + dice_.below(kRegions)),
         has_twins_(dice_.chance(1, 4)),
         puts_back_(seed % 3 == 1 && !has_twins_) {}
@@ -75,7 +74,7 @@ class StreamHistory : public StreamRegions {
     std::vector<Delta> log = std::move(regions_.back().log);
     const Dot last = regions_.back().last;
     regions_.pop_back();
-    Region& region = regions_.emplace_back(kRegions - 1, true);
+    Region& region = regions_.emplace_back(kRegions - 1);
     region.last = last;
     region.fail_over();
     log.resize(log.size() - dice_.below(log.size()));

@@ -15,9 +15,8 @@ namespace atolldb::crdt {
 
 class StreamRegions {
  public:
-  // Without `records_runs`, the regions write format 12.
-  explicit StreamRegions(bool records_runs) : records_runs_(records_runs) {
-    for (uint16_t number = 0; number < kRegions; ++number) regions_.emplace_back(number, records_runs);
+  StreamRegions() {
+    for (uint16_t number = 0; number < kRegions; ++number) regions_.emplace_back(number);
   }
 
  protected:
@@ -26,8 +25,8 @@ class StreamRegions {
   static constexpr uint16_t kRegions = 3;
 
   struct Region {
-    Region(uint16_t number, bool records_runs) : last{{NodeNumber{number}, 1, 1}, 0} {
-      replica.set_origin({RegionId{number}, kRegions, true, true, records_runs});
+    explicit Region(uint16_t number) : last{{NodeNumber{number}, 1, 1}, 0} {
+      replica.set_origin({RegionId{number}, kRegions});
     }
     Dot next_dot() { return {last.actor, ++last.counter}; }
     void fail_over() { last = {{last.actor.node, last.actor.start + 1, 1}, 0}; }
@@ -194,7 +193,7 @@ class StreamRegions {
   }
 
   bool survives_backup(const Region& source) {
-    Region copy(kRegions, records_runs_);
+    Region copy(kRegions);
     const std::vector<Piece> pieces = dump_key(source.replica, key_, {})->pieces;
     restore(copy, pieces.front());
     restore(copy, in_one_lane(pieces.front()));
@@ -203,7 +202,6 @@ class StreamRegions {
   }
 
   const Key key_{"stream"};
-  const bool records_runs_;
   std::vector<streams::Entry> removed_;
   std::deque<Region> regions_;
   std::vector<Delta> updates_;

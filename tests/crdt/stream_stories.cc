@@ -10,8 +10,6 @@ namespace {
 
 class StreamStory : public StreamRegions {
  public:
-  using StreamRegions::StreamRegions;
-
   // The put-back of a lane's third entry overtakes the addition of the second.
   std::string run_early_return() {
     rewind(regions_[0]);
@@ -144,7 +142,7 @@ class StreamStory : public StreamRegions {
   // A region loses the entries 25 and 26, and continues from `next_ms` with 20 further coordinators. The
   // lost entries return after their top has expired.
   std::string run_expired_branch(uint64_t next_ms) {
-    Region &eu = regions_[0], before_loss(0, records_runs_);
+    Region &eu = regions_[0], before_loss(0);
     rewind(before_loss);
     add_at(before_loss, 1);
     hear_all(eu);
@@ -273,15 +271,25 @@ class StreamStory : public StreamRegions {
     Region& eu = regions_[0];
     rewind(eu);
     for (uint64_t ms = 1; ms <= 6; ++ms) {
-      eu.replica.set_origin({RegionId{0}, kRegions, true, true, ms == 3 || ms > 4});
       eu.fail_over();
-      add_at(eu, ms);
+      Delta update = update_of(eu, addition(ms)).value_or(Delta());
+      if (ms < 3) remove_runs(update);
+      merge(eu, updates_.emplace_back(update));
       if (!read(eu) || read(eu)) return "an entry is not delivered exactly once";
     }
     return finish_with(eu, 6);
   }
 
  private:
+  static void remove_runs(Delta& update) {
+    for (Part& part : update.parts) {
+      if (part.name.tag != RowTag::stream_state) continue;
+      Bytes& value = part.live.back().value;
+      auto top = std::get<streams::Top>(streams::decode_item(part.subject, value).value_or(streams::Top()));
+      top.run.reset();
+      value = streams::value_of(top);
+    }
+  }
   void add_twin(Region& region) {
     write(region, [](auto& stream) { stream.add({1, 0}, fields_of(0)).value(); });
   }
@@ -292,7 +300,7 @@ class StreamStory : public StreamRegions {
 
 using StoryRun = std::string (*)(StreamStory&);
 
-constexpr auto kStoriesOfAllFormats = std::to_array<StoryRun>({
+constexpr auto kStoryRuns = std::to_array<StoryRun>({
     [](StreamStory& story) { return story.run_late_extension(false); },
     [](StreamStory& story) { return story.run_late_extension(true); },
     [](StreamStory& story) { return story.run_fork(10, true); },
@@ -304,8 +312,6 @@ constexpr auto kStoriesOfAllFormats = std::to_array<StoryRun>({
     [](StreamStory& story) { return story.run_many_failovers(true); },
     [](StreamStory& story) { return story.run_early_return(); },
     [](StreamStory& story) { return story.run_restored_group(); },
-});
-constexpr auto kStoriesOfFormat14 = std::to_array<StoryRun>({
     [](StreamStory& story) { return story.run_many_expired_gaps(); },
     [](StreamStory& story) { return story.run_expired_branch(30); },
     [](StreamStory& story) { return story.run_skipped_entry(false); },
@@ -319,15 +325,13 @@ constexpr auto kStoriesOfFormat14 = std::to_array<StoryRun>({
     [](StreamStory& story) { return story.run_restore_beside_group(false); },
     [](StreamStory& story) { return story.run_restore_beside_group(true); },
 });
-static_assert(kStreamStories == kStoriesOfFormat14.size() + 2 * kStoriesOfAllFormats.size());
+static_assert(kStreamStories == kStoryRuns.size());
 
 }  // namespace
 
 std::string run_stream_story(uint64_t index) {
-  const bool needs_runs = index < kStoriesOfFormat14.size();
-  StreamStory story(needs_runs || index % 2 == 0);
-  return needs_runs ? kStoriesOfFormat14.at(index)(story)
-                    : kStoriesOfAllFormats.at((index - kStoriesOfFormat14.size()) / 2)(story);
+  StreamStory story;
+  return kStoryRuns.at(index)(story);
 }
 
 }  // namespace atolldb::crdt

@@ -13,7 +13,7 @@ namespace {
 // A region loses the entry 2-0, uses that id again, and gets the lost entry back.
 class ReusedStreamId : public StreamRegions {
  public:
-  ReusedStreamId() : StreamRegions(true) {
+  ReusedStreamId() {
     rewind(eu_);
     add_at(eu_, 1);
     updates_.push_back(update_of(eu_, addition(2)).value_or(Delta()));

@@ -126,7 +126,7 @@ TEST_CASE("versions: the cluster has agreed on a newer form, this program exits 
 TEST_CASE("versions: during an upgrade, open drafts need every node of the region to be heard and new",
           "[region]") {
   Newcomer at;
-  at.node.compatibility.agreed = region::format_of(region::Feature::open_drafts) - 1;
+  at.node.compatibility.agreed = region::format_of(region::Feature::transactions);
   for (const NodeNumber number : {at.second, at.third}) {
     region::Peer& peer = *at.node.peers.find(number);
     peer.local = true;

@@ -60,7 +60,7 @@ void StreamUpdate::note_borrowed(Group& group, const Row& row) {
 bool StreamUpdate::has_deleted_behind(const HeldTop& held, const Id& id) const {
   const Origin& origin = replica_.origin();
   return held.top.max_deleted > id && held.top.owner.value_or(origin.region) != origin.region &&
-         origin.checks_deliveries && key_.clock().contains(held.dot) && !canary("stream_deletion_trusted");
+         key_.clock().contains(held.dot) && !canary("stream_deletion_trusted");
 }
 
 // Returns updates that follow all XDELs of borrowed ids in other regions.
@@ -86,7 +86,7 @@ void StreamUpdate::put_group(Group&& group, bool is_delivery) {
   for (const Live& l : row.live) {
     const Group before = std::get<Group>(decode_item(row.subject, l.value).value_or(Group()));
     if (before.writer == origin.region) follow(l.dot);
-    if (!is_delivery || !origin.checks_deliveries) continue;
+    if (!is_delivery) continue;
     has_relied |= before.relies_on && !before.relies_on->empty();
     if (before.writer && before.writer != origin.region && key_.clock().contains(l.dot))
       kept.push_back(l.dot);
@@ -96,8 +96,6 @@ void StreamUpdate::put_group(Group&& group, bool is_delivery) {
   note_runs(group);
   group.relies_on = deletions_behind(group);
   group.relies_on->insert(group.relies_on->end(), kept.begin(), kept.end());
-  // A run proves that all nodes read format 12, even if this node has not heard so yet.
-  if (!origin.checks_deliveries && group.seen.empty()) group.relies_on.reset();
   put(std::move(group));
   keep_siblings(name, kept);
 }
@@ -122,27 +120,6 @@ Status StreamUpdate::start_group(BytesView name, std::optional<Id> id, std::opti
 }
 
 // -- Cursors
-
-// Before format 14, additions have no runs. An addition can then appear between `gap_from` and `entry` if a
-// put-back has overtaken it, or if the entry's actor has lacked the last additions of its predecessor. If the
-// entry at `gap_from` is gone, the lane's first entry stands in. `previous` only saves a look-up.
-bool StreamUpdate::may_fill_without_run(const Id& gap_from, const FoundEntry& entry,
-                                        const FoundEntry* previous) {
-  if (replica_.origin().regions == 1 || replica_.origin().records_runs) return false;
-  for (const HeldRun& run : runs())
-    if (run.lane == entry.lane() && run.from < entry.id && gap_from < run.to &&
-        !canary("stream_return_hides_gap"))
-      return true;
-  std::optional<Actor> actor;
-  if (previous != nullptr && previous->id == gap_from) actor = previous->dot.actor;
-  const auto note_actor = [&actor](const FoundEntry& found) {
-    actor = found.dot.actor;
-    return false;
-  };
-  for (const Id& id : {gap_from, lanes().at(entry.lane())})
-    if (!actor) walk_lane(entry.lane(), {id, id}, false, note_actor);
-  return actor != entry.dot.actor;
-}
 
 // Another region's XDEL may have emptied the gap, and can still be lost with that region.
 void StreamUpdate::close_gap(Cursor& cursor, const Id& from, const Id& to) {
@@ -171,7 +148,7 @@ void StreamUpdate::limit_holes(Lane lane, Cursor& cursor) {
 
 // The gap below a delivered entry remains a hole if entries can appear there although their run has arrived.
 // Expired entries can, and so can trimmed entries below a lane's first entry, if the trim is lost.
-void StreamUpdate::pass_entry(Cursor& cursor, const FoundEntry& entry, const FoundEntry* previous) {
+void StreamUpdate::pass_entry(Cursor& cursor, const FoundEntry& entry) {
   const Id id = entry.id, below = predecessor(id).value_or(Id{});
   Id gap_from = cursor.to;
   if (auto hole = cursor.holes.lower_bound(id); hole != cursor.holes.begin() && id <= (--hole)->second) {
@@ -182,8 +159,7 @@ void StreamUpdate::pass_entry(Cursor& cursor, const FoundEntry& entry, const Fou
   if (canary("stream_holes_forgotten")) return;
   if (id == lanes().at(entry.lane())) return cursor.reopen(cursor.from, below);
   if (gap_from >= below) return;
-  if ((replica_.passed() != 0 && is_stored(entry.lane(), gap_from, below)) ||
-      may_fill_without_run(gap_from, entry, previous))
+  if (replica_.passed() != 0 && is_stored(entry.lane(), gap_from, below))
     cursor.reopen(gap_from, below);
   else
     close_gap(cursor, gap_from, below);
@@ -234,10 +210,9 @@ void StreamUpdate::deliver(Group group, BytesView consumer, bool stays_pending, 
   const bool may_have_gaps = sum_of_tops().max_deleted >= delivered.front().id;
   const Progress before = may_have_gaps || !group.entries_read ? progress() : Progress{};
   for (auto& [lane, cursor] : group.cursors) cursor.borrowed.clear();
-  std::map<Lane, const FoundEntry*> previous;
   for (const FoundEntry& entry : delivered) {
     Cursor& cursor = group.cursors.try_emplace(entry.lane(), Cursor{group.start, group.start}).first->second;
-    pass_entry(cursor, entry, std::exchange(previous[entry.lane()], &entry));
+    pass_entry(cursor, entry);
     const bool is_counted =
         entry.id > group.last || has_several_lanes();  // A returned entry has counted before.
     group.last = std::max(group.last, entry.id);

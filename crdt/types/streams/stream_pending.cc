@@ -85,7 +85,7 @@ StreamUpdate::Twins StreamUpdate::find_twins(const Pending& deliveries) {
 void StreamUpdate::limit_to_entries(Pending& deliveries) {
   Twins twins = find_twins(deliveries);
   const auto entries = std::max<uint64_t>({1, twins.shown + twins.hidden, deliveries.lanes.size()});
-  const bool counts = replica_.origin().checks_deliveries && !canary("stream_twins_share_ack");
+  const bool counts = !canary("stream_twins_share_ack");
   deliveries.acks_owed = std::min<uint64_t>(deliveries.acks_owed, counts ? entries : 1);
   deliveries.awaited = std::move(twins.dots);
 }
@@ -97,9 +97,7 @@ void StreamUpdate::put_pending(Pending&& pending, const RowName& name, const std
     if (is_own(dot)) follow(dot);
   pending.awaited.erase_if(is_own);
   follow_own_tops();
-  const Origin& origin = replica_.origin();
-  if (origin.regions == 1 || !origin.records_runs) pending.lanes.clear();
-  if (!origin.checks_deliveries) pending.acks_owed = 1;
+  if (replica_.origin().regions == 1) pending.lanes.clear();
   put(std::move(pending), name, row);
 }
 
@@ -132,7 +130,7 @@ StreamUpdate::Found StreamUpdate::prepare_claim(Pending& pending) {
   if (twins.hidden > 0) {
     const bool are_acknowledged =
         deliveries.claimed == twins.hash_of_shown && deliveries.acks_owed <= twins.hidden;
-    if (are_acknowledged || !replica_.origin().records_runs) return Found::on_its_way;
+    if (are_acknowledged) return Found::on_its_way;
     add_distinct(twins.lanes, deliveries.lanes);
   }
   pending.awaited = std::move(twins.dots);

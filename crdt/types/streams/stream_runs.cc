@@ -106,23 +106,6 @@ void StreamUpdate::put_top(HeldTop&& held) {
 
 // -- Put-backs
 
-// Before format 14, a lane that is put back from its beginning gets no run, because the groups that older
-// nodes put back would read the lane again. The pieces only follow each other.
-bool StreamUpdate::needs_no_run(Lane lane, const Id& first, DotSet& after) {
-  if (replica_.origin().records_runs && !canary("stream_put_back_silent")) return false;
-  const auto has_passed = [&](const Group& one) {
-    return one.cursors.contains(lane) && one.cursor(lane).to >= first;
-  };
-  if (find_top(lane) != nullptr || has_entry(lane, first, kLastId) ||
-      std::ranges::any_of(groups(), has_passed))
-    return false;
-  walk_lane(lane, {}, true, [&](const FoundEntry& last) {
-    if (can_follow(last.dot)) after.insert(last.dot);
-    return false;
-  });
-  return true;
-}
-
 // Returns this coordinator's latest run of put-backs that can go on with the id `first`, if given, or
 // nullptr.
 const Stream::HeldRun* StreamUpdate::find_run_below(Lane lane, const std::optional<Id>& first) {
@@ -134,13 +117,10 @@ const Stream::HeldRun* StreamUpdate::find_run_below(Lane lane, const std::option
   return found != runs().rend() ? &*found : nullptr;
 }
 
-// A row takes one value from each update or draft, so the piece's own top takes the run over. Before format
-// 14, that top must wait for a repetition of the put-back instead, and the result is true.
-bool StreamUpdate::announce_lane(Delta& put_back, Lane lane, const std::optional<IdRange>& added) {
-  const bool may_combine = replica_.origin().records_runs;
+// A row takes one value from each update or draft, so the piece's own top takes the run over.
+void StreamUpdate::announce_lane(Delta& put_back, Lane lane, const std::optional<IdRange>& added) {
   const HeldRun* before = find_run_below(lane, added ? std::optional(added->first) : std::nullopt);
-  if (added ? needs_no_run(lane, added->first, put_back.after) : before == nullptr || !may_combine)
-    return false;
+  if (added ? canary("stream_put_back_silent") && find_top(lane) == nullptr : before == nullptr) return;
   const RowName name = row_named(row_id_of(Top{lane}));
   auto part = std::ranges::lower_bound(put_back.parts, name, {}, &Part::name);
   if (part == put_back.parts.end() || part->name != name) part = put_back.parts.insert(part, {.name = name});
@@ -160,23 +140,20 @@ bool StreamUpdate::announce_lane(Delta& put_back, Lane lane, const std::optional
   for (const HeldRun& other : runs())
     if (other.lane == lane && other.is_bare && !is_stored(lane, other.from, other.to))
       part->extra.insert(other.dot);
-  if (may_combine && replica_.origin().regions > 1) run.restorer = replica_.origin().region;
+  if (replica_.origin().regions > 1) run.restorer = replica_.origin().region;
   runs().push_back({run, lane});
-  std::optional<Top> top = written_by<Top>(*part);
-  if (top && may_combine) {
+  if (std::optional<Top> top = written_by<Top>(*part)) {
     top->run = run;
     part->live.front().value = value_of(*top);
-    return false;
+    return;
   }
   // The lowest timestamp keeps a bare top from being the row's winning value.
   part->live = {{.dot = dot_, .hlc = Hlc{1}, .value = value_of(Top{.lane = lane, .run = run})}};
   part->subject = subject_of(name);
-  return top.has_value();
 }
 
 // The groups of a backup follow its entries, and their cursors count for those entries.
-bool StreamUpdate::announce(Delta& put_back, bool replaces, const std::vector<PieceItem>& saved) {
-  if (replaces && !replica_.origin().records_runs) return false;
+void StreamUpdate::announce(Delta& put_back, bool replaces, const std::vector<PieceItem>& saved) {
   if (replaces) tops_.emplace();  // The present tops and their runs are about to go.
   std::map<Lane, std::optional<IdRange>> added;
   for (const Part& part : put_back.parts) {
@@ -189,13 +166,12 @@ bool StreamUpdate::announce(Delta& put_back, bool replaces, const std::vector<Pi
   // The present cursors are read first, because the new runs would reopen the entries between the added ones.
   std::vector<std::pair<Group, Group>> known;
   for (const PieceItem& item : saved) {
-    if (replaces || !replica_.origin().records_runs || item.values.empty()) continue;
+    if (replaces || item.values.empty()) continue;
     const std::optional<Item> decoded = decode_item(item.name, item.values.front().value);
     if (const Group* then = decoded ? std::get_if<Group>(&*decoded) : nullptr)
       if (std::optional<Group> now = group(then->name)) known.emplace_back(std::move(*now), *then);
   }
-  bool is_incomplete = false;
-  for (const auto& [lane, range] : added) is_incomplete |= announce_lane(put_back, lane, range);
+  for (const auto& [lane, range] : added) announce_lane(put_back, lane, range);
   for (Part& part : put_back.parts)
     if (std::optional<Group> restored = written_by<Group>(part)) {
       note_runs(*restored);
@@ -203,11 +179,10 @@ bool StreamUpdate::announce(Delta& put_back, bool replaces, const std::vector<Pi
       part.live.front().value = value_of(*restored);
     }
   for (auto& [now, then] : known) pass_restored(std::move(now), then, put_back);
-  if (parts_.empty()) return is_incomplete;
+  if (parts_.empty()) return;
   for (auto& [name, part] : parts_) put_back.parts.push_back(std::move(part));
   sort_parts(put_back.parts);
   put_back.after.join(after_);
-  return is_incomplete;
 }
 
 }  // namespace atolldb::crdt::streams

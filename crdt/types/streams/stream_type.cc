@@ -96,7 +96,7 @@ class EntryType final : public PlacedItems {
     StreamUpdate update(replica, request.key, request.dot, request.hlc);
     update.put(*item);
     Mutation out = update.finish({});
-    if (replica.origin().records_runs) kPieces.announce(replica, request.hlc, false, {}, out.update());
+    kPieces.announce(replica, request.hlc, false, {}, out.update());
     Part moved{.name = name};
     for (const Row row = key.get(name).value_or(Row()); const Live& l : row.live)
       if (l.value == entry.fields && entry.lane != lane_or_group_in(name.id)) moved.extra.insert(l.dot);
@@ -243,9 +243,9 @@ class StreamPieces final : public PieceType {
     return 1;
   }
 
-  bool announce(Replica& replica, Hlc hlc, bool replaces, const std::vector<PieceItem>& groups,
+  void announce(Replica& replica, Hlc hlc, bool replaces, const std::vector<PieceItem>& groups,
                 Delta& delta) const override {
-    return StreamUpdate(replica, delta.key, delta.dot(), hlc).announce(delta, replaces, groups);
+    StreamUpdate(replica, delta.key, delta.dot(), hlc).announce(delta, replaces, groups);
   }
 
   void finish_dump(const Replica& replica, Piece& piece) const override {

@@ -109,9 +109,7 @@ Top& StreamUpdate::own_top() {
   });
   HeldTop& held = own != tops().end() ? *own : begin_lane();
   follow(held.dot);
-  // A run proves that all nodes read format 14, even if this node has not heard so yet.
-  if (!held.is_changed && (held.top.run ? held.dot.actor != dot_.actor : replica_.origin().records_runs))
-    begin_run(held);
+  if (!held.is_changed && (!held.top.run || held.dot.actor != dot_.actor)) begin_run(held);
   held.is_changed = true;
   return held.top;
 }

@@ -44,9 +44,8 @@ class StreamUpdate : public Stream {
   // Requires: no entry lies above `last`.
   void set_totals(const Id& last, std::optional<uint64_t> added, std::optional<Id> max_deleted);
   // Adds runs for the entries that `put_back` writes, and lets the groups that it writes see all runs.
-  // `saved` is PutBack::groups. Returns whether the put-back must be repeated. The object cannot be used
-  // afterwards.
-  bool announce(Delta& put_back, bool replaces, const std::vector<PieceItem>& saved);
+  // `saved` is PutBack::groups. The object cannot be used afterwards.
+  void announce(Delta& put_back, bool replaces, const std::vector<PieceItem>& saved);
 
   // -- Groups
 
@@ -89,16 +88,14 @@ class StreamUpdate : public Stream {
   void put_top(HeldTop&& held);
   void note_runs(Group& group);
   bool can_follow(const Dot& dot) const { return dot.actor == dot_.actor && key_.clock().contains(dot); }
-  bool needs_no_run(Lane lane, const Id& first, DotSet& after);
   const HeldRun* find_run_below(Lane lane, const std::optional<Id>& first);
-  bool announce_lane(Delta& put_back, Lane lane, const std::optional<IdRange>& added);
+  void announce_lane(Delta& put_back, Lane lane, const std::optional<IdRange>& added);
 
   // -- stream_delivery.cc
   bool has_deleted_behind(const HeldTop& held, const Id& id) const;
-  bool may_fill_without_run(const Id& gap_from, const FoundEntry& entry, const FoundEntry* previous);
   void close_gap(Cursor& cursor, const Id& from, const Id& to);
   void limit_holes(Lane lane, Cursor& cursor);
-  void pass_entry(Cursor& cursor, const FoundEntry& entry, const FoundEntry* previous);
+  void pass_entry(Cursor& cursor, const FoundEntry& entry);
   void pass_restored(Group&& group, const Group& saved, const Delta& put_back);
   void note_borrowed(Group& group, const Row& row);
   std::vector<Dot> deletions_behind(const Group& group);

@@ -12,7 +12,7 @@ static_assert(kForms == topology::kFirstFormatMax, "a new cluster has all featur
 // cluster, a coordinator of version 0.4 refuses transactions until the nodes agree on a newer format.
 bool Compatibility::takes_transactions(const Peers& peers, bool is_joining) const {
   if (allows(Feature::transactions)) return true;
-  if (agreed == format_of(Feature::transactions) - 1) return false;
+  if (agreed == format_of(Feature::shared_dots)) return false;
   const bool may_have_agreed = has_agreed_on(Feature::transactions) || is_joining;
   const uint32_t of_coordinators = may_have_agreed ? format_of(Feature::transactions) : kForms;
   return std::ranges::none_of(peers.all(), [&](const auto& entry) {

@@ -7,6 +7,7 @@
 // The class Versions keeps the fields up to date. Invariant: `required` <= `logged` <= `agreed`, and none of
 // the three ever decreases.
 
+#include <algorithm>
 #include <cstdint>
 #include <vector>
 
@@ -51,10 +52,10 @@ struct Compatibility {
   bool keeps_drafts_open(const Peers& peers, bool is_joining) const;
 };
 
-// Returns the format that every program reads which accepts this topology, or 0 if nothing is known.
+// Returns the format that every release reads which accepts this topology, or 0 if nothing is known.
 inline uint32_t format_implied_by(const topology::Topology& topology) {
-  if (topology.first_format != 0) return topology.first_format;
-  return topology.placement.by_slots ? format_of(Feature::groups) : 0;
+  if (!topology.placement.by_slots) return 0;
+  return std::max<uint32_t>(topology.first_format, format_of(Feature::groups));
 }
 
 inline bool has_feature(const Peer& peer, Feature feature) { return peer.forms >= format_of(feature); }

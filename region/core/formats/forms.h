@@ -1,6 +1,6 @@
 #pragma once
 // The format versions of rows, deltas, log records and requests, and the features that depend on them. A
-// program reads all formats up to kForms.
+// program reads all formats up to kForms, but writes only those of releases: 2, 3, 7, 14 and 15.
 //
 // To add a format, name its features here, raise kForms, storage::kDirectoryFormatMax and
 // topology::kFirstFormatMax, and use each feature only where Compatibility allows it.
@@ -9,7 +9,7 @@
 
 namespace atolldb::region {
 
-// The value of a feature is the first format version that has the feature.
+// The value of a feature is the format of the first release that has the feature.
 enum class Feature : uint8_t {
   // Version 0.3
   syncs_by_difference = 3,
@@ -17,44 +17,40 @@ enum class Feature : uint8_t {
   shared_dots = 3,  // The rows of one update may share a dot.
   script_lookups = 3,
   // Version 0.4
-  transactions = 4,
-  region_changes = 5,
-  self_healing = 6,
-  weak_quorums = 6,
-  adaptive_timeouts = 6,
-  peer_reports = 6,   // A node tells its peers its status and its hot keys.
+  transactions = 7,
+  region_changes = 7,
+  self_healing = 7,
+  weak_quorums = 7,
+  adaptive_timeouts = 7,
+  peer_reports = 7,   // A node tells its peers its status and its hot keys.
   ordered_types = 7,  // These are sorted sets, lists and decimal totals.
   floors = 7,
   pubsub = 7,
   omitted_values = 7,  // An Append omits a SET's value if its receiver has forwarded that SET.
   // Version 0.5
-  safe_expiry = 8,  // Writes leave expired values in place.
+  safe_expiry = 14,  // Writes leave expired values in place.
   // When a counter's old running totals are merged, those of its first incarnation stay separate (rule 40).
-  whole_totals = 8,
-  open_drafts = 8,      // A coordinator keeps a transaction's draft between its requests (rule 24).
-  long_names = 9,       // Keys may exceed 480 bytes, and members and field names 64 KiB.
-  woken_pops = 9,       // A blocked client marks the pop that follows its wake-up (rule 43).
-  woken_moves = 15,     // Since version 0.6, the wait of a BLMOVE names its destination.
-  receipts = 9,         // Updates carry the replies to their requests (rule 46).
-  copies = 10,          // A coordinator runs RENAME, COPY and SORT, and an open draft shows its TTL.
-  fast_guard = 10,      // A guarded SET or INCR takes the fast path, and has a short receipt.
-  groups = 10,          // Keys may be placed by slots, and an update may then change several keys of a group.
-  checked_writes = 12,  // These are writes with idempotency keys or entity tags (rule 58).
-  copy_waits = 12,      // Clients can wait until other regions hold their writes (rule 57).
-  cluster_port = 12,    // Nodes announce what they lead, and a stopping node hands over early (rule 56).
-  streams = 11,
-  checked_deliveries = 12,  // A consumer group records what its cursors rely on (rule 52).
-  bit_operations = 11,      // These include the operations on HyperLogLogs.
-  score_bounds = 11,        // Concurrent writes of ZADD GT or LT merge by their maximum or minimum.
-  field_ttls = 11,
-  kept_ttls = 12,  // A TTL reaches concurrent writes that keep the TTL, and concurrent increments of a field.
-  cluster_users = 13,   // The nodes replicate the users (rule 61).
-  marked_records = 13,  // The name of a reply record has a checksum (rule 58).
-  slow_log = 13,
-  change_feed = 13,
-  audit_trail = 13,
-  invitations = 13,
-  stream_runs = 14,   // Every entry of a stream belongs to a run that consumer groups track (rule 52).
+  whole_totals = 14,
+  open_drafts = 14,     // A coordinator keeps a transaction's draft between its requests (rule 24).
+  long_names = 14,      // Keys may exceed 480 bytes, and members and field names 64 KiB.
+  woken_pops = 14,      // A blocked client marks the pop that follows its wake-up (rule 43).
+  receipts = 14,        // Updates carry the replies to their requests (rule 46).
+  copies = 14,          // A coordinator runs RENAME, COPY and SORT, and an open draft shows its TTL.
+  fast_guard = 14,      // A guarded SET or INCR takes the fast path, and has a short receipt.
+  groups = 14,          // Keys may be placed by slots, and an update may then change several keys of a group.
+  checked_writes = 14,  // These are writes with idempotency keys or entity tags (rule 58).
+  copy_waits = 14,      // Clients can wait until other regions hold their writes (rule 57).
+  cluster_port = 14,    // Nodes announce what they lead, and a stopping node hands over early (rule 56).
+  streams = 14,
+  bit_operations = 14,  // These include the operations on HyperLogLogs.
+  score_bounds = 14,    // Concurrent writes of ZADD GT or LT merge by their maximum or minimum.
+  field_ttls = 14,
+  kept_ttls = 14,  // A TTL reaches concurrent writes that keep the TTL, and concurrent increments of a field.
+  cluster_users = 14,  // The nodes replicate the users (rule 61).
+  slow_log = 14,
+  change_feed = 14,
+  audit_trail = 14,
+  invitations = 14,
   shared_reads = 14,  // Reads of several keys travel as one message for each node (rule 66).
   // Version 0.6
   // A script that could flush a database names its user for the audit trail (rule 63).
@@ -66,6 +62,7 @@ enum class Feature : uint8_t {
   list_versions = 15,  // Reads show one of the lists that regions have written whole (rule 68).
   agreed_time = 15,    // Nodes report and log the agreed time and its lead (rule 67).
   sibling_basis = 15,  // A sibling names the increments or the TTL on which it builds (rules 54 and 69).
+  woken_moves = 15,    // The wait of a BLMOVE names its destination.
   race_reports = 15,   // Regions compare their pops and locks, and a node's status names the keys of races.
 };
 

@@ -387,7 +387,7 @@ Result<crdt::Mutation> add_items_of_piece(crdt::Replica& data, const Request& re
   piece->key = request.key;
   keep_shown_values(*piece, stamp.value);
   if (!arg::StoredTimes::of(request)) to_data_times(data, *piece);
-  return crdt::put_back(data, {.piece = std::move(*piece)}, dot, stamp, data.origin().records_runs);
+  return crdt::put_back(data, {.piece = std::move(*piece)}, dot, stamp, true);
 }
 
 Result<Response> dump_page(const NodeState& node, Partition& partition, const Request& request) {
@@ -406,8 +406,7 @@ Result<crdt::Mutation> put_back_piece(const NodeState& node, Partition& partitio
   if (!put) return put.error();
   to_data_times(partition.data(), put->piece);
   partition.data().set_origin(origin_of(node));
-  return crdt::put_back(partition.data(), std::move(*put), dot, stamp,
-                        node.compatibility.allows(Feature::checked_deliveries));
+  return crdt::put_back(partition.data(), std::move(*put), dot, stamp, true);
 }
 
 }  // namespace atolldb::region

@@ -24,8 +24,7 @@ Bytes context_of_one(const Dot& written, KeyView key) {
 
 class CheckedWrite final : public TransactionCommands {
  public:
-  CheckedWrite(std::unique_ptr<TransactionCommands> commands, bool marks_records)
-      : commands_(std::move(commands)), marks_records_(marks_records) {}
+  explicit CheckedWrite(std::unique_ptr<TransactionCommands> commands) : commands_(std::move(commands)) {}
 
   Result<const Request*> next(const Request& transaction) override {
     if (step_ == Step::none) begin(transaction);
@@ -148,16 +147,14 @@ class CheckedWrite final : public TransactionCommands {
     step_ = Step::done;
     if (checks_.record_id.empty() || checks_.kept_ms == 0) return;
     const bool fits = reply_.size() <= kRecordedReplyBytesMax;
-    const auto record_of = marks_records_ || has_record_shape(key_) ? reply_record_of : unmarked_record_of;
     ask(Step::write_record,
         {.op = Op::set,
-         .key = record_of(key_, checks_.record_id),
+         .key = reply_record_of(key_, checks_.record_id),
          .value = checks_.fingerprint + (fits ? kRecordHasReply + reply_ : Bytes(1, kRecordLacksReply)),
          .expiry = {Expiry::Kind::in, checks_.kept_ms}});
   }
 
   std::unique_ptr<TransactionCommands> commands_;
-  const bool marks_records_;
   WriteChecks checks_;
   Key key_;
   Request write_, asked_;
@@ -168,9 +165,8 @@ class CheckedWrite final : public TransactionCommands {
 };
 }  // namespace
 
-std::unique_ptr<TransactionCommands> begin_checked_write(std::unique_ptr<TransactionCommands> commands,
-                                                         bool marks_records) {
-  return std::make_unique<CheckedWrite>(std::move(commands), marks_records);
+std::unique_ptr<TransactionCommands> begin_checked_write(std::unique_ptr<TransactionCommands> commands) {
+  return std::make_unique<CheckedWrite>(std::move(commands));
 }
 
 bool is_unmarked_record(crdt::Replica& data, KeyView key) {

@@ -12,8 +12,7 @@
 namespace atolldb::region {
 
 // `commands` performs the write if that is a Redis command.
-std::unique_ptr<TransactionCommands> begin_checked_write(std::unique_ptr<TransactionCommands> commands,
-                                                         bool marks_records);
+std::unique_ptr<TransactionCommands> begin_checked_write(std::unique_ptr<TransactionCommands> commands);
 
 // Returns whether a stored key is a reply record of format 12, which listings and backups omit.
 bool is_unmarked_record(crdt::Replica& data, KeyView key);

@@ -36,12 +36,10 @@ bool may_pass(Errc code) {
 const char* awaits_agreement(const NodeState& node, const Request& request) {
   const OpInfo& info = info_of(request.op);
   if (info.feature != nullptr && node.compatibility.agreed < info.form &&
-      (info.form != format_of(Feature::transactions) || !node.takes_transactions()))
+      (BytesView(info.feature) != op_table::kTransactions || !node.takes_transactions()))
     return info.feature;
   if (has_receipt_id(request) && !request.forwarded && !node.compatibility.has_agreed_on(Feature::receipts))
     return "writes can have receipts";
-  if (has_record_shape(request.key) && node.compatibility.agreed == format_of(Feature::checked_writes))
-    return "keys that begin like reply records can be used";  // Format 12 takes them for records.
   if (node.compatibility.has_agreed()) return nullptr;
   if (request.key.database() != 0) return "databases other than 0 can be used";
   if (request.op == Op::script) return "scripts may set TTLs, and can write";

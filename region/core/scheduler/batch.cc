@@ -149,8 +149,7 @@ Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t s
   if (is_first) is_under_way_ ? draft_.stop_sharing() : draft_.expect_releases();
   if (!std::exchange(is_under_way_, true)) {
     commands_ = interpreter_.begin_transaction(seed_ = seed);
-    if (arg::HasChecks::of(transaction))
-      commands_ = begin_checked_write(std::move(commands_), draft_.origin().marks_records);
+    if (arg::HasChecks::of(transaction)) commands_ = begin_checked_write(std::move(commands_));
   }
   if (!script_) draft_.set_meter(this);  // A paused script keeps its own meter.
   if (!is_first) draft_.savepoint();

@@ -45,7 +45,6 @@ class GroupDraft {
 
   crdt::Hlc stamp() const { return setting_.stamp; }
   uint64_t real_time() const { return stored_.lead().to_real(stamp().wall_ms()); }
-  const crdt::Origin& origin() const { return setting_.origin; }
   // Sets the time and the dots for keys that are first used after a pause, and may have been written in it.
   void advance(const KeyDraft::Setting& setting);
   // Returns the previous meter, or nullptr.
