@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "region/core/state/key_observer.h"
+
 namespace atolldb::region {
 
 Merged Committer::commit(const Update& update, std::span<PendingAnswer> answers) {
@@ -29,6 +31,8 @@ Merged Committer::commit(const Update& update, std::span<PendingAnswer> answers)
     answer.stamp = update.entry.stamp;
     if (!answer.to.weak || !weak_.answer_update(answer)) pending_.add(std::move(answer));
   }
+  if (work.key_observer != nullptr && !update.writes.empty())
+    work.key_observer->after_writes(partition, update.dot, update.writes);
   return merged;
 }
 

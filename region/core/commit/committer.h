@@ -19,6 +19,8 @@ struct Update {
   // This is false for an update that no client can see, such as the removal of expired values.
   bool ends_watches = true;
   SetHints hints = {};
+  std::span<const Request* const> writes =
+      {};  // These requests have made the delta. The KeyObserver gets them.
 };
 
 class Committer {

@@ -21,7 +21,6 @@
 #include "region/core/operations/reads.h"
 #include "region/core/replica/late_increments.h"
 #include "region/core/state/cut_off.h"
-#include "region/core/state/key_observer.h"
 #include "region/core/state/value_share.h"
 
 namespace atolldb::region {
@@ -312,11 +311,11 @@ bool WritePath::write_delta(Write& write) {
   entry.sum_before = sum_before;
   entry = with_verdict(entry, request, term_.epoch);
   const Merged merged = commit(
-      write, {request.key, write.dot, entry, &delta, ends_watches(request, *mutation)}, std::move(response));
+      write,
+      {request.key, write.dot, entry, &delta, ends_watches(request, *mutation), {}, std::array{&request}},
+      std::move(response));
   if (merged == Merged::damaged) return refuse({Errc::unavailable, kBeingRepaired});
   ensure(merged == Merged::merged || merged == Merged::no_room, "a new delta merges");
-  if (KeyObserver* observer = term_.work.key_observer)
-    observer->after_writes(partition, write.dot, std::array{&request});
   if (merged == Merged::merged) report_grants(write.dot, grants);
   // Without a guard, such a write would have been merged from this object, too.
   if (entry.pending() && !has_condition(request) && !has_trait(request.op, op_table::kReadsFirst))
@@ -393,7 +392,7 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
 // -- Updates of batches, and removals of expired values
 
 Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, BytesView receipts,
-                               std::span<PendingAnswer> answers) {
+                               std::span<const Request* const> writes, std::span<PendingAnswer> answers) {
   if (needs_full_disk(term_.node, term_.quorum.members()) && !crdt::only_removes(delta) &&
       !canary("full_quorum_gets_writes"))
     return {Errc::full, why_no_room()};
@@ -407,7 +406,8 @@ Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, Byte
     answers_.await_key(answer, earlier);
     answer.of_all_keys = answer.of_all_keys || follows_more;
   }
-  const Merged merged = committer_.commit({delta.key, delta.dot(), entry, &delta, false}, answers);
+  const Merged merged =
+      committer_.commit({delta.key, delta.dot(), entry, &delta, false, {}, writes}, answers);
   if (merged == Merged::damaged) return {Errc::unavailable, kBeingRepaired};
   if (merged == Merged::no_room) return {Errc::full, why_no_room()};
   ensure(merged == Merged::merged, "a new delta merges");

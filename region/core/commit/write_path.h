@@ -33,7 +33,7 @@ class WritePath {
   // Submits a batch's update as a conditional write. After an error, the caller has to answer the requests.
   // The caller has ended the watches of the changed keys.
   Status commit_draft(const crdt::Delta& delta, BytesView encoded, BytesView receipts,
-                      std::span<PendingAnswer> answers);
+                      std::span<const Request* const> writes, std::span<PendingAnswer> answers);
   // Passes the grants of an update that has just been logged to the node's GrantObserver.
   void report_grants(const Dot& update, GrantList& grants);
   const char* why_no_room() const;

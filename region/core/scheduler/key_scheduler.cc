@@ -12,7 +12,6 @@
 #include "region/core/scheduler/key_batch.h"
 #include "region/core/scheduler/watch_tokens.h"
 #include "region/core/state/cut_off.h"
-#include "region/core/state/key_observer.h"
 #include "region/request/arguments.h"
 
 namespace atolldb::region {
@@ -467,13 +466,11 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
   if (update && std::ranges::any_of(all, is_late)) return refuse_all({Errc::busy, kIdMayBeCancelled});
   const Result<Bytes> encoded = update ? writes_.encode(*update) : Result<Bytes>(Bytes());
   if (!encoded) return refuse_all(encoded.error());
-  const auto writes = [&all] {
-    std::vector<const Request*> requests;
+  std::vector<const Request*> writes;
+  if (term_.node.host.on_batch || term_.work.key_observer != nullptr)
     for (const Finished& one : all)
-      if (one.wrote) requests.push_back(&one.waiter.request);
-    return requests;
-  };
-  if (update && term_.node.host.on_batch) term_.node.host.on_batch(*encoded, writes());
+      if (one.wrote) writes.push_back(&one.waiter.request);
+  if (update && term_.node.host.on_batch) term_.node.host.on_batch(*encoded, writes);
   const bool has_several = std::ranges::any_of(all, [&](const Finished& one) {
     return has_several_keys(one.waiter) || one.waiter.request.key != all.front().waiter.request.key;
   });
@@ -506,10 +503,8 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
     answer.of_all_keys = awaits_all;
   }
   if (!update) return;
-  if (const Status committed = writes_.commit_draft(*update, *encoded, receipts, answers); !committed)
+  if (const Status committed = writes_.commit_draft(*update, *encoded, receipts, writes, answers); !committed)
     return refuse_all(committed.error());
-  if (KeyObserver* observer = term_.work.key_observer)
-    observer->after_writes(term_.partition, update->dot(), writes());
   if (grants != nullptr) writes_.report_grants(update->dot(), *grants);
   if (has_several) keep_read_keys(all, update->dot());
 }
