@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/core.h"
+#include "region/request/quorums.h"
 
 namespace atolldb::client {
 
@@ -13,7 +14,7 @@ using region::Guarding;
 // A write that `retry_unknown_writes` covers is not guarded, because it may go on in another region.
 bool Core::may_guard(const Slot& slot, Guarding guarding) const {
   const region::Request& request = slot.request;
-  const bool may_be_weak = (request.w == 1 || region::is_sloppy(request)) &&
+  const bool may_be_weak = region::asks_for_weak_write(request.w) &&
                            region::has_trait(request.op, region::op_table::kMayBeWeak) &&
                            !topology_->is_stretched();
   return region::should_guard(request, guarding) && !may_be_weak && !repeats_blindly(slot);

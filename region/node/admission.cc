@@ -1,10 +1,10 @@
 #include "region/node/admission.h"
 
 #include "region/request/file_vote.h"
+#include "region/request/quorums.h"
 #include "region/request/request_own_keys.h"
 #include "region/request/request_receipt.h"
 #include "region/request/request_revision.h"
-#include "region/request/stretched_quorums.h"
 #include "topology/joining/invitations.h"
 #include "topology/reverts.h"
 

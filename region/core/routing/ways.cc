@@ -17,8 +17,7 @@ bool keeps_session(const Request& request) {
 // Tools rely on complete lists of keys and conflicts, so a single replica returns such a list only if the
 // request itself asks for R = 1. A dump always needs the coordinator.
 bool may_read_one_replica(const topology::Region& region, const Request& request) {
-  const uint32_t r = request.r != 0 ? request.r : region.r;
-  if (r != 1 || (region.r == 1 && !has_loose_quorums(region))) return false;
+  if (!reads_weakly(request.r, region)) return false;
   const OpSite site = info_of(request.op).site;
   return site == OpSite::value ||
          (site == OpSite::partition && request.r == 1 && !has_trait(request.op, op_table::kReadsPartition));
@@ -28,7 +27,7 @@ bool may_write_weakly(const NodeState& node, const Request& request) {
   if (!can_be_weak(request)) return false;
   const topology::Region& region = node.home();
   const uint32_t named = write_quorum(request), w = named != 0 ? named : region.w;
-  if (w == 1) return named == 1 || has_loose_quorums(region);
+  if (w == 1) return writes_weakly(named, region);
   const auto others_up = std::ranges::count_if(
       node.peers.all(), [](const auto& peer) { return peer.second.local && peer.second.up; });
   return is_sloppy(request) && !takes_request_id(request.op) && others_up + 1 >= int64_t{w};

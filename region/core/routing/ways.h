@@ -6,7 +6,7 @@
 #include <cstdint>
 
 #include "region/core/state/node_state.h"
-#include "region/request/request.h"
+#include "region/request/quorums.h"
 #include "region/request/request_receipt.h"
 
 namespace atolldb::region {
@@ -17,12 +17,9 @@ enum class Way : uint8_t {
   weak_write,   // a write with W = 1, or with a sloppy quorum
 };
 
-// Returns whether the region's quorums need not overlap. A configured R = 1 or W = 1 is then the default.
-inline bool has_loose_quorums(const topology::Region& region) { return region.r + region.w <= region.n; }
-
 // Returns whether the request's or the region's quorums may allow another route than Way::quorum.
 inline bool has_weak_quorums(const NodeState& node, const Request& request) {
-  return request.r == 1 || request.w == 1 || is_sloppy(request) || has_loose_quorums(node.home());
+  return request.r == 1 || asks_for_weak_write(request.w) || has_loose_quorums(node.home());
 }
 
 // Returns which writes get receipts (rule 46). With one replica, no other coordinator could read them.

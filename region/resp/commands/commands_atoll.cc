@@ -1,6 +1,6 @@
 // The ATOLL.* commands, for features that Redis lacks, such as siblings and quorums.
 
-#include "region/request/stretched_quorums.h"
+#include "region/request/quorums.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/conflicts.h"
 

@@ -40,11 +40,9 @@ size_t portions_bytes(const std::vector<BytesView>& words) {
 // session's history. It also forces a quorum, so a request that may use a smaller quorum omits it.
 void add_own_region(region::Request& request, const Session& session, const Node& node) {
   if (!session.continued || !request.seen.empty()) return;
-  const bool is_loose = node.r + node.w <= node.n;
-  const uint32_t r = session.r != 0 ? session.r : node.r, w = session.w != 0 ? session.w : node.w;
   const bool has_small_quorum = region::is_read(request.op)
-                                    ? r < node.r || (r == 1 && is_loose)
-                                    : (w & region::kSloppy) != 0 || session.w == 1 || (w == 1 && is_loose);
+                                    ? (session.r != 0 && session.r < node.r) || reads_weakly(session.r, node)
+                                    : writes_weakly(session.w, node);
   if (!has_small_quorum || node.n == 1 || request.needs_quorum ||
       session.on_behind == region::OnBehind::stale)
     request.seen = session.seen;

@@ -48,15 +48,6 @@ EntryKind kind_after(const EntryGates::Record& previous, const EntryGates::Recor
 
 }  // namespace
 
-// These conditions mirror way_of() in region/core/routing/ways.cc.
-bool reads_weakly(uint8_t r, const Node& node) {
-  return (r != 0 ? r : node.r) == 1 && node.n != 1 && (node.r != 1 || node.r + node.w <= node.n);
-}
-
-bool writes_weakly(uint8_t w, const Node& node) {
-  return (w == 0 ? node.w == 1 && node.r < node.n : w == 1 || (w & region::kSloppy) != 0) && node.n != 1;
-}
-
 RequestOrder::Ticket RequestOrder::ticket_of(uint32_t number) const {
   return gates_.first() + ((number - gates_.first()) & (kOrderedBit - 1));
 }

@@ -19,15 +19,15 @@
 #include <unordered_map>
 #include <vector>
 
+#include "region/request/quorums.h"
 #include "region/resp/connection/bundle.h"
 #include "region/resp/connection/entry_gates.h"
 
 namespace atolldb::resp {
 
-// These two return whether a session with this R or W has chosen to be served without a quorum. The requests
-// of a session that writes weakly keep their order only on each key, because a bundle needs a quorum.
-bool reads_weakly(uint8_t r, const Node& node);
-bool writes_weakly(uint8_t w, const Node& node);
+// A session that writes weakly keeps its order only on each key, because a bundle needs a quorum.
+using region::reads_weakly;
+using region::writes_weakly;
 
 class RequestOrder {
  public:

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "region/request/quorums.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/waits/held_replies.h"
 
@@ -31,7 +32,7 @@ const char* fault_of_wait(const Conversation& c, const Node& node, WaitCommand c
     return "ERR value is out of range, value must between 0 and 1";
   if (command == WaitCommand::logs && !node.strict)
     return R"(NOTOFFERED WAITAOF needs durability = "strict" in the topology file)";
-  if (covers_whole_region(c, command) && node.w == 1 && node.r < node.n)
+  if (covers_whole_region(c, command) && region::writes_weakly(0, node))
     return "NOTOFFERED this region's quorums make writes weak, so their copies cannot be counted; give the "
            "user a number of regions with `atoll access limit NAME --regions 2`";
   if (!c.session->written.has_weak_writes) return nullptr;

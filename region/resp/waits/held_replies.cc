@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "region/request/quorums.h"
 #include "region/request/refusals.h"
 
 namespace atolldb::resp {
@@ -15,8 +16,8 @@ constexpr uint32_t kPopWaitMsMax = 500;
 constexpr uint32_t kRepeatedWaitMs = 2000;
 
 bool may_be_acknowledged_weakly(const Request& request, const Node& node) {
-  const bool asks = request.w == 0 ? node.w == 1 && node.r < node.n : request.w == 1 || is_sloppy(request);
-  return asks && node.n != 1 && !request.needs_quorum && has_trait(request.op, region::op_table::kMayBeWeak);
+  return region::writes_weakly(request.w, node) && !request.needs_quorum &&
+         has_trait(request.op, region::op_table::kMayBeWeak);
 }
 
 bool contains_bulk_string(BytesView reply) {
