@@ -7,6 +7,7 @@
 #include "region/core/routing/ways.h"
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
+#include "region/request/write_effects.h"
 
 namespace atolldb::node {
 
@@ -89,7 +90,8 @@ void CopyWaits::begin(const region::ReplyTo& to, const region::Request& request)
 
 void CopyWaits::write(const region::ReplyTo& to, region::Request&& request) {
   const Goal goal{false, std::exchange(request.regions, uint8_t{0})};
-  const bool pops = has_trait(request.op, region::op_table::kPops);
+  const uint32_t effects = region::effects_of(request);
+  const bool pops = region::may_return_destroyed(effects);
   std::optional<Error> refusal = admit(goal.copies, pops);
   // The other half is for the Redis port, whose waits begin when their writes have happened.
   if (bytes_ >= kWaitBytesMax / 2) refusal = Error{Errc::busy, kTooManyWaits};
@@ -100,7 +102,7 @@ void CopyWaits::write(const region::ReplyTo& to, region::Request&& request) {
                            now() + Duration::millis(std::min(ms, region::kDeadlineMaxMs)),
                            {node_.state().topology.placement.place(request.key).partition},
                            region::is_inquiry(request),
-                           pops});
+                           pops && (effects & region::effect::kStores) == 0});
   request.needs_quorum = true;
   node_.handle_request(node_.state().now, {.client = Bytes(kRouteOfHeldWrite), .correlation = id},
                        std::move(request));

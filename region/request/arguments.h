@@ -115,6 +115,10 @@ using PublishesAnywhere = ProgramFlag<256>;
 using PublishesWhereListed = ProgramFlag<512>;  // The last argument lists the channels.
 // A further argument follows all others, and names the client for the audit trail.
 using NamesSender = ProgramFlag<1 << 18>;
+// The response reports the request's effects (write_effects.h). With RefusesPops too, the request fails
+// without effect if it may return destroyed data. Nodes before version 0.6 ignore both flags.
+using ReportsEffects = ProgramFlag<1 << 26>;
+using RefusesPops = ProgramFlag<1 << 27>;
 using ReadOnly = Flag<1024, Op::script_alone>;
 // The commands are independent requests of a pipeline (rule 50), so large replies make the request fail.
 using IsBundle = Flag<1 << 20, Op::transaction, Op::transaction_read>;

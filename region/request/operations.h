@@ -81,6 +81,10 @@ inline constexpr uint32_t kTakesRequestId = 1U << 0;
 inline constexpr uint32_t kRemoves = 1U << 1;
 // The reply holds the data that the operation has removed.
 inline constexpr uint32_t kPops = 1U << 18;
+// The write only takes data away, although it needs space to record that.
+inline constexpr uint32_t kConsumes = 1U << 19;
+// The write neither removes nor overwrites a value, unless it sets an expiry time in the past.
+inline constexpr uint32_t kKeepsData = 1U << 21;
 // The write frees space if it has no arguments.
 inline constexpr uint32_t kRemovesIfEmpty = 1U << 2;
 // The handler obeys Request::condition and want_old, and checks the arguments of such a request itself.

@@ -125,8 +125,8 @@ class Interpreter {
 };
 
 // Builds the response for a script's client. Response::found says whether the source compiled. A wanted
-// key is in Response::values, and its database in Response::number. Response::hidden is the code of a
-// refusal, or 0.
+// key is in Response::values, and its database in Response::number. The lowest byte of Response::hidden is
+// the code of a refusal, or 0.
 inline Response response_to(Interpreter::Ran&& ran) {
   Response response;
   response.value = std::move(ran.reply);
@@ -141,7 +141,8 @@ inline Response response_to(Interpreter::Ran&& ran) {
 }
 
 inline std::optional<Errc> refusal_of_script(const Response& response) {
-  return response.hidden == 0 ? std::nullopt : std::optional(static_cast<Errc>(response.hidden));
+  const auto code = static_cast<uint8_t>(response.hidden);
+  return code == 0 ? std::nullopt : std::optional(static_cast<Errc>(code));
 }
 
 }  // namespace atolldb::region

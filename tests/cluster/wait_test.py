@@ -14,6 +14,8 @@ from cluster import Cluster, ClusterTest, insist, long_only, main, rounds, wait_
 from resp_client import Client, Error
 
 HTTP_PORT_OFFSET = 1000  # from a node's Redis port
+RESET = "local old = redis.call('get', KEYS[1]) redis.call('set', KEYS[1], 0) return tonumber(old)"
+SAVE = "-- Saves the value in redis\nreturn redis.call('set', KEYS[1], 5)"
 USERS = 'plain = "any"\n[[user]]\nname = "default"\nwrite = ["*"]\nmay = ["operate"]\nsecrets = ["none"]\n'
 
 
@@ -30,6 +32,21 @@ def over_http(cluster, method, path, body=None, headers=None):
         site.request(method, path, body, headers or {})
         answer = site.getresponse()
         return answer.status, json.load(answer)["code"] if answer.status >= 400 else None
+
+
+def script(source, *keys):
+    return [["EVAL", source, len(keys), *keys]]
+
+
+def transaction(*commands):
+    return [["MULTI"], *(one.split() if isinstance(one, str) else one for one in commands), ["EXEC"]]
+
+
+def last_replies(client, *programs):
+    """Pipelines the programs, and returns the last reply of each, with only the code of an error."""
+    client.raw(b"".join(Client.encode(*command) for program in programs for command in program))
+    replies = [[client.read() for _ in program][-1] for program in programs]
+    return [str(reply).split()[0] if isinstance(reply, Error) else reply for reply in replies]
 
 
 class Waits(ClusterTest):
@@ -49,6 +66,17 @@ class Waits(ClusterTest):
         self.assertEqual(over_http(cluster, "PUT", "/v1/kv/k?regions=3", "v"), (400, "invalid"))
         cluster.atoll("set", "k", "v", "--region", "eu", "--write-regions", "2")
 
+    def check_refusals(self, cluster, client):
+        """Only the programs that destroy what they have read are refused, also within a bundle."""
+        harmless = [script(SAVE, "{a}b"), transaction("DEL {a}b")]
+        refused = [script(RESET, "a"), transaction("GET a", "SET a 0"), transaction(*script(RESET, "a"))]
+        self.assertEqual(last_replies(client, *harmless, *refused),
+                         ["UNREPLICATED", "UNREPLICATED", "UNAVAILABLE", "EXECABORT", "EXECABORT"])
+        for headers in {}, {"Idempotency-Key": "reset"}:
+            body = json.dumps(["EVAL", RESET, "1", "a"])
+            self.assertEqual(over_http(cluster, "POST", "/v1/redis?regions=2", body, headers), (503, "unavailable"))
+        self.assertEqual(client.call("GET", "a"), b"1")
+
     def check_cut(self, cluster, client):
         self.assertEqual(pipeline(client, "ATOLL.REGIONS 2 50", "SETNX a 1", "GET a", "SETNX a 1", "ATOLL.WAIT 2 50"),
                          ["OK", "UNREPLICATED", b"1", "UNREPLICATED", 1])
@@ -58,6 +86,7 @@ class Waits(ClusterTest):
             self.assertEqual(pipeline(other, "RPUSH jobs a", "RESET", "ATOLL.WAIT 2 50"), [1, "RESET", 1])
         wait_until("the node notices the cut", lambda: pipeline(client, "LPOP none") == ["UNAVAILABLE"])
         self.assertEqual(pipeline(client, "BRPOP jobs 1", "LLEN jobs"), ["UNAVAILABLE", 1])
+        self.check_refusals(cluster, client)
         client.raw(b"MULTI\r\nINCR m\r\nGET large\r\nGET large\r\nEXEC\r\n")
         self.assertFalse(client.file.read().endswith(b"\r\n"), "a large reply must stay incomplete")
         once = {"Idempotency-Key": "once"}
@@ -117,6 +146,38 @@ class SlowRegions(ClusterTest):
             self.assertEqual(cluster.atoll("lpop", "q", "--region", "eu", "--write-regions", "2", "--deadline",
                                            "750"), "e")
             self.check_pops_that_store(cluster, client)
+            for database in 0, 1:
+                self.check_reported_effects(client, database)
+
+    def check_reported_effects(self, client, database):
+        """The keys of database 0 lie in several groups, and the requests on database 1 share bundles."""
+        pipeline(client, f"SELECT {database}", *(f"SET v{i} 7" for i in range(13)), "HSET h f 7", "RPUSH r 7 8")
+        digest = client.call("SCRIPT", "LOAD", RESET)
+        cases = [
+            (transaction("GET v1", "SET v1 0"), [b"7", "OK"]),
+            (transaction("GET v0", "SET other 0"), "UNREPLICATED"),
+            (transaction("HGET h f", "HSET h new 0"), "UNREPLICATED"),
+            (transaction("HGET h f", "HSET h f 0"), [b"7", 0]),
+            (transaction("LRANGE r 0 0", "LTRIM r 1 -1"), [[b"7"], "OK"]),
+            (transaction("GET v0", "EXPIRE v0 1000"), "UNREPLICATED"),
+            (transaction("GET v2", "EXPIRE v2 0"), [b"7", 1]),
+            (transaction("GET v3", "DECRBY v3 7"), [b"7", 0]),
+            (transaction("MGET v4 v5", "MSET v4 0 v5 0"), [[b"7", b"7"], "OK"]),
+            (transaction("SET other 1", *script(RESET, "v6")), ["OK", 7]),
+            (transaction("GET v7", *script(SAVE, "v7")), [b"7", "OK"]),
+            (transaction("SET other 1", "GETSET v8 0"), ["OK", b"7"]),
+            (transaction("INCR other", "INCR n"), "UNREPLICATED"),
+            (transaction("SADD x 7", "SUNIONSTORE y x z", "SMEMBERS y", "DEL x y"), [1, 1, [b"7"], 2]),
+            (script("return redis.call('set', KEYS[1], 0, 'GET')", "v9"), b"7"),
+            (script(SAVE, "other"), "UNREPLICATED"),
+            (script("return redis.call('get' .. 'del', KEYS[1])", "v10"), b"7"),
+            (script("return redis.call('in' .. 'cr', KEYS[1]) or redis.call('lpop', KEYS[1])", "n"), "UNREPLICATED"),
+            ([["EVALSHA", digest, 1, "v11"]], 7),
+            (script(RESET, "absent"), "UNREPLICATED"),
+            (transaction("GET v12", "FLUSHDB"), [b"7", "OK"]),
+        ]
+        programs = [program for program, _ in cases]
+        self.assertEqual(list(zip(programs, last_replies(client, *programs))), cases)
 
     def check_pops_that_store(self, cluster, client):
         """These replies neither fail nor arrive before the other region has the writes."""

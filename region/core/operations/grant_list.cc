@@ -39,7 +39,7 @@ void GrantList::note_write(const Request& write, const crdt::Mutation& mutation,
       note_creation(write, stamp);
   } else if (write.op == Op::lpop || write.op == Op::rpop || write.op == Op::lmove) {
     add_list_items(write, mutation, delta);
-  } else if (has_trait(write.op, op_table::kPops)) {
+  } else if (has_trait(write.op, op_table::kPops) && removes(write)) {
     if (mutation.found || !mutation.values.empty()) add_removed_values(delta);
   } else if (completes_read || (write.op == Op::srem && move_step_of(write) == MoveStep::finish)) {
     add_removed_values(delta);

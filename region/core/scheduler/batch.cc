@@ -13,6 +13,7 @@
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/replies.h"
+#include "region/request/write_effects.h"
 
 namespace atolldb::region {
 
@@ -149,6 +150,7 @@ Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t s
   if (is_first) is_under_way_ ? draft_.stop_sharing() : draft_.expect_releases();
   if (!std::exchange(is_under_way_, true)) {
     commands_ = interpreter_.begin_transaction(seed_ = seed);
+    effects_ = arg::ReportsEffects::of(transaction) ? effect::kReported : 0;
     if (arg::HasChecks::of(transaction)) commands_ = begin_checked_write(std::move(commands_));
   }
   if (!script_) draft_.set_meter(this);  // A paused script keeps its own meter.
@@ -174,7 +176,9 @@ Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t s
   ++ended_;
   weight_ += kWeightOfProgram;
   return Ran{
-      Progress::ended, {.found = true, .values = commands_->take_replies(), .number = wrote ? 1 : 0}, wrote};
+      Progress::ended,
+      {.found = true, .values = commands_->take_replies(), .number = wrote ? 1 : 0, .hidden = effects_},
+      wrote};
 }
 
 Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t& steps_left) {
@@ -186,10 +190,13 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     const size_t bytes_before = reply_bytes();
     const bool is_independent = commands_->is_independent();
     if (is_independent && !script_) draft_.begin_program();
+    if (effects_ != 0 && !script_)
+      draft_.report_to(is_independent || is_reply_record((*next)->key) ? nullptr : &effects_);
     if (const Status performed = perform(**next, steps_left); !performed) return performed.error();
     if (is_independent && !script_) draft_.begin_program();
     if (draft_.is_blocked()) return Progress::blocked;
     if (script_) return Progress::paused;
+    if (may_return_destroyed(effects_) && arg::RefusesPops::of(transaction)) return refusal_of_pop();
     if (draft_.further_keys() >= limit_of(SizeLimit::draft_keys, kDraftKeysMax)) return too_many_keys();
     if (draft_.further_bytes() > limit_of(SizeLimit::draft_bytes, ScriptBudget::kMemoryBytesMax))
       return {Errc::too_large,

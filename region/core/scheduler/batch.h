@@ -76,6 +76,7 @@ class Batch final : KeyDraft::Meter {
   // The remaining fields describe the present transaction.
   std::unique_ptr<TransactionCommands> commands_;
   bool is_under_way_ = false;  // The transaction has paused, or stays open for a further part.
+  uint32_t effects_ = 0;       // This stays 0 unless the transaction has asked for a report.
   uint64_t seed_ = 0;
   uint64_t steps_ = 0;  // the steps that have not been subtracted from `steps_left` yet
   // While a large STORE result is written in portions, these fields count the arguments that have been stored

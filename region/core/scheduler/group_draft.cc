@@ -12,6 +12,7 @@
 #include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
 #include "region/request/list_clearing.h"
+#include "region/request/write_effects.h"
 
 namespace atolldb::region {
 
@@ -115,7 +116,23 @@ Response GroupDraft::perform(const Request& request) {
   Response response = draft->perform(whole ? *whole : request, collects_grants_ ? &grants_ : nullptr);
   if (collects_grants_ && reads_key(request.op)) grants_.note_read(request, response);
   reads_key(request.op) ? account(*latest_) : note_write(request);
+  note_effects(request, response);
   return response;
+}
+
+void GroupDraft::add_effects(const Request& request, const Response& response) {
+  uint32_t effects = effects_of(request);
+  const bool counts_new_items =
+      request.op == Op::hset || (request.op == Op::zadd && arg::ZaddOptions::of(request) == 0);
+  if (counts_new_items && 2 * response.number == std::ssize(request.args)) effects &= ~effect::kDestroys;
+  // A write that keeps the data may read it, too, as GETEX and INCR do.
+  if ((effects & effect::kDestroys) == 0 && request.op != Op::type && bytes_of_values(response) > 0)
+    latest_->read_by = program_;
+  if (request.expiry.gives_deadline() &&
+      expiry_time_of(request.expiry, stamp(), stored_.lead()) <= stamp().wall_ms())
+    effects |= effect::kDestroys;
+  if ((effects & effect::kDestroys) != 0 && latest_->read_by == program_) effects |= effect::kDestroysRead;
+  *effects_ |= effects;
 }
 
 void GroupDraft::apply(const Request& write, crdt::Mutation& mutation) {

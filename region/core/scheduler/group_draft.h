@@ -53,12 +53,21 @@ class GroupDraft {
   // Begins a script, a transaction or an independent request, which the earlier deletes do not concern.
   void begin_program() {
     ++program_;
+    effects_ = nullptr;
     grants_.forget_read();
   }
   // Returns the write with the flag WholeList if it adds items to a list that the running program has
   // deleted. The flag is part of the request, so it lasts when a KeyDraft repeats the write. Requires: the
   // write is on the key of the latest use().
   std::optional<Request> as_whole_list(const Request& write) const;
+
+  // Adds the effects of the running program's further operations (write_effects.h) to `effects`, unless that
+  // is nullptr. Returns the previous target.
+  uint32_t* report_to(uint32_t* effects) { return std::exchange(effects_, effects); }
+  // perform() calls this itself. Requires: the request is on the key of the latest use().
+  void note_effects(const Request& request, const Response& response) {
+    if (effects_ != nullptr && response.outcome == Outcome::done) add_effects(request, response);
+  }
 
   // The list of grants stays empty without this call.
   void collect_grants() { collects_grants_ = true; }
@@ -117,6 +126,7 @@ class GroupDraft {
     uint64_t time_ms = 0;
     size_t requests = 0;
     uint64_t deleted_by = 0;  // This program was the last to delete the key, even if the key was absent.
+    uint64_t read_by = 0;  // This program was the last to read values of the key while it reported effects.
     // These four repeat what the draft has said after its latest request.
     size_t rows = 0, bytes = 0;
     bool needs_several = false, has_changes = false;
@@ -135,6 +145,7 @@ class GroupDraft {
   KeyDraft& enter(Used& used);
   void account(Used& used);
   void note_write(const Request& write);
+  void add_effects(const Request& request, const Response& response);
   void end_savepoint(bool keeps);
   void pop_savepoint(bool keeps);
   bool prepare_further(size_t rows_max);
@@ -145,6 +156,7 @@ class GroupDraft {
   KeyDraft::Setting setting_;
   Gate* const gate_;
   KeyDraft::Meter* meter_ = nullptr;
+  uint32_t* effects_ = nullptr;
   GrantList grants_{stored_};
   bool collects_grants_ = false;
   Used first_;

@@ -8,6 +8,7 @@
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
+#include "region/request/write_effects.h"
 
 namespace atolldb::region {
 
@@ -82,7 +83,9 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
       count_overwrite(bytes_of(request), budget);
     if (draft_.further_bytes() > ScriptBudget::kMemoryBytesMax) budget.require_memory(draft_.further_bytes());
     if (draft_.rows_changed() > LargeUpdates::kRowsMax) budget.spend_all();
-    return response_of(request, *mutation);
+    Response response = response_of(request, *mutation);
+    draft_.note_effects(request, response);
+    return response;
   }
 
   // Overwriting a buffered row may enlarge it. Such writes count as memory until every row could be as large
@@ -126,9 +129,14 @@ ScriptRun::ScriptRun(GroupDraft& draft, Interpreter& interpreter, const Request&
         draft.savepoint();
         return std::make_unique<MeteredKey>(draft);
       }()),
-      running_(interpreter.begin_script(script, {key_.get(), draft.real_time(), seed})) {}
+      running_(interpreter.begin_script(script, {key_.get(), draft.real_time(), seed})),
+      effects_of_transaction_(draft.report_to(nullptr)),
+      reports_effects_(arg::ReportsEffects::of(script)),
+      refuses_pops_(arg::RefusesPops::of(script)) {
+  if (reports_effects_ || effects_of_transaction_ != nullptr) draft.report_to(&effects_);
+}
 
-ScriptRun::~ScriptRun() = default;
+ScriptRun::~ScriptRun() { draft_.report_to(effects_of_transaction_); }
 
 std::optional<Response> ScriptRun::resume(uint64_t& steps_left) {
   if (running_)
@@ -149,6 +157,13 @@ void ScriptRun::end_script(Interpreter::Ran&& ran) {
   running_.reset();
   keeps_writes_ = !ran.failed || canary("failed_script_writes");
   response_ = response_to(std::move(ran));
+  if (!keeps_writes_) effects_ = 0;
+  if (effects_of_transaction_ != nullptr) *effects_of_transaction_ |= effects_;
+  if (reports_effects_) response_.hidden |= effects_ | effect::kReported;
+  if (refuses_pops_ && may_return_destroyed(effects_)) {
+    keeps_writes_ = false;
+    response_ = rejected(refusal_of_pop());
+  }
   response_.number = keeps_writes_ && draft_.has_writes() ? 1 : 0;
   has_savepoint_ = has_paused_;
   if (!has_savepoint_) keeps_writes_ ? draft_.release() : draft_.roll_back();

@@ -39,6 +39,10 @@ class ScriptRun {
   const std::unique_ptr<MeteredKey> key_;
   std::unique_ptr<Interpreter::Running> running_;  // This is nullptr once the script's code has ended.
   Response response_;
+  uint32_t effects_ = 0;
+  uint32_t* const
+      effects_of_transaction_;  // This is nullptr unless a transaction reports the script's effects.
+  const bool reports_effects_, refuses_pops_;
   bool has_paused_ = false, has_savepoint_ = true, keeps_writes_ = false;
   std::list<Request> repeated_;  // These writes have yet to be performed beneath the savepoint.
 };

@@ -77,6 +77,7 @@ Response unreadable_reply() {
 Response response_of_member(const Request& request, std::span<Bytes> replies, const Response& whole) {
   Response own{.found = true, .number = region::reads_key(request.op) ? 0 : whole.number};
   if (region::is_transaction(request.op)) {
+    own.hidden = whole.hidden;
     own.values.assign(std::make_move_iterator(replies.begin()), std::make_move_iterator(replies.end()));
   } else {
     auto decoded = region::decode_responses(replies.front());
@@ -118,8 +119,9 @@ bool Bundle::fits_beside_others(const Asked& asked) const {
   const auto is_deleted = [this](KeyView key) { return deleted_.contains(key); };
   if (!deleted_.empty() && std::ranges::any_of(keys_if_any_command(request, may_add_to_list), is_deleted))
     return false;
+  // A bundle has one report of effects, which belongs to its only transaction.
   if (transaction_ != nullptr && region::is_transaction(request.op) &&
-      (request.amount != transaction_->request.amount ||
+      (region::arg::ReportsEffects::of(request) || request.amount != transaction_->request.amount ||
        !std::ranges::equal(texts_of(request), texts_of(transaction_->request))))
     return false;
   return rights_of(asked) == rights_ && request.r == first.r && request.w == first.w &&

@@ -334,6 +334,7 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
   add_own_region(*call.request, session_, node_);
   const uint32_t number = next_slot();
   if (slot.writes) held_.note_request(number, *call.request, session_, node_);
+  if (execution_) held_.note_step(number, *call.request, node_);
   postponed_.note_request(number, *call.request, who, node_.placement);
   asked.emplace_back(number, 0, std::move(*call.request), who);
   if (!execution_) order_.admit(asked, session_.is_bulk ? EntryKind::none : command.entry, is_last_input_);
@@ -453,6 +454,7 @@ void Connection::take_asked(uint32_t slot, Conversation& conversation, std::vect
     one.request.needs_quorum |= conversation.writes && conversation.has_read;
     if (conversation.writes || region::info_of(one.request.op).effect == region::OpEffect::write)
       held_.note_request(slot, one.request, session_, node_);
+    if (execution_) held_.note_step(slot, one.request, node_);
     add_own_region(one.request, session_, node_);
     asked.emplace_back(slot, one.number, std::move(one.request), conversation.who);
     if (is_ordered) order_.admit(asked, conversation.entry, is_last_input_ && all.size() == 1);
@@ -486,6 +488,7 @@ void Connection::deliver(uint32_t number, uint32_t part, region::Response&& resp
   Slot& slot = slots_[index];
   if (!slot.conversation && postpones(number, response)) return;
   heard(slot, response);
+  held_.note_response(number, response);
   if (execution_) slot.check.note(all_commands()[slot.command], response);
   if (is_failure_of_region(response) && !execution_ &&
       (slot.conversation ? slot.conversation->writes : slot.writes))

@@ -5,11 +5,16 @@
 
 #include "region/request/quorums.h"
 #include "region/request/refusals.h"
+#include "region/request/request_transaction.h"
+#include "region/resp/dispatch/one_group.h"
 
 namespace atolldb::resp {
 
+namespace effect = region::effect;
+
 namespace {
 constexpr size_t kOpenReplyBytesMax = 1U << 20;
+constexpr size_t kVisitedGroupsMax = 65'536;  // All further groups of a transaction count as visited.
 // Libraries give up on a reply after as little as one second, and the popped item would then be lost.
 constexpr uint32_t kPopWaitMsMax = 500;
 // A wait without a limit is repeated at this interval, so that it ends if its client has gone.
@@ -24,6 +29,25 @@ bool contains_bulk_string(BytesView reply) {
   for (size_t at = reply.find('$'); at != BytesView::npos; at = reply.find('$', at + 1))
     if ((at == 0 || reply[at - 1] == '\n') && !reply.substr(at).starts_with("$-1")) return true;
   return false;
+}
+
+// Returns whether the reply consists only of arrays, nulls and OK.
+bool lacks_data(BytesView reply) {
+  for (size_t end = reply.find('\n'); end != BytesView::npos; end = reply.find('\n')) {
+    const BytesView line = reply.substr(0, end - 1);
+    if (!line.starts_with('*') && line != "+OK" && line != "$-1" && line != "_") return false;
+    reply.remove_prefix(end + 1);
+  }
+  return reply.empty();
+}
+
+uint32_t effects_of_row(const Command& command, const std::vector<BytesView>& words) {
+  if ((command.flags & Command::kPops) != 0) return effect::kPops;
+  const auto is_get = [](BytesView word) { return equals(word, "get"); };
+  const bool swaps =
+      (command.flags & Command::kSwaps) != 0 ||
+      ((command.flags & Command::kSwapsWithGet) != 0 && std::any_of(words.begin() + 3, words.end(), is_get));
+  return effect::kStores | (swaps ? effect::kPops : 0);
 }
 
 bool has_queued_write(const Session& session) {
@@ -51,29 +75,44 @@ std::optional<std::string> HeldReplies::require_regions(const Command& command,
                                                         const Session& session, const Node& node) {
   const uint8_t regions = regions_required(session, node);
   if (regions == 1) return std::nullopt;
-  regions_ = regions;
   is_active_ = true;
-  if (!has_queued_write(session)) effects_ = {};
-  effects_.add(write_effects_of(command, words, node));
+  const uint32_t effects = effects_of_row(command, words);
   const bool is_program = session.queued || (command.flags & Command::kScript) != 0;
-  const std::optional<Error> refusal =
-      node.refusal_of_regions(regions, effects_.pops || (is_program && effects_.removes));
-  return refusal ? std::optional("UNAVAILABLE " + refusal->message) : std::nullopt;
+  admitted_ = {{}, regions, is_program ? 0 : effects, is_program};
+  if (const auto refusal = node.refusal_of_regions(regions, region::may_return_destroyed(effects)))
+    return "UNAVAILABLE " + refusal->message;
+  if (session.queued) {
+    // A coordinator must not refuse its part of a transaction that also writes to other groups.
+    const std::optional<KeyView> key = key_of_sole_group(command, words, session.database, node.placement);
+    if (key && !has_queued_write(session)) sole_group_ = Key(node.placement.group_of(*key));
+    if (!key || node.placement.group_of(*key) != sole_group_) sole_group_.reset();
+    if (!sole_group_) return std::nullopt;
+  }
+  admitted_.refuses_pops = is_program && node.refusal_of_regions(regions, true).has_value();
+  return std::nullopt;
 }
 
 void HeldReplies::note_request(uint32_t slot, Request& request, Session& session, const Node& node) {
   const uint32_t partitions = node.placement.partitions;
-  if (regions_ != 0)
+  if (admitted_.regions != 0)
     request.needs_quorum = true;
   else if (may_be_acknowledged_weakly(request, node))
     session.written.has_weak_writes = true;
-  if (regions_ == 0 && session.written.has_all(partitions)) return;
+  if (admitted_.regions == 0 && session.written.has_all(partitions)) return;
   const auto note = [&](PartitionId partition) {
     session.written.add(partition, partitions);
-    if (regions_ == 0) return;
+    if (admitted_.regions == 0) return;
     // A slot makes its first request before the next command is admitted.
-    Need& need = needs_.try_emplace(slot, Need{{}, regions_, effects_}).first->second;
+    Need& need = needs_.try_emplace(slot, admitted_).first->second;
     need.partitions.insert(partition);
+    if (!need.is_program || region::reads_key(request.op)) return;
+    if (!region::arg::ReportsEffects::belongs_to(request.op)) {
+      need.effects |= region::effects_of(request);
+      return;
+    }
+    region::arg::ReportsEffects::set(request, true);
+    region::arg::RefusesPops::set(request, need.refuses_pops);
+    if (!region::is_uncommitted(request)) ++need.reports_missing;
   };
   const region::OpInfo& info = region::info_of(request.op);
   if (has_trait(request.op, region::op_table::kByCursor))
@@ -83,12 +122,34 @@ void HeldReplies::note_request(uint32_t slot, Request& request, Session& session
     note(node.placement.partition_of_key(request.key));
 }
 
+// A draft sees only the reads of its own requests. The parts of an open draft count once, with its commit.
+void HeldReplies::note_step(uint32_t slot, const Request& request, const Node& node) {
+  if (admitted_.regions == 0 || !admitted_.is_program || request.op == Op::watch ||
+      region::is_uncommitted(request))
+    return;
+  if (visited_groups_.size() < kVisitedGroupsMax &&
+      visited_groups_.insert(KeyHash()(node.placement.group_of(request.key))).second)
+    return;
+  if (const auto at = needs_.find(slot); at != needs_.end()) at->second.revisits_group = true;
+}
+
+void HeldReplies::add_report(uint32_t slot, const Response& response) {
+  const auto at = needs_.find(slot);
+  if (at == needs_.end() || at->second.reports_missing == 0 || (response.hidden & effect::kReported) == 0)
+    return;
+  --at->second.reports_missing;
+  at->second.effects |= response.hidden;
+}
+
 void HeldReplies::end_slot(uint32_t slot) {
-  const auto need = needs_.extract(slot);
-  if (need.empty()) return;
-  open_.need.partitions.merge(need.mapped().partitions);
-  open_.need.regions = std::max(open_.need.regions, need.mapped().regions);
-  open_.need.effects.add(need.mapped().effects);
+  const auto ended = needs_.extract(slot);
+  if (ended.empty()) return;
+  Need& need = ended.mapped();
+  if (need.reports_missing > 0) need.effects |= effect::kDestroysRead | effect::kStores;
+  if (need.revisits_group && (need.effects & effect::kDestroys) != 0) need.effects |= effect::kDestroysRead;
+  open_.need.partitions.merge(need.partitions);
+  open_.need.regions = std::max(open_.need.regions, need.regions);
+  open_.need.effects |= need.effects;
 }
 
 // Two errors say that a write exists: that of a counted increment, and that of an existing consumer group.
@@ -98,9 +159,14 @@ void HeldReplies::end_reply(bool of_script, Output& output) {
   if (code != ErrorCode::none && code != ErrorCode::counted && code != ErrorCode::busy_group && !of_script &&
       !open_.has_begun)
     open_.need = {};
-  const WriteEffects& effects = open_.need.effects;
-  if (effects.pops || (effects.removes && (open_.has_begun || contains_bulk_string(text))))
-    open_.on_timeout = effects.stores ? OnTimeout::wait : OnTimeout::reply;
+  if (const uint32_t effects = open_.need.effects; region::may_return_destroyed(effects)) {
+    const BytesView front = open_.reply.front();
+    const bool has_items = (effects & effect::kPops) != 0 || open_.has_begun || contains_bulk_string(front);
+    // A number may stand for destroyed data or only confirm the write, so such a reply keeps waiting.
+    if (has_items || front.size() < open_.reply.size() || !lacks_data(front))
+      open_.on_timeout = has_items && (effects & effect::kStores) == 0 ? OnTimeout::reply : OnTimeout::wait;
+  }
+  visited_groups_.clear();
   if (Held ended = std::exchange(open_, {}); !ended.reply.empty()) hold(std::move(ended), output);
 }
 

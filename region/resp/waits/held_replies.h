@@ -9,8 +9,8 @@
 #include <set>
 #include <string>
 
+#include "region/request/write_effects.h"
 #include "region/resp/dispatch/command.h"
-#include "region/resp/waits/write_effects.h"
 
 namespace atolldb::resp {
 
@@ -27,12 +27,17 @@ class HeldReplies {
   // Prepares for a command that may write. Returns its error reply if the command must not run.
   std::optional<std::string> admit_write(const Command& command, const std::vector<BytesView>& words,
                                          const Session& session, const Node& node) {
-    regions_ = 0;
+    admitted_.regions = 0;
     return session.regions == 0 && node.access->is_open() ? std::nullopt
                                                           : require_regions(command, words, session, node);
   }
   // Records a request of a command that may write. Reads count, because the reply may rest on them alone.
   void note_request(uint32_t slot, Request& request, Session& session, const Node& node);
+  // Records any request of a transaction that has the connection to itself, after note_request().
+  void note_step(uint32_t slot, const Request& request, const Node& node);
+  void note_response(uint32_t slot, const Response& response) {
+    if (is_active_) add_report(slot, response);
+  }
 
   // The connection writes the next reply here.
   Output& open_reply() { return open_.reply; }
@@ -62,7 +67,11 @@ class HeldReplies {
   struct Need {
     std::set<PartitionId> partitions;
     uint8_t regions = 0;  // This is 0 if there is nothing to wait for.
-    WriteEffects effects = {};
+    uint32_t effects = 0;
+    // The effects of a script or transaction come from its requests, and those of a command from its row.
+    bool is_program = false, refuses_pops = false;
+    bool revisits_group = false;  // An earlier request of the transaction may have read the same keys.
+    int reports_missing = 0;
   };
   struct Held {
     Output reply;
@@ -75,12 +84,15 @@ class HeldReplies {
 
   std::optional<std::string> require_regions(const Command& command, const std::vector<BytesView>& words,
                                              const Session& session, const Node& node);
+  void add_report(uint32_t slot, const Response& response);
   void hold(Held&& held, Output& output);
   void release(Output& output);
 
   bool is_active_ = false, is_broken_ = false;
-  uint8_t regions_ = 0;
-  WriteEffects effects_;            // The latest write or transaction has these effects.
+  Need admitted_;                  // The slots of the latest write or transaction begin with this value.
+  std::optional<Key> sole_group_;  // All writes of the latest transaction belong to this group.
+  std::set<size_t>
+      visited_groups_;  // These are the hashes of the groups that the running transaction has used.
   std::map<uint32_t, Need> needs_;  // by slot
   Held open_;
   std::map<uint64_t, Held> held_;  // by ticket
