@@ -61,6 +61,14 @@ void getset(Call& call) {
   call.ask(std::move(request), render_value);
 }
 
+Routine delifeq(Conversation& c, const Node&) {
+  const Response stored = co_await c.ask(request_of(Op::get, c.words[1]));
+  if (c.failed(stored)) co_return;
+  if (!stored.found || stored.value != c.words[2]) co_return c.reply.integer(0);
+  const Response deleted = co_await c.ask(request_of(Op::del, c.words[1]));
+  if (!c.failed(deleted)) c.reply.integer(1);
+}
+
 void append(Call& call) {
   Request request = request_of(Op::append, call.words[1]);
   request.value = call.words[2];
@@ -208,6 +216,8 @@ constexpr Command kStringCommands[] = {
     {"decr", 2, kFastWrite | kIncrements, one_key(kChanges), "string", "Subtracts one from a counter.", decr},
     {"decrby", 3, kFastWrite | kIncrements, one_key(kChanges), "string", "Subtracts a number from a counter.",
      decrby},
+    {"delifeq", 3, kWrite | kIsolated | kReadsValues, one_key(kDeletes), "string",
+     "Deletes a key if it has this value.", nullptr, delifeq},
     {"get", 2, kRead | kReadsValues, one_key(kReads), "string", "Returns the value of a key.", get},
     {"getdel", 2, kFastWrite | kReadsValues | kPops, one_key(kTakes), "string",
      "Returns the value of a key and deletes it.", plain<Op::getdel, render_value>},

@@ -1,0 +1,60 @@
+#!/usr/bin/env python3
+"""String commands that Redis 7.0 lacks work on every path that a command can take."""
+
+import hashlib
+from pathlib import Path
+from typing import Any
+
+from cluster import Cluster, ClusterTest, main, wait_until
+from resp_client import Client, Error
+from wait_test import USERS, pipeline
+
+SHOP = ('[[user]]\nname = "shop"\nread = ["*"]\nwrite = ["shop*"]\n'
+        f'secrets = ["password:{hashlib.sha256(b"password-of-shop").hexdigest()}"]\n')
+DELIFEQ = [
+    ("SET {k}a mine", "OK"), ("DELIFEQ {k}a other", 0), ("GET {k}a", b"mine"), ("DELIFEQ {k}a mine", 1),
+    ("DELIFEQ {k}a mine", 0), ("INCR {k}a", 1), ("DELIFEQ {k}a 01", 0), ("DELIFEQ {k}a 1", 1),
+    ("SADD {k}a mine", 1), ("DELIFEQ {k}a mine", "WRONGTYPE"), ("DEL {k}a", 1)]
+
+
+def codes(replies: list[Any]) -> list[Any]:
+    return [str(reply).split()[0] if isinstance(reply, Error) else reply for reply in replies]
+
+
+class NewerCommands(ClusterTest):
+    cluster: Any
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.cluster = cls.enterClassContext(Cluster(regions="eu,us", nodes=1, partitions=2))
+        users = Path(cls.cluster.root, "users.toml")
+        users.touch(0o600)
+        users.write_text(USERS + SHOP)
+        cls.cluster.add_settings(f'[access]\nfile = "{users}"\n')
+
+    def connect(self, node: str = "eu-1") -> Any:
+        return self.enterContext(Client(self.cluster.port(node)))
+
+    def check_every_path(self, cases: list[tuple[str, Any]]) -> None:
+        lines, expected = map(list, zip(*cases))
+        sharded, waiting = self.enterContext(Client(self.cluster.cluster_port("eu-1"))), self.connect()
+        wait_until("the cluster port serves", lambda: sharded.call("GET", "{k}a") is None)
+        waiting.call("ATOLL.REGIONS", 2, 60_000)
+        wait_until("the regions are linked", lambda: waiting.call("SET", "linked", 1) == "OK")
+        for client in (self.connect(), sharded, waiting):
+            self.assertEqual(pipeline(client, *lines), expected)
+            self.assertEqual(codes(pipeline(client, "MULTI", *lines, "EXEC")[-1]), expected)
+            self.assertEqual(codes([client.call("EVAL", "return redis.pcall(unpack(ARGV))", 1, "{k}a", *line.split())
+                                    for line in lines]), expected)
+
+    def test_delifeq(self) -> None:
+        self.check_every_path(DELIFEQ)
+        shop = self.connect()
+        self.assertEqual(shop.call("DELIFEQ", "missing", ""), 0)
+        self.assertEqual(pipeline(shop, "AUTH shop password-of-shop", "ATOLL.REGIONS 2 60000", "SET shop v",
+                                  "DELIFEQ linked 1", "DELIFEQ shop v"), ["OK", "OK", "OK", "NOPERM", 1])
+        self.assertEqual(self.connect("us-1").call("MGET", "shop", "linked"), [None, b"1"])
+
+
+if __name__ == "__main__":
+    main()
