@@ -15,6 +15,15 @@ DELIFEQ = [
     ("SET {k}a mine", "OK"), ("DELIFEQ {k}a other", 0), ("GET {k}a", b"mine"), ("DELIFEQ {k}a mine", 1),
     ("DELIFEQ {k}a mine", 0), ("INCR {k}a", 1), ("DELIFEQ {k}a 01", 0), ("DELIFEQ {k}a 1", 1),
     ("SADD {k}a mine", 1), ("DELIFEQ {k}a mine", "WRONGTYPE"), ("DEL {k}a", 1)]
+MSETEX = [
+    ("MSETEX 1 {k}a 1 XX", 0), ("MSETEX 2 {k}a 0 {k}a 1 NX", 1), ("MSETEX 2 {k}b 2 {k}a 2 NX", 0),
+    ("MSETEX 2 {k}a 2 {k}b 2 XX", 0), ("MGET {k}a {k}b", [b"1", None]), ("SADD {k}b m", 1),
+    ("MSETEX 2 {k}a 3 {k}b 4 EXAT 4000000000 XX", 1), ("MSETEX 2 {k}a 5 {k}b 6 KEEPTTL", 1),
+    ("EXPIRETIME {k}b", 4000000000), ("MSETEX 1 {k}a 7", 1), ("TTL {k}a", -1),
+    *((f"MSETEX {count} {{k}}a 8", "ERR") for count in (0, -1, "x", 2, 2**63 - 1)),
+    *((f"MSETEX 1 {{k}}a 8 {options}", "ERR") for options in ("GET", "NX XX", "EX", "EX 0", "PX 9 KEEPTTL")),
+    ("MGET {k}a {k}b", [b"7", b"6"]), ("MSETEX 2 {k}a 9 {k}b 9 PXAT 1", 1), ("EXISTS {k}a {k}b", 0),
+    ("MSETEX 2 {k}a 1 {k}b 1 NX EX 5000", 1), ("DEL {k}a {k}b", 2)]
 
 
 def codes(replies: list[Any]) -> list[Any]:
@@ -54,6 +63,18 @@ class NewerCommands(ClusterTest):
         self.assertEqual(pipeline(shop, "AUTH shop password-of-shop", "ATOLL.REGIONS 2 60000", "SET shop v",
                                   "DELIFEQ linked 1", "DELIFEQ shop v"), ["OK", "OK", "OK", "NOPERM", 1])
         self.assertEqual(self.connect("us-1").call("MGET", "shop", "linked"), [None, b"1"])
+
+    def test_msetex(self) -> None:
+        self.check_every_path(MSETEX)
+        shop = self.connect()
+        self.assertEqual(pipeline(shop, "AUTH shop password-of-shop", "ATOLL.REGIONS 2 60000",
+                                  "MSETEX 2 shop1 nx shop2 xx EX 5000", "MSETEX 2 shop1 1 other 2",
+                                  "MSETEX 2 shop1 1 shop2 2 XX"), ["OK", "OK", 1, "NOPERM", "CROSSSLOT"])
+        self.assertEqual(self.connect("us-1").call("MGET", "shop1", "shop2", "other"), [b"nx", b"xx", None])
+        self.assertEqual(pipeline(shop, "MULTI", "MSETEX 2 shop1 1 shop2 2", "INCR shop2", "EXEC")[-1], [1, 3])
+        self.assertEqual(pipeline(shop, "MULTI", "MSETEX 2 shop3 1 shop4 2 NX", "EXEC"),
+                         ["OK", "CROSSSLOT", "EXECABORT"])
+        self.assertEqual(pipeline(self.connect(), "ATOLL.QUORUM 1 1 SLOPPY", "MSETEX 2 {w}a 1 {w}b 2 NX")[1], 1)
 
 
 if __name__ == "__main__":

@@ -84,7 +84,7 @@ class RedisTableTest(ClusterTest):
 
     def test_every_command_of_redis_is_in_the_table(self):
         newer = {name for name in table() if re.fullmatch("HP?(EXPIRE.*|TTL)|HPERSIST|H[GS]ETEX|HGETDEL|WAITAOF", name)}
-        newer |= {"DELIFEQ"}
+        newer |= {"DELIFEQ", "MSETEX"}
         vector_sets = set(cli("-p", self.redis_port, "COMMAND", "LIST", "FILTERBY", "MODULE", "vectorset"))  # Redis 8
         self.assertEqual((commands_of("-p", self.redis_port) - vector_sets) | newer, set(table()))
 

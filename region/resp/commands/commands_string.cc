@@ -29,22 +29,28 @@ void render_set(Writer& reply, Response&& response, int64_t wants_old) {
   reply.ok();
 }
 
-void set(Call& call) {
-  Request request = set_of(call.words[1], call.words[2]);
-  ExpiryOptions expiry(call.words[0]);
-  for (size_t i = 3; i < call.words.size(); ++i) {
-    const BytesView word = call.words[i];
+// Reads the options of SET from the argument `first` on. Returns the error to reply with, if any.
+std::optional<std::string> read_set_options(const Words<BytesView>& words, size_t first, Request& request) {
+  ExpiryOptions expiry(words[0]);
+  for (size_t i = first; i < words.size(); ++i) {
+    const BytesView word = words[i];
     const bool absent = equals(word, "nx"), present = equals(word, "xx");
     const Condition condition = absent ? Condition::absent : Condition::present;
     if ((absent || present) && (request.condition == Condition::none || request.condition == condition)) {
       request.condition = condition;
     } else if (equals(word, "get")) {
       request.want_old = true;
-    } else if (!expiry.take(call.words, i, "keepttl")) {
-      return call.reply.error(kSyntax);
+    } else if (!expiry.take(words, i, "keepttl")) {
+      return kSyntax;
     }
   }
-  if (const auto fault = expiry.read(request.expiry)) return call.reply.error(*fault);
+  return expiry.read(request.expiry);
+}
+
+void set(Call& call) {
+  Request request = set_of(call.words[1], call.words[2]);
+  if (call.words.size() > 3)
+    if (const auto fault = read_set_options(call.words, 3, request)) return call.reply.error(*fault);
   const bool wants_old = request.want_old;
   call.ask(std::move(request), render_set, wants_old ? 1 : 0);
 }
@@ -133,6 +139,15 @@ std::vector<Request> sets_of(const Words<Bytes>& words) {
   return requests;
 }
 
+// If a key is given twice, its last value wins, as in Redis. The result has the reverse order.
+std::vector<Request> once_for_each_key(std::vector<Request> sets) {
+  std::unordered_set<Bytes> later;
+  std::vector<Request> once;
+  for (auto at = sets.rbegin(); at != sets.rend(); ++at)
+    if (later.insert(at->key.bytes()).second) once.push_back(std::move(*at));
+  return once;
+}
+
 Routine mset(Conversation& c, const Node&) {
   if (c.words.size() % 2 == 0) co_return c.reply.error(wrong_arity(c.words[0]));
   const std::vector<Response> done = co_await c.ask_all(sets_of(c.words));
@@ -151,15 +166,8 @@ Routine msetnx(Conversation& c, const Node&) {
     c.reply.integer(0);
     co_return;
   }
-  std::vector<Request> sets = sets_of(c.words);
-  // If a key is given twice, its last value wins, as in Redis.
-  std::unordered_set<Bytes> later;
-  std::vector<Request> once;
-  for (auto set = sets.rbegin(); set != sets.rend(); ++set) {
-    if (!later.insert(set->key.bytes()).second) continue;
-    once.push_back(std::move(*set));
-    once.back().condition = Condition::absent;
-  }
+  std::vector<Request> once = once_for_each_key(sets_of(c.words));
+  for (Request& request : once) request.condition = Condition::absent;
   const size_t keys = once.size();
   const std::vector<Response> done = co_await c.ask_all(std::move(once));
   if (c.any_write_failed(done)) co_return;
@@ -173,6 +181,52 @@ Routine msetnx(Conversation& c, const Node&) {
   else
     c.reply.error("ERR others set some of these keys at the same time: " + std::to_string(set) + " of " +
                   std::to_string(keys) + " were set here");
+}
+
+constexpr KeySpecs kKeysOfMsetex = counted_keys(kReplaces, 1, 2);
+
+// A condition on several keys can be atomic only within one group.
+uint64_t flags_of_msetex(std::span<const BytesView> words) {
+  const auto options = words.subspan(find_keys(kKeysOfMsetex.front(), words).end);
+  return has_option(options, "nx") || has_option(options, "xx") ? kOneGroup : kNoFlags;
+}
+
+std::optional<std::string> read_msetex(const Conversation& c, std::vector<Request>& sets) {
+  const std::vector<BytesView> words(c.words.begin(), c.words.end());
+  const KeyRange pairs = find_keys(kKeysOfMsetex.front(), words);
+  if (parse_number(words[1]).value_or(0) <= 0) return "ERR invalid numkeys value";
+  if (pairs.is_malformed) return "ERR wrong number of key-value pairs";
+  Request options = request_of(Op::set, {});
+  if (auto fault = read_set_options(Words<BytesView>(words), pairs.end, options)) return fault;
+  if (options.want_old) return kSyntax;
+  for (size_t i = pairs.begin; i < pairs.end; i += pairs.step) {
+    sets.emplace_back(options).key = Key(words[i]);
+    sets.back().value = words[i + 1];
+  }
+  sets = once_for_each_key(std::move(sets));
+  std::ranges::reverse(sets);
+  return std::nullopt;
+}
+
+// Outside a transaction, this routine makes only one round of requests.
+Routine msetex(Conversation& c, const Node&) {
+  std::vector<Request> sets;
+  if (const auto fault = read_msetex(c, sets)) co_return c.reply.error(*fault);
+  const Condition condition = sets.front().condition;
+  if (condition != Condition::none && sets.size() > 1) {
+    if (!c.is_in_group)
+      co_return c.reply.error(
+          "TOOLARGE with NX or XX, all keys have to fit into one transaction; set fewer at once");
+    std::vector<Request> looks;
+    looks.reserve(sets.size());
+    for (const Request& request : sets) looks.push_back(request_of(Op::type, request.key.bytes()));
+    const std::vector<Response> there = co_await c.ask_all(std::move(looks));
+    if (c.any_failed(there)) co_return;
+    if (std::ranges::count(there, condition == Condition::absent, &Response::found) > 0)
+      co_return c.reply.integer(0);
+  }
+  const std::vector<Response> done = co_await c.ask_all(std::move(sets));
+  if (!c.any_write_failed(done)) c.reply.integer(done.front().number == 0 ? 0 : 1);
 }
 
 void add(Call& call, int64_t amount) {
@@ -234,6 +288,9 @@ constexpr Command kStringCommands[] = {
      "Returns the values of several keys.", nullptr, mget},
     {"mset", -3, kWrite | kOneStep | kEachKey, key_range(kReplaces, 1, -1, 2), "string", "Sets several keys.",
      nullptr, mset},
+    {"msetex", -4, kWrite | kOneStep, kKeysOfMsetex, "string",
+     "Sets several keys: NX, XX, EX, PX, EXAT, PXAT, KEEPTTL.", nullptr, msetex, kNoSubcommands,
+     flags_of_msetex},
     {"msetnx", -3, kWrite, key_range(kCreates, 1, -1, 2), "string",
      "Sets several keys if none of them exists.", nullptr, msetnx},
     {"set", -3, kWrite | kOfCelery | kSwapsWithGet, varying_key(key_use_of_set), "string",
