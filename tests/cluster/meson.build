@@ -98,6 +98,10 @@ test('cluster shared reads', python, args: [files('shared_reads_test.py')], env:
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster newer commands', python, args: [files('newer_commands_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+foreach suite, options : {'cluster': [], 'long': ['--long']}
+  test('cluster command paths, ' + suite, python, args: [files('command_paths_test.py')] + options,
+    env: cluster_environment, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 1200)
+endforeach
 test('cluster refusals', python, args: [files('refusals_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster order of entries', python, args: [files('entry_order_test.py')], env: cluster_environment,
