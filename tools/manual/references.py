@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Updates the references of the manual from their sources: the programs' help, the descriptions of the metrics,
-docs/openapi.json and tools/alerts.yml.
+the table of Redis commands, docs/openapi.json and tools/alerts.yml.
 
 The list of commands is generated as a whole. Metrics, HTTP paths and alerts are entries within written pages. Such an
 entry keeps its place, and keeps the note that follows its <br>. A new entry is put behind the most similar name."""
@@ -72,6 +72,30 @@ def alerts() -> dict[str, str]:
     return entries
 
 
+def redis_commands() -> tuple[dict[str, str], list[tuple[str, str]]]:
+    """Returns the summary of each offered command, and the names and the reason of each row of refused commands."""
+    source = "".join(path.read_text() for path in sorted(ROOT.glob("region/resp/**/commands_*.cc")))
+    rows = re.findall(rf'\{{"([a-z_]+)",\s*-?\d+,\s*k[^{{}}]*?((?="[A-Z][^"]* )(?:{LITERAL}\s*)+),', source)
+    offered = {name.upper(): "".join(map(json.loads, re.findall(LITERAL, texts))) for name, texts in rows}
+    refused = re.findall(r'\{"([a-z_ -]+) ",\s*"(.*?)"', (ROOT / "region/resp/commands/not_offered.cc").read_text())
+    return offered, [(names.upper(), why) for names, why in refused if names.upper().split()[0] not in offered]
+
+
+def with_redis_commands(page: str) -> str:
+    """Offered commands keep their rows and written notes, and a new command gets a row with its summary."""
+    offered, refused = redis_commands()
+    table = re.findall(r"^\| Commands \| Support .*\n.*\n((?:\|.*\n)+)", page, re.M)[0]
+    rows, marked_up = [], {}
+    for names, support, note in re.findall(r"^\| `(.*?)` \| (.*?) \| (.*) \|$", table, re.M):
+        if support == "not offered":
+            marked_up[re.sub(r"\]\(.*?\)|[`\[]", "", note)] = note
+        elif kept := [name for name in names.split() if offered.pop(name, None)]:
+            rows.append((" ".join(kept), support, note))
+    rows += [(name, "with differences", summary) for name, summary in offered.items()]
+    rows += [(names, "not offered", marked_up.get(why, why)) for names, why in refused]
+    return page.replace(table, "".join("| `{}` | {} | {} |\n".format(*row) for row in rows))
+
+
 def with_entries(page: str, pattern: str, entries: dict[str, str]) -> str:
     """Returns the page with exactly these entries."""
     present = re.findall(pattern, page, re.M)
@@ -99,6 +123,7 @@ def main() -> int:
                                    ("docs/reference/http.md", ENDPOINT, endpoints()),
                                    ("docs/operations/troubleshooting.md", ALERT, alerts())]:
         pages[path] = with_entries((ROOT / path).read_text(), pattern, entries)
+    pages["docs/reference/redis.md"] = with_redis_commands((ROOT / "docs/reference/redis.md").read_text())
     outdated = [path for path, text in pages.items() if (ROOT / path).read_text() != text]
     for path in outdated:
         if arguments.check:
