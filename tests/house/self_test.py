@@ -9,6 +9,7 @@ import unittest.mock
 
 import built_test
 import canaries_test
+import command_names_test
 import crossed_test
 import folders_test
 import format_test
@@ -50,6 +51,14 @@ class HouseTest(unittest.TestCase):
 
     def accepted(self, check, files):
         self.assertEqual(self.findings(check, files), [])
+
+
+class CommandNames(HouseTest):
+    def test_names_are_refused_outside_the_table(self):
+        table = {"region/resp/rows.cc": '{"get", 2, kRead}, {"del", -2, kWrite}'}
+        self.accepted(command_names_test.check, {**table, "region/resp/a.cc": 'equals(words[3], "get")'})
+        for code in ('equals(words[0], "get")', 'BytesView(command.name) == "del"', '{"get", "del"}', '"get del"'):
+            self.refused(command_names_test.check, {**table, "region/resp/a.cc": code}, "expected a flag")
 
 
 class Built(HouseTest):
