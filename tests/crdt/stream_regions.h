@@ -18,6 +18,8 @@ class StreamRegions {
   StreamRegions() {
     for (uint16_t number = 0; number < kRegions; ++number) regions_.emplace_back(number);
   }
+  // Makes further additions look like those of format 12, which had no runs.
+  void omit_runs(bool omits) { omits_runs_ = omits; }
 
  protected:
   using Change = std::function<void(streams::StreamUpdate&)>;
@@ -45,7 +47,18 @@ class StreamRegions {
   std::optional<Delta> update_of(Region& region, const Change& change) {
     streams::StreamUpdate stream(region.replica, key_, region.next_dot(), Hlc{++time_});
     change(stream);
-    return stream.finish({}).delta;
+    std::optional<Delta> update = stream.finish({}).delta;
+    if (update && omits_runs_) std::ranges::for_each(update->parts, remove_run);
+    return update;
+  }
+
+  static void remove_run(Part& part) {
+    if (part.name.tag != RowTag::stream_state || part.live.empty()) return;
+    std::optional<streams::Item> item = streams::decode_item(part.subject, part.live.back().value);
+    if (auto* top = item ? std::get_if<streams::Top>(&*item) : nullptr) {
+      top->run.reset();
+      part.live.back().value = streams::value_of(*top);
+    }
   }
 
   // Returns whether anything was written.
@@ -202,6 +215,7 @@ class StreamRegions {
   }
 
   const Key key_{"stream"};
+  bool omits_runs_ = false;
   std::vector<streams::Entry> removed_;
   std::deque<Region> regions_;
   std::vector<Delta> updates_;

@@ -272,24 +272,14 @@ class StreamStory : public StreamRegions {
     rewind(eu);
     for (uint64_t ms = 1; ms <= 6; ++ms) {
       eu.fail_over();
-      Delta update = update_of(eu, addition(ms)).value_or(Delta());
-      if (ms < 3) remove_runs(update);
-      merge(eu, updates_.emplace_back(update));
+      omit_runs(ms < 3);
+      add_at(eu, ms);
       if (!read(eu) || read(eu)) return "an entry is not delivered exactly once";
     }
     return finish_with(eu, 6);
   }
 
  private:
-  static void remove_runs(Delta& update) {
-    for (Part& part : update.parts) {
-      if (part.name.tag != RowTag::stream_state) continue;
-      Bytes& value = part.live.back().value;
-      auto top = std::get<streams::Top>(streams::decode_item(part.subject, value).value_or(streams::Top()));
-      top.run.reset();
-      value = streams::value_of(top);
-    }
-  }
   void add_twin(Region& region) {
     write(region, [](auto& stream) { stream.add({1, 0}, fields_of(0)).value(); });
   }
@@ -324,6 +314,10 @@ constexpr auto kStoryRuns = std::to_array<StoryRun>({
     [](StreamStory& story) { return story.run_upgrade(); },
     [](StreamStory& story) { return story.run_restore_beside_group(false); },
     [](StreamStory& story) { return story.run_restore_beside_group(true); },
+    [](StreamStory& story) {
+      story.omit_runs(true);
+      return story.run_fork(25, false);
+    },
 });
 static_assert(kStreamStories == kStoryRuns.size());
 
