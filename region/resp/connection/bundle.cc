@@ -10,7 +10,6 @@
 #include "region/request/request_own_keys.h"
 #include "region/request/request_script.h"
 #include "region/resp/protocol/parser.h"
-#include "region/resp/transactions/group_request.h"
 
 namespace atolldb::resp {
 
@@ -147,26 +146,23 @@ bool Bundle::try_add(const Asked& asked) {
 // The bundle names the key of its first write, because its update has a section for that key in any case.
 Asked Bundle::encode(bool shares_sources) const {
   const Asked& first = *members_.front();
-  Request bundle{.op = Op::transaction_read,
-                 .key = first.request.key,
-                 .r = first.request.r,
-                 .w = first.request.w,
-                 .session = true,
-                 .on_behind = first.request.on_behind,
-                 .by_user = true};
-  bundle.args.resize(region::kTransactionTextsFrom);
+  GroupCall call(first.request.key, false);
+  Request& bundle = call.request;
+  bundle.r = first.request.r;
+  bundle.w = first.request.w;
+  bundle.on_behind = first.request.on_behind;
+  bundle.session = bundle.by_user = true;
   region::use_group(bundle, rights_);
-  GroupCommands commands;
   std::unordered_set<KeyView, KeyHash, KeyEqual> named;
   for (const Asked* member : members_) {
     const Request& request = member->request;
     if (region::is_transaction(request.op))
-      commands.bytes += request.value;
+      bundle.value += request.value;
     else if (shares_sources && region::arg::SourceIndex::belongs_to(request.op) &&
              region::is_worth_omitting(request.value))
-      commands.add(with_source_in(bundle, request));
+      call.add(with_source_in(bundle, request));
     else
-      commands.add(request);
+      call.add(request);
     if (!region::uses_group(request)) region::declare_key(bundle, request.key);
     for (const region::DeclaredKey& declared : region::declared_keys_of(request))
       if (!declared.key.empty() && named.insert(declared.key).second)
@@ -180,7 +176,6 @@ Asked Bundle::encode(bool shares_sources) const {
     std::ranges::copy(texts_of(transaction_->request), std::back_inserter(bundle.args));
     bundle.amount = transaction_->request.amount;
   }
-  bundle.value = std::move(commands.bytes);
   region::arg::IsBundle::set(bundle, true);
   return {first.slot, first.number, std::move(bundle), region::kNodeItself};
 }
