@@ -319,11 +319,12 @@ bool Execution::write_lone_reply(Output& output) {
 Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   if (region::Request lookup = lookup_of_texts(plan_, step, node_); !lookup.args.empty())
     co_await c.ask(std::move(lookup));
-  region::Request request = request_for(step, c.reply.protocol());
+  GroupReplies replies(held_keys_.commit_of(step), step, plan_, *node_.statistics, replies_, messages_);
+  region::Request request = replies.next_request();
+  prepare(request, step, c.reply.protocol());
   if (guarded)
     for (const KeyView key : plan_.watched_in_group_of(step.key))
       region::add_watch(request, key, watched_.tokens.find(key)->second);
-  GroupReplies replies(step, plan_, *node_.statistics, replies_, messages_);
   Hold held(*node_.room);
   if (!held.grow(region::bytes_of(request)))
     co_return fail_group(replies, Failure(ErrorCode::busy, kNoRoomForCommands));
@@ -333,7 +334,7 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   const bool is_busy = response.outcome == region::Outcome::rejected && response.code == Errc::busy;
   if (is_busy && awaits_commit(step) && begin_again()) co_return;
   // Another transaction has taken a lost lock. A group without buffered writes can wait for its turn.
-  if (is_busy && awaits_commit(step) && !held_keys_.commit_of(step) && !step.is_continued &&
+  if (is_busy && awaits_commit(step) && !held_keys_.has_draft(step) && !step.is_continued &&
       (step.hides || held_keys_.hides_any())) {
     steps_.emplace_front(step).passes_holds = false;
     co_return;
@@ -365,7 +366,8 @@ Routine Execution::run_dry(Conversation& c, uint32_t before) {
       step.needs_dry_run = false;
       if (region::Request lookup = lookup_of_texts(plan_, step, node_); !lookup.args.empty())
         co_await c.ask(std::move(lookup));
-      region::Request& request = requests.emplace_back(dry_run_of(plan_, step));
+      region::Request& request = requests.emplace_back(call_of_step(plan_, step, {}).next_request());
+      make_dry(request);
       open_to_group(request, plan_, step, rights_);
       add_scripts(request, plan_, step.pieces, node_, grant_);
       if (!held.grow(region::bytes_of(request))) co_return stop(Failure(ErrorCode::busy, kNoRoomForCommands));
@@ -395,27 +397,20 @@ void Execution::end_portion(GroupReplies&& replies) {
 // If replies are lost, no later step begins, because that step may delete what the replies have held.
 Routine Execution::fetch_replies(Conversation& c) {
   GroupReplies replies = std::move(incomplete_.extract(incomplete_.begin()).mapped());
-  region::Response response = co_await c.ask(replies.request_for_more());
+  region::Response response = co_await c.ask(replies.next_request());
   const bool has_come = response.outcome == region::Outcome::done;
   const std::string why = has_come ? kWrongReplies : response.message;
   if (!has_come || !replies.take(std::move(response))) {
     if (plan_.is_lone() && !has_changed_) stop(Failure(ErrorCode::busy, "the reply was lost: " + why));
-    const Failure lost(ErrorCode::unknown, "the command was carried out, but its reply was lost: " + why);
+    const Failure lost(ErrorCode::unknown, kReplyLost + why);
     if (!plan_.is_lone()) stop(lost);
     replies.fail(lost, !plan_.is_lone());
   }
   end_portion(std::move(replies));
 }
 
-region::Request Execution::request_for(const Step& step, Protocol protocol) {
+void Execution::prepare(region::Request& request, const Step& step, Protocol protocol) const {
   using region::TransactionFlag;
-  std::optional<region::Request> commit = held_keys_.commit_of(step);
-  GroupCommands commands;
-  if (!commit)
-    for (const Piece& piece : step.pieces)
-      if (piece.combined_keys == 0) commands.add(transaction_->commands()[piece.command], piece);
-  region::Request request =
-      commit ? std::move(*commit) : request_of_group(step.key, step.writes, std::move(commands), name_);
   region::arg::Resp3::set(request, protocol == Protocol::resp3);
   set_flag(request, TransactionFlag::replies_later, replies_must_wait(step));
   set_flag(request, TransactionFlag::goes_on, step.is_continued || step.hides);
@@ -423,7 +418,6 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
   request.passes_holds = step.passes_holds;
   open_to_group(request, plan_, step, rights_);
   if (!request.value.empty()) add_scripts(request, plan_, step.pieces, node_, grant_);
-  return request;
 }
 
 // Gives the error to each command of the group, and stops the execution.

@@ -84,7 +84,7 @@ class Execution {
 
   Routine run_group(Conversation& c, const Step& step, bool guarded);
   Routine run_dry(Conversation& c, uint32_t before);
-  region::Request request_for(const Step& step, Protocol protocol);
+  void prepare(region::Request& request, const Step& step, Protocol protocol) const;
   void fail_group(GroupReplies& replies, const Failure& error);
   void split_group(const Step& step, GroupReplies& replies);
   void end_portion(GroupReplies&& replies);

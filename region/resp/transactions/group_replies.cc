@@ -6,14 +6,9 @@
 
 namespace atolldb::resp {
 
-namespace {
-// The timeout is long, because a portion has up to 24 MiB, and a timeout loses replies of executed commands.
-constexpr uint32_t kPortionDeadlineMs = 30'000;
-}  // namespace
-
-GroupReplies::GroupReplies(const Step& group, const TransactionPlan& plan, Statistics& statistics,
-                           TransactionReplies& replies, TransactionMessages& messages)
-    : plan_(plan), statistics_(statistics), replies_(replies), messages_(messages), key_(group.key) {
+GroupReplies::GroupReplies(GroupCall&& call, const Step& group, const TransactionPlan& plan,
+                           Statistics& statistics, TransactionReplies& replies, TransactionMessages& messages)
+    : plan_(plan), statistics_(statistics), replies_(replies), messages_(messages), call_(std::move(call)) {
   pieces_.reserve(group.pieces.size());
   for (const Piece& piece : group.pieces) (piece.combined_keys > 0 ? combined_ : pieces_).push_back(piece);
 }
@@ -21,16 +16,9 @@ GroupReplies::GroupReplies(const Step& group, const TransactionPlan& plan, Stati
 bool GroupReplies::take(region::Response&& portion) {
   std::vector<Bytes>& values = portion.values;
   const size_t left = pieces_.size() - next_;
-  const bool has_more = !portion.value.empty();
-  if (has_more ? values.empty() || values.size() > left : values.size() != left) return false;
+  if (!call_.take(portion) || (call_.has_more() ? values.size() >= left : values.size() != left))
+    return false;
   for (const Piece& piece : std::exchange(combined_, {})) replies_.set(piece, Output());
-  if (!begun_.empty()) values.front() = std::move(begun_.append(values.front()));
-  begun_.clear();
-  if (has_more) {
-    begun_ = std::move(values.back());
-    values.pop_back();
-  }
-  cursor_ = std::move(portion.value);
   for (Bytes& reply : values) set_next(std::move(reply));
   return true;
 }
@@ -58,15 +46,6 @@ void GroupReplies::fail(const Failure& error, bool reaches_client) {
     if (reaches_client) count_call(*shared);
     replies_.set(pieces_[next_], shared);
   }
-}
-
-region::Request GroupReplies::request_for_more() const {
-  region::Request request;
-  request.op = region::Op::transaction_replies;
-  request.key = Key(key_);
-  request.args = {cursor_};
-  request.deadline_ms = kPortionDeadlineMs;
-  return request;
 }
 
 void GroupReplies::count_call(BytesView reply) const {

@@ -1,11 +1,10 @@
 #pragma once
 // Distributes the replies of one group (a transaction's commands on one key) to its pieces, which are
-// commands or their parts for that key. Many or large replies arrive in portions (request_transaction.h).
+// commands or their parts for that key.
 
 #include <memory>
 #include <vector>
 
-#include "region/request/request_transaction.h"
 #include "region/resp/dispatch/command.h"
 #include "region/resp/transactions/transaction_messages.h"
 #include "region/resp/transactions/transaction_replies.h"
@@ -15,7 +14,7 @@ namespace atolldb::resp {
 class GroupReplies {
  public:
   // `plan`, `statistics`, `replies` and `messages` outlive the object.
-  GroupReplies(const Step& group, const TransactionPlan& plan, Statistics& statistics,
+  GroupReplies(GroupCall&& call, const Step& group, const TransactionPlan& plan, Statistics& statistics,
                TransactionReplies& replies, TransactionMessages& messages);
 
   // Takes the next portion of replies. Returns false, and takes nothing, if their number is wrong.
@@ -26,9 +25,9 @@ class GroupReplies {
   // Returns the latest reply that is a refusal (refusal_check.h), if there is one.
   const Failure& refusal() const { return refusal_; }
   bool is_complete() const { return next_ == pieces_.size(); }
-  // Both require: !is_complete().
+  // Requires: !is_complete().
   uint32_t next_command() const { return pieces_[next_].command; }
-  region::Request request_for_more() const;
+  region::Request next_request() { return call_.next_request(); }
 
  private:
   void set_next(Bytes&& reply);
@@ -38,12 +37,10 @@ class GroupReplies {
   Statistics& statistics_;
   TransactionReplies& replies_;
   TransactionMessages& messages_;
-  KeyView key_;
+  GroupCall call_;
   std::vector<Piece> pieces_;    // the pieces that get a reply from the coordinator
   std::vector<Piece> combined_;  // pieces of commands like SMOVE, kept until the group is known to have run
   size_t next_ = 0;              // the index in `pieces_` of the next piece to get a reply
-  Bytes begun_;                  // the beginning of that reply, if the last portion ended inside it
-  Bytes cursor_;
   Failure refusal_;
   std::shared_ptr<const Bytes> large_;  // the latest large reply, which an empty reply stands for
 };

@@ -6,8 +6,6 @@
 #include <utility>
 #include <vector>
 
-#include "region/request/request_codec.h"
-#include "region/resp/dispatch/one_group.h"
 #include "region/resp/dispatch/refusal_check.h"
 #include "region/resp/protocol/script_digest.h"
 
@@ -15,12 +13,7 @@ namespace atolldb::resp {
 
 namespace {
 
-constexpr size_t kWordsInMillisecond = 4;
-constexpr size_t kCommandMs = 10;             // Any command may have to copy a large value.
 constexpr size_t kWholeCollectionMs = 2'000;  // A command may walk or pop many members that it does not name.
-// A busy node needs this long to put the largest value into a reply. Only kLargeRepliesMax such replies fit.
-constexpr size_t kLargeReplyMs = 500;
-constexpr size_t kLargeRepliesMax = region::kTransactionReplyBytesMax / (16U << 20);
 
 bool walks_collection(const Command& command, const std::vector<BytesView>& words) {
   if (command.has(Command::kHasCount)) return words.size() > 2;
@@ -37,39 +30,19 @@ size_t members_popped(const Command& command, const std::vector<BytesView>& word
 
 }  // namespace
 
-void GroupCommands::add(const QueuedCommand& queued, const Piece& piece) {
+void add_piece(GroupCall& call, const QueuedCommand& queued, const Piece& piece) {
   const std::vector<BytesView> words = words_of(queued, piece);
-  append_command(bytes, words);
   const bool walks = piece.left_out == 0 && walks_collection(*queued.command, words);
-  extra_ms += (words.size() + members_popped(*queued.command, words)) / kWordsInMillisecond +
-              (walks ? kWholeCollectionMs : kCommandMs);
-  value_reads += queued.command->has(Command::kReadsValues) ? 1 : 0;
+  call.add(words, (words.size() + members_popped(*queued.command, words)) / GroupCall::kWordsInMillisecond +
+                      (walks ? kWholeCollectionMs : GroupCall::kCommandMs));
+  call.value_reads += queued.command->has(Command::kReadsValues) ? 1 : 0;
 }
 
-void GroupCommands::add(const region::Request& request) {
-  const region::Request* const one[] = {&request};
-  append_command(bytes, std::array<BytesView, 2>{BytesView(), region::encode_requests(one)});
-  extra_ms += request.args.size() / kWordsInMillisecond + kCommandMs;
-}
-
-region::Request request_of_group(KeyView key, bool writes, GroupCommands&& commands, BytesView name) {
-  region::Request request;
-  request.op = writes ? region::Op::transaction : region::Op::transaction_read;
-  request.key = Key(key);
-  request.value = std::move(commands.bytes);
-  request.args = {Bytes(), Bytes(name)};
-  const size_t needed_ms = region::default_deadline_ms(request) + commands.extra_ms +
-                           kLargeReplyMs * std::min(commands.value_reads, kLargeRepliesMax);
-  request.deadline_ms = static_cast<uint32_t>(std::min<size_t>(needed_ms, region::kDeadlineMaxMs));
-  return request;
-}
-
-region::Request dry_run_of(const TransactionPlan& plan, const Step& group) {
-  GroupCommands commands;
-  for (const Piece& piece : group.pieces) commands.add(plan.commands()[piece.command], piece);
-  region::Request request = request_of_group(group.key, group.writes, std::move(commands), {});
-  make_dry(request);
-  return request;
+GroupCall call_of_step(const TransactionPlan& plan, const Step& step, BytesView name) {
+  GroupCall call(step.key, step.writes, name);
+  for (const Piece& piece : step.pieces)
+    if (piece.combined_keys == 0) add_piece(call, plan.commands()[piece.command], piece);
+  return call;
 }
 
 void make_dry(region::Request& request) {

@@ -20,8 +20,8 @@ constexpr Duration kHoldsRenewedEvery = Duration::millis(500);
 bool is_combined(const Piece& piece) { return piece.combined_keys > 0; }
 bool is_delayed_commit(const Step& step) { return step.passes_holds && step.rank == Step::Rank::delayed; }
 
-region::Request open_request(KeyView key, GroupCommands&& commands, BytesView name) {
-  region::Request request = request_of_group(key, true, std::move(commands), name);
+region::Request open_request(GroupCall&& call) {
+  region::Request request = call.next_request();
   set_flag(request, TransactionFlag::uncommitted);
   set_flag(request, TransactionFlag::stays_open);
   return request;
@@ -50,7 +50,7 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
     // GCC 12 corrupts an aggregate temporary inside a co_await expression, so requests are built first.
     region::Request lookup = lookup_of_texts(plan_, *held.group, node_);
     if (!lookup.args.empty()) co_await c.ask(std::move(lookup));
-    region::Request hold = open_request(key, {}, name_);
+    region::Request hold = open_request({key, true, name_});
     open_to_group(hold, plan_, *held.group, rights_);
     const region::Response response = co_await c.ask(std::move(hold));
     taken_.push_back(key);
@@ -68,7 +68,7 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
     while (!command.done()) {
       std::vector<region::Request> requests;
       if (const Instant now = node_.statistics->now(); now - renewed >= kHoldsRenewedEvery) {
-        for (const KeyView key : taken_) requests.push_back(part_of(key, {}, protocol));
+        for (const KeyView key : taken_) requests.push_back(part_of({key, true, name_}, protocol));
         renewed = now;
       }
       const size_t renewals = requests.size();
@@ -97,9 +97,9 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
   std::vector<region::Request> rest;
   for (auto& [group, held] : held_)
     if (held.parts > 0)
-      rest.push_back(part_of(held.group->key, take_pieces(held, UINT32_MAX), protocol));
+      rest.push_back(part_of(take_pieces(held, UINT32_MAX), protocol));
     else if (may_have_expired)
-      rest.push_back(part_of(held.group->key, {}, protocol));
+      rest.push_back(part_of({held.group->key, true, name_}, protocol));
   if (step.needs_dry_run) std::ranges::for_each(rest, make_dry);
   const std::vector<region::Response> responses = co_await c.ask_all(std::move(rest));
   for (const region::Response& response : responses)
@@ -113,14 +113,14 @@ Routine HeldKeys::release(Conversation& c) {
   std::vector<region::Request> requests;
   for (const KeyView key : std::exchange(taken_, {}))
     if (!held_.at(plan_.group_of(key)).is_unlocked)
-      requests.emplace_back(request_of_group(key, false, {}, name_)).passes_holds = true;
+      requests.emplace_back(GroupCall(key, false, name_).next_request()).passes_holds = true;
   held_.clear();
   hidden_.clear();
   co_await c.ask_all(std::move(requests));
 }
 
 region::Request HeldKeys::renewal_of(KeyView key) const {
-  region::Request renewal = open_request(key, {}, name_);
+  region::Request renewal = open_request({key, true, name_});
   set_flag(renewal, TransactionFlag::continues);
   renewal.passes_holds = true;
   return renewal;
@@ -136,7 +136,7 @@ void HeldKeys::note_committed(const Step& group) {
 std::vector<region::Request> HeldKeys::renewals_of_hidden() const {
   std::vector<region::Request> renewals;
   for (const KeyView key : hidden_) {
-    region::Request& renewal = renewals.emplace_back(request_of_group(key, false, {}, name_));
+    region::Request& renewal = renewals.emplace_back(GroupCall(key, false, name_).next_request());
     set_flag(renewal, TransactionFlag::continues);
     set_flag(renewal, TransactionFlag::goes_on);
     renewal.passes_holds = true;
@@ -144,14 +144,19 @@ std::vector<region::Request> HeldKeys::renewals_of_hidden() const {
   return renewals;
 }
 
-std::optional<region::Request> HeldKeys::commit_of(const Step& group) const {
+bool HeldKeys::has_draft(const Step& group) const {
   const auto at =
       group.passes_holds && !group.continues ? held_.find(plan_.group_of(group.key)) : held_.end();
-  if (at == held_.end() || at->second.parts == 0) return std::nullopt;
-  region::Request commit =
-      request_of_group(group.key, group.writes, {.extra_ms = at->second.extra_ms}, name_);
-  set_flag(commit, TransactionFlag::continues);
-  region::arg::PartsBefore::set(commit, at->second.parts);
+  return at != held_.end() && at->second.parts > 0;
+}
+
+GroupCall HeldKeys::commit_of(const Step& group) const {
+  if (!has_draft(group)) return call_of_step(plan_, group, name_);
+  const Held& held = held_.at(plan_.group_of(group.key));
+  GroupCall commit(group.key, group.writes, name_);
+  commit.extra_ms = held.extra_ms;
+  set_flag(commit.request, TransactionFlag::continues);
+  region::arg::PartsBefore::set(commit.request, held.parts);
   return commit;
 }
 
@@ -184,8 +189,8 @@ void HeldKeys::find_held(const Step& step, std::deque<Step>& later) {
 
 // Returns the key's unsent commands with an index below `before`, except those that combine keys. After the
 // last combining command, the result stops at an ATOLL command, which may need an update of its own.
-GroupCommands HeldKeys::take_pieces(Held& held, uint32_t before) const {
-  GroupCommands commands;
+GroupCall HeldKeys::take_pieces(Held& held, uint32_t before) const {
+  GroupCall call(held.group->key, true, name_);
   const std::vector<Piece>& pieces = held.group->pieces;
   for (; held.sent < pieces.size() && pieces[held.sent].command < before; ++held.sent) {
     const Piece& piece = pieces[held.sent];
@@ -194,17 +199,17 @@ GroupCommands HeldKeys::take_pieces(Held& held, uint32_t before) const {
     if (before == UINT32_MAX && is_atolls_own(*queued.command) &&
         std::none_of(pieces.begin() + static_cast<ptrdiff_t>(held.sent), pieces.end(), is_combined))
       break;
-    commands.add(queued, piece);
+    add_piece(call, queued, piece);
   }
-  return commands;
+  return call;
 }
 
 // Builds the next request for the key's write buffer. Nothing has been read before the first such request, so
 // that request may lock the key again if the lock has expired and the key is free.
-region::Request HeldKeys::part_of(KeyView key, GroupCommands&& commands, Protocol protocol) {
-  Held& held = held_.find(plan_.group_of(key))->second;
-  held.extra_ms += commands.extra_ms;
-  region::Request part = open_request(key, std::move(commands), name_);
+region::Request HeldKeys::part_of(GroupCall&& call, Protocol protocol) {
+  Held& held = held_.find(plan_.group_of(call.request.key))->second;
+  held.extra_ms += call.extra_ms;
+  region::Request part = open_request(std::move(call));
   set_flag(part, TransactionFlag::continues, held.parts > 0);
   region::arg::PartsBefore::set(part, held.parts);
   held.parts += part.value.empty() ? 0 : 1;
@@ -225,9 +230,9 @@ region::Request HeldKeys::route(region::Request&& request, uint32_t command, Pro
   if (const auto at = held_.find(plan_.group_of(request.key)); at != held_.end()) {
     const std::vector<Piece>& pieces = at->second.group->pieces;
     if (std::ranges::binary_search(pieces, command, {}, &Piece::command)) {
-      GroupCommands commands = take_pieces(at->second, command);
-      commands.add(request);
-      return part_of(at->second.group->key, std::move(commands), protocol);
+      GroupCall call = take_pieces(at->second, command);
+      call.add(request);
+      return part_of(std::move(call), protocol);
     }
   }
   ensure(region::reads_key(request.op), "every key that a combining command writes has a group");

@@ -55,8 +55,10 @@ class HeldKeys {
   bool holds_all() const { return has_holds() && taken_.size() == held_.size(); }
   // Returns a request that extends the lock on `key`, and has no effect if that lock has ended.
   region::Request renewal_of(KeyView key) const;
-  // Returns the request that commits the group's buffered writes, or nothing if no command has run on them.
-  std::optional<region::Request> commit_of(const Step& group) const;
+  // Returns whether the group's commands have already run on its write buffer.
+  bool has_draft(const Step& group) const;
+  // Returns the call that commits that buffer, or otherwise runs and commits the group's commands.
+  GroupCall commit_of(const Step& group) const;
   // Notes that the step's update has ended its lock, or has turned it into a lock against reads.
   void note_committed(const Step& group);
   bool hides_any() const { return !hidden_.empty(); }
@@ -73,8 +75,8 @@ class HeldKeys {
   };
 
   void find_held(const Step& step, std::deque<Step>& later);
-  GroupCommands take_pieces(Held& held, uint32_t before) const;
-  region::Request part_of(KeyView key, GroupCommands&& commands, Protocol protocol);
+  GroupCall take_pieces(Held& held, uint32_t before) const;
+  region::Request part_of(GroupCall&& call, Protocol protocol);
   region::Request route(region::Request&& request, uint32_t command, Protocol protocol);
   bool accept(const region::Response& response, bool of_part);
   bool accept_reply(uint32_t command, Conversation& ended, const RefusalCheck& check);
