@@ -16,7 +16,7 @@ constexpr size_t kPipelinedCommandsMax = 64, kPipelinedBytesMax = 64U << 10;
 constexpr size_t kReplyBytesOfTurn = 1U << 20;
 
 // Every request after the first publishes a message or fetches replies, and waits for its turn.
-Routine drive_execution(Conversation& c, const Node& node, std::unique_ptr<Execution> execution) {
+Routine run_in_pipeline(Conversation& c, std::unique_ptr<Execution> execution) {
   for (bool has_asked = false; !execution->is_written();) {
     if (c.output.size() > kReplyBytesOfTurn) {
       c.awaits_turn = true;
@@ -24,15 +24,11 @@ Routine drive_execution(Conversation& c, const Node& node, std::unique_ptr<Execu
     }
     if (execution->write_next(c.output)) continue;
     execution->begin_step(true);
-    Conversation step({}, c.reply.protocol(), c.random, *node.statistics, Hold(*node.room));
-    for (step.run(execution->routine(step)); !step.done();) {
-      std::vector<Conversation::Asked> asked = step.take_asked();
-      std::vector<Request> requests;
-      requests.reserve(asked.size());
-      for (Conversation::Asked& one : asked) requests.push_back(std::move(one.request));
+    // The step asks through this conversation, and the answer resumes this coroutine in the step's place.
+    Routine step = execution->routine(c);
+    for (step.resume(); !step.done(); step.resume()) {
       c.awaits_turn = std::exchange(has_asked, true);
-      std::vector<Response> responses = co_await c.ask_all(std::move(requests));
-      for (size_t i = 0; i < asked.size(); ++i) step.answer(asked[i].number, std::move(responses[i]));
+      co_await std::suspend_always();
     }
     execution->end_step({}, false, {});
   }
@@ -67,7 +63,7 @@ Routine begin_pipelined_exec(Conversation& c, Session& session, const Node& node
     c.writes = c.writes || (queued.command->flags & Command::kWrite) != 0;
     if (queued.command->entry != EntryKind::none) c.entry = EntryKind::script;
   }
-  return drive_execution(c, node, std::make_unique<Execution>(session, node, c.random));
+  return run_in_pipeline(c, std::make_unique<Execution>(session, node, c.random));
 }
 
 }  // namespace atolldb::resp
