@@ -449,7 +449,7 @@ void Connection::take_asked(uint32_t slot, Conversation& conversation, std::vect
   for (Conversation::Asked& one : all) {
     if (limits != nullptr && one.number > 0) limits->charge(node_.statistics->now(), 1, 0);
     prepare(one.request, conversation.names_databases);
-    if (lone_) LoneCommand::make_patient(one.request, session_);
+    if (execution_ && execution_->lone_command() != nullptr) make_patient(one.request, session_);
     conversation.has_read |= region::is_read(one.request.op);
     one.request.needs_quorum |= conversation.writes && conversation.has_read;
     if (conversation.writes || region::info_of(one.request.op).effect == region::OpEffect::write)

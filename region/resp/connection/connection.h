@@ -37,7 +37,6 @@
 namespace atolldb::resp {
 
 class Execution;
-class LoneCommand;
 
 struct ConnectionLimits {
   ParserLimits parser;
@@ -244,7 +243,7 @@ class Connection {
   Conversation* barrier_ = nullptr;  // nothing is begun until it is done
   bool barrier_writes_ = false;
   std::unique_ptr<Execution> execution_;  // while there is one, every slot is one of its steps
-  std::unique_ptr<LoneCommand> lone_;     // Its attempts are executions, and begin when no slot is left.
+  std::unique_ptr<Execution> lone_;       // This attempt of a lone command begins when no slot is left.
   Bytes last_error_;                      // from end(); it follows the execution's reply
   PostponedReads postponed_;
   RequestOrder order_;

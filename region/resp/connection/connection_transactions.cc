@@ -34,8 +34,8 @@ void Connection::run_transaction(std::vector<Asked>& asked) {
   while (is_in_transaction() && (!is_unread() || (execution_ && execution_->holds_keys()))) {
     if (!execution_) {
       if (!slots_.empty() || !lone_->is_due()) return;
-      if (refuse_after_failure(lone_->command())) return end_transaction();
-      execution_ = lone_->begin_attempt(session_, node_, random_);
+      if (refuse_after_failure(*lone_->lone_command())) return end_transaction();
+      execution_ = std::move(lone_);
     }
     Output reply;
     if (!is_unread() && execution_->write_next(reply)) {
@@ -63,17 +63,20 @@ void Connection::begin_step(std::vector<Asked>& asked) {
     const bool is_checked = !looks_at_all_keys(command) || (command.flags & Command::kAllKeys) != 0;
     return run_command(command, queued->views(), is_checked ? region::kNodeItself : session_.who, asked);
   }
-  Slot slot = slot_for_routine(lone_ ? lone_->command() : exec, {}, region::kNodeItself, Hold(*node_.room));
+  const Command* lone = execution_->lone_command();
+  Slot slot = slot_for_routine(lone != nullptr ? *lone : exec, {}, region::kNodeItself, Hold(*node_.room));
   Routine routine = execution_->routine(*slot.conversation);
   converse(std::move(slot), std::move(routine), asked);
 }
 
 void Connection::end_execution() {
   const std::unique_ptr<Execution> ended = std::move(execution_);
-  if (!lone_ && ended->is_aborted()) note_aborted_flushes(node_, session_, ended->transaction());
-  if (lone_ && !has_hung_up_ && ended->has_failed_without_effect()) {
-    if (lone_->retries_after(ended->error().code)) return;
-    node_.statistics->go_on(lone_->command().number);
+  const Command* lone = ended->lone_command();
+  if (lone == nullptr && ended->is_aborted()) note_aborted_flushes(node_, session_, ended->transaction());
+  if (lone != nullptr && !has_hung_up_ && ended->has_failed_without_effect()) {
+    lone_ = ended->next_attempt(session_, random_);
+    if (lone_) return;
+    node_.statistics->go_on(lone->number);
     writer(replies(), session_.protocol)
         .error(redirects_ ? redirects_->make_retryable(ended->error(), session_) : ended->error());
     output_bytes_ = output_.size();
@@ -103,7 +106,7 @@ bool Connection::try_make_lone(const Command& command, const std::vector<BytesVi
     return false;
   auto transaction = std::make_shared<Transaction>(*node_.room);
   if (transaction->queue(command, words).empty()) {
-    lone_ = std::make_unique<LoneCommand>(std::move(transaction));
+    lone_ = std::make_unique<Execution>(std::move(transaction), session_, node_, random_);
     timer_.begin_transaction(command, words, session_);
   } else {
     if ((command.flags & Command::kWrite) != 0) failed_.note(next_slot() - 1, command.entry, Errc::busy);

@@ -11,8 +11,6 @@ namespace atolldb::resp {
 
 namespace {
 
-// The second attempt follows the first at once. Each further attempt waits for the connection's next tick.
-constexpr int kLoneAttemptsMax = 12;
 // This extends the timeout, because large commands on one key run one at a time and may each take seconds.
 constexpr uint32_t kLonePatienceMs = 30'000;
 constexpr size_t kOneRequestBytesMax = 1U << 20;
@@ -32,8 +30,6 @@ bool stores_into_source(const Command& command, const std::vector<BytesView>& wo
   const std::vector<BytesView> keys = keys_of(command, words);
   return std::ranges::count(keys, keys.front()) > 1;
 }
-
-bool only_removes_items(const Command& command) { return key_use(command) == KeySpec::kRemoves; }
 
 }  // namespace
 
@@ -74,27 +70,8 @@ bool prefers_availability(const Command& command, const std::vector<BytesView>& 
          (command.flags & Command::kLooksFirst) == 0;
 }
 
-std::unique_ptr<Execution> LoneCommand::begin_attempt(const Session& session, const Node& node,
-                                                      Prng& random) {
-  ++attempts_;
-  return std::make_unique<Execution>(transaction_, grouping_, session, node, random);
-}
-
-// A command that is too large for a transaction is retried in batches. So is a removal that fails with FULL,
-// because a full disk may still have room for small removals.
-bool LoneCommand::retries_after(ErrorCode error) {
-  if (error == ErrorCode::busy) {
-    awaits_tick_ = attempts_ > 1;
-    return attempts_ < kLoneAttemptsMax;
-  }
-  const bool is_too_large = error == ErrorCode::too_large || error == ErrorCode::not_offered ||
-                            (error == ErrorCode::full && only_removes_items(command()));
-  return is_too_large && (command().flags & Command::kIsolated) == 0 &&
-         std::exchange(grouping_, Grouping::none) != Grouping::none;
-}
-
 // A session that may wait for another region keeps the usual timeout, so that it learns of the lag in time.
-void LoneCommand::make_patient(region::Request& request, const Session& session) {
+void make_patient(region::Request& request, const Session& session) {
   if (!region::is_transaction(request.op)) return;
   set_flag(request, region::TransactionFlag::yields);
   if (!session.continued || request.seen.empty()) request.deadline_ms += kLonePatienceMs;

@@ -1,22 +1,15 @@
 #pragma once
 // A command outside MULTI that runs as a transaction of its own, because its ordinary routine would let other
-// clients in between its requests (docs/internals/replication.md, rule 24). The connection owns it, and
-// begins no later command until it is answered.
+// clients in between its requests (docs/internals/replication.md, rule 24). It becomes an Execution, and
+// its connection begins no later command until it is answered.
 //
 // Some commands show by their arguments that they need a transaction. The others begin as ordinary routines,
 // so that small collections cost nothing extra. Their first round of requests has no effect, and the routine
 // is dropped in favour of a transaction if it asks a second time.
-//
-// An attempt that has had no effect may be followed by another. A command that no transaction can hold runs
-// as its ordinary routine, unless it has the flag Command::kIsolated.
 
-#include <memory>
-#include <optional>
-#include <string>
 #include <vector>
 
 #include "region/resp/dispatch/command.h"
-#include "region/resp/transactions/execution.h"
 
 namespace atolldb::resp {
 
@@ -34,27 +27,7 @@ bool restarts_as_transaction(const Command& command, const std::vector<BytesView
 bool prefers_availability(const Command& command, const std::vector<BytesView>& words, const Session& session,
                           const Node& node);
 
-class LoneCommand {
- public:
-  // `transaction` holds the one command.
-  explicit LoneCommand(std::shared_ptr<const Transaction> transaction)
-      : transaction_(std::move(transaction)) {}
-
-  const Command& command() const { return *transaction_->commands().front().command; }
-  bool is_due() const { return !awaits_tick_; }
-  void tick() { awaits_tick_ = false; }
-  std::unique_ptr<Execution> begin_attempt(const Session& session, const Node& node, Prng& random);
-  // The latest attempt has failed with this error, and has had no effect. Returns whether another follows.
-  bool retries_after(ErrorCode error);
-
-  // Lets a request of an attempt wait longer than others for its key, and lets those others pass it.
-  static void make_patient(region::Request& request, const Session& session);
-
- private:
-  std::shared_ptr<const Transaction> transaction_;
-  Grouping grouping_ = Grouping::whole;
-  int attempts_ = 0;
-  bool awaits_tick_ = false;
-};
+// Lets a request of a lone command wait longer than others for its key, and lets those others pass it.
+void make_patient(region::Request& request, const Session& session);
 
 }  // namespace atolldb::resp

@@ -22,6 +22,8 @@ constexpr const char* kWatchNeedsOneUpdate =
 // Once this many bytes of replies wait for earlier ones, further replies stay at their coordinators.
 constexpr size_t kHeldReplyBytesMax = 32U << 20;
 constexpr int kCombiningsRepeatedMax = 3;
+// The second attempt follows the first at once. Each further attempt waits for the connection's next tick.
+constexpr int kLoneAttemptsMax = 12;
 
 // Returns false for commands that are safe to repeat. EXEC may still reply with null after such commands.
 bool may_change_something(const Command& command) {
@@ -68,14 +70,15 @@ Execution::Execution(Session& session, const Node& node, Prng& random)
     : Execution(std::move(session.queued), std::exchange(session.watched, {}), false, grouping_of_exec(node),
                 session, node, random) {}
 
-Execution::Execution(std::shared_ptr<const Transaction> lone, Grouping grouping, const Session& session,
-                     const Node& node, Prng& random)
+Execution::Execution(std::shared_ptr<const Transaction> lone, const Session& session, const Node& node,
+                     Prng& random, Grouping grouping)
     : Execution(std::move(lone), {}, true, grouping, session, node, random) {}
 
 Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys&& watched, bool is_lone,
                      Grouping grouping, const Session& session, const Node& node, Prng& random)
     : node_(node),
       protocol_(session.protocol),
+      grouping_(grouping),
       transaction_(std::move(transaction)),
       watched_(std::move(watched)),
       plan_(transaction_->commands(), session.database, watched_, node.placement, is_lone),
@@ -86,6 +89,23 @@ Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys
       held_keys_(plan_, node, name_, grant_, rights_) {
   if (!adopt(first_steps(plan_, grouping, node))) messages_.take();
   if (needs_name(steps_, watched_)) name_ = random_place(random);
+}
+
+// A command that is too large for a transaction is retried in batches. So is a removal that fails with FULL,
+// because a full disk may still have room for small removals.
+std::unique_ptr<Execution> Execution::next_attempt(const Session& session, Prng& random) const {
+  const Command& command = *plan_.commands().front().command;
+  const ErrorCode code = stopped_by_.code;
+  const bool is_too_large = code == ErrorCode::too_large || code == ErrorCode::not_offered ||
+                            (code == ErrorCode::full && key_use(command) == KeySpec::kRemoves);
+  const bool splits =
+      is_too_large && (command.flags & Command::kIsolated) == 0 && grouping_ != Grouping::none;
+  if (!splits && (code != ErrorCode::busy || attempt_ >= kLoneAttemptsMax)) return nullptr;
+  auto next =
+      std::make_unique<Execution>(transaction_, session, node_, random, splits ? Grouping::none : grouping_);
+  next->attempt_ = attempt_ + 1;
+  next->awaits_tick_ = !splits && attempt_ > 1;
+  return next;
 }
 
 // -- Steps
@@ -197,7 +217,7 @@ std::vector<region::Request> Execution::renewals() const {
 void Execution::end_combining(const Step& step) {
   HeldKeys::Outcome outcome = held_keys_.take_outcome();
   // Nothing is committed yet, so the step can be repeated if the lock on a key was lost. A single command
-  // outside MULTI is not repeated here, because LoneCommand retries it.
+  // outside MULTI is not repeated here, because next_attempt() retries it.
   if (outcome.failure && outcome.failure->code == Errc::busy && !plan_.is_lone() &&
       ++combinings_repeated_ <= kCombiningsRepeatedMax) {
     steps_.push_front(step);

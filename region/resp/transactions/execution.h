@@ -30,9 +30,9 @@ class Execution {
  public:
   // Takes the session's queued commands and watched keys. `node` outlives the execution.
   Execution(Session& session, const Node& node, Prng& random);
-  // Makes one attempt of a command outside MULTI. The session's watched keys are not affected.
-  Execution(std::shared_ptr<const Transaction> lone, Grouping grouping, const Session& session,
-            const Node& node, Prng& random);
+  // Makes the first attempt of a command outside MULTI. The session's watched keys are not affected.
+  Execution(std::shared_ptr<const Transaction> lone, const Session& session, const Node& node, Prng& random,
+            Grouping grouping = Grouping::whole);
   Execution(const Execution&) = delete;
   Execution& operator=(const Execution&) = delete;
 
@@ -64,6 +64,13 @@ class Execution {
   // Returns whether the execution was stopped, and has writes that may not have taken effect.
   bool has_lost_writes() const;
   const Failure& error() const { return stopped_by_; }
+
+  // Returns nullptr for EXEC.
+  const Command* lone_command() const { return plan_.is_lone() ? plan_.commands().front().command : nullptr; }
+  // Returns nullptr if the error is final. Requires: a lone command has failed without an effect.
+  std::unique_ptr<Execution> next_attempt(const Session& session, Prng& random) const;
+  bool is_due() const { return !awaits_tick_; }
+  void tick() { awaits_tick_ = false; }
 
  private:
   Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys&& watched, bool is_lone,
@@ -99,6 +106,7 @@ class Execution {
 
   const Node& node_;
   const Protocol protocol_;  // the connection's protocol at EXEC
+  const Grouping grouping_;
   const std::shared_ptr<const Transaction> transaction_;
   const WatchedKeys watched_;
   const TransactionPlan plan_;
@@ -112,14 +120,14 @@ class Execution {
   std::multimap<uint32_t, GroupReplies> incomplete_;
   Bytes name_;  // the name under which this transaction claims watched keys and locks keys
   HeldKeys held_keys_;
-  int combinings_repeated_ = 0;
+  int combinings_repeated_ = 0, attempt_ = 1;
   std::vector<Key> claimed_;
   bool runs_guarded_ = false;  // The running step may yet find that a watched key has changed.
   bool any_done_ = false;      // A command was carried out, or may have been.
   bool has_changed_ = false;   // A command may have changed something, so the reply cannot be null.
   bool watch_failed_ = false;
   Failure stopped_by_;  // the error of the first step that was not carried out
-  bool has_head_ = false, is_written_ = false;
+  bool has_head_ = false, is_written_ = false, awaits_tick_ = false;
 };
 
 }  // namespace atolldb::resp
