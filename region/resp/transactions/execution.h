@@ -19,7 +19,7 @@
 #include "region/request/request_transaction.h"
 #include "region/resp/dispatch/command.h"
 #include "region/resp/dispatch/refusal_check.h"
-#include "region/resp/transactions/group_replies.h"
+#include "region/resp/transactions/group_step.h"
 #include "region/resp/transactions/held_keys.h"
 #include "region/resp/transactions/transaction_messages.h"
 #include "region/resp/transactions/transaction_replies.h"

@@ -21,7 +21,7 @@
 #include <vector>
 
 #include "region/resp/dispatch/refusal_check.h"
-#include "region/resp/transactions/group_request.h"
+#include "region/resp/transactions/group_step.h"
 
 namespace atolldb::resp {
 
