@@ -264,4 +264,18 @@ TEST_CASE("order: a write fails, entries are refused until the client can know o
   CHECK(f.rounds() == "q|");
 }
 
+TEST_CASE("RESP group call: a command's reply comes in portions, it is joined or reported as lost",
+          "[resp]") {
+  OrderFixture f;
+  f.send_lines("MSET {g}a 1 {g}b 2\n");
+  f.answer(f.next(), {.value = "cursor", .values = {"+O"}});
+  const Connection::Asked fetch = f.next();
+  CHECK(fetch.request.op == Op::transaction_replies);
+  CHECK(fetch.request.key == "{g}a");
+  CHECK(fetch.request.args == std::vector<Bytes>{"cursor"});
+  const bool is_lost = GENERATE(false, true);
+  f.answer(fetch, is_lost ? region::rejected(Errc::busy, "why") : Response{.values = {"K\r\n"}});
+  CHECK(f.output().starts_with(is_lost ? "-UNKNOWN the command was carried out" : "+OK\r\n"));
+}
+
 }  // namespace atolldb::resp

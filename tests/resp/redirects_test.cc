@@ -63,6 +63,10 @@ TEST_CASE_METHOD(AtClusterPort, "cluster port: a write fails, only a safe retry 
   SECTION("it may have had an effect") {
     CHECK(end_next(region::uncertain(Errc::timeout, "late")) == "-UNKNOWN late\r\n");
   }
+  SECTION("the refusal lasts until an operator acts") {
+    CHECK(
+        end_next(region::rejected(Errc::unavailable, region::kRefusesClients)).starts_with("-UNAVAILABLE "));
+  }
   SECTION("a later write has begun") {
     say("SET a 2\r\n");
     CHECK(fail_next() == "-TIMEOUT late\r\n");
@@ -75,6 +79,17 @@ TEST_CASE_METHOD(AtClusterPort, "cluster port: a write fails, only a safe retry 
     say("LPUSH b a\r\n");
     CHECK(fail_next().starts_with("-TRYAGAIN TIMEOUT late\r\n-TIMEOUT not carried out"));
   }
+}
+
+TEST_CASE_METHOD(AtClusterPort,
+                 "cluster port: an error follows a large reply in a pipelined EXEC, no reply is lost") {
+  node.takes_transactions = [] { return true; };
+  Bytes large;
+  append_bulk(large, Bytes(2U << 20, 'v'));
+  say("MULTI\r\nGET a\r\nINCR a\r\nGET a\r\nEXEC\r\nPING\r\n");
+  Bytes replies = end_next({.found = true, .value = "cursor", .values = {large, "-ERR n"}});
+  while (!asked.empty()) replies += end_next({.values = {"o\r\n", large}});
+  CHECK((replies == "*3\r\n" + large + "-ERR no\r\n" + large + "+PONG\r\n"));
 }
 
 TEST_CASE_METHOD(AtClusterPort, "cluster port: the client is ioredis, pipelines are forwarded") {
