@@ -89,7 +89,7 @@ TEST_CASE_METHOD(AtClusterPort,
   say("MULTI\r\nGET a\r\nINCR a\r\nGET a\r\nEXEC\r\nPING\r\n");
   Bytes replies = end_next({.found = true, .value = "cursor", .values = {large, "-ERR n"}});
   while (!asked.empty()) replies += end_next({.values = {"o\r\n", large}});
-  CHECK((replies == "*3\r\n" + large + "-ERR no\r\n" + large + "+PONG\r\n"));
+  CHECK((replies + output() == "*3\r\n" + large + "-ERR no\r\n" + large + "+PONG\r\n"));
 }
 
 TEST_CASE_METHOD(AtClusterPort, "cluster port: the client is ioredis, pipelines are forwarded") {

@@ -154,7 +154,6 @@ void HeldReplies::end_slot(uint32_t slot) {
 
 // Two errors say that a write exists: that of a counted increment, and that of an existing consumer group.
 void HeldReplies::end_reply(bool of_script, Output& output) {
-  const BytesView text = open_.reply.front();
   const ErrorCode code = open_.reply.outcome().code;
   if (code != ErrorCode::none && code != ErrorCode::counted && code != ErrorCode::busy_group && !of_script &&
       !open_.has_begun)
