@@ -1,15 +1,14 @@
 #include "region/script/commands.h"
 
 #include <algorithm>
-#include <iterator>
 
 #include "crdt/base/ensure.h"
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/resp/dispatch/channels.h"
+#include "region/resp/dispatch/command_run.h"
 #include "region/resp/dispatch/flushes.h"
 #include "region/resp/dispatch/key_scope.h"
-#include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/render.h"
 #include "region/resp/dispatch/subcommands.h"
 #include "region/resp/transactions/key_commands.h"
@@ -23,7 +22,6 @@ using resp::Command;
 
 constexpr uint64_t kCommandSteps = 120, kRefusedSteps = 500, kAnsweredValueSteps = 20, kPublishSteps = 100;
 constexpr size_t kWordShown = 128;
-constexpr int64_t kRemovedAtOnce = resp::kElementsAtOnceOnDraft;
 
 // ATOLL.* commands are excluded because they refer to updates by id, and buffered writes have no ids yet. The
 // commands that store sets, and those on all keys, need groups of several keys.
@@ -58,9 +56,9 @@ uint64_t own_steps(const Command& command, const std::vector<BytesView>& words) 
   return kCommandSteps + kAnsweredValueSteps * repetitions(command, words);
 }
 
-// Returns how often the command may traverse its responses: once, and once per pattern character.
+// Returns how often a coroutine may traverse its responses: once, and once per pattern character.
 size_t passes_of(const Command& command, const std::vector<BytesView>& words) {
-  if (!command.has(Command::kMatches)) return 1;
+  if (!command.has(Command::kMatches)) return command.routine != nullptr ? 1 : 0;
   size_t letters = 1;
   for (size_t i = command.first_key == 0 ? 1 : 3; i < words.size(); ++i) letters += words[i].size();
   return letters;
@@ -163,10 +161,8 @@ void Commands::run_command(Run& run, const std::vector<BytesView>& words, resp::
   if (!run.budget.spend(own_steps(command, words)) || !run.budget.require_memory(command_bytes_)) return;
   if ((command.flags & Command::kPublishes) != 0)
     publish(run, command, words, out);
-  else if (command.run != nullptr && !resp::comes_in_portions(words) && !resp::pops_in_portions(words))
-    run_handler(run, command, words, out);
   else
-    run_routine(run, command, words, out);
+    run_on_keys(run, command, words, out);
   if (resp::is_flush_command(command) && out.front().starts_with('+') &&
       !std::exchange(run.flushed_database, session_.database))
     run.messages.push_back(resp::flush_notice(session_.database));
@@ -194,83 +190,26 @@ void Commands::publish(Run& run, const Command& command, const std::vector<Bytes
   reply.integer(*subscribers);
 }
 
-void Commands::run_handler(Run& run, const Command& command, const std::vector<BytesView>& words,
+void Commands::run_on_keys(Run& run, const Command& command, const std::vector<BytesView>& words,
                            resp::Output& out) {
   resp::Call call{resp::Words<BytesView>(words), session_, node_, run.random, writer(out, run.protocol)};
-  command.run(call);
-  if (call.request)
-    resp::render_outcome(call.reply, perform_in_portions(run, *call.request), call.render, call.option);
-}
-
-void Commands::run_routine(Run& run, const Command& command, const std::vector<BytesView>& words,
-                           resp::Output& out) {
-  resp::Conversation conversation({words.begin(), words.end()}, run.protocol, run.random, *node_.statistics,
-                                  resp::Hold(*node_.room));
+  resp::CommandRun running;
+  running.begin(command, call, resp::RunsOn::write_buffer);
+  if (call.request) running.answer(0, perform(run, *call.request), call.reply);
+  if (running.conversation() == nullptr) return;
   const size_t passes = passes_of(command, words), copies = repetitions(command, words);
-  conversation.is_in_group = true;
-  conversation.database = session_.database;
-  const auto of_large_write = resp::pops_in_portions(words) ? resp::pop_in_portions : resp::in_portions;
-  conversation.run((command.routine != nullptr ? command.routine : of_large_write)(conversation, node_));
-  while (!conversation.done())
-    for (resp::Conversation::Asked& asked : conversation.take_asked()) {
-      conversation.answer(asked.number,
-                          perform(run, asked.request, passes, copies, conversation.names_databases));
-      run.budget.spend(std::exchange(conversation.steps, 0));
+  while (running.is_suspended())
+    for (resp::Conversation::Asked& asked : running.next_requests()) {
+      running.answer(asked.number, perform(run, asked.request, passes, copies), call.reply);
+      run.budget.spend(std::exchange(running.conversation()->steps, 0));
     }
-  run.has_short_read |= conversation.is_cut_short;
-  out = std::move(conversation.output);
-}
-
-// Splits a request that may remove many members without naming them, so that the script can pause in between.
-region::Response Commands::perform_in_portions(Run& run, region::Request& request) {
-  using region::Op;
-  if (request.op == Op::ltrim) return trim(run, request);
-  const bool pops = request.op == Op::lpop || request.op == Op::rpop || request.op == Op::zpop;
-  return pops && region::arg::Count::of(request) > kRemovedAtOnce ? pop_many(run, request)
-                                                                  : perform(run, request);
-}
-
-// If a later portion fails, the script ends, because it must not continue after half a command.
-region::Response Commands::pop_many(Run& run, region::Request& pop) {
-  int64_t left = region::arg::Count::of(pop);
-  const auto pop_next = [&] {
-    region::arg::Count::set(pop, std::min(left, kRemovedAtOnce));
-    left -= kRemovedAtOnce;
-    return perform(run, pop);
-  };
-  region::Response all = pop_next();
-  for (bool has_more = !all.values.empty(); has_more && left > 0;) {
-    region::Response next = pop_next();
-    if (next.outcome != region::Outcome::done) run.budget.spend_all();
-    has_more = !next.values.empty();
-    std::ranges::move(next.values, std::back_inserter(all.values));
-  }
-  return all;
-}
-
-region::Response Commands::trim(Run& run, region::Request& ltrim) {
-  const auto first = resp::parse_number(ltrim.args[0]), last = resp::parse_number(ltrim.args[1]);
-  region::Request count{.op = region::Op::llen, .key = ltrim.key};
-  const int64_t length = perform(run, count).number;
-  if (!first || !last || length <= kRemovedAtOnce) return perform(run, ltrim);
-  int64_t before = std::clamp<int64_t>(*first < 0 ? length + *first : *first, 0, length);
-  int64_t behind = length - 1 - std::clamp<int64_t>(*last < 0 ? length + *last : *last, -1, length - 1);
-  if (before + behind >= length) return perform(run, ltrim);
-  do {
-    const int64_t left = std::min(before, kRemovedAtOnce), right = std::min(behind, kRemovedAtOnce);
-    ltrim.args = {std::to_string(left), std::to_string(-1 - right)};
-    if (perform(run, ltrim).outcome != region::Outcome::done) run.budget.spend_all();
-    before -= left;
-    behind -= right;
-  } while (before + behind > 0 && !run.budget.is_spent());
-  return {};
+  run.has_short_read |= running.conversation()->is_cut_short;
+  out = running.take_reply();
 }
 
 // The script may pause before each request. The command traverses the response `passes` times, and puts up to
 // `copies` further copies of a value into its reply.
-region::Response Commands::perform(Run& run, region::Request& request, size_t passes, size_t copies,
-                                   bool names_database) {
-  if (!names_database) request.key.move_to(session_.database);
+region::Response Commands::perform(Run& run, region::Request& request, size_t passes, size_t copies) {
   ensure(!run.read_only || region::reads_key(request.op), "a command that only reads asks for no write");
   if (run.context.key == nullptr) {
     if (!run.budget.is_spent()) run.wanted = request.key;

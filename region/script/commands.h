@@ -42,15 +42,9 @@ class Commands {
   void end_if_refused(Run& run, const std::vector<BytesView>& words, const resp::Output& reply) const;
   void publish(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
                resp::Output& out) const;
-  void run_handler(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
+  void run_on_keys(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
                    resp::Output& out);
-  void run_routine(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
-                   resp::Output& out);
-  region::Response perform_in_portions(Run& run, region::Request& request);
-  region::Response pop_many(Run& run, region::Request& pop);
-  region::Response trim(Run& run, region::Request& ltrim);
-  region::Response perform(Run& run, region::Request& request, size_t passes = 0, size_t copies = 0,
-                           bool names_database = false);
+  region::Response perform(Run& run, region::Request& request, size_t passes = 0, size_t copies = 0);
 
   resp::Node node_;
   resp::Session session_;

@@ -7,7 +7,6 @@
 #include "region/resp/connection/lone_command.h"
 #include "region/resp/dispatch/flushes.h"
 #include "region/resp/dispatch/one_group.h"
-#include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/subcommands.h"
 #include "region/resp/transactions/execution.h"
@@ -295,13 +294,14 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
 void Connection::run_command(const Command& command, const std::vector<BytesView>& words, region::Who who,
                              std::vector<Asked>& asked) {
   if (read_ahead_.has_reply()) return reply_from_read_ahead(command, words);
-  if (command.routine != nullptr || comes_in_portions(words) || !session_.write_checks.empty())
+  if (command.routine != nullptr || comes_in_portions(command, words.size()) ||
+      !session_.write_checks.empty())
     return begin_routine(command, words, who, asked);
   node_.statistics->begin(command.number);
   Slot slot;
   Call call{Words<BytesView>(words), session_, node_, random_,
             writer(output_for_new_slot(slot), session_.protocol)};
-  command.run(call);
+  slot.run.begin(command, call, RunsOn::port);
   if (call.executes) return begin_execution(command, asked);
   if (call.refused) {  // After a wrong password, this connection begins no command for a second.
     slot.protocol = session_.protocol;
@@ -327,10 +327,8 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
   slot.command = command.number;
   slot.begun = read_ahead_.start_time();
   slot.ticket = timer_.begin(command, words, session_, slot.begun);
-  slot.render = call.render;
-  slot.option = call.option;
   slot.protocol = session_.protocol;
-  prepare(*call.request, false);
+  prepare(*call.request);
   add_own_region(*call.request, session_, node_);
   const uint32_t number = next_slot();
   if (slot.writes) held_.note_request(number, *call.request, session_, node_);
@@ -386,16 +384,19 @@ void Connection::begin_routine(const Command& command, const std::vector<BytesVi
     return refuse_for_memory(command);
   node_.statistics->begin(command.number);
   Slot slot = slot_for_routine(command, words, who, std::move(hold));
-  Conversation& conversation = *slot.conversation;
+  Conversation& conversation = *slot.run.conversation();
   conversation.may_restart = !execution_;
   if (execution_)
     conversation.left_out = execution_->keys_left_out();
   else if ((command.flags & Command::kBlocks) != 0)
     conversation.blocking = {.connection = session_.id, .is_abandoned = ended_ && session_.id != 0};
   if ((command.flags & Command::kScript) != 0) let_publish(conversation);
-  const auto own = command.routine != nullptr ? command.routine : in_portions;
-  Routine routine = (isolation == Isolation::one_request ? run_at_coordinator : own)(conversation, node_);
-  if (!converse(std::move(slot), std::move(routine), asked)) return;
+  Call call{Words<BytesView>(words), session_, node_, random_, conversation.reply};
+  if (isolation == Isolation::one_request)
+    conversation.run(run_at_coordinator(conversation, node_));
+  else
+    slot.run.begin(command, call, RunsOn::port);
+  if (!converse(std::move(slot), asked)) return;
   // Later commands must wait, or they would overtake the requests that this command has yet to send.
   if ((command.flags & Command::kOneStep) == 0 || conversation.has_more_to_ask() || conversation.asks_again ||
       escapes_order(command, words)) {
@@ -407,15 +408,13 @@ void Connection::begin_routine(const Command& command, const std::vector<BytesVi
 Connection::Slot Connection::slot_for_routine(const Command& command, const std::vector<BytesView>& words,
                                               region::Who who, Hold&& hold) {
   Slot slot;
-  slot.conversation =
-      std::make_unique<Conversation>(std::vector<Bytes>(words.begin(), words.end()), session_.protocol,
-                                     random_, *node_.statistics, std::move(hold));
-  slot.conversation->who = who;
-  slot.conversation->entry = session_.is_bulk ? EntryKind::none : command.entry;
-  slot.conversation->writes = (command.flags & Command::kWrite) != 0;
-  slot.conversation->watched = session_.queued ? nullptr : &session_.watched;
-  slot.conversation->session = &session_;
-  slot.conversation->database = session_.database;
+  Conversation& conversation = slot.run.open({words.begin(), words.end()}, session_.protocol,
+                                             session_.database, node_, random_, std::move(hold));
+  conversation.who = who;
+  conversation.entry = session_.is_bulk ? EntryKind::none : command.entry;
+  conversation.writes = command.has(Command::kWrite);
+  conversation.watched = session_.queued ? nullptr : &session_.watched;
+  conversation.session = &session_;
   slot.command = command.number;
   slot.begun = read_ahead_.start_time();
   slot.ticket = timer_.begin(command, words, session_, slot.begun);
@@ -423,32 +422,31 @@ Connection::Slot Connection::slot_for_routine(const Command& command, const std:
   return slot;
 }
 
-bool Connection::converse(Slot&& slot, Routine&& routine, std::vector<Asked>& asked) {
-  Conversation& conversation = *slot.conversation;
-  conversation.run(std::move(routine));
-  if (conversation.done()) {
-    session_.closing |= conversation.blocking.gave_up;
-    output_for_new_slot(slot).append(std::move(conversation.output));
-    slot.conversation.reset();
+bool Connection::converse(Slot&& slot, std::vector<Asked>& asked) {
+  if (!slot.run.is_suspended()) {
+    session_.closing |= slot.run.conversation()->blocking.gave_up;
+    output_for_new_slot(slot).append(slot.run.take_reply());
     push_done(std::move(slot));
     return false;
   }
   const uint32_t number = next_slot();
   postponed_.note_routine(number);
   slots_.push_back(std::move(slot));
-  take_asked(number, conversation, asked);
+  take_asked(number, asked);
   return true;
 }
 
 // A command on many keys counts against the user's rate limit once per key. admit() has charged the first.
-void Connection::take_asked(uint32_t slot, Conversation& conversation, std::vector<Asked>& asked) {
+void Connection::take_asked(uint32_t slot, std::vector<Asked>& asked) {
+  CommandRun& run = slots_[slot - first_slot_].run;
+  Conversation& conversation = *run.conversation();
   region::Allowance* limits = session_.seat.limits();
   const Command& command = all_commands()[slots_[slot - first_slot_].command];
   const bool is_ordered = !execution_ && !looks_at_all_keys(command);
-  std::vector<Conversation::Asked> all = conversation.take_asked();
+  std::vector<Conversation::Asked> all = run.next_requests();
   for (Conversation::Asked& one : all) {
     if (limits != nullptr && one.number > 0) limits->charge(node_.statistics->now(), 1, 0);
-    prepare(one.request, conversation.names_databases);
+    prepare(one.request);
     if (execution_ && execution_->lone_command() != nullptr) make_patient(one.request, session_);
     conversation.has_read |= region::is_read(one.request.op);
     one.request.needs_quorum |= conversation.writes && conversation.has_read;
@@ -461,8 +459,7 @@ void Connection::take_asked(uint32_t slot, Conversation& conversation, std::vect
   }
 }
 
-void Connection::prepare(region::Request& request, bool names_database) const {
-  if (!names_database) request.key.move_to(session_.database);
+void Connection::prepare(region::Request& request) const {
   request.r = session_.r;
   request.w = session_.w;
   request.needs_quorum = execution_ || (!session_.watched.tokens.empty() && region::is_read(request.op));
@@ -486,46 +483,44 @@ void Connection::deliver(uint32_t number, uint32_t part, region::Response&& resp
   const uint32_t index = number - first_slot_;
   if (index >= slots_.size() || slots_[index].done) return;
   Slot& slot = slots_[index];
-  if (!slot.conversation && postpones(number, response)) return;
+  Conversation* conversation = slot.run.conversation();
+  if (conversation == nullptr && postpones(number, response)) return;
   heard(slot, response);
   held_.note_response(number, response);
   if (execution_) slot.check.note(all_commands()[slot.command], response);
   if (is_failure_of_region(response) && !execution_ &&
-      (slot.conversation ? slot.conversation->writes : slot.writes))
-    failed_.note(number, slot.conversation ? slot.conversation->entry : all_commands()[slot.command].entry,
+      (conversation != nullptr ? conversation->writes : slot.writes))
+    failed_.note(number, conversation != nullptr ? conversation->entry : all_commands()[slot.command].entry,
                  code_after(response));
   if (hang_up_.is_safe()) hang_up_if_due(slot, response);
   node_.statistics->go_on(slot.command);
   const bool direct = index == 0 && !execution_ && !held_.is_active() &&
                       (!redirects_ || response.outcome == region::Outcome::done);
   const size_t before = output_.size();
-  if (slot.conversation) {
+  if (conversation != nullptr) {
     timer_.note_reply(slot.ticket);
-    slot.conversation->answer(part, std::move(response));
-    if (slot.conversation->awaits_turn) {
+    slot.run.answer(part, std::move(response), conversation->reply);
+    if (conversation->awaits_turn) {
       ++awaiting_turn_;
       return;
     }
-    if (!slot.conversation->done() && !try_restart(slot))
-      return take_asked(number, *slot.conversation, asked);
-    if (barrier_ == slot.conversation.get()) barrier_ = nullptr;
+    if (slot.run.is_suspended() && !try_restart(slot)) return take_asked(number, asked);
+    if (barrier_ == conversation) barrier_ = nullptr;
     // The connection stays open if the later commands are redirected or refused.
-    if ((redirects_ || is_interrupted_) && !ended_) slot.conversation->blocking.gave_up = false;
-    session_.closing |= slot.conversation->blocking.gave_up;
-    slot.reply = std::move(slot.conversation->output);
-    const bool is_stopped = slot.conversation->blocking.gave_up && hang_up_.is_safe() && !ended_;
+    if ((redirects_ || is_interrupted_) && !ended_) conversation->blocking.gave_up = false;
+    session_.closing |= conversation->blocking.gave_up;
+    const bool is_stopped = conversation->blocking.gave_up && hang_up_.is_safe() && !ended_;
+    slot.of_script = conversation->is_scripts_reply;
+    slot.reply = slot.run.take_reply();
     if ((has_hung_up_ || is_stopped) && !execution_ && &slot == &slots_.back()) slot.reply = {};
-    slot.of_script = slot.conversation->is_scripts_reply;
-    slot.conversation.reset();
     slot.reply_bytes = slot.reply.size();
     note_reply(slot.reply_bytes);
   } else {
     if (!fits(slot, response))
       response = region::rejected(Errc::busy, "this node's buffer for unread replies is full");
     slot.held.shrink_to(0);
-    Writer reply = writer(direct ? replies() : slot.reply, slot.protocol);
     if (!has_hung_up_ || &slot != &slots_.back())
-      render_outcome(reply, std::move(response), slot.render, slot.option);
+      slot.run.answer(part, std::move(response), writer(direct ? replies() : slot.reply, slot.protocol));
     slot.reply_bytes = slot.reply.size();
     note_reply(direct ? output_.size() - before : slot.reply_bytes);
   }

@@ -26,7 +26,7 @@
 #include "region/resp/connection/postponed_reads.h"
 #include "region/resp/connection/read_ahead.h"
 #include "region/resp/connection/request_order.h"
-#include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/command_run.h"
 #include "region/resp/dispatch/refusal_check.h"
 #include "region/resp/dispatch/session.h"
 #include "region/resp/protocol/output.h"
@@ -132,11 +132,9 @@ class Connection {
 
  private:
   struct Slot {
-    Render render = nullptr;
+    CommandRun run;
     Call::Later later = nullptr;
     std::optional<region::Behind> behind;  // the furthest of its answers
-    int64_t option = 0;
-    std::unique_ptr<Conversation> conversation;
     Protocol protocol = Protocol::resp2;
     uint16_t command = 0;  // Command::number
     RefusalCheck check;    // Only the steps of a transaction use this.
@@ -186,9 +184,9 @@ class Connection {
   Slot slot_for_routine(const Command& command, const std::vector<BytesView>& words, region::Who who,
                         Hold&& hold);
   // False: the conversation has ended already.
-  bool converse(Slot&& slot, Routine&& routine, std::vector<Asked>& asked);
+  bool converse(Slot&& slot, std::vector<Asked>& asked);
   void queue(const Command& command, const std::vector<BytesView>& words);
-  void take_asked(uint32_t slot, Conversation& conversation, std::vector<Asked>& asked);
+  void take_asked(uint32_t slot, std::vector<Asked>& asked);
   void deliver(uint32_t slot, uint32_t number, region::Response&& response, std::vector<Asked>& asked);
   uint32_t next_slot() const { return first_slot_ + static_cast<uint32_t>(slots_.size()); }
   // connection_order.cc
@@ -217,7 +215,7 @@ class Connection {
   void let_publish(Conversation& script) const;
   void take_turn(std::vector<Asked>& asked);
 
-  void prepare(region::Request& request, bool names_database) const;
+  void prepare(region::Request& request) const;
   bool fits(const Slot& slot, const region::Response& response) const;
   bool postpones(uint32_t number, const region::Response& response);
   void heard(Slot& slot, const region::Response& response);

@@ -27,7 +27,8 @@ void Connection::end_abandoned_wait(std::vector<Asked>& asked) {
   if (!barrier_->blocking.is_abandoned) return;
   barrier_->blocking.is_waiting = false;
   region::Request request = request_to_end_wait(session_.id, region::WaitEnd::abandoned);
-  prepare(request, false);
+  request.key.move_to(session_.database);
+  prepare(request);
   asked.emplace_back(first_slot_ - 1, 0, std::move(request), region::kNodeItself);
 }
 

@@ -46,7 +46,7 @@ void Connection::let_publish(Conversation& script) const {
 // Scripts of different keys end in any order. Their messages leave in the order of the commands. A
 // pipelined EXEC also takes turns to pass on a large reply as fast as its client reads.
 void Connection::take_turn(std::vector<Asked>& asked) {
-  Conversation* first = slots_.front().conversation.get();
+  Conversation* first = slots_.front().run.conversation();
   if (first == nullptr || !first->awaits_turn || (!first->output.empty() && is_backed_up())) return;
   first->awaits_turn = false;
   if (is_muted_) first->output = {};
@@ -54,7 +54,7 @@ void Connection::take_turn(std::vector<Asked>& asked) {
   held_.pass_if_large(output_);
   output_bytes_ = output_.size();
   --awaiting_turn_;
-  take_asked(first_slot_, *first, asked);
+  take_asked(first_slot_, asked);
 }
 
 // The reply to EXEC is written in pieces, and no message may stand between them.

@@ -79,7 +79,8 @@ bool Connection::try_read_ahead(const Command* command, BytesView input, std::ve
   if (command == nullptr || !read_ahead_.may_begin_with(*command)) return false;
   auto request = read_ahead_.try_begin({input, received_ - input.size(), parser_}, pipeline_max(), session_);
   if (!request) return false;
-  prepare(*request, false);
+  request->key.move_to(session_.database);
+  prepare(*request);
   asked.emplace_back(first_slot_, ReadAhead::kNumber, std::move(*request), region::kNodeItself);
   return true;
 }

@@ -22,8 +22,8 @@ void Connection::begin_execution(const Command& exec, std::vector<Asked>& asked)
   }
   Key name(*group);
   Slot slot = slot_for_routine(exec, {}, region::kNodeItself, Hold(*node_.room));
-  Routine routine = begin_pipelined_exec(*slot.conversation, session_, node_);
-  if (!converse(std::move(slot), std::move(routine), asked)) return;
+  slot.run.conversation()->run(begin_pipelined_exec(*slot.run.conversation(), session_, node_));
+  if (!converse(std::move(slot), asked)) return;
   exec_group_ = std::move(name);
   exec_slot_ = next_slot() - 1;
 }
@@ -65,8 +65,8 @@ void Connection::begin_step(std::vector<Asked>& asked) {
   }
   const Command* lone = execution_->lone_command();
   Slot slot = slot_for_routine(lone != nullptr ? *lone : exec, {}, region::kNodeItself, Hold(*node_.room));
-  Routine routine = execution_->routine(*slot.conversation);
-  converse(std::move(slot), std::move(routine), asked);
+  slot.run.conversation()->run(execution_->routine(*slot.run.conversation()));
+  converse(std::move(slot), asked);
 }
 
 void Connection::end_execution() {
@@ -119,7 +119,7 @@ bool Connection::try_make_lone(const Command& command, const std::vector<BytesVi
 // Restarts the slot's command as a transaction if needed, and then returns true so that its coroutine is
 // dropped. Only a command that blocks later commands (`barrier_`) can restart, since none of those has begun.
 bool Connection::try_restart(Slot& slot) {
-  Conversation& conversation = *slot.conversation;
+  Conversation& conversation = *slot.run.conversation();
   if (!conversation.is_past_first_question() || barrier_ != &conversation ||
       !std::exchange(conversation.may_restart, false))
     return false;
@@ -143,7 +143,8 @@ void Connection::hang_up_if_due(const Slot& slot, const region::Response& respon
 // that has finished, so answer() drops their responses.
 void Connection::renew_holds(std::vector<Asked>& asked) {
   const auto send = [&](region::Request renewal, bool names_database) {
-    prepare(renewal, names_database);
+    if (!names_database) renewal.key.move_to(session_.database);
+    prepare(renewal);
     renewal.needs_quorum = true;
     asked.emplace_back(first_slot_ - 1, 0, std::move(renewal), region::kNodeItself);
   };

@@ -44,9 +44,9 @@ Isolation isolation_of(const Command& command, const std::vector<BytesView>& wor
         (command.flags & Command::kOneStep) != 0 && Transaction::bytes_of(words) <= kOneRequestBytesMax;
     return is_short ? Isolation::one_request : Isolation::lone_command;
   }
-  const bool is_lone = (command.flags & Command::kIsolated) != 0 || comes_in_portions(words) ||
-                       is_large_zadd(command, words) || stores_into_source(command, words) ||
-                       repeats_its_key(command, words);
+  const bool is_lone = (command.flags & Command::kIsolated) != 0 ||
+                       comes_in_portions(command, words.size()) || is_large_zadd(command, words) ||
+                       stores_into_source(command, words) || repeats_its_key(command, words);
   return is_lone ? Isolation::lone_command : Isolation::none;
 }
 

@@ -17,10 +17,16 @@ inline size_t portion_size(const Conversation& conversation) {
   return conversation.is_in_group ? kElementsAtOnceOnDraft : kElementsAtOnce;
 }
 
-// Whether the command is one of those, and has more than that.
-bool comes_in_portions(const std::vector<BytesView>& words);
-// Answers what all of them have come to. Where one fails, the answer says how much is done.
-Routine in_portions(Conversation& conversation, const Node& node);
+// Returns whether a command of so many `words` names more than kElementsAtOnce members or fields.
+inline bool comes_in_portions(const Command& command, size_t words) {
+  if (words <= 2 + kElementsAtOnce) return false;
+  return command.has(Command::kSplitsItems) ||
+         (command.has(Command::kSplitsPairs) && words % 2 == 0 && words > 2 + 2 * kElementsAtOnce);
+}
+// Returns whether the request may remove many items that it does not name. Only a write buffer can split it.
+bool may_remove_many(const Request& request);
+// Runs a handler's request of either kind in portions, and renders their combined response.
+Routine in_portions(Conversation& c, Request&& whole, Render render, int64_t option);
 // Like Conversation::failed(), for a portion that follows so many members or fields that are done.
 bool portion_failed(Conversation& conversation, region::Response& portion, size_t done_before);
 std::string too_large_member(size_t bytes);

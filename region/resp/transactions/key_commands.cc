@@ -9,7 +9,6 @@
 #include "region/request/request_codec.h"
 #include "region/request/request_script.h"
 #include "region/resp/dispatch/key_scope.h"
-#include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/subcommands.h"
 #include "region/resp/protocol/script_digest.h"
 
@@ -34,32 +33,6 @@ Error malformed_transaction(const std::string& found) {
           "found " + found + " in a transaction, expected commands on its key; nothing was done"};
 }
 }  // namespace
-
-Routine pop_in_portions(Conversation& c, const Node&) {
-  const auto count = std::min<int64_t>(parse_number(c.words[2]).value_or(0), region::kElementsMax + 1);
-  Response drawn = co_await c.ask(random_members(Op::sample, c.words[1], count, c.random));
-  if (c.failed(drawn)) co_return;
-  std::vector<Bytes>& members = drawn.values;
-  if (members.size() > limit_of(SizeLimit::taken_items, region::kElementsMax)) {
-    c.reply.error(kTooLarge + ("at most " + std::to_string(region::kElementsMax)) +
-                  " members are taken at once");
-    co_return;
-  }
-  for (size_t at = 0; at < members.size(); at += portion_size(c)) {
-    const auto portion = std::span(members).subspan(at, std::min(portion_size(c), members.size() - at));
-    region::Request removal = request_of(region::Op::srem, c.words[1]);
-    removal.args.assign(portion.begin(), portion.end());
-    const region::Response removed = co_await c.ask(std::move(removal));
-    if (c.failed(removed)) co_return;
-  }
-  c.reply.set(members.size());
-  for (Bytes& member : members) c.reply.bulk(std::move(member));
-}
-
-bool pops_in_portions(const std::vector<BytesView>& words) {
-  return words.size() == 3 && equals(words.front(), "spop") &&
-         parse_number(words[2]).value_or(0) > static_cast<int64_t>(kElementsAtOnce);
-}
 
 std::optional<BytesView> sole_key_of(const Command& command, std::span<const BytesView> words) {
   if ((command.flags & Command::kAtOnce) != 0) return std::nullopt;
@@ -107,11 +80,10 @@ Result<const region::Request*> KeyCommands::next(const region::Request& transact
                                " MiB together, and nothing was done to that key; read less at once"};
 }
 
-// Gives a command's request the transaction's database, and checks it. A script also gets the transaction's
-// key, group and rights, whatever its own request says.
+// Checks a command's request. A script gets the transaction's key, group and rights, whatever its own request
+// says.
 Status KeyCommands::adopt(const region::Request& transaction, region::Request& request) const {
   const KeyScope scope(node_.placement, transaction);
-  if (!conversation_ || !conversation_->names_databases) request.key.move_to(transaction.key.database());
   if (request.op == Op::script_alone) {
     request.op = region::arg::ReadOnly::of(request) ? Op::script_read : Op::script;
     request.key = transaction.key;
@@ -159,16 +131,18 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
     end_command(std::move(output));
     return ok();
   }
-  if (command->routine != nullptr || comes_in_portions(words) || pops_in_portions(words)) {
-    begin_routine(transaction, *command, words);
-    return ok();
+  if (command->has(Command::kScript)) {
+    learn_scripts(transaction);
+    run_.open({words.begin(), words.end()}, session_.protocol, session_.database, node_, random_,
+              Hold(*node_.room))
+        .grant = pubsub::Grant::of(transaction);
   }
   Call call{Words<BytesView>(words), session_, node_, random_,
             Writer(output, session_.protocol, *node_.statistics)};
-  command->run(call);
-  render_ = call.render;
-  option_ = call.option;
-  if (call.request)
+  run_.begin(*command, call, RunsOn::write_buffer);
+  if (run_.conversation() != nullptr)
+    take_asked();
+  else if (call.request)
     asked_.push_back({0, std::move(*call.request)});
   else
     end_command(std::move(output));
@@ -191,7 +165,7 @@ Status KeyCommands::begin_encoded(const region::Request& transaction, const std:
     if (source >= transaction.args.size()) return malformed_transaction("a script without a source");
     request.value = transaction.args[source];
   }
-  render_ = nullptr;
+  request.key.move_to(transaction.key.database());
   expected_digest_ = words.size() == 3 ? words[2] : BytesView();
   asked_.push_back({0, std::move(request)});
   return ok();
@@ -218,7 +192,7 @@ void KeyCommands::end_encoded(region::Response&& response) {
 }
 
 bool KeyCommands::is_independent() const {
-  return region::arg::IsBundle::of(*transaction_) && !conversation_ && render_ == nullptr;
+  return region::arg::IsBundle::of(*transaction_) && command_ == nullptr;
 }
 
 std::vector<Bytes> KeyCommands::end_part() {
@@ -228,37 +202,24 @@ std::vector<Bytes> KeyCommands::end_part() {
   return std::exchange(replies_of_part_, {});
 }
 
-void KeyCommands::begin_routine(const region::Request& transaction, const Command& command,
-                                const std::vector<BytesView>& words) {
-  if ((command.flags & Command::kScript) != 0 && !std::exchange(knows_texts_, true)) {
-    node_.scripts = std::make_shared<region::KnownScripts>();
-    const size_t first =
-        region::kTransactionTextsFrom + (region::uses_group(transaction) ? region::kGroupArgs : 0);
-    for (size_t i = first; i < pubsub::arguments_of(transaction).size(); ++i)
-      if (const Bytes& text = transaction.args[i]; text.size() <= region::kScriptBytesMax)
-        node_.scripts->add(script_digest(text), text);
-  }
-  Conversation& conversation =
-      conversation_.emplace(std::vector<Bytes>(words.begin(), words.end()), session_.protocol, random_,
-                            *node_.statistics, Hold(*node_.room));
-  if ((command.flags & Command::kScript) != 0) conversation.grant = pubsub::Grant::of(transaction);
-  conversation.is_in_group = true;
-  conversation.database = transaction.key.database();
-  const auto of_large_write = pops_in_portions(words) ? pop_in_portions : in_portions;
-  conversation.run((command.routine != nullptr ? command.routine : of_large_write)(conversation, node_));
-  take_asked();
+void KeyCommands::learn_scripts(const region::Request& transaction) {
+  if (std::exchange(knows_texts_, true)) return;
+  node_.scripts = std::make_shared<region::KnownScripts>();
+  const size_t first =
+      region::kTransactionTextsFrom + (region::uses_group(transaction) ? region::kGroupArgs : 0);
+  for (size_t i = first; i < pubsub::arguments_of(transaction).size(); ++i)
+    if (const Bytes& text = transaction.args[i]; text.size() <= region::kScriptBytesMax)
+      node_.scripts->add(script_digest(text), text);
 }
 
 // Collects the next requests of the command's coroutine, or the command's reply if the coroutine has ended.
 void KeyCommands::take_asked() {
-  if (!conversation_) return;
-  asked_ = conversation_->take_asked();
-  steps_ += std::exchange(conversation_->steps, 0);
+  asked_ = run_.next_requests();
+  steps_ += std::exchange(run_.conversation()->steps, 0);
   answered_ = 0;
-  if (!conversation_->done()) return;
-  has_short_read_ |= conversation_->is_cut_short;
-  end_command(std::move(conversation_->output));
-  conversation_.reset();
+  if (run_.is_suspended()) return;
+  has_short_read_ |= run_.conversation()->is_cut_short;
+  end_command(run_.take_reply());
 }
 
 void KeyCommands::answer(region::Response&& response) {
@@ -268,16 +229,11 @@ void KeyCommands::answer(region::Response&& response) {
                   region::info_of(op).effect == region::OpEffect::write;
   if (op == Op::keys) KeyScope(node_.placement, *transaction_).hide(response);
   const uint32_t number = asked_[answered_++].number;
-  if (conversation_) {
-    conversation_->answer(number, std::move(response));
-    if (answered_ == asked_.size()) take_asked();
-    return;
-  }
-  if (render_ == nullptr) return end_encoded(std::move(response));
+  if (command_ == nullptr) return end_encoded(std::move(response));
   Output output;
-  Writer reply(output, session_.protocol, *node_.statistics);
-  render_outcome(reply, std::move(response), render_, option_);
-  end_command(std::move(output));
+  run_.answer(number, std::move(response), Writer(output, session_.protocol, *node_.statistics));
+  if (run_.conversation() == nullptr) return end_command(std::move(output));
+  if (answered_ == asked_.size()) take_asked();
 }
 
 // A single command outside MULTI keeps its error as a reply if there is nothing to discard. Its sender would

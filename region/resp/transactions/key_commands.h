@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "region/request/request_transaction.h"
-#include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/command_run.h"
 #include "region/resp/dispatch/refusal_check.h"
 #include "region/resp/protocol/parser.h"
 
@@ -26,10 +26,6 @@ inline std::optional<BytesView> key_of_script(const Command& command, std::span<
 }
 // Returns whether a write such as MSET names one key repeatedly and no other, and so makes several requests.
 bool repeats_its_key(const Command& command, std::span<const BytesView> words);
-// Returns whether the command is an SPOP of so many members that a transaction removes them in batches.
-bool pops_in_portions(const std::vector<BytesView>& words);
-// Has the effect and the errors of one `spop` request, but works in batches so the coordinator can pause.
-Routine pop_in_portions(Conversation& c, const Node& node);
 
 class KeyCommands final : public region::TransactionCommands {
  public:
@@ -48,8 +44,7 @@ class KeyCommands final : public region::TransactionCommands {
   Status begin_command(const region::Request& transaction);
   Status begin_encoded(const region::Request& transaction, const std::vector<BytesView>& words);
   void end_encoded(region::Response&& response);
-  void begin_routine(const region::Request& transaction, const Command& command,
-                     const std::vector<BytesView>& words);
+  void learn_scripts(const region::Request& transaction);
   void take_asked();
   void fail_if_refused(const Output& reply);
   void end_command(Output&& output);
@@ -69,10 +64,7 @@ class KeyCommands final : public region::TransactionCommands {
   RefusalCheck check_;
   bool has_short_read_ = false;
   bool has_written_ = false;  // Scripts do not count, because a failed script undoes its own writes.
-  // The current command is a coroutine (`conversation_`), one request with `render_`, or an encoded request.
-  std::optional<Conversation> conversation_;
-  Render render_ = nullptr;
-  int64_t option_ = 0;
+  CommandRun run_;
   std::vector<Conversation::Asked> asked_;
   size_t answered_ = 0;  // how many requests of `asked_` have been answered
   std::vector<Bytes> replies_;

@@ -1,0 +1,43 @@
+#include "region/resp/dispatch/command_run.h"
+
+namespace atolldb::resp {
+
+Conversation& CommandRun::open(std::vector<Bytes>&& words, Protocol protocol, uint8_t database,
+                               const Node& node, Prng& random, Hold&& hold) {
+  conversation_ =
+      std::make_unique<Conversation>(std::move(words), protocol, random, *node.statistics, std::move(hold));
+  conversation_->database = database;
+  return *conversation_;
+}
+
+void CommandRun::begin(const Command& command, Call& call, RunsOn site) {
+  if (command.routine != nullptr) return begin_coroutine(command, call, site);
+  command.run(call);
+  if (!call.request) return;
+  call.request->key.move_to(call.session.database);
+  render_ = call.render;
+  option_ = call.option;
+  if (comes_in_portions(command, call.words.size()) ||
+      (site == RunsOn::write_buffer && may_remove_many(*call.request)))
+    begin_coroutine(command, call, site);
+}
+
+void CommandRun::begin_coroutine(const Command& command, Call& call, RunsOn site) {
+  Conversation& c = conversation_
+                        ? *conversation_
+                        : open({call.words.begin(), call.words.end()}, call.reply.protocol(),
+                               call.session.database, call.node, call.random, Hold(*call.node.room));
+  c.is_in_group = site == RunsOn::write_buffer;
+  c.run(call.request ? in_portions(c, std::move(*call.request), render_, option_)
+                     : command.routine(c, call.node));
+  call.request.reset();
+}
+
+std::vector<Conversation::Asked> CommandRun::next_requests() {
+  std::vector<Conversation::Asked> all = conversation_->take_asked();
+  if (!conversation_->names_databases)
+    for (Conversation::Asked& one : all) one.request.key.move_to(conversation_->database);
+  return all;
+}
+
+}  // namespace atolldb::resp

@@ -1,0 +1,44 @@
+#pragma once
+// Runs one Redis command, whether it comes from a connection, a transaction, a script or HTTP. The run
+// chooses between the command's handler, its coroutine, and portions of the handler's request (portions.h).
+// Its owner only decides where the requests go. Each request already names its database.
+
+#include <memory>
+#include <vector>
+
+#include "region/resp/dispatch/portions.h"
+
+namespace atolldb::resp {
+
+// The requests of a script or transaction run on the write buffer at their coordinator.
+enum class RunsOn : uint8_t { port, write_buffer };
+
+class CommandRun {
+ public:
+  // Creates the state of the command's coroutine, for an owner that configures this state before begin().
+  Conversation& open(std::vector<Bytes>&& words, Protocol protocol, uint8_t database, const Node& node,
+                     Prng& random, Hold&& hold);
+  // Afterwards, the command has a conversation(), has left its only request in `call`, or has replied.
+  void begin(const Command& command, Call& call, RunsOn site);
+  // Returns nullptr unless a coroutine runs the command.
+  Conversation* conversation() const { return conversation_.get(); }
+  bool is_suspended() const { return conversation_ && !conversation_->done(); }
+  // Requires: conversation().
+  std::vector<Conversation::Asked> next_requests();
+  // A command with only one request writes its reply to `reply`.
+  void answer(uint32_t number, Response&& response, Writer reply) {
+    if (conversation_) return conversation_->answer(number, std::move(response));
+    render_outcome(reply, std::move(response), render_, option_);
+  }
+  // Ends the coroutine, and returns its reply. Requires: conversation().
+  Output take_reply() { return std::move(std::exchange(conversation_, nullptr)->output); }
+
+ private:
+  void begin_coroutine(const Command& command, Call& call, RunsOn site);
+
+  std::unique_ptr<Conversation> conversation_;
+  Render render_ = nullptr;
+  int64_t option_ = 0;
+};
+
+}  // namespace atolldb::resp
