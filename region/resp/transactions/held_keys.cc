@@ -6,6 +6,7 @@
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
+#include "region/resp/dispatch/command_run.h"
 #include "region/resp/transactions/failed_writes.h"
 
 namespace atolldb::resp {
@@ -59,26 +60,25 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
   for (const Piece& piece : step.pieces) {
     const QueuedCommand& queued = plan_.commands()[piece.command];
     if (!plan_.is_lone() && !step.needs_dry_run) node_.statistics->begin(queued.command->number);
-    Conversation command(std::vector<Bytes>(queued.words), protocol, c.random, *node_.statistics,
-                         Hold(*node_.room));
-    command.database = plan_.database_of(piece.command);
+    CommandRun running;
+    Conversation& command =
+        running.open(std::vector<Bytes>(queued.words), protocol, plan_.database_of(piece.command), node_,
+                     c.random, Hold(*node_.room));
     command.is_buffered = true;
     command.run(queued.command->routine(command, node_));
     RefusalCheck check;
-    while (!command.done()) {
+    while (running.is_suspended()) {
       std::vector<region::Request> requests;
       if (const Instant now = node_.statistics->now(); now - renewed >= kHoldsRenewedEvery) {
         for (const KeyView key : taken_) requests.push_back(part_of({key, true, name_}, protocol));
         renewed = now;
       }
       const size_t renewals = requests.size();
-      std::vector<Conversation::Asked> asked = command.take_asked();
+      std::vector<Conversation::Asked> asked = running.next_requests();
       std::vector<bool> is_part(renewals, true);
-      for (Conversation::Asked& one : asked) {
-        if (!command.names_databases) one.request.key.move_to(command.database);
+      for (Conversation::Asked& one : asked)
         is_part.push_back(
             stays_open(requests.emplace_back(route(std::move(one.request), piece.command, protocol))));
-      }
       std::vector<region::Response> responses = co_await c.ask_all(std::move(requests));
       node_.statistics->go_on(queued.command->number);
       for (size_t i = 0; i < responses.size(); ++i) {
@@ -86,7 +86,7 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
         if (i < renewals) continue;
         if (is_part[i] && !unwrap(responses[i])) co_return;
         check.note(*queued.command, responses[i]);
-        command.answer(asked[i - renewals].number, std::move(responses[i]));
+        running.answer(asked[i - renewals].number, std::move(responses[i]), command.reply);
       }
     }
     if (!accept_reply(piece.command, command, check)) co_return;
