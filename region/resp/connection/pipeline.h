@@ -1,0 +1,194 @@
+#pragma once
+// Runs the admitted commands of one connection, and passes their replies to the ReplyQueue in the order of
+// the commands. Each command in flight has a numbered slot, and RequestOrder decides when its requests leave.
+// While a transaction runs, every slot is one of its steps.
+
+#include <deque>
+#include <memory>
+#include <vector>
+
+#include "region/resp/cluster/redirects.h"
+#include "region/resp/connection/command_timer.h"
+#include "region/resp/connection/hang_up.h"
+#include "region/resp/connection/postponed_reads.h"
+#include "region/resp/connection/read_ahead.h"
+#include "region/resp/connection/reply_queue.h"
+#include "region/resp/connection/request_order.h"
+#include "region/resp/dispatch/command_run.h"
+#include "region/resp/dispatch/refusal_check.h"
+#include "region/resp/transactions/failed_writes.h"
+
+namespace atolldb::resp {
+
+class Execution;
+
+class Pipeline {
+ public:
+  Pipeline(uint64_t id, Endpoint&& endpoint, const Node& node, Prng& random, const ConnectionLimits& limits);
+  ~Pipeline();
+  Pipeline(Pipeline&&) noexcept;
+
+  void note_input(size_t bytes, bool follows_buffered);
+  // The next command has `bytes` bytes, and begins at byte `at` of the connection's input.
+  void note_command(uint64_t at, size_t bytes, bool is_last) {
+    is_last_input_ = is_last;
+    failed_.note_command_at(at);
+    if (redirects_) redirects_->note_command(at, bytes, first_slot_, next_slot());
+  }
+  // Runs an admitted command, or queues it after MULTI.
+  void begin(const Command& command, const std::vector<BytesView>& words, std::vector<Asked>& asked);
+  void refuse(BytesView text);
+  void reply_error(BytesView text);
+  void answer(uint32_t slot, uint32_t number, Response&& response, std::vector<Asked>& asked);
+  // Continues the work that has waited for a response or for the client.
+  void advance(std::vector<Asked>& asked);
+  // Appends the requests that may leave now.
+  void release(std::vector<Asked>& asked);
+  // Returns whether a command has ended its delay, so that advance() is due.
+  bool tick(Instant now, std::vector<Asked>& asked);
+  void prepare(Request& request) const;
+
+  void end_with(BytesView error) { is_in_transaction() ? void(last_error_ = error) : reply_error(error); }
+  void end_input() {
+    ended_ = true;
+    abandon_wait();
+  }
+  // Returns whether the connection has to stay open, because its client would otherwise repeat writes.
+  bool try_interrupt(bool has_input) {
+    abandon_wait();
+    return is_interrupted_ = is_interrupted_ || hang_up_.may_repeat_writes(session_, has_input);
+  }
+  void abandon_wait() {
+    if (barrier_ != nullptr && !execution_) barrier_->blocking.is_abandoned = true;
+  }
+
+  bool is_known() const { return node_.access->knows(session_.who); }
+  bool is_unread() const {
+    const size_t bytes = replies_.unread_bytes();
+    return bytes >= replies_.bytes_max() || (bytes >= kUnreadBeforeSignIn && !is_known());
+  }
+  bool is_blocked() const;
+  bool has_work() const {
+    return !slots_.empty() || is_in_transaction() || !replies_.held.empty() || read_ahead_.is_waiting();
+  }
+  bool is_half_done() const {
+    return is_in_transaction() || read_ahead_.is_waiting() || (barrier_ != nullptr && barrier_writes_) ||
+           (replies_.held.is_active() &&
+            (!replies_.held.empty() || (!slots_.empty() && barrier_ == nullptr)));
+  }
+  bool is_executing() const { return execution_ != nullptr; }
+  bool has_input_ended() const { return ended_; }
+  bool is_interrupted() const { return is_interrupted_; }
+  bool has_hung_up() const { return has_hung_up_; }
+  bool may_hold_requests() const { return order_.may_hold_any(); }
+  bool escapes_order(const Command& command, const std::vector<BytesView>& words) const;
+  bool empty() const { return slots_.empty(); }
+  size_t size() const { return slots_.size(); }
+  uint32_t first_slot() const { return first_slot_; }
+  uint64_t received() const { return received_; }
+  const Command& latest_command() const { return all_commands()[slots_.back().command]; }
+  const std::optional<Key>& exec_group() const { return exec_group_; }
+  Conversation* barrier() const { return barrier_; }
+  Redirects* redirects() const { return redirects_.get(); }
+  const HangUp& hang_up() const { return hang_up_; }
+  ReadAhead& read_ahead() { return read_ahead_; }
+  Session& session() { return session_; }
+  const Session& session() const { return session_; }
+  ReplyQueue& replies() { return replies_; }
+  const ReplyQueue& replies() const { return replies_; }
+
+ private:
+  static constexpr size_t kUnreadBeforeSignIn = 64U << 10;
+
+  struct Slot {
+    CommandRun run;
+    Call::Later later = nullptr;
+    std::optional<region::Behind> behind;  // the largest lag of its responses
+    Protocol protocol = Protocol::resp2;
+    uint16_t command = 0;  // Command::number
+    RefusalCheck check;    // Only the steps of a transaction use this.
+    Instant begun;
+    slow::Ticket ticket;
+    bool done = false;
+    bool read = false, writes = false;
+    bool of_script = false;  // its reply may be any error, and says nothing of the region
+    uint32_t items = 0;      // members and fields of its request
+    Hold held;               // the memory of the unanswered request
+    Output reply;            // rendered before its turn
+    size_t reply_bytes = 0;
+
+    // Marks the command as answered, and returns the bytes that now wait for their turn.
+    size_t finish() {
+      done = true;
+      return reply_bytes = reply.size();
+    }
+  };
+
+  bool is_in_transaction() const { return execution_ != nullptr || lone_ != nullptr; }
+  void run_command(const Command& command, const std::vector<BytesView>& words, region::Who who,
+                   std::vector<Asked>& asked);
+  void begin_routine(const Command& command, const std::vector<BytesView>& words, region::Who who,
+                     std::vector<Asked>& asked);
+  Slot slot_for_routine(const Command& command, const std::vector<BytesView>& words, region::Who who,
+                        Hold&& hold);
+  // Returns false if the coroutine has already ended.
+  bool converse(Slot&& slot, std::vector<Asked>& asked);
+  void queue(const Command& command, const std::vector<BytesView>& words);
+  void take_asked(uint32_t slot, std::vector<Asked>& asked);
+  void deliver(uint32_t number, uint32_t part, region::Response&& response, std::vector<Asked>& asked);
+  uint32_t next_slot() const { return first_slot_ + static_cast<uint32_t>(slots_.size()); }
+  bool refuse_after_failure(const Command& command);
+  void refuse_for_memory(const Command& command);
+  void reply_from_read_ahead(const Command& command, const std::vector<BytesView>& words);
+  void begin_execution(const Command& exec, std::vector<Asked>& asked);
+  void run_transaction(std::vector<Asked>& asked);
+  void begin_step(std::vector<Asked>& asked);
+  void end_execution();
+  void end_transaction();
+  bool try_make_lone(const Command& command, const std::vector<BytesView>& words, Output& error);
+  bool try_restart(Slot& slot);
+  void renew_holds(std::vector<Asked>& asked);
+  void take_turn(std::vector<Asked>& asked);
+  bool fits(const Slot& slot, const region::Response& response) const;
+  bool postpones(uint32_t number, const region::Response& response);
+  void hang_up_if_due(const Slot& slot, const region::Response& response);
+  Writer writer(Output& output, Protocol protocol) { return Writer(output, protocol, *node_.statistics); }
+  // A reply goes straight to the output if no earlier reply is pending. Otherwise it waits in its slot.
+  bool is_next_direct() const { return slots_.empty() && !execution_ && !replies_.held.is_active(); }
+  Output& output_for_new_slot(Slot& slot) { return is_next_direct() ? replies_.next() : slot.reply; }
+  void push_done(Slot&& slot);
+  void finish_slots();
+
+  const Node& node_;
+  Prng& random_;
+  Session session_;
+  ReplyQueue replies_;
+  std::deque<Slot> slots_;
+  uint32_t first_slot_ = 0;          // the number of slots_.front()
+  Conversation* barrier_ = nullptr;  // No command begins until this coroutine has ended.
+  bool barrier_writes_ = false;
+  std::unique_ptr<Execution> execution_;
+  std::unique_ptr<Execution> lone_;  // This attempt of a lone command begins when no slot is left.
+  Bytes last_error_;                 // This error follows the execution's reply.
+  PostponedReads postponed_;
+  RequestOrder order_;
+  ReadAhead read_ahead_{node_};
+  FailedWrites failed_;
+  std::unique_ptr<Redirects> redirects_;  // This is set at the cluster port.
+  CommandTimer timer_{node_};
+  // While this is set, all commands in flight belong to this group. The last EXEC has `exec_slot_`.
+  std::optional<Key> exec_group_;
+  uint32_t exec_slot_ = 0;
+  uint64_t received_ = 0;       // counts the bytes of all input
+  bool is_last_input_ = false;  // No input follows the command that begins.
+  HangUp hang_up_;
+  bool is_interrupted_ = false;
+  bool has_hung_up_ = false;  // The rest of the latest command's reply is dropped.
+  size_t items_in_flight_ = 0;
+  size_t awaiting_turn_ = 0;               // So many coroutines wait until all earlier commands are answered.
+  bool ended_ = false;                     // The client sends nothing more.
+  std::optional<Instant> wrong_password_;  // `wrong_slot_` has waited for its error since this time.
+  uint32_t wrong_slot_ = 0;
+};
+
+}  // namespace atolldb::resp
