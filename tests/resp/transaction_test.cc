@@ -5,6 +5,8 @@
 #include <array>
 #include <deque>
 
+#include "region/request/arguments.h"
+#include "region/request/refusals.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/transactions/key_commands.h"
 #include "tests/resp/fixture.h"
@@ -388,6 +390,29 @@ TEST_CASE("RESP transaction: SPOP takes many members, the coordinator can pause 
   CHECK(removed == (fits ? members : 0));
   CHECK((fits ? commands.take_replies().at(0).starts_with("*65536\r\n")
               : next.error().code == Errc::too_large));
+}
+
+TEST_CASE("RESP transaction: LTRIM or a pop removes many items, it runs in portions as in a script",
+          "[resp]") {
+  const Groups at;
+  const bool trims = GENERATE(true, false), is_refused = GENERATE(true, false);
+  region::Request transaction = request_of(region::Op::transaction, "a");
+  transaction.value = trims ? encode({"LTRIM", "a", "600", "-1"}) : encode({"LPOP", "a", "600"});
+  KeyCommands commands(at.node, 1);
+  std::vector<int64_t> portions;
+  auto next = commands.next(transaction);
+  for (; next && *next != nullptr; next = commands.next(transaction)) {
+    const region::Request& request = **next;
+    region::Response response{.found = true, .number = 1000};
+    if (request.op != region::Op::llen)
+      portions.push_back(trims ? std::stoll(request.args[0]) : region::arg::Count::of(request));
+    if (!trims) response.values.assign(static_cast<size_t>(portions.back()), "item");
+    if (is_refused && portions.size() == 3) response = region::rejected(Errc::too_large, "too many");
+    commands.answer(std::move(response));
+  }
+  REQUIRE(portions == std::vector<int64_t>{256, 256, 88});
+  CHECK((is_refused ? next.error().code == Errc::too_large
+                    : commands.take_replies().at(0).starts_with(trims ? "+OK" : "*600\r\n")));
 }
 
 TEST_CASE("RESP transaction: a session's token between a key's commands, it covers their one update",
