@@ -150,7 +150,7 @@ void Admission::submit(const Command* command, const std::vector<BytesView>& wor
     node_.note_refused(session, command->name);
     return reject(*fault);
   }
-  if (session.queued && command->has(Command::kMutes, words))
+  if (session.queued && command->keys.empty() && command->has(Command::kMutes, words))
     return reject("NOTOFFERED 'client|reply' cannot be part of a transaction; send it before MULTI");
   if (session.queued && command->has(Command::kOnCopies))
     return reject("NOTOFFERED '" + Bytes(command->name) + "' cannot be part of a transaction");

@@ -23,10 +23,12 @@ void CommandRun::begin(const Command& command, Call& call, RunsOn site) {
 }
 
 void CommandRun::begin_coroutine(const Command& command, Call& call, RunsOn site) {
+  // Portions take their items from the request, and need only the command's name and key.
+  const auto end = call.request ? call.words.begin() + 2 : call.words.end();
   Conversation& c = conversation_
                         ? *conversation_
-                        : open({call.words.begin(), call.words.end()}, call.reply.protocol(),
-                               call.session.database, call.node, call.random, Hold(*call.node.room));
+                        : open({call.words.begin(), end}, call.reply.protocol(), call.session.database,
+                               call.node, call.random, Hold(*call.node.room));
   c.is_in_group = site == RunsOn::write_buffer;
   c.run(call.request ? in_portions(c, std::move(*call.request), render_, option_)
                      : command.routine(c, call.node));

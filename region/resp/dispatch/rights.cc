@@ -27,7 +27,7 @@ bool may_touch_keys(const region::Access& access, region::Who who, const Command
 }  // namespace
 
 bool is_for_anybody(const Command& command, const std::vector<BytesView>& words) {
-  return command.has(Command::kAnybody, words);
+  return command.keys.empty() && command.has(Command::kAnybody, words);
 }
 
 std::optional<std::string> why_forbidden(const region::Access& access, region::Who who,

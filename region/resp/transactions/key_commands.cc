@@ -43,7 +43,7 @@ std::optional<BytesView> sole_key_of(const Command& command, std::span<const Byt
 }
 
 bool repeats_its_key(const Command& command, std::span<const BytesView> words) {
-  constexpr uint32_t kWritesInOneStep = Command::kWrite | Command::kOneStep;
+  constexpr uint64_t kWritesInOneStep = Command::kWrite | Command::kOneStep;
   if ((command.flags & kWritesInOneStep) != kWritesInOneStep || command.last_key >= 0) return false;
   const size_t second = 1 + static_cast<size_t>(command.key_step);
   return second < words.size() && words[second] == words[1] && sole_key_of(command, words).has_value();
@@ -237,7 +237,7 @@ void KeyCommands::answer(region::Response&& response) {
 }
 
 // A single command outside MULTI keeps its error as a reply if there is nothing to discard. Its sender would
-// otherwise try it again without a transaction (lone_command.h).
+// otherwise try it again without a transaction (Execution::next_attempt()).
 void KeyCommands::fail_if_refused(const Output& reply) {
   if (!has_written_ && (region::is_yielding(*transaction_) || region::arg::HasChecks::of(*transaction_)))
     return;
