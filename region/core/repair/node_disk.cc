@@ -178,7 +178,8 @@ Status NodeDisk::restore_meta() {
   if (!value.empty())
     if (auto restored = restore_node(value); !restored) return restored;
   if (journal_.store.get_meta(kFormsKey, value) == storage::Found::yes && value.size() == 1)
-    compatibility_.agreed = compatibility_.logged = static_cast<uint8_t>(value[0]);
+    compatibility_.agreed = compatibility_.logged =
+        std::max<uint32_t>(compatibility_.logged, static_cast<uint8_t>(value[0]));
   if (Bytes start; journal_.store.get_meta(kWeakStartKey, start) == storage::Found::yes &&
                    start.size() == sizeof(uint64_t))
     work_.weak_start = static_cast<uint32_t>(read_big_endian(start));
