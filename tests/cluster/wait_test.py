@@ -69,9 +69,10 @@ class Waits(ClusterTest):
     def check_refusals(self, cluster, client):
         """Only the programs that destroy what they have read are refused, also within a bundle."""
         harmless = [script(SAVE, "{a}b"), transaction("DEL {a}b")]
-        refused = [script(RESET, "a"), transaction("GET a", "SET a 0"), transaction(*script(RESET, "a"))]
+        refused = [script(RESET, "a"), transaction("GET a", "SET a 0"), transaction(*script(RESET, "a")),
+                   transaction("GET a", "DEL a", "INCR b"), transaction("INCR b", "INCR c", *script(RESET, "a"))]
         self.assertEqual(last_replies(client, *harmless, *refused),
-                         ["UNREPLICATED", "UNREPLICATED", "UNAVAILABLE", "EXECABORT", "EXECABORT"])
+                         ["UNREPLICATED", "UNREPLICATED", "UNAVAILABLE", *["EXECABORT"] * 4])
         for headers in {}, {"Idempotency-Key": "reset"}:
             body = json.dumps(["EVAL", RESET, "1", "a"])
             self.assertEqual(over_http(cluster, "POST", "/v1/redis?regions=2", body, headers), (503, "unavailable"))

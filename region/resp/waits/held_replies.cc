@@ -56,6 +56,16 @@ bool has_queued_write(const Session& session) {
          std::any_of(session.queued->commands().rbegin(), session.queued->commands().rend(), writes);
 }
 
+// Without `anywhere`, the search ends at the latest write, which has checked the commands before it.
+bool has_queued_read(const Session& session, bool anywhere) {
+  if (!session.queued) return false;
+  for (auto at = session.queued->commands().rbegin(); at != session.queued->commands().rend(); ++at) {
+    if (at->command->has(Command::kReadOnly | Command::kScript)) return true;
+    if (!anywhere && at->command->has(Command::kWrite)) break;
+  }
+  return false;
+}
+
 // A command from another port has one timeout for its write and its wait. A pop's reply has to arrive
 // earlier.
 uint32_t region_wait_ms(const Session& session, Instant now, bool is_pop) {
@@ -81,14 +91,21 @@ std::optional<std::string> HeldReplies::require_regions(const Command& command,
   admitted_ = {{}, regions, is_program ? 0 : effects, is_program};
   if (const auto refusal = node.refusal_of_regions(regions, region::may_return_destroyed(effects)))
     return "UNAVAILABLE " + refusal->message;
+  if (!is_program) return std::nullopt;
+  // A coordinator cannot refuse pops before format 15, or in a transaction that also writes to other groups.
+  // This node then refuses every write that may follow a read.
+  bool coordinator_refuses = node.shares_sources(), may_follow_read = command.has(Command::kScript);
   if (session.queued) {
-    // A coordinator must not refuse its part of a transaction that also writes to other groups.
     const std::optional<KeyView> key = key_of_sole_group(command, words, session.database, node.placement);
     if (key && !has_queued_write(session)) sole_group_ = Key(node.placement.group_of(*key));
-    if (!key || node.placement.group_of(*key) != sole_group_) sole_group_.reset();
-    if (!sole_group_) return std::nullopt;
+    coordinator_refuses = coordinator_refuses && key && node.placement.group_of(*key) == sole_group_;
+    if (!coordinator_refuses)
+      may_follow_read |= has_queued_read(session, std::exchange(sole_group_, std::nullopt).has_value());
   }
-  admitted_.refuses_pops = is_program && node.refusal_of_regions(regions, true).has_value();
+  if (!coordinator_refuses && !may_follow_read) return std::nullopt;
+  const std::optional<Error> refusal = node.refusal_of_regions(regions, true);
+  if (refusal && !coordinator_refuses) return "UNAVAILABLE " + refusal->message;
+  admitted_.refuses_pops = refusal.has_value();
   return std::nullopt;
 }
 
