@@ -15,6 +15,7 @@ from resp_client import Client, Error
 
 HTTP_PORT_OFFSET = 1000  # from a node's Redis port
 RESET = "local old = redis.call('get', KEYS[1]) redis.call('set', KEYS[1], 0) return tonumber(old)"
+RELEASE = "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1])"
 SAVE = "-- Saves the value in redis\nreturn redis.call('set', KEYS[1], 5)"
 USERS = 'plain = "any"\n[[user]]\nname = "default"\nwrite = ["*"]\nmay = ["operate"]\nsecrets = ["none"]\n'
 
@@ -174,6 +175,7 @@ class SlowRegions(ClusterTest):
             (script("return redis.call('get' .. 'del', KEYS[1])", "v10"), b"7"),
             (script("return redis.call('in' .. 'cr', KEYS[1]) or redis.call('lpop', KEYS[1])", "n"), "UNREPLICATED"),
             ([["EVALSHA", digest, 1, "v11"]], 7),
+            ([["SET", "lock", "t" * 32], ["EVAL", RELEASE, 1, "lock", "t" * 32]], "UNREPLICATED"),
             (script(RESET, "absent"), "UNREPLICATED"),
             (transaction("GET v12", "FLUSHDB"), [b"7", "OK"]),
         ]

@@ -23,6 +23,8 @@ constexpr uint64_t kRowFreedSteps = 100;
 // Each key after the first costs this much for its draft.
 constexpr uint64_t kFurtherKeySteps = 600;
 constexpr size_t kFurtherKeyBytes = ScriptBudget::kMemoryBytesMax / kDraftKeysMax;
+// Only arguments of this size count as tokens, because a shorter argument may equal a value by chance.
+constexpr size_t kLockTokenBytesMin = 16, kLockTokenBytesMax = 256, kLockTokensMax = 8;
 }  // namespace
 
 class MeteredKey final : public ScriptKey, KeyDraft::Meter {
@@ -45,7 +47,23 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
     return response;
   }
 
+  void note_tokens(const Request& script) {
+    for (const Bytes& one : script.args)
+      if (one.size() >= kLockTokenBytesMin && one.size() <= kLockTokenBytesMax &&
+          tokens_.size() < kLockTokensMax)
+        tokens_.push_back(one);
+  }
+
  private:
+  // The client already has a value that it has sent, such as a lock's token, so reading it is not reported.
+  Response read_beside_tokens(const Request& get) {
+    uint32_t* const effects = draft_.report_to(nullptr);
+    Response response = draft_.perform(get);
+    draft_.report_to(effects);
+    if (std::ranges::find(tokens_, response.value) == tokens_.end()) draft_.note_effects(get, response);
+    return response;
+  }
+
   void look_at_first(KeyView key) {
     KeyDraft* draft = draft_.use(key);
     if (draft != nullptr && draft->data().dated() && draft->data().type(key) == crdt::Type::none)
@@ -56,6 +74,7 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
     ++requests_;
     changes_ttl_ = has_trait(request.op, op_table::kChangesTtl);
     budget.spend(kRequestSteps);
+    if (!tokens_.empty() && request.op == Op::get) return read_beside_tokens(request);
     if (reads_key(request.op)) return draft_.perform(request);
     // SETRANGE is charged in advance, because it pads the value in memory before any row is written.
     if (request.op == Op::setrange && !request.value.empty() &&
@@ -121,6 +140,7 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
   bool was_absent_ = false;   // whether the current request is on the key `absent_`
   // This is the key of the script's first request, if that key was absent in a partition with TTLs.
   std::optional<KeyView> absent_;
+  std::vector<Bytes> tokens_;
 };
 
 ScriptRun::ScriptRun(GroupDraft& draft, Interpreter& interpreter, const Request& script, uint64_t seed)
@@ -133,7 +153,9 @@ ScriptRun::ScriptRun(GroupDraft& draft, Interpreter& interpreter, const Request&
       effects_of_transaction_(draft.report_to(nullptr)),
       reports_effects_(arg::ReportsEffects::of(script)),
       refuses_pops_(arg::RefusesPops::of(script)) {
-  if (reports_effects_ || effects_of_transaction_ != nullptr) draft.report_to(&effects_);
+  if (!reports_effects_ && effects_of_transaction_ == nullptr) return;
+  draft.report_to(&effects_);
+  key_->note_tokens(script);
 }
 
 ScriptRun::~ScriptRun() { draft_.report_to(effects_of_transaction_); }
