@@ -179,6 +179,9 @@ class SlowRegions(ClusterTest):
             (script(RESET, "absent"), "UNREPLICATED"),
             (transaction("GET v12", "FLUSHDB"), [b"7", "OK"]),
         ]
+        if database == 1:
+            take_names = "local names = redis.call('keys', 'v0*') redis.call('del', names[1]) return names"
+            cases.insert(-1, (script(take_names, "v0"), [b"v0"]))
         programs = [program for program, _ in cases]
         self.assertEqual(list(zip(programs, last_replies(client, *programs))), cases)
 

@@ -17,6 +17,8 @@
 namespace atolldb::region {
 
 namespace {
+// This effect says that the program has read the names of keys. Only the draft itself examines it.
+constexpr uint32_t kListedKeys = 1U << 30;
 // The meter does not see the rows that a request visits in the stored replica, so only the first requests on
 // a further key run there.
 constexpr size_t kDirectRequestsMax = 3;
@@ -109,7 +111,10 @@ std::optional<Request> GroupDraft::as_whole_list(const Request& write) const {
 
 Response GroupDraft::perform(const Request& request) {
   if (gate_ != nullptr) gate_->note(request);
-  if (request.op == Op::keys) return list(request);
+  if (request.op == Op::keys) {
+    if (effects_ != nullptr) *effects_ |= kListedKeys;
+    return list(request);
+  }
   KeyDraft* draft = use(request.key);
   if (draft == nullptr) return rejected(Errc::busy, {});
   const std::optional<Request> whole = as_whole_list(request);
@@ -132,6 +137,7 @@ void GroupDraft::add_effects(const Request& request, const Response& response) {
       expiry_time_of(request.expiry, stamp(), stored_.lead()) <= stamp().wall_ms())
     effects |= effect::kDestroys;
   if ((effects & effect::kDestroys) != 0 && latest_->read_by == program_) effects |= effect::kDestroysRead;
+  if (request.op == Op::del && (*effects_ & kListedKeys) != 0) effects |= effect::kDestroysRead;
   *effects_ |= effects;
 }
 
