@@ -57,7 +57,7 @@ class StreamRegions {
     std::optional<streams::Item> item = streams::decode_item(part.subject, part.live.back().value);
     if (auto* top = item ? std::get_if<streams::Top>(&*item) : nullptr) {
       top->run.reset();
-      part.live.back().value = streams::value_of(*top);
+      part.live.back().value = streams::value_of(*item);
     }
   }
 
