@@ -26,7 +26,8 @@ foreach name, tags : {
   'tls': '[#tls_test]',
   'token': '[#token_test]',
 }
-  test(name, region_io_test, args: only_file + tags, suite: ['fast', 'region'], timeout: 120, workdir: meson.project_source_root())
+  test(name, region_io_test, args: only_file + tags, suite: ['fast', 'region'], timeout: 120, workdir: meson.project_source_root(),
+    is_parallel: name != 'ring')  # One thread serves both ends of a link, which times out if that thread is starved.
 endforeach
 
 shell_exe = executable('atolld_shell', objects: atolld_main_lib.extract_all_objects(recursive: false),
