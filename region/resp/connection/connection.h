@@ -37,7 +37,7 @@ class Connection {
   // and has to be disconnected.
   bool push(BytesView message);
   size_t unread_message_bytes() const;
-  // What is to be written, in order. `unwritten`: what was taken before and has not left yet.
+  // Returns the output in order. The owner reports with set_unwritten() how much of it is still unsent.
   std::vector<Bytes> take_output();
   // `pressed`: all connections together have too much output that waits.
   void set_unwritten(size_t bytes, bool pressed, std::vector<Asked>& asked);
@@ -54,7 +54,7 @@ class Connection {
   // Ends the connection: commands in flight are answered, and a transaction that has begun is finished. Then
   // comes the error `why`, and the commands behind them are dropped.
   void end(BytesView why);
-  // The same without a word: commands that have not begun are left to another node.
+  // Works like end(), but sends no error. Commands that have not begun are left to another node.
   void stop();
   // Works like stop(), unless the client would then repeat writes. In that case the connection stays open,
   // and answers all further commands with errors. The owner calls stop() when the pipeline has ended.
