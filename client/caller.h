@@ -228,10 +228,14 @@ bool Caller::go(const std::shared_ptr<Work<T>>& work) {
 
 template <typename T>
 void Caller::take(const std::shared_ptr<Work<T>>& work, region::Response&& response) {
-  const bool done = response.outcome == region::Outcome::done;
+  // Nodes before version 0.6 send Errc::unreplicated without the write's result.
+  const bool has_result =
+      response.outcome == region::Outcome::done ||
+      (response.code == Errc::unreplicated &&
+       (response.found || response.number != 0 || !response.value.empty() || !response.values.empty()));
   work->stale |= response.stale;
   if (response.behind) work->behind = response.behind;
-  if (done) {
+  if (has_result) {
     Bytes cursor = work->call.paged ? std::move(response.value) : Bytes();
     work->call.take(response, work->value);
     if (!cursor.empty()) {
@@ -247,7 +251,7 @@ void Caller::take(const std::shared_ptr<Work<T>>& work, region::Response&& respo
   reply.node = response.node;
   reply.stale = work->stale;
   reply.behind = work->behind;
-  if (done) reply.value = std::move(work->value);
+  if (has_result) reply.value = std::move(work->value);
   work->then(std::move(reply));
 }
 

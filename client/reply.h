@@ -17,7 +17,7 @@ namespace atolldb::client {
 template <typename T>
 struct [[nodiscard]] Reply {
   region::Outcome outcome = region::Outcome::done;
-  T value{};                  // when done
+  T value{};                  // when done, and with Errc::unreplicated
   Errc code = Errc::invalid;  // when not done
   std::string message;        // when not done: a sentence for a person
   NodeNumber node{};          // who answered; 0: nobody did

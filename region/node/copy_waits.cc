@@ -7,6 +7,7 @@
 #include "region/core/routing/ways.h"
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
+#include "region/request/request_receipt.h"
 #include "region/request/write_effects.h"
 
 namespace atolldb::node {
@@ -237,6 +238,14 @@ void CopyWaits::finish(uint64_t id) {
   region::Response failure = region::unreplicated(copies, wait.goal.copies);
   failure.node = state.self;
   failure.seen = wait.held->seen;
+  // The error carries the write's result, which may be the only copy of removed data.
+  if (auto result =
+          wait.is_inquiry ? region::reply_from_inquiry(std::move(*wait.held)) : std::move(wait.held)) {
+    failure.found = result->found;
+    failure.value = std::move(result->value);
+    failure.values = std::move(result->values);
+    failure.number = result->number;
+  }
   reply(id, std::move(failure));
 }
 

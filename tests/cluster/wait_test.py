@@ -27,12 +27,12 @@ def pipeline(client, *lines):
     return [str(reply).split()[0] if isinstance(reply, Error) else reply for reply in replies]
 
 
-def over_http(cluster, method, path, body=None, headers=None):
-    """Returns the status, and the code of an error."""
+def over_http(cluster, method, path, body=None, headers=None, field="code"):
+    """Returns the status, and a field of an error."""
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", cluster.port("eu-1") + HTTP_PORT_OFFSET)) as site:
         site.request(method, path, body, headers or {})
         answer = site.getresponse()
-        return answer.status, json.load(answer)["code"] if answer.status >= 400 else None
+        return answer.status, json.load(answer)[field] if answer.status >= 400 else None
 
 
 def script(source, *keys):
@@ -74,6 +74,12 @@ class Waits(ClusterTest):
                    transaction("GET a", "DEL a", "INCR b"), transaction("INCR b", "INCR c", *script(RESET, "a"))]
         self.assertEqual(last_replies(client, *harmless, *refused),
                          ["UNREPLICATED", "UNREPLICATED", "UNAVAILABLE", *["EXECABORT"] * 4])
+        rewrite = script("return redis.call('set', KEYS[1], redis.call('get', KEYS[1]))", "a")
+        self.assertEqual(last_replies(client, rewrite), ["UNREPLICATED"])
+        self.assertEqual(pipeline(client, "BITFIELD a SET u8 0 0", "SADD x 7", "MULTI", "SUNION x y", "DEL x")[:2],
+                         ["UNAVAILABLE", "UNREPLICATED"])
+        client.raw(Client.encode("EXEC"))
+        self.assertIn("UNAVAILABLE", str(client.read()))
         for headers in {}, {"Idempotency-Key": "reset"}:
             body = json.dumps(["EVAL", RESET, "1", "a"])
             self.assertEqual(over_http(cluster, "POST", "/v1/redis?regions=2", body, headers), (503, "unavailable"))
@@ -147,6 +153,8 @@ class SlowRegions(ClusterTest):
                              (200, None))
             self.assertEqual(cluster.atoll("lpop", "q", "--region", "eu", "--write-regions", "2", "--deadline",
                                            "750"), "e")
+            self.assertEqual(over_http(cluster, "POST", "/v1/redis?regions=2&deadline_ms=750", '["GETSET", "m", 0]',
+                                       field="result"), (424, {"type": "string", "value": "4"}))
             self.check_pops_that_store(cluster, client)
             for database in 0, 1:
                 self.check_reported_effects(client, database)
@@ -177,6 +185,16 @@ class SlowRegions(ClusterTest):
             ([["EVALSHA", digest, 1, "v11"]], 7),
             ([["SET", "lock", "t" * 32], ["EVAL", RELEASE, 1, "lock", "t" * 32]], "UNREPLICATED"),
             (script(RESET, "absent"), "UNREPLICATED"),
+            (transaction("SADD c 7 8", "SCARD c", "DEL c"), [2, 2, 1]),
+            (transaction("RPUSH r 9", "LTRIM r -2 -1"), "UNREPLICATED"),
+            (transaction("LLEN r", "DEL r"), [2, 1]),
+            ([["SET", "bits", "7"], "BITFIELD bits SET u8 0 9".split()], [ord("7")]),
+            (transaction("BITFIELD bits SET u8 0 0"), [[9]]),
+            (transaction("SETBIT bits 0 1", "BITFIELD bits INCRBY u8 0 1"), "UNREPLICATED"),
+            (transaction("SET c 7", "RENAME c {c}d", "INCR c"), "UNREPLICATED"),
+            (transaction("GET c", "RENAME c {c}d", "DEL {c}d"), [b"1", "OK", 1]),
+            (transaction("INCR {c}d", "SET c 7", "RENAME c d"), "UNREPLICATED"),
+            (transaction("DELIFEQ d 7"), "UNREPLICATED"),
             (transaction("GET v12", "FLUSHDB"), [b"7", "OK"]),
         ]
         if database == 1:

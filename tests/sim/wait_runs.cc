@@ -26,12 +26,15 @@ class WaitStage : public ReplicaStage {
 
   // Returns the first word of the first error, or else the last word of the replies, or "" if they are late.
   Bytes say(const Bytes& lines, Duration limit = Duration::seconds(8)) {
-    const auto said = std::make_shared<Bytes>();
-    redis_.send(y, lines, [said](const RedisReply& reply) {
+    said_ = std::make_shared<Bytes>();
+    redis_.send(y, lines, [said = said_](const RedisReply& reply) {
       *said = reply.words.empty() ? reply.error.substr(0, reply.error.find(' ')) : reply.words.back();
     });
-    world.run_until([&] { return !said->empty(); }, limit, Duration::millis(1));
-    return *said;
+    return await_reply(limit);
+  }
+  Bytes await_reply(Duration limit) {
+    world.run_until([&] { return !said_->empty(); }, limit, Duration::millis(1));
+    return *said_;
   }
   void expect_reply(const Bytes& lines, const Bytes& expected, Duration limit = Duration::seconds(8)) {
     const Bytes said = say(lines, limit);
@@ -50,6 +53,7 @@ class WaitStage : public ReplicaStage {
 
  private:
   RedisClient redis_{world, world.topology().regions.front()};
+  std::shared_ptr<Bytes> said_;
 };
 
 void link_regions(World& world, uint32_t a, uint32_t b, bool is_up) {
@@ -143,6 +147,18 @@ void new_coordinator_is_asked(uint64_t seed) {
   for (const uint32_t machine : {s.y, s.z}) s.world.set_sync_time(machine, Duration::millis(100));
   const auto answer = s.start(s.y, WaitStage::wait_for_two(), Duration::seconds(5));
   expect(answer->number == 1, "a new coordinator omits a write that its predecessor has acknowledged");
+}
+
+// The script's reply is lost with its coordinator. Without the receipt's effects, the wait would not end.
+void receipt_keeps_effects(uint64_t seed) {
+  WaitStage s(seed, 2);
+  s.withhold("unsent", {s.x, s.z});
+  s.expect_reply("ATOLL.REGIONS 2 100\nEVAL \"redis.call('SET',KEYS[1],ARGV[1]) return ARGV[1]\" 1 k unsent",
+                 "", Duration::millis(20));
+  expect(s.held(s.x, "k") == "unsent", "the script has not run before the failover");
+  s.world.kill(s.x, false);
+  s.keep_at_home("unsent");
+  expect(s.await_reply(Duration::seconds(8)) == "-UNREPLICATED", "a receipt lacks the script's effects");
 }
 
 void one_remote_replica_is_too_few(uint64_t seed) {
@@ -271,6 +287,7 @@ const auto& runs_of_waits() {
       {"wait: detour", wait_takes_detour},
       {"wait: deposed", deposed_coordinator_is_asked},
       {"wait: new coordinator", new_coordinator_is_asked},
+      {"wait: receipt", receipt_keeps_effects},
       {"wait: remote minority", one_remote_replica_is_too_few},
       {"wait: leaving region", leaving_region_does_not_count},
       {"wait: destroyed", [](uint64_t seed) { RegionLoss(seed).run(); }}};

@@ -19,6 +19,10 @@ namespace atolldb::region {
 namespace {
 // This effect says that the program has read the names of keys. Only the draft itself examines it.
 constexpr uint32_t kListedKeys = 1U << 30;
+// This effect says that the program had not read the source of its latest COPY or RENAME before that command.
+constexpr uint32_t kCopiesUnread = 1U << 29;
+constexpr Op kCountingReads[] = {Op::scard, Op::hlen, Op::zcard,   Op::zcount,
+                                 Op::llen,  Op::xlen, Op::bitcount};
 // The meter does not see the rows that a request visits in the stored replica, so only the first requests on
 // a further key run there.
 constexpr size_t kDirectRequestsMax = 3;
@@ -130,8 +134,14 @@ void GroupDraft::add_effects(const Request& request, const Response& response) {
   const bool counts_new_items =
       request.op == Op::hset || (request.op == Op::zadd && arg::ZaddOptions::of(request) == 0);
   if (counts_new_items && 2 * response.number == std::ssize(request.args)) effects &= ~effect::kDestroys;
+  // RENAME begins by asking for its source's type with kCopiedInPieces, and returns nothing that it reads.
+  if (request.op == Op::type && !request.args.empty())
+    *effects_ = (*effects_ & ~kCopiesUnread) | (latest_->read_by != program_ ? kCopiesUnread : 0);
+  if (arg::OfRenamedKey::of(request) && (*effects_ & kCopiesUnread) != 0) latest_->read_by = 0;
+  const bool has_data = (request.op != Op::type && bytes_of_values(response) > 0) ||
+                        (response.number > 0 && std::ranges::count(kCountingReads, request.op) > 0);
   // A write that keeps the data may read it, too, as GETEX and INCR do.
-  if ((effects & effect::kDestroys) == 0 && request.op != Op::type && bytes_of_values(response) > 0)
+  if (has_data && (effects & effect::kDestroys) == 0 && !arg::IsInternalRead::of(request))
     latest_->read_by = program_;
   if (request.expiry.gives_deadline() &&
       expiry_time_of(request.expiry, stamp(), stored_.lead()) <= stamp().wall_ms())

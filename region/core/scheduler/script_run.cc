@@ -182,7 +182,8 @@ void ScriptRun::end_script(Interpreter::Ran&& ran) {
   if (!keeps_writes_) effects_ = 0;
   if (effects_of_transaction_ != nullptr) *effects_of_transaction_ |= effects_;
   if (reports_effects_) response_.hidden |= effects_ | effect::kReported;
-  if (refuses_pops_ && may_return_destroyed(effects_)) {
+  if (refuses_pops_ && may_return_destroyed(effects_) &&
+      ((effects_ & effect::kPops) != 0 || !lacks_data(response_.value))) {
     keeps_writes_ = false;
     response_ = rejected(refusal_of_pop());
   }

@@ -35,7 +35,12 @@ Answer run_redis_command(const Exchange& exchange) {
     words.push_back(std::move(*word));
   }
   const Response response = exchange.ask(Op::command, std::move(words));
-  if (failed(response)) return failure(response);
+  if (failed(response)) {
+    Answer out = failure(response);
+    if (response.code == Errc::unreplicated && !response.value.empty())
+      out.body.insert(out.body.rfind('}'), R"(,"result":)" + redis_reply_as_json(response.value));
+    return out;
+  }
   if (response.value.starts_with('-'))
     return failure(422, "error_reply", parse_redis_reply(response.value).text);
   return marked(content("application/json", redis_reply_as_json(response.value)), response);

@@ -6,8 +6,8 @@
 
 #include "region/io/ports/http_server.h"
 #include "region/io/ports/resp_server.h"
-#include "region/request/refusals.h"
 #include "region/request/request_codec.h"
+#include "region/request/write_checks.h"
 
 namespace atolldb::region {
 namespace {
@@ -55,7 +55,12 @@ void move_error_to_outcome(Response& response, bool has_run) {
   const ErrorCode code = resp::decode_outcome(response.value).code;
   if (code == ErrorCode::none || code == ErrorCode::counted || (has_run && code != ErrorCode::unreplicated))
     return;
-  response.message = resp::Failure(resp::decode_reply(std::exchange(response.value, {}))).text;
+  // The command's reply follows UNREPLICATED (held_replies.h). After a failed check, it is a placeholder.
+  const size_t end = response.value.find('\n') + 1;
+  const bool has_result =
+      code == ErrorCode::unreplicated && static_cast<CheckResult>(response.number) <= CheckResult::replayed;
+  response.message = resp::Failure(resp::decode_reply(response.value.substr(0, end))).text;
+  response.value.erase(0, has_result ? end : Bytes::npos);
   response.outcome =
       code == ErrorCode::unknown || code == ErrorCode::unreplicated ? Outcome::unknown : Outcome::rejected;
   response.code = resp::errc_of(code);
@@ -109,10 +114,6 @@ void RespServer::end_relay(Peer& peer) {
   Peer::Relayed& relayed = *peer.relayed;
   Response& response = relayed.response;
   response.number = peer.connection.session().check_result;
-  // A large reply that has failed to reach other regions lacks its end (held_replies.h).
-  if (response.value.ends_with('\r'))
-    response.value =
-        resp::Failure(unreplicated(1, regions_required(peer.connection.session(), node_))).reply().joined();
   if (relayed.reply_bytes > kRelayedReplyBytesMax) {
     response.value = Bytes();
     response.outcome = relayed.writes ? Outcome::unknown : Outcome::rejected;

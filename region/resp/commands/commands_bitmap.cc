@@ -179,7 +179,7 @@ uint16_t key_use_of_bitfield(std::span<const BytesView> words) {
 
 constexpr Command kBitmapCommands[] = {
     {"bitcount", -2, kReadOnly, one_key(kReads), "bitmap", "Counts the bits that are 1.", bitcount},
-    {"bitfield", -2, kWrite, varying_key(key_use_of_bitfield), "bitmap",
+    {"bitfield", -2, kWrite | kSwapsWithGet, varying_key(key_use_of_bitfield), "bitmap",
      "Reads and changes integers inside a string: GET, SET, INCRBY, OVERFLOW.", bitfield<true>},
     {"bitfield_ro", -2, kRead, one_key(kReads), "bitmap", "Reads integers inside a string.", bitfield<false>},
     {"bitop", -4, kWrite, key_at(kReplaces, 2) + key_range(kReads, 3, -1), "bitmap",

@@ -4,6 +4,7 @@
 #include <unordered_set>
 
 #include "region/request/arguments.h"
+#include "region/request/write_effects.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/repeated_reads.h"
@@ -68,7 +69,9 @@ void getset(Call& call) {
 }
 
 Routine delifeq(Conversation& c, const Node&) {
-  const Response stored = co_await c.ask(request_of(Op::get, c.words[1]));
+  Request get = request_of(Op::get, c.words[1]);
+  region::arg::IsInternalRead::set(get, true);
+  const Response stored = co_await c.ask(std::move(get));
   if (c.failed(stored)) co_return;
   if (!stored.found || stored.value != c.words[2]) co_return c.reply.integer(0);
   const Response deleted = co_await c.ask(request_of(Op::del, c.words[1]));

@@ -101,7 +101,7 @@ struct Command {
     kMoves = 1ULL << 34,     // removes from its first key what it writes to the other, which commits first
     kPops = 1ULL << 35,      // its reply has the only copy of the data that it takes
     kSwaps = 1ULL << 36,     // pops, and also stores data
-    kSwapsWithGet = 1ULL << 37,  // does so with the option GET
+    kSwapsWithGet = 1ULL << 37,  // does so with the option GET, or with SET on a bitmap
     kClears = 1ULL << 38,        // may delete a whole list at once
     kIncrements = 1ULL << 39,    // fails on an integer overflow in Redis, too
     kOnConsumers = 1ULL << 40,   // changes only a stream's consumer groups, and none of its entries

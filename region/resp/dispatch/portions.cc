@@ -7,6 +7,7 @@
 #include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/request/request_script.h"
+#include "region/request/write_effects.h"
 
 namespace atolldb::resp {
 namespace {
@@ -69,6 +70,7 @@ Routine pop_from_one_end(Conversation& c, Request whole, Render render, int64_t 
 // A trim that removes few items, removes all items or is malformed stays one request.
 Routine trim_both_ends(Conversation& c, Request whole) {
   Request count = request_of(Op::llen, c.words[1]);
+  region::arg::IsInternalRead::set(count, true);
   const Response counted = co_await c.ask(std::move(count));
   const int64_t length = counted.number;
   const int64_t first = parse_number(whole.args[0]).value_or(length),

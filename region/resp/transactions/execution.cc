@@ -224,8 +224,6 @@ void Execution::end_combining(const Step& step) {
     if (held_keys_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
     return;
   }
-  if (outcome.failure && outcome.failure->code == Errc::version)
-    return stop({ErrorCode::not_offered, outcome.failure->message});
   if (outcome.failure) return stop(Failure(*outcome.failure));
   if (!outcome.gave_up && step.needs_dry_run) {
     steps_.emplace_front(step).needs_dry_run = false;

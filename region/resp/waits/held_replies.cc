@@ -31,22 +31,13 @@ bool contains_bulk_string(BytesView reply) {
   return false;
 }
 
-// Returns whether the reply consists only of arrays, nulls and OK.
-bool lacks_data(BytesView reply) {
-  for (size_t end = reply.find('\n'); end != BytesView::npos; end = reply.find('\n')) {
-    const BytesView line = reply.substr(0, end - 1);
-    if (!line.starts_with('*') && line != "+OK" && line != "$-1" && line != "_") return false;
-    reply.remove_prefix(end + 1);
-  }
-  return reply.empty();
-}
-
 uint32_t effects_of_row(const Command& command, const std::vector<BytesView>& words) {
   if ((command.flags & Command::kPops) != 0) return effect::kPops;
-  const auto is_get = [](BytesView word) { return equals(word, "get"); };
+  const std::span<const BytesView> all = words;
   const bool swaps =
-      (command.flags & Command::kSwaps) != 0 ||
-      ((command.flags & Command::kSwapsWithGet) != 0 && std::any_of(words.begin() + 3, words.end(), is_get));
+      command.has(Command::kSwaps) ||
+      (command.has(Command::kSwapsWithGet) &&
+       (command.is_in("bitmap") ? has_option(all.subspan(2), "set") : has_option(all.subspan(3), "get")));
   return effect::kStores | (swaps ? effect::kPops : 0);
 }
 
@@ -86,6 +77,7 @@ std::optional<std::string> HeldReplies::require_regions(const Command& command,
   const uint8_t regions = regions_required(session, node);
   if (regions == 1) return std::nullopt;
   is_active_ = true;
+  is_relayed_ = session.id == 0;
   const uint32_t effects = effects_of_row(command, words);
   const bool is_program = session.queued || (command.flags & Command::kScript) != 0;
   admitted_ = {{}, regions, is_program ? 0 : effects, is_program};
@@ -122,7 +114,7 @@ void HeldReplies::note_request(uint32_t slot, Request& request, Session& session
     // A slot makes its first request before the next command is admitted.
     Need& need = needs_.try_emplace(slot, admitted_).first->second;
     need.partitions.insert(partition);
-    if (!need.is_program || region::reads_key(request.op)) return;
+    if ((!need.is_program && request.op != Op::bitfield) || region::reads_key(request.op)) return;
     if (!region::arg::ReportsEffects::belongs_to(request.op)) {
       need.effects |= region::effects_of(request);
       return;
@@ -144,6 +136,9 @@ void HeldReplies::note_step(uint32_t slot, const Request& request, const Node& n
   if (admitted_.regions == 0 || !admitted_.is_program || request.op == Op::watch ||
       region::is_uncommitted(request))
     return;
+  if (request.op == Op::transaction_read && request.value.empty() &&
+      !has_flag(request, region::TransactionFlag::continues))
+    return;  // This request only unlocks its group.
   if (visited_groups_.size() < kVisitedGroupsMax &&
       visited_groups_.insert(KeyHash()(node.placement.group_of(request.key))).second)
     return;
@@ -179,7 +174,7 @@ void HeldReplies::end_reply(bool of_script, Output& output) {
     const BytesView front = open_.reply.front();
     const bool has_items = (effects & effect::kPops) != 0 || open_.has_begun || contains_bulk_string(front);
     // A number may stand for destroyed data or only confirm the write, so such a reply keeps waiting.
-    if (has_items || front.size() < open_.reply.size() || !lacks_data(front))
+    if (has_items || front.size() < open_.reply.size() || !region::lacks_data(front))
       open_.on_timeout = has_items && (effects & effect::kStores) == 0 ? OnTimeout::reply : OnTimeout::wait;
   }
   visited_groups_.clear();
@@ -188,7 +183,7 @@ void HeldReplies::end_reply(bool of_script, Output& output) {
 
 // The last byte stays, so that the client never has a complete reply too early.
 void HeldReplies::pass_if_large(Output& output) {
-  if (open_.reply.size() < kOpenReplyBytesMax) return;
+  if (open_.reply.size() < kOpenReplyBytesMax || is_relayed_) return;
   Bytes bytes = std::exchange(open_.reply, {}).joined();
   open_.reply.tail().push_back(bytes.back());
   open_.has_begun = true;
@@ -221,7 +216,7 @@ std::optional<HeldReplies::Wait> HeldReplies::take_wait(const Session& session, 
     if (need.regions == 0 || held.asked_at) continue;
     const Instant now = node.statistics->now();
     held.asked_at = now;
-    const uint32_t ms = held.on_timeout == OnTimeout::wait && session.id != 0
+    const uint32_t ms = held.on_timeout == OnTimeout::wait && !is_relayed_
                             ? kRepeatedWaitMs
                             : region_wait_ms(session, now, held.on_timeout == OnTimeout::reply);
     return Wait{(1U << kTicketBits) | static_cast<uint32_t>(at->first & kTicketMask),
@@ -246,10 +241,12 @@ bool HeldReplies::answer(uint32_t number, const Response& response, bool may_go_
       return true;
     }
     held.has_failed = true;
-    bytes_ -= std::exchange(held.reply, {}).size();
+    Output result = std::exchange(held.reply, {});
+    bytes_ -= result.size();
     node.statistics->leave();
     Writer(held.reply, Protocol::resp2, *node.statistics)
         .error(Failure(region::unreplicated(reached, held.need.regions)));
+    if (is_relayed_) held.reply.append(std::move(result));
     bytes_ += held.reply.size();
   }
   held.need = {};

@@ -89,7 +89,8 @@ class HeldReplies {
   void release(Output& output);
 
   bool is_active_ = false, is_broken_ = false;
-  Need admitted_;                  // The slots of the latest write or transaction begin with this value.
+  bool is_relayed_ = false;  // The command comes from another port, which gets its reply after UNREPLICATED.
+  Need admitted_;            // The slots of the latest write or transaction begin with this value.
   std::optional<Key> sole_group_;  // All writes of the latest transaction belong to this group.
   std::set<size_t>
       visited_groups_;  // These are the hashes of the groups that the running transaction has used.
