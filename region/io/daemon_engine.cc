@@ -79,7 +79,8 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
     access.confirm_file();
   };
   config.users.may_invite = [&access = *daemon.access](BytesView inviter) {
-    return access.may_invite(inviter);
+    // The status does not list a token as ended while the node cannot judge it.
+    return access.lags_behind(inviter) || access.may_invite(inviter);
   };
   if (daemon.start_file)
     config.host.start_file_has_one_node = [&file = *daemon.start_file] { return file.has_one_node(); };

@@ -31,10 +31,12 @@ Result<SharedSecrets> shared_secrets_of(const Daemon& daemon) {
 }  // namespace
 
 node::AnswerJoin join_handler_of(const Daemon& daemon) {
-  return JoinHandler{daemon.tokens->cluster_public_key(), daemon.tokens->cluster_secret_key(),
+  return JoinHandler{daemon.tokens->cluster_public_key(),
+                     daemon.tokens->cluster_secret_key(),
                      [&daemon] { return shared_settings_of(daemon); },
                      [&daemon] { return shared_secrets_of(daemon); },
-                     [&daemon](BytesView inviter) { return daemon.access->may_invite(inviter); }};
+                     [&daemon](BytesView inviter) { return daemon.access->may_invite(inviter); },
+                     [&daemon](BytesView inviter) { return daemon.access->lags_behind(inviter); }};
 }
 
 }  // namespace atolldb::region

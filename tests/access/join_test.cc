@@ -58,10 +58,12 @@ struct InvitingNode {
     return sign(JoinRequest{keys.open, claims, "challenge"}, token.secret, cluster.open);
   }
   Result<Bytes> answer(const Bytes& message, uint64_t wall_ms = 0) {
-    const JoinHandler handler{cluster.open, cluster.secret, [] { return SharedSettings{}; },
-                              [] {
-                                return SharedSecrets{"the secret", {}};
-                              }};
+    JoinHandler handler{cluster.open, cluster.secret, [] { return SharedSettings{}; },
+                        [] {
+                          return SharedSecrets{"the secret", {}};
+                        }};
+    handler.may_invite = [this](BytesView) { return !users_lag; };
+    handler.lags_behind = [this](BytesView) { return users_lag; };
     return handler(message, now, wall_ms, [this](topology::Revision next) {
       proposals.push_back(std::move(next));
       return std::string();
@@ -75,6 +77,7 @@ struct InvitingNode {
   JoinKeys cluster, token, machine, rival;
   topology::Revision now;
   std::vector<topology::Revision> proposals;
+  bool users_lag = false;
 };
 
 TEST_CASE_METHOD(InvitingNode, "join: only the agreed claimant gets the secrets, until it has joined",
@@ -158,6 +161,14 @@ TEST_CASE_METHOD(InvitingNode, "join: a machine is invited again, its earlier to
   const std::string& own = now.invitations[0].token_key;
   CHECK(revision_with_claim(now, own, rival.open).invitations.back().expires_ms == kExpiry);
   CHECK(revision_with_claim(now, own, machine.open).invitations.back().expires_ms == 0);
+}
+
+TEST_CASE_METHOD(InvitingNode, "join: the node's users lag, the machine is told to retry", "[join]") {
+  users_lag = true;
+  CHECK(answer(request(machine)).error().code == Errc::unavailable);
+  CHECK(proposals.empty());
+  users_lag = false;
+  CHECK(answer(request(machine)));
 }
 
 TEST_CASE_METHOD(InvitingNode, "join: an older command drops the inviter, the node notices", "[join]") {

@@ -279,7 +279,11 @@ TEST_CASE("users: an inviter is removed, its joining machines and their guests l
   CHECK_FALSE(source->may_invite(inviter));
   CHECK_FALSE(source->latest()->may(guest, Need::operate));
   users.apply(change_between(users.rules(), before), 1);
+  CHECK_FALSE(source->lags_behind(inviter));
+  CHECK_FALSE(source->lags_behind(key));
+  CHECK(source->lags_behind(users.inviter_of(key)));
   source->adopt(users);
+  CHECK_FALSE(source->lags_behind(users.inviter_of(key)));
   CHECK(source->may_invite(users.inviter_of(key)));
   CHECK(users.inviter_of(key) > inviter);
   CHECK_FALSE(source->may_invite(inviter));

@@ -28,6 +28,10 @@ Result<Bytes> JoinHandler::operator()(BytesView message, const topology::Revisio
   if (!topology::is_public_key(request->node_key)) return malformed;
   const auto state = topology::check_token(now, envelope->sender, request->node_key, wall_ms);
   if (!state) return state.error();
+  if (is_pending(*state) && lags_behind(invitation->inviter))
+    return {Errc::unavailable,
+            "this node has not yet received the grants of the user who made the token. Repeat this command "
+            "with the same token, and check `atoll status` if the error persists"};
   if (is_pending(*state) && !may_invite(invitation->inviter))
     return {
         Errc::forbidden,

@@ -14,6 +14,7 @@ struct JoinHandler {
   std::function<SharedSettings()> settings;
   std::function<Result<SharedSecrets>()> secrets;
   std::function<bool(BytesView inviter)> may_invite = [](BytesView) { return true; };
+  std::function<bool(BytesView inviter)> lags_behind = [](BytesView) { return false; };
 
   // Implements node::AnswerJoin.
   Result<Bytes> operator()(BytesView message, const topology::Revision& now, uint64_t wall_ms,

@@ -88,6 +88,14 @@ bool AccessSource::may_invite(BytesView inviter) {
   return is_valid_inviter(inviter);
 }
 
+// The digest of UserSet::inviter_of() begins with the highest counter of the grants.
+bool AccessSource::lags_behind(BytesView inviter) {
+  const std::lock_guard lock(mutex_);
+  const std::string highest = hex_word(set_.version().highest());
+  const size_t blank = inviter.find(' ');
+  return blank != BytesView::npos && inviter.substr(blank + 1, highest.size()) > highest;
+}
+
 bool AccessSource::is_valid_inviter(BytesView inviter) const {
   const BytesView key = inviter.substr(0, inviter.find(' '));
   return latest_->may_invite(key) && set_.inviter_of(key) == inviter;

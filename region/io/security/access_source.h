@@ -57,6 +57,8 @@ class AccessSource {
   std::shared_ptr<const Access> latest();
   // Returns whether the maker of an invitation may operate the cluster by the same grants as at that time.
   bool may_invite(BytesView inviter);
+  // Returns whether the invitation names a grant that is newer than all of this node's users.
+  bool lags_behind(BytesView inviter);
   UsersSource source();
   AccessRules rules();
   // Says why the file or the users are not in effect as they are written, or returns an empty string.
