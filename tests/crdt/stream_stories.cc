@@ -49,13 +49,7 @@ class StreamStory : public StreamRegions {
     add_at(eu, 20);
     add_at(eu, 30);
     work(eu);
-    if (loses_top) {  // A concurrent read lets the group survive the DEL.
-      hear_all(regions_[1]);
-      add_at(regions_[1], 40);
-      read(regions_[1]);
-      merge(eu, eu.replica.del(key_, eu.next_dot(), Hlc{++time_})->update());
-      hear_all(eu);
-    }
+    if (loses_top) delete_during_read(eu);
     merge(eu, lost);
     return finish_with(eu, loses_top ? 2 : 4);
   }
@@ -279,7 +273,57 @@ class StreamStory : public StreamRegions {
     return finish_with(eu, 6);
   }
 
+  // A region loses three entries, of which at most the last has a run. They return after a DEL.
+  std::string run_old_branch(bool ends_with_run, bool reads_between) {
+    Region &eu = regions_[0], before_loss(0);
+    omit_runs(true);
+    rewind(before_loss);
+    add_at(before_loss, 1);
+    hear_all(eu);
+    hear_all(regions_[1]);
+    add_at(before_loss, 10);
+    add_at(before_loss, 25);
+    omit_runs(!ends_with_run);
+    add_at(before_loss, 35);
+    const std::vector<Delta> lost = std::exchange(updates_, {});
+    omit_runs(false);
+    eu.fail_over();
+    add_at(eu, 20);
+    add_at(eu, 30);
+    work(eu);
+    delete_during_read(eu);
+    for (const Delta& update : lost) {
+      merge(eu, update);
+      if (reads_between) work(eu);
+    }
+    return finish_with(eu, 4);
+  }
+
+  // A region reads a lane of format 12, and deletes each entry but the first after its delivery.
+  std::string run_old_queue(size_t reader) {
+    Region& region = regions_[reader];
+    omit_runs(true);
+    rewind(regions_[0]);
+    for (uint64_t ms = 1; ms <= 4; ++ms) add_at(regions_[0], ms);
+    omit_runs(false);
+    hear_all(region);
+    for (uint64_t ms = 1; ms <= 4; ++ms) {
+      read(region);
+      if (ms > 1) write(region, [ms](auto& stream) { stream.remove_entries({ms, 0}); });
+      if (count_unread(region) != 4 - ms) return "an entry is not delivered exactly once";
+    }
+    return finish_with(region, 1);
+  }
+
  private:
+  // A concurrent read of the new entry 40 lets the group survive the DEL.
+  void delete_during_read(Region& region) {
+    hear_all(regions_[1]);
+    add_at(regions_[1], 40);
+    read(regions_[1]);
+    merge(region, region.replica.del(key_, region.next_dot(), Hlc{++time_})->update());
+    hear_all(region);
+  }
   void add_twin(Region& region) {
     write(region, [](auto& stream) { stream.add({1, 0}, fields_of(0)).value(); });
   }
@@ -318,6 +362,19 @@ constexpr auto kStoryRuns = std::to_array<StoryRun>({
       story.omit_runs(true);
       return story.run_fork(25, false);
     },
+    [](StreamStory& story) {
+      story.omit_runs(true);
+      return story.run_fork(10, true);
+    },
+    [](StreamStory& story) {
+      story.omit_runs(true);
+      return story.run_fork(25, true);
+    },
+    [](StreamStory& story) { return story.run_old_branch(false, false); },
+    [](StreamStory& story) { return story.run_old_branch(false, true); },
+    [](StreamStory& story) { return story.run_old_branch(true, false); },
+    [](StreamStory& story) { return story.run_old_queue(0); },
+    [](StreamStory& story) { return story.run_old_queue(1); },
 });
 static_assert(kStreamStories == kStoryRuns.size());
 

@@ -52,6 +52,11 @@ uint64_t fork_in(const TopSiblings& all) {
   return !series_from.empty() && series_from.begin()->second.size() == branches ? 0 : hash | 1U;
 }
 
+bool is_known(const Run& run, const SeenRuns& seen) {
+  return seen.contains(run.series) ||
+         std::ranges::any_of(run.ancestors, [&seen](const auto& one) { return seen.contains(one.first); });
+}
+
 // The merged cursor begins where the earliest one does, and ends before the first id that no sibling has
 // passed. The deliveries of an older generation do not count, because a rewind asks for them again.
 Cursor merge_cursors(const std::vector<Group>& siblings, uint64_t generation, Lane lane) {
@@ -121,10 +126,28 @@ void Stream::check_cursors(Group& sibling) {
   const auto is_here = [this](const Dot& dot) { return key_.clock().contains(dot); };
   const bool is_backed = !sibling.relies_on || std::ranges::all_of(*sibling.relies_on, is_here) ||
                          canary("stream_cursor_trusted");
+  // A DEL can remove the branch that a cursor has read, so that a lost branch returns without a fork. If that
+  // branch has additions without a run, the cursor counts only with evidence that it belongs to the branch.
+  const auto fits_branch = [&](const HeldTop& held, const Cursor& cursor) {
+    if (held.fork != 0) return !sibling.relies_on || held.fork == cursor.fork;
+    const Top& top = held.top;
+    const Id end_without_run = top.run ? top.run->from : top.last;
+    if (!top.owner || end_without_run == Id{} || canary("stream_branch_trusted")) return true;
+    if (!top.run && cursor.fork == fork_of(top.lane)) return true;
+    bool may_be_restored = false;
+    for (const HeldRun& run : runs()) {
+      if (run.lane != top.lane) continue;
+      if (!run.is_bare && !run.restorer && is_known(run, sibling.seen)) return true;
+      may_be_restored |= run.from < cursor.to && cursor.to <= run.to;
+    }
+    if (cursor.to > end_without_run || may_be_restored) return false;
+    return cursor.to == top.max_deleted ||
+           has_entry(top.lane, predecessor(cursor.to).value_or(Id{}), cursor.to);
+  };
   for (auto& [lane, cursor] : sibling.cursors) {
     if (!is_backed)
       for (const auto& [from, to] : cursor.borrowed) cursor.reopen(from, to);
-    if (const uint64_t fork = fork_of(lane); sibling.relies_on && fork != 0 && fork != cursor.fork)
+    if (const HeldTop* held = find_top(lane); held != nullptr && !fits_branch(*held, cursor))
       cursor = {cursor.from, cursor.from};
     if (canary("stream_return_ignored")) continue;
     for (const HeldRun& run : runs())
@@ -200,9 +223,12 @@ const Stream::HeldTop* Stream::find_top(Lane lane) {
   return held != tops().end() ? &*held : nullptr;
 }
 
+// A single branch without a run is named by the actor that has written its top.
 uint64_t Stream::fork_of(Lane lane) {
   const HeldTop* held = find_top(lane);
-  return held != nullptr ? held->fork : 0;
+  if (held == nullptr) return 0;
+  if (held->fork != 0 || held->top.run || !held->top.owner) return held->fork;
+  return Prng(Prng(raw(held->dot.actor.node)).next() + rank_of(held->dot.actor)).next() | 1U;
 }
 
 Top Stream::totals() {

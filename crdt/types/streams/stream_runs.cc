@@ -66,7 +66,7 @@ void StreamUpdate::begin_run(HeldTop& held) {
 // An ancestor without entries is never needed, because a group that reads it again finds nothing.
 void StreamUpdate::limit_ancestors(Lane lane, Run& run) const {
   auto& all = run.ancestors;
-  std::erase_if(all, [&](const auto& one) { return !is_stored(lane, run.from, one.second); });
+  std::erase_if(all, [&](const auto& one) { return !is_stored(lane, {}, one.second); });
   if (all.size() <= kRecentAncestors) return;
   std::set<uint64_t> needed;
   for (const auto& [series, id] : std::span(all).last(kRecentAncestors)) needed.insert(series);
