@@ -32,8 +32,8 @@ Status UsersPort::check_founding() const {
 
 std::string UsersPort::why_refusing() const {
   if (node_.protection().refuses_clients() || !refuses_clients()) return node_.protection().why_refusing();
-  return "this node refuses clients, because it has started with an empty disk, and no other node has "
-         "confirmed "
+  return std::string(region::kRefusesClients) +
+         "it has started with an empty disk, and no other node has confirmed "
          "that the cluster still uses a users file: start another node, or, if the cluster is new, delete "
          "users.unconfirmed from the data directory and restart this node";
 }

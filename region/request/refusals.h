@@ -1,7 +1,7 @@
 #pragma once
-// Builds refusals, and reads what released nodes can say only in a response's message. Versions 0.3 and 0.4
-// send some refusals with a general code, so only their messages tell them apart. No other file may examine
-// the message of a response, and a new refusal that a caller must recognize needs a code.
+// Builds and classifies refusals. The released wire formats send some refusals with a general code, so
+// decode_refusal() restores their kinds from their messages. No other code may examine a message, and a new
+// refusal that a caller must recognize needs a code.
 
 #include "region/request/request.h"
 
@@ -31,36 +31,30 @@ inline constexpr const char* kTooManyLargeReplies =
 // In the error message, this text follows the number of the operation.
 inline constexpr const char* kUnknownOperation = " is not one that this node knows";
 inline constexpr const char* kUnknownRight = "this node does not know who may do that";
-
-// Returns whether a coordinator refused a read because too many other large replies stayed in flight. A
-// client port may retry such a read, unlike a read that is refused because the node is overloaded with
-// requests. Version 0.3 words the refusal differently, but also says "too many large".
-inline bool is_refused_for_large_replies(const Response& response) {
-  return response.outcome == Outcome::rejected && response.code == Errc::busy &&
-         response.message.find("too many large") != std::string::npos;
-}
-
 inline constexpr const char* kOnceAllSupport =
     " once every node of all regions runs a version that supports them";
 inline constexpr const char* kRefusesClients = "this node refuses clients, because ";
 
-// These two refusals have the code of an outage, but last until an operator acts on their messages.
-inline bool is_lasting_refusal(BytesView message) {
-  return message.find(kOnceAllSupport) != BytesView::npos || message.find(kRefusesClients) != BytesView::npos;
+// A lasting refusal has the code of an outage, but ends only when an operator acts.
+enum class RefusalKind : uint8_t { general, lasting, large_replies, unknown_operation };
+RefusalKind decode_refusal(BytesView message);
+
+// A client port may retry this read, unlike a read that is refused because the node is overloaded.
+inline bool is_refused_for_large_replies(const Response& response) {
+  return response.outcome == Outcome::rejected && response.code == Errc::busy &&
+         decode_refusal(response.message) == RefusalKind::large_replies;
 }
 
 // Returns whether the request has failed because nodes are down, slow or stopping.
 inline bool is_outage(const Response& response) {
   return response.outcome != Outcome::done &&
          (response.code == Errc::unavailable || response.code == Errc::timeout) &&
-         !is_lasting_refusal(response.message);
+         decode_refusal(response.message) != RefusalKind::lasting;
 }
 
-// Returns whether the node does not know the operation. A node with a users file says so with kUnknownRight.
 inline bool is_unknown_operation(const Response& response) {
   return response.outcome == Outcome::rejected &&
-         (response.message.find(kUnknownOperation) != std::string::npos ||
-          response.message.find(kUnknownRight) != std::string::npos);
+         decode_refusal(response.message) == RefusalKind::unknown_operation;
 }
 
 // How a node tells a C++ client which region a `Behind` means. A client numbers the regions by its own

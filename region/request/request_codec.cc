@@ -9,6 +9,7 @@
 #include "crdt/base/ensure.h"
 #include "crdt/causality/hlc.h"
 #include "crdt/encoding/wire.h"
+#include "region/request/refusals.h"
 
 namespace atolldb::region {
 namespace {
@@ -494,6 +495,14 @@ Result<std::vector<Request>> decode_client_requests(BytesView frame, bool by_slo
 
 Result<std::vector<Response>> decode_responses(BytesView frame, size_t bytes_max) {
   return decode<Response>(frame, bytes_max, kKindResponse, take_response);
+}
+
+RefusalKind decode_refusal(BytesView message) {
+  const auto says = [message](BytesView phrase) { return message.find(phrase) != BytesView::npos; };
+  if (says(kOnceAllSupport) || says(kRefusesClients)) return RefusalKind::lasting;
+  if (says(kUnknownOperation) || says(kUnknownRight)) return RefusalKind::unknown_operation;
+  // The wording of version 0.3 shares only this phrase with kTooManyLargeReplies.
+  return says("too many large") ? RefusalKind::large_replies : RefusalKind::general;
 }
 
 }  // namespace atolldb::region

@@ -1,6 +1,7 @@
 resp_lib = static_library('resp',
   'cluster/commands_cluster.cc',
   'cluster/redirects.cc',
+  'commands/acl_rules.cc',
   'commands/blocked_command.cc',
   'commands/commands_acl.cc',
   'commands/commands_atoll.cc',

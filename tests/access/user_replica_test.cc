@@ -6,7 +6,7 @@
 #include <catch2/catch.hpp>
 
 #include "region/io/security/access_source.h"
-#include "region/services/users/acl_rules.h"
+#include "region/resp/commands/acl_rules.h"
 #include "tests/access/fake_peers.h"
 
 namespace atolldb::region {
@@ -186,7 +186,7 @@ TEST_CASE("users: a node leaves, its open connection keeps only the topology", "
 
 TEST_CASE("users: ACL SETUSER after other changes, it neither adds nor restores rights", "[access]") {
   const auto set = [](const User& user, const std::vector<BytesView>& rules) {
-    return with_acl_rules(user, rules, password_secret).value();
+    return resp::with_acl_rules(user, rules, password_secret).value();
   };
   const AccessRules rules = one_user("write = [\"a*\"]\nread = [\"b\"]\nmay = [\"operate\"]\nregions = 2");
   CHECK(describe_user_change(change_between(rules, {{set(rules.users[0], {">new"})}, true})) ==

@@ -60,6 +60,11 @@ class CommandNames(HouseTest):
         for code in ('equals(words[0], "get")', 'BytesView(command.name) == "del"', '{"get", "del"}', '"get del"'):
             self.refused(command_names_test.check, {**table, "region/resp/a.cc": code}, "expected a flag")
 
+    def test_wording_is_refused_outside_the_decoders(self):
+        for code in ('response.message.find("too many")', "error.message == region::kBusy"):
+            self.accepted(command_names_test.check, {"region/request/request_codec.cc": code})
+            self.refused(command_names_test.check, {"client/a.cc": code}, "the error's code")
+
 
 class Built(HouseTest):
     def test_tests_that_their_folder_or_the_one_above_names_are_accepted(self):

@@ -187,7 +187,9 @@ std::vector<audit::Event> Auditor::find_resolutions(const Request& transaction) 
       break;
     }
     rest.remove_prefix(parser_.size());
-    if (const auto& words = parser_.words(); words.size() > 3 && resp::equals(words[0], "atoll.set"))
+    const auto& words = parser_.words();
+    const resp::Command* command = words.size() > 3 ? resp::find_command(words[0]) : nullptr;
+    if (command != nullptr && command->has(resp::Command::kResolves))
       add({.op = Op::set_context,
            .key = Key(KeyView(words[1], transaction.key.database())),
            .args = {Bytes(words[3])}});

@@ -195,16 +195,14 @@ constexpr Subcommand kOfCluster[] = {{"info", 2, "", cluster_info},
                                      {"slaves", 3, "<node-id>", cluster_replicas},
                                      {"slots", 2, "", unless_down<cluster_slots>, kShowsSlots}};
 
-constexpr uint64_t kOfClusterPort = kClusterPort | kConnection;
-
 constexpr Command kClusterCommands[] = {
-    {"asking", 1, kOfClusterPort | kFast, kKeyless, "cluster", "Does nothing, because no node sends ASK.",
+    {"asking", 1, kClusterPort | kFast, kKeyless, "cluster", "Does nothing, because no node sends ASK.",
      asking},
-    {"cluster", -2, kOfClusterPort, kKeyless, "cluster", "Shows which node of the region serves each slot.",
+    {"cluster", -2, kClusterPort, kKeyless, "cluster", "Shows which node of the region serves each slot.",
      run_subcommand, nullptr, kOfCluster},
-    {"readonly", 1, kOfClusterPort | kFast | kSetsQuorum, kKeyless, "cluster",
+    {"readonly", 1, kClusterPort | kFast | kSetsQuorum, kKeyless, "cluster",
      "Lets the connection read from one replica.", set_read_quorum<1>},
-    {"readwrite", 1, kOfClusterPort | kFast | kSetsQuorum, kKeyless, "cluster",
+    {"readwrite", 1, kClusterPort | kFast | kSetsQuorum, kKeyless, "cluster",
      "Returns to the read quorum of the topology.", set_read_quorum<0>},
 };
 

@@ -4,10 +4,10 @@
 #include <set>
 
 #include "crdt/base/printable.h"
+#include "region/resp/commands/acl_rules.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/subcommands.h"
-#include "region/services/users/acl_rules.h"
 #include "region/services/users/user_requests.h"
 
 namespace atolldb::resp {
@@ -58,7 +58,7 @@ void generate_password(Conversation& c, const Node& node) {
   c.reply.bulk(password.substr(0, digits));
 }
 
-void write_selector(Writer& reply, const region::AclDescription::Selector& selector) {
+void write_selector(Writer& reply, const AclDescription::Selector& selector) {
   reply.entry("commands").bulk(selector.commands);
   reply.entry("keys").bulk(selector.keys);
   reply.entry("channels").bulk(selector.channels);
@@ -66,7 +66,7 @@ void write_selector(Writer& reply, const region::AclDescription::Selector& selec
 
 void write_acl_user(Writer& reply, const region::User* user) {
   if (user == nullptr) return reply.null();
-  region::AclDescription described = describe_as_acl(*user);
+  AclDescription described = describe_as_acl(*user);
   reply.map(6);
   reply.entry("flags").set(described.flags.size());
   for (const std::string& flag : described.flags) reply.bulk(flag);
@@ -190,17 +190,16 @@ Routine answer_any_user(Conversation& c, const Node& node) {
 }
 
 Routine run_acl(Conversation& c, const Node& node) {
-  const bool is_for_any_user =
-      std::ranges::any_of(std::array{"whoami", "cat", "genpass", "help"},
-                          [&](const char* name) { return equals(c.words[1], name); });
+  const Subcommand* action = find_subcommand(acl_commands().front(), c.words[1]);
+  const bool is_for_any_user = action == &kHelp || (action != nullptr && (action->flags & kEveryUser) != 0);
   return is_for_any_user ? answer_any_user(c, node) : manage_users(c, node);
 }
 
-constexpr Subcommand kOfAcl[] = {{"whoami", 2, "", nullptr},
-                                 {"cat", -2, "[<category>]", nullptr},
+constexpr Subcommand kOfAcl[] = {{"whoami", 2, "", nullptr, kEveryUser},
+                                 {"cat", -2, "[<category>]", nullptr, kEveryUser},
                                  {"deluser", -3, "<user> ...", nullptr},
                                  {"dryrun", -4, "<user> <command> [<argument> ...]", nullptr},
-                                 {"genpass", -2, "[<bits>]", nullptr},
+                                 {"genpass", -2, "[<bits>]", nullptr, kEveryUser},
                                  {"getuser", 3, "<user>", nullptr},
                                  {"list", 2, "", nullptr},
                                  {"save", 2, "", nullptr},

@@ -132,20 +132,20 @@ void token(Call& call) {
 }
 
 constexpr Command kAtollCommands[] = {
-    {"atoll.bulk", -1, kConnection | kOnConnection, kKeyless, "atoll",
+    {"atoll.bulk", -1, kOnConnection, kKeyless, "atoll",
      "Lets this connection's queue entries overtake its writes of other groups: [ON|OFF].", bulk_mode},
     {"atoll.conflicts", -1, kWrite, kKeyless, "atoll",
      "Lists, restores or drops conflicts: siblings, and values that were overwritten unseen.", nullptr,
      conflicts},
     {"atoll.context", 2, kReadOnly, one_key(kReads), "atoll",
      "Returns the context that identifies a key's siblings.", context},
-    {"atoll.quorum", -1, kConnection | kSetsQuorum | kRepeatable, kKeyless, "atoll",
+    {"atoll.quorum", -1, kSetsQuorum | kRepeatable, kKeyless, "atoll",
      "Sets this connection's read and write quorums: r w [SLOPPY].", quorum},
-    {"atoll.set", -4, kWrite, one_key(kChanges), "atoll",
+    {"atoll.set", -4, kWrite | kResolves, one_key(kChanges), "atoll",
      "Overwrites the siblings that a context identifies: key value context [field].", set_over},
     {"atoll.siblings", -2, kReadOnly, one_key(kReads), "atoll",
      "Returns all concurrently written values: key [field].", siblings},
-    {"atoll.token", -1, kConnection | kOnToken | kRepeatable, kKeyless, "atoll",
+    {"atoll.token", -1, kOnToken | kRepeatable, kKeyless, "atoll",
      "Returns this connection's session token, or continues from a token: [token] [WAIT|STALE|FAIL].", token},
 };
 

@@ -220,7 +220,7 @@ constexpr Subcommand kSubcommands[] = {
 };
 
 constexpr Command kClientCommands[] = {
-    {"client", -2, kConnection | kFast | kOnConnection, kKeyless, "connection",
+    {"client", -2, kEveryUser | kFast | kOnConnection, kKeyless, "connection",
      "Names the connection, or describes connections.", run_subcommand, nullptr, kSubcommands},
 };
 

@@ -164,13 +164,13 @@ constexpr Subcommand kOfPubsub[] = {{"channels", -2, "[<pattern>]", nullptr},
 constexpr uint64_t kPublishing = kPublishes | kFast;
 
 constexpr Command kPubsubCommands[] = {
-    {"psubscribe", -2, kSubscribes | kOnPatterns, kKeyless, "pubsub",
+    {"psubscribe", -2, kSubscribes | kMatches, kKeyless, "pubsub",
      "Subscribes to the channels that match patterns.", nullptr, subscribe<pubsub::Kind::pattern>},
     {"publish", 3, kPublishing, kKeyless, "pubsub",
      "Sends a message to a channel's subscribers in all regions.", publish<pubsub::Kind::channel>},
-    {"pubsub", -2, kReadOnly, kKeyless, "pubsub", "Lists and counts the subscriptions of all regions.",
-     nullptr, about_subscriptions, kOfPubsub},
-    {"punsubscribe", -1, kSubscribes | kOnPatterns | kUnsubscribes, kKeyless, "pubsub",
+    {"pubsub", -2, kEveryUser | kReadOnly, kKeyless, "pubsub",
+     "Lists and counts the subscriptions of all regions.", nullptr, about_subscriptions, kOfPubsub},
+    {"punsubscribe", -1, kSubscribes | kMatches | kUnsubscribes, kKeyless, "pubsub",
      "Ends subscriptions to patterns.", nullptr, unsubscribe<pubsub::Kind::pattern>},
     {"spublish", 3, kPublishing | kOnShards, kKeyless, "pubsub", "PUBLISH for a shard channel.",
      publish<pubsub::Kind::shard>},

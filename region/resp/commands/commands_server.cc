@@ -335,13 +335,14 @@ uint64_t flags_of_info(std::span<const BytesView> words) {
 }
 
 constexpr Command kServerCommands[] = {
-    {"command", -1, kConnection, kKeyless, "server", "Describes the commands.", command, nullptr, kOfCommand},
+    {"command", -1, kEveryUser, kKeyless, "server", "Describes the commands.", command, nullptr, kOfCommand},
     {"config", -2, kAdmin, kKeyless, "server",
      "Shows settings, selects keyspace notifications, or resets statistics.", nullptr, configure, kOfConfig},
-    {"info", -1, kReadOnly, kKeyless, "server", "Returns information about the node.", nullptr, info,
-     kNoSubcommands, flags_of_info},
+    {"info", -1, kEveryUser | kReadOnly, kKeyless, "server", "Returns information about the node.", nullptr,
+     info, kNoSubcommands, flags_of_info},
     {"role", 1, kFast, kKeyless, "server", "Says that the node accepts writes.", role},
-    {"time", 1, kFast | kAnywhere | kRepeatable, kKeyless, "server", "Returns the node's time.", time},
+    {"time", 1, kEveryUser | kFast | kAnywhere | kRepeatable, kKeyless, "server", "Returns the node's time.",
+     time},
 };
 
 }  // namespace

@@ -242,7 +242,7 @@ constexpr Command kSetCommands[] = {
      plain<Op::smismember, render_memberships>},
     {"smove", 4, kWrite | kLooksFirst | kEnqueues | kMoves, key_at(kTakes, 1) + key_at(kAdds, 2), "set",
      "Moves a member to another set.", nullptr, smove},
-    {"spop", -2, kFastWrite | kHasCount | kSplitsCount | kPops, one_key(kTakes), "set",
+    {"spop", -2, kFastWrite | kHasCount | kPops, one_key(kTakes), "set",
      "Removes members at random, and returns them.", spop},
     {"srandmember", -2, kReadOnly | kOneStep | kHasCount, one_key(kReads), "set",
      "Returns members at random.", nullptr, srandmember},

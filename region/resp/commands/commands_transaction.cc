@@ -102,7 +102,7 @@ Routine watch(Conversation& c, const Node& node) {
   if (!c.any_failed(responses)) c.reply.ok();
 }
 
-constexpr uint64_t kTransactionFlags = kFast | kAtOnce;
+constexpr uint64_t kTransactionFlags = kEveryUser | kFast | kAtOnce;
 
 constexpr Command kTransactionCommands[] = {
     {"discard", 1, kTransactionFlags, kKeyless, "transactions", "Drops what was queued since MULTI.",
@@ -111,7 +111,8 @@ constexpr Command kTransactionCommands[] = {
      "Carries out what was queued since MULTI, each group's commands as one update.", exec},
     {"multi", 1, kTransactionFlags | kBegins, kKeyless, "transactions",
      "Queues the commands that follow, up to EXEC.", multi},
-    {"unwatch", 1, kFast | kRepeatable, kKeyless, "transactions", "Forgets the watched keys.", unwatch},
+    {"unwatch", 1, kEveryUser | kFast | kRepeatable, kKeyless, "transactions", "Forgets the watched keys.",
+     unwatch},
     {"watch", -2, kTransactionFlags, key_range(kInspects, 1, -1), "transactions",
      "Makes the next EXEC answer null if one of the keys changes.", nullptr, watch},
 };

@@ -44,11 +44,21 @@ constexpr NotOffered kNotOffered[] = {
     {"script|debug ", "a node cannot pause for a debugger; debug the script on a redis-server"},
 };
 
+// A command with the flag kAdmin has all three uses, and needs no entry.
+constexpr std::pair<BytesView, int> kCommandUses[] = {
+    {"bgrewriteaof bgsave debug failover module monitor psync replicaof save shutdown slaveof sync ",
+     kAdministers | kServesTools},
+    {"cluster latency ", kAdministers | kServesTools | kShowsNode},
+    {"migrate ", kAdministers},
+    {"client|tracking commandlog lastsave memory replconf ", kServesTools}};
+
+bool lists_command(BytesView names, BytesView name) {
+  return Bytes(" ").append(names).find(Bytes(" ").append(lower(name)).append(" ")) != Bytes::npos;
+}
+
 const NotOffered* find_not_offered(BytesView name) {
-  const Bytes wanted = lower(name) + " ";
   for (const NotOffered& row : kNotOffered)
-    for (size_t at = row.names.find(wanted); at != BytesView::npos; at = row.names.find(wanted, at + 1))
-      if (at == 0 || row.names[at - 1] == ' ') return &row;
+    if (lists_command(row.names, name)) return &row;
   return nullptr;
 }
 
@@ -57,6 +67,13 @@ const NotOffered* find_not_offered(BytesView name) {
 const char* why_not_offered(BytesView name) {
   const NotOffered* row = find_not_offered(name);
   return row != nullptr ? row->why : nullptr;
+}
+
+bool has_use(BytesView name, CommandUse use) {
+  for (const auto& [names, uses] : kCommandUses)
+    if (lists_command(names, name)) return (uses & use) != 0 && name.find(' ') == BytesView::npos;
+  const Command* command = find_command(name);
+  return command != nullptr && command->has(kAdmin);
 }
 
 bool would_move_data(BytesView name) {

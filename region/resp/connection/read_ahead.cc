@@ -12,10 +12,6 @@ constexpr size_t kLookAheadBytesMax = 128U << 10;
 // Other commands wait for the response. A run that is followed by one must be long enough to pay for that.
 constexpr size_t kKeysBeforeOthersMin = 16;
 constexpr int kSkippedRunsMax = 63;
-
-bool is_string_read(const std::vector<BytesView>& words) {
-  return words.size() >= 2 && ((words.size() == 2 && equals(words[0], "get")) || equals(words[0], "mget"));
-}
 }  // namespace
 
 // A user with limits must not make the nodes work before its commands have been admitted.
@@ -29,8 +25,12 @@ bool ReadAhead::suits(const Session& session) const {
 }
 
 bool ReadAhead::try_add(Run& run, const CommandParser& command, const Session& session) const {
-  if (!is_string_read(command.words())) return false;
-  const auto keys = std::span(command.words()).subspan(1);
+  const std::span words(command.words());
+  if (words.empty()) return false;
+  if (words[0] != run.name) run.row = find_command(run.name.assign(words[0]));
+  if (run.row == nullptr || !run.row->has(Command::kReadsAhead) || !takes(run.row->arity, words.size()))
+    return false;
+  const auto keys = words.subspan(1);
   const auto may_share = [&](BytesView key) {
     return !is_long(key) && node_.access->may(session.who, region::Need::read, key);
   };
@@ -44,8 +44,7 @@ bool ReadAhead::try_add(Run& run, const CommandParser& command, const Session& s
 }
 
 std::optional<Request> ReadAhead::try_begin(const Input& input, size_t commands_max, const Session& session) {
-  if ((input.first.words().size() == 2 && input.first.size() == input.bytes.size()) ||
-      !is_string_read(input.first.words()) || !suits(session))
+  if ((input.first.words().size() == 2 && input.first.size() == input.bytes.size()) || !suits(session))
     return std::nullopt;
   if (runs_to_skip_ > 0) {
     --runs_to_skip_;

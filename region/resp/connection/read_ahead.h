@@ -35,7 +35,7 @@ class ReadAhead {
   explicit ReadAhead(const Node& node) : node_(node) {}
 
   bool may_begin_with(const Command& command) const {
-    return state_ == State::idle && (command.flags & Command::kReadOnly) != 0;
+    return state_ == State::idle && command.has(Command::kReadsAhead);
   }
   // Returns the request, if the next commands are worth one. Requires: may_begin_with(), and no command is
   // in flight.
@@ -60,7 +60,8 @@ class ReadAhead {
  private:
   enum class State : uint8_t { idle, waiting, delivering };
   struct Run {
-    Bytes keys;
+    Bytes keys, name;
+    const Command* row = nullptr;  // The row of `name` is kept, because most runs repeat one command.
     size_t key_count = 0, commands = 0, input_bytes = 0;
   };
 

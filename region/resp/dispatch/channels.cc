@@ -10,7 +10,7 @@
 namespace atolldb::resp {
 
 pubsub::Kind kind_of(const Command& command) {
-  if (command.has(Command::kOnPatterns)) return pubsub::Kind::pattern;
+  if (command.has(Command::kMatches)) return pubsub::Kind::pattern;
   const bool is_sharded = command.has(Command::kOnShards);
   return is_sharded ? pubsub::Kind::shard : pubsub::Kind::channel;
 }

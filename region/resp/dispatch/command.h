@@ -63,18 +63,18 @@ struct Command {
     kFast = 1ULL << 2,
     kAdmin = 1ULL << 3,
     kDangerous = 1ULL << 4,
-    kConnection = 1ULL << 5,
-    kAllKeys = 1ULL << 6,  // flushes, and so requires access to every key
-    kAnybody = 1ULL << 7,  // is allowed before authentication
+    kEveryUser = 1ULL << 5,  // needs no right beyond its keys, so an ACL rule that allows it has no effect
+    kAllKeys = 1ULL << 6,    // flushes, and so requires access to every key
+    kAnybody = 1ULL << 7,    // is allowed before authentication
 
     // These flags say how the command runs.
     kOneStep = 1ULL << 8,       // makes one round of requests, so later commands need not wait
     kPortions = 1ULL << 9,      // a coroutine that sends its arguments in batches, not in one request each
     kSplitsItems = 1ULL << 10,  // sends very many members or fields in portions (portions.h)
     kSplitsPairs = 1ULL << 11,  // does so with pairs of a field and a value
-    kSplitsCount = 1ULL << 12,  // removes a large count of random members in portions
-    kLooksFirst = 1ULL << 13,   // a write whose first round of requests either completes it or has no effect
-    kIsolated = 1ULL << 14,     // its coroutine runs only inside a transaction or script
+    kLooksFirst = 1ULL << 12,   // a write whose first round of requests either completes it or has no effect
+    kIsolated = 1ULL << 13,     // its coroutine runs only inside a transaction or script
+    kReadsAhead = 1ULL << 14,   // returns the strings at its keys, which read_ahead.h may fetch together
     kBlocks = 1ULL << 15,       // may wait
     kScript = 1ULL << 16,       // runs a script
     kByDigest = 1ULL << 17,     // names its script by a digest
@@ -93,16 +93,16 @@ struct Command {
     kPublishes = 1ULL << 28,      // its first argument is a channel, and its second a message
     kSubscribes = 1ULL << 29,     // changes the connection's subscriptions
     kUnsubscribes = 1ULL << 30,   // only ends subscriptions, which needs no right
-    kOnPatterns = 1ULL << 31,
-    kOnShards = 1ULL << 32,
+    kOnShards = 1ULL << 31,
 
     // These flags describe the command's effect on data.
-    kEnqueues = 1ULL << 33,  // may make an entry in a queue, and gets an EntryKind of its own
-    kMoves = 1ULL << 34,     // removes from its first key what it writes to the other, which commits first
-    kPops = 1ULL << 35,      // its reply has the only copy of the data that it takes
-    kSwaps = 1ULL << 36,     // pops, and also stores data
-    kSwapsWithGet = 1ULL << 37,  // does so with the option GET, or with SET on a bitmap
-    kClears = 1ULL << 38,        // may delete a whole list at once
+    kEnqueues = 1ULL << 32,  // may make an entry in a queue, and gets an EntryKind of its own
+    kMoves = 1ULL << 33,     // removes from its first key what it writes to the other, which commits first
+    kPops = 1ULL << 34,      // its reply has the only copy of the data that it takes
+    kSwaps = 1ULL << 35,     // pops, and also stores data
+    kSwapsWithGet = 1ULL << 36,  // does so with the option GET, or with SET on a bitmap
+    kClears = 1ULL << 37,        // may delete a whole list at once
+    kResolves = 1ULL << 38,      // overwrites the siblings that its third argument identifies
     kIncrements = 1ULL << 39,    // fails on an integer overflow in Redis, too
     kOnConsumers = 1ULL << 40,   // changes only a stream's consumer groups, and none of its entries
     kRepeatable = 1ULL << 41,    // is harmless to run twice
@@ -112,7 +112,7 @@ struct Command {
     kReadsValues = 1ULL << 43,  // reads values that may be large, as even the deletion of a hash does
     kWalksItems = 1ULL << 44,   // may walk a whole collection in one request
     kHasCount = 1ULL << 45,     // pops or draws as many items as its optional second argument says
-    kMatches = 1ULL << 46,      // matches a pattern against all that it reads
+    kMatches = 1ULL << 46,      // matches a pattern against channels, or against all that it reads
 
     // These flags name the state of the connection or node that the command controls.
     kBegins = 1ULL << 47,         // begins a transaction
@@ -168,6 +168,12 @@ const Command* find_command(BytesView name);
 const char* why_not_offered(BytesView name);
 // Returns whether an unsupported command would have moved data, so that a script must not go on without it.
 bool would_move_data(BytesView name);
+enum CommandUse : uint8_t {
+  kAdministers = 1,  // Rights to keys let no user change anything with the command.
+  kServesTools = 2,  // Replicas, monitoring tools and operators send it, and applications rarely do.
+  kShowsNode = 4,    // It shows a node's state, which ACL SETUSER cannot withhold.
+};
+bool has_use(BytesView name, CommandUse use);  // The command need not be supported.
 // These return the errors for an unknown command and a wrong argument count. Unsupported Redis commands avoid
 // the prefix ERR, because some libraries turn it into `false`, which their callers mistake for a result.
 std::string unknown_command(const std::vector<BytesView>& words, bool is_queued);

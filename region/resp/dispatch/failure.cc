@@ -51,7 +51,7 @@ BytesView error_line(BytesView reply) { return reply.substr(1, reply.find('\r') 
 
 bool may_retry_after(ErrorCode code, BytesView text) {
   return (code == ErrorCode::unavailable || code == ErrorCode::timeout || code == ErrorCode::busy) &&
-         !region::is_lasting_refusal(text);
+         region::decode_refusal(text) != region::RefusalKind::lasting;
 }
 
 Failure failure_of_response(const region::Response& response) {

@@ -111,8 +111,11 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
   command_ = nullptr;
   check_ = {};
   if (words.front().empty()) return begin_encoded(transaction, words);
-  if (region::arg::IsDryRun::of(transaction) && equals(words.front(), "discard")) return ok();
-  const Command* command = command_ = find_command(words.front());
+  const Command* command = find_command(words.front());
+  // A dry run is marked with DISCARD. No client can queue a command with kAtOnce.
+  if (region::arg::IsDryRun::of(transaction) && command != nullptr && command->has(Command::kAtOnce))
+    return ok();
+  command_ = command;
   if (command == nullptr || !takes(command->arity, words.size()) || subcommand_fault(*command, words) ||
       unfit_key(*command, words, transaction.key.database(), &node_))
     return malformed_transaction("an unknown or malformed command");

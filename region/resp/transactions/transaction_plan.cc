@@ -90,7 +90,7 @@ bool ends_all_groups(const QueuedCommand& queued, const Contents& contents) {
 // read in pages or write in batches and so not be isolated, or it would block its node for a long time.
 bool takes_several_requests(const Command& command, const std::vector<BytesView>& words) {
   const bool may_ask_again = BytesView(command.group) == "sorted-set" || command.has(Command::kPortions);
-  const bool pops_many = command.has(Command::kSplitsCount) && words.size() == 3 &&
+  const bool pops_many = command.has(Command::kPops) && command.is_in("set") && words.size() == 3 &&
                          parse_number(words[2]).value_or(0) > static_cast<int64_t>(kElementsAtOnce);
   return command.routine != nullptr
              ? (command.flags & Command::kOneStep) == 0 || may_ask_again || repeats_its_key(command, words)

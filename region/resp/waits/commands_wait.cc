@@ -97,18 +97,17 @@ void set_regions(Call& call) {
   call.reply.ok();
 }
 
-constexpr uint64_t kWaitFlags = kConnection | kOnCopies;
 constexpr Command kWaitCommands[] = {
-    {"atoll.regions", -1, kWaitFlags | kSetsQuorum, kKeyless, "atoll",
+    {"atoll.regions", -1, kOnCopies | kSetsQuorum, kKeyless, "atoll",
      "Acknowledges this connection's writes only once so many regions hold them: regions [timeout].",
      set_regions},
-    {"atoll.wait", 3, kWaitFlags, kKeyless, "atoll",
+    {"atoll.wait", 3, kOnCopies, kKeyless, "atoll",
      "Waits until so many regions hold this connection's earlier writes: regions timeout.", nullptr,
      wait_for_copies<WaitCommand::regions>},
-    {"wait", 3, kWaitFlags, kKeyless, "generic",
+    {"wait", 3, kOnCopies, kKeyless, "generic",
      "Waits until so many further replicas of this region hold this connection's earlier writes.", nullptr,
      wait_for_copies<WaitCommand::replicas>},
-    {"waitaof", 4, kWaitFlags, kKeyless, "generic",
+    {"waitaof", 4, kOnCopies, kKeyless, "generic",
      "Waits until so many further replicas of this region have synced this connection's earlier writes.",
      nullptr, wait_for_copies<WaitCommand::logs>},
 };

@@ -5,8 +5,6 @@ users_with_canaries = files(
   'user_set.cc',
 )
 users_sources = files(
-  'acl_rules.cc',
-  'acl_users.cc',
   'user_facts.cc',
   'user_requests.cc',
 )

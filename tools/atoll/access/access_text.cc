@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "crdt/base/edited_line.h"
+#include "crdt/base/printable.h"
 #include "topology/document.h"
 #include "topology/wording.h"
 
@@ -211,8 +212,8 @@ std::string toml_text(std::string_view text) {
 std::string list_of(const std::vector<std::string>& values) { return "[" + joined(values, toml_text) + "]"; }
 
 // Strips "FILE:LINE:COLUMN: " from an error, because the position refers to edited text that was never saved.
-std::string without_place(const std::string& message) {
-  const size_t found = message.find(": found ");
+std::string without_place(const std::string& message, const std::string& file) {
+  const size_t found = message.find(": ", printable(file).size());
   return found == kEnd ? message : message.substr(found + 2);
 }
 
@@ -317,7 +318,7 @@ Status check_meaning(const std::string& text, const std::string& file, const reg
     return {Errc::too_large, file + ": the file would have " + std::to_string(text.size()) +
                                  " bytes, and nodes read at most " + std::to_string(region::kAccessBytesMax)};
   const auto found = region::parse_access(text, file);
-  if (!found) return {Errc::invalid, without_place(found.error().message)};
+  if (!found) return {Errc::invalid, without_place(found.error().message, file)};
   if (found->far_plain == wanted.far_plain && meaning_of(found->users) == meaning_of(wanted.users))
     return ok();
   return {Errc::invalid,

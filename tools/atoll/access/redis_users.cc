@@ -6,7 +6,7 @@
 #include "crdt/base/edited_line.h"
 #include "crdt/base/printable.h"
 #include "region/io/security/access_rules.h"
-#include "region/services/users/acl_rules.h"
+#include "region/resp/commands/acl_rules.h"
 
 namespace atolldb::tools {
 namespace {
@@ -44,7 +44,7 @@ Result<RedisUsers> read_redis_users(std::string_view text, const std::string& fi
     if (words.empty() || words[0].starts_with('#')) continue;
     if (words[0] != "user" || words.size() < 2)
       return wrong("a line that is no user", "\"user NAME RULES...\", as ACL SAVE writes it");
-    region::AclRules rules{std::string(words[1])};
+    resp::AclRules rules{std::string(words[1])};
     if (rules.name.find(':') != std::string::npos)
       return wrong("the name \"" + printable(rules.name) + "\"",
                    "one without a colon, which separates the name from the password in HTTP and in URLs");
@@ -55,13 +55,13 @@ Result<RedisUsers> read_redis_users(std::string_view text, const std::string& fi
     for (size_t i = 2; i < words.size(); ++i)
       if (const std::string expected = take_acl_rule(rules, words[i], region::password_secret);
           !expected.empty())
-        return wrong(region::shown_acl_rule(words[i], i - 1), expected);
+        return wrong(resp::shown_acl_rule(words[i], i - 1), expected);
     if (!rules.on) {
       out.remarks.push_back(rules.name + ": is off, and was left out");
       continue;
     }
     if (!rules.narrow.empty() && !(rules.read && rules.write))
-      return wrong(region::shown_acl_rule(rules.narrow, 0), region::kRightsAreToKeys);
+      return wrong(resp::shown_acl_rule(rules.narrow, 0), resp::kRightsAreToKeys);
     if (rules.no_password && rules.name != region::kDefaultUser)
       return wrong("\"nopass\"", "a password: only the user \"default\" may be without");
     out.users.push_back(user_of_acl(rules, out.remarks));

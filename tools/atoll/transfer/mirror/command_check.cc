@@ -18,14 +18,6 @@ namespace {
 enum class Support : uint8_t { not_offered, in_part, for_tools, offered };
 constexpr std::array kSupportNames = {"not offered", "in part", "tools only", "offered"};
 
-// Replicas, monitoring tools, operators and the import itself send these commands, and applications rarely
-// do.
-constexpr BytesView kToolCommands =
-    " acl bgrewriteaof bgsave client|kill client|list client|tracking cluster commandlog config debug "
-    "failover lastsave latency memory module monitor psync replconf replicaof role save shutdown slaveof "
-    "slowlog "
-    "sync ";
-
 struct UsedCommand {
   Support support = Support::offered;
   std::string name, note;
@@ -42,11 +34,9 @@ UsedCommand judge_command(const std::string& name, uint64_t calls) {
   const resp::Command* const command = resp::find_command(first);
   if (command == nullptr || (bar != std::string::npos && !command->subcommands.empty() &&
                              resp::find_subcommand(*command, name.substr(bar + 1)) == nullptr)) {
-    const auto is_for_tools = [](const std::string& word) {
-      return kToolCommands.find(" " + word + " ") != BytesView::npos;
-    };
+    const bool is_for_tools = has_use(first, resp::kServesTools) || has_use(name, resp::kServesTools);
     const char* const why = resp::why_not_offered(command == nullptr ? first : name);
-    used.support = is_for_tools(first) || is_for_tools(name) ? Support::for_tools : Support::not_offered;
+    used.support = is_for_tools ? Support::for_tools : Support::not_offered;
     used.note =
         why != nullptr ? why : "the command belongs to a module, or to a later version than Redis 7.0";
   } else if ((command->flags & resp::Command::kScript) != 0) {

@@ -10,11 +10,11 @@
 
 #include "region/services/users/user_facts.h"
 
-namespace atolldb::region {
+namespace atolldb::resp {
 
 // For a channel, reading means subscribing, and writing means publishing.
 struct AclPattern {
-  KeyPattern keys;
+  region::KeyPattern keys;
   bool read = false, write = false;
   void fields(auto& io) { io(keys.text, keys.all_that_begin_so, read, write); }
 };
@@ -48,10 +48,11 @@ std::string take_acl_rule(AclRules& rules, std::string_view word, const Password
 // Names a rule in an error message. A rule that may be a password without its > is named only by its number.
 std::string shown_acl_rule(std::string_view rule, size_t number);
 // `remarks` gets a sentence wherever the user has other rights than in Redis, or none.
-User user_of_acl(const AclRules& rules, std::vector<std::string>& remarks);
+region::User user_of_acl(const AclRules& rules, std::vector<std::string>& remarks);
 
 // Returns the user after ACL SETUSER. Fails with Errc::invalid if Atoll cannot express the rules.
-Result<User> with_acl_rules(User user, std::span<const BytesView> words, const PasswordHash& hash);
+Result<region::User> with_acl_rules(region::User user, std::span<const BytesView> words,
+                                    const PasswordHash& hash);
 
 // A user as ACL GETUSER shows it.
 struct AclDescription {
@@ -62,8 +63,8 @@ struct AclDescription {
   Selector root;
   std::vector<Selector> selectors;  // These hold the channels that are only for publishing or subscribing.
 };
-AclDescription describe_as_acl(const User& user);
+AclDescription describe_as_acl(const region::User& user);
 // Returns the user's line in ACL LIST.
-std::string acl_line_of(const User& user);
+std::string acl_line_of(const region::User& user);
 
-}  // namespace atolldb::region
+}  // namespace atolldb::resp

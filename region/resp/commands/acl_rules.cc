@@ -1,0 +1,440 @@
+#include "region/resp/commands/acl_rules.h"
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <set>
+
+#include "crdt/base/printable.h"
+#include "region/request/versioned.h"
+#include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/subcommands.h"
+
+namespace atolldb::resp {
+namespace {
+
+using region::ChannelRights, region::KeyPattern, region::kNoSecret, region::kPasswordSecret, region::User;
+
+bool is_among(std::string_view rule, std::initializer_list<std::string_view> rules) {
+  return std::ranges::count(rules, rule) > 0;
+}
+
+// These rules change nothing in Atoll, which has no selectors, always validates the payload of RESTORE, and
+// gives a user the same rights in all databases.
+bool has_no_effect(std::string_view rule) {
+  return is_among(rule, {"alldbs", "sanitize-payload", "skip-sanitize-payload", "clearselectors"});
+}
+
+bool confines_to_databases(std::string_view rule) {
+  return rule == "resetdbs" ||
+         (rule.starts_with("db=") && rule.find_first_not_of("0123456789,", 3) == std::string_view::npos);
+}
+
+// Returns nothing unless the glob pattern is a name, or a prefix followed by one star.
+std::optional<KeyPattern> simple_pattern(std::string_view glob) {
+  const bool is_prefix = glob.ends_with('*');
+  if (is_prefix) glob.remove_suffix(1);
+  if (glob.find_first_of("*?[\\") != std::string_view::npos) return std::nullopt;
+  return KeyPattern{Bytes(glob), is_prefix};
+}
+
+std::string take_channels(AclRules& rules, std::string_view rule) {
+  if (const auto pattern = simple_pattern(rule.substr(1)))
+    rules.channels.push_back({*pattern, true, true});
+  else
+    rules.other_channels += (rules.other_channels.empty() ? "" : " ") + printable(rule);
+  return "";
+}
+
+// Applies a key pattern rule. Returns "" on success, and otherwise a description of what was expected.
+std::string take_pattern(AclRules& rules, std::string_view rule) {
+  AclPattern pattern{{}, true, true};
+  if (rule.starts_with('%')) {
+    const size_t tilde = std::min(rule.find('~'), rule.size());
+    const std::string rights = lower(rule.substr(1, tilde - 1));
+    pattern.read = rights.find('r') != std::string::npos;
+    pattern.write = rights.find('w') != std::string::npos;
+    if (tilde == rule.size() || rights.empty() || rights.find_first_not_of("rw") != std::string::npos)
+      return "%R~, %W~ or %RW~ and a pattern";
+    rule.remove_prefix(tilde);
+  }
+  const auto keys = simple_pattern(rule.substr(1));
+  if (!keys) return "a key, or a key prefix followed by one star";
+  pattern.keys = *keys;
+  rules.patterns.push_back(std::move(pattern));
+  return "";
+}
+
+std::string take_secret(AclRules& rules, std::string_view rule, const PasswordHash& hash) {
+  std::string secret;
+  if (rule.starts_with('>') || rule.starts_with('<'))
+    secret = hash(rule.substr(1));
+  else if (rule.size() == 65 && rule.find_first_not_of("0123456789abcdef", 1) == std::string_view::npos)
+    secret = "password:" + std::string(rule.substr(1));
+  else
+    return "# and 64 lower-case hexadecimal digits";
+  if (rule.starts_with('<') || rule.starts_with('!'))
+    return std::erase(rules.secrets, secret) > 0 ? "" : "the removal of a password that the user has";
+  if (std::ranges::count(rules.secrets, secret) == 0) rules.secrets.push_back(std::move(secret));
+  rules.no_password = false;
+  return "";
+}
+
+void reset_commands(AclRules& rules, bool read, bool write, bool all) {
+  rules.read = read, rules.write = write, rules.all = all;
+  rules.publish = rules.subscribe = rules.selects = all;
+  rules.narrow = {};
+  rules.withheld.clear();
+}
+
+// Returns the flags of a command, or the flags by which a rule treats a whole category.
+uint64_t acl_flags_of(std::string_view name) {
+  if (name == "@pubsub") return kPublishes | kSubscribes;
+  if (name == "@dangerous") return kDangerous;
+  if (is_among(name, {"@connection", "@transaction", "@scripting"})) return kEveryUser;
+  const Command* command = find_command(name);
+  if (command == nullptr) return kNoFlags;
+  if (command->has(kUnsubscribes)) return kEveryUser;
+  // The rights to its keys already decide who may run a dangerous command that names keys.
+  return command->keys.empty() ? command->flags : command->flags & ~kDangerous;
+}
+
+// Applies a rule that allows or forbids a command or category. Returns "", or else what was expected.
+std::string take_commands(AclRules& rules, std::string_view word, std::string_view rule) {
+  const std::string_view name = rule.substr(1, rule.find('|') - 1);  // A subcommand counts as its command.
+  const auto has = [flags = acl_flags_of(name)](uint64_t any) { return (flags & any) != 0; };
+  const bool allows = rule.starts_with('+'), has_argument = rule.find('|') != std::string_view::npos;
+  const bool is_pubsub = has(kPublishes | kSubscribes);
+  const bool is_granted = is_pubsub ? (has(kPublishes) ? rules.publish : rules.subscribe)
+                                    : rules.all || (rules.selects && has(kSelects));
+  if (allows && !has_argument && (has(kSelects) || name == "@connection")) rules.selects = true;
+  if (has_argument && !(allows && is_granted) &&
+      (is_pubsub || rule[1] == '@' || (has(kEveryUser) && has(kSelects | kScript))))
+    return "a rule without a first argument: Atoll cannot confine a command to one database, script or "
+           "channel, so use patterns of keys (~) and channels (&)";
+  if (is_pubsub) {
+    if (has(kPublishes)) rules.publish = allows;
+    if (has(kSubscribes)) rules.subscribe = allows;
+  } else if (rule.substr(1) == "@read" || rule.substr(1) == "@write") {
+    (rule.substr(1) == "@read" ? rules.read : rules.write) = allows;
+    rules.all = rules.all && allows;
+  } else if (name == "@admin" || has_use(name, kAdministers) || (allows && has(kEveryUser))) {
+    return "";
+  } else if (allows) {
+    if (rules.narrow.empty()) rules.narrow = word;
+  } else if (has(kDangerous)) {
+    rules.withheld += (rules.withheld.empty() ? "" : " ") + printable(rule);
+  } else {
+    return kRightsAreToKeys;
+  }
+  return "";
+}
+
+constexpr uint8_t kAclRulesVersion = 1;
+constexpr size_t kAclRulesMax = 4096;
+
+// Returns the commands that need the right kPublishes or kSubscribes, beginning with the plain one.
+std::vector<std::string> commands_needing(Command::Flag right) {
+  std::vector<std::string> names;
+  for (const Command& command : all_commands())
+    if (command.has(right) && !command.has(kUnsubscribes))
+      names.emplace(command.has(kMatches | kOnShards) ? names.end() : names.begin(), command.name);
+  return names;
+}
+
+std::string rules_granting(Command::Flag right) {
+  std::string rules;
+  for (const std::string& name : commands_needing(right)) rules += (rules.empty() ? "+" : " +") + name;
+  return rules;
+}
+
+std::set<Bytes> globs_of(const std::vector<KeyPattern>& patterns) {
+  std::set<Bytes> globs;
+  for (const KeyPattern& pattern : patterns) globs.insert(glob_of(pattern));
+  return globs;
+}
+
+auto key_and_channel_rights(const User& user) {
+  const ChannelRights channels = user.channel_rights();
+  return std::array{globs_of(user.write), globs_of(user.read), globs_of(channels.publish),
+                    globs_of(channels.subscribe)};
+}
+
+User translated(const AclRules& rules) {
+  std::vector<std::string> remarks;
+  return user_of_acl(rules, remarks);
+}
+
+// Joins the rules that name the same pattern.
+void join_repeated(std::vector<AclPattern>& patterns) {
+  std::map<Bytes, size_t> places;
+  for (const AclPattern& pattern : std::exchange(patterns, {})) {
+    const auto [at, is_new] = places.try_emplace(glob_of(pattern.keys), patterns.size());
+    if (is_new) patterns.push_back(pattern);
+    patterns[at->second].read |= pattern.read;
+    patterns[at->second].write |= pattern.write;
+  }
+}
+
+// The remembered rules count only while they give exactly the user's rights, so they undo no revocation.
+AclRules permissions_of(const User& user) {
+  auto kept = region::decode_versioned<AclRules>(kAclRulesVersion, user.redis_rules, "ACL rules");
+  if (kept && key_and_channel_rights(translated(*kept)) == key_and_channel_rights(user))
+    return *std::move(kept);
+  AclRules rules;
+  const ChannelRights channels = user.channel_rights();
+  for (const KeyPattern& keys : user.write) rules.patterns.push_back({keys, true, true});
+  for (const KeyPattern& keys : user.read) rules.patterns.push_back({keys, true, false});
+  rules.read = !rules.patterns.empty();
+  rules.write = !user.write.empty();
+  rules.publish = !channels.publish.empty();
+  rules.subscribe = !channels.subscribe.empty();
+  for (const KeyPattern& names : channels.publish) rules.channels.push_back({names, !rules.subscribe, true});
+  for (const KeyPattern& names : channels.subscribe) rules.channels.push_back({names, true, !rules.publish});
+  join_repeated(rules.channels);
+  return rules;
+}
+
+AclRules acl_rules_of(const User& user) {
+  AclRules rules = permissions_of(user);
+  rules.name = user.name;
+  rules.on = !user.disabled;
+  rules.secrets = user.secrets;
+  rules.no_password = std::erase(rules.secrets, kNoSecret) > 0;
+  return rules;
+}
+
+// Applies a rule to the entries of `may`. Returns "", or else what was expected.
+std::string take_administration(User& user, std::string_view rule) {
+  if (rule == "+acl") user.manages_users = true;
+  if (rule == "-acl") user.manages_users = user.backs_up_users = false;
+  if (is_among(rule, {"-@admin", "-@all", "nocommands", "reset"}))
+    for (const region::UserRight& right : region::kUserRights) user.*right.member = false;
+  const bool names_action = rule.starts_with("+acl|");
+  const Subcommand* action = names_action ? find_subcommand(acl_commands().front(), rule.substr(5)) : nullptr;
+  if (rule == "+@admin" || (names_action && (action == nullptr || (action->flags & kEveryUser) == 0)))
+    return "+acl, which allows managing users; `atoll access add --may` grants the other permissions";
+  if (!rule.starts_with('-') || rule == "-acl") return "";
+  return has_use(rule.substr(1), kShowsNode) || rule.find('|') != std::string_view::npos ? kRightsAreToKeys
+                                                                                         : "";
+}
+
+// Atoll has one right for the commands that publish, and one for those that subscribe.
+bool treats_alike(std::span<const BytesView> words, Command::Flag right, bool before) {
+  std::set<bool> outcomes;
+  for (const std::string& command : commands_needing(right)) {
+    bool is_allowed = before;
+    for (const BytesView word : words) {
+      const std::string rule = lower(word);
+      if (is_among(rule, {"allcommands", "nocommands", "reset"})) is_allowed = rule == "allcommands";
+      if ((rule[0] == '+' || rule[0] == '-') && is_among(rule.substr(1), {"@all", "@pubsub", command}))
+        is_allowed = rule[0] == '+';
+    }
+    outcomes.insert(is_allowed);
+  }
+  return outcomes.size() == 1;
+}
+
+// Returns why the rules would mean something else in Atoll than in Redis, or "".
+std::string why_inexact(const AclRules& rules) {
+  if (!rules.narrow.empty() && !(rules.read && rules.write))
+    return "found " + shown_acl_rule(rules.narrow, 0) + ", expected " + kRightsAreToKeys;
+  if (!rules.withheld.empty()) return "found \"" + rules.withheld + "\", expected " + kRightsAreToKeys;
+  if (!rules.other_channels.empty())
+    return "found \"" + rules.other_channels +
+           "\", expected a channel, or a channel prefix followed by one star";
+  if (rules.no_password && rules.name != region::kDefaultUser)
+    return R"(found "nopass", expected a password: only the user "default" may be without)";
+  for (const AclPattern& pattern : rules.patterns) {
+    const auto is_read_by = [&](const AclPattern& other) {
+      return other.read && (other.keys == pattern.keys ||
+                            (other.keys.all_that_begin_so && other.keys.matches(pattern.keys.text)));
+    };
+    if (pattern.write && rules.write &&
+        !(rules.read && (pattern.read || std::ranges::any_of(rules.patterns, is_read_by))))
+      return "found the right to write \"" + printable(glob_of(pattern.keys)) +
+             "\" without the right to read it, expected both: a user may read whatever it may write";
+  }
+  return "";
+}
+
+void append_rule(std::string& rules, std::string_view rule) {
+  if (!rule.empty()) rules.append(rules.empty() ? "" : " ").append(rule);
+}
+
+std::string redis_glob_of(const KeyPattern& pattern) {
+  std::string glob;
+  for (const char c : pattern.text) glob.append(c == '?' || c == '[' || c == '\\' ? 1 : 0, '\\').push_back(c);
+  return pattern.all_that_begin_so ? glob + "*" : glob;
+}
+
+std::string command_rules_of(const AclRules& rules, const User& user) {
+  const bool has_all = rules.all && rules.publish && rules.subscribe;
+  std::string out = has_all ? "+@all" : "-@all";
+  if (!has_all && rules.read) append_rule(out, "+@read");
+  if (!has_all && rules.write) append_rule(out, "+@write");
+  if (!has_all && rules.publish) append_rule(out, rules.subscribe ? "+@pubsub" : rules_granting(kPublishes));
+  if (rules.subscribe && !rules.publish) append_rule(out, rules_granting(kSubscribes));
+  if (user.manages_users) append_rule(out, "+acl");
+  return out;
+}
+
+}  // namespace
+
+std::string take_acl_rule(AclRules& rules, std::string_view word, const PasswordHash& hash) {
+  if (word.starts_with('~') || word.starts_with('%')) return take_pattern(rules, word);
+  if (word.find_first_of("><#!") == 0) return take_secret(rules, word, hash);
+  if (word.starts_with('&')) return take_channels(rules, word);
+  const std::string rule = lower(word);
+  if (rule == "clearselectors")
+    std::erase_if(rules.channels, [](const AclPattern& pattern) { return pattern.read != pattern.write; });
+  if (has_no_effect(rule)) return "";
+  if (confines_to_databases(rule))
+    return "alldbs: Atoll cannot confine a user to some databases, so use patterns of keys (~)";
+  if (rule == "on" || rule == "off")
+    rules.on = rule == "on";
+  else if (rule == "nopass")
+    rules.no_password = true, rules.secrets.clear();
+  else if (rule == "resetpass")
+    rules.no_password = false, rules.secrets.clear();
+  else if (rule == "allkeys")
+    return take_pattern(rules, "~*");
+  else if (rule == "resetkeys")
+    rules.patterns.clear();
+  else if (rule == "allchannels")
+    return take_channels(rules, "&*");
+  else if (rule == "resetchannels")
+    rules.channels.clear(), rules.other_channels.clear();
+  else if (rule == "reset")
+    rules = AclRules{rules.name};
+  else if (rule == "+@all" || rule == "allcommands")
+    reset_commands(rules, true, true, true);
+  else if (rule == "-@all" || rule == "nocommands")
+    reset_commands(rules, false, false, false);
+  else if (rule.starts_with('+') || rule.starts_with('-'))
+    return take_commands(rules, word, rule);
+  else
+    return "a rule of Redis' ACL files that has a counterpart here";
+  return "";
+}
+
+std::string shown_acl_rule(std::string_view rule, size_t number) {
+  const bool is_harmless = rule.find_first_of("+-~%&(") == 0 || confines_to_databases(lower(rule));
+  return is_harmless ? "\"" + printable(rule) + "\"" : "another rule at place " + std::to_string(number);
+}
+
+User user_of_acl(const AclRules& rules, std::vector<std::string>& remarks) {
+  User user;
+  user.name = rules.name;
+  user.secrets = rules.secrets;
+  if (rules.no_password) user.secrets = {kNoSecret};
+  bool reads_more = false;
+  for (const AclPattern& pattern : rules.patterns) {
+    const bool read = pattern.read && rules.read, write = pattern.write && rules.write;
+    if (write)
+      user.write.push_back(pattern.keys);
+    else if (read)
+      user.read.push_back(pattern.keys);
+    reads_more |= write && !read;
+  }
+  ChannelRights channels;
+  for (const AclPattern& pattern : rules.channels) {
+    if (rules.publish && pattern.write) channels.publish.push_back(pattern.keys);
+    if (rules.subscribe && pattern.read) channels.subscribe.push_back(pattern.keys);
+  }
+  if (channels != user.channel_rights()) user.channels = channels;
+  if (!rules.other_channels.empty())
+    remarks.push_back(user.name + ": " + rules.other_channels +
+                      " was left out, because a pattern of channels may have only one star, at its end");
+  if (reads_more) remarks.push_back(user.name + ": may read what it may write, unlike in Redis");
+  const auto is_every_key = [](const KeyPattern& keys) {
+    return keys.all_that_begin_so && keys.text.empty();
+  };
+  if (!rules.withheld.empty())
+    remarks.push_back(user.name + ": " + rules.withheld +
+                      " has no effect: the user may run KEYS, which lists its own keys, " +
+                      (std::ranges::any_of(user.write, is_every_key)
+                           ? "and FLUSHALL and FLUSHDB, because it may write every key"
+                           : "but not FLUSHALL or FLUSHDB"));
+  if (user.write.empty() && user.read.empty() && channels == ChannelRights())
+    remarks.push_back(user.name + ": may authenticate, but has permission for no key");
+  if (user.secrets.empty())
+    remarks.push_back(user.name +
+                      ": has no password, so nobody can authenticate; `atoll access add` makes one");
+  return user;
+}
+
+Result<User> with_acl_rules(User user, std::span<const BytesView> words, const PasswordHash& hash) {
+  if (words.size() > kAclRulesMax)
+    return {Errc::invalid, "found more than " + std::to_string(kAclRulesMax) + " rules"};
+  const AclRules before = acl_rules_of(user);
+  AclRules rules = before;
+  for (size_t i = 0; i < words.size(); ++i) {
+    std::string expected = take_acl_rule(rules, words[i], hash);
+    if (expected.empty()) expected = take_administration(user, lower(words[i]));
+    if (!expected.empty())
+      return {Errc::invalid, "found " + shown_acl_rule(words[i], i + 1) + ", expected " + expected};
+  }
+  join_repeated(rules.patterns);
+  join_repeated(rules.channels);
+  if (std::string why = why_inexact(rules); !why.empty()) return {Errc::invalid, std::move(why)};
+  if (!treats_alike(words, kPublishes, before.publish) || !treats_alike(words, kSubscribes, before.subscribe))
+    return {Errc::invalid,
+            std::string("found a rule for a single pub/sub command, expected all or none of \"") +
+                rules_granting(kPublishes) + "\", and all or none of \"" + rules_granting(kSubscribes) +
+                "\""};
+  const User wanted = translated(rules);
+  user.disabled = !rules.on;
+  user.secrets = rules.secrets;
+  if (rules.no_password) user.secrets.emplace_back(kNoSecret);
+  user.write = wanted.write;
+  user.read = wanted.read;
+  if (key_and_channel_rights(user) != key_and_channel_rights(wanted)) user.channels = wanted.channel_rights();
+  user.redis_rules.clear();
+  if (Bytes kept = region::encode_versioned(kAclRulesVersion, rules);
+      kept != region::encode_versioned(kAclRulesVersion, permissions_of(user)))
+    user.redis_rules = std::move(kept);
+  return user;
+}
+
+AclDescription describe_as_acl(const User& user) {
+  const AclRules rules = acl_rules_of(user);
+  AclDescription out;
+  out.flags.emplace_back(rules.on ? "on" : "off");
+  if (rules.no_password) out.flags.emplace_back("nopass");
+  for (const std::string& secret : rules.secrets)
+    if (secret.starts_with(kPasswordSecret)) out.passwords.push_back(secret.substr(kPasswordSecret.size()));
+  out.root.commands = command_rules_of(rules, user);
+  for (const AclPattern& pattern : rules.patterns)
+    append_rule(out.root.keys, (!pattern.write ? "%R~"
+                                : pattern.read ? "~"
+                                               : "%W~") +
+                                   redis_glob_of(pattern.keys));
+  for (const AclPattern& pattern : rules.channels) {
+    const std::string rule = "&" + redis_glob_of(pattern.keys);
+    if (pattern.read && pattern.write)
+      append_rule(out.root.channels, rule);
+    else if (pattern.read ? rules.subscribe : rules.publish)
+      out.selectors.push_back({"-@all " + rules_granting(pattern.read ? kSubscribes : kPublishes), "", rule});
+  }
+  return out;
+}
+
+std::string acl_line_of(const User& user) {
+  const auto text_of = [](const AclDescription::Selector& selector) {
+    std::string text = selector.keys;
+    if (selector.channels != "&*") append_rule(text, "resetchannels");
+    append_rule(text, selector.channels);
+    append_rule(text, selector.commands);
+    return text;
+  };
+  const AclDescription described = describe_as_acl(user);
+  std::string line = "user " + user.name;
+  for (const std::string& flag : described.flags) append_rule(line, flag);
+  for (const std::string& password : described.passwords) append_rule(line, "#" + password);
+  append_rule(line, text_of(described.root));
+  for (const auto& selector : described.selectors) append_rule(line, "(" + text_of(selector) + ")");
+  return line;
+}
+
+}  // namespace atolldb::resp
