@@ -36,7 +36,7 @@ bool is_for_scripts(const Command& command, bool has_groups) {
 // Scripts may probe for the other commands, such as INFO and OBJECT FREQ, with redis.pcall(). `command` is
 // nullptr if Atoll does not offer it.
 bool carries_data(const Command* command, const std::vector<BytesView>& words) {
-  if (command == nullptr) return resp::would_move_data(words[0]);
+  if (command == nullptr) return resp::has_use(words[0], resp::kMovesData);
   if ((command->flags & (Command::kAtOnce | Command::kScript)) != 0 ||
       resp::subcommand_fault(*command, words))
     return false;

@@ -19,12 +19,6 @@ bool is_among(std::string_view rule, std::initializer_list<std::string_view> rul
   return std::ranges::count(rules, rule) > 0;
 }
 
-// These rules change nothing in Atoll, which has no selectors, always validates the payload of RESTORE, and
-// gives a user the same rights in all databases.
-bool has_no_effect(std::string_view rule) {
-  return is_among(rule, {"alldbs", "sanitize-payload", "skip-sanitize-payload", "clearselectors"});
-}
-
 bool confines_to_databases(std::string_view rule) {
   return rule == "resetdbs" ||
          (rule.starts_with("db=") && rule.find_first_not_of("0123456789,", 3) == std::string_view::npos);
@@ -288,7 +282,9 @@ std::string take_acl_rule(AclRules& rules, std::string_view word, const Password
   const std::string rule = lower(word);
   if (rule == "clearselectors")
     std::erase_if(rules.channels, [](const AclPattern& pattern) { return pattern.read != pattern.write; });
-  if (has_no_effect(rule)) return "";
+  // Atoll has no selectors, always validates the payload of RESTORE, and has one set of rights for all
+  // databases.
+  if (is_among(rule, {"alldbs", "sanitize-payload", "skip-sanitize-payload", "clearselectors"})) return "";
   if (confines_to_databases(rule))
     return "alldbs: Atoll cannot confine a user to some databases, so use patterns of keys (~)";
   if (rule == "on" || rule == "off")

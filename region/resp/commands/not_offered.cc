@@ -9,13 +9,11 @@ namespace {
 struct NotOffered {
   BytesView names;  // A space follows each name.
   const char* why;
-  bool moves_data = false;
 };
 
 constexpr NotOffered kNotOffered[] = {
-    {"restore-asking migrate ", "a node does not connect to other servers; use DUMP and RESTORE", true},
-    {"swapdb ", "a key's database decides which nodes store it, so a swap would have to move every key",
-     true},
+    {"restore-asking migrate ", "a node does not connect to other servers; use DUMP and RESTORE"},
+    {"swapdb ", "a key's database decides which nodes store it, so a swap would have to move every key"},
     {"monitor ", "no node sees all commands; atoll hot shows which keys are used most"},
     {"fcall fcall_ro function ", "Redis functions are not implemented; use EVAL instead"},
     {"module debug lolwut pfdebug pfselftest ", "these commands are specific to redis-server"},
@@ -44,41 +42,32 @@ constexpr NotOffered kNotOffered[] = {
     {"script|debug ", "a node cannot pause for a debugger; debug the script on a redis-server"},
 };
 
-// A command with the flag kAdmin has all three uses, and needs no entry.
+// A command with the flag kAdmin has every use but kMovesData, and needs no entry.
 constexpr std::pair<BytesView, int> kCommandUses[] = {
     {"bgrewriteaof bgsave debug failover module monitor psync replicaof save shutdown slaveof sync ",
      kAdministers | kServesTools},
     {"cluster latency ", kAdministers | kServesTools | kShowsNode},
-    {"migrate ", kAdministers},
+    {"migrate ", kAdministers | kMovesData},
+    {"restore-asking swapdb ", kMovesData},
     {"client|tracking commandlog lastsave memory replconf ", kServesTools}};
 
 bool lists_command(BytesView names, BytesView name) {
   return Bytes(" ").append(names).find(Bytes(" ").append(lower(name)).append(" ")) != Bytes::npos;
 }
 
-const NotOffered* find_not_offered(BytesView name) {
-  for (const NotOffered& row : kNotOffered)
-    if (lists_command(row.names, name)) return &row;
-  return nullptr;
-}
-
 }  // namespace
 
 const char* why_not_offered(BytesView name) {
-  const NotOffered* row = find_not_offered(name);
-  return row != nullptr ? row->why : nullptr;
+  for (const NotOffered& row : kNotOffered)
+    if (lists_command(row.names, name)) return row.why;
+  return nullptr;
 }
 
 bool has_use(BytesView name, CommandUse use) {
   for (const auto& [names, uses] : kCommandUses)
     if (lists_command(names, name)) return (uses & use) != 0 && name.find(' ') == BytesView::npos;
   const Command* command = find_command(name);
-  return command != nullptr && command->has(kAdmin);
-}
-
-bool would_move_data(BytesView name) {
-  const NotOffered* row = find_not_offered(name);
-  return row != nullptr && row->moves_data;
+  return command != nullptr && command->has(kAdmin) && use != kMovesData;
 }
 
 }  // namespace atolldb::resp

@@ -166,12 +166,11 @@ std::span<const Command> all_commands();  // sorted by name
 const Command* find_command(BytesView name);
 // Returns why Atoll does not support a Redis command, or nullptr if Redis has no such command either.
 const char* why_not_offered(BytesView name);
-// Returns whether an unsupported command would have moved data, so that a script must not go on without it.
-bool would_move_data(BytesView name);
 enum CommandUse : uint8_t {
   kAdministers = 1,  // Rights to keys let no user change anything with the command.
   kServesTools = 2,  // Replicas, monitoring tools and operators send it, and applications rarely do.
   kShowsNode = 4,    // It shows a node's state, which ACL SETUSER cannot withhold.
+  kMovesData = 8,    // It is unsupported and would have moved data, so a script must not go on without it.
 };
 bool has_use(BytesView name, CommandUse use);  // The command need not be supported.
 // These return the errors for an unknown command and a wrong argument count. Unsupported Redis commands avoid
