@@ -8,7 +8,6 @@
 #include "region/resp/connection/pipelined_exec.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/flushes.h"
-#include "region/resp/dispatch/one_group.h"
 #include "region/resp/transactions/execution.h"
 
 namespace atolldb::resp {
@@ -192,7 +191,7 @@ void Pipeline::begin_routine(const Command& command, const std::vector<BytesView
   }
   Call call{Words<BytesView>(words), session_, node_, random_, conversation.reply};
   if (isolation == Isolation::one_request)
-    conversation.run(run_at_coordinator(conversation, node_));
+    slot.run.begin(command, node_, RunsOn::coordinator);
   else
     slot.run.begin(command, call, RunsOn::port);
   if (!converse(std::move(slot), asked)) return;

@@ -1,5 +1,7 @@
 #include "region/resp/dispatch/command_run.h"
 
+#include "region/resp/dispatch/one_group.h"
+
 namespace atolldb::resp {
 
 Conversation& CommandRun::open(std::vector<Bytes>&& words, Protocol protocol, uint8_t database,
@@ -25,14 +27,21 @@ void CommandRun::begin(const Command& command, Call& call, RunsOn site) {
 void CommandRun::begin_coroutine(const Command& command, Call& call, RunsOn site) {
   // Portions take their items from the request, and need only the command's name and key.
   const auto end = call.request ? call.words.begin() + 2 : call.words.end();
-  Conversation& c = conversation_
-                        ? *conversation_
-                        : open({call.words.begin(), end}, call.reply.protocol(), call.session.database,
-                               call.node, call.random, Hold(*call.node.room));
-  c.is_in_group = site == RunsOn::write_buffer;
-  c.run(call.request ? in_portions(c, std::move(*call.request), render_, option_)
-                     : command.routine(c, call.node));
+  if (!conversation_)
+    open({call.words.begin(), end}, call.reply.protocol(), call.session.database, call.node, call.random,
+         Hold(*call.node.room));
+  if (!call.request) return begin(command, call.node, site);
+  conversation_->is_in_group = site == RunsOn::write_buffer;
+  conversation_->run(in_portions(*conversation_, std::move(*call.request), render_, option_));
   call.request.reset();
+}
+
+void CommandRun::begin(const Command& command, const Node& node, RunsOn site) {
+  Conversation& c = *conversation_;
+  c.is_in_group = site == RunsOn::write_buffer;
+  c.is_buffered = site == RunsOn::locked_keys;
+  if (site != RunsOn::coordinator) return c.run(command.routine(c, node));
+  c.run(c.session->write_checks.empty() ? run_at_coordinator(c, node) : run_checked(c, node));
 }
 
 std::vector<Conversation::Asked> CommandRun::next_requests() {

@@ -10,8 +10,10 @@
 
 namespace atolldb::resp {
 
-// The requests of a script or transaction run on the write buffer at their coordinator.
-enum class RunsOn : uint8_t { port, write_buffer };
+// The requests of a script or transaction run on a `write_buffer` at their coordinator, or reach the buffers
+// of `locked_keys` from the port (held_keys.h). With `coordinator`, the port forwards the command
+// (one_group.h).
+enum class RunsOn : uint8_t { port, write_buffer, locked_keys, coordinator };
 
 class CommandRun {
  public:
@@ -20,6 +22,8 @@ class CommandRun {
                      Prng& random, Hold&& hold);
   // Afterwards, the command has a conversation(), has left its only request in `call`, or has replied.
   void begin(const Command& command, Call& call, RunsOn site);
+  // Begins a coroutine or a forwarded command, neither of which needs a Call. Requires: open().
+  void begin(const Command& command, const Node& node, RunsOn site);
   // Returns nullptr unless a coroutine runs the command.
   Conversation* conversation() const { return conversation_.get(); }
   bool is_suspended() const { return conversation_ && !conversation_->done(); }

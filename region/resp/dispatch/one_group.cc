@@ -74,8 +74,7 @@ void write_last_reply(Conversation& c, Response&& response) {
   c.output.append(std::move(reply));
 }
 
-namespace {
-Routine run_unchecked(Conversation& c, const Node& node) {
+Routine run_at_coordinator(Conversation& c, const Node& node) {
   GroupCall call = call_of_command(c, node);
   Response response = co_await c.ask_replies(call);
   write_last_reply(c, std::move(response));
@@ -123,12 +122,6 @@ Routine run_checked(Conversation& c, const Node& node) {
     if (result == region::CheckResult::ran) publications.push_back(publish_request(std::move(message)));
   if (!publications.empty()) co_await c.ask_all(std::move(publications));
   write_last_reply(c, std::move(response));
-}
-}  // namespace
-
-Routine run_at_coordinator(Conversation& c, const Node& node) {
-  return c.session == nullptr || c.session->write_checks.empty() ? run_unchecked(c, node)
-                                                                 : run_checked(c, node);
 }
 
 }  // namespace atolldb::resp

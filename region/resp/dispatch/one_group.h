@@ -1,5 +1,5 @@
 #pragma once
-// Runs a short command on several keys of one group at the group's coordinator, as a transaction of that one
+// Runs a short command on the keys of one group at the group's coordinator, as a transaction of that one
 // command. Unlike a lone command (lone_command.h), it lets the later commands of its pipeline begin.
 
 #include <optional>
@@ -23,7 +23,8 @@ bool spans_one_group(const Command& command, std::span<const BytesView> words, u
 GroupCall call_of_command(const Conversation& c, const Node& node);
 // Passes on the last reply of such a transaction, or its failure.
 void write_last_reply(Conversation& c, Response&& response);
-// If the session has write checks, the command runs as a checked write (rule 58), or is refused.
 Routine run_at_coordinator(Conversation& c, const Node& node);
+// Runs the command with its session's write checks (rule 58), or refuses the command.
+Routine run_checked(Conversation& c, const Node& node);
 
 }  // namespace atolldb::resp

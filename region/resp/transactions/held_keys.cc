@@ -64,8 +64,7 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
     Conversation& command =
         running.open(std::vector<Bytes>(queued.words), protocol, plan_.database_of(piece.command), node_,
                      c.random, Hold(*node_.room));
-    command.is_buffered = true;
-    command.run(queued.command->routine(command, node_));
+    running.begin(*queued.command, node_, RunsOn::locked_keys);
     RefusalCheck check;
     while (running.is_suspended()) {
       std::vector<region::Request> requests;
