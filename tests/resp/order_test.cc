@@ -72,6 +72,9 @@ TEST_CASE("order: commands are pipelined, each leaves after those that it must f
       {"GET a\nLPUSH q 1\nLTRIM q 0 1\nLPUSH q 2\n", "a q q|q|"},
       {"GET a\nSET a 1\nGET a\nDEL a\nSET b 1\n", "a b|a*|"},
       {"INCR a\nINCR a\nEXPIRE a 9\nGET a\n", "a a a a|"},
+      {"DELIFEQ a 1\nDELIFEQ b 1\nGET a\n", "a* b|"},
+      {"SELECT 1\nDELIFEQ a 1\nDELIFEQ b 1\n", "a*|"},
+      {"MULTI\nDELIFEQ a 1\nSET b 1\nEXEC\n", "a|b|"},
       {"SELECT 1\nLPOP q\nLPOP q\n", "q*|"},
       {"SELECT 1\nGET a\nEXPIRE a 9\n", "a|a|"},
       {"LINSERT q BEFORE a b\nLSET q 0 a\n", "q|q|"},
@@ -132,6 +135,28 @@ TEST_CASE("order: a bundle repeats a long script, it has one source if all nodes
   const Request& bundle = f.asked.front().request;
   CHECK(std::ranges::count(bundle.args, source) == (shares ? 1 : 0));
   CHECK(bundle.value.size() / source.size() == (shares ? 0U : 2U));
+}
+
+TEST_CASE("order: a node runs version 0.5, newer commands send no request", "[resp]") {
+  OrderFixture f;
+  f.node.has_format_15 = [] { return false; };
+  f.send_lines(GENERATE(as<Bytes>(), "DELIFEQ a 1\n", "MSETEX 1 a 1\n", "MULTI\nDELIFEQ a 1\nEXEC\n"));
+  CHECK(f.asked.empty());
+  CHECK_THAT(f.output(), Catch::Contains("works once every node"));
+}
+
+TEST_CASE("order: an MSETEX has two faults, its error is that of Redis", "[resp]") {
+  OrderFixture f;
+  f.send_lines("MSETEX 2147483648 a 1\nMSETEX 1 a 1 GET EX 0\n");
+  CHECK(f.output() == "-ERR invalid numkeys value\r\n-ERR syntax error\r\n");
+}
+
+TEST_CASE("order: a large MSETEX shares no key with its transaction, it takes no locks", "[resp]") {
+  Bytes pairs;
+  for (int number = 0; number < 300; ++number) pairs += " " + std::to_string(number) + " v";
+  OrderFixture f;
+  f.send_lines("MULTI\nMSETEX 300" + pairs + " EX 9\nEXEC\n");
+  CHECK(f.next().request.op == Op::set);
 }
 
 TEST_CASE("order: a transaction deletes and refills many keys, it takes one round trip", "[resp]") {

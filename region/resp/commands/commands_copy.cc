@@ -142,20 +142,19 @@ Routine copy_key(Conversation& c, const Copying how, const bool stored_times) {
 }
 
 Routine copy_with_options(Conversation& c, const Node& node) {
-  return copy_key(c, options_of_copy(c), node.copies_stored_times());
+  return copy_key(c, options_of_copy(c), node.has_format_15());
 }
 
 Routine move_to_database(Conversation& c, const Node& node) {
   Copying how{.name_at = 1, .renames = true};
   how.fault = read_database(c.words[2], how);
   if (how.fault == nullptr) how.fault = fault_of_destination(c, how);
-  return copy_key(c, how, node.copies_stored_times());
+  return copy_key(c, how, node.has_format_15());
 }
 
 template <bool kReplaces>
 Routine rename_key(Conversation& c, const Node& node) {
-  return copy_key(c, {.database = c.database, .renames = true, .replaces = kReplaces},
-                  node.copies_stored_times());
+  return copy_key(c, {.database = c.database, .renames = true, .replaces = kReplaces}, node.has_format_15());
 }
 
 constexpr uint64_t kIsolatedWrite = kWrite | kIsolated;

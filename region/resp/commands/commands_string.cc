@@ -157,33 +157,25 @@ Routine mset(Conversation& c, const Node&) {
   if (!c.any_write_failed(done)) c.reply.ok();
 }
 
-// Across groups, this routine is atomic only per key. A key that is created meanwhile is kept, and the reply
-// reports that.
+// Across groups, this coroutine is atomic only per key. A key that is created meanwhile is kept, and the
+// reply reports that.
 Routine msetnx(Conversation& c, const Node&) {
   if (c.words.size() % 2 == 0) co_return c.reply.error(wrong_arity(c.words[0]));
   std::vector<Request> looks;
   for (size_t i = 1; i < c.words.size(); i += 2) looks.push_back(request_of(Op::type, c.words[i]));
   const std::vector<Response> there = co_await c.ask_all(std::move(looks));
   if (c.any_failed(there)) co_return;
-  if (std::any_of(there.begin(), there.end(), [](const Response& one) { return one.found; })) {
-    c.reply.integer(0);
-    co_return;
-  }
+  if (std::ranges::any_of(there, &Response::found)) co_return c.reply.integer(0);
   std::vector<Request> once = once_for_each_key(sets_of(c.words));
   for (Request& request : once) request.condition = Condition::absent;
   const size_t keys = once.size();
   const std::vector<Response> done = co_await c.ask_all(std::move(once));
   if (c.any_write_failed(done)) co_return;
-  const auto set = static_cast<size_t>(
-      std::count_if(done.begin(), done.end(), [](const Response& one) { return one.number == 1; }));
+  const auto set = static_cast<size_t>(std::ranges::count(done, 1, &Response::number));
   c.is_scripts_reply = true;  // As with a script, the following error does not mean that nothing was done.
-  if (set == keys)
-    c.reply.integer(1);
-  else if (set == 0)
-    c.reply.integer(0);
-  else
-    c.reply.error("ERR others set some of these keys at the same time: " + std::to_string(set) + " of " +
-                  std::to_string(keys) + " were set here");
+  if (set == keys || set == 0) co_return c.reply.integer(set == 0 ? 0 : 1);
+  c.reply.error("ERR others set some of these keys at the same time: " + std::to_string(set) + " of " +
+                std::to_string(keys) + " were set here");
 }
 
 constexpr KeySpecs kKeysOfMsetex = counted_keys(kReplaces, 1, 2);
@@ -197,11 +189,12 @@ uint64_t flags_of_msetex(std::span<const BytesView> words) {
 std::optional<std::string> read_msetex(const Conversation& c, std::vector<Request>& sets) {
   const std::vector<BytesView> words(c.words.begin(), c.words.end());
   const KeyRange pairs = find_keys(kKeysOfMsetex.front(), words);
-  if (parse_number(words[1]).value_or(0) <= 0) return "ERR invalid numkeys value";
+  const int64_t count = parse_number(words[1]).value_or(0);
+  if (count <= 0 || count > INT32_MAX) return "ERR invalid numkeys value";
   if (pairs.is_malformed) return "ERR wrong number of key-value pairs";
   Request options = request_of(Op::set, {});
-  if (auto fault = read_set_options(Words<BytesView>(words), pairs.end, options)) return fault;
-  if (options.want_old) return kSyntax;
+  const auto fault = read_set_options(Words<BytesView>(words), pairs.end, options);
+  if (fault || options.want_old) return options.want_old ? kSyntax : *fault;
   for (size_t i = pairs.begin; i < pairs.end; i += pairs.step) {
     sets.emplace_back(options).key = Key(words[i]);
     sets.back().value = words[i + 1];
@@ -211,7 +204,7 @@ std::optional<std::string> read_msetex(const Conversation& c, std::vector<Reques
   return std::nullopt;
 }
 
-// Outside a transaction, this routine makes only one round of requests.
+// Outside a transaction, this coroutine makes only one round of requests.
 Routine msetex(Conversation& c, const Node&) {
   std::vector<Request> sets;
   if (const auto fault = read_msetex(c, sets)) co_return c.reply.error(*fault);
@@ -273,7 +266,7 @@ constexpr Command kStringCommands[] = {
     {"decr", 2, kFastWrite | kIncrements, one_key(kChanges), "string", "Subtracts one from a counter.", decr},
     {"decrby", 3, kFastWrite | kIncrements, one_key(kChanges), "string", "Subtracts a number from a counter.",
      decrby},
-    {"delifeq", 3, kWrite | kIsolated | kReadsValues, one_key(kDeletes), "string",
+    {"delifeq", 3, kWrite | kIsolated | kOneStep | kReadsValues | kFormat15, one_key(kDeletes), "string",
      "Deletes a key if it has this value.", nullptr, delifeq},
     {"get", 2, kRead | kReadsAhead | kReadsValues, one_key(kReads), "string", "Returns the value of a key.",
      get},
@@ -292,7 +285,7 @@ constexpr Command kStringCommands[] = {
      "Returns the values of several keys.", nullptr, mget},
     {"mset", -3, kWrite | kOneStep | kEachKey, key_range(kReplaces, 1, -1, 2), "string", "Sets several keys.",
      nullptr, mset},
-    {"msetex", -4, kWrite | kOneStep, kKeysOfMsetex, "string",
+    {"msetex", -4, kWrite | kOneStep | kFormat15, kKeysOfMsetex, "string",
      "Sets several keys: NX, XX, EX, PX, EXAT, PXAT, KEEPTTL.", nullptr, msetex, kNoSubcommands,
      flags_of_msetex},
     {"msetnx", -3, kWrite, key_range(kCreates, 1, -1, 2), "string",

@@ -37,8 +37,10 @@ bool stores_into_source(const Command& command, const std::vector<BytesView>& wo
 Isolation isolation_of(const Command& command, const std::vector<BytesView>& words, const Session& session,
                        const Node& node) {
   if (!session.write_checks.empty()) return Isolation::one_request;
-  if ((command.flags & Command::kBlocks) == 0 &&
-      spans_one_group(command, words, session.database, node.placement)) {
+  if (command.has(Command::kIsolated)
+          ? node.placement.by_slots
+          : !command.has(Command::kBlocks) &&
+                spans_one_group(command, words, session.database, node.placement)) {
     if (prefers_availability(command, words, session, node)) return Isolation::none;
     const bool is_short =
         (command.flags & Command::kOneStep) != 0 && Transaction::bytes_of(words) <= kOneRequestBytesMax;

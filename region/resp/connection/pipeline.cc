@@ -172,7 +172,7 @@ void Pipeline::begin_routine(const Command& command, const std::vector<BytesView
       node_.statistics->begin(command.number);
       return push_done(std::move(slot));
     }
-  if (command.has(Command::kIsolated) && session_.write_checks.empty())
+  if (command.has(Command::kIsolated) && isolation != Isolation::one_request)
     return reply_error("NOTOFFERED '" + Bytes(command.name) +
                        "' needs a transaction, and cannot have one here");
   Hold hold(*node_.room);

@@ -32,12 +32,15 @@ std::optional<std::string> fault_of_key(KeyView key, const Node* node) {
   return std::nullopt;
 }
 
+std::string needs_upgrade(const Command& command) {
+  return std::string("NOTOFFERED '") + command.name +
+         "' works once every node of all regions runs a version that has it; 'atoll status' shows the "
+         "versions";
+}
+
 std::optional<std::string> fault_of_isolated(const Command& command, std::span<const BytesView> words,
                                              uint8_t database, const Node* node) {
-  if (node != nullptr && !node->placement.by_slots && !node->copies_keys())
-    return std::string("NOTOFFERED '") + command.name +
-           "' works once every node of all regions runs a version that has it; 'atoll status' shows the "
-           "versions";
+  if (node != nullptr && !node->placement.by_slots && !node->copies_keys()) return needs_upgrade(command);
   for (const KeyView key : keys_in(database, command, words))
     if (auto fault = fault_of_key(key, node)) return fault;
   return std::nullopt;
@@ -138,8 +141,11 @@ std::string across_groups(BytesView what, const Placement& placement) {
 std::optional<std::string> unfit_key(const Command& command, const std::vector<BytesView>& words,
                                      uint8_t database, const Node* node) {
   if ((command.flags & Command::kScript) != 0) return script_fault(command, words, database, node);
-  if ((command.flags & Command::kIsolated) != 0) return fault_of_isolated(command, words, database, node);
-  if (!may_name_several_keys(command)) return std::nullopt;
+  if (!command.has(Command::kIsolated | Command::kFormat15) && !may_name_several_keys(command))
+    return std::nullopt;
+  if (command.has(Command::kFormat15) && node != nullptr && !node->has_format_15())
+    return needs_upgrade(command);
+  if (command.has(Command::kIsolated)) return fault_of_isolated(command, words, database, node);
   if (command.has(Command::kOneGroup, words) && node != nullptr) {
     const std::vector<BytesView> keys = keys_of(command, words);
     for (size_t i = 1; i < keys.size(); ++i)

@@ -73,7 +73,7 @@ struct Command {
     kSplitsItems = 1ULL << 10,  // sends very many members or fields in portions (portions.h)
     kSplitsPairs = 1ULL << 11,  // does so with pairs of a field and a value
     kLooksFirst = 1ULL << 12,   // a write whose first round of requests either completes it or has no effect
-    kIsolated = 1ULL << 13,     // its coroutine runs only inside a transaction or script
+    kIsolated = 1ULL << 13,     // runs only in a transaction or script; with kOneStep, has one key
     kReadsAhead = 1ULL << 14,   // returns the strings at its keys, which read_ahead.h may fetch together
     kBlocks = 1ULL << 15,       // may wait
     kScript = 1ULL << 16,       // runs a script
@@ -128,6 +128,7 @@ struct Command {
     kOnConnection = 1ULL << 57,  // concerns other state, for which the other ports have no substitute
     kShowsSlots = 1ULL << 58,    // gives the client a slot map
     kConfigures = 1ULL << 59,    // stores a setting or a script in the node
+    kFormat15 = 1ULL << 60,      // requires that all nodes run version 0.6 or later
 
     kNoFlags = 0,
     kRead = kReadOnly | kFast,

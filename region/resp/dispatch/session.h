@@ -119,8 +119,8 @@ struct Node {
   std::function<bool()> keeps_drafts_open = [] { return true; };
   // Returns false while some node may be too old for RENAME, COPY and SORT.
   std::function<bool()> copies_keys = [] { return true; };
-  // Returns whether all nodes know arg::StoredTimes.
-  std::function<bool()> copies_stored_times = [] { return true; };
+  // Returns whether all nodes know arg::StoredTimes and the commands of version 0.6.
+  std::function<bool()> has_format_15 = [] { return true; };
   // Returns whether all nodes know arg::SourceIndex.
   std::function<bool()> shares_sources = [] { return true; };
   // Returns whether several keys can be read with one request.

@@ -89,7 +89,8 @@ bool ends_all_groups(const QueuedCommand& queued, const Contents& contents) {
 // Returns whether the command needs a group even if it is its key's only command. Outside a group, it would
 // read in pages or write in batches and so not be isolated, or it would block its node for a long time.
 bool takes_several_requests(const Command& command, const std::vector<BytesView>& words) {
-  const bool may_ask_again = BytesView(command.group) == "sorted-set" || command.has(Command::kPortions);
+  const bool may_ask_again =
+      command.is_in("sorted-set") || command.has(Command::kPortions | Command::kIsolated);
   const bool pops_many = command.has(Command::kPops) && command.is_in("set") && words.size() == 3 &&
                          parse_number(words[2]).value_or(0) > static_cast<int64_t>(kElementsAtOnce);
   return command.routine != nullptr
