@@ -1,6 +1,6 @@
 #pragma once
 // Runs the commands that scripts call, with the handlers and replies of the Redis port. Their requests are
-// carried out at once on the keys of the script's group, and on no other key.
+// executed at once on the keys of the script's group, and on no other key.
 
 #include <memory>
 #include <optional>

@@ -38,7 +38,7 @@ class Fiber {
   void* const memory_;
   ucontext_t own_{}, caller_{};
   std::function<void()> function_;
-  // AddressSanitizer has to be told the bounds of the stack to which the fiber switches.
+  // AddressSanitizer needs the bounds of the stack to which the fiber switches.
   const void* caller_stack_ = nullptr;
   size_t caller_stack_bytes_ = 0;
 };

@@ -166,7 +166,7 @@ bool call_protected(lua_State* lua, int kept) {
   return ended_well;
 }
 
-// The error of a command is told as text, as in Redis.
+// The error of a command is returned as text, as in Redis.
 int protected_call(lua_State* lua) {
   luaL_checkany(lua, 1);
   if (!call_protected(lua, 0) && lua_istable(lua, -1)) {

@@ -31,7 +31,7 @@ class BlockedCommand {
   const Instant began_;
 };
 
-// Replies and returns true if the connection is closed or closing. A command that cannot wait is carried out
+// Replies and returns true if the connection is closed or closing. A command that cannot wait is executed
 // nevertheless, like any other command that the client has sent.
 bool gives_up(Conversation& c);
 // Returns whether the command has run at the coordinator of its keys, and has replied with null.

@@ -1,4 +1,4 @@
-// CLIENT: what a connection says of itself, and is told.
+// CLIENT sets and shows a connection's attributes.
 
 #include <algorithm>
 #include <map>

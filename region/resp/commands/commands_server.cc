@@ -329,7 +329,7 @@ void role(Call& call) {
   call.reply.array(0);
 }
 
-// Load balancers ask without a password whether the node is ready, and are told nothing else.
+// Load balancers ask without a password whether the node is ready, and learn nothing else.
 uint64_t flags_of_info(std::span<const BytesView> words) {
   return words.size() == 2 && equals(words[1], "replication") ? kAnybody : kNoFlags;
 }

@@ -56,7 +56,7 @@ void discard(Call& call) {
   call.reply.ok();
 }
 
-// The coordinators are not told: they forget watches by themselves.
+// The coordinators are not notified: they forget watches by themselves.
 void unwatch(Call& call) {
   call.session.watched = {};
   call.reply.ok();

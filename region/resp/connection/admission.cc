@@ -30,7 +30,7 @@ bool is_always_answered(const Command* command, const std::vector<BytesView>& wo
 bool follows_for_messages(const Command& command, const Pipeline& pipeline) {
   if (!command.has(Command::kPublishes))
     return pipeline.session().subscriber && command.has(Command::kAuthenticates);
-  return (pipeline.latest_command().flags & Command::kPublishes) == 0;
+  return !pipeline.latest_command().has(Command::kPublishes);
 }
 
 // Commands on other groups take effect after an earlier EXEC, whichever way that EXEC runs.

@@ -47,8 +47,7 @@ bool may_clear_list(const Command& command, const std::vector<BytesView>& words)
 }
 
 bool may_add_to_list(const Command& command, const std::vector<BytesView>&) {
-  return (command.flags & Command::kScript) != 0 ||
-         (command.entry != EntryKind::none && command.is_in("list"));
+  return command.has(Command::kScript) || (command.entry != EntryKind::none && command.is_in("list"));
 }
 
 // Returns the keys of a transaction if one of its commands passes the test, and otherwise none.

@@ -7,7 +7,7 @@ namespace {
 
 // A sharded channel counts as a key elsewhere, but other rights apply to it.
 BytesView key_to_log(const Command& command, std::span<const BytesView> words) {
-  if (command.keys.empty() || (command.flags & (Command::kPublishes | Command::kSubscribes)) != 0) return {};
+  if (command.keys.empty() || command.has(Command::kPublishes | Command::kSubscribes)) return {};
   if (command.first_key == 1) return words[1];
   const KeyRange keys = find_keys(command.keys.front(), words);
   return keys.begin < keys.end && !keys.is_malformed ? words[keys.begin] : BytesView();
@@ -25,7 +25,7 @@ BytesView key_to_log(const Transaction* transaction) {
 
 slow::Ticket CommandTimer::begin(const Command& command, std::span<const BytesView> words,
                                  const Session& session, Instant began) const {
-  if (node_.slow_log == nullptr || transaction_ || (command.flags & Command::kOnCopies) != 0) return nullptr;
+  if (node_.slow_log == nullptr || transaction_ || command.has(Command::kOnCopies)) return nullptr;
   const BytesView key = words.empty() ? key_to_log(session.queued.get()) : key_to_log(command, words);
   slow::Ticket ticket = node_.slow_log->begin(command.name, {key, session.database}, began);
   if (began < node_.statistics->now()) node_.slow_log->charge(*ticket);

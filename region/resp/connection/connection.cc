@@ -33,8 +33,7 @@ void Connection::run_alone(const region::Request& options, const std::vector<Byt
   pipeline_.end_input();
   pipeline_.note_command(0, 0, true);
   const Command* command = find_command(words.front());
-  if (options.by_user && command != nullptr &&
-      (command->flags & (Command::kWrite | Command::kPublishes)) != 0)
+  if (options.by_user && command != nullptr && command->has(Command::kWrite | Command::kPublishes))
     state.write_checks = options.value;
   ++commands_;
   admission_.submit(command, words, pipeline_, asked);

@@ -42,7 +42,7 @@ class Connection {
   // `pressed`: all connections together have too much output that waits.
   void set_unwritten(size_t bytes, bool pressed, std::vector<Asked>& asked);
 
-  // The client sends nothing more and may still read: what it sent is carried out and answered.
+  // The client sends nothing more and may still read: what it sent is executed and answered.
   // A blocking pop is the exception: it pops nothing, and drops the commands behind it.
   void end_input() { pipeline_.end_input(); }
   // Answers a wrong password once its time has come, repeats a lone command that has found no room, and

@@ -28,7 +28,7 @@ bool is_harmless_to_repeat(const Transaction& transaction) {
 // A Celery worker sends these commands whenever it reconnects. They maintain its routing table, and look for
 // abandoned jobs under a lock that expires by itself. The keys may have a prefix.
 bool is_celery_bookkeeping(const Command& command, const std::vector<BytesView>& words) {
-  const size_t key_at = (command.flags & Command::kScript) != 0 ? 3 : 1;
+  const size_t key_at = command.has(Command::kScript) ? 3 : 1;
   if (!command.has(Command::kOfCelery) || key_at >= words.size()) return false;
   const BytesView key = words[key_at];
   if (key.ends_with("unacked_mutex")) return command.is_in("string") || command.has(Command::kScript);

@@ -16,11 +16,11 @@ constexpr uint32_t kLonePatienceMs = 30'000;
 constexpr size_t kOneRequestBytesMax = 1U << 20;
 
 bool is_large_zadd(const Command& command, const std::vector<BytesView>& words) {
-  return (command.flags & Command::kPortions) != 0 && words.size() > 2 + 2 * kElementsAtOnce;
+  return command.has(Command::kPortions) && words.size() > 2 + 2 * kElementsAtOnce;
 }
 
 bool is_conditional_zadd(const Command& command, const std::vector<BytesView>& words) {
-  if ((command.flags & Command::kPortions) == 0) return false;
+  if (!command.has(Command::kPortions)) return false;
   const BytesView option = words[equals(words[2], "ch") ? 3 : 2];
   return equals(option, "nx") || equals(option, "xx") || equals(option, "gt") || equals(option, "lt");
 }
@@ -43,17 +43,17 @@ Isolation isolation_of(const Command& command, const std::vector<BytesView>& wor
                 spans_one_group(command, words, session.database, node.placement)) {
     if (prefers_availability(command, words, session, node)) return Isolation::none;
     const bool is_short =
-        (command.flags & Command::kOneStep) != 0 && Transaction::bytes_of(words) <= kOneRequestBytesMax;
+        command.has(Command::kOneStep) && Transaction::bytes_of(words) <= kOneRequestBytesMax;
     return is_short ? Isolation::one_request : Isolation::lone_command;
   }
-  const bool is_lone = (command.flags & Command::kIsolated) != 0 ||
-                       comes_in_portions(command, words.size()) || is_large_zadd(command, words) ||
-                       stores_into_source(command, words) || repeats_its_key(command, words);
+  const bool is_lone = command.has(Command::kIsolated) || comes_in_portions(command, words.size()) ||
+                       is_large_zadd(command, words) || stores_into_source(command, words) ||
+                       repeats_its_key(command, words);
   return is_lone ? Isolation::lone_command : Isolation::none;
 }
 
 bool restarts_as_transaction(const Command& command, const std::vector<BytesView>& words) {
-  if ((command.flags & Command::kLooksFirst) != 0) return true;
+  if (command.has(Command::kLooksFirst)) return true;
   return (command.flags & (Command::kReadOnly | Command::kScript)) == Command::kReadOnly &&
          sole_key_of(command, words).has_value();
 }
@@ -65,11 +65,10 @@ bool prefers_availability(const Command& command, const std::vector<BytesView>& 
   if (command.has(Command::kIsolated | Command::kOneGroup, words) ||
       (session.on_behind != region::OnBehind::stale && std::ranges::any_of(session.seen, is_elsewhere)))
     return false;
-  if ((command.flags & Command::kWrite) == 0)
-    return reads_weakly(session.r, node) && session.watched.tokens.empty();
-  const bool reads_first = command.routine != nullptr && (command.flags & Command::kOneStep) == 0;
+  if (!command.has(Command::kWrite)) return reads_weakly(session.r, node) && session.watched.tokens.empty();
+  const bool reads_first = command.routine != nullptr && !command.has(Command::kOneStep);
   return writes_weakly(session.w, node) && !reads_first && !is_conditional_zadd(command, words) &&
-         (command.flags & Command::kLooksFirst) == 0;
+         !command.has(Command::kLooksFirst);
 }
 
 // A session that may wait for another region keeps the usual timeout, so that it learns of the lag in time.

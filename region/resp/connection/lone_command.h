@@ -1,11 +1,11 @@
 #pragma once
-// A command outside MULTI that runs as a transaction of its own, because its ordinary routine would let other
-// clients in between its requests (docs/internals/replication.md, rule 24). It becomes an Execution, and
-// its connection begins no later command until it is answered.
+// A command outside MULTI that runs as a transaction of its own, because its ordinary coroutine would let
+// other clients in between its requests (docs/internals/replication.md, rule 24). It becomes an Execution,
+// and its connection begins no later command until it is answered.
 //
-// Some commands show by their arguments that they need a transaction. The others begin as ordinary routines,
-// so that small collections cost nothing extra. Their first round of requests has no effect, and the routine
-// is dropped in favour of a transaction if it asks a second time.
+// Some commands show by their arguments that they need a transaction. The others begin as ordinary
+// coroutines, so that small collections cost nothing extra. Their first round of requests has no effect, and
+// the coroutine is dropped in favour of a transaction if it asks a second time.
 
 #include <vector>
 
@@ -14,14 +14,14 @@
 namespace atolldb::resp {
 
 enum class Isolation : uint8_t {
-  none,         // The command begins as its ordinary routine.
+  none,         // The command begins as its ordinary coroutine.
   one_request,  // It runs at the coordinator of its group, as a part of its pipeline (dispatch/one_group.h).
   lone_command,
 };
-// Returns what a routine needs in order to be atomic, as far as its arguments show.
+// Returns what a coroutine needs in order to be atomic, as far as its arguments show.
 Isolation isolation_of(const Command& command, const std::vector<BytesView>& words, const Session& session,
                        const Node& node);
-// Whether a routine that asks a second time has to begin again as a transaction.
+// Whether a coroutine that asks a second time has to begin again as a transaction.
 bool restarts_as_transaction(const Command& command, const std::vector<BytesView>& words);
 // Whether the session has chosen to be served this command without a quorum, which a transaction needs.
 bool prefers_availability(const Command& command, const std::vector<BytesView>& words, const Session& session,

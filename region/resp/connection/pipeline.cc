@@ -13,11 +13,11 @@
 namespace atolldb::resp {
 
 namespace {
-constexpr size_t kRoutineWordsMax = 128U << 10;
+constexpr size_t kCoroutineArgumentsMax = 128U << 10;
 constexpr Duration kGuessEvery = Duration::seconds(1);
 
 // Estimates the memory of a coroutine: its arguments, and one request and response for each or for all.
-size_t routine_bytes(const std::vector<BytesView>& words, bool sends_portions) {
+size_t coroutine_bytes(const std::vector<BytesView>& words, bool sends_portions) {
   constexpr size_t kOfRequest = sizeof(Request) + sizeof(Response);
   size_t bytes = sends_portions ? kOfRequest + words.size() * sizeof(Bytes) : words.size() * kOfRequest;
   for (const BytesView word : words) bytes += sizeof(Bytes) + 2 * word.size();
@@ -109,7 +109,7 @@ void Pipeline::run_command(const Command& command, const std::vector<BytesView>&
   if (read_ahead_.has_reply()) return reply_from_read_ahead(command, words);
   if (command.routine != nullptr || comes_in_portions(command, words.size()) ||
       !session_.write_checks.empty())
-    return begin_routine(command, words, who, asked);
+    return begin_coroutine(command, words, who, asked);
   node_.statistics->begin(command.number);
   Slot slot;
   Call call{Words<BytesView>(words), session_, node_, random_,
@@ -158,12 +158,12 @@ void Pipeline::reply_from_read_ahead(const Command& command, const std::vector<B
 }
 
 // Starts the coroutine of a command that needs several requests, or that sends a large write in portions.
-void Pipeline::begin_routine(const Command& command, const std::vector<BytesView>& words, region::Who who,
-                             std::vector<Asked>& asked) {
+void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesView>& words, region::Who who,
+                               std::vector<Asked>& asked) {
   const bool sends_portions = command.routine == nullptr || command.has(Command::kPortions);
-  if (!sends_portions && words.size() > kRoutineWordsMax)
+  if (!sends_portions && words.size() > kCoroutineArgumentsMax)
     return reply_error("TOOLARGE found " + std::to_string(words.size()) + " arguments, expected at most " +
-                       std::to_string(kRoutineWordsMax) + " in a command of several keys");
+                       std::to_string(kCoroutineArgumentsMax) + " in a command of several keys");
   const Isolation isolation = execution_ ? Isolation::none : isolation_of(command, words, session_, node_);
   if (region::Allowance* limits = session_.seat.limits(); limits != nullptr && isolation != Isolation::none)
     limits->charge(node_.statistics->now(), keys_of(command, words).size() - 1, 0);
@@ -176,9 +176,9 @@ void Pipeline::begin_routine(const Command& command, const std::vector<BytesView
     return reply_error("NOTOFFERED '" + Bytes(command.name) +
                        "' needs a transaction, and cannot have one here");
   Hold hold(*node_.room);
-  if (!hold.grow(routine_bytes(words, sends_portions))) return refuse_for_memory(command);
+  if (!hold.grow(coroutine_bytes(words, sends_portions))) return refuse_for_memory(command);
   node_.statistics->begin(command.number);
-  Slot slot = slot_for_routine(command, words, who, std::move(hold));
+  Slot slot = slot_for_coroutine(command, words, who, std::move(hold));
   Conversation& conversation = *slot.run.conversation();
   conversation.may_restart = !execution_;
   if (execution_)
@@ -210,8 +210,8 @@ bool Pipeline::escapes_order(const Command& command, const std::vector<BytesView
   return command.has(Command::kScript) || isolation_of(command, words, session_, node_) != Isolation::none;
 }
 
-Pipeline::Slot Pipeline::slot_for_routine(const Command& command, const std::vector<BytesView>& words,
-                                          region::Who who, Hold&& hold) {
+Pipeline::Slot Pipeline::slot_for_coroutine(const Command& command, const std::vector<BytesView>& words,
+                                            region::Who who, Hold&& hold) {
   Slot slot;
   Conversation& conversation = slot.run.open({words.begin(), words.end()}, session_.protocol,
                                              session_.database, node_, random_, std::move(hold));
@@ -235,7 +235,7 @@ bool Pipeline::converse(Slot&& slot, std::vector<Asked>& asked) {
     return false;
   }
   const uint32_t number = next_slot();
-  postponed_.note_routine(number);
+  postponed_.note_coroutine(number);
   slots_.push_back(std::move(slot));
   take_asked(number, asked);
   return true;
@@ -482,7 +482,7 @@ void Pipeline::begin_execution(const Command& exec, std::vector<Asked>& asked) {
     return;
   }
   Key name(*group);
-  Slot slot = slot_for_routine(exec, {}, region::kNodeItself, Hold(*node_.room));
+  Slot slot = slot_for_coroutine(exec, {}, region::kNodeItself, Hold(*node_.room));
   slot.run.conversation()->run(begin_pipelined_exec(*slot.run.conversation(), session_, node_));
   if (!converse(std::move(slot), asked)) return;
   exec_group_ = std::move(name);
@@ -522,7 +522,7 @@ void Pipeline::begin_step(std::vector<Asked>& asked) {
     return run_command(command, queued->views(), is_checked ? region::kNodeItself : session_.who, asked);
   }
   const Command* lone = execution_->lone_command();
-  Slot slot = slot_for_routine(lone != nullptr ? *lone : exec, {}, region::kNodeItself, Hold(*node_.room));
+  Slot slot = slot_for_coroutine(lone != nullptr ? *lone : exec, {}, region::kNodeItself, Hold(*node_.room));
   slot.run.conversation()->run(execution_->routine(*slot.run.conversation()));
   converse(std::move(slot), asked);
 }

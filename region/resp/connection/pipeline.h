@@ -127,10 +127,10 @@ class Pipeline {
   bool is_in_transaction() const { return execution_ != nullptr || lone_ != nullptr; }
   void run_command(const Command& command, const std::vector<BytesView>& words, region::Who who,
                    std::vector<Asked>& asked);
-  void begin_routine(const Command& command, const std::vector<BytesView>& words, region::Who who,
-                     std::vector<Asked>& asked);
-  Slot slot_for_routine(const Command& command, const std::vector<BytesView>& words, region::Who who,
-                        Hold&& hold);
+  void begin_coroutine(const Command& command, const std::vector<BytesView>& words, region::Who who,
+                       std::vector<Asked>& asked);
+  Slot slot_for_coroutine(const Command& command, const std::vector<BytesView>& words, region::Who who,
+                          Hold&& hold);
   // Returns false if the coroutine has already ended.
   bool converse(Slot&& slot, std::vector<Asked>& asked);
   void queue(const Command& command, const std::vector<BytesView>& words);

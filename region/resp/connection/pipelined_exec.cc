@@ -45,7 +45,7 @@ std::optional<KeyView> group_of_pipelined_exec(const Session& session, const Nod
   std::optional<KeyView> group;
   for (const QueuedCommand& queued : commands) {
     const Command& command = *queued.command;
-    if ((command.flags & Command::kPublishes) != 0) continue;
+    if (command.has(Command::kPublishes)) continue;
     const std::optional<KeyView> key =
         key_of_sole_group(command, queued.views(), session.database, node.placement);
     if (!key || (group && node.placement.group_of(*key) != *group) || is_atolls_own(command))
@@ -60,7 +60,7 @@ std::optional<KeyView> group_of_pipelined_exec(const Session& session, const Nod
 Routine begin_pipelined_exec(Conversation& c, Session& session, const Node& node) {
   c.names_databases = true;
   for (const QueuedCommand& queued : session.queued->commands()) {
-    c.writes = c.writes || (queued.command->flags & Command::kWrite) != 0;
+    c.writes = c.writes || queued.command->has(Command::kWrite);
     if (queued.command->entry != EntryKind::none) c.entry = EntryKind::script;
   }
   return run_in_pipeline(c, std::make_unique<Execution>(session, node, c.random));

@@ -38,7 +38,7 @@ void PostponedReads::note_request(uint32_t slot, const region::Request& request,
   entry.read.who = who;
 }
 
-void PostponedReads::note_routine(uint32_t slot) {
+void PostponedReads::note_coroutine(uint32_t slot) {
   if (begin_ < end_) add(slot, State::any_key);
 }
 

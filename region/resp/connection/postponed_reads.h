@@ -31,7 +31,7 @@ class PostponedReads {
   void note_request(uint32_t slot, const region::Request& request, region::Who who,
                     const Placement& placement = {});
   // The command makes several requests, on any keys.
-  void note_routine(uint32_t slot);
+  void note_coroutine(uint32_t slot);
   // The slot was the oldest one, and has been answered.
   void forget(uint32_t slot);
 
@@ -51,7 +51,7 @@ class PostponedReads {
  private:
   enum class State : uint8_t {
     final,     // It is answered, or cannot be repeated.
-    any_key,   // a routine
+    any_key,   // a coroutine
     sent,      // a read that may be repeated
     outdated,  // The same, but an earlier read of its key has been postponed.
     waiting,

@@ -38,7 +38,7 @@ struct Call {
   Later later = nullptr;
   // The password was wrong. To slow down guessing, a uniform error is sent late, and later commands wait.
   bool refused = false;
-  bool executes = false;  // the connection is to carry out the session's queued commands
+  bool executes = false;  // The connection has to run the session's queued commands.
   std::optional<region::Request> request;
   Render render = nullptr;
   int64_t option = 0;

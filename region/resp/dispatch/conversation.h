@@ -118,7 +118,7 @@ class Conversation {
   Prng& random;
   // A command that computes much adds its work here, so that its script or transaction pauses in time.
   uint64_t steps = 0;
-  // The connection sends this request once a second while the routine runs, and drops the responses.
+  // The connection sends this request once a second while the coroutine runs, and drops the responses.
   std::optional<region::Request> renewal;
 
   // The state of a blocking pop.

@@ -12,19 +12,19 @@ namespace atolldb::resp {
 std::vector<KeyView> placed_keys_of(const Command& command, std::span<const BytesView> words,
                                     uint8_t database, const Placement& placement) {
   std::vector<KeyView> keys = keys_in(database, command, words);
-  if ((command.flags & Command::kScript) != 0 && placement.by_slots) std::erase(keys, KeyView({}, database));
+  if (command.has(Command::kScript) && placement.by_slots) std::erase(keys, KeyView({}, database));
   return keys;
 }
 
 // A key that nobody may use must fail only its own command, and not the other commands of its group.
 std::optional<KeyView> key_of_sole_group(const Command& command, std::span<const BytesView> words,
                                          uint8_t database, const Placement& placement) {
-  if ((command.flags & Command::kAtOnce) != 0) return std::nullopt;
+  if (command.has(Command::kAtOnce)) return std::nullopt;
   const auto is_fit = [&](KeyView key) {
     return !placement.by_slots || (key.size() <= kKeyBytesMax && !region::is_own(key));
   };
   // MOVE names one key, but uses it in two databases.
-  if (has_one_key(command) && (command.flags & Command::kIsolated) == 0) {
+  if (has_one_key(command) && !command.has(Command::kIsolated)) {
     const KeyView key(words[1], database);
     return is_fit(key) ? std::optional(key) : std::nullopt;
   }
@@ -38,8 +38,7 @@ std::optional<KeyView> key_of_sole_group(const Command& command, std::span<const
 
 bool spans_one_group(const Command& command, std::span<const BytesView> words, uint8_t database,
                      const Placement& placement) {
-  if (!placement.by_slots || words.size() < 3 || has_one_key(command) ||
-      (command.flags & Command::kScript) != 0)
+  if (!placement.by_slots || words.size() < 3 || has_one_key(command) || command.has(Command::kScript))
     return false;
   const auto at = static_cast<size_t>(command.first_key);
   const size_t second = at + static_cast<size_t>(command.key_step);
@@ -83,8 +82,7 @@ Routine run_at_coordinator(Conversation& c, const Node& node) {
 Routine run_checked(Conversation& c, const Node& node) {
   const std::vector<BytesView> words(c.words.begin(), c.words.end());
   const Command& command = *find_command(words.front());
-  if ((command.flags & Command::kPublishes) != 0 ||
-      !key_of_sole_group(command, words, c.database, node.placement))
+  if (command.has(Command::kPublishes) || !key_of_sole_group(command, words, c.database, node.placement))
     co_return c.reply.error(
         "NOTOFFERED found an Idempotency-Key with a command that names no key, or keys of several "
         "groups; name the keys of one group, or leave the header out");

@@ -1,6 +1,6 @@
 #pragma once
-// What a connection collects for EXEC: the keys that it watches, and the commands behind MULTI. Execution
-// (execution.h) carries them out.
+// A connection collects its watched keys and its queued commands for EXEC. Execution
+// (execution.h) runs the commands.
 
 #include <map>
 #include <string>

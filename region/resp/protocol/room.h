@@ -1,5 +1,5 @@
 #pragma once
-// The memory that commands in work hold, of all connections of a node together: requests that are not
+// The memory that commands in flight hold, of all connections of a node together: requests that are not
 // answered yet, and answers that a command gathers before it can reply. A bound on each connection is none
 // on ten thousand of them (G9); past this one a command is answered BUSY, and nothing of it has happened.
 

@@ -98,8 +98,7 @@ std::unique_ptr<Execution> Execution::next_attempt(const Session& session, Prng&
   const ErrorCode code = stopped_by_.code;
   const bool is_too_large = code == ErrorCode::too_large || code == ErrorCode::not_offered ||
                             (code == ErrorCode::full && key_use(command) == KeySpec::kRemoves);
-  const bool splits =
-      is_too_large && (command.flags & Command::kIsolated) == 0 && grouping_ != Grouping::none;
+  const bool splits = is_too_large && !command.has(Command::kIsolated) && grouping_ != Grouping::none;
   if (!splits && (code != ErrorCode::busy || attempt_ >= kLoneAttemptsMax)) return nullptr;
   auto next =
       std::make_unique<Execution>(transaction_, session, node_, random, splits ? Grouping::none : grouping_);
@@ -151,12 +150,12 @@ bool Execution::can_begin() const {
   return steps_.front().joins && !runs_alone && !is_guarded(steps_.front());
 }
 
-const QueuedCommand* Execution::begin_step(bool needs_routine) {
+const QueuedCommand* Execution::begin_step(bool needs_coroutine) {
   if (is_fetch_due()) steps_.push_front({.kind = Step::Kind::fetch});
   if (steps_.empty()) steps_.push_back({.kind = Step::Kind::publish});
   Step& step = running_.emplace_back(std::move(steps_.front()));
   steps_.pop_front();
-  if (step.has_key && (needs_routine || replies_must_wait(step))) step.kind = Step::Kind::group;
+  if (step.has_key && (needs_coroutine || replies_must_wait(step))) step.kind = Step::Kind::group;
   if (step.split_by != nullptr) node_.note_split(step.split_by->name);
   runs_guarded_ = is_guarded(step);
   return step.kind == Step::Kind::command ? &transaction_->commands()[step.pieces.front().command] : nullptr;
@@ -196,9 +195,7 @@ void Execution::end_step(Output&& reply, bool of_script, const RefusalCheck& che
 }
 
 bool Execution::has_lost_writes() const {
-  const auto writes = [](const QueuedCommand& queued) {
-    return (queued.command->flags & Command::kWrite) != 0;
-  };
+  const auto writes = [](const QueuedCommand& queued) { return queued.command->has(Command::kWrite); };
   return is_stopped() && std::ranges::any_of(transaction_->commands(), writes);
 }
 

@@ -4,7 +4,7 @@
 // stopping.
 //
 // Only a refusal (refusal_check.h) or a failure in the region ends an execution early: if a step cannot be
-// carried out, no further step begins. The reply to EXEC is held back for as long as it may still become an
+// executed, no further step begins. The reply to EXEC is held back for as long as it may still become an
 // error (nothing was done) or null (a watched key has changed).
 //
 // An execution can also be one attempt of a lone command, which is a command outside MULTI that runs as a
@@ -39,8 +39,8 @@ class Execution {
   // Returns whether the next step can begin, given the steps that are still running.
   bool can_begin() const;
   // Requires: can_begin(). Returns the command that the connection is to run, or nullptr if the step is
-  // carried out by routine(). With `needs_routine`, that holds even for a single command on one key.
-  const QueuedCommand* begin_step(bool needs_routine = false);
+  // executed by routine(). With `needs_coroutine`, that holds even for a single command on one key.
+  const QueuedCommand* begin_step(bool needs_coroutine = false);
   Routine routine(Conversation& conversation);
   // Returns the sorted keys that the latest step's command on all keys, such as DBSIZE, must skip because
   // other steps handle them (left_out.h). The span is valid until that step ends.
@@ -123,10 +123,10 @@ class Execution {
   int combinings_repeated_ = 0, attempt_ = 1;
   std::vector<Key> claimed_;
   bool runs_guarded_ = false;  // The running step may yet find that a watched key has changed.
-  bool any_done_ = false;      // A command was carried out, or may have been.
+  bool any_done_ = false;      // A command was executed, or may have been.
   bool has_changed_ = false;   // A command may have changed something, so the reply cannot be null.
   bool watch_failed_ = false;
-  Failure stopped_by_;  // the error of the first step that was not carried out
+  Failure stopped_by_;  // the error of the first step that was not executed
   bool has_head_ = false, is_written_ = false, awaits_tick_ = false;
 };
 

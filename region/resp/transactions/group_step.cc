@@ -18,7 +18,7 @@ constexpr size_t kWholeCollectionMs = 2'000;  // A command may walk or pop many 
 bool walks_collection(const Command& command, const std::vector<BytesView>& words) {
   if (command.has(Command::kHasCount)) return words.size() > 2;
   if (command.has(Command::kWalksItems)) return true;
-  return command.routine != nullptr && (command.flags & (Command::kOneStep | Command::kScript)) == 0;
+  return command.routine != nullptr && !command.has(Command::kOneStep | Command::kScript);
 }
 
 // Returns a pop's count. Removing a popped member takes as long as removing a member that the command names.
@@ -76,7 +76,7 @@ void open_to_group(region::Request& request, const TransactionPlan& plan, const 
   }
   // Only a request on one key can read from a snapshot.
   if (plan.is_lone() && keys.size() == 1 && region::reads_key(request.op) &&
-      (plan.commands().front().command->flags & Command::kIsolated) == 0)
+      !plan.commands().front().command->has(Command::kIsolated))
     return;
   region::use_group(request, std::move(allowed));
   for (const KeyView key : keys) region::declare_key(request, key);
@@ -86,7 +86,7 @@ region::Request lookup_of_texts(const TransactionPlan& plan, const Step& group, 
   std::set<Bytes> missing;
   for (const Piece& piece : group.pieces) {
     const auto& [command, words] = plan.commands()[piece.command];
-    if ((command->flags & Command::kScript) == 0) continue;
+    if (!command->has(Command::kScript)) continue;
     if (!command->has(Command::kByDigest))
       node.scripts->add(script_digest(words[1]), words[1]);
     else if (Bytes digest = lower(words[1]); node.scripts->find(digest) == nullptr)
@@ -103,7 +103,7 @@ void add_scripts(region::Request& request, const TransactionPlan& plan, std::spa
   bool has_script = false;
   for (const Piece& piece : pieces) {
     const QueuedCommand& queued = plan.commands()[piece.command];
-    has_script = has_script || (queued.command->flags & Command::kScript) != 0;
+    has_script = has_script || queued.command->has(Command::kScript);
     const Bytes* text =
         queued.command->has(Command::kByDigest) ? node.scripts->find(lower(queued.words[1])) : nullptr;
     if (text != nullptr && known.insert(text).second) request.args.push_back(*text);
@@ -129,7 +129,7 @@ bool GroupReplies::take(region::Response&& portion) {
 }
 
 void GroupReplies::set_next(Bytes&& reply) {
-  const bool of_script = (plan_.commands()[next_command()].command->flags & Command::kScript) != 0;
+  const bool of_script = plan_.commands()[next_command()].command->has(Command::kScript);
   const bool had_messages = of_script && messages_.take_from_script(next_command(), reply);
   if (!of_script && reply.starts_with('-'))
     if (const Output error = decode_reply(Bytes(reply)); RefusalCheck().refusal_in(error))

@@ -266,7 +266,7 @@ bool HeldKeys::accept_reply(uint32_t command, Conversation& ended, const Refusal
   const auto destroys = [](const QueuedCommand& later) { return may_destroy_unread(*later.command); };
   if (ended.is_cut_short && std::ranges::any_of(std::span(plan_.commands()).subspan(command), destroys))
     refusal = {Errc::too_large, kWriteAfterShortRead};
-  if (refusal && (!plan_.is_lone() || (plan_.commands()[command].command->flags & Command::kIsolated) != 0)) {
+  if (refusal && (!plan_.is_lone() || plan_.commands()[command].command->has(Command::kIsolated))) {
     outcome_.failure = region::rejected(*refusal);
     return false;
   }

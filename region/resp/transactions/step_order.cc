@@ -16,8 +16,7 @@ bool has_combined_piece(const Step& step) {
 }
 
 bool is_writing_piece(const Piece& piece, const Command& command) {
-  return piece.combined_keys > 0 ? writes_key_at(command, piece.key_word - 1)
-                                 : (command.flags & Command::kWrite) != 0;
+  return piece.combined_keys > 0 ? writes_key_at(command, piece.key_word - 1) : command.has(Command::kWrite);
 }
 
 struct WritingStep {

@@ -6,7 +6,7 @@ namespace atolldb::resp {
 
 TransactionMessages::TransactionMessages(const std::vector<QueuedCommand>& commands) : commands_(commands) {
   for (uint32_t index = 0; index < commands.size(); ++index)
-    if ((commands[index].command->flags & Command::kPublishes) != 0) waiting_.try_emplace(index);
+    if (commands[index].command->has(Command::kPublishes)) waiting_.try_emplace(index);
 }
 
 bool TransactionMessages::take_from_script(uint32_t command, Bytes& reply) {

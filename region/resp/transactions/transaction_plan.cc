@@ -20,7 +20,7 @@ namespace atolldb::resp {
 
 namespace {
 
-bool writes_keys(const Command& command) { return (command.flags & Command::kWrite) != 0; }
+bool writes_keys(const Command& command) { return command.has(Command::kWrite); }
 
 bool manages_scripts(const Command& command) { return command.is_in("scripting") && command.keys.empty(); }
 
@@ -32,7 +32,7 @@ bool can_be_split(const QueuedCommand& queued) {
 
 // Returns whether the command can name several keys, and its effect on one key depends on the others.
 bool combines_keys(const Command& command) {
-  if ((command.flags & Command::kIsolated) != 0) return true;
+  if (command.has(Command::kIsolated)) return true;
   return may_name_several_keys(command) &&
          !command.has(Command::kScript | Command::kAtOnce | Command::kEachKey);
 }
@@ -49,7 +49,7 @@ bool uses_its_database(const Command& command) {
 }
 
 bool may_compute_keys(const QueuedCommand& queued) {
-  if (!queued.command->has(Command::kComputesKeys)) return (queued.command->flags & Command::kScript) != 0;
+  if (!queued.command->has(Command::kComputesKeys)) return queued.command->has(Command::kScript);
   return std::any_of(queued.words.begin() + 2, queued.words.end(),
                      [](const Bytes& word) { return word.find('*') != Bytes::npos; });
 }
@@ -63,7 +63,7 @@ Contents contents_of(const TransactionPlan& plan) {
   Contents contents;
   for (uint32_t index = 0; index < plan.commands().size(); ++index) {
     const QueuedCommand& queued = plan.commands()[index];
-    const bool is_script = (queued.command->flags & Command::kScript) != 0;
+    const bool is_script = queued.command->has(Command::kScript);
     contents.combines_keys = contents.combines_keys || combines_groups(plan, index);
     contents.splits_by_key = contents.splits_by_key || can_be_split(queued);
     contents.has_script = contents.has_script || is_script;
@@ -94,7 +94,7 @@ bool takes_several_requests(const Command& command, const std::vector<BytesView>
   const bool pops_many = command.has(Command::kPops) && command.is_in("set") && words.size() == 3 &&
                          parse_number(words[2]).value_or(0) > static_cast<int64_t>(kElementsAtOnce);
   return command.routine != nullptr
-             ? (command.flags & Command::kOneStep) == 0 || may_ask_again || repeats_its_key(command, words)
+             ? !command.has(Command::kOneStep) || may_ask_again || repeats_its_key(command, words)
              : comes_in_portions(command, words.size()) || pops_many;
 }
 
@@ -119,7 +119,7 @@ class Planner {
     if (grouping != Grouping::none && (contents_.combines_keys || contents_.splits_by_key)) count_keys(first);
     const auto end = static_cast<uint32_t>(commands_.size());
     for (uint32_t index = first; index < end && !refusal_; ++index) {
-      if ((commands_[index].command->flags & Command::kPublishes) != 0) continue;
+      if (commands_[index].command->has(Command::kPublishes)) continue;
       if (grouping == Grouping::none)
         add_alone(index);
       else
@@ -232,8 +232,8 @@ class Planner {
     const std::vector<KeyView> keys = plan_.keys_of(index);
     if (keys.empty() && uses_whole_database(index))
       return add_to_group({BytesView(), database}, {index, 0}, true);
-    if (keys.empty() && (command.flags & Command::kScript) != 0 && plan_.placement().by_slots &&
-        !open_.empty() && (latest_database_ == database || is_within_any_group(index)))
+    if (keys.empty() && command.has(Command::kScript) && plan_.placement().by_slots && !open_.empty() &&
+        (latest_database_ == database || is_within_any_group(index)))
       return add_to_group(key_for_script(database), {index, 0}, true);
     if (keys.empty()) return add_without_keys(index);
     if (combines_keys(command)) return add_combining(index, keys);
@@ -255,7 +255,7 @@ class Planner {
 
   void add_without_keys(uint32_t index) {
     const Command& command = *commands_[index].command;
-    const bool may_use_any_group = (command.flags & Command::kScript) != 0 && plan_.placement().by_slots;
+    const bool may_use_any_group = command.has(Command::kScript) && plan_.placement().by_slots;
     const bool is_barrier = may_use_any_group || ends_all_groups(commands_[index], contents_);
     if (is_barrier) {
       for (const auto& [group, step] : open_) closed_[group] = &command;
@@ -286,7 +286,7 @@ class Planner {
   // SMOVE and MSETNX read each key before they write it, so they lock even keys that no other command uses.
   void add_combining(uint32_t index, const std::vector<KeyView>& keys) {
     const Command& command = *commands_[index].command;
-    const bool is_among_others = (command.flags & Command::kIsolated) != 0 ||
+    const bool is_among_others = command.has(Command::kIsolated) ||
                                  std::ranges::any_of(keys, [this](KeyView key) { return needs_hold(key); });
     if (grouping_ != Grouping::without_holds && (is_among_others || writes_key_at(command, 1)))
       return add_held(index, keys);
@@ -304,8 +304,7 @@ class Planner {
     const bool renames = command.has(Command::kMoves) && command.has(Command::kIsolated);
     std::map<KeyView, uint32_t, KeyLess> places;  // for each group to lock, its first index in `keys`
     for (uint32_t place = 0; place < keys.size(); ++place)
-      if (writes_key_at(command, place) || needs_hold(keys[place]) ||
-          (command.flags & Command::kIsolated) != 0)
+      if (writes_key_at(command, place) || needs_hold(keys[place]) || command.has(Command::kIsolated))
         places.try_emplace(plan_.group_of(keys[place]), place);
     const auto count = static_cast<uint32_t>(places.size());
     if (!combining_) {

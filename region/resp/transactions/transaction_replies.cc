@@ -18,7 +18,7 @@ Bytes error_of_split(const Command& command, const std::vector<Bytes>& replies) 
   const auto done = std::ssize(replies) - std::ranges::count_if(replies, is_error);
   const auto unknown = std::ranges::find_if(
       replies, [](const Bytes& one) { return decode_outcome(one).code == ErrorCode::unknown; });
-  if (done == 0 || (command.flags & Command::kWrite) == 0) return unknown != replies.end() ? *unknown : first;
+  if (done == 0 || !command.has(Command::kWrite)) return unknown != replies.end() ? *unknown : first;
   return "-UNKNOWN done for " + std::to_string(done) + " of " + std::to_string(replies.size()) +
          " keys, and not for others: " + first.substr(1);
 }
@@ -48,7 +48,7 @@ Output reply_of_split(const Command& command, std::vector<Bytes>&& replies, bool
 TransactionReplies::TransactionReplies(const std::vector<QueuedCommand>& commands, Room& room)
     : commands_(commands), replies_(commands.size()), hold_(room) {
   for (size_t index = 0; index < commands.size(); ++index)
-    if ((commands[index].command->flags & Command::kWrite) != 0) last_write_ = index;
+    if (commands[index].command->has(Command::kWrite)) last_write_ = index;
 }
 
 void TransactionReplies::set(const Piece& piece, Output&& reply) {
@@ -68,7 +68,7 @@ void TransactionReplies::set(const Piece& piece, Output&& reply) {
   split.replies[is_combined ? split.arrived : (piece.key_word - 1) / step] = std::move(reply).joined();
   if (++split.arrived < split.replies.size()) return;
   // The groups that have succeeded may have deleted what the command has read, so no error may replace it.
-  const bool keeps_values = piece.command < last_write_ && (queued.command->flags & Command::kWrite) == 0 &&
+  const bool keeps_values = piece.command < last_write_ && !queued.command->has(Command::kWrite) &&
                             !std::ranges::all_of(split.replies, is_error);
   if (!is_combined || (std::ranges::any_of(split.replies, is_error) && !keeps_values))
     whole.own = reply_of_split(*queued.command, std::move(split.replies), keeps_values);
