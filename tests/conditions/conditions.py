@@ -19,11 +19,11 @@ import sys
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 COPY = os.path.join(ROOT, "build-conditions")
-FILES = ["quorum", "pending_answers", "key_waits", "session_waits", "markers", "verdicts", "progress_reports",
+FILES = ["quorum", "pending_answers", "key_waits", "session_waits", "watermarks", "verdicts", "progress_reports",
          "forward_window", "known_coordinators", "parked_requests", "unsure_writes", "conditional_writes",
-         "settling", "acceptor", "missed_updates"]
+         "commits", "acceptor", "missed_updates"]
 # The tests of these classes alone take a second, and notice most conditions.
-OWN_TESTS = ",".join("[#{}_test]".format(name) for name in FILES + ["making_markers"])
+OWN_TESTS = ",".join("[#{}_test]".format(name) for name in FILES + ["markers", "making_markers", "settling"])
 SWITCH = """#pragma once
 #include <cstdlib>
 namespace conditions {
