@@ -39,7 +39,6 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.keeps_drafts_open = [&daemon] { return daemon.engine->keeps_drafts_open(); };
   out.copies_keys = [&daemon] { return daemon.engine->allows(region::Feature::copies); };
   out.has_format_15 = [&daemon] { return daemon.engine->allows(region::Feature::agreed_time); };
-  out.shares_sources = [&daemon] { return daemon.engine->allows(region::Feature::omitted_sources); };
   out.shares_reads = [&daemon] { return daemon.engine->allows(region::Feature::shared_reads); };
   // Clients compute expiry times from TIME, so a wrong clock of this machine must not show there.
   out.wall_us = [&daemon] {

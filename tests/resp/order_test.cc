@@ -128,7 +128,7 @@ TEST_CASE("order: a bulk load mixes jobs and entries, it takes only the round tr
 TEST_CASE("order: a bundle repeats a long script, it has one source if all nodes can share it", "[resp]") {
   const bool shares = GENERATE(false, true);
   OrderFixture f;
-  f.node.shares_sources = [shares] { return shares; };
+  f.node.has_format_15 = [shares] { return shares; };
   const Bytes source(2'000, 'x');
   f.send_lines("SELECT 1\nSET a 1\nSET b 1\nEVAL " + source + " 1 c\nEVAL " + source + " 1 d\n");
   REQUIRE(f.asked.size() == 1);

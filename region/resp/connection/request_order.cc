@@ -180,7 +180,7 @@ bool RequestOrder::try_bundle(Lane& lane, std::vector<Asked>& asked) {
   // Leading reads leave by themselves, because a bundle's receipt would put their replies into every log.
   is_needed |= saves_wait && !lane.is_bulk && record_of(lane.held.front()).writes;
   if (!is_needed || bundle.size() < 2) return false;
-  asked.push_back(bundle.encode(node_.shares_sources()));
+  asked.push_back(bundle.encode(node_.has_format_15()));
   lane.bundled.splice(lane.bundled.end(), lane.held, lane.held.begin(), end);
   lane.key = kAnyKeys;
   lane.in_flight = 1;

@@ -119,10 +119,8 @@ struct Node {
   std::function<bool()> keeps_drafts_open = [] { return true; };
   // Returns false while some node may be too old for RENAME, COPY and SORT.
   std::function<bool()> copies_keys = [] { return true; };
-  // Returns whether all nodes know arg::StoredTimes and the commands of version 0.6.
+  // Returns whether all nodes know arg::StoredTimes, arg::SourceIndex and the commands of version 0.6.
   std::function<bool()> has_format_15 = [] { return true; };
-  // Returns whether all nodes know arg::SourceIndex.
-  std::function<bool()> shares_sources = [] { return true; };
   // Returns whether several keys can be read with one request.
   std::function<bool()> shares_reads = [] { return false; };
   // Returns an error while the cluster uses a format without long keys.
