@@ -4,6 +4,7 @@ two clusters. The default run has only the tests that each direction names in `q
 
 import contextlib
 import os
+import shutil
 import signal
 
 from backups import write
@@ -237,6 +238,17 @@ class Mirror(ImportTest):
         self.assert_keeps(self.follow("--retry-limit", 3, "--replace"), 41)
         self.cut_over(self.following("--allow-mass-deletion"))
 
+    def test_the_bookmark_of_a_killed_mirror_covers_its_last_write(self):
+        self.open(*fill(20))
+        restore = self.prepare_fall_back()
+        follower = self.following()
+        self.source.run(("INCR", "key:1"))
+        follower.wait("the write is copied", lambda: self.target.run(("GET", "key:1")) == [b"2"])
+        follower.close()
+        restore()
+        self.assert_no_cut_over(self.follow("--retry-limit", 3), KEEPS)
+        self.assertEqual(self.target.run(("GET", "key:1")), [b"2"])
+
     def test_an_unfinished_first_copy_is_guarded(self):
         self.open(*fill(1500))
         backup = self.source.save()
@@ -377,6 +389,13 @@ class FromRedis(Mirror):
         self.source.address = spread.servers[0].url
         return lambda: (spread.servers[1].kill(), spread.servers[1].start())
 
+    def prepare_fall_back(self):
+        """Returns a function that takes the source back to the present point of its own history."""
+        self.source.run(("CONFIG", "SET", "repl-diskless-sync-delay", 0, "repl-ping-replica-period", 3600))
+        replica = self.replica_of(self.source)
+        replica.run(("REPLICAOF", "NO", "ONE"))
+        return lambda: setattr(self.source, "address", replica.url)
+
     def test_a_promoted_replica_that_lacks_a_key_stops_the_import(self):
         self.open(("CONFIG", "SET", "repl-diskless-sync-delay", 0), *fill(40))
         replica = self.replica_of(self.source)
@@ -407,17 +426,18 @@ class FromRedis(Mirror):
         self.source.address = replica.url
         self.assert_no_cut_over(self.follow(), "has other values for 1 key")
 
-    def test_writes_around_a_clean_restart_are_followed_with_a_warning(self):
+    def test_a_restart_is_followed_only_if_no_copied_key_differs(self):
         self.open(*fill(20))
-        for before, after in ((0, 20), (20, 0)):
-            follower = self.following()
+        follower = self.following()
+        for key in ("new", "key:1"):
+            follower.catch_up()
             with follower.paused():
-                self.source.run(*(("INCR", name) for name in names(before)))
                 self.source.stop()
                 self.source.start()
-                self.source.run(*(("INCR", name) for name in names(after)))
-            self.cut_over(follower)
-            self.assertEqual(follower.said.count("has other values for 20 keys"), 2, follower.said)
+                self.source.run(("INCR", key))
+            follower.hear("Keys that only the source has are copied")
+        self.assert_no_cut_over(follower, '"key:1"')
+        self.assertEqual(self.target.run(("MGET", "new", "key:1")), [[b"1", b"1"]])
 
 
 class Export(Mirror):
@@ -432,6 +452,18 @@ class Export(Mirror):
         self.source = self.enterContext(contextlib.closing(ClusterStore(3, partitions=16, n=1, r=1, w=1)))
         self.source.run(*commands)
         return lambda: self.source.lose_disk("eu-2")
+
+    def prepare_fall_back(self):
+        def copy(origin, destination):
+            self.source.stop()
+            shutil.rmtree(destination, ignore_errors=True)
+            shutil.copytree(origin, destination)
+            self.source.start()
+            self.source.run()
+
+        disk, snapshot = self.source.cluster.node_dir("eu-1"), os.path.join(self.source.cluster.root, "snapshot")
+        copy(disk, snapshot)
+        return lambda: copy(snapshot, disk)
 
     def test_a_resumed_export_notices_an_older_backup_with_the_same_keys(self):
         self.open(*fill(20))
@@ -458,16 +490,17 @@ class Export(Mirror):
 
     def test_the_marker_of_version_0_5_is_resumed_and_guarded(self):
         self.open(*fill(40))
-        for verb in ("INCR", "DEL"):
-            self.following("--replace").close()
+        for verb in ("GET", "INCR", "DEL"):
+            self.following("--replace", "--allow-mass-deletion").close()
             self.target.run(("SET", MARK, self.target.run(("GET", MARK))[0].splitlines()[0]))
             self.source.run((verb, "key:1"))
-            if verb == "INCR":
-                follower = self.following()
-                self.cut_over(follower)
-                self.assertIn("may have lost writes", follower.said)
-        for words in ((), ("--replace",)):
-            self.assert_keeps(self.follow(*words), 40, "has left no record")
+            if verb == "GET":
+                self.cut_over(self.following())
+                continue
+            before = self.held()
+            for words in ((), ("--replace",)):
+                self.assert_no_cut_over(self.follow(*words), "has left no record")
+            self.assert_same(self.held(), before)
 
     def test_a_later_run_stops_an_earlier_run_even_after_its_cut_over(self):
         self.open(("SET", "k", 1))

@@ -72,7 +72,7 @@ CLI::Option* add_cut_over_options(BackupCommand& command, migration::ExportOptio
       ->allow_extra_args(false)
       ->needs(follow);
   app.add_flag("--allow-mass-deletion", options.allows_mass_deletion,
-               "Keep following, and delete the copies, even if the cluster loses writes or most of its keys")
+               "Overwrite and delete the copies even if the cluster may have lost writes or most keys")
       ->needs(follow);
   return follow;
 }

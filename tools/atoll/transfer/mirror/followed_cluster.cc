@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "tools/atoll/transfer/cluster/feed_reader.h"
@@ -20,8 +21,6 @@ constexpr size_t kHeardWeightMax = 50'000;
 constexpr Duration kTroubleShownAfter = Duration::seconds(3);
 // A region that lacks reported writes for this long counts as having lost them.
 constexpr Duration kLackingWritesLimit = Duration::seconds(10);
-// Nodes need longer than this to restart with other disks.
-constexpr Duration kRestartMin = Duration::millis(500);
 
 class FollowedCluster final : public Source {
  public:
@@ -39,15 +38,16 @@ class FollowedCluster final : public Source {
 
   Status start(Console& console) override {
     console_ = &console;
-    has_lost_writes_ = false;
+    has_lost_writes_ = is_broken_ = false;
     was_away_ = true;
-    accepted_at_.assign(parts(), monotonic_now());
+    has_gap_.resize(parts());
     if (Status alive = cluster_.check_alive(); !alive) return alive;
     const auto cursors = feed::FeedReader::present_cursors(cluster_, reading());
     if (!cursors) return cursors.error();
     auto opened = feed::FeedReader::open(cluster_, reading(), *cursors);
     if (!opened) return opened.error();
     feed_ = std::make_unique<feed::FeedReader>(std::move(*opened));
+    bookmark_ = *cursors;
     backlog().reset(1);
     return ok();
   }
@@ -57,7 +57,6 @@ class FollowedCluster final : public Source {
     size_t weight = 0;
     const feed::FeedSink sink = [&](region::FeedStep&& step) {
       if (!step.reset.empty()) heard.gaps.push_back(note_gap(step));
-      accepted_at_[raw(step.partition)] = step.asked_at;
       if (ignored[raw(step.partition)]) return ok();
       for (const region::Change& change : step.changes) {
         weight += key_weight(change.piece.key);
@@ -129,23 +128,25 @@ class FollowedCluster final : public Source {
   }
 
   // Reads outlast a restart, and may then return the content of an empty or older disk before listen() can
-  // notice the loss. Each key's partition must therefore have accepted the feed's cursor a moment ago.
-  Status check_reads(Keys overwritten) override {
-    const Instant recently = monotonic_now() - kRestartMin;
-    const auto is_doubtful = [&](const Key& key) { return accepted_at_[part_of(key)] < recently; };
-    if (std::ranges::none_of(overwritten, is_doubtful)) return ok();
-    auto probe = feed::FeedReader::open(cluster_, reading(), bookmark());
+  // notice the loss. Reads are also ahead of listen(). Each key's partition must therefore accept the
+  // bookmark and advance it to the present. The other partitions advance it only if they answer soon.
+  Status check_reads(Keys keys) override {
+    std::set<uint32_t> awaited;
+    for (const Key& key : keys) awaited.insert(part_of(key));
+    auto probe = feed::FeedReader::open(cluster_, reading(), bookmark_);
     if (!probe) return probe.error();
-    const feed::FeedSink note = [this](region::FeedStep&& step) -> Status {
-      if (step.reset == "behind") return {Errc::behind, note_gap(step).text};
-      accepted_at_[raw(step.partition)] = step.asked_at;
+    const feed::FeedSink note = [&](region::FeedStep&& step) -> Status {
+      if (!step.reset.empty()) note_gap(step);
+      if (has_lost_writes_) return {Errc::behind, "the feed of a partition has a gap (behind)"};
+      if (step.complete) awaited.erase(raw(step.partition));
       return ok();
     };
-    for (const Key& key : overwritten)
-      while (is_doubtful(key) && !probe->complete_until()) {
-        if (Status polled = probe->poll(note, kListenMin); !polled) return polled;
-        if (Status alive = probe->check_progress(); !alive) return alive;
-      }
+    const Instant soon = monotonic_now() + kFeedInterval;
+    while (!probe->complete_until() && (!awaited.empty() || monotonic_now() < soon)) {
+      if (Status polled = probe->poll(note, kListenMin); !polled) return polled;
+      if (Status alive = probe->check_progress(); !alive) return alive;
+    }
+    bookmark_ = probe->cursors();
     return ok();
   }
 
@@ -164,20 +165,20 @@ class FollowedCluster final : public Source {
     return counter.keys();
   }
 
-  Bytes bookmark() const override { return feed_->cursors(); }
+  Bytes bookmark() const override { return bookmark_; }
 
   Result<History> history_since(const Bytes& earlier) override {
-    std::vector<bool> has_gap(parts());
-    bool is_broken = false;
     auto replay = feed::FeedReader::open(cluster_, reading(), earlier);
     if (replay && !earlier.empty() && !has_lost_writes_) {
       const Status replayed = replay->catch_up([&](region::FeedStep&& step) {
-        if (!step.reset.empty()) has_gap[note_gap(step).part] = true;
-        is_broken |= step.reset == "synced" || step.reset == "repaired";
+        if (!step.reset.empty()) note_gap(step);
         return ok();
       });
       if (!replayed) return replayed.error();
+      bookmark_ = replay->cursors();
     }
+    const std::vector<bool> has_gap = std::exchange(has_gap_, std::vector<bool>(parts()));
+    const bool is_broken = std::exchange(is_broken_, false);
     // A partition that has lost writes refuses the cursor only until its next fold, and then reports a sync.
     const bool may_hide_loss = std::exchange(was_away_, false) && is_broken;
     return History{.is_continuous = replay && !earlier.empty() && !has_lost_writes_ && !may_hide_loss,
@@ -198,7 +199,9 @@ class FollowedCluster final : public Source {
 
   Gap note_gap(const region::FeedStep& step) {
     has_lost_writes_ |= step.reset == "behind";
+    is_broken_ |= step.reset == "synced" || step.reset == "repaired";
     const uint32_t part = raw(step.partition);
+    has_gap_[part] = true;
     return {part,
             "the feed of partition " + std::to_string(part) + " has a gap (" + std::string(step.reset) + ")"};
   }
@@ -222,7 +225,10 @@ class FollowedCluster final : public Source {
   const NamedKeys reader_{cluster_, selection_, drops_field_ttls_};
   Console* console_ = nullptr;
   std::unique_ptr<feed::FeedReader> feed_;
-  std::vector<Instant> accepted_at_;  // Each partition had all writes of the feed's cursor at this time.
+  Bytes bookmark_;
+  // These two describe the gaps since the latest history_since(), because the bookmark may have passed them.
+  std::vector<bool> has_gap_;
+  bool is_broken_ = false;
   bool was_away_ = true;  // The feed was not being read at some time since the latest history_since().
   bool is_troubled_ = false, has_lost_writes_ = false;
 };

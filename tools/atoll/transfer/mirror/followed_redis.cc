@@ -44,8 +44,6 @@ class FollowedRedis final : public Source {
     streams_ = {};
     redis_.retry_for({});
     if (Status connected = redis_.connect(); !connected) return connected;
-    const Backlog::Lag lag = backlog().lag();
-    uncopied_ += lag.keys + lag.dropped;
     backlog().reset(redis_.servers().size());
     for (const Server& server : redis_.servers()) {
       auto listener = Listener::start(server, redis_.selection().prefix, backlog(), listeners_.size());
@@ -63,7 +61,6 @@ class FollowedRedis final : public Source {
   Result<Heard> listen(const std::vector<bool>&) override {
     if (const Instant now = monotonic_now(); now < next_notices_at_) sleep_for(next_notices_at_ - now);
     next_notices_at_ = monotonic_now() + kNoticesEvery;
-    uncopied_ = 0;
     Status status = watch_layout();
     if (status && streams_.is_due()) status = hurry();
     if (!status) return status.error();
@@ -161,10 +158,6 @@ class FollowedRedis final : public Source {
   Result<History> history_since(const Bytes& earlier) override {
     History history{.is_continuous = continues_positions(positions_, earlier),
                     .has_restarted = redis_.has_restarted()};
-    history.count_changes = [this, is_short = falls_short(positions_, earlier)]() -> Result<uint64_t> {
-      if (is_short) return uint64_t{0};
-      return count_changes();
-    };
     if (earlier.empty() || earlier.starts_with(history_ + "\n")) return history;
     std::vector<bool> is_new;
     for (const Server& server : redis_.servers())
@@ -177,21 +170,6 @@ class FollowedRedis final : public Source {
   }
 
  private:
-  // A primary's counter has all writes since its start, until its first snapshot. The sum is doubled, because
-  // a server that shuts down may not report its last writes.
-  Result<uint64_t> count_changes() {
-    uint64_t changes = uncopied_;
-    for (Server& server : redis_.servers()) {
-      const auto info = server.ask_sections({"persistence", "replication"});
-      if (!info) return info.error();
-      if (info->is_replica() || info->text("rdb_last_bgsave_time_sec") != "-1" ||
-          info->number("rdb_saves") > 0)
-        return uint64_t{UINT64_MAX};
-      changes += info->number("rdb_changes_since_last_save");
-    }
-    return 2 * changes;
-  }
-
   Status recount() {
     next_count_at_ = monotonic_now() + kCountEvery;
     const auto keys = redis_.count_keys();
@@ -245,7 +223,6 @@ class FollowedRedis final : public Source {
   std::string history_;    // Each event that would change this text ends the session.
   std::string positions_;  // These cover all content that has been written to the target.
   uint64_t keys_ = 0;
-  uint64_t uncopied_ = 0;  // Earlier sessions have ended with this many names in the backlog.
   Census census_;
   Findings findings_;
   std::set<rdb::Obstacle> mentioned_;

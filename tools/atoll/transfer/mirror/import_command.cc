@@ -38,9 +38,8 @@ std::vector<CLI::Option*> add_server_options(CLI::App& app, migration::ImportOpt
                    "Only list the commands that the server has run and Atoll does not offer")
           ->excludes(follow);
   CLI::Option* const deletion =
-      app.add_flag(
-             "--allow-mass-deletion", options.allows_mass_deletion,
-             "Keep following, and delete the copies, even if the server loses writes or most of its keys")
+      app.add_flag("--allow-mass-deletion", options.allows_mass_deletion,
+                   "Overwrite and delete the copies even if the server may have lost writes or most keys")
           ->needs(follow);
   CLI::Option* const eviction =
       app.add_flag("--allow-eviction", options.allows_eviction,

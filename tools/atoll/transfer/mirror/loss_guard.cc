@@ -5,9 +5,6 @@
 namespace atolldb::tools::migration {
 namespace {
 
-// This bookmark keeps a restarted mirror from taking later writes for the cause of the same differences.
-constexpr BytesView kFallenBackBookmark = "fallen back";
-
 uint64_t excess(uint64_t a, uint64_t b) { return a - std::min(a, b); }
 
 }  // namespace
@@ -18,7 +15,6 @@ Result<Overlap> LossGuard::find_overlap(const History& history) {
     overlap.is_occupied = true;
     if (held == kAbsent || is_about_to_expire(held)) return;
     const bool is_lost = original == kAbsent || is_cut_short(held, original, wall_now_ms());
-    if (is_lost) overlap.all_lost.add(key);
     if (ledger_.is_watched(KeyHash()(key))) {
       ++overlap.watched;
       return;
@@ -62,9 +58,8 @@ Result<std::string> LossGuard::check(const Compare& compare) {
     if (origin_ == Origin::replaced) confirm(*overlap);
     ledger_.recount(overlap->keys());
     if (Status judged = judge(*overlap, *history); !judged) return judged.error();
-    if (Status proven = require_continuity(*overlap, *history); !proven) return proven.error();
     if (overlap->is_occupied) {
-      auto doubt = judge_values(*history, compare);
+      auto doubt = require_continuity(*history, compare);
       if (!doubt) return doubt;
       warning = std::move(*doubt);
     }
@@ -102,46 +97,30 @@ Status LossGuard::judge(const Overlap& overlap, const History& history) {
   return missing >= kLostKeysMin && missing > *left ? loss(left_with(*left, all)) : ok();
 }
 
-Status LossGuard::require_continuity(const Overlap& overlap, const History& history) const {
-  if (history.is_continuous || overlap.all_lost.count == 0) return ok();
-  return {Errc::refused, source_.name() + " lacks " + counted(overlap.all_lost.count, "key") +
-                             " of the copy, or has much shorter TTLs for them:" + overlap.all_lost.lines +
-                             "\nNothing proves that clients have made these changes, because " +
-                             describe_doubt() + ". " + advice_};
-}
-
-Result<std::string> LossGuard::judge_values(const History& history, const Compare& compare) {
-  std::string warning = source_.name() + " may have lost writes, because " + describe_doubt() +
-                        ". The copy takes over the source's data, even if that data is older.";
+Result<std::string> LossGuard::require_continuity(const History& history, const Compare& compare) {
+  const std::string doubt =
+      source_.name() + " may have lost writes, because " +
+      (claim_.bookmark().empty()
+           ? "the earlier run has left no record of the source's history. "
+           : "the source has had a restart, a failover or a repair, or is another server. ");
   if (history.is_continuous) {
     if (!is_prompted_) return std::string();
     const auto whole = source_.history_since(claim_.bookmark());
     if (!whole) return whole.error();
-    return whole->is_continuous ? std::string() : warning;
+    return whole->is_continuous ? std::string() : doubt + "As confirmed, its data replaces the copy.";
   }
-  if (!history.count_changes) return warning;
   const auto different = compare();
   if (!different) return different.error();
   if (different->count == 0)
-    return warning + " No copied value has changed, but deleted keys may have returned.";
-  const auto changes = history.count_changes();
-  if (!changes) return changes.error();
-  const std::string finding =
-      " has other values for " + counted(different->count, "key") + " of the copy:" + different->lines;
-  if (different->count <= *changes && bookmark_ != kFallenBackBookmark)
-    return warning + " The source" + finding;
-  if (Status saved = claim_.save_bookmark(Bytes(kFallenBackBookmark)); !saved) return saved.error();
-  return {Errc::refused, source_.name() + finding + "\nThese values may be older, because " +
-                             describe_doubt() + ". " + advice_};
-}
-
-std::string LossGuard::describe_doubt() const {
-  return bookmark_.empty() ? "the earlier run has left no record of the source's history"
-                           : "the source has had a restart, a failover or a repair, or is another server";
+    return doubt +
+           "No copied key differs. Keys that only the source has are copied, and may include keys that "
+           "clients had deleted.";
+  return {Errc::refused, doubt + "It lacks or has other values for " + counted(different->count, "key") +
+                             " of the copy:" + different->lines + "\n" + advice_};
 }
 
 Status LossGuard::renew_bookmark() {
-  advance_bookmark();
+  bookmark_ = source_.bookmark();
   return claim_.save_bookmark(bookmark_);
 }
 

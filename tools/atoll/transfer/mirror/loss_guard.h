@@ -1,10 +1,8 @@
 #pragma once
-// Keeps a mirror from destroying the copy, which may be the only one left. The guard has three rules:
+// Keeps a mirror from destroying the copy, which may be the only one left. The guard has two rules:
 //
-// - A loss that the source has not reported is followed only if a bookmark proves that the source still has
-//   all its earlier writes. Otherwise a deletion by a client looks the same as an older disk.
-// - Without that proof, values are overwritten only if known writes can explain the differences, and only
-// with a warning.
+// - After changes may have been missed, a key of the copy is overwritten or deleted only if a bookmark proves
+//   that the source still has all its earlier writes. Otherwise a client's write looks like an older disk.
 // - No loss of most keys is followed, whether flushes, evictions, deletions or shortened TTLs have caused it.
 //
 // A key that expires at the time with which it was copied is no loss.
@@ -30,7 +28,6 @@ struct Overlap {
   bool is_occupied = false;  // The target has a selected key, even if only one that is about to expire.
   uint64_t affected = 0,
            affected_lost = 0;  // These parts of keys() and lost() are those of History::affects.
-  KeyList all_lost = {};       // These are the keys of lost(), and the watched keys that are lost.
 
   uint64_t lost() const { return lacking + cut_short; }
   uint64_t keys() const { return shared + lost(); }
@@ -68,10 +65,9 @@ class LossGuard {
   // Must precede any write after changes may have been missed. Applies the rules to all keys of the target.
   // `compare` returns the target's keys that differ at the source. The result is a warning, or is empty.
   Result<std::string> check(const Compare& compare);
-  // Moves the bookmark to the present. Requires: the source has had no gap since check().
-  void advance_bookmark() { bookmark_ = source_.bookmark(); }
-  // Advances the bookmark, and saves it in the claim.
-  Status renew_bookmark();
+  // Must precede each batch of writes, so that the saved bookmark covers all content of the target even if
+  // the mirror is killed. Fails if the claim is lost.
+  Status cover_writes() { return source_.bookmark() == bookmark_ ? claim_.check() : renew_bookmark(); }
   // Takes the ends of a key before and after its copy.
   void note(KeyView key, uint64_t before, uint64_t after, uint64_t now_ms) {
     if (!allows_all_) ledger_.note(KeyHash()(key), before, after, now_ms);
@@ -87,9 +83,8 @@ class LossGuard {
   enum class Origin : uint8_t { none, own, earlier_run, replaced };
 
   Status judge(const Overlap& overlap, const History& history);
-  Status require_continuity(const Overlap& overlap, const History& history) const;
-  Result<std::string> judge_values(const History& history, const Compare& compare);
-  std::string describe_doubt() const;
+  Result<std::string> require_continuity(const History& history, const Compare& compare);
+  Status renew_bookmark();
   Result<uint64_t> count_source(uint64_t kept, uint64_t enough);
   Error loss(const std::string& finding) const {
     return {Errc::refused, source_.name() + " " + finding + ". " + advice_};

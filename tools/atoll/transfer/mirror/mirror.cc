@@ -13,6 +13,12 @@ Source::Purpose purpose_of(const Mirror::Pass& pass) {
   return pass.action == Mirror::Action::compare ? Source::Purpose::compare : Source::Purpose::copy;
 }
 
+std::vector<Key> keys_of_contents(const std::vector<KeyContent>& contents) {
+  std::vector<Key> keys(contents.size());
+  std::ranges::transform(contents, keys.begin(), &KeyContent::key);
+  return keys;
+}
+
 }  // namespace
 
 void Mirror::Contents::add(KeyContent&& key) {
@@ -66,10 +72,8 @@ Status Mirror::handle_read(Batch& batch) {
   std::vector<KeyContent> keys = std::exchange(batch.read, {}).keys;
   const auto ends = choose(keys, batch.pass);
   if (!ends) return ends.error();
-  std::vector<Key> overwritten;
-  for (size_t i = 0; i < keys.size(); ++i)
-    if ((*ends)[i] != kAbsent) overwritten.push_back(keys[i].key());
-  if (Status checked = keys.empty() ? ok() : source_.check_reads(overwritten); !checked) return checked;
+  if (Status checked = keys.empty() ? ok() : source_.check_reads(keys_of_contents(keys)); !checked)
+    return checked;
   const uint64_t now_ms = wall_now_ms();
   Contents harmless;
   for (size_t i = 0; i < keys.size(); ++i) {
@@ -95,8 +99,7 @@ Status Mirror::finish(Batch& batch) {
 
 Result<std::vector<uint64_t>> Mirror::choose(std::vector<KeyContent>& contents, const Pass& pass) {
   if (pass.action == Action::fill) return std::vector<uint64_t>(contents.size(), kAbsent);
-  std::vector<Key> keys(contents.size());
-  std::ranges::transform(contents, keys.begin(), &KeyContent::key);
+  const std::vector<Key> keys = keys_of_contents(contents);
   if (pass.action == Action::write) return target_.ends(keys);
   const auto held = target_.fingerprints(keys);
   if (!held) return held.error();
@@ -119,7 +122,7 @@ bool Mirror::differ(const Fingerprint& original, const Fingerprint& held, Action
 }
 
 Status Mirror::write(Contents contents) {
-  Status status = contents.keys.empty() ? ok() : claim_.check();
+  Status status = contents.keys.empty() ? ok() : guard_.cover_writes();
   for (size_t i = 0; status && i < contents.keys.size(); ++i) status = target_.write(contents.keys[i]);
   return status;
 }

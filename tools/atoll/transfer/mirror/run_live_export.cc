@@ -82,11 +82,12 @@ Status export_to(Target& target, const Cluster& cluster, const backup::Arguments
   const std::string deed = "export that " + target.name() + " follows";
   backup::record_deed(cluster, arguments.selection, audit::Kind::exported, "start of an " + deed, ok());
   Claim claim = Claim::of_export(cluster, target);
-  LossGuard guard(*source, target, claim, options.allows_mass_deletion,
-                  "The export stops, so that the target keeps the keys that the source has lost.\nIf the "
-                  "loss is an accident, save the target's data now, "
-                  "because the target may have the only copy. If the loss is intended, run the export again "
-                  "with --allow-mass-deletion.");
+  LossGuard guard(
+      *source, target, claim, options.allows_mass_deletion,
+      "The export stops, so that the target keeps the keys that the source has lost.\nIf the "
+      "loss is an accident, save the target's data now, "
+      "because the target may have the only copy. If the source's data is right, run the export again "
+      "with --allow-mass-deletion.");
   const auto compared = Following{arguments,
                                   *source,
                                   target,

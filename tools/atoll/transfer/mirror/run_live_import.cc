@@ -67,11 +67,11 @@ class LiveImport {
     const auto source = follow_redis(source_, cluster_, options_.skips_unsupported ? &skipped : nullptr);
     const auto target = open_cluster(cluster_, "the cluster", arguments_, source_.selection(), meter);
     Claim claim = Claim::of_import(*target);
-    LossGuard guard(
-        *source, *target, claim, options_.allows_mass_deletion,
-        "The import stops, so that Atoll keeps the keys that Redis has lost.\n"
-        "If the loss is an accident, take a backup of the cluster now. If the loss is intended, run the "
-        "import again and confirm the loss at the prompt, or pass --allow-mass-deletion.");
+    LossGuard guard(*source, *target, claim, options_.allows_mass_deletion,
+                    "The import stops, so that Atoll keeps the keys that Redis has lost.\n"
+                    "If the loss is an accident, take a backup of the cluster now. If the source's data is "
+                    "right, run the "
+                    "import again and confirm at the prompt, without --yes, or pass --allow-mass-deletion.");
     const auto overlap = prepare_to_follow(survey, guard);
     if (!overlap) return backup::unwritten(overlap.error());
     if (arguments_.dry_run)
@@ -243,10 +243,12 @@ class LiveImport {
       std::cout << selection.text() << " of cluster " << cluster_.topology().cluster
                 << " will be kept equal to " << source_.name() << ", which has "
                 << counted(survey.keys(), "key") << "\n";
-    if (overlap->is_occupied && !arguments_.json)
-      std::cout
-          << "the keys that the cluster has now will be overwritten, or deleted if the source lacks them; "
-          << losses_in(*overlap) << "\n";
+    const std::string threat =
+        "the keys that the cluster has now will be overwritten, even with older values, or deleted if the "
+        "source lacks them; " +
+        losses_in(*overlap);
+    if (overlap->is_occupied && arguments_.json) arguments_.warn(threat);
+    if (overlap->is_occupied && !arguments_.json) std::cout << threat << "\n";
     std::cout << std::flush;
     status = overlap->is_occupied && !arguments_.dry_run ? confirm(*overlap) : ok();
     return status ? overlap : status.error();

@@ -12,7 +12,7 @@ using Action = Mirror::Action;
 using Phase = Console::Phase;
 
 constexpr Duration kSessionPause = Duration::millis(500), kChangesEvery = Duration::millis(500);
-constexpr Duration kTargetCheckEvery = Duration::millis(500), kBookmarkAfter = Duration::seconds(2);
+constexpr Duration kTargetCheckEvery = Duration::millis(500);
 // The application cannot write while a cut-over waits for a resharding, a failover or a replica.
 constexpr Duration kSettlingLimit = Duration::seconds(20);
 // A cut-over needs at least this much time without a write.
@@ -131,10 +131,6 @@ Status Session::check_target() {
   const auto doubtful = shared_.target.check();
   if (!doubtful) return doubtful.error();
   for (const Key& key : *doubtful) shared_.source.backlog().add(shared_.source.name_of(key));
-  if (now >= next_bookmark_at_ && !needs_copy_) {
-    next_bookmark_at_ = Instant::never();
-    if (Status renewed = shared_.guard.renew_bookmark(); !renewed) return renewed;
-  }
   return shared_.claim.check();
 }
 
@@ -149,10 +145,7 @@ Status Session::copy_changes() {
   auto keys = source.keys_named(taken->names);
   if (!keys) return keys.error();
   std::erase_if(*keys, [&](const Key& key) -> bool { return stale_[source.part_of(key)]; });
-  Status copied = copy_keys(*keys);
-  if (!keys->empty() && !needs_copy_) shared_.guard.advance_bookmark();
-  if (!copied) return copied;
-  if (!keys->empty()) next_bookmark_at_ = std::min(next_bookmark_at_, now + kBookmarkAfter);
+  if (Status copied = copy_keys(*keys); !copied) return copied;
   copied_until_ = std::min(heard_until_, large_keys_.complete_until());
   shared_.console.count_changes(taken->names.size());
   source.backlog().finish(large_keys_.postponed(), copied_until_);

@@ -116,7 +116,6 @@ class Session {
   std::vector<bool> due_;  // The current copy or sweep handles these parts, which the guard has checked.
   LargeKeys large_keys_;
   Instant heard_until_ = monotonic_now(), copied_until_ = heard_until_, next_changes_at_, next_check_at_;
-  Instant next_bookmark_at_ = Instant::never();
   bool needs_copy_ = true, has_copied_all_ = false, is_cutting_over_ = false;
   CutOver cut_over_;
   std::optional<Comparison> comparison_;  // A difference voids the earlier comparison.

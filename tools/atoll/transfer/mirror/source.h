@@ -24,9 +24,6 @@ struct History {
   bool has_lost_writes = false;  // The source lacks writes that it had at the bookmark.
   // Returns whether the key's own server or partition has had a restart, a failover or a gap.
   std::function<bool(KeyView)> affects = [](KeyView) { return false; };
-  // Returns how many keys may differ from the copy by now if no write was lost, or UINT64_MAX if the number
-  // is unknown. A source that can never tell leaves the function empty.
-  std::function<Result<uint64_t>()> count_changes = {};
 };
 
 class Source : public Side {
@@ -64,9 +61,9 @@ class Source : public Side {
   // The source may call `pause` whenever it has visited all content that it has read.
   virtual Status read_parts(uint32_t first, uint32_t end, Purpose purpose, const ContentVisitor& visit,
                             const Pause& pause) = 0;
-  // Fails if the content that has been read may come from a source that has fallen back to older data. That
-  // content is about to replace the `overwritten` keys of the target.
-  virtual Status check_reads(Keys overwritten) = 0;
+  // Fails if the content that has been read for these keys may come from a source that has fallen back to
+  // older data. Otherwise bookmark() covers that content from now on.
+  virtual Status check_reads(Keys keys) = 0;
   // Estimates the number of all keys, after `keys` have been read from the first `parts_read` parts.
   virtual uint64_t estimate_keys(uint64_t keys, uint32_t parts_read) const = 0;
 
@@ -75,7 +72,7 @@ class Source : public Side {
   virtual bool counts_quickly() const { return false; }
   // Returns how many keys the source has evicted since start().
   virtual Result<uint64_t> count_evictions() { return uint64_t{0}; }
-  // Returns bytes that stand for the source's history up to the latest change that was copied.
+  // Returns bytes that stand for the source's history up to the latest check_reads() or start().
   virtual Bytes bookmark() const = 0;
   // The bookmark may come from another process. An empty or damaged bookmark proves nothing.
   virtual Result<History> history_since(const Bytes& bookmark) = 0;

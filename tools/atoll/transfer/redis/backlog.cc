@@ -15,7 +15,7 @@ constexpr size_t kNameOverheadBytes = 80;
 void Backlog::reset(size_t listeners) {
   const std::lock_guard lock(mutex_);
   names_.clear();
-  bytes_ = taken_ = dropped_ = 0;
+  bytes_ = taken_ = 0;
   copied_until_ = monotonic_now();
   heard_until_.assign(listeners, copied_until_);
   broken_.reset();
@@ -43,7 +43,6 @@ void Backlog::fail(const Error& why) {
 
 void Backlog::fail_locked(const Error& why) {
   if (!broken_) broken_ = why;
-  dropped_ += names_.size();
   names_.clear();
 }
 
@@ -66,7 +65,7 @@ void Backlog::finish(uint64_t postponed, Instant copied_until) {
 
 Backlog::Lag Backlog::lag() const {
   const std::lock_guard lock(mutex_);
-  return {names_.size() + taken_, copied_until_, broken_.has_value(), dropped_};
+  return {names_.size() + taken_, copied_until_, broken_.has_value()};
 }
 
 }  // namespace atolldb::tools::migration

@@ -27,7 +27,6 @@ class Backlog {
     uint64_t keys = 0;
     Instant copied_until;  // Atoll has every write that the source had acknowledged by then.
     bool is_broken = false;
-    uint64_t dropped = 0;  // These names were waiting when the backlog broke.
   };
 
   explicit Backlog(size_t bytes_max = 64u << 20) : bytes_max_(bytes_max) {}
@@ -54,7 +53,7 @@ class Backlog {
   std::unordered_set<Bytes> names_;
   size_t bytes_ = 0;
   std::vector<Instant> heard_until_;
-  uint64_t taken_ = 0, dropped_ = 0;
+  uint64_t taken_ = 0;
   Instant copied_until_;
   std::optional<Error> broken_;
 };

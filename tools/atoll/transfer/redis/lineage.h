@@ -49,17 +49,4 @@ inline bool continues_positions(std::string_view later, std::string_view earlier
   });
 }
 
-// Returns whether a later server has left an earlier server's history before the earlier position.
-inline bool falls_short(std::string_view later, std::string_view earlier) {
-  const std::vector<Info> heirs = positions_in(later);
-  for (const Info& ancestor : positions_in(earlier)) {
-    const std::string id = ancestor.text("master_replid");
-    for (const Info& heir : heirs)
-      if (!id.empty() && (heir.text("master_replid") == id || heir.text("master_replid2") == id) &&
-          !descends_from(heir, ancestor))
-        return true;
-  }
-  return false;
-}
-
 }  // namespace atolldb::tools::migration
