@@ -7,7 +7,9 @@ import time
 from cluster import wait_until
 from resp_client import Client, Error
 
-WHILE_NODES_DIE = ("UNAVAILABLE", "UNKNOWN", "TIMEOUT", "EXECABORT not begun")
+# A transaction that a failure stops before its first write has no effect, so it is not counted as unsure.
+NOT_RUN = ("EXECABORT nothing was done: UNAVAILABLE", "EXECABORT nothing was done: TIMEOUT")
+WHILE_NODES_DIE = ("UNAVAILABLE", "UNKNOWN", "TIMEOUT", "EXECABORT not begun", *NOT_RUN)
 
 
 def await_progress(programs):
@@ -54,7 +56,7 @@ class Program(threading.Thread):
             replies = replies[-1] if isinstance(replies[-1], list) else replies[-1:]
         errors = [str(one) for one in replies if isinstance(one, Error) and not str(one).startswith("COUNTED")]
         self.done += not errors
-        self.unsure += bool(errors)
+        self.unsure += any(not error.startswith(NOT_RUN) for error in errors)
         self.errors.update(error for error in errors if not error.startswith(WHILE_NODES_DIE))
         return None if errors else replies
 
