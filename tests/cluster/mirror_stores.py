@@ -2,8 +2,10 @@
 
 import contextlib
 import os
+import re
 import shutil
 import subprocess
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -69,6 +71,15 @@ class ClusterStore:
         shutil.rmtree(folder, ignore_errors=True)
         self.cluster.atoll("backup", "--to", folder, "--nice", "0")
         return folder
+
+    def await_reads(self, count):
+        """Waits until the node eu-1 has served this many further reads of a mirror."""
+        def served():
+            with urllib.request.urlopen("http://127.0.0.1:{}/metrics".format(self.port + 1000)) as page:
+                return sum(map(float, re.findall(r'_seconds_count{.*op="dump"} (\S+)', page.read().decode())))
+
+        goal = served() + count
+        wait_until("the mirror reads", lambda: served() >= goal)
 
     def lose_disk(self, node):
         """Without another replica, the node serves only with the operator's consent."""

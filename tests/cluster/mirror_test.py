@@ -488,6 +488,54 @@ class Export(Mirror):
         self.assert_stops(follower, "lacks writes that it had before")
         self.assertNotIn(b"old", self.target.run(("MGET", *names(200)))[0])
 
+    def test_a_write_that_is_lost_after_its_read_is_not_copied_without_a_bookmark(self):
+        self.open()
+        follower = self.following("--rate", 100)
+        with follower.paused():
+            self.source.run(*fill(900))
+            restore = self.prepare_fall_back()
+        self.source.await_reads(50)
+        with follower.paused():
+            self.source.run(*(("SET", name, "lost") for name in names(900)))
+        self.source.await_reads(50)
+        with follower.paused():
+            restore()
+        follower.press_enter()
+        if follower.end() == 0:
+            self.assert_same(self.held(), content(self.source.port))
+        else:  # The export had already recorded the lost writes.
+            self.assertIn(KEEPS, follower.said)
+
+    def fold(self):
+        """Restarts the source until all its partitions have folded the earlier starts."""
+        for _ in range(4):
+            self.source.stop()
+            self.source.start()
+            self.source.run(*fill(40, "filler:"))
+        wait_until("the partitions fold", lambda: self.source.cluster.status("eu-1")["folding"]["folds"] >= 4)
+
+    def test_a_fold_does_not_hide_a_lost_write_from_a_running_export(self):
+        self.open(*fill(20))
+        restore = self.prepare_fall_back()
+        self.source.run(("INCR", "key:1"))
+        follower = self.following()
+        with follower.paused():
+            restore()
+            self.fold()
+        follower.hear("has a gap")
+        self.assert_no_cut_over(follower, KEEPS)
+        self.assertEqual(self.target.run(("GET", "key:1")), [b"2"])
+
+    def test_a_gap_after_a_fold_does_not_stop_an_idle_export(self):
+        self.open(*fill(20))
+        follower = self.following("--prefix", "key:")
+        self.fold()
+        follower.catch_up()
+        self.source.run_unseen(follower, ("INCR", "key:1"), ("DEL", *names(40, "filler:")))
+        follower.hear("has a gap")
+        follower.catch_up()
+        self.cut_over(follower)
+
     def test_the_marker_of_version_0_5_is_resumed_and_guarded(self):
         self.open(*fill(40))
         for verb in ("GET", "INCR", "DEL"):

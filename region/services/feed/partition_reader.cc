@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/causality/floors.h"
 #include "crdt/encoding/digest.h"
 #include "crdt/encoding/fields.h"
 #include "region/request/refusals.h"
@@ -41,6 +42,20 @@ void keep_names_only(std::vector<Change>& changes) {
   std::erase_if(changes, [](const Change& change) { return change.kind != Change::Kind::whole; });
   for (Change& change : changes)
     change = {Change::Kind::named, {.key = std::move(change.piece.key), .hash = change.piece.hash}};
+}
+
+// A coordinator accepts a cursor only if its version vector covers the cursor's. That proves nothing for the
+// updates beneath a floor whose fold the reader has skipped, because a floor also covers lost updates. A
+// repair can drop rows without changing the version vector.
+Status compare_cursors(BytesView previous, const ChangePage& page, FeedStep& step) {
+  const auto earlier = decode_feed_cursor(previous), later = decode_feed_cursor(page.cursor);
+  if (!earlier || !later) return earlier ? later.error() : earlier.error();
+  const crdt::DotSet new_floors = crdt::minus(crdt::floors_of(later->done), crdt::floors_of(earlier->done));
+  step.has_moved = earlier->node != later->node;
+  step.has_folded = !new_floors.empty();
+  step.may_hide_loss = page.reset == ResetCause::repaired ||
+                       (page.reset != ResetCause::none && new_floors.intersects(earlier->shown));
+  return ok();
 }
 
 }  // namespace
@@ -174,6 +189,8 @@ Result<std::optional<FeedStep>> PartitionReader::take_changes(const Response& re
                 .time_ms = page->time_ms,
                 .token = std::move(page->token),
                 .asked_at = asked_at_};
+  if (!options_.dumps && !at_.cursor.empty())
+    if (Status compared = compare_cursors(at_.cursor, *page, step); !compared) return compared.error();
   at_.cursor = std::move(page->cursor);
   if (at_.stage == Stage::fresh && options_.starts_now) {
     at_.stage = Stage::following;

@@ -33,6 +33,10 @@ struct FeedStep {
   Bytes token = {};       // This session token covers the changes.
   Instant asked_at = {};
   bool is_idle = false;  // The step is complete, and nothing has changed since the last complete step.
+  // The remaining members are set only for an owner that reads the keys itself (ReaderOptions::dumps).
+  bool has_moved = false;      // The previous page came from another process or epoch.
+  bool has_folded = false;     // The cursor has gained floors.
+  bool may_hide_loss = false;  // The reset does not prove that the partition has all writes of earlier pages.
 };
 
 struct ReaderOptions {

@@ -39,8 +39,8 @@ class FollowedCluster final : public Source {
   Status start(Console& console) override {
     console_ = &console;
     has_lost_writes_ = is_broken_ = false;
-    was_away_ = true;
     has_gap_.resize(parts());
+    moved_at_.resize(parts());
     if (Status alive = cluster_.check_alive(); !alive) return alive;
     const auto cursors = feed::FeedReader::present_cursors(cluster_, reading());
     if (!cursors) return cursors.error();
@@ -55,8 +55,10 @@ class FollowedCluster final : public Source {
   Result<Heard> listen(const std::vector<bool>& ignored) override {
     Heard heard;
     size_t weight = 0;
+    bool has_folded = false;
     const feed::FeedSink sink = [&](region::FeedStep&& step) {
       if (!step.reset.empty()) heard.gaps.push_back(note_gap(step));
+      has_folded |= step.has_folded && step.reset.empty();
       if (ignored[raw(step.partition)]) return ok();
       for (const region::Change& change : step.changes) {
         weight += key_weight(change.piece.key);
@@ -68,6 +70,8 @@ class FollowedCluster final : public Source {
       if (Status polled = feed_->poll(sink, kListenMin); !polled) return polled.error();
       if ((weight >= kHeardWeightMax || has_listened_since(began)) && !is_behind()) break;
     }
+    // The bookmark must pass each fold even without writes, because a later gap would hide the fold's entry.
+    if (Status advanced = has_folded ? check_reads({}) : ok(); !advanced) return advanced.error();
     if (const auto until = feed_->complete_until()) backlog().note_heard(0, *until);
     const std::optional<Error> trouble = feed_->trouble(kTroubleShownAfter);
     if (!std::exchange(is_troubled_, trouble.has_value()) && trouble)
@@ -138,6 +142,8 @@ class FollowedCluster final : public Source {
     const feed::FeedSink note = [&](region::FeedStep&& step) -> Status {
       if (!step.reset.empty()) note_gap(step);
       if (has_lost_writes_) return {Errc::behind, "the feed of a partition has a gap (behind)"};
+      if (step.may_hide_loss) return {Errc::behind, note_gap(step).text};
+      if (step.has_moved) moved_at_[raw(step.partition)] = monotonic_now();
       if (step.complete) awaited.erase(raw(step.partition));
       return ok();
     };
@@ -148,6 +154,11 @@ class FollowedCluster final : public Source {
     }
     bookmark_ = probe->cursors();
     return ok();
+  }
+
+  // The earlier coordinator may have shown a write that its successor lacks, and that no cursor has recorded.
+  bool must_read_again(KeyView key, Instant read_from) const override {
+    return moved_at_[part_of(key)] > read_from;
   }
 
   uint64_t estimate_keys(uint64_t keys, uint32_t parts_read) const override {
@@ -169,20 +180,19 @@ class FollowedCluster final : public Source {
 
   Result<History> history_since(const Bytes& earlier) override {
     auto replay = feed::FeedReader::open(cluster_, reading(), earlier);
+    bool may_hide_loss = false;
     if (replay && !earlier.empty() && !has_lost_writes_) {
       const Status replayed = replay->catch_up([&](region::FeedStep&& step) {
         if (!step.reset.empty()) note_gap(step);
+        may_hide_loss |= step.may_hide_loss;
         return ok();
       });
       if (!replayed) return replayed.error();
       bookmark_ = replay->cursors();
     }
     const std::vector<bool> has_gap = std::exchange(has_gap_, std::vector<bool>(parts()));
-    const bool is_broken = std::exchange(is_broken_, false);
-    // A partition that has lost writes refuses the cursor only until its next fold, and then reports a sync.
-    const bool may_hide_loss = std::exchange(was_away_, false) && is_broken;
     return History{.is_continuous = replay && !earlier.empty() && !has_lost_writes_ && !may_hide_loss,
-                   .is_broken = is_broken,
+                   .is_broken = std::exchange(is_broken_, false),
                    .has_lost_writes = std::exchange(has_lost_writes_, false),
                    .affects = [this, has_gap](KeyView key) -> bool { return has_gap[part_of(key)]; }};
   }
@@ -229,7 +239,8 @@ class FollowedCluster final : public Source {
   // These two describe the gaps since the latest history_since(), because the bookmark may have passed them.
   std::vector<bool> has_gap_;
   bool is_broken_ = false;
-  bool was_away_ = true;  // The feed was not being read at some time since the latest history_since().
+  std::vector<Instant>
+      moved_at_;  // At these times, check_reads() last found each partition under a new epoch.
   bool is_troubled_ = false, has_lost_writes_ = false;
 };
 

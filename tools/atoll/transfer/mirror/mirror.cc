@@ -76,12 +76,18 @@ Status Mirror::handle_read(Batch& batch) {
     return checked;
   const uint64_t now_ms = wall_now_ms();
   Contents harmless;
+  std::vector<Key> uncovered;
   for (size_t i = 0; i < keys.size(); ++i) {
+    if (source_.must_read_again(keys[i].key(), batch.began)) {
+      uncovered.push_back(keys[i].key());
+      continue;
+    }
     const uint64_t before = (*ends)[i], after = keys[i].fingerprint().end();
     guard_.note(keys[i].key(), before, after, now_ms);
     (is_cut_short(before, after, now_ms) ? batch.losses : harmless).add(std::move(keys[i]));
   }
   if (Status written = write(std::move(harmless)); !written) return written;
+  if (Status repeated = uncovered.empty() ? ok() : pass_keys(uncovered, {}); !repeated) return repeated;
   return batch.losses.keys.size() < kLossesMax && batch.losses.bytes < kLossBytes ? ok()
                                                                                   : write_losses(batch);
 }

@@ -10,6 +10,7 @@
 #include <functional>
 #include <vector>
 
+#include "tools/atoll/base/clock.h"
 #include "tools/atoll/transfer/mirror/loss_guard.h"
 
 namespace atolldb::tools::migration {
@@ -53,6 +54,7 @@ class Mirror {
   struct Batch {
     const Pass& pass;
     Contents read = {}, losses = {};
+    Instant began = monotonic_now();
   };
 
   Status add(Batch& batch, KeyContent&& key);

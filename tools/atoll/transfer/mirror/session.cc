@@ -131,7 +131,7 @@ Status Session::check_target() {
   const auto doubtful = shared_.target.check();
   if (!doubtful) return doubtful.error();
   for (const Key& key : *doubtful) shared_.source.backlog().add(shared_.source.name_of(key));
-  return shared_.claim.check();
+  return needs_copy_ ? shared_.claim.check() : shared_.guard.cover_writes();
 }
 
 Status Session::copy_changes() {

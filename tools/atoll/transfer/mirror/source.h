@@ -62,8 +62,11 @@ class Source : public Side {
   virtual Status read_parts(uint32_t first, uint32_t end, Purpose purpose, const ContentVisitor& visit,
                             const Pause& pause) = 0;
   // Fails if the content that has been read for these keys may come from a source that has fallen back to
-  // older data. Otherwise bookmark() covers that content from now on.
+  // older data. Otherwise bookmark() covers that content from now on, except for keys that must be read
+  // again.
   virtual Status check_reads(Keys keys) = 0;
+  // Returns whether check_reads() has left the key uncovered, given the time at which the reads began.
+  virtual bool must_read_again(KeyView, Instant) const { return false; }
   // Estimates the number of all keys, after `keys` have been read from the first `parts_read` parts.
   virtual uint64_t estimate_keys(uint64_t keys, uint32_t parts_read) const = 0;
 
