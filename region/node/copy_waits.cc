@@ -58,6 +58,8 @@ std::optional<Error> refusal_of_regions(const region::NodeState& node, uint32_t 
 
 std::optional<Error> CopyWaits::admit(uint32_t regions, bool pops) {
   std::optional<Error> refusal = refusal_of_regions(node_.state(), regions, pops);
+  // The last quarter is for the admitted writes of the Redis port, whose waits have not begun yet.
+  if (!refusal && bytes_ >= kWaitBytesMax / 4 * 3) refusal = Error{Errc::busy, kTooManyWaits};
   if (refusal) {
     fault_ = refusal->message;
     fault_at_ = now();

@@ -34,6 +34,7 @@ class CopyWaits {
 
   // Returns an error if no write can be acknowledged with that many regions, whichever nodes are up.
   // A pop also needs that many regions within reach, so that few pops are answered without their copies.
+  // Every write also needs room for its wait.
   std::optional<Error> admit(uint32_t regions, bool pops);
   // Checks a request of Op::await_copies.
   Status check(const region::Request& request) const;

@@ -501,8 +501,9 @@ RefusalKind decode_refusal(BytesView message) {
   const auto says = [message](BytesView phrase) { return message.find(phrase) != BytesView::npos; };
   if (says(kOnceAllSupport) || says(kRefusesClients)) return RefusalKind::lasting;
   if (says(kUnknownOperation) || says(kUnknownRight)) return RefusalKind::unknown_operation;
-  // The wording of version 0.3 shares only this phrase with kTooManyLargeReplies.
-  return says("too many large") ? RefusalKind::large_replies : RefusalKind::general;
+  constexpr BytesView kLargeRepliesOfVersion03 = "too many large";
+  return says(kTooManyLargeReplies) || says(kLargeRepliesOfVersion03) ? RefusalKind::large_replies
+                                                                      : RefusalKind::general;
 }
 
 }  // namespace atolldb::region

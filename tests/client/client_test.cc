@@ -20,6 +20,7 @@
 #include <thread>
 
 #include "client/handles.h"
+#include "region/request/refusals.h"
 #include "tests/client/fake_node.h"
 #include "tests/client/small_cluster.h"
 #include "tests/wan/name_server.h"
@@ -372,6 +373,22 @@ TEST_CASE("client: signals arrive while clients are closed, none of their thread
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
   CHECK(count("/proc/self/task") <= threads);
   CHECK(count("/proc/self/fd") == descriptors);
+}
+
+TEST_CASE("client: too few regions confirm a write, the error carries the result", "[client]") {
+  const bool is_older_node = GENERATE(false, true);
+  FakeNode node([is_older_node](const Request& request) {
+    if (request.op != Op::command) return Response{};
+    Response out = region::unreplicated(1, 2);
+    if (!is_older_node) out.value = "$3\r\nold\r\n";
+    return out;
+  });
+  Region cluster;
+  for (topology::Node& one : cluster.topology.nodes) one.client.port = node.port();
+  const auto reply = cluster.client()->redis({"GETSET", "k", "new"});
+  CHECK(reply.outcome == Outcome::unknown);
+  CHECK(reply.code == Errc::unreplicated);
+  CHECK(reply.value.text == (is_older_node ? "" : "old"));
 }
 
 TEST_CASE("client: no region named, the nearest one that answers", "[client]") {

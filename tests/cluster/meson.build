@@ -179,7 +179,7 @@ test('cluster detour', python, args: [files('detour_test.py'), 'Detour'], env: d
 test('cluster detours, hard cases', python, args: [files('detour_test.py'), 'HardDetours'], env: detour_environment,
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 
-foreach name, suite : {'Waits': 'cluster', 'SlowRegions': 'cluster', 'DestroyedRegions': 'long'}
+foreach name, suite : {'Waits': 'cluster', 'SlowRegions': 'cluster', 'FullNodes': 'long', 'DestroyedRegions': 'long'}
   test('cluster wait ' + name, python,
     args: [files('wait_test.py'), name] + (suite == 'long' ? ['--long'] : []),
     env: {'ATOLL': atoll_exe.full_path()},

@@ -76,8 +76,9 @@ class Waits(ClusterTest):
                          ["UNREPLICATED", "UNREPLICATED", "UNAVAILABLE", *["EXECABORT"] * 4])
         rewrite = script("return redis.call('set', KEYS[1], redis.call('get', KEYS[1]))", "a")
         self.assertEqual(last_replies(client, rewrite), ["UNREPLICATED"])
-        self.assertEqual(pipeline(client, "BITFIELD a SET u8 0 0", "SADD x 7", "MULTI", "SUNION x y", "DEL x")[:2],
-                         ["UNAVAILABLE", "UNREPLICATED"])
+        self.assertEqual(pipeline(client, "BITFIELD a SET u8 0 0", "RPUSH jobs a"), ["UNAVAILABLE"] * 2)
+        self.assertEqual(pipeline(client, "RPUSH jobs b"), ["UNREPLICATED"])
+        self.assertEqual(pipeline(client, "SADD x 7", "MULTI", "SUNION x y", "DEL x")[0], "UNREPLICATED")
         client.raw(Client.encode("EXEC"))
         self.assertIn("UNAVAILABLE", str(client.read()))
         for headers in {}, {"Idempotency-Key": "reset"}:
@@ -155,9 +156,26 @@ class SlowRegions(ClusterTest):
                                            "750"), "e")
             self.assertEqual(over_http(cluster, "POST", "/v1/redis?regions=2&deadline_ms=750", '["GETSET", "m", 0]',
                                        field="result"), (424, {"type": "string", "value": "4"}))
+            self.assertEqual(cluster.atoll("redis", "--region", "eu", "--write-regions", "2", "--deadline", "750",
+                                           "GETSET", "m", "5", check=False), "0")
             self.check_pops_that_store(cluster, client)
             for database in 0, 1:
                 self.check_reported_effects(client, database)
+            self.check_stopping_node(cluster, client)
+
+    def check_stopping_node(self, cluster, client):
+        pipeline(client, "SELECT 0", "SET m old", "ATOLL.WAIT 2 0")
+        processes = cluster.processes()
+        os.kill(processes["us-1"]["pid"], signal.SIGSTOP)
+        try:
+            client.raw(b"MULTI\r\nGETSET m new\r\nGET absent\r\nEXEC\r\n")
+            wait_until("the write waits", lambda: cluster.status("eu-1")["copy_waits_open"] == 1)
+            os.kill(processes["eu-1"]["pid"], signal.SIGTERM)
+            error = str([client.read() for _ in range(4)][-1])
+        finally:
+            os.kill(processes["us-1"]["pid"], signal.SIGCONT)
+        self.assertRegex(error, "^UNREPLICATED .*; result: ")
+        self.assertEqual(json.loads(error.partition("result: ")[2])["value"], ["old", None])
 
     def check_reported_effects(self, client, database):
         """The keys of database 0 lie in several groups, and the requests on database 1 share bundles."""
@@ -218,6 +236,19 @@ class SlowRegions(ClusterTest):
             os.kill(pid, signal.SIGCONT)
         self.assertEqual([client.read() for _ in range(5)], [b"f", "OK", "QUEUED", "QUEUED", [2, b"g"]])
         self.assertEqual(cluster.atoll("get", "{q}n", "--region", "us"), "2")
+
+
+class FullNodes(ClusterTest):
+    @long_only
+    def test_a_write_without_room_for_its_wait_does_not_run(self):
+        """Each wait covers all partitions, and counts as 128 KiB."""
+        with Cluster(regions="eu,us", nodes=1, partitions=256) as cluster, Client(cluster.port("eu-1")) as client:
+            cluster.cut("eu", "us")
+            insist(client, "SET", "k", "old")
+            for _ in range(800):
+                self.enterContext(Client(cluster.port("eu-1"))).raw(b"ATOLL.WAIT 2 0\r\n")
+            wait_until("all clients wait", lambda: cluster.status("eu-1")["copy_waits_open"] == 800)
+            self.assertEqual(pipeline(client, "ATOLL.REGIONS 2 1", "SET k new", "GET k"), ["OK", "BUSY", b"old"])
 
 
 class DestroyedRegions(ClusterTest):

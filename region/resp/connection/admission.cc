@@ -155,8 +155,10 @@ void Admission::submit(const Command* command, const std::vector<BytesView>& wor
   if (session.queued && command->has(Command::kOnCopies))
     return reject("NOTOFFERED '" + Bytes(command->name) + "' cannot be part of a transaction");
   if (command->has(Command::kWrite))
-    if (const auto fault = pipeline.replies().held.admit_write(*command, words, session, node_))
+    if (const auto fault = pipeline.replies().held.admit_write(*command, words, session, node_)) {
+      pipeline.note_refused_write(*command, errc_of(Failure(*fault).code));
       return reject(*fault);
+    }
   if (session.subscriber || session.queued)
     if (const auto fault = why_not_with_messages(*command, session, node_)) return reject(*fault);
   if (redirects != nullptr)

@@ -439,7 +439,7 @@ bool Pipeline::refuse_after_failure(const Command& command) {
 }
 
 void Pipeline::refuse_for_memory(const Command& command) {
-  if (!execution_ && command.has(Command::kWrite)) failed_.note(next_slot() - 1, command.entry, Errc::busy);
+  if (!execution_ && command.has(Command::kWrite)) note_refused_write(command, Errc::busy);
   const Failure error(ErrorCode::busy, kNoRoomForCommands);
   reply_error(redirects_ && !execution_ ? redirects_->make_retryable(error, session_).text : error.text);
 }
@@ -567,7 +567,7 @@ bool Pipeline::try_make_lone(const Command& command, const std::vector<BytesView
     lone_ = std::make_unique<Execution>(std::move(transaction), session_, node_, random_);
     timer_.begin_transaction(command, words, session_);
   } else {
-    if (command.has(Command::kWrite)) failed_.note(next_slot() - 1, command.entry, Errc::busy);
+    if (command.has(Command::kWrite)) note_refused_write(command, Errc::busy);
     node_.statistics->go_on(command.number);
     writer(error, session_.protocol).error(std::string("BUSY ") + kNoRoomForCommands);
   }

@@ -38,6 +38,10 @@ class Pipeline {
   // Runs an admitted command, or queues it after MULTI.
   void begin(const Command& command, const std::vector<BytesView>& words, std::vector<Asked>& asked);
   void refuse(BytesView text);
+  // Makes the pipeline's later queue entries fail. The write's error has to be the next reply.
+  void note_refused_write(const Command& write, Errc code) {
+    failed_.note(next_slot() - 1, write.entry, code);
+  }
   void reply_error(BytesView text);
   void answer(uint32_t slot, uint32_t number, Response&& response, std::vector<Asked>& asked);
   // Continues the work that has waited for a response or for the client.

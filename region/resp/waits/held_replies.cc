@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crdt/base/redis_reply.h"
 #include "region/request/quorums.h"
 #include "region/request/refusals.h"
 #include "region/request/request_transaction.h"
@@ -82,7 +83,7 @@ std::optional<std::string> HeldReplies::require_regions(const Command& command,
   const bool is_program = session.queued || (command.flags & Command::kScript) != 0;
   admitted_ = {{}, regions, is_program ? 0 : effects, is_program};
   if (const auto refusal = node.refusal_of_regions(regions, region::may_return_destroyed(effects)))
-    return "UNAVAILABLE " + refusal->message;
+    return (refusal->code == Errc::busy ? "BUSY " : "UNAVAILABLE ") + refusal->message;
   if (!is_program) return std::nullopt;
   // A coordinator cannot refuse pops before format 15, or in a transaction that also writes to other groups.
   // This node then refuses every write that may follow a read.
@@ -241,11 +242,15 @@ bool HeldReplies::answer(uint32_t number, const Response& response, bool may_go_
       return true;
     }
     held.has_failed = true;
-    Output result = std::exchange(held.reply, {});
+    Bytes result = std::exchange(held.reply, {}).joined();
     bytes_ -= result.size();
+    Failure failure(region::unreplicated(reached, held.need.regions));
+    // The result may be the only copy of removed data, and a Redis client can receive only one reply.
+    if (held.on_timeout == OnTimeout::wait && !is_relayed_ && !held.has_begun)
+      failure.text += result.size() <= kOpenReplyBytesMax ? "; result: " + redis_reply_as_json(result)
+                                                          : "; its result is too large for this error";
     node.statistics->leave();
-    Writer(held.reply, Protocol::resp2, *node.statistics)
-        .error(Failure(region::unreplicated(reached, held.need.regions)));
+    Writer(held.reply, Protocol::resp2, *node.statistics).error(failure);
     if (is_relayed_) held.reply.append(std::move(result));
     bytes_ += held.reply.size();
   }

@@ -31,19 +31,18 @@ void append_reply_lines(std::string& out, const RedisValue& value, size_t indent
 int print_redis_reply(const Globals& globals, const KeyArgs& args, const client::Reply<Bytes>& reply) {
   using enum RedisValue::Type;
   const RedisValue value = parse_redis_reply(reply.value);
+  const bool has_result = !reply.value.empty();  // Errc::unreplicated comes with a result, too.
   if (globals.json) {
     nlohmann::ordered_json out = tools::json_of(BytesView(), reply);
     out.erase("key");
-    if (reply.done()) {
+    if (has_result) {
       out.update(nlohmann::ordered_json::parse(redis_reply_as_json(reply.value)));
       out["stale"] = reply.stale;
     }
     std::cout << out.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) << "\n";
   }
-  if (!reply.done())
-    return report("redis", printable_name(args.elements.front()), reply.outcome, reply.code, reply.message);
-  if (value.type == error) return report("redis", {Errc::invalid, value.text});
-  if (!globals.json) {
+  if (reply.done() && value.type == error) return report("redis", {Errc::invalid, value.text});
+  if (has_result && !globals.json) {
     std::string lines;
     if (value.type == string || value.type == null)
       lines = shown_value(globals, args, value.type == null ? std::nullopt : std::optional(value.text));
@@ -52,6 +51,8 @@ int print_redis_reply(const Globals& globals, const KeyArgs& args, const client:
     std::cout << lines;
     note_stale(reply);
   }
+  if (!reply.done())
+    return report("redis", printable_name(args.elements.front()), reply.outcome, reply.code, reply.message);
   return value.type == null ? kFailedStatus : 0;
 }
 

@@ -7,6 +7,7 @@
 
 #include "crdt/base/edited_line.h"
 #include "crdt/types/streams/stream_items.h"
+#include "region/request/refusals.h"
 #include "tools/atoll/base/prompt.h"
 #include "tools/atoll/transfer/cluster/list_pieces.h"
 #include "tools/atoll/transfer/cluster/plan.h"
@@ -79,7 +80,8 @@ Status check_long_names(const Cluster& cluster, const Key& key) {
     return check_judged(cluster, response);
   return {response.code, "cannot write " + key_text(key) +
                              ": keys of more than 480 bytes, and members or field names of more than 64 KiB, "
-                             "can be used once every node of all regions runs a version that supports them"};
+                             "can be used" +
+                             region::kOnceAllSupport};
 }
 
 bool is_saved_group(const crdt::PieceItem& item) {
