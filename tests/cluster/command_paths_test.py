@@ -51,7 +51,7 @@ def small_commands(dice: random.Random) -> Commands:
     a, b = dice.choices("abcd", k=2)
     commands = [*random_pipeline(dice, [""]), *(lists.on_one_key("l1") for _ in range(4)), *zsets.on_one_key()[1],
                 zsets.on_several_keys(), ["DELIFEQ", b, dice.randrange(4)],
-                ["MSETEX", 2, a, 1, b, 2, *dice.choice([[], ["NX"], ["XX", "KEEPTTL"], ["EX", 5000]])]]
+                ["MSETEX", 2, a, 1, b, 2, *dice.choice([[], ["NX"], ["XX", "KEEPTTL"], ["EXAT", 4_000_000_000]])]]
     dice.shuffle(commands)
     return [words for words in commands if words[0] not in ("MULTI", "EXEC", "EVAL")]
 
