@@ -518,6 +518,7 @@ class Export(Mirror):
         self.open(*fill(20))
         restore = self.prepare_fall_back()
         self.source.run(("INCR", "key:1"))
+        self.following().close()
         follower = self.following()
         with follower.paused():
             restore()
