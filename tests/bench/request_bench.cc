@@ -6,8 +6,9 @@
 //   request_bench [--mix set|get|mget|incr|hset] [--requests N] [--in-flight N] [--nodes 3] [--regions 1]
 //   request_bench --allocations FILE    fails where a request makes more allocations than the file says
 //
-// tests/bench/instructions.py counts the instructions of these runs.
+// tests/bench/instructions.py limits the instructions, cache misses, syncs and frames of these runs.
 
+#include <cinttypes>
 #include <cstdio>
 #include <cstdlib>
 #include <ctime>
@@ -95,14 +96,24 @@ class Load {
 
  private:
   // The count begins and ends under full load, so that it includes the work that follows the replies.
-  void mark_counted() const {
+  void mark_counted() {
     if (options_.counted == 0) return;
     if (sent_ + options_.counted == options_.requests) {
+      syncs_before_ = syncs();
+      frames_before_ = world_.network().counts().frames;
       CALLGRIND_START_INSTRUMENTATION;
     }
     if (sent_ == options_.requests) {
       CALLGRIND_STOP_INSTRUMENTATION;
+      std::printf("counted: %" PRIu64 " syncs, %" PRIu64 " frames\n", syncs() - syncs_before_,
+                  world_.network().counts().frames - frames_before_);
     }
+  }
+
+  uint64_t syncs() const {
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < world_.machines(); ++i) sum += world_.disk(i).activity().syncs;
+    return sum;
   }
 
   void next() {
@@ -136,6 +147,7 @@ class Load {
   sim::World& world_;
   Prng prng_{7};
   uint64_t sent_ = 0, answered_ = 0, failed_ = 0;
+  uint64_t syncs_before_ = 0, frames_before_ = 0;
 };
 
 double reference_us(const Options& options) {

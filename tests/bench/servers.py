@@ -78,14 +78,14 @@ def redis_server(program: str = "redis-server", replicas: int = 0, more: Sequenc
 
 
 @contextlib.contextmanager
-def atoll(build: str, regions: Sequence[str], nodes: int, base_port: int) -> Iterator[System]:
+def atoll(build: str, regions: Sequence[str], nodes: int, base_port: int, more: Sequence[str] = ()) -> Iterator[System]:
     """A cluster of `atoll dev`. The port is that of its first node."""
     directory = tempfile.mkdtemp(prefix="atoll-bench-", dir=os.getcwd())
     command = [os.path.join(build, "atoll"), "dev"]
     place = ["--dir", os.path.join(directory, "dev")]
     try:
         subprocess.run([*command, "up", "--regions", ",".join(regions), "--nodes", str(nodes), "--base-port",
-                        str(base_port), "--wan-delay", "0ms", *place], check=True, stdout=subprocess.DEVNULL,
+                        str(base_port), "--wan-delay", "0ms", *place, *more], check=True, stdout=subprocess.DEVNULL,
                        stderr=subprocess.DEVNULL)
         pids = []
         for region in regions:
