@@ -99,3 +99,39 @@ TEST_CASE("ConditionalWrites: a checkpoint keeps part of the log, the rest is fo
   CHECK_FALSE(writes.carried_out({kActor, 1}));
   CHECK(writes.carried_out_in({LogPosition{0}, LogPosition{99}}).empty());
 }
+
+TEST_CASE("ConditionalWrites: a write reuses a spare, nothing of the earlier write remains", "[region]") {
+  ConditionalWrites writes;
+  ConditionalWrites::Pending earlier = write("earlier", Bytes(100, 'x'));
+  earlier.more_keys = {"second"};
+  earlier.receipts = "receipt";
+  earlier.found.emplace();
+  writes.add({kActor, 1}, std::move(earlier));
+  writes.remove_known(dots({1}));
+  const region::Entry entry{.delta = "..context.live"};
+  const crdt::strings::PlainDelta set{"k", {kActor, 2}, entry.delta.substr(2, 7), entry.delta.substr(10), 5};
+  writes.add_plain({.head = {set.key, set.dot}, .set = &set}, entry, {});
+  CHECK(writes.find(set.dot)->second.delta.capacity() >= 100);
+  const ConditionalWrites::Pending copy = writes.find(set.dot)->second;
+  CHECK((copy.more_keys.empty() && copy.receipts.empty() && !copy.found && !copy.logged_early));
+  writes.remove_known(dots({2}));
+  writes.add_plain({.head = {"l", {kActor, 3}}}, {.delta = "another kind of update"}, {});
+  CHECK_FALSE(writes.find({kActor, 3})->second.as_plain_set({kActor, 3}));
+  const crdt::strings::PlainDelta kept = copy.as_plain_set(set.dot).value();
+  CHECK((kept.key == set.key && kept.context == "context" && kept.live == "live" && kept.until_ms == 5));
+}
+
+TEST_CASE("ConditionalWrites: many writes or large writes leave, the spares stay bounded", "[region]") {
+  const bool is_large = GENERATE(false, true);
+  const auto spares = std::make_shared<ConditionalWrites::Spares>();
+  ConditionalWrites writes;
+  writes.share_spares(spares);
+  for (uint64_t counter = 1; counter <= region::kSparesMax + 2; ++counter)
+    writes.add({kActor, counter},
+               write(std::to_string(counter / 2), Bytes(is_large ? region::kSpareBytesMax : 1, 'x')));
+  CHECK(writes.waits_for("7"));
+  while (writes.pending().size() > 1) writes.remove(std::next(writes.pending().begin()));
+  CHECK(writes.waits_for("0"));
+  CHECK_FALSE(writes.waits_for("7"));
+  CHECK(spares->writes.size() == (is_large ? 0 : region::kSparesMax));
+}

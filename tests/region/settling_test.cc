@@ -62,3 +62,20 @@ TEST_CASE("Settling: an exchange brings rows, what is not known by key is bulk u
   settling.mark_committed(from_to(1, 9), from_to(1, 5));
   CHECK_FALSE(settling.has_changed);
 }
+
+TEST_CASE("Commits: a follower commits single updates, only a change of order builds the index", "[region]") {
+  uint64_t of_node = 0;
+  const auto spares = std::make_shared<Commits::Spares>();
+  Commits commits(of_node);
+  commits.share_spares(spares);
+  for (const uint64_t counter : {1, 2, 3}) commits.enter_unindexed({kIssuer, counter}, "k", {});
+  commits.mark_committed({kIssuer, 1});
+  CHECK(spares->unindexed.size() == 1);
+  commits.mark_committed({kIssuer, 3});
+  commits.enter_unindexed({kIssuer, 4}, "l", {});
+  commits.mark_committed({kIssuer, 2});
+  CHECK(of_node == 1);
+  CHECK(commits.committed() == from_to(1, 3));
+  CHECK(commits.uncommitted_of("k") == nullptr);
+  CHECK(commits.uncommitted_of("l") != nullptr);
+}

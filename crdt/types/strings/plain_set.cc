@@ -116,12 +116,12 @@ std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& 
   return PlainPlace{key, key_prefix(key, delta.key), before};
 }
 
-std::optional<PlainHead> check_plain(BytesView delta) {
+std::optional<PlainDelta> check_plain(BytesView delta) {
   const std::optional<PlainDelta> set = read_plain(delta);
   if (!set) return std::nullopt;
   Reader context(set->context);
   read_any_form(context);
-  return context.done() ? std::optional(PlainHead{set->key, set->dot}) : std::nullopt;
+  return context.done() ? set : std::nullopt;
 }
 
 // The context lacks the coordinator's writes of other keys that were pending when it made the update. If only

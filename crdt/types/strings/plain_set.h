@@ -54,8 +54,8 @@ std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& 
 
 // A guarded SET is logged at once, and merged when it is committed. Other updates may enter in between.
 
-// Returns the head of a valid update of a plain SET, or nothing.
-std::optional<PlainHead> check_plain(BytesView delta);
+// Works like read_plain(), and also validates the causal context.
+std::optional<PlainDelta> check_plain(BytesView delta);
 // The row that the coordinator has found when it made the update. The coordinator vouches that no earlier
 // update of its actor changes the key, except those in the update's context.
 struct FoundRow {

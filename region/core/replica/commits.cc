@@ -54,14 +54,32 @@ void Commits::enter(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<cons
 
 void Commits::enter_unindexed(const Dot& dot, KeyView key, crdt::Hlc stamp) {
   if (!bulk_.empty()) return enter(dot, key, stamp);
-  unindexed_.push_back({dot, Key(key), stamp, ++last_entered_});
+  std::list<Unindexed>& spares = spares_->unindexed;
+  if (spares.empty()) spares.emplace_front();
+  unindexed_.splice(unindexed_.end(), spares, spares.begin());
+  Unindexed& update = unindexed_.back();
+  update.dot = dot;
+  overwrite_key(update.key, key);
+  update.stamp = stamp;
+  update.number = ++last_entered_;
   ++node_count_;
 }
 
+void Commits::remove_unindexed(std::list<Unindexed>::iterator at) {
+  std::list<Unindexed>& spares = spares_->unindexed;
+  if (spares.size() < kSparesMax && at->key.bytes().capacity() <= kSpareBytesMax)
+    spares.splice(spares.begin(), unindexed_, at);
+  else
+    unindexed_.erase(at);
+  --node_count_;
+}
+
 void Commits::index_all() {
-  node_count_ -= unindexed_.size();
-  for (const Unindexed& update : unindexed_) add(update.dot, update.key, update.stamp, update.number);
-  unindexed_.clear();
+  while (!unindexed_.empty()) {
+    const Unindexed& update = unindexed_.front();
+    add(update.dot, update.key, update.stamp, update.number);
+    remove_unindexed(unindexed_.begin());
+  }
 }
 
 // Returns false if the update is committed or known already.
@@ -69,16 +87,11 @@ bool Commits::add(const Dot& dot, KeyView key, crdt::Hlc stamp, uint64_t number)
   if (committed_.contains(dot)) return false;
   const auto behind = uncommitted_.lower_bound(dot);
   if (behind != uncommitted_.end() && behind->first == dot) return false;
-  const std::shared_ptr<KeyUncommitted> updates = find_or_add(key);
-  updates->add(number);
-  if (spares_->updates.empty()) {
-    uncommitted_.emplace_hint(behind, dot, Uncommitted{number, updates, stamp});
-  } else {
-    spares_->updates.back().key() = dot;
-    spares_->updates.back().mapped() = {number, updates, stamp};
-    uncommitted_.insert(behind, std::move(spares_->updates.back()));
-    spares_->updates.pop_back();
-  }
+  All::node_type update = spares_->updates.take();
+  update.key() = dot;
+  update.mapped() = {number, find_or_add(key), stamp};
+  update.mapped().of_key->add(number);
+  uncommitted_.insert(behind, std::move(update));
   ++node_count_;
   bulk_.erase(dot);
   return true;
@@ -86,14 +99,11 @@ bool Commits::add(const Dot& dot, KeyView key, crdt::Hlc stamp, uint64_t number)
 
 std::shared_ptr<KeyUncommitted> Commits::find_or_add(KeyView key) {
   if (const auto at = by_key_.find(key); at != by_key_.end()) return at->second;
-  if (spares_->keys.empty()) {
-    auto made = std::make_shared<KeyUncommitted>(key);
-    const KeyView own = made->key();
-    return by_key_.emplace(own, std::move(made)).first->second;
-  }
-  ByKey::node_type again = std::move(spares_->keys.back());
-  spares_->keys.pop_back();
-  again.mapped()->begin(key);
+  ByKey::node_type again = spares_->keys.take();
+  if (again.mapped())
+    again.mapped()->begin(key);
+  else
+    again.mapped() = std::make_shared<KeyUncommitted>(key);
   again.key() = again.mapped()->key();
   return by_key_.insert(std::move(again)).position->second;
 }
@@ -107,19 +117,25 @@ Commits::Place Commits::remove(Place at) {
   if (updates->empty()) {
     ByKey::node_type key = by_key_.extract(updates->key());
     const bool held_by_nobody = updates.use_count() == 2;  // Only `updates` and `key` own the object.
-    if (held_by_nobody && spares_->keys.size() < kSparesMax) spares_->keys.push_back(std::move(key));
+    if (held_by_nobody) spares_->keys.keep(std::move(key), updates->key().bytes().capacity());
   }
   for (const auto& of_key : std::exchange(gone.mapped().of_more_keys, {})) {
     of_key->erase(gone.mapped().number);
     if (of_key->empty()) by_key_.erase(of_key->key());
   }
-  if (spares_->updates.size() < kSparesMax) spares_->updates.push_back(std::move(gone));
+  spares_->updates.keep(std::move(gone), 0);
   --node_count_;
   return next;
 }
 
 void Commits::mark_committed(const Dot& dot) {
-  index();
+  if (!unindexed_.empty()) {
+    if (unindexed_.front().dot == dot)
+      remove_unindexed(unindexed_.begin());
+    else if (!uncommitted_.contains(dot))
+      index_all();
+  }
+  if (!bulk_.empty()) bulk_.erase(dot);
   committed_.insert(dot);
   has_changed = true;
   if (const auto at = uncommitted_.find(dot); at != uncommitted_.end()) remove(at);
@@ -131,9 +147,8 @@ void Commits::mark_committed(const crdt::DotSet& dots, const crdt::DotSet& clock
   if (committed_.covers(here)) return;
   for (auto at = uncommitted_.begin(); at != uncommitted_.end();)
     at = here.contains(at->first) ? remove(at) : std::next(at);
-  node_count_ -=
-      std::erase_if(unindexed_, [&](const Unindexed& update) { return here.contains(update.dot); });
-  if (unindexed_.empty() && unindexed_.capacity() > kUnindexedKeptMax) unindexed_ = std::vector<Unindexed>();
+  for (auto next = unindexed_.begin(); next != unindexed_.end();)
+    if (const auto at = next++; here.contains(at->dot)) remove_unindexed(at);
   bulk_.subtract(here);
   committed_.join(here);
   has_changed = true;

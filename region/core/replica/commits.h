@@ -4,6 +4,7 @@
 // delta has known keys. An anti-entropy sync brings rows and dots without saying which dot belongs to which
 // key, so its updates are committed in bulk. Owned by Partition.
 
+#include <list>
 #include <map>
 #include <memory>
 #include <span>
@@ -16,6 +17,7 @@
 #include "crdt/base/key.h"
 #include "crdt/causality/dot_set.h"
 #include "crdt/causality/hlc.h"
+#include "region/core/replica/spare_nodes.h"
 
 namespace atolldb::region {
 
@@ -25,7 +27,7 @@ class KeyUncommitted {
   explicit KeyUncommitted(KeyView key) : key_(key) {}
   const Key& key() const { return key_; }
   // Reuses the object for another key. Requires: the object is empty, and nobody else holds it.
-  void begin(KeyView key) { key_ = Key(key); }
+  void begin(KeyView key) { overwrite_key(key_, key); }
   bool empty() const { return first_ == 0; }
   size_t size() const { return empty() ? 0 : 1 + more_.size() - gone_; }
   uint64_t first() const {
@@ -59,15 +61,20 @@ class Commits {
 
   using All = std::map<Dot, Uncommitted>;
   using ByKey = std::unordered_map<KeyView, std::shared_ptr<KeyUncommitted>, KeyHash, KeyEqual>;
-  // Erased map nodes are reused, because allocation is most of the cost of tracking an update.
+  struct Unindexed {
+    Dot dot;
+    Key key;
+    crdt::Hlc stamp;
+    uint64_t number = 0;
+  };
   struct Spares {
-    std::vector<All::node_type> updates;
-    std::vector<ByKey::node_type> keys;
+    SpareNodes<All> updates;
+    SpareNodes<ByKey> keys;
+    std::list<Unindexed> unindexed;
   };
 
   // `node_count` counts the uncommitted updates with known keys in all partitions of the node.
   explicit Commits(uint64_t& node_count) : node_count_(node_count) {}
-  // The partitions of a node share their spares, so that the next spare is still in the processor's cache.
   void share_spares(std::shared_ptr<Spares> spares) { spares_ = std::move(spares); }
 
   const crdt::DotSet& committed() const { return committed_; }
@@ -94,6 +101,7 @@ class Commits {
     index();
     if (const auto at = uncommitted_.find(dot); at != uncommitted_.end()) at->second.weak = true;
   }
+  // Updates that commit in the order of their arrival are never indexed.
   void mark_committed(const Dot& dot);
   // Dots that the version vector `clock` lacks are ignored.
   void mark_committed(const crdt::DotSet& dots, const crdt::DotSet& clock);
@@ -119,12 +127,6 @@ class Commits {
 
  private:
   using Place = std::map<Dot, Uncommitted>::iterator;
-  struct Unindexed {
-    Dot dot;
-    Key key;
-    crdt::Hlc stamp;
-    uint64_t number = 0;
-  };
   // Indexing changes nothing that a caller can observe.
   void index() const {
     if (!unindexed_.empty()) const_cast<Commits*>(this)->index_all();
@@ -132,17 +134,17 @@ class Commits {
   void index_all();
   bool add(const Dot& dot, KeyView key, crdt::Hlc stamp, uint64_t number);
   Place remove(Place at);
+  void remove_unindexed(std::list<Unindexed>::iterator at);
   std::shared_ptr<KeyUncommitted> find_or_add(KeyView key);
 
   uint64_t& node_count_;
-  crdt::DotSet committed_;  // a subset of the version vector
-  uint64_t last_entered_ = 0;
-  All uncommitted_;
-  std::vector<Unindexed> unindexed_;  // These updates arrived after all those in `uncommitted_`.
-  ByKey by_key_;                      // Its keys are views into the KeyUncommitted objects.
-  static constexpr size_t kSparesMax = 1024, kUnindexedKeptMax = 128;
   std::shared_ptr<Spares> spares_ = std::make_shared<Spares>();
+  uint64_t last_entered_ = 0;
+  std::list<Unindexed> unindexed_;  // These updates arrived after all those in `uncommitted_`.
+  All uncommitted_;
   crdt::DotSet bulk_;
+  crdt::DotSet committed_;  // a subset of the version vector
+  ByKey by_key_;            // Its keys are views into the KeyUncommitted objects.
   crdt::DotSet applied_by_quorum_;
 };
 

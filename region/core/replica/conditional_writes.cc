@@ -8,13 +8,37 @@
 
 namespace atolldb::region {
 
+namespace {
+ConditionalWrites::SetLayout layout_of(const crdt::strings::PlainDelta& set, BytesView delta) {
+  return {static_cast<uint32_t>(set.context.data() - delta.data()), static_cast<uint32_t>(set.context.size()),
+          static_cast<uint32_t>(set.live.data() - delta.data()), static_cast<uint32_t>(set.live.size()),
+          set.until_ms};
+}
+
+// Assigning to a string that is too small could double its memory.
+void overwrite_bytes(Bytes& to, BytesView from) {
+  if (from.size() > to.capacity())
+    to = Bytes(from);
+  else
+    to.assign(from);
+}
+}  // namespace
+
+std::optional<crdt::strings::PlainDelta> ConditionalWrites::Pending::as_plain_set(const Dot& dot) const {
+  const BytesView encoded = delta;
+  if (layout.live_bytes == 0) return crdt::strings::read_plain(encoded);
+  return crdt::strings::PlainDelta{key, dot, encoded.substr(layout.context_at, layout.context_bytes),
+                                   encoded.substr(layout.live_at, layout.live_bytes), layout.until_ms};
+}
+
 // Writes arrive and leave in the order of their dots, so most searches end at one end of the map. The writes
 // in between have usually left the processor's cache.
 ConditionalWrites::Place ConditionalWrites::find(const Dot& dot) const {
   if (pending_.empty()) return end();
+  if (dot == pending_.begin()->first) return pending_.begin();
   const auto last = std::prev(end());
   if (const auto order = dot <=> last->first; std::is_gteq(order)) return std::is_eq(order) ? last : end();
-  return dot == pending_.begin()->first ? pending_.begin() : pending_.find(dot);
+  return pending_.find(dot);
 }
 
 uint64_t ConditionalWrites::last_of(const Actor& actor) const {
@@ -55,9 +79,16 @@ bool ConditionalWrites::has_key(KeyView key) const {
   return of_key_.contains(key);
 }
 
+void ConditionalWrites::count_key(KeyView key) const {
+  Counts::node_type spare = spares_->keys.take();
+  overwrite_key(spare.key(), key);
+  spare.mapped() = 0;
+  ++of_key_.insert(std::move(spare)).position->second;
+}
+
 void ConditionalWrites::count_keys(const Pending& write) const {
-  ++of_key_[write.key];
-  for (const Key& key : write.more_keys) ++of_key_[key];
+  count_key(write.key);
+  for (const Key& key : write.more_keys) count_key(key);
 }
 
 void ConditionalWrites::count(const Pending& write) {
@@ -67,9 +98,10 @@ void ConditionalWrites::count(const Pending& write) {
 }
 
 void ConditionalWrites::uncount(const Pending& write) {
-  const auto take_one = [](Counts& counts, KeyView key) {
+  const auto take_one = [this](Counts& counts, KeyView key) {
     const auto at = counts.find(key);
-    if (--at->second == 0) counts.erase(at);
+    const size_t key_bytes = at->first.bytes().capacity();
+    if (--at->second == 0) spares_->keys.keep(counts.extract(at), key_bytes);
   };
   pending_bytes_ -= write.bytes();
   if (!of_key_.empty()) {
@@ -83,8 +115,35 @@ void ConditionalWrites::uncount(const Pending& write) {
 void ConditionalWrites::add(const Dot& dot, Pending&& pending) {
   count(pending);
   const auto at = find(dot);
-  if (at != end()) uncount(at->second);
-  pending_.insert_or_assign(at, dot, std::move(pending));
+  if (at != end()) {
+    uncount(at->second);
+    pending_.insert_or_assign(at, dot, std::move(pending));
+    return;
+  }
+  AllPending::node_type spare = spares_->writes.take();
+  spare.key() = dot;
+  spare.mapped() = std::move(pending);
+  pending_.insert(end(), std::move(spare));
+}
+
+void ConditionalWrites::add_plain(const Plain& plain, const Entry& entry, storage::LogPosition at) {
+  AllPending::node_type spare = spares_->writes.take();
+  spare.key() = plain.head.dot;
+  Pending& write = spare.mapped();
+  overwrite_key(write.key, plain.head.key);
+  write.stamp = entry.stamp;
+  overwrite_bytes(write.delta, entry.delta);
+  write.epoch = write.judged = entry.judged;
+  write.verdict = entry.verdict;
+  write.at = at;
+  write.logged_early = plain.logged_early;
+  overwrite_bytes(write.receipts, entry.request_id);
+  write.found = plain.found;
+  write.layout = plain.set != nullptr ? layout_of(*plain.set, entry.delta) : SetLayout();
+  count(write);
+  const size_t before = pending_.size();
+  pending_.insert(end(), std::move(spare));
+  ensure(pending_.size() > before, "the fast path takes only writes that are not pending yet");
 }
 
 // A decoded update takes up to twenty times the memory of its bytes.
@@ -98,7 +157,18 @@ void ConditionalWrites::keep_decoded(crdt::Delta&& delta) {
 void ConditionalWrites::remove(Place place) {
   ensure(place != end(), "only a write that waits can be removed");
   uncount(place->second);
-  pending_.erase(place);
+  AllPending::node_type erased = pending_.extract(place);
+  Pending& write = erased.mapped();
+  write.more_keys = std::vector<Key>();
+  write.decoded.reset();
+  const size_t bytes = write.key.bytes().capacity() + write.delta.capacity() + write.receipts.capacity();
+  spares_->writes.keep(std::move(erased), bytes);
+}
+
+void ConditionalWrites::clear() {
+  ConditionalWrites empty(placement_);
+  empty.share_spares(spares_);
+  *this = std::move(empty);
 }
 
 void ConditionalWrites::remove_known(const crdt::DotSet& clock) {

@@ -18,12 +18,18 @@
 #include "crdt/causality/hlc.h"
 #include "crdt/types/strings/plain_set.h"
 #include "region/core/formats/entry.h"
+#include "region/core/replica/spare_nodes.h"
 #include "storage/interface/store.h"
 
 namespace atolldb::region {
 
 class ConditionalWrites {
  public:
+  // The places of a plain SET's parts within its delta. `live_bytes` is 0 if the delta has not been parsed.
+  struct SetLayout {
+    uint32_t context_at = 0, context_bytes = 0, live_at = 0, live_bytes = 0;
+    uint64_t until_ms = crdt::kNever;
+  };
   struct Pending {
     Key key;
     Entry entry() const { return {stamp, receipts, delta, epoch, verdict, judged}; }
@@ -40,14 +46,30 @@ class ConditionalWrites {
     // The fast path of SET need not read this row again. The log does not keep the field.
     std::optional<crdt::strings::FoundRow> found = {};
     std::shared_ptr<const crdt::Delta> decoded = {};  // This is null unless keep_decoded() has kept it.
+    SetLayout layout = {};
+    // Returns the write as a plain SET, or nothing if it is another kind of update.
+    std::optional<crdt::strings::PlainDelta> as_plain_set(const Dot& dot) const;
     // Returns whether an election has found the write, and has let it take effect.
     bool is_inherited() const { return epoch != judged && verdict != Verdict::superseded; }
     size_t bytes() const { return delta.size() + receipts.size(); }
   };
   using AllPending = std::map<Dot, Pending>;
   using Place = AllPending::const_iterator;
+  using Counts = std::unordered_map<Key, uint32_t, KeyHash, KeyEqual>;
+  struct Spares {
+    SpareNodes<AllPending> writes;
+    SpareNodes<Counts> keys;
+  };
+  // A SET or increment of the fast path. The views in `set` point into the delta of the write's entry.
+  struct Plain {
+    crdt::PlainHead head;
+    bool logged_early = false;
+    std::optional<crdt::strings::FoundRow> found = {};
+    const crdt::strings::PlainDelta* set = nullptr;
+  };
 
   explicit ConditionalWrites(const Placement& placement = {}) : placement_(placement) {}
+  void share_spares(std::shared_ptr<Spares> spares) { spares_ = std::move(spares); }
 
   // -- Pending writes
 
@@ -76,6 +98,8 @@ class ConditionalWrites {
 
   // Adds a pending write, or replaces the write's entry when a later epoch has decided it again.
   void add(const Dot& dot, Pending&& pending);
+  // Adds a write that its own epoch has decided, usually without an allocation. Requires: !waits().
+  void add_plain(const Plain& plain, const Entry& entry, storage::LogPosition at);
   // If the update is pending, may keep it so that it need not be decoded when it is applied.
   void keep_decoded(crdt::Delta&& delta);
   // Removes a pending write whose outcome is known.
@@ -98,25 +122,26 @@ class ConditionalWrites {
   // Forgets the writes in `confirmed`, which all replicas and all regions have.
   void confirm(const crdt::DotSet& confirmed);
 
-  void clear() { *this = ConditionalWrites(placement_); }
+  void clear();
 
  private:
-  using Counts = std::unordered_map<Key, uint32_t, KeyHash, KeyEqual>;
   bool has_key(KeyView key) const;
+  void count_key(KeyView key) const;
   void count_keys(const Pending& write) const;
   void count(const Pending& write);
   void uncount(const Pending& write);
 
-  Placement placement_;
+  std::shared_ptr<Spares> spares_ = std::make_shared<Spares>();
+  size_t pending_bytes_ = 0;
   AllPending pending_;
   // This counts the pending writes of each key. A follower rarely asks for keys, so the map stays empty until
   // a question meets more than a few writes, and is then complete until no write is pending.
   mutable Counts of_key_;
-  Counts inherited_;  // the number of inherited writes of each group
-  size_t pending_bytes_ = 0;
   crdt::DotSet carried_out_;
   // The log positions at which writes were applied, in log order, except those that a checkpoint has saved.
   std::deque<std::pair<storage::LogPosition, Dot>> carried_out_at_;
+  Counts inherited_;  // the number of inherited writes of each group
+  Placement placement_;
 };
 
 }  // namespace atolldb::region

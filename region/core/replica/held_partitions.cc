@@ -21,6 +21,7 @@ Partition& HeldPartitions::hold(PartitionId id) {
   if (held != nullptr) return *held;
   held = all_.emplace(id, std::make_unique<Partition>(node_, work_, journal_, held_, id)).first->second.get();
   held->commits.share_spares(commit_spares_);
+  held->conditional.share_spares(write_spares_);
   acceptors_[raw(id)] =
       std::make_unique<Acceptor>(*held, node_.store, work_.out, missed_, node_.own.standing, held_.damaged);
   return *held;

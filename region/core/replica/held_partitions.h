@@ -51,6 +51,8 @@ class HeldPartitions {
   const std::function<void()> hurry_;
   MissedUpdates missed_;
   const std::shared_ptr<Commits::Spares> commit_spares_ = std::make_shared<Commits::Spares>();
+  const std::shared_ptr<ConditionalWrites::Spares> write_spares_ =
+      std::make_shared<ConditionalWrites::Spares>();
   Partitions all_;
   std::vector<Partition*> by_number_;  // nullptr if this node has no replica of the partition
   std::vector<std::unique_ptr<Acceptor>> acceptors_;

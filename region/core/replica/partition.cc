@@ -245,7 +245,8 @@ bool Partition::carry_out(const Dot& dot_in) {
   const auto at = conditional.find(dot);
   if (at == conditional.end()) return true;
   const auto is_half_merged = [this](KeyView key) { return data_.is_half_merged(key); };
-  if (is_half_merged(at->second.key) || std::ranges::any_of(at->second.more_keys, is_half_merged))
+  if (data_.is_half_merged() &&
+      (is_half_merged(at->second.key) || std::ranges::any_of(at->second.more_keys, is_half_merged)))
     return false;
   if (carry_out_plain(at)) return true;
   const BytesView encoded = at->second.delta;

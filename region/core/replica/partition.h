@@ -317,8 +317,7 @@ class Partition {
   bool takes_plain(const Epoch& epoch, KeyView key) const;
   storage::LogPosition log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
                                  std::optional<crdt::PlainRow>&& row);
-  void log_pending(const crdt::PlainHead& head, const Entry& entry, uint64_t after_add,
-                   const std::optional<crdt::strings::FoundRow>& found);
+  void log_pending(ConditionalWrites::Plain write, const Entry& entry, uint64_t after_add);
   bool carry_out_plain(ConditionalWrites::Place at);
   void enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<const Key> more_keys);
   void erase_all(storage::Batch& batch);

@@ -14,8 +14,8 @@ bool is_observed_ttl(const Work& work, const crdt::strings::PlainPlace& place, u
 
 // Merges a committed SET or increment that can cause no conflict, and returns its row unstored.
 std::optional<crdt::PlainRow> enter_committed(Partition& partition, const HeldRows& held, const Work& work,
-                                              const ConditionalWrites::Pending& write) {
-  if (const auto set = crdt::strings::read_plain(write.delta)) {
+                                              const Dot& dot, const ConditionalWrites::Pending& write) {
+  if (const auto set = write.as_plain_set(dot)) {
     auto place = crdt::strings::place_of_committed(partition.data(), *set, write.found);
     if (!place || is_observed_ttl(work, *place, set->until_ms) || held.damaged.contains(partition.id))
       return std::nullopt;
@@ -69,21 +69,10 @@ storage::LogPosition Partition::log_plain(const Epoch& epoch, const crdt::PlainH
 }
 
 // `after_add` is the counter of the increment that the write has to follow, or 0.
-void Partition::log_pending(const crdt::PlainHead& head, const Entry& entry, uint64_t after_add,
-                            const std::optional<crdt::strings::FoundRow>& found) {
-  const Dot before{head.dot.actor, after_add};
-  const bool is_early = after_add != 0 && !data_.clock().contains(before) && !conditional.waits(before);
-  const storage::LogPosition at = log_plain(entry.judged, head, entry, std::nullopt);
-  conditional.add(head.dot, {.key = Key(head.key),
-                             .stamp = entry.stamp,
-                             .delta = Bytes(entry.delta),
-                             .epoch = entry.judged,
-                             .verdict = entry.verdict,
-                             .judged = entry.judged,
-                             .at = at,
-                             .logged_early = is_early,
-                             .receipts = Bytes(entry.request_id),
-                             .found = found});
+void Partition::log_pending(ConditionalWrites::Plain write, const Entry& entry, uint64_t after_add) {
+  const Dot before{write.head.dot.actor, after_add};
+  write.logged_early = after_add != 0 && !data_.clock().contains(before) && !conditional.waits(before);
+  conditional.add_plain(write, entry, log_plain(entry.judged, write.head, entry, std::nullopt));
 }
 
 std::optional<Dot> Partition::keep_plain(const Epoch& epoch, const Entry& entry,
@@ -92,12 +81,14 @@ std::optional<Dot> Partition::keep_plain(const Epoch& epoch, const Entry& entry,
       (entry.epoch != epoch && entry.epoch != Epoch{}) || entry.weak())
     return std::nullopt;
   const auto add = found ? std::nullopt : crdt::counters::read_plain(entry.delta);
-  const auto head = add ? std::optional(add->head) : crdt::strings::check_plain(entry.delta);
-  if (!head || data_.clock().contains(head->dot) || conditional.waits(head->dot) || !node_.store.has_room() ||
+  const auto set = add ? std::nullopt : crdt::strings::check_plain(entry.delta);
+  if (!add && !set) return std::nullopt;
+  const crdt::PlainHead head = add ? add->head : crdt::PlainHead{set->key, set->dot};
+  if (data_.clock().contains(head.dot) || conditional.waits(head.dot) || !node_.store.has_room() ||
       !secure_space(entry.request_id.size() + entry.delta.size()))
     return std::nullopt;
-  log_pending(*head, entry, add ? add->after_add : 0, found);
-  return head->dot;
+  log_pending({.head = head, .found = found, .set = set ? &*set : nullptr}, entry, add ? add->after_add : 0);
+  return head.dot;
 }
 
 std::optional<PlainSet> Partition::prepare_set(const Epoch& epoch, const crdt::PlainHead& head,
@@ -161,7 +152,7 @@ bool Partition::carry_out_plain(ConditionalWrites::Place at) {
   if (write.verdict == Verdict::superseded || write.judged != epochs.entered() || write.logged_early ||
       conflicts.is_watched(write.key) || !node_.store.has_room() || !backlog.dots().contains(dot))
     return false;
-  std::optional<crdt::PlainRow> row = enter_committed(*this, held_, work_, write);
+  std::optional<crdt::PlainRow> row = enter_committed(*this, held_, work_, dot, write);
   if (!row) return false;
   storage::Batch& batch = journal_.reused_batch();
   batch.defers_sync = true;
@@ -180,7 +171,8 @@ bool Partition::carry_out_plain(ConditionalWrites::Place at) {
 Merged Partition::merge(const Epoch& epoch, const Entry& entry, PlainSet& set) {
   const crdt::strings::FoundRow found{set.place.before, true};
   if (entry.pending())
-    log_pending(set.head, entry, 0, set.may_name_row ? std::optional(found) : std::nullopt);
+    log_pending({.head = set.head, .found = set.may_name_row ? std::optional(found) : std::nullopt}, entry,
+                0);
   else
     log_plain(epoch, set.head, entry,
               crdt::strings::enter_plain(data_, std::move(set.place), set.live, set.head.dot, set.until_ms));
@@ -190,7 +182,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, PlainSet& set) {
 Merged Partition::merge(const Epoch& epoch, const Entry& entry, crdt::counters::PlainAdd& add) {
   const crdt::PlainHead head = add.head;
   if (entry.pending())
-    log_pending(head, entry, add.after_add, std::nullopt);
+    log_pending({.head = head}, entry, add.after_add);
   else
     log_plain(epoch, head, entry, crdt::counters::enter_plain(data_, std::move(add)));
   return Merged::merged;
