@@ -3,6 +3,7 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <array>
 #include <cstring>
 
 #include "crdt/base/big_endian.h"
@@ -15,12 +16,19 @@ namespace {
 
 constexpr size_t kDigestBytes = 16;
 
-// Appends the digest as a MessagePack bin with a single call, because a checkpoint writes 65,536 at once.
-void write_digest(Writer& writer, const Digest& digest) {
+constexpr size_t kPackedLeafBytesMax = 4 + kDigestBytes;
+
+// Writes the leaf's number and digest as MessagePack, and returns their end. This bypasses Writer, because a
+// checkpoint encodes 65,536 leaves while clients wait.
+char* pack_leaf(char* out, uint32_t leaf, const Digest& digest) {
+  static_assert(kTreeLeaves <= 256);
+  if (leaf >= 0x80) *out++ = '\xcc';
+  *out++ = static_cast<char>(leaf);
+  *out++ = '\xc4';
+  *out++ = kDigestBytes;
   const uint64_t halves[] = {__builtin_bswap64(digest.high), __builtin_bswap64(digest.low)};
-  char packed[2 + kDigestBytes] = {'\xc4', kDigestBytes};
-  std::memcpy(packed + 2, halves, kDigestBytes);
-  writer.raw({packed, sizeof packed});
+  std::memcpy(out, halves, kDigestBytes);
+  return out + kDigestBytes;
 }
 
 Digest read_digest(Reader& reader) {
@@ -123,12 +131,19 @@ size_t LeafDigests::used_leaves() const {
 }
 
 void LeafDigests::write(Writer& writer) const {
-  writer.array(2 * used_leaves());
-  for (uint32_t i = 0; i < kTreeLeaves; ++i) {
-    if (leaves_[i] == Digest{}) continue;
-    writer.uint(i);
-    write_digest(writer, leaves_[i]);
+  std::array<char, kTreeLeaves * kPackedLeafBytesMax> packed{};
+  char* end = packed.data();
+  size_t used = 0;
+  uint32_t number = 0;
+  for (const Digest& digest : leaves_) {
+    if (digest != Digest{}) {
+      end = pack_leaf(end, number, digest);
+      ++used;
+    }
+    ++number;
   }
+  writer.array(2 * used);
+  writer.raw({packed.data(), static_cast<size_t>(end - packed.data())});
 }
 
 void LeafDigests::read(Reader& reader) {
@@ -149,7 +164,9 @@ Bytes LeafDigests::encode_idle_sums() const {
   Bytes out;
   if (!idle_known_) return out;
   Writer writer(out);
-  writer.array(2 * static_cast<size_t>(std::ranges::count_if(idle_, [](uint64_t sum) { return sum != 0; })));
+  const size_t used = idle_.size() - static_cast<size_t>(std::ranges::count(idle_, uint64_t{0}));
+  writer.array(2 * used);
+  if (used == 0) return out;
   for (uint32_t leaf = 0; leaf < kTreeLeaves; ++leaf) {
     if (idle_[leaf] == 0) continue;
     writer.uint(leaf);
