@@ -223,7 +223,7 @@ Bytes Partition::encode_state() const {
   }
   constexpr size_t kBesideDataBytesUsual = 256;
   Bytes out;
-  out.reserve(state.data.size() + kBesideDataBytesUsual);
+  out.reserve(state.data.size() + state.receipts.size() + state.counts.size() + kBesideDataBytesUsual);
   crdt::encode_typed(state.equal.empty() ? kStateVersionPlain : kStateVersion, state, out);
   return out;
 }

@@ -6,6 +6,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
+#include "crdt/base/ensure.h"
 #include "crdt/encoding/digest.h"
 #include "crdt/encoding/sizes.h"
 #include "region/request/versioned.h"
@@ -19,12 +20,25 @@ constexpr char kReceiptsMark = '\xff', kCancellationMark = '\xfe', kShortMark = 
 constexpr size_t kShortMadeBytes = 6, kShortTagAt = 1 + kShortMadeBytes;
 constexpr size_t kMadeBytes = 8, kReceiptsAt = 1 + kMadeBytes, kTagBytes = 8, kReplyLengthBytes = 3;
 constexpr size_t kCheckpointPageBytes = 8U << 10, kSyncPageBytes = 256U << 10;
+constexpr size_t kReceiptBlockBytes = 512;
+constexpr uint8_t kReceiptPageVersion = 1;
+
+using ReceiptsOfUpdate = std::pair<Dot, BytesView>;
 
 struct ReceiptPage {
   Receipts::Forgotten forgotten;
-  std::vector<std::pair<Dot, BytesView>> updates;
+  std::vector<ReceiptsOfUpdate> updates;
   void fields(auto& io) { io(forgotten.any_ms, forgotten.cancelled_ms, updates); }
 };
+
+std::vector<ReceiptsOfUpdate> decode_receipt_block(BytesView encoded, size_t updates) {
+  std::vector<ReceiptsOfUpdate> out(updates);
+  crdt::Reader reader(encoded);
+  crdt::FieldsIn io(reader, 0);
+  for (ReceiptsOfUpdate& update : out) io(update);
+  ensure(reader.done(), "a block holds the receipts that were encoded into it");
+  return out;
+}
 
 // The tag covers the key, so an inquiry finds only receipts of the key for which its rights were checked.
 Bytes receipt_tag(const Request& request) {
@@ -116,20 +130,40 @@ void Receipts::add(BytesView request_id, const Dot& dot) {
   const bool cancels = request_id.front() == kCancellationMark;
   if (!cancels && canary("receipt_not_kept")) return;
   const uint64_t made_ms = latest_made_ms(request_id);
-  up_to_last_ = latest_of(updates_.empty() ? Forgotten() : up_to_last_, {made_ms, cancels ? made_ms : 0});
-  updates_.push_back({dot, Bytes(request_id), second_, up_to_last_});
+  constexpr size_t kHeadBytesMax = 30;  // for the dot and the lengths
+  const size_t bytes_max = kHeadBytesMax + request_id.size();
+  if (open_.encoded.size() + bytes_max > kReceiptBlockBytes) close_block();
+  if (open_.updates++ == 0) {
+    open_.encoded.reserve(std::max(bytes_max, kReceiptBlockBytes));
+    bytes_ += sizeof(Block);
+  }
+  const size_t before = open_.encoded.size();
+  crdt::FieldsOut io(open_.encoded);
+  io(ReceiptsOfUpdate(dot, request_id));
+  bytes_ += open_.encoded.size() - before;
+  open_.up_to_here = latest_of(open_.up_to_here, {made_ms, cancels ? made_ms : 0});
   if (cancels) cancelled_.emplace(request_id);
-  bytes_ += sizeof(OfUpdate) + request_id.size();
   while (bytes_ > kNodeBytesMax) forget_first();
 }
 
-// The search visits only the updates since the id was made. Inquiries are too rare to pay for an index.
+void Receipts::close_block() {
+  if (open_.updates == 0) return;
+  // bytes() does not count unused capacity, so only a little of it may stay.
+  if (open_.encoded.capacity() - open_.encoded.size() > kReceiptBlockBytes / 8) open_.encoded.shrink_to_fit();
+  closed_.push_back({std::exchange(open_.encoded, Bytes()), std::exchange(open_.updates, 0), open_.second,
+                     open_.up_to_here});
+}
+
+// The search visits only the blocks since the id was made. Inquiries are too rare to pay for an index.
 std::optional<Receipts::Found> Receipts::find(const Request& request) const {
   const Bytes tag = receipt_tag(request);
-  const auto is_earlier = [&](const OfUpdate& one) { return one.up_to_here.any_ms < made_ms_of(request); };
-  for (auto at = std::partition_point(updates_.begin(), updates_.end(), is_earlier); at != updates_.end();
-       ++at)
-    if (auto reply = find_reply(at->request_id, tag)) return Found{at->dot, std::move(*reply)};
+  const auto is_earlier = [&](const Block& one) { return one.up_to_here.any_ms < made_ms_of(request); };
+  const auto first = std::partition_point(closed_.begin(), closed_.end(), is_earlier);
+  for (auto i = static_cast<size_t>(first - closed_.begin()); i < blocks(); ++i) {
+    if (block(i).encoded.find(tag) == Bytes::npos) continue;
+    for (const auto& [dot, request_id] : decode_receipt_block(block(i).encoded, block(i).updates))
+      if (auto reply = find_reply(request_id, tag)) return Found{dot, std::move(*reply)};
+  }
   return std::nullopt;
 }
 
@@ -138,52 +172,70 @@ bool Receipts::is_cancelled(const Request& request) const {
 }
 
 void Receipts::forget_first() {
-  const OfUpdate& first = updates_.front();
+  if (closed_.empty()) close_block();
+  const Block& first = closed_.front();
   forgotten_ = latest_of(forgotten_, first.up_to_here);
-  if (first.request_id.front() == kCancellationMark) cancelled_.erase(cancelled_.find(first.request_id));
-  bytes_ -= sizeof(OfUpdate) + first.request_id.size();
-  updates_.pop_front();
+  if (!cancelled_.empty())
+    for (const auto& [dot, request_id] : decode_receipt_block(first.encoded, first.updates))
+      if (request_id.front() == kCancellationMark) cancelled_.erase(cancelled_.find(request_id));
+  bytes_ -= sizeof(Block) + first.encoded.size();
+  closed_.pop_front();
   ++dropped_;
+  if (blocks() == 0) open_.up_to_here = {};
 }
 
 void Receipts::pass_second() {
-  ++second_;
-  while (!updates_.empty() && updates_.front().second + kKeptSeconds < second_) forget_first();
+  close_block();
+  ++open_.second;
+  while (!closed_.empty() && closed_.front().second + kKeptSeconds < open_.second) forget_first();
 }
 
 void Receipts::forget_oldest(size_t bytes) {
   for (const size_t left = bytes_ - std::min(bytes, bytes_); bytes_ > left;) forget_first();
 }
 
+// The result is the encoding of a ReceiptPage.
 Bytes Receipts::page(size_t begin, size_t end, const Forgotten& forgotten) const {
   if (begin == end && forgotten.any_ms == 0) return {};
-  ReceiptPage out{forgotten, {}};
-  for (size_t i = begin; i < end; ++i) out.updates.emplace_back(updates_[i].dot, updates_[i].request_id);
-  return encode_versioned(1, out);
+  constexpr size_t kHeadBytesMax = 25;
+  size_t updates = 0, bytes = kHeadBytesMax;
+  for (size_t i = begin; i < end; ++i) {
+    updates += block(i).updates;
+    bytes += block(i).encoded.size();
+  }
+  Bytes out;
+  out.reserve(bytes);
+  crdt::Writer writer(out);
+  writer.array(4);
+  writer.uint(kReceiptPageVersion);
+  writer.uint(forgotten.any_ms);
+  writer.uint(forgotten.cancelled_ms);
+  writer.array(updates);
+  for (size_t i = begin; i < end; ++i) writer.raw(block(i).encoded);
+  return out;
 }
 
 Bytes Receipts::page_for_checkpoint() const {
-  size_t begin = updates_.size();
+  size_t begin = blocks();
   for (size_t bytes = 0; begin > 0; --begin) {
-    bytes += sizeof(Dot) + updates_[begin - 1].request_id.size();
+    bytes += block(begin - 1).encoded.size();
     if (bytes > kCheckpointPageBytes) break;
   }
-  return page(begin, updates_.size(),
-              begin == 0 ? forgotten_ : latest_of(forgotten_, updates_[begin - 1].up_to_here));
+  return page(begin, blocks(), begin == 0 ? forgotten_ : latest_of(forgotten_, block(begin - 1).up_to_here));
 }
 
+// Only the last page has the open block, so no cursor points past a block that can still grow.
 Bytes Receipts::page_for_sync(uint64_t& cursor) const {
-  const size_t begin = std::min<uint64_t>(cursor - std::min(cursor, dropped_), updates_.size());
+  const size_t begin = std::min<uint64_t>(cursor - std::min(cursor, dropped_), blocks());
   size_t end = begin;
-  for (size_t bytes = 0; end < updates_.size() && bytes < kSyncPageBytes; ++end)
-    bytes += sizeof(Dot) + updates_[end].request_id.size();
-  cursor = end == updates_.size() ? 0 : dropped_ + end;
+  for (size_t bytes = 0; end < blocks() && bytes < kSyncPageBytes; ++end) bytes += block(end).encoded.size();
+  cursor = end == blocks() ? 0 : dropped_ + end;
   return canary("receipts_not_exchanged") ? Bytes() : page(begin, end, forgotten_);
 }
 
 void Receipts::adopt(BytesView page, const crdt::DotSet& known) {
   if (page.empty()) return;
-  const auto decoded = decode_versioned<ReceiptPage>(1, page, "a page of receipts");
+  const auto decoded = decode_versioned<ReceiptPage>(kReceiptPageVersion, page, "a page of receipts");
   if (!decoded) return;
   forgotten_ = latest_of(forgotten_, decoded->forgotten);
   for (const auto& [dot, request_id] : decoded->updates)

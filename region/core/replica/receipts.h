@@ -68,23 +68,26 @@ class Receipts {
   void adopt(BytesView page, const crdt::DotSet& known);
 
  private:
-  struct OfUpdate {
-    Dot dot;
-    Bytes request_id;
-    uint64_t second = 0;
-    Forgotten up_to_here;  // what forgetting this update and all earlier ones would amount to
+  // A block holds consecutive updates of one second in the encoding of a page, so a checkpoint only copies
+  // bytes. Blocks are saved, sent and forgotten as a whole.
+  struct Block {
+    Bytes encoded;
+    uint32_t updates = 0, second = 0;
+    Forgotten up_to_here;  // the effect of forgetting this block and all earlier blocks
   };
 
+  size_t blocks() const { return closed_.size() + (open_.updates > 0 ? 1 : 0); }
+  const Block& block(size_t index) const { return index < closed_.size() ? closed_[index] : open_; }
+  void close_block();
   Bytes page(size_t begin, size_t end, const Forgotten& forgotten) const;
   void forget_first();
 
-  std::deque<OfUpdate> updates_;
-  std::multiset<Bytes, std::less<>> cancelled_;
-  Forgotten forgotten_;
-  Forgotten up_to_last_;  // This copy from the last of `updates_` spares each write a cache miss.
-  uint64_t dropped_ = 0;  // the number of updates before the first of `updates_`
-  uint64_t second_ = 0;
+  Block open_;  // This block follows `closed_`, and its `second` is the present.
   size_t bytes_ = 0;
+  Forgotten forgotten_;
+  std::multiset<Bytes, std::less<>> cancelled_;
+  std::deque<Block> closed_;
+  uint64_t dropped_ = 0;  // the number of forgotten blocks
 };
 
 }  // namespace atolldb::region
