@@ -3,15 +3,28 @@
 #include <utility>
 
 #include "crdt/base/ensure.h"
-#include "crdt/rows/row_key.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
+#include "region/request/request_transaction.h"
 
 namespace atolldb::region {
 
 namespace {
 constexpr size_t kRequestBytes = 8, kDoorBytes = 1;
 constexpr size_t kWaitingJobBytesMax = 64u << 20;  // The limit applies to the whole node.
+
+// A pipeline within one group travels as one request that declares its keys, as scripts and transactions do.
+bool prefetch_declared_keys(const NodeState& node, const Job& job) {
+  constexpr size_t kFetchedKeysMax = 512, kKeyListBytesMax = 64U << 10;  // Each retry parses the list again.
+  const Request& request = job.request;
+  if (!uses_group(request) || request.args[group_args_from(request) + 1].size() > kKeyListBytesMax)
+    return false;
+  const std::vector<DeclaredKey> keys = declared_keys_of(request);
+  bool waits = false;
+  for (size_t i = 0; i < keys.size() && i < kFetchedKeysMax; ++i)
+    waits |= prefetch_rows(node, node.topology.placement.place_in(job.partition, keys[i].key));
+  return waits;
+}
 }  // namespace
 
 // The client ids of one connection's requests differ only in their last eight bytes (resp_server.h). Requests
@@ -39,10 +52,13 @@ uint64_t line_of(const Job& job) {
   return (std::hash<BytesView>()(connection) + of_key) | 1;
 }
 
-bool prefetch_rows(const NodeState& node, const KeyPlace& key) {
-  const auto head = crdt::key_head(key);
-  static_assert(head.size() == storage::kKeyHeadBytes);
-  return node.store.prefetch({head.data(), head.size()});
+// Further keys are hashed only once the request has had to wait, so they cost nothing while data is in
+// memory.
+bool prefetch_rows(const NodeState& node, const Job& job) {
+  if (job.key_hash == 0) return false;
+  const bool waits = prefetch_rows(node, KeyPlace{job.partition, job.key_hash});
+  if (!waits && job.parked_for != Placed::on_disk) return false;
+  return prefetch_declared_keys(node, job) || waits;
 }
 
 bool awaits_protection(const NodeState& node) {

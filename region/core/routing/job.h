@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "region/core/state/node_state.h"
+#include "region/core/state/prefetch.h"
 #include "region/core/state/reply_to.h"
 #include "region/request/request.h"
 
@@ -34,6 +35,7 @@ struct Job {
   bool named = false, renamed = false, unsure = false;
   bool is_repeated = false;   // The request has come back, so later requests may have overtaken it.
   bool has_overtime = false;  // The timeout has been renewed for an inquiry.
+  bool has_prefetch = false;  // ParkedRequests has asked the store for the key's rows.
   uint32_t tries = 0;
   uint32_t returns = 0;  // how often other nodes have sent it back
   Instant again;         // when the next attempt is due
@@ -50,12 +52,8 @@ uint64_t line_of(const Job& job);
 // Whether the connection expects an order. Requests of HTTP and of other nodes have none.
 bool is_ordered(const Job& job);
 
-// Begins to fetch the rows of the request's key if reading them might block the loop on the disk. Returns
-// true if the request is to wait for that.
-bool prefetch_rows(const NodeState& node, const KeyPlace& key);
-inline bool prefetch_rows(const NodeState& node, const Job& job) {
-  return job.key_hash != 0 && prefetch_rows(node, KeyPlace{job.partition, job.key_hash});
-}
+// Returns true while the request should wait for the rows of its keys (prefetch.h).
+bool prefetch_rows(const NodeState& node, const Job& job);
 
 // Returns whether the requests of this node's own clients have to wait for the security check (protection.h).
 // A starting node accepts requests before its peers have told it which protections the cluster requires.

@@ -12,6 +12,18 @@ namespace {
 // Limits a read's wait for large replies to be sent. After a second, the client retries at another node, and
 // the read would then be queued here twice.
 constexpr Duration kAnswersAwaitedMax = Duration::millis(700);
+// Only the first requests of a lane fetch their keys, so that a long lane leaves room for the other lanes.
+constexpr size_t kFetchesOfLaneMax = 256;
+
+void prefetch_once(const NodeState& node, Job& job) {
+  if (!std::exchange(job.has_prefetch, true)) prefetch_rows(node, job);
+}
+
+void prefetch_front(const NodeState& node, std::map<uint64_t, Job>& lane) {
+  auto at = lane.begin();
+  for (size_t left = std::min(kFetchesOfLaneMax, lane.size()); left > 0; --left, ++at)
+    prefetch_once(node, at->second);
+}
 
 slow::Cause cause_of_parking(Placed why) {
   if (why == Placed::nobody) return slow::Cause::replica;
@@ -41,6 +53,7 @@ void ParkedRequests::add(Job&& job, Placed why) {
   set_reason(job, why);
   ++size_;
   auto& jobs = lanes_[lane_of(job)];
+  if (why == Placed::on_disk && jobs.size() < kFetchesOfLaneMax) prefetch_once(node_, job);
   const uint64_t turn = job.to.turn;
   jobs.emplace(turn, std::move(job));
 }
@@ -78,7 +91,10 @@ bool ParkedRequests::retry_first(const Lane& lane, const Place& place) {
   set_reason(job, placed);
   work_.load.parked_bytes += bytes_of(job.request);
   ++size_;
-  lanes_[lane].insert(std::move(taken));
+  const bool begins_fetches = placed == Placed::on_disk && !job.has_prefetch;
+  auto& jobs = lanes_[lane];
+  jobs.insert(std::move(taken));
+  if (begins_fetches) prefetch_front(node_, jobs);
   return false;
 }
 

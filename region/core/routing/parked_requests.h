@@ -1,7 +1,8 @@
 #pragma once
 // Requests that no coordinator can take now. They are tried again in the order in which they came. Requests
 // that came through different nodes, or that concern different partitions, have no order among themselves: a
-// lane that is blocked holds up no other one. Weak writes have lanes of their own.
+// lane that is blocked holds up no other one. Weak writes have lanes of their own. While a lane waits for
+// the disk, the keys of its requests are fetched in parallel.
 
 #include <functional>
 #include <map>

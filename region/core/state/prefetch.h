@@ -1,0 +1,18 @@
+#pragma once
+// Asks the store to bring a key's rows into memory before the event loop reads them
+// (docs/internals/storage.md, "More data than memory").
+
+#include "crdt/rows/row_key.h"
+#include "region/core/state/node_state.h"
+
+namespace atolldb::region {
+
+// Begins to fetch the key's rows if reading them might block the loop on the disk. Returns true while a
+// request for the key should wait.
+inline bool prefetch_rows(const NodeState& node, const KeyPlace& key) {
+  const auto head = crdt::key_head(key);
+  static_assert(head.size() == storage::kKeyHeadBytes);
+  return node.store.prefetch({head.data(), head.size()});
+}
+
+}  // namespace atolldb::region
