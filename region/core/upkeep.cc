@@ -141,13 +141,15 @@ void Upkeep::index_conflicts() {
   indexing_ = false;
   if (!knows_its_data() || !node_.store.has_room() || !held_.half_merged.empty()) return;
   size_t looked_at = 0;
+  auto at = partitions_.lower_bound(indexed_);
   for (size_t i = 0; i < std::min(kIndexLooksATick, partitions_.size()) && looked_at < kIndexRowsATick; ++i) {
-    auto at = partitions_.lower_bound(indexed_);
     if (at == partitions_.end()) at = partitions_.begin();
-    looked_at += at->second->index_conflicts(kIndexRowsATick - looked_at);
+    if (!at->second->conflicts.is_built(node_.own.start))
+      looked_at += at->second->index_conflicts(kIndexRowsATick - looked_at);
     const bool whole = at->second->conflicts.whole();
     indexing_ = indexing_ || !whole;
     indexed_ = PartitionId{static_cast<uint16_t>(raw(at->first) + (whole ? 1 : 0))};
+    if (whole) ++at;
   }
 }
 

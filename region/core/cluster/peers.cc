@@ -88,9 +88,6 @@ Instant Peers::note_running(Instant now) {
   return now - paused_;
 }
 
-Peer* Peers::find(NodeNumber node) { return raw(node) < by_number_.size() ? by_number_[raw(node)] : nullptr; }
-const Peer* Peers::find(NodeNumber node) const { return const_cast<Peers*>(this)->find(node); }
-
 Peers::Heard Peers::hear(Now now, NodeNumber from, const FrameHeader& header) {
   ensure(find(from) != nullptr, "frames of unknown nodes are dropped before");
   Peer& peer = *find(from);

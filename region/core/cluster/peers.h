@@ -123,8 +123,8 @@ class Peers {
   uint64_t suspicions() const { return suspicions_; }  // how often a peer went down
   Duration paused() const { return paused_; }          // the sum of this node's own pauses
 
-  Peer* find(NodeNumber node);
-  const Peer* find(NodeNumber node) const;
+  Peer* find(NodeNumber node) { return raw(node) < by_number_.size() ? by_number_[raw(node)] : nullptr; }
+  const Peer* find(NodeNumber node) const { return const_cast<Peers*>(this)->find(node); }
   bool up(NodeNumber node) const;
   // In R, W and epochs: its process has a vote and has not lost what it acknowledged.
   bool votes(NodeNumber node) const;

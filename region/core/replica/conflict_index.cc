@@ -195,7 +195,7 @@ void ConflictIndex::restore(uint32_t start) {
 }
 
 size_t ConflictIndex::build(uint32_t start, size_t rows_max, storage::Batch& batch, const Found& found) {
-  if (step_ == Step::none && noted_ == start) return 0;
+  if (is_built(start)) return 0;
   size_t looked_at = 1;
   while (step_ == Step::rows && looked_at < rows_max)
     looked_at += 1 + build_from_rows(rows_max - looked_at, batch, found);

@@ -62,6 +62,8 @@ class ConflictIndex {
   using Found = std::function<void(KeyView key, const crdt::RowName& place)>;
   size_t build(uint32_t start, size_t rows_max, storage::Batch& batch, const Found& found = {});
   bool whole() const { return step_ == Step::none; }
+  // Returns whether build() has nothing to do.
+  bool is_built(uint32_t start) const { return whole() && noted_ == start; }
 
   struct Entry {
     Key key;
