@@ -186,3 +186,24 @@ TEST_CASE("upkeep: the search of a partition whose baselines must wait leaves ro
   CHECK(waiting.size() == kOfBlocked);
   CHECK(waiting.take_overflowed() == kOther);
 }
+
+TEST_CASE("scrub: the node is busy, the scrub takes fewer steps and still finishes", "[region]") {
+  const auto ticks_of_round = [](int64_t idle_percent) {
+    constexpr size_t kRows = 4 * region::Scrub::kRowsAStep;
+    Kept at;
+    std::vector<Bytes> names;
+    while (names.size() < kRows) names.push_back(std::to_string(names.size()));
+    at.merge(
+        *crdt::sets::add(at.own().data(), "s", {names.begin(), names.end()}, {at.dot.actor, 1}, {})->delta);
+    int ticks = 0;
+    at.node.host.idle_time = [&] { return Duration::micros(1 + 200 * idle_percent * ticks); };
+    region::Scrub scrub(at.node, at.node.work, at.node.journal, at.node.held, at.held.all());
+    for (; at.node.work.counted.rows_checked < kRows && ticks < 100; ++ticks) {
+      scrub.tick();
+      at.node.now.monotonic = at.node.now.monotonic + Duration::millis(20);
+    }
+    return ticks;
+  };
+  CHECK(ticks_of_round(90) == 4);
+  CHECK(ticks_of_round(0) == 16);
+}

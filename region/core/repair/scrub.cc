@@ -34,6 +34,13 @@ bool read_next_step_ahead(const storage::Store& store, const Partition& partitio
       {partition.data().digests().next_to_check(), Scrub::kRowsAStep, Scrub::kBytesAStep});
 }
 
+// The end of a partition can cut a step short, and the pause shrinks with the step.
+Duration pause_after(const crdt::LeafDigests::Checked& step) {
+  const uint64_t percent =
+      std::max<uint64_t>(100 * step.rows / Scrub::kRowsAStep, 100 * step.bytes / Scrub::kBytesAStep);
+  return Duration{Scrub::kBusyPause.ns * static_cast<int64_t>(std::min<uint64_t>(percent, 100)) / 100};
+}
+
 std::string place_of_leaf(const LeafName& leaf) {
   return "partition=" + std::to_string(raw(leaf.first)) + " leaf=" + std::to_string(leaf.second);
 }
@@ -55,16 +62,25 @@ void Scrub::tick() {
     if (!at_) return;
   }
   const auto at = partitions_.find(*at_);
-  if (read_next_step_ahead(node_.store, *at->second)) return;
+  if (should_yield() || read_next_step_ahead(node_.store, *at->second)) return;
   const crdt::LeafDigests::Checked checked = at->second->data().check(kRowsAStep, kBytesAStep);
   held_.damaged.erase(*at_);  // No request has read the corrupt rows, so they only count as missing.
   work_.counted.rows_checked += checked.rows;
   note_missing(node_, held_, *at_, checked.differing);
   measure(*at_, checked);
+  pause_ = {node_.now.monotonic, node_.now.monotonic + pause_after(checked), node_.host.idle_time()};
   const auto next = checked.all ? std::next(at) : at;
   if (next == partitions_.end() || (checked.all && !is_round_)) return at_.reset();
   at_ = next->first;
   read_next_step_ahead(node_.store, *next->second);
+}
+
+// A node is busy if its event loop has worked for more than a third of the pause. The search for old
+// baselines never yields, because it has to keep up with the writes.
+bool Scrub::should_yield() const {
+  const bool measures_idle_time = pause_.idle_before != Duration{};
+  return is_round_ && measures_idle_time && node_.now.monotonic < pause_.ends &&
+         (node_.host.idle_time() - pause_.idle_before) * 3 < (node_.now.monotonic - pause_.began) * 2;
 }
 
 // Returns whether the measured sizes are outdated. Without slots, all partitions grow alike.

@@ -27,6 +27,9 @@ class Scrub {
 
   static constexpr size_t kRowsAStep = 256;  // of the usual size: 0.1 ms of a tick of 20
   static constexpr size_t kBytesAStep = 256u << 10;
+  // A busy node pauses for this long after a full step. The pause ends under any load, and so does each
+  // round.
+  static constexpr Duration kBusyPause = Duration::millis(100);
   static constexpr Duration kEvery = Duration::seconds(6 * 3600);
   // One leaf after the other, each at most once a second, and after some rounds less and less often.
   static constexpr Duration kAskEvery = Duration::seconds(1);
@@ -50,7 +53,13 @@ class Scrub {
     std::set<NodeNumber> in_vain = {};  // holders whose latest answer had nothing that may be lacking here
   };
 
+  struct Pause {
+    Instant began, ends{INT64_MIN};
+    Duration idle_before;  // Host::idle_time() at the beginning
+  };
+
   bool has_grown() const;
+  bool should_yield() const;
   void measure(PartitionId partition, const crdt::LeafDigests::Checked& step);
   void ask();
   Search& find_or_begin_search(const LeafName& leaf, const Partition& partition);
@@ -66,6 +75,7 @@ class Scrub {
   std::optional<PartitionId> at_;  // nothing: it waits for the next round
   bool is_round_ = false;          // Otherwise, only that partition is checked, to find its old baselines.
   Instant next_{INT64_MIN};
+  Pause pause_;
   uint64_t stored_at_round_ = 0;                    // the size of the store when the latest round began
   std::array<uint64_t, kTreeLeaves> leaf_bytes_{};  // what has been read of the partition `at_`
   Instant answer_by_{INT64_MIN};                    // to what was asked last
