@@ -59,8 +59,9 @@ DiskStore::DiskStore(const DiskStoreOptions& options, Directory&& directory, Par
       directory_(std::move(directory)),
       lmdb_(table),
       bell_(bell),
-      prefetcher_(std::make_unique<Prefetcher>([&table](BytesView head) { table.touch(head); },
-                                               [this] { notify(); })),
+      prefetcher_(
+          std::make_unique<Prefetcher>([&table](BytesView head) { table.touch(head); }, [this] { notify(); },
+                                       [&table](BytesView head) { return table.is_in_memory(head); })),
       read_ahead_(std::make_unique<ReadAhead>([&table](const ScanStep& step) { table.touch(step); })) {}
 
 // The pool outlives the log, which may need a segment for what is left to write.

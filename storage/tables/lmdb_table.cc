@@ -323,6 +323,7 @@ void LmdbTable::touch(const ScanStep& step) {
   touch_rows(impl_->env, impl_->dbi(Part::rows), step);
 }
 
+bool LmdbTable::is_in_memory(BytesView head) { return are_rows_in_memory(impl_->probe(Part::rows), head); }
 uint64_t LmdbTable::used_bytes() const { return file_bytes(impl_->env); }
 uint64_t LmdbTable::reclaimable_bytes() const { return impl_->reclaimable_bytes; }
 LmdbCompactor& LmdbTable::compactor() { return *impl_->compactor; }

@@ -35,6 +35,8 @@ class LmdbTable final : public Table {
   std::optional<Error> failed() const override;
   std::unique_ptr<Cursor> cursor(Part part, BytesView key_head) override;
   void recycle(Part part, std::unique_ptr<Cursor> cursor) override;
+  // Returns true if the key's first rows are known to be in memory (lmdb_touch.h).
+  bool is_in_memory(BytesView head);
   // Brings the pages into memory that a read of the key's first rows needs. Any thread may call this.
   void touch(BytesView key_head);
   void touch(const ScanStep& step);

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdint>
 
 #include "storage/tables/lmdb_checkpoint.h"
@@ -56,7 +57,34 @@ void touch_in_transaction(MDB_env* env, MDB_dbi rows, const Rows& wanted) {
   mdb_txn_abort(txn);
 }
 
+// A sandbox may refuse mincore(). All values then count as cold.
+bool is_value_in_memory(BytesView value) {
+  constexpr size_t kPageBytesMin = 4096;
+  const auto page_bytes = static_cast<size_t>(::getpagesize());
+  const size_t offset = reinterpret_cast<uintptr_t>(value.data()) % page_bytes;
+  std::array<unsigned char, kTouchedValueBytesMax / kPageBytesMin + 1> pages{};
+  pages.fill(1);
+  return ::mincore(const_cast<char*>(value.data()) - offset,
+                   offset + std::min(value.size(), kTouchedValueBytesMax), pages.data()) == 0 &&
+         std::ranges::all_of(pages, [](unsigned char page) { return (page & 1) != 0; });
+}
+
 }  // namespace
+
+bool are_rows_in_memory(MDB_cursor* at, BytesView key_head) {
+  constexpr size_t kValuePagesPerLeafMin = 16;
+  MDB_stat tree;
+  if (at == nullptr || mdb_stat(mdb_cursor_txn(at), mdb_cursor_dbi(at), &tree) != 0 ||
+      tree.ms_overflow_pages <= tree.ms_leaf_pages * kValuePagesPerLeafMin)
+    return false;
+  MDB_val key = to_val(key_head), data;
+  int rc = mdb_cursor_get(at, &key, &data, MDB_SET_RANGE);
+  for (int i = 0; i < kTouchedEntriesMax && rc == 0 && to_view(key).starts_with(key_head); ++i) {
+    if (!is_value_in_memory(to_view(data))) return false;
+    rc = mdb_cursor_get(at, &key, &data, MDB_NEXT);
+  }
+  return true;
+}
 
 void touch_value(BytesView value) {
   static const auto page_bytes = static_cast<size_t>(::getpagesize());

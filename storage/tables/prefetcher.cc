@@ -22,6 +22,15 @@ constexpr Duration kFaultPeriod = Duration::seconds(1), kPrefetchingLasts = Dura
 // Rarer faults do not reach the 99th percentile, and cost less than handing requests to threads would.
 constexpr uint64_t kFaultsInPeriodMin = 4, kRequestsPerFaultMax = 200;
 constexpr long kSectorsOfPage = 8;
+// With fewer new keys for each page that is read, the pages that a probe needs may be on the disk, too.
+constexpr uint64_t kProbedKeysPerFaultMin = 2;
+// Probes stop for this long if they have not kept the faults off the loop.
+constexpr Duration kProbePause = Duration::seconds(60);
+
+bool are_faults_frequent(uint64_t faults, uint64_t requests) {
+  return faults >= kFaultsInPeriodMin && requests >= kFaultsInPeriodMin &&
+         faults * kRequestsPerFaultMax >= requests;
+}
 
 uint64_t hash_of_head(BytesView head) { return std::hash<BytesView>()(head); }
 uint32_t tag_of(uint64_t hash) { return static_cast<uint32_t>(hash >> 32); }
@@ -59,9 +68,11 @@ void Prefetcher::note_faults(Instant now, uint64_t loop_faults) {
     const uint64_t fetches = fetches_ - std::exchange(fetches_before_period_, fetches_);
     fetches_per_fault_ = std::max<uint64_t>(1, fetches / std::max<uint64_t>(1, faults));
     period_began_ = now;
-    if (faults >= kFaultsInPeriodMin && requests >= kFaultsInPeriodMin &&
-        faults * kRequestsPerFaultMax >= requests)
-      on_until_ = now + kPrefetchingLasts;
+    if (are_faults_frequent(faults, requests)) on_until_ = now + kPrefetchingLasts;
+    const uint64_t own_faults = loop_faults - std::exchange(loop_faults_before_period_, loop_faults);
+    if (probes_ && are_faults_frequent(own_faults, requests)) no_probes_until_ = now + kProbePause;
+    const uint64_t keys = fetches + std::exchange(probe_hits_in_period_, 0);
+    probes_ = now >= no_probes_until_ && keys > faults * kProbedKeysPerFaultMin;
   }
   if (now < on_until_ && threads_.empty()) start_threads();
   is_on_ = now < on_until_ && !threads_.empty();
@@ -84,6 +95,11 @@ bool Prefetcher::fetch(BytesView head) {
   if (refresh(hash)) return false;
   if (under_way_.contains(hash)) return true;
   if (under_way_.size() >= kFetchesUnderWayMax) return true;  // The request asks again when there is room.
+  if (probes_ && probe_(head)) {
+    ++probe_hits_in_period_;
+    remember(hash);
+    return false;
+  }
   under_way_.insert(hash);
   ++fetches_;
   unsubmitted_.emplace_back(head);

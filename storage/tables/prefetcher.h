@@ -25,9 +25,11 @@ uint64_t major_faults_of_thread();
 
 class Prefetcher {
  public:
-  // The threads call both: `touch` reads the rows that begin with its argument, and `notify` wakes the loop.
-  Prefetcher(std::function<void(BytesView)> touch, std::function<void()> notify)
-      : touch_(std::move(touch)), notify_(std::move(notify)) {}
+  // The threads call `touch` to read the rows that begin with its argument, and `notify` to wake the loop.
+  // While most keys are in memory, the loop first calls `probe`, which returns true if a key needs no fetch.
+  Prefetcher(std::function<void(BytesView)> touch, std::function<void()> notify,
+             std::function<bool(BytesView)> probe)
+      : touch_(std::move(touch)), notify_(std::move(notify)), probe_(std::move(probe)) {}
   ~Prefetcher();
   Prefetcher(const Prefetcher&) = delete;
   Prefetcher& operator=(const Prefetcher&) = delete;
@@ -57,8 +59,11 @@ class Prefetcher {
 
   const std::function<void(BytesView)> touch_;
   const std::function<void()> notify_;
+  const std::function<bool(BytesView)> probe_;
 
-  bool is_on_ = false;
+  bool is_on_ = false, probes_ = false;
+  Instant no_probes_until_{INT64_MIN / 2};
+  uint64_t loop_faults_before_period_ = 0, probe_hits_in_period_ = 0;
   uint32_t second_ = 0;
   Instant on_until_{INT64_MIN / 2}, period_began_{INT64_MIN / 2};
   uint64_t faults_before_period_ = 0, requests_in_period_ = 0, fetches_ = 0;

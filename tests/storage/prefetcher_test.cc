@@ -29,7 +29,8 @@ struct HeldDisk {
   std::counting_semaphore<> answers{0}, woken{0};
   Instant now;
   uint64_t all_faults = 0;
-  Prefetcher prefetcher{[this](BytesView) { answers.acquire(); }, [this] { woken.release(); }};
+  Prefetcher prefetcher{[this](BytesView) { answers.acquire(); }, [this] { woken.release(); },
+                        [](BytesView head) { return head.starts_with("cached"); }};
 };
 
 }  // namespace
@@ -78,6 +79,17 @@ TEST_CASE("prefetcher: many keys are submitted at once, the loop is woken until 
     disk.prefetcher.take_finished();
   }
   CHECK(disk.prefetcher.fetches() == kKeys);
+}
+
+TEST_CASE("prefetcher: most keys are in memory, only the others wait until the loop faults", "[storage]") {
+  HeldDisk disk;
+  disk.pass_second(1'000, 100);
+  for (int key = 0; key < 100; ++key) REQUIRE(disk.prefetcher.fetch("cached" + std::to_string(key)));
+  disk.pass_second(0, 15);
+  for (int key = 100; key < 200; ++key) REQUIRE_FALSE(disk.prefetcher.fetch("cached" + std::to_string(key)));
+  CHECK(disk.prefetcher.fetch("cold"));
+  disk.pass_second(0, 15);
+  CHECK(disk.prefetcher.fetch("cached"));
 }
 
 TEST_CASE("read-ahead: a scan asks for a step, it waits until the thread has read that step", "[storage]") {
