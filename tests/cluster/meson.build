@@ -94,6 +94,10 @@ foreach name, suite : {'Commands': 'cluster', 'Applications': 'long', 'Cuts': 'l
     depends: [atoll_exe, atolld_exe], suite: suite, timeout: 900)
 endforeach
 
+foreach name, suite : {'OneNode': 'cluster', 'Followers': 'long'}
+  test('cluster cold keys ' + name, python, args: [files('cold_keys_test.py'), name], env: cluster_environment,
+    depends: [atoll_exe, atolld_exe], suite: suite, timeout: 600)
+endforeach
 test('cluster shared reads', python, args: [files('shared_reads_test.py')], env: cluster_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster newer commands', python, args: [files('newer_commands_test.py')], env: cluster_environment,

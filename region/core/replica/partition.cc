@@ -8,6 +8,7 @@
 #include "crdt/rows/row_key.h"
 #include "region/core/replica/predecessors.h"
 #include "region/core/state/cut_off.h"
+#include "region/core/state/prefetch.h"
 
 namespace atolldb::region {
 
@@ -122,6 +123,9 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
   if (promises) epochs.note_promise_logged(node_.store.log_end());
   backlog.add({delta.dot(), at, bytes, record.verdict != Verdict::none, 0});
+  if (waits && coordinator_ == nullptr)  // The rows can arrive while the write waits for its commit.
+    for (const auto section : delta.sections())
+      prefetch_rows(node_, data_.placement().place_in(id, section.key));
   const auto is_unlogged = [this](const Dot& dot) {
     return !data_.clock().contains(dot) && !conditional.waits(dot);
   };

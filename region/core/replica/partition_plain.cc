@@ -3,6 +3,7 @@
 
 #include "region/core/replica/partition.h"
 #include "region/core/state/key_observer.h"
+#include "region/core/state/prefetch.h"
 
 namespace atolldb::region {
 
@@ -88,6 +89,9 @@ std::optional<Dot> Partition::keep_plain(const Epoch& epoch, const Entry& entry,
       !secure_space(entry.request_id.size() + entry.delta.size()))
     return std::nullopt;
   log_pending({.head = head, .found = found, .set = set ? &*set : nullptr}, entry, add ? add->after_add : 0);
+  // A SET without a TTL replaces the row that its coordinator has found, without reading that row.
+  if (!set || set->until_ms != crdt::kNever || !found || !found->digest)
+    prefetch_rows(node_, data_.placement().place_in(id, head.key));
   return head.dot;
 }
 
