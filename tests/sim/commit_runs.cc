@@ -327,11 +327,13 @@ void deposed_coordinator_writes(uint64_t seed) {
   expect(found["conflicts"] == 1, "the index of conflicts lacks a key with siblings");
 }
 
-// Another region's write of a field arrives while a guarded write of that field waits for its quorum.
-void pending_field_meets_arrival(uint64_t seed) {
+// Another region's write of a value arrives while a guarded write of that value waits for its quorum.
+void pending_write_meets_arrival(uint64_t seed, region::Op op) {
   ReplicaStage s(ReplicaStage::options(seed, 2));
-  const auto write = [](const Bytes& value) {
-    return region::Request{.op = region::Op::hset, .key = "hash", .args = {"field", value}, .by_user = true};
+  const auto write = [op](const Bytes& value) {
+    if (op == region::Op::set)
+      return region::Request{.op = op, .key = "both", .value = value, .by_user = true};
+    return region::Request{.op = op, .key = "both", .args = {"field", value}, .by_user = true};
   };
   s.call(s.x, write("first"));
   s.converge();
@@ -342,8 +344,8 @@ void pending_field_meets_arrival(uint64_t seed) {
   s.converge();
   expect(ReplicaStage::is_done(pending), "the guarded write has failed");
   for (const uint32_t machine : {s.x, s.y, s.z})
-    expect(nlohmann::json::parse(s.world.ask(machine, region::Op::inspect, "hash"))["conflicts"] == 1,
-           "the index of conflicts lacks a field with siblings");
+    expect(nlohmann::json::parse(s.world.ask(machine, region::Op::inspect, "both"))["conflicts"] == 1,
+           "the index of conflicts lacks a value with siblings");
 }
 
 // Returns the request that restores the present state of "counter". As in `atoll restore` for the region that
@@ -463,7 +465,8 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: safe moment, short log", unshipped_write_is_dropped},
       {"commit: dropped outcome", outcome_is_dropped_after_takeover},
       {"commit: deposed coordinator", deposed_coordinator_lacks_updates},
-      {"commit: pending field", pending_field_meets_arrival},
+      {"commit: pending field", [](uint64_t seed) { pending_write_meets_arrival(seed, region::Op::hset); }},
+      {"commit: pending string", [](uint64_t seed) { pending_write_meets_arrival(seed, region::Op::set); }},
       {"commit: deposed writer", deposed_coordinator_writes},
       {"commit: deposed restorer", deposed_coordinator_restores},
       {"commit: lost put-back", [](uint64_t seed) { restoring_coordinator_dies(seed, false); }},

@@ -24,16 +24,13 @@ bool is_blocking(const NodeState& node, const Partition& partition, const Entry&
           needs_full_disk(node, partition.members()));
 }
 
-// Returns whether a guarded write of items or TTLs has seen every update of its keys that is here, so that it
-// cannot cause a conflict. Its context may lack only its actor's earlier conditional writes. Those were
-// pending when the write was made, so they have changed other keys.
+// Returns whether a guarded write has seen every update of its keys that is here. Its context may lack only
+// its actor's earlier conditional writes. Those were pending when the write was made, so they have changed
+// other keys. ConflictIndex::note_merged() then decides for each key, as it does for an unguarded write.
 bool is_still_fresh(const Partition& partition, const ConditionalWrites::Pending& write,
                     const crdt::Delta& delta) {
-  const auto is_other = [](const crdt::Part& part) {
-    return !crdt::is_item(part.name.tag) && (!part.adds_timer() || !part.live.empty());
-  };
   if (write.receipts.empty() || write.epoch != partition.epochs.entered() || delta.contexts.size() != 1 ||
-      delta.omitted > 0 || delta.any_part(is_other) || !partition.data().is_quiet())
+      delta.omitted > 0 || !partition.data().is_quiet())
     return false;
   if (canary("pending_write_stays_fresh")) return true;
   const crdt::DotSet unseen = crdt::minus(partition.data().clock(), delta.contexts.front());
