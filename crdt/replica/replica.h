@@ -284,7 +284,7 @@ class Replica {
   void merge_key(const At& at, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
                  const DotSet* joins);
   void merge_section(const Delta& delta, const SectionView& section);
-  void store(const At& at, HeldRow& held);
+  void store(const At& at, HeldRow& held, bool caller_indexes_members = false);
   void keep_name(BytesView prefix, KeyView key = {}) {
     if (is_of_long_key(prefix) && !is_copy_) update_name(rows_, prefix, key);
   }

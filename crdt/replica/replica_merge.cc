@@ -192,6 +192,19 @@ void index_field_deadline(Rows& rows, BytesView prefix, const HeldRow& held) {
     rows.note_deadline(prefix, times->first_ms == kNever ? 1 : times->first_ms);
 }
 
+// Lists the index entries of the held members of a sorted set: before a merge to erase them, and afterwards
+// to insert them. A row that is changed before the merge has lost values to a clear, which the index still
+// has.
+void list_members(Rows& rows, BytesView prefix, const std::vector<HeldRow>& all, bool are_merged,
+                  std::vector<SortTree::Change>& out) {
+  const auto list = [&](const Row& row) {
+    if (!row.live.empty()) out.push_back({row_type(RowTag::scored).sort_key(row), are_merged});
+  };
+  for (const HeldRow& held : all)
+    if (held.name.tag == RowTag::scored)
+      held.changed && !are_merged ? list(stored_row(rows, prefix, held.name)) : list(held.row);
+}
+
 void note_late_items(Rows& rows, BytesView prefix, const std::vector<HeldRow>& merged) {
   const auto added = std::ranges::find_if(merged, [](const HeldRow& held) {
     return is_item(held.name.tag) && !held.digest && !held.row.live.empty();
@@ -309,7 +322,8 @@ std::vector<HeldRow> Replica::hold_rows(const At& at, const std::vector<Part>& p
       // The collection may be new. One search then shows that all further items are absent, too.
       if (&part == parts.data() && parts.size() >= kPartsWorthSearch && !is_copy_)
         knows_items = knows_items || !has_rows_from_items_on(rows_, at.prefix);
-    } else if (clears || !sweeps_.empty() || !hold_as_emptied(held, bytes, part, seen_of(part, contexts))) {
+    } else if (clears || !sweeps_.empty() || (tag == RowTag::scored && !is_copy_) ||
+               !hold_as_emptied(held, bytes, part, seen_of(part, contexts))) {
       decode_to_write(held, bytes);
       held.changed = sweeps_.strip(at.prefix, part.name, held.row);
     }
@@ -377,6 +391,8 @@ void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const
   for (size_t i = 0; i < contexts.size(); ++i)
     if (!in_staged_chunk_ && !known.covers(contexts[i])) rests[i] = minus(contexts[i], known);
   std::vector<HeldRow> rows = hold_rows(at, parts, contexts, rests, joins != nullptr);
+  std::vector<SortTree::Change> members;
+  if (!is_copy_) list_members(rows_, at.prefix, rows, false, members);
 
   auto held = rows.begin();
   const HeldRow* header = !rows.empty() && rows.front().name.tag == RowTag::header ? &rows.front() : nullptr;
@@ -408,11 +424,13 @@ void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const
   if (joins != nullptr) clock_.join(*joins);
   if (!is_copy_ && !parts.empty() && (joins == nullptr || parts.front().name.tag != RowTag::header))
     note_late_items(rows_, at.prefix, rows);
-  for (HeldRow& row : rows) store(at, row);
+  for (HeldRow& row : rows) store(at, row, true);
+  if (!is_copy_) list_members(rows_, at.prefix, rows, true, members);
+  sort_indexes_.note_changes(rows_, at.prefix, std::move(members));
   keep_name(at.prefix, at.key);
 }
 
-void Replica::store(const At& at, HeldRow& held) {
+void Replica::store(const At& at, HeldRow& held, bool caller_indexes_members) {
   Row& row = held.row;
   if (!row.context.empty()) row.context.subtract(retained());
   if (!retired_.empty() && !row.context.empty())
@@ -428,8 +446,8 @@ void Replica::store(const At& at, HeldRow& held) {
     counts_.note_change(*this, {held.row_key, row, held.digest.has_value(), held.first_deadline});
   if (is_item_with_value(held.name.tag) && !(held.present && canary("changed_field_not_named")))
     named_.note_change(held.row_key, row, held.present);
-  const bool is_indexed_by_draft = is_copy_ && held.name.tag == RowTag::scored;
-  if ((is_sorted_item(held.name.tag) && !is_indexed_by_draft) ||
+  const bool is_indexed_later = (is_copy_ || caller_indexes_members) && held.name.tag == RowTag::scored;
+  if ((is_sorted_item(held.name.tag) && !is_indexed_later) ||
       (held.name.tag == RowTag::field && (held.first_field_ms != 0 || any_field_ttl(row.live))))
     sort_indexes_.note_change(rows_, held.row_key, row, held.present);
   digests_.account_idle(at.leaf, held.row_key, held.old_baselines, old_baselines(row));

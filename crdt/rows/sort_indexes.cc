@@ -36,11 +36,17 @@ void index_rows(Rows& rows, BytesView from, BytesView to) {
   }
 }
 
+void add_changes(std::vector<SortTree::Change>& changes, IndexEntries entries, bool inserts) {
+  for (Bytes& entry : entries)
+    if (!entry.empty()) changes.push_back({std::move(entry), inserts});
+}
+
 // Returns false if the tree is broken.
 bool replace_entries(SortTree& tree, const IndexEntries& before, const IndexEntries& after) {
-  return std::ranges::all_of(before,
-                             [&](const Bytes& entry) { return entry.empty() || tree.erase(entry); }) &&
-         std::ranges::all_of(after, [&](const Bytes& entry) { return entry.empty() || tree.insert(entry); });
+  std::vector<SortTree::Change> changes;
+  add_changes(changes, before, false);
+  add_changes(changes, after, true);
+  return tree.apply(std::move(changes));
 }
 
 void rebuild_tree(Rows& rows, BytesView prefix, RowTag tag) {
@@ -51,16 +57,17 @@ void rebuild_tree(Rows& rows, BytesView prefix, RowTag tag) {
 }  // namespace
 
 void update_index(Rows& rows, BytesView prefix, RowTag tag, const UnindexedRows& changed) {
-  SortTree tree = SortIndexes::tree_of(rows, prefix, tag);
+  std::vector<SortTree::Change> changes;
   for (const auto& [key, indexed] : changed) {
     const auto entries_of = [name = name_in(key)](BytesView row) {
       return row.empty() ? IndexEntries() : index_entries(name, decode_stored(name, row));
     };
     Bytes present;
     rows.get(key, present);
-    const IndexEntries before = entries_of(indexed), after = entries_of(present);
-    if (before != after && !replace_entries(tree, before, after)) return rebuild_tree(rows, prefix, tag);
+    add_changes(changes, entries_of(indexed), false);
+    add_changes(changes, entries_of(present), true);
   }
+  if (!SortIndexes::tree_of(rows, prefix, tag).apply(std::move(changes))) rebuild_tree(rows, prefix, tag);
 }
 
 SortTree SortIndexes::tree_of(Rows& rows, BytesView prefix, RowTag tag) {
@@ -75,12 +82,20 @@ void SortIndexes::note_change(Rows& rows, BytesView row_key, const Row& row, boo
   if (Bytes stored; was_stored && rows.get(row_key, stored))
     before = index_entries(name, decode_stored(name, stored));
   const IndexEntries after = index_entries(name, row);
-  if (before == after || (!before[0].empty() && !after[0].empty() && canary("index_keeps_old_score"))) return;
+  if (before == after) return;
   SortTree tree = tree_of(rows, prefix, name.tag);
   const bool is_broken = !broken_.empty() && broken_.erase(Bytes(prefix)) > 0;
   if (!is_broken && replace_entries(tree, before, after)) return;
   rebuild_tree(rows, prefix, name.tag);
   replace_entries(tree, before, after);
+}
+
+void SortIndexes::note_changes(Rows& rows, BytesView prefix, std::vector<SortTree::Change>&& changes) {
+  if (changes.empty()) return;
+  if (canary("index_keeps_old_score") && changes.front().inserts != changes.back().inserts) return;
+  const bool is_broken = !broken_.empty() && broken_.erase(Bytes(prefix)) > 0;
+  if (is_broken || !tree_of(rows, prefix, RowTag::scored).apply(std::move(changes)))
+    rebuild_tree(rows, prefix, RowTag::scored);
 }
 
 void SortIndexes::note_broken(BytesView prefix) {

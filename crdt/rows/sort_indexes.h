@@ -5,7 +5,7 @@
 //
 // Invariant: a key's index holds RowType::sort_key() of each *stored* row of the collection that has a live
 // dot. It knows nothing of expiry or of clears in steps, so KeyRows::sort_index() decides whether a read may
-// use it. Replica::store() reports each change of such a row. Whatever else changes rows rebuilds the
+// use it. The replica reports each change of such a row. Whatever else changes rows rebuilds the
 // indexes. A hash whose fields have TTLs has an index, too (field_index.h).
 
 #include <set>
@@ -22,6 +22,8 @@ class SortIndexes {
 
   // The row of a sorted collection is about to become `row`.
   void note_change(Rows& rows, BytesView row_key, const Row& row, bool was_stored);
+  // The rows of a sorted set's members have already changed in this way.
+  void note_changes(Rows& rows, BytesView prefix, std::vector<SortTree::Change>&& changes);
   // A read has found that an index disagrees with its rows. The next change of the key rebuilds the index.
   void note_broken(BytesView prefix);
   // Rebuilds the indexes of all keys in the rows `from` <= key < `to`, which are bounds of leaves.

@@ -151,21 +151,23 @@ class SortTree::Node {
   std::vector<size_t> starts_;  // of the entries in `bytes`
 };
 
-// The nodes from the root to the leaf in which a string belongs.
+// The nodes from the root to the leaf in which a string belongs. A change alters all of them, and each
+// node is stored only when it leaves the path.
 struct SortTree::Path {
   struct Step {
     Node node;
     size_t place;
   };
   std::vector<Step> steps;
-  uint64_t rank = 0;
   bool found = false;
 };
 
 // -- Nodes
 
 Bytes SortTree::key_of(uint64_t id) const {
-  Bytes key = prefix_;
+  Bytes key;
+  key.reserve(prefix_.size() + kNodeNumberBytes);
+  key += prefix_;
   append_big_endian(key, id, kNodeNumberBytes);
   return key;
 }
@@ -207,7 +209,7 @@ void SortTree::remove_entry(Node& node, size_t index) {
   node.remove(index);
 }
 
-void SortTree::store(Node&& node) { rows_->put(key_of(node.id), std::move(node.bytes), false); }
+void SortTree::store(Node&& node) const { rows_->put(key_of(node.id), std::move(node.bytes), false); }
 
 // A root with one child is replaced by that child.
 void SortTree::store_root(Node&& node) {
@@ -226,12 +228,23 @@ void SortTree::store_root(Node&& node) {
     store(std::move(node));
 }
 
+// Stores and drops the nodes below the first `levels` nodes of the path.
+void SortTree::shorten(Path& path, size_t levels) const {
+  for (; path.steps.size() > levels; path.steps.pop_back()) store(std::move(path.steps.back().node));
+}
+
+void SortTree::store(Path& path) {
+  shorten(path, 1);
+  if (!path.steps.empty()) store_root(std::move(path.steps.front().node));
+}
+
 // -- Reading
 
-std::optional<SortTree::Path> SortTree::find(BytesView text) const {
+// Moves the path to `text`, and reads only the nodes that the path lacks. An empty path causes no write.
+bool SortTree::seek(Path& path, BytesView text) const {
   constexpr size_t kUsualHeight = 4;
-  Path path;
-  path.steps.reserve(kUsualHeight);
+  std::vector<Path::Step>& steps = path.steps;
+  steps.reserve(kUsualHeight);
   Bytes buffer;
   bool is_broken = false;
   // A head compares with `text` as its whole string does, unless `text` begins with that head.
@@ -241,18 +254,22 @@ std::optional<SortTree::Path> SortTree::find(BytesView text) const {
     is_broken = is_broken || !whole;
     return whole.value_or(BytesView());
   };
-  for (std::optional<Node> node = root(); node;) {
-    const size_t place = node->place_of(text, [&](size_t i) { return comparable(*node, i); });
-    path.rank += node->count_before(place);
-    const Node& last = path.steps.emplace_back(Path::Step{std::move(*node), place}).node;
-    if (last.is_leaf()) {
-      path.found = place < last.entries() && comparable(last, place) == text;
-      if (is_broken) break;
-      return path;
+  for (size_t level = 0;; ++level) {
+    if (level == steps.size()) {
+      std::optional<Node> next = level == 0 ? root() : child(steps.back().node, steps.back().place);
+      if (!next) return false;
+      steps.push_back({std::move(*next), 0});
     }
-    node = child(last, place);
+    const Node& node = steps[level].node;
+    const size_t place = node.place_of(text, [&](size_t i) { return comparable(node, i); });
+    steps[level].place = place;
+    if (node.is_leaf()) {
+      path.found = place < node.entries() && comparable(node, place) == text;
+      return !is_broken;
+    }
+    if (level + 1 < steps.size() && steps[level + 1].node.id != node.child_id(place))
+      shorten(path, level + 1);
   }
-  return std::nullopt;
 }
 
 std::optional<uint64_t> SortTree::size() const {
@@ -261,8 +278,11 @@ std::optional<uint64_t> SortTree::size() const {
 }
 
 std::optional<uint64_t> SortTree::rank(BytesView text) const {
-  const std::optional<Path> path = find(text);
-  return path ? std::optional(path->rank) : std::nullopt;
+  Path path;
+  if (!seek(path, text)) return std::nullopt;
+  uint64_t before = 0;
+  for (const Path::Step& step : path.steps) before += step.node.count_before(step.place);
+  return before;
 }
 
 bool SortTree::walk(uint64_t skip, bool descending, const Visitor& visit) const {
@@ -292,14 +312,30 @@ SortTree::Walked SortTree::walk(const Node& node, uint64_t skip, bool descending
 
 // -- Writing
 
-bool SortTree::insert(BytesView text) {
-  std::optional<Path> path = find(text);
-  if (!path || path->found) return false;
-  uint64_t last_id = path->steps.front().node.last_id();
+bool SortTree::insert(BytesView text) { return apply({{Bytes(text), true}}); }
+bool SortTree::erase(BytesView text) { return apply({{Bytes(text), false}}); }
+
+bool SortTree::apply(std::vector<Change> changes) {
+  std::ranges::sort(changes);
+  Path path;
+  for (size_t i = 0; i < changes.size(); ++i) {
+    const auto& [text, inserts] = changes[i];
+    if (!inserts && i + 1 < changes.size() && changes[i + 1].inserts && changes[i + 1].text == text)
+      ++i;
+    else if (!(inserts ? insert(path, text) : erase(path, text)))
+      return false;
+  }
+  store(path);
+  return true;
+}
+
+bool SortTree::insert(Path& path, BytesView text) {
+  if (!seek(path, text) || path.found) return false;
+  uint64_t last_id = path.steps.front().node.last_id();
   std::optional<Link> added = Link{Bytes(text)};  // the entry that the next node upwards gains
-  for (size_t level = path->steps.size(); level-- > 0;) {
-    Node& node = path->steps[level].node;
-    const size_t place = path->steps[level].place;
+  for (size_t level = path.steps.size(); level-- > 0;) {
+    Node& node = path.steps[level].node;
+    const size_t place = path.steps[level].place;
     if (!node.is_leaf()) node.set_count(place, node.count(place) + 1 - (added ? added->count : 0));
     if (added) add_entry(node, node.is_leaf() ? place : place + 1, *added, last_id);
     added.reset();
@@ -312,9 +348,10 @@ bool SortTree::insert(BytesView text) {
       added = upper.link(*before, *first);
       store(std::move(upper));
     }
-    if (level > 0) store(std::move(node));
+    // The rest of the path may have moved to the upper half.
+    if (added) shorten(path, level + 1);
   }
-  Node top = std::move(path->steps.front().node);
+  Node& top = path.steps.front().node;
   if (added) {
     Node lower = std::exchange(top, Node(kRootId, static_cast<uint8_t>(top.height() + 1)));
     lower.id = ++last_id;
@@ -323,28 +360,23 @@ bool SortTree::insert(BytesView text) {
     store(std::move(lower));
   }
   top.set_last_id(last_id);
-  store(std::move(top));
   return true;
 }
 
-bool SortTree::erase(BytesView text) {
-  std::optional<Path> path = find(text);
-  if (!path || !path->found) return false;
+bool SortTree::erase(Path& path, BytesView text) {
+  if (!seek(path, text) || !path.found) return false;
   bool is_gone = true;  // whether the next node upwards loses its entry
-  for (size_t level = path->steps.size(); level-- > 0;) {
-    Node& node = path->steps[level].node;
-    const size_t place = path->steps[level].place;
+  for (size_t level = path.steps.size(); level-- > 0;) {
+    Node& node = path.steps[level].node;
+    const size_t place = path.steps[level].place;
     if (is_gone)
       remove_entry(node, place);
     else
       node.set_count(place, node.count(place) - 1);
     is_gone = node.entries() == 0;
-    if (level == 0)
-      store_root(std::move(node));
-    else if (is_gone)
-      rows_->erase(key_of(node.id));
-    else
-      store(std::move(node));
+    if (!is_gone) continue;
+    rows_->erase(key_of(node.id));
+    path.steps.pop_back();
   }
   return true;
 }

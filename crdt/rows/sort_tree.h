@@ -24,6 +24,11 @@ class SortTree {
  public:
   static constexpr size_t kNodeBytes = 1024;
   using Visitor = std::function<bool(BytesView)>;
+  struct Change {
+    Bytes text;
+    bool inserts = false;  // Otherwise, the change erases the string.
+    friend auto operator<=>(const Change&, const Change&) = default;
+  };
 
   // The keys of the nodes begin with `prefix`, and no other keys do. `rows` outlives the tree.
   SortTree(Rows& rows, Bytes prefix, size_t node_bytes = kNodeBytes)
@@ -38,6 +43,9 @@ class SortTree {
   // These also return false, and change nothing, if the tree has the string already, or lacks it.
   bool insert(BytesView text);
   bool erase(BytesView text);
+  // Makes the changes in the order of their strings, so that they share the reads and writes of nodes. An
+  // erasure and an insertion of the same string cancel out. If a change fails, the tree counts as broken.
+  bool apply(std::vector<Change> changes);
   // Replaces the tree's content. Requires: `sorted` ascends strictly.
   void assign(const std::vector<Bytes>& sorted);
 
@@ -50,12 +58,16 @@ class SortTree {
   Bytes key_of(uint64_t id) const;
   std::optional<Node> root() const;
   std::optional<Node> child(const Node& parent, size_t index) const;
-  std::optional<Path> find(BytesView text) const;
+  bool seek(Path& path, BytesView text) const;
+  void shorten(Path& path, size_t levels) const;
+  bool insert(Path& path, BytesView text);
+  bool erase(Path& path, BytesView text);
+  void store(Path& path);
   Walked walk(const Node& node, uint64_t skip, bool descending, const Visitor& visit) const;
   std::optional<BytesView> text_of(const Node& node, size_t index, Bytes& buffer) const;
   void add_entry(Node& node, size_t index, const Link& link, uint64_t& last_id);
   void remove_entry(Node& node, size_t index);
-  void store(Node&& node);
+  void store(Node&& node) const;
   void store_root(Node&& node);
 
   Rows* rows_;

@@ -86,6 +86,22 @@ TEST_CASE("sorted set: its clear ends while a draft pauses, the draft finds no e
   CHECK_FALSE(draft.update().has_value());
 }
 
+TEST_CASE("sorted set: an update changes many scores, they share the nodes of the index", "[crdt]") {
+  Site site(1);
+  fill_sorted_set(site, 1000);
+  std::vector<Bytes> members(100);
+  std::vector<zsets::Scored> pairs(members.size());
+  for (size_t i = 0; i < members.size(); ++i) {
+    members[i] = "m" + std::to_string(10 * i);
+    pairs[i] = {members[i], 500.25 - 5.0 * static_cast<double>(i)};
+  }
+  site.rows.puts = site.rows.found = 0;
+  zadd(site, pairs);
+  CHECK(site.rows.puts < 150);
+  CHECK(site.rows.found < 250);
+  require_index_of_stored_rows(site);
+}
+
 TEST_CASE("sort tree: random changes, as an ordered set has them, and no node is left", "[crdt]") {
   Prng random(1);
   MapRows rows;
@@ -108,6 +124,29 @@ TEST_CASE("sort tree: random changes, as an ordered set has them, and no node is
     REQUIRE(found == *expected.lower_bound(text));
   }
   for (const Bytes& text : expected) REQUIRE(tree.erase(text));
+  CHECK(rows.rows.empty());
+}
+
+TEST_CASE("sort tree: many changes at once, as an ordered set has them, and no node is left", "[crdt]") {
+  Prng random(1);
+  MapRows rows;
+  SortTree tree(rows, "t", 48);
+  std::set<Bytes> expected;
+  for (int round = 200; round >= 0; --round) {
+    std::vector<SortTree::Change> changes;
+    std::erase_if(expected, [&](const Bytes& text) {
+      if (round % 10 != 0 && !random.chance(1, 4)) return false;
+      changes.push_back({text, false});
+      return true;
+    });
+    for (uint64_t left = round == 0 ? 0 : random.below(80); left > 0; --left) {
+      const Bytes text = Bytes(random.chance(1, 40) ? 2 * kShortElementBytesMax : 0, '5') +
+                         std::to_string(random.below(400));
+      if (expected.insert(text).second) changes.push_back({text, true});
+    }
+    REQUIRE(tree.apply(std::move(changes)));
+    REQUIRE(strings_in(tree) == std::vector<Bytes>(expected.begin(), expected.end()));
+  }
   CHECK(rows.rows.empty());
 }
 
