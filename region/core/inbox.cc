@@ -1,6 +1,7 @@
 #include "region/core/inbox.h"
 
 #include <algorithm>
+#include <span>
 
 #include "crdt/base/canary.h"
 #include "region/core/replica/predecessors.h"
@@ -10,13 +11,32 @@ namespace atolldb::region {
 namespace {
 // A superseded coordinator learns of the higher epoch from a Fenced or a Handover message.
 bool hears_of_higher_epochs() { return !canary("fenced_goes_on"); }
+
+// Visits each series of updates that have the same partition and epoch.
+template <typename Visit>
+void for_each_term(std::span<const NumberedUpdate> updates, const Visit& visit) {
+  while (!updates.empty()) {
+    size_t count = 1;
+    while (count < updates.size() && updates[count].partition == updates[0].partition &&
+           updates[count].epoch == updates[0].epoch)
+      ++count;
+    visit(updates.first(count));
+    updates = updates.subspan(count);
+  }
+}
 }  // namespace
 
 // Returns the partition, or nullptr if the message must be ignored. A message between replicas counts only if
 // its sender is a replica, and its epoch number is low enough for real elections to have reached it.
-Partition* Inbox::admit_sender(PartitionId id, const Epoch& epoch) {
-  Partition* partition = parts_.partitions.wake(id);
-  if (partition == nullptr || node_.own.joining || epoch.number > kEpochNumberMax) return nullptr;
+Partition* Inbox::admit_sender(PartitionId id, const Epoch& epoch, bool is_numbered) {
+  Partition* partition = parts_.partitions.find(id);
+  if (partition == nullptr) return nullptr;
+  // A follower has no timer for the stream of its present coordinator. The node's tick syncs the log.
+  if (is_numbered && epoch == partition->promised())
+    parts_.hurry();
+  else
+    parts_.partitions.wake(*partition);
+  if (node_.own.joining || epoch.number > kEpochNumberMax) return nullptr;
   if (!partition->listens_to(from_) && !partition->counts_in(epoch, from_) &&
       !canary("who_has_left_is_heard")) {  // The sender has left the ring, and may not know that.
     if (epoch.number > 0 && epoch < partition->promised() && node_.region_of(from_) == node_.region)
@@ -67,8 +87,17 @@ void Inbox::append_with_own_value(const Append& m) {
 
 void Inbox::on(const Append& m) {
   if (m.value_of_forward != 0) return append_with_own_value(m);
-  if (Acceptor* acceptor = admit_to_acceptor(m)) acceptor->append(from_, m);
+  if (admit_sender(m.partition, m.epoch, m.number != 0) != nullptr)
+    if (const auto numbered = parts_.partitions.acceptor(m.partition).append(from_, m, source().process))
+      work_.streams.note_received(source(), *numbered);
   parts_.coordinators.retire_if_deposed(m.partition);
+}
+
+void Inbox::on(const StreamCommit& m) {
+  for_each_term(work_.streams.take_committed(source(), m), [this](std::span<const NumberedUpdate> updates) {
+    if (admit_sender(updates[0].partition, updates[0].epoch, true) != nullptr)
+      parts_.partitions.acceptor(updates[0].partition).commit(source(), updates);
+  });
 }
 
 void Inbox::on(const Progress& m) {
@@ -105,6 +134,20 @@ void Inbox::on(const SendAgain& m) {
 
 void Inbox::on(const Ack& m) {
   if (Coordinator* coordinator = parts_.coordinators.wake(m.partition)) coordinator->on_ack(from_, m);
+}
+
+void Inbox::on(const StreamAck& m) {
+  if (m.process != process_of(node_.own.start, node_.own.random)) return;
+  for_each_term(work_.streams.take_acknowledged(from_, m), [this](std::span<const NumberedUpdate> updates) {
+    Ack ack{updates[0].partition, updates[0].epoch, {}, {}};
+    for (const NumberedUpdate& update : updates) {
+      if (update.is_applied)
+        ack.dots.insert(update.dot.actor, 1, update.dot.counter);
+      else
+        ack.judged.insert(update.dot);
+    }
+    on(ack);
+  });
 }
 
 void Inbox::on(const Fenced& m) {

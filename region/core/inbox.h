@@ -63,9 +63,10 @@ class Inbox final : private MessageHandler {
       : node_(node), work_(work), parts_(std::move(parts)) {}
 
   // Sets the node and the process that have sent the following messages.
-  void begin(NodeNumber from, uint32_t process) {
+  void begin(NodeNumber from, uint32_t process, uint32_t start = 0) {
     from_ = from;
     process_ = process;
+    start_ = start;
   }
   Status take(BytesView& messages, size_t bytes) { return dispatch_some(messages, bytes, *this); }
   // Returns the frame's messages for wan/core. The messages are views into the frame.
@@ -86,7 +87,8 @@ class Inbox final : private MessageHandler {
   }
   void append_with_own_value(const Append& m);
   Partition* hear_of(PartitionId id, const Epoch& epoch);
-  Partition* admit_sender(PartitionId id, const Epoch& epoch);
+  StreamSource source() const { return {from_, process_of(start_, process_)}; }
+  Partition* admit_sender(PartitionId id, const Epoch& epoch, bool is_numbered = false);
   // Returns the acceptor of the message's partition, or nullptr if the sender must be ignored.
   template <typename Message>
   Acceptor* admit_to_acceptor(const Message& m) {
@@ -97,7 +99,7 @@ class Inbox final : private MessageHandler {
   Work& work_;
   const Parts parts_;
   NodeNumber from_{};
-  uint32_t process_ = 0;
+  uint32_t process_ = 0, start_ = 0;
   std::vector<WanMessage> wan_messages_;
 };
 

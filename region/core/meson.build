@@ -81,6 +81,7 @@ region_core_with_canaries = files(
   'state/cut_off.cc',
   'state/dump_snapshots.cc',
   'state/old_baselines.cc',
+  'state/node_streams.cc',
   'state/outgoing.cc',
   'state/store_rows.cc',
 )

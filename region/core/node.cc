@@ -84,6 +84,7 @@ void Node::take_frames(std::vector<std::pair<NodeNumber, Bytes>>& out) {
   state_.work.out.open_gates(state_.journal.durable);  // Releases messages whose log is already synced.
   if (state_.work.awaited.any_changed()) waiters_.wake();
   coordinators_.ask_for_confirmations();
+  state_.work.streams.send_reports(state_.work.out, false);
   state_.journal.store.request_sync(state_.work.out.wanted_sync());
   if (!state_.work.out.has_frames()) return;
   const size_t before = out.size();
@@ -116,7 +117,7 @@ std::vector<Inbox::WanMessage> Node::handle_frame(Now now, NodeNumber from, Byte
       memory_.on_hello(from, {header->start, header->random});
     return {};
   }
-  inbox_.begin(from, header->random);
+  inbox_.begin(from, header->random, header->start);
   if (!hear(from, *header)) return {};
   if (begin > 0) frame = whole.substr(begin);
   if (auto handled = inbox_.take(frame, done != nullptr ? kFramePortionBytes : SIZE_MAX); !handled)
@@ -307,6 +308,7 @@ void Node::handle_tick(Now now) {
   memory_.witness(second, seconds_ % kFarPositionsSeconds == 0);
   if (second) tick_second();
   upkeep_.forget_surplus_ids();
+  state_.work.streams.send_reports(state_.work.out, true);
   // A tick visits only the partitions that are marked as awake, which have work under way. Timeouts or
   // changes of peers may give work to other partitions, so all partitions are woken once a second.
   std::vector<Partition*> again;
@@ -315,7 +317,7 @@ void Node::handle_tick(Now now) {
     if (coordinators_.tick(*partition)) again.push_back(partition);
   }
   for (Partition* partition : again) partitions_.wake(*partition);
-  state_.work.load.busy_partitions = again.size();
+  state_.work.load.busy_partitions = again.size() + partitions_.timers();
   router_.tick();
   coordinators_.weak_answers().tick();
   hints_.tick();
@@ -392,6 +394,7 @@ void Node::tick_second() {
   next_second_ = state_.now.monotonic + kSecond;
   storage::Batch batch;
   ++seconds_;
+  state_.work.streams.tick_second();
   state_.held.rows.snapshots().expire(state_.now.monotonic);
   if (!state_.own.joining && state_.store.has_reserve()) {
     upkeep_.forget_old_ids(batch);

@@ -42,6 +42,8 @@ class PeerEcho final : public region::MessageHandler {
 
   void on(const region::Append& m) override { add(m); }
   void on(const region::Ack& m) override { add(m); }
+  void on(const region::StreamAck& m) override { add(m); }
+  void on(const region::StreamCommit& m) override { add(m); }
   void on(const region::Fenced& m) override { add(m); }
   void on(const region::Prepare& m) override { add(m); }
   void on(const region::Promise& m) override { add(m); }

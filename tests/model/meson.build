@@ -40,6 +40,7 @@ test('model lists', python, args: [files('list_model.py')], suite: specification
 test('model streams', python, args: [files('stream_model.py')], suite: specifications, timeout: 120)
 test('model forms', python, args: [files('forms_model.py')], suite: specifications, timeout: 120)
 test('model transactions', python, args: [files('transaction_model.py')], suite: specifications, timeout: 120)
+test('model node streams', python, args: [files('node_stream_model.py')], suite: specifications)
 test('model refusals', python, args: [files('refusal_model.py')], suite: specifications)
 test('model reply records', python, args: [files('reply_record_model.py')], suite: specifications)
 test('model pipelines', python, args: [files('pipeline_model.py')], suite: specifications)

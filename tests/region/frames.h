@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "crdt/encoding/wire.h"
+#include "region/core/formats/message.h"
 
 namespace atolldb::testing {
 
@@ -16,7 +17,12 @@ bool has(BytesView frame, Type type) {
   while (reader.ok() && !reader.at_end()) {
     crdt::Reader message(reader.value());
     message.array();
-    if (message.uint() == static_cast<uint64_t>(type)) return true;
+    const auto found = static_cast<region::MessageType>(message.uint());
+    const auto wanted = static_cast<region::MessageType>(type);
+    // The messages of a node stream also count as the messages that they abbreviate (rule 72).
+    if (found == wanted || (found == region::MessageType::stream_ack && wanted == region::MessageType::ack) ||
+        (found == region::MessageType::stream_commit && wanted == region::MessageType::progress))
+      return true;
   }
   return false;
 }

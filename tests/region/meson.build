@@ -9,7 +9,7 @@ region_tests = {
   'maps and siblings in one thread': ['conflict_index', 'expiry', 'journal', 'journalled', 'maps'],
   'verdicts in one thread': ['conditional_writes', 'key_waits', 'outcomes', 'verdict', 'verdict_codec', 'verdict_logs', 'verdict_takeovers', 'verdicts'],
   'requests on their way': ['forward_window', 'forwarding', 'hot_keys', 'known_coordinators', 'parked_requests', 'unsure_writes'],
-  'progress and takeovers in one thread': ['acceptor', 'coordinators', 'disk_watch', 'epochs', 'few_up', 'file_vote', 'fitness', 'half_broken', 'key_unsettled', 'leaving', 'pending_answers', 'progress', 'progress_order', 'progress_reports', 'reach', 'quorum', 'receipts', 'settling', 'signs_of_life', 'streams_gather', 'streams_room', 'takeover', 'unsettled_watch'],
+  'progress and takeovers in one thread': ['acceptor', 'coordinators', 'disk_watch', 'epochs', 'few_up', 'file_vote', 'fitness', 'half_broken', 'key_unsettled', 'leaving', 'node_streams', 'pending_answers', 'progress', 'progress_order', 'progress_reports', 'reach', 'quorum', 'receipts', 'settling', 'signs_of_life', 'streams_gather', 'streams_room', 'takeover', 'unsettled_watch'],
   'disks that are not the latest': ['disks', 'full_disk', 'outbox_index', 'placement', 'regain', 'scrub', 'update_ages'],
   'sessions between regions in one thread': ['sessions', 'sessions_gone', 'session_waits', 'making_markers', 'markers'],
   'regions that are gone in one thread': ['horizons', 'silent_regions'],

@@ -22,6 +22,7 @@ struct ReportsRig : CoordinatorRig {
     reports.tick();
     return sent<Progress>();
   }
+  bool can_skip_tick() const { return reports.next_tick(false) > term.now(); }
   void settle(const Dot& update) {
     enter(update, "k");
     partition.mark_committed(update);
@@ -91,7 +92,7 @@ TEST_CASE("progress reports: many partitions are busy, a few small conditional w
   at.settle(at.dot);
   at.reports.note_carried_out(at.dot, 100);
   CHECK(at.tell(Duration::millis(99)).empty());
-  CHECK(at.reports.can_skip_tick());
+  CHECK(at.can_skip_tick());
   SECTION("100 ms have passed") { at.node.now.monotonic = at.node.now.monotonic + Duration::millis(1); }
   SECTION("a large write follows") { at.reports.note_carried_out(at.other, 16U << 10); }
   SECTION("a replica asks for a report") { at.quorum.find(at.second)->progress_whole = true; }
@@ -99,19 +100,19 @@ TEST_CASE("progress reports: many partitions are busy, a few small conditional w
     for (uint64_t counter = 1; counter < 16; ++counter)
       at.reports.note_carried_out({at.other.actor, counter}, 100);
   }
-  CHECK_FALSE(at.reports.can_skip_tick());
+  CHECK_FALSE(at.can_skip_tick());
   CHECK(at.tell(Duration::millis(0)).size() == 2);
-  CHECK_FALSE(at.reports.can_skip_tick());  // The next tick lets the partition rest.
+  CHECK_FALSE(at.can_skip_tick());  // The next tick lets the partition rest.
 }
 
 TEST_CASE("progress reports: the next report is 400 ms away, a tick is due after 100 ms", "[region]") {
   ReportsRig at;
   at.settle(at.dot);
-  CHECK_FALSE(at.reports.can_skip_tick());  // Few partitions are busy.
+  CHECK_FALSE(at.can_skip_tick());  // Few partitions are busy.
   at.node.work.load.busy_partitions = 1000;
-  CHECK(at.reports.can_skip_tick());
+  CHECK(at.can_skip_tick());
   at.node.now.monotonic = at.node.now.monotonic + Duration::millis(100);
-  CHECK_FALSE(at.reports.can_skip_tick());
+  CHECK_FALSE(at.can_skip_tick());
 }
 
 TEST_CASE("progress reports: every replica has an update, it is confirmed when other regions have it, too",

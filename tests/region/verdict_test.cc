@@ -52,6 +52,7 @@ struct Verdicts : region::MessageHandler {
       if (entry.verdict != region::Verdict::none) append = m;
   }
   void on(const region::Ack& m) override { acknowledges = acknowledges || !m.judged.empty(); }
+  void on(const region::StreamAck& m) override { acknowledges = acknowledges || !m.logged.empty(); }
   std::optional<region::Append> append;  // borrows from the frame
   bool acknowledges = false;
 };

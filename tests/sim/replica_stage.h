@@ -33,6 +33,7 @@ class ReplicaMessages final : region::MessageHandler {
     note_active(m.epoch);
     tells_progress = true;
   }
+  void on(const region::StreamCommit&) override { tells_progress = true; }
   void on(const region::Raise& m) override { note_asked(m.epoch); }
   void on(const region::Confirm& m) override {
     for (const auto& of_partition : m.epochs) note_asked(of_partition.second);

@@ -188,10 +188,11 @@ void Coordinator::commit_one(const Dot& dot) {
     return;  // The write is committed later, when Verdicts::take_released() returns it.
   const auto entered = term_.partition.commits.uncommitted().find(dot);
   if (entered != term_.partition.commits.uncommitted().end()) answers_.note_committed(entered->second.stamp);
-  if (pending != nullptr) {
+  const bool is_conditional = pending != nullptr;
+  const size_t bytes = is_conditional ? pending->bytes() : 0;
+  if (is_conditional) {
     const Key key = pending->key;
     const std::vector<Key> more_keys = pending->more_keys;
-    const size_t bytes = pending->bytes();
     // If the write cannot be applied yet, the next recount() tries again.
     if (!term_.partition.carry_out(dot)) return;
     const auto wake = [this](const Key& one) {
@@ -200,11 +201,12 @@ void Coordinator::commit_one(const Dot& dot) {
     };
     wake(key);
     std::ranges::for_each(more_keys, wake);
-    progress_.note_carried_out(dot, bytes);
   }
   term_.partition.mark_committed(dot);
   incoming_.arrivals().committed(dot);
-  progress_.note_committed(dot.actor);
+  const bool is_streamed = progress_.stream_commit(dot);
+  if (is_conditional) progress_.note_carried_out(dot, bytes, is_streamed);
+  progress_.note_committed(dot.actor, is_streamed);
 }
 
 // Writes the opening, a no-op update that proves to later elections that this epoch has served (rule 12).
@@ -435,11 +437,12 @@ bool Coordinator::tick() {
   return !idle() || delegation_.is_running();
 }
 
-bool Coordinator::can_skip_tick() const {
+Instant Coordinator::next_tick() const {
   const NodeState& node = term_.node;
-  if (node.leaving || node.host.withdraws || node.rings.moves(term_.partition.id)) return false;
-  return progress_.can_skip_tick() && answers_.empty() && scheduler_.is_idle() && session_waits_.empty() &&
-         watermarks_->idle() && !handover_.stands() && !delegation_.is_running();
+  if (node.leaving || node.host.withdraws || node.rings.moves(term_.partition.id)) return term_.now();
+  const bool may_rest = scheduler_.is_idle() && session_waits_.empty() && watermarks_->idle() &&
+                        !handover_.stands() && !delegation_.is_running();
+  return may_rest ? progress_.next_tick(!answers_.empty()) : term_.now();
 }
 
 // Replicas that are down do not keep the coordinator busy, because their return restarts the ticks.

@@ -104,8 +104,8 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   void on_covered();
   // Runs the timers. Returns false if no further tick is needed before the next event.
   bool tick();
-  // Returns whether no request waits, and the coordinator is busy only until its next Progress is due.
-  bool can_skip_tick() const;
+  // Returns when tick() is due, unless an event comes first.
+  Instant next_tick() const;
   // Sends the answers that are ready, and runs the requests that need not wait any longer.
   void serve();
 

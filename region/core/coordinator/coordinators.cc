@@ -113,7 +113,10 @@ bool Coordinators::tick(Partition& partition) {
     depose(partition.id);
   } else if (running != nullptr) {
     Coordinator& coordinator = *running;
-    if (coordinator.can_skip_tick()) return true;
+    if (const Instant due = coordinator.next_tick(); due > node_.now.monotonic) {
+      partitions_.wake_at(partition.id, due);
+      return false;
+    }
     if (!coordinator.active() && !fitness_.may_take_over(partition.members()) &&
         !coordinator.has_lone_clients()) {
       // A candidate that cannot win gives up, or its epoch would depose the coordinator when links return.

@@ -1,8 +1,9 @@
 #pragma once
 // Defines the messages between the nodes of a cluster. A frame is a header and any number of messages. The
 // header applies to all its messages: it names the sending process, its synced log position, and whether it
-// is a voting member. Promise, Ack, Stands and Raised are votes, which are sent only after what they report
-// is synced. Rule numbers refer to docs/internals/replication.md. The encoding is in formats/peer.md.
+// is a voting member. Promise, Ack, StreamAck, Stands and Raised are votes, which are sent only after what
+// they report is synced. Rule numbers refer to docs/internals/replication.md. The encoding is in
+// formats/peer.md.
 //
 // Views inside a decoded message borrow from the frame.
 
@@ -45,6 +46,8 @@ inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
   X(7, confirm, Confirm)              \
   X(8, stands, Stands)                \
   X(9, progress, Progress)            \
+  X(150, stream_ack, StreamAck)       \
+  X(151, stream_commit, StreamCommit) \
   X(10, hello, Hello)                 \
   X(11, position, Position)           \
   X(12, need_exchange, NeedExchange)  \
@@ -162,11 +165,16 @@ struct Append {  // The coordinator asks a replica to log these updates under it
   uint64_t value_of_forward = 0;
   // The sender's uncommitted updates of other regions, up to and including the last entry (rule 48).
   crdt::DotSet before = {};
+  // If this is not 0, it is the only entry's number in the node stream (rule 72). It must stay the last
+  // field.
+  uint64_t number = 0;
   [[gnu::flatten]] void fields(auto& io) {
     io(partition, epoch, entries);
-    io.behind(over != Append::Over::unsaid || !before.empty(), over, replaced.high, replaced.low);
-    io.behind(value_of_forward != 0 || !before.empty(), value_of_forward);
-    io.behind(!before.empty(), before);
+    const bool with_before = number != 0 || !before.empty();
+    io.behind(over != Append::Over::unsaid || with_before, over, replaced.high, replaced.low);
+    io.behind(value_of_forward != 0 || with_before, value_of_forward);
+    io.behind(with_before, before);
+    io.behind(number != 0, number);
   }
 };
 struct Ack {  // Answers an Append with all dots that the replica has of the actors in that Append.
@@ -180,6 +188,19 @@ struct Ack {  // Answers an Append with all dots that the replica has of the act
     io.behind(!judged.empty(), judged);
   }
 };
+// Each pair has the first and the last of some consecutive numbers. The pairs are in ascending order.
+using NumberRuns = std::vector<std::pair<uint64_t, uint64_t>>;
+struct StreamAck {       // Stands for the Acks of numbered updates in any partitions (rule 72).
+  uint64_t process = 0;  // This process of the receiver has assigned the numbers (process_of()).
+  NumberRuns logged;     // These writes are pending, as in Ack::judged.
+  NumberRuns applied;    // The version vector has these updates, and all earlier updates of their actors.
+  void fields(auto& io) { io(process, logged, applied); }
+};
+struct StreamCommit {  // These updates are committed, and so are all earlier updates of their actors.
+  NumberRuns committed;
+  void fields(auto& io) { io(committed); }
+};
+constexpr uint64_t process_of(uint32_t start, uint32_t random) { return uint64_t{start} << 32U | random; }
 struct Fenced {  // Tells the receiver that its epoch is outdated. This is only a hint, and proves nothing.
   PartitionId partition{};
   Epoch promised;

@@ -12,24 +12,43 @@ constexpr Duration kProgressEvery = Duration::millis(100), kProgressSoon = Durat
 // A report costs about as much as a write. If many partitions are busy, each of them reports less often.
 constexpr Duration kProgressPerBusyPartition = Duration::millis(4), kProgressEveryMax = Duration::millis(400);
 constexpr Duration kSoonPerBusyPartition = Duration::millis(1);
+// If the node streams have carried all commits, no replica waits for the report.
+constexpr int64_t kStreamedIntervalFactor = 3;
+constexpr Duration kStreamedIntervalMax = Duration::seconds(1), kStreamedTickEvery = Duration::millis(250);
 // Unreported conditional writes occupy the stream's window, so these amounts trigger an early report.
 constexpr size_t kWritesWorthReport = 16, kBytesWorthReport = storage::DeltaStream::kWindowBytesLeast / 4;
 }  // namespace
 
+bool ProgressReports::stream_commit(const Dot& dot) {
+  if (!term_.verdicts.may_tell_outcomes()) return false;
+  const crdt::DotSet& committed = term_.partition.commits.committed();
+  bool reaches_any = false, misses_any = false;
+  for (Follower& follower : term_.quorum.followers()) {
+    if (term_.work.streams.report(follower.node, follower.unreported, committed, dot))
+      reaches_any = true;
+    else if (term_.node.peers.up(follower.node))
+      misses_any = true;
+  }
+  return reaches_any && !misses_any;
+}
+
 Duration ProgressReports::interval() const {
   const auto busy = static_cast<int64_t>(term_.work.load.busy_partitions);
-  return std::clamp(kProgressPerBusyPartition * busy, kProgressEvery, kProgressEveryMax);
+  const Duration usual = std::clamp(kProgressPerBusyPartition * busy, kProgressEvery, kProgressEveryMax);
+  if (usual == kProgressEvery || !is_all_streamed()) return usual;
+  return std::min(usual * kStreamedIntervalFactor, kStreamedIntervalMax);
 }
 
 // Returns the least time between two reports. If a node's writes spread over many partitions, nearly every
 // write would have its own early report, and its own second acknowledgement. The node's partitions therefore
 // share a budget of about one early report per millisecond.
 Duration ProgressReports::pause() const {
-  if (unreported_.writes == 0) return interval();
+  if (unreported_.writes == 0 && !unreported_.any_streamed) return interval();
   if (unreported_.writes >= kWritesWorthReport || unreported_.bytes >= kBytesWorthReport)
     return kProgressSoon;
   for (const Follower& follower : term_.quorum.followers())  // A `local` read may be waiting there.
     if (follower.progress_whole && term_.node.peers.up(follower.node)) return kProgressSoon;
+  if (unreported_.writes == 0) return interval();
   const auto busy = static_cast<int64_t>(term_.work.load.busy_partitions);
   return std::clamp(kSoonPerBusyPartition * busy, kProgressSoon, kProgressEvery);
 }
@@ -76,9 +95,10 @@ void ProgressReports::count_applied(const crdt::DotSet& here) {
   for (const auto& entry : fresh.entries()) note_changed(entry.actor);
 }
 
-bool ProgressReports::can_skip_tick() const {
-  const Instant now = term_.now();
-  return interval() > kProgressEvery && !idle() && now - told_ < pause() && now - ticked_ < kProgressEvery;
+Instant ProgressReports::next_tick(bool has_requests) const {
+  if (interval() == kProgressEvery || idle() || (has_requests && !is_all_streamed())) return term_.now();
+  const Duration rest = is_all_streamed() && !has_requests ? kStreamedTickEvery : kProgressEvery;
+  return std::min(told_ + pause(), ticked_ + rest);
 }
 
 void ProgressReports::tick() {

@@ -28,6 +28,7 @@ struct Follower {
   uint8_t counts = 0;  // the bits of the rings in which the node's votes count
   // The revision of the topology that the node used when it last voted under this epoch.
   std::optional<uint64_t> voted;
+  UnreportedNumbers unreported;
   storage::DeltaStream stream;
   bool promise_counts = false;
   // The number of the epoch in which the node last recovered from an empty or outdated disk, or 0.

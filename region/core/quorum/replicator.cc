@@ -15,7 +15,7 @@ constexpr size_t kPumpBytes = 512U << 10;
 // This window is divided by the number of partitions in which a returned node lags. With full windows,
 // the replies to that node's clients would queue behind seconds of old updates.
 constexpr uint64_t kCatchUpWindowBytes = 1U << 20, kCatchUpShareBytesMin = 4U << 10;
-constexpr size_t kAppendFixedBytes = 80;  // an Append's size without its request id and its delta
+constexpr size_t kAppendFixedBytes = 96;  // an Append's size without its request id and its delta
 constexpr size_t kSharedAppendBytesMax = 1024;
 }  // namespace
 
@@ -31,16 +31,27 @@ void Replicator::send_newest(const Dot& dot, const Entry& entry, const SetHints&
   if (!term_.active) return;
   const bool is_own = dot.actor.node == term_.node.self;
   may_have_arrivals_ = may_have_arrivals_ || !is_own;
-  Newest newest{entry, hints, !is_own || entry.pending()};
+  const bool is_numbered =
+      dot.actor == term_.node.actor() && term_.node.compatibility.allows(Feature::node_streams);
+  Newest newest{dot, entry, hints, !is_own || entry.pending(), is_numbered};
   for (Follower& follower : term_.quorum.followers()) pump(follower, &newest);
 }
 
-void Replicator::send(NodeNumber to, Newest& newest) {
+void Replicator::send(Follower& follower, Newest& newest) {
   Outgoing& out = term_.work.out;
+  const NodeNumber to = follower.node;
+  const NumberedUpdate update{0, term_.epoch, newest.dot, term_.partition.id};
+  const uint64_t number =
+      newest.is_numbered ? term_.work.streams.assign_number(to, update, follower.unreported) : 0;
+  const auto send_shared = [&] {
+    if (newest.is_numbered) return out.send_renumbered(to, newest.append, number);
+    out.send_encoded(to, newest.append);
+  };
   const SetHints& hints = newest.hints;
   const bool has_value = hints.forward != nullptr && hints.forward->via == to;
-  if (!has_value && !newest.append.empty()) return out.send_encoded(to, newest.append);
+  if (!has_value && !newest.append.empty()) return send_shared();
   Append append{term_.partition.id, term_.epoch, {newest.entry}, hints.over, hints.replaced};
+  append.number = number;
   if (newest.follows_arrivals) append.before = recount_arrivals();
   if (has_value) {
     append.entries.front().delta.remove_suffix(hints.value_bytes);
@@ -51,8 +62,9 @@ void Replicator::send(NodeNumber to, Newest& newest) {
   // A large update is encoded for each follower, because sharing one encoding would copy it a second time.
   if (has_value || bytes >= kSharedAppendBytesMax) return out.send(to, append, bytes);
   newest.append.reserve(bytes);
+  if (newest.is_numbered) append.number = Outgoing::kAnyNumber;
   encode(append, newest.append);
-  out.send_encoded(to, newest.append);
+  send_shared();
 }
 
 // The window stays as it is if commits wait for this follower, or if tick() may have opened it.
@@ -81,7 +93,7 @@ void Replicator::pump(Follower& follower, Newest* newest) {
   };
   follower.stream.take(term_.now(), backlog, kPumpBytes, may_leave, sequences_);
   if (sequences_.empty()) return;
-  if (newest != nullptr && sequences_.front() == backlog.end() - 1) return send(follower.node, *newest);
+  if (newest != nullptr && sequences_.front() == backlog.end() - 1) return send(follower, *newest);
   std::vector<std::pair<uint64_t, Backlog::Sendable>> read;
   read.reserve(sequences_.size());
   for (const uint64_t sequence : sequences_) {

@@ -38,15 +38,17 @@ class Replicator {
  private:
   // The newest update. It is encoded once for all followers that lack nothing else.
   struct Newest {
+    const Dot& dot;
     const Entry& entry;
     const SetHints& hints;
     bool follows_arrivals = false;
+    bool is_numbered = false;
     Bytes append = {};
   };
 
   void pump(Follower& follower, Newest* newest);
   void limit_catch_up(Follower& follower, const Peer& peer) const;
-  void send(NodeNumber to, Newest& newest);
+  void send(Follower& follower, Newest& newest);
   void ask_for_sync(Follower& follower);
   crdt::DotSet recount_arrivals();
 

@@ -40,9 +40,9 @@ std::optional<Dot> Acceptor::merge_plain(const Append& m, const Entry& entry) {
   return merge(partition_.prepare_set(m.epoch, entry, found->digest));
 }
 
-void Acceptor::append(NodeNumber from, const Append& m) {
+std::optional<NumberedUpdate> Acceptor::append(NodeNumber from, const Append& m, uint64_t process) {
   if (canary("append_below_the_promise")) partition_.epochs.break_promise(m.epoch);
-  if (refuse_if_outdated(from, m.epoch)) return;
+  if (refuse_if_outdated(from, m.epoch)) return std::nullopt;
   crdt::DotSet dots;
   ArrivalGate gate(partition_, store_, m.before, m.entries);
   for (const Entry& entry : m.entries) {
@@ -58,7 +58,7 @@ void Acceptor::append(NodeNumber from, const Append& m) {
     auto delta = partition_.decode(entry.delta);
     if (!delta || entry.epoch > m.epoch) break;
     const Merged merged = partition_.merge(m.epoch, entry, *delta);
-    if (merged == Merged::damaged && delta->fold) return;
+    if (merged == Merged::damaged && delta->fold) return std::nullopt;
     if (merged != Merged::merged) gate.note_refused(entry);
     if (merged == Merged::no_room) {  // A later delete may still fit into the reserved space.
       missed_.dropped(partition_, {m.epoch, delta->dot()});
@@ -74,13 +74,38 @@ void Acceptor::append(NodeNumber from, const Append& m) {
     dots.insert(delta->dot());
     if (merged == Merged::merged && entry.pending()) partition_.conditional.keep_decoded(std::move(*delta));
   }
-  if (damaged_.contains(partition_.id)) return;
+  if (damaged_.contains(partition_.id)) return std::nullopt;
   partition_.epochs.hear(m.epoch);
   if (partition_.promised() < m.epoch && store_.has_reserve()) partition_.promise(m.epoch);
-  // A non-voting node sends no Ack, because a delayed Ack could be counted once it votes again (rule 16).
-  if (standing_ == Standing::vote && partition_.promised() == m.epoch)
-    acknowledge(from, m.epoch, std::move(dots));
+  std::optional<NumberedUpdate> numbered;
+  if (m.number != 0 && dots.is_one_dot())
+    numbered = {
+        m.number, m.epoch, {dots.entries().front().actor, dots.entries().front().last()}, partition_.id};
   out_.want_sync(store_.log_end());
+  if (!may_acknowledge() || partition_.promised() != m.epoch) return numbered;
+  if (numbered)
+    acknowledge({from, process}, *numbered, std::move(dots));
+  else
+    acknowledge(from, m.epoch, std::move(dots));
+  return numbered;
+}
+
+// A non-voting node sends no Ack, because a delayed Ack could be counted once it votes again (rule 16).
+bool Acceptor::may_acknowledge() const {
+  return standing_ == Standing::vote && !damaged_.contains(partition_.id);
+}
+
+// Returns whether the dot's number can stand for an Ack. A number cannot name a gap or the dots of a fold.
+bool Acceptor::has_applied_through(const Dot& dot) const {
+  return has_all_through(partition_.data().clock(), dot) && partition_.commits.bulk().empty();
+}
+
+void Acceptor::acknowledge(const StreamSource& to, NumberedUpdate& update, crdt::DotSet&& dots) {
+  update.is_applied = has_applied_through(update.dot);
+  if (update.is_applied || !partition_.conditional.judged_by(update.epoch, dots).empty())
+    out_.ack_number_when(store_.log_end(), to, update.number, update.is_applied);
+  else
+    acknowledge(to.node, update.epoch, std::move(dots));
 }
 
 // An Ack is cumulative: it names all of an actor's updates in the version vector, so a lost Ack need not be
@@ -197,20 +222,41 @@ Epoch Acceptor::promise_for(NodeNumber coordinator, storage::LogPosition durable
   return counts && partition_.is_member() ? partition_.promised() : Epoch{};
 }
 
-void Acceptor::progress(NodeNumber from, const Progress& m) {
-  if (m.epoch < partition_.promised()) return;
-  if (!partition_.progress_order.take(m.epoch, m.number, m.whole))
-    out_.send(from, ProgressLost{partition_.id, m.epoch});
+// Returns the conditional writes that were applied, or nothing if the epoch is outdated.
+std::optional<crdt::DotSet> Acceptor::learn_commits(const Epoch& epoch, const crdt::DotSet& committed,
+                                                    bool whole) {
+  if (epoch < partition_.promised()) return std::nullopt;
   // The epoch is recorded before the commits, because its updates in flight may conflict with the updates
   // that commit now (Partition::enter_epoch()). Logging the epoch here also saves its first read a disk sync.
-  partition_.log_entered(m.epoch);
-  if (!partition_.conditional.pending().empty()) carry_out(from, m);
-  partition_.mark_committed(m.committed);
-  if (m.whole) lacking_.clear();
-  if (!lacking_.empty() || !partition_.data().clock().covers(m.committed)) {
-    lacking_.join(m.committed);
+  partition_.log_entered(epoch);
+  crdt::DotSet applied = carry_out(epoch, committed);
+  partition_.mark_committed(committed);
+  if (whole) lacking_.clear();
+  if (!lacking_.empty() || !partition_.data().clock().covers(committed)) {
+    lacking_.join(committed);
     lacking_.subtract(partition_.data().clock());
   }
+  return applied;
+}
+
+void Acceptor::commit(const StreamSource& source, std::span<const NumberedUpdate> updates) {
+  const NumberedUpdate& last = updates.back();
+  crdt::DotSet committed;
+  committed.insert(last.dot.actor, 1, last.dot.counter);
+  auto applied = learn_commits(last.epoch, committed, false);
+  if (!applied || !may_acknowledge()) return;
+  if (!has_applied_through(last.dot)) return acknowledge(source.node, last.epoch, std::move(*applied));
+  for (const NumberedUpdate& update : updates)
+    if (!update.is_applied) out_.ack_number_when(store_.log_end(), source, update.number, true);
+}
+
+void Acceptor::progress(NodeNumber from, const Progress& m) {
+  const bool had_pending = !partition_.conditional.pending().empty();
+  auto applied = learn_commits(m.epoch, m.committed, m.whole);
+  if (!applied) return;
+  if (!partition_.progress_order.take(m.epoch, m.number, m.whole))
+    out_.send(from, ProgressLost{partition_.id, m.epoch});
+  if (had_pending && may_acknowledge()) acknowledge(from, m.epoch, std::move(*applied));
   partition_.commits.note_applied_by_quorum(m.applied);
   for (const auto& [region, stamp] : m.covered) partition_.remote.cover(region, stamp);
   crdt::DotSet confirmed = m.confirmed;
@@ -222,23 +268,23 @@ void Acceptor::progress(NodeNumber from, const Progress& m) {
 // Rule 12: a conditional write is logged with its verdict, the decision whether it takes effect. The verdict
 // is applied once W logs have both. A Progress that lists the write as committed proves that W logs have this
 // verdict only if the sender of the Progress also gave the verdict.
-void Acceptor::carry_out(NodeNumber from, const Progress& m) {
+crdt::DotSet Acceptor::carry_out(const Epoch& epoch, const crdt::DotSet& committed) {
   crdt::DotSet dots, late;
+  if (partition_.conditional.pending().empty()) return dots;
   const size_t bytes_before = partition_.conditional.pending_bytes();
-  partition_.conditional.judged_by(m.epoch, m.committed).each([&](const Dot& dot) {
+  partition_.conditional.judged_by(epoch, committed).each([&](const Dot& dot) {
     (partition_.carry_out(dot) ? dots : late).insert(dot);
     return true;
   });
-  if (damaged_.contains(partition_.id)) return;
+  if (damaged_.contains(partition_.id)) return dots;
   late.each([&](const Dot& dot) {
-    missed_.dropped(partition_, {m.epoch, dot, true});  // The write is requested again when there is room.
+    missed_.dropped(partition_, {epoch, dot, true});  // The write is requested again when there is room.
     return true;
   });
-  if (standing_ == Standing::vote) acknowledge(from, m.epoch, std::move(dots));
-  // No client waits for this second acknowledgement, so it usually shares the sync and the frame of a later
-  // one.
+  // No client waits for the second acknowledgement, so it usually shares the sync of a later update.
   if (bytes_before - partition_.conditional.pending_bytes() >= kAppliedBytesWorthSync)
     out_.want_sync(store_.log_end());
+  return dots;
 }
 
 void Acceptor::raise(NodeNumber from, const Raise& m) {

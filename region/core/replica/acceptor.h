@@ -12,6 +12,9 @@
 // HeldPartitions owns the acceptors. Inbox passes on only the messages that come from a replica of the
 // partition and name a valid epoch.
 
+#include <optional>
+#include <span>
+
 #include "region/core/formats/message.h"
 #include "region/core/replica/missed_updates.h"
 #include "region/core/replica/partition.h"
@@ -34,7 +37,8 @@ class Acceptor {
   // Rules 3 and 4: promises a candidate's epoch.
   void prepare(NodeNumber from, const Prepare& m);
   // Rule 6: logs and acknowledges updates, and promises their coordinator's epoch.
-  void append(NodeNumber from, const Append& m);
+  // Returns the update if it is logged here and the sender's `process` has numbered it (rule 72).
+  std::optional<NumberedUpdate> append(NodeNumber from, const Append& m, uint64_t process = 0);
   // Rule 9: returns whether no higher epoch is promised. Raises `after` to the promise's log position.
   bool confirm(NodeNumber from, const Epoch& epoch, storage::LogPosition& after);
   // Rule 12: logs that the epoch has begun to serve ("entered"), which must be durable before a read is
@@ -44,6 +48,8 @@ class Acceptor {
   Epoch promise_for(NodeNumber coordinator, storage::LogPosition durable) const;
   // Rules 7 and 12: learns which updates are committed, and applies the conditional writes among them.
   void progress(NodeNumber from, const Progress& m);
+  // Rule 72: does the same for numbered updates of one epoch, which are in ascending order.
+  void commit(const StreamSource& source, std::span<const NumberedUpdate> updates);
   // Rule 18: logs the timestamp of a watermark, and promises the epoch.
   void raise(NodeNumber from, const Raise& m);
 
@@ -65,7 +71,11 @@ class Acceptor {
   bool refuse_if_outdated(NodeNumber from, const Epoch& epoch);
   std::optional<Dot> merge_plain(const Append& m, const Entry& entry);
   void acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dots);
-  void carry_out(NodeNumber from, const Progress& m);
+  bool may_acknowledge() const;
+  bool has_applied_through(const Dot& dot) const;
+  void acknowledge(const StreamSource& to, NumberedUpdate& update, crdt::DotSet&& dots);
+  std::optional<crdt::DotSet> learn_commits(const Epoch& epoch, const crdt::DotSet& committed, bool whole);
+  crdt::DotSet carry_out(const Epoch& epoch, const crdt::DotSet& committed);
   void send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::LogPosition after);
   void ask_what_is_committed();
   void offer_uncommitted();

@@ -14,6 +14,7 @@ HeldPartitions::HeldPartitions(const NodeState& node, Work& work, Journal& journ
       missed_(node.store, work.out, node.now) {
   by_number_.resize(node.topology.placement.partitions);
   acceptors_.resize(by_number_.size());
+  due_.resize(by_number_.size(), Instant::never());
 }
 
 Partition& HeldPartitions::hold(PartitionId id) {
@@ -45,6 +46,20 @@ void HeldPartitions::wake(Partition& partition) {
   if (std::exchange(partition.is_awake, true)) return;
   awake_.push_back(&partition);
   hurry_();
+}
+
+void HeldPartitions::wake_at(PartitionId id, Instant due) {
+  if (std::exchange(due_[raw(id)], due) == Instant::never()) ++timers_;
+}
+
+std::vector<Partition*> HeldPartitions::take_awake() {
+  if (timers_ > 0) {
+    for (size_t p = 0; p < due_.size(); ++p)
+      if (due_[p] <= node_.now.monotonic) wake(*by_number_[p]);
+    for (const Partition* partition : awake_)
+      if (std::exchange(due_[raw(partition->id)], Instant::never()) != Instant::never()) --timers_;
+  }
+  return std::exchange(awake_, {});
 }
 
 void HeldPartitions::wake_all() {

@@ -23,6 +23,8 @@ class HeldPartitions {
 
   // Returns the partition without scheduling it for a tick, or nullptr if this node has no replica of it.
   const Partition* peek(PartitionId id) const { return at(id); }
+  // Works like peek(), for an event that starts none of the partition's timers.
+  Partition* find(PartitionId id) { return at(id); }
   // Requires: this node has a replica of the partition.
   Acceptor& acceptor(PartitionId id) const { return *acceptors_[raw(id)]; }
   const Partitions& all() const { return all_; }
@@ -36,8 +38,12 @@ class HeldPartitions {
   Partition* wake(PartitionId id);
   void wake(Partition& partition);
   void wake_all();
-  std::vector<Partition*> take_awake() { return std::exchange(awake_, {}); }
-  bool all_rest() const { return awake_.empty() && missed_.none(); }
+  // Sets a timer that wakes the partition. Any earlier tick of the partition cancels the timer.
+  void wake_at(PartitionId id, Instant due);
+  size_t timers() const { return timers_; }
+  // Returns the partitions that are awake or whose timer is due.
+  std::vector<Partition*> take_awake();
+  bool all_rest() const { return awake_.empty() && timers_ == 0 && missed_.none(); }
 
   MissedUpdates& missed() { return missed_; }
 
@@ -57,6 +63,8 @@ class HeldPartitions {
   std::vector<Partition*> by_number_;  // nullptr if this node has no replica of the partition
   std::vector<std::unique_ptr<Acceptor>> acceptors_;
   std::vector<Partition*> awake_;
+  std::vector<Instant> due_;  // The timers lie together, so that a tick touches no resting partition.
+  size_t timers_ = 0;
 };
 
 }  // namespace atolldb::region

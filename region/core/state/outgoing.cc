@@ -13,7 +13,24 @@ namespace {
 // A frame that doubles its memory copies its messages each time. Large messages therefore get a frame of a
 // fixed capacity, which the processor's cache can hold, and the next frame begins when that one is full.
 constexpr size_t kLargeMessageBytes = 4U << 10, kFrameOfLargeBytes = 128U << 10;
+
+storage::LogPosition gate_of_ack(storage::LogPosition after) {
+  return canary("acknowledge_before_sync") ? storage::LogPosition{} : after;
+}
 }  // namespace
+
+NumberRuns take_runs(std::vector<uint64_t>& numbers) {
+  std::ranges::sort(numbers);
+  NumberRuns runs;
+  for (const uint64_t number : numbers) {
+    if (!runs.empty() && (number - runs.back().second <= 1 || canary("stream_run_spans_gap")))
+      runs.back().second = number;
+    else
+      runs.emplace_back(number, number);
+  }
+  numbers.clear();
+  return runs;
+}
 
 Bytes& Outgoing::frame_for(NodeNumber to) {
   if (raw(to) >= frames_.size()) frames_.resize(size_t{raw(to)} + 1);
@@ -34,6 +51,11 @@ Bytes& Outgoing::frame_with_room(NodeNumber to, size_t bytes) {
   if (is_large && frame.size() >= kFrameOfLargeBytes / 2) begin_next(frames_[raw(to)]);
   frame.reserve(std::max(frame.size() + bytes, is_large ? kFrameOfLargeBytes : 0));
   return frame;
+}
+
+void Outgoing::send_renumbered(NodeNumber to, BytesView append, uint64_t number) {
+  append.remove_suffix(1);  // The number is the last field, and kAnyNumber takes one byte.
+  crdt::Writer(frame_for(to).append(append)).uint(number);
 }
 
 void Outgoing::send_first(NodeNumber to, const Waited& message) {
@@ -60,8 +82,23 @@ void Outgoing::forward(NodeNumber to, Forward message, const Request& request) {
 
 void Outgoing::ack_when(storage::LogPosition after, NodeNumber to, PartitionId partition, const Epoch& epoch,
                         crdt::DotSet&& dots, crdt::DotSet&& judged) {
-  if (canary("acknowledge_before_sync")) after = {};
-  acks_.push_back({after, to, partition, epoch, std::move(dots), std::move(judged)});
+  acks_.push_back({gate_of_ack(after), to, partition, epoch, std::move(dots), std::move(judged)});
+}
+
+void Outgoing::ack_number_when(storage::LogPosition after, const StreamSource& to, uint64_t number,
+                               bool is_applied) {
+  numbers_.push_back({gate_of_ack(after), to, number, is_applied});
+}
+
+// Acknowledges all durable numbers of the process that has waited longest.
+void Outgoing::send_stream_ack(storage::LogPosition durable) {
+  const StreamSource to = numbers_.front().to;
+  std::erase_if(numbers_, [&](const PendingNumber& pending) {
+    if (pending.after > durable || pending.to != to) return false;
+    (pending.is_applied ? applied_ : logged_).push_back(pending.number);
+    return true;
+  });
+  send(to.node, StreamAck{to.process, take_runs(logged_), take_runs(applied_)});
 }
 
 // Sends one acknowledgement for each coordinator and partition, of the latest epoch.
@@ -97,6 +134,7 @@ void Outgoing::open_gates(storage::LogPosition durable) {
       send_encoded(gate.to, gate.message);
   }
   if (!acks_.empty() && acks_.front().after <= durable) send_acks(durable);
+  while (!numbers_.empty() && numbers_.front().after <= durable) send_stream_ack(durable);
 }
 
 void Outgoing::note_written(const ReplyTo& to) {

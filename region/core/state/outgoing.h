@@ -21,6 +21,16 @@
 
 namespace atolldb::region {
 
+// The process that has numbered an update (rule 72).
+struct StreamSource {
+  NodeNumber node{};
+  uint64_t process = 0;
+  friend bool operator==(const StreamSource&, const StreamSource&) = default;
+};
+
+// Empties `numbers`, and returns them as runs.
+NumberRuns take_runs(std::vector<uint64_t>& numbers);
+
 class Outgoing {
  public:
   // At once.
@@ -38,6 +48,9 @@ class Outgoing {
   // A sign of life: a frame goes out, if only its header.
   void beat(NodeNumber to) { frame_for(to); }
   void send_encoded(NodeNumber to, BytesView message) { frame_for(to).append(message); }
+  // Sends an Append that was encoded with kAnyNumber, and gives it `number` instead.
+  void send_renumbered(NodeNumber to, BytesView append, uint64_t number);
+  static constexpr uint64_t kAnyNumber = 1;
   // Puts the message before all messages that wait for `to`.
   void send_first(NodeNumber to, const Waited& message);
 
@@ -53,6 +66,8 @@ class Outgoing {
   // wait for a deferred sync, unless the caller also calls want_sync().
   void ack_when(storage::LogPosition after, NodeNumber to, PartitionId partition, const Epoch& epoch,
                 crdt::DotSet&& dots, crdt::DotSet&& judged = {});
+  // Works like ack_when() for a numbered update. All partitions share one message to each node.
+  void ack_number_when(storage::LogPosition after, const StreamSource& to, uint64_t number, bool is_applied);
   void run_when(storage::LogPosition after, std::function<void()>&& action) {
     gates_.push_back({after, {}, {}, std::move(action)});
     want_sync(after);
@@ -87,10 +102,11 @@ class Outgoing {
   // This node's votes do not count any more: what was about to be said is not.
   void drop_votes() {
     acks_.clear();
+    numbers_.clear();
     std::erase_if(gates_, [](const Gate& gate) { return !gate.action; });
   }
 
-  bool gates_empty() const { return gates_.empty() && acks_.empty(); }
+  bool gates_empty() const { return gates_.empty() && acks_.empty() && numbers_.empty(); }
 
   std::vector<ClientReply> take_replies();
   bool has_frames() const { return !to_.empty(); }
@@ -113,6 +129,12 @@ class Outgoing {
     Epoch epoch;
     crdt::DotSet dots, judged;
   };
+  struct PendingNumber {
+    storage::LogPosition after;
+    StreamSource to;
+    uint64_t number = 0;
+    bool is_applied = false;
+  };
   struct Line {
     size_t unanswered = 0;
     uint64_t written = 0;  // the latest turn of a write that may have taken effect
@@ -129,11 +151,14 @@ class Outgoing {
   Bytes& frame_with_room(NodeNumber to, size_t bytes);
   void begin_next(Frames& frames);
   void send_acks(storage::LogPosition durable);
+  void send_stream_ack(storage::LogPosition durable);
 
   std::vector<Frames> frames_;   // by node number; kept for their capacity
   std::vector<NodeNumber> to_;   // those that have any
   std::deque<Gate> gates_;       // in order of position: every gate is put behind the log's end of its time
   std::deque<PendingAck> acks_;  // likewise
+  std::vector<PendingNumber> numbers_;      // likewise
+  std::vector<uint64_t> logged_, applied_;  // send_stream_ack() reuses their capacity.
   storage::LogPosition wanted_sync_;
   std::vector<ClientReply> replies_;
   size_t reply_bytes_ = 0, full_frame_bytes_ = 0;

@@ -15,6 +15,7 @@
 #include "region/core/state/effects.h"
 #include "region/core/state/kept_replies.h"
 #include "region/core/state/large_answers.h"
+#include "region/core/state/node_streams.h"
 #include "region/core/state/outgoing.h"
 #include "region/core/state/script_turns.h"
 #include "region/core/state/session_stamps.h"
@@ -63,6 +64,7 @@ struct Work {
 
   Outgoing out;     // messages to other nodes, and replies to clients
   Effects effects;  // effects on other parts of this node
+  NodeStreams streams;
   Load load;
   Counted counted;
   LargeAnswers answers;

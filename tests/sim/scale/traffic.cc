@@ -12,6 +12,7 @@ Cause cause_of_region(region::MessageType type) {
   switch (type) {
     case Type::append:
     case Type::ack:
+    case Type::stream_ack:
     case Type::send_again:
       return Cause::replicate;
     case Type::fenced:
@@ -24,6 +25,7 @@ Cause cause_of_region(region::MessageType type) {
     case Type::stands:
       return Cause::read;
     case Type::progress:
+    case Type::stream_commit:
     case Type::progress_lost:
       return Cause::progress;
     case Type::raise:
