@@ -17,9 +17,9 @@
 #include "storage/files/directory.h"
 #include "storage/files/file_system.h"
 #include "storage/tables/lmdb_compactor.h"
+#include "storage/tables/lmdb_cursor.h"
 #include "storage/tables/lmdb_runs.h"
 #include "storage/tables/lmdb_touch.h"
-#include "storage/tables/merged_walk.h"
 #include "storage/tables/row_checks.h"
 #include "storage/tables/row_format.h"
 
@@ -61,15 +61,11 @@ Status check_lmdb_version() {
 
 }  // namespace
 
-struct LmdbTable::Impl {
+struct LmdbTable::Impl : LmdbReader {
   MDB_env* env = nullptr;
   LmdbTables tables;
-  MDB_txn* read_txn = nullptr;
   bool reading = false;
-  std::shared_mutex mapped;  // touch() shares it, because the map must not move under a reader.
-  uint64_t page_bytes = 0;   // A file keeps the page size of the machine that has created it.
-  // This mask gives the page of an address. It is 0 if the map may not be aligned to the file's pages.
-  uintptr_t page_mask = 0;
+  std::shared_mutex mapped;   // touch() shares it, because the map must not move under a reader.
   uint64_t reserved_end = 0;  // the file offset up to which disk space is allocated
   bool is_reserve_known = false, defers_reserve = false;
   LogPosition checkpoint;
@@ -95,7 +91,7 @@ struct LmdbTable::Impl {
     spare_cursors = {};
     for (Probe& probe : probes)
       if (probe.cursor) mdb_cursor_close(std::exchange(probe.cursor, nullptr));
-    if (read_txn) mdb_txn_abort(std::exchange(read_txn, nullptr));
+    if (txn) mdb_txn_abort(std::exchange(txn, nullptr));
   }
   void read_page_size() {
     MDB_stat stat;
@@ -121,10 +117,9 @@ struct LmdbTable::Impl {
   Probe probes[2];
   std::array<std::unique_ptr<Cursor>, 2> spare_cursors;  // for the next walk over each part
   uint64_t readers = 0;
-  std::optional<Error> failed;
 
   MDB_cursor* probe(Part part) {
-    MDB_txn* txn = reader();
+    reader();
     Probe& probe = probes[static_cast<size_t>(part)];
     if (probe.reader == readers) return probe.cursor;
     const int rc =
@@ -134,21 +129,19 @@ struct LmdbTable::Impl {
     return probe.cursor;
   }
 
-  bool is_absent(MDB_cursor* at, BytesView key, int found, MDB_val next, MDB_val data, RowChecks& checks);
-  bool disordered() {
-    failed = Error{Errc::corrupt, "the order of the rows in " + path + " is damaged; " + damage_remedy(path)};
-    return false;
+  Error disorder() const {
+    return {Errc::corrupt, "the order of the rows in " + path + " is damaged; " + damage_remedy(path)};
   }
 
   // Returns the current read transaction, and begins one if necessary.
   MDB_txn* reader() {
-    if (reading) return read_txn;
+    if (reading) return txn;
     if (runs) hold_layers();
-    const int rc = read_txn ? mdb_txn_renew(read_txn) : mdb_txn_begin(env, nullptr, MDB_RDONLY, &read_txn);
+    const int rc = txn ? mdb_txn_renew(txn) : mdb_txn_begin(env, nullptr, MDB_RDONLY, &txn);
     ensure(rc == 0, "LMDB gives its only reader a transaction");
     reading = true;
     ++readers;
-    return read_txn;
+    return txn;
   }
 
   // Pins the layers before the tree's snapshot is taken, so rows that have left the layers are in that tree.
@@ -164,7 +157,6 @@ struct LmdbTable::Impl {
   void find_reserve(uint64_t end, uint64_t most);
   Status open(uint64_t bytes);
   Status read_checkpoint();
-  Found assemble(MDB_dbi table, StoredKey& key, const StoredRow& first, Bytes& value);
   Written outcome(int rc, const char* what, std::optional<Error>& error) const;
 };
 
@@ -201,10 +193,7 @@ Status LmdbTable::Impl::read_checkpoint() {
   auto found = std::make_unique<LmdbRuns>(env, tables, runs_bytes,
                                           [this](const TreeChanges& changes) { compactor->repeat(changes); });
   rc = found->load(reader(), std::move(*state));
-  if (rc == MDB_CORRUPTED) {
-    disordered();
-    return *failed;
-  }
+  if (rc == MDB_CORRUPTED) return disorder();
   if (rc != 0) return lmdb_error("read the last checkpoints in ", path, rc);
   runs = std::move(found);
   return ok();
@@ -243,56 +232,16 @@ Found LmdbTable::get(Part part, BytesView key, Bytes& value) {
   return Found::yes;
 }
 
-// A flipped bit in a key can hide a row from a search. A misled search ends next to the damaged key, so the
-// two entries on each side must be in order, and the nearest ones must pass their checksums. `found` is the
-// search's result code; if it is 0, the cursor `at` is on `next`.
-bool LmdbTable::Impl::is_absent(MDB_cursor* at, BytesView key, int found, MDB_val next, MDB_val data,
-                                RowChecks& checks) {
-  if (found != 0 && found != MDB_NOTFOUND) return disordered();
-  bool certain = true;
-  MDB_val further, unused;
-  if (found == 0) {
-    if (to_view(next) <= key) return disordered();
-    certain = checks.is_other_row(to_view(next), to_view(data));
-    const int rc = mdb_cursor_get(at, &further, &unused, MDB_NEXT);
-    if (rc != MDB_NOTFOUND && (rc != 0 || to_view(further) <= to_view(next))) return disordered();
-    if (rc == 0 && mdb_cursor_get(at, &further, &unused, MDB_PREV) != 0) return disordered();
-  }
-  MDB_val before;
-  int rc = mdb_cursor_get(at, &before, &data, found == 0 ? MDB_PREV : MDB_LAST);
-  if (rc == MDB_NOTFOUND) return certain;
-  if (rc != 0 || to_view(before) >= key) return disordered();
-  certain = certain && checks.is_other_row(to_view(before), to_view(data));
-  rc = mdb_cursor_get(at, &further, &unused, MDB_PREV);
-  if (rc != MDB_NOTFOUND && (rc != 0 || to_view(further) >= to_view(before))) return disordered();
-  return certain;
-}
-
-Found LmdbTable::Impl::assemble(MDB_dbi table, StoredKey& key, const StoredRow& first, Bytes& value) {
-  if (first.length > kRecordBytesMax) return Found::damaged;
-  Bytes whole;
-  whole.reserve(first.length);
-  whole.assign(first.payload);
-  for (uint16_t chunk = 1; whole.size() < first.length; ++chunk) {
-    key.set_chunk(chunk);
-    MDB_val k = to_val(key.view()), data;
-    if (mdb_get(reader(), table, &k, &data) != 0) return Found::damaged;
-    const auto row = decode_row(key.view(), to_view(data));
-    if (!row || row->kind != RowKind::more || row->payload.empty()) return Found::damaged;
-    whole.append(row->payload);
-  }
-  if (whole.size() != first.length) return Found::damaged;
-  value = std::move(whole);
-  return Found::yes;
-}
-
 void LmdbTable::end_read() {
   if (!std::exchange(impl_->reading, false)) return;
-  mdb_txn_reset(impl_->read_txn);
+  mdb_txn_reset(impl_->txn);
   impl_->layers = {};
 }
 
-std::optional<Error> LmdbTable::failed() const { return impl_->failed; }
+std::optional<Error> LmdbTable::failed() const {
+  if (!impl_->is_disordered) return std::nullopt;
+  return impl_->disorder();
+}
 
 LogPosition LmdbTable::checkpoint() const { return impl_->checkpoint; }
 
@@ -453,134 +402,8 @@ Table::Written LmdbTable::merge(std::optional<Error>& error) {
   return impl_->compactor->awaits_exchange() ? Written::needs_remap : Written::done;
 }
 
-// -- the cursor
-
-class LmdbTable::LmdbCursor final : public Table::Cursor {
- public:
-  LmdbCursor(Impl& table, MDB_dbi dbi) : table_(table), dbi_(dbi) {}
-  ~LmdbCursor() override {
-    if (cursor_) mdb_cursor_close(cursor_);
-  }
-  LmdbCursor(const LmdbCursor&) = delete;
-  LmdbCursor& operator=(const LmdbCursor&) = delete;
-
-  // Begins a walk in the current read transaction, and forgets the previous walk.
-  void open(BytesView key_head) {
-    checks_ = RowChecks(key_head);
-    valid_ = false;
-    key_ = {};
-    stored_key_ = data_ = {};
-    steps_ = 0;
-    MDB_txn* txn = table_.reader();
-    const int rc = cursor_ ? mdb_cursor_renew(txn, cursor_) : mdb_cursor_open(txn, dbi_, &cursor_);
-    sound_ = rc == 0 || table_.disordered();
-  }
-  bool holds_large_value() const { return !assembled_.empty(); }
-
-  void seek(BytesView from) override {
-    if (!cursor_) return;
-    stored_key_ = to_val(from);
-    int rc = step(from.empty() ? MDB_FIRST : MDB_SET_RANGE);
-    if (!from.empty() && (rc != 0 || to_view(stored_key_) != from)) {
-      if (!table_.is_absent(cursor_, from, rc, stored_key_, data_, checks_)) sound_ = false;
-      if (rc == 0 && !go_back()) rc = step(MDB_SET_RANGE);
-    }
-    settle(rc);
-    // If `from` is a stored key plus zero bytes, that key's chunk number can make it sort after `from`.
-    while (valid_ && key_ < from) next();
-  }
-  void next() override {
-    const void* const before = stored_key_.mv_data;
-    settle(step(MDB_NEXT));
-    if (valid_ && ++steps_ > kStepsOfPointRead && page_of(before) != page_of(stored_key_.mv_data))
-      prefetch_page();
-  }
-  // The forward search checks the neighbours of `to` for damage.
-  void seek_before(BytesView to) override {
-    if (!cursor_) return;
-    seek(to);
-    sound();
-    if (valid_) return previous();
-    settle<MDB_PREV>(step(MDB_LAST));
-  }
-  void previous() override { settle<MDB_PREV>(step(MDB_PREV)); }
-
-  Found read(BytesView& value) override {
-    const auto& row = checks_.decode(to_view(stored_key_), to_view(data_));
-    if (!row || row->kind == RowKind::more) return Found::damaged;
-    if (row->kind == RowKind::whole) {
-      value = row->payload;
-      return Found::yes;
-    }
-    StoredKey stored(key_);
-    const Found found = table_.assemble(dbi_, stored, *row, assembled_);
-    if (found == Found::yes) value = assembled_;
-    return found;
-  }
-
-  // The row at which a walk stops is not read, but is verified, because its key may be damaged.
-  bool sound() override {
-    if (valid_ && !checks_.is_other_row(to_view(stored_key_), to_view(data_))) sound_ = false;
-    return sound_;
-  }
-
- private:
-  // Moves the cursor forward to stored_key_, after is_absent() has left it up to two entries earlier. This is
-  // much cheaper than a new search. Returns false if the entry was not reached.
-  bool go_back() {
-    MDB_val key, data;
-    int rc = mdb_cursor_get(cursor_, &key, &data, MDB_GET_CURRENT);
-    for (int steps = 0; steps < 2 && rc == 0 && key.mv_data != stored_key_.mv_data; ++steps)
-      rc = mdb_cursor_get(cursor_, &key, &data, MDB_NEXT);
-    return rc == 0 && key.mv_data == stored_key_.mv_data;
-  }
-
-  static constexpr size_t kLineBytes = 64;
-  uintptr_t page_of(const void* at) const { return reinterpret_cast<uintptr_t>(at) & table_.page_mask; }
-
-  // A page stores its entries in no order, so without prefetching nearly each would be a cache miss.
-  void prefetch_page() const {
-    const auto* const page = reinterpret_cast<const char*>(page_of(stored_key_.mv_data));
-    for (size_t line = 0; line < table_.page_bytes; line += kLineBytes) __builtin_prefetch(page + line);
-  }
-
-  // Moves on in the direction `kStep` until the cursor is at the first chunk of a row. `rc` is the result of
-  // the step before. A later chunk must verify, because it could be a first chunk with a damaged key.
-  template <MDB_cursor_op kStep = MDB_NEXT>
-  void settle(int rc) {
-    const BytesView row = key_;
-    for (; rc == 0; rc = step(kStep)) {
-      const BytesView stored = to_view(stored_key_);
-      key_ = stored.substr(0, stored.size() - std::min(stored.size(), kChunkNumberBytes));
-      if (!key_.empty() && chunk_of(stored) == 0) break;
-      // The checkpoint entry is not a row. Other entries are later chunks, usually of the previous row.
-      if (kStep == MDB_NEXT && (stored == kCheckpointKey || key_ == row)) continue;
-      const auto chunk = decode_row(stored, to_view(data_));
-      if (!chunk || chunk->kind != RowKind::more) sound_ = false;
-    }
-    valid_ = rc == 0;
-  }
-
-  int step(MDB_cursor_op op) {
-    const BytesView before = to_view(stored_key_);
-    const int rc = mdb_cursor_get(cursor_, &stored_key_, &data_, op);
-    if (rc != 0 && rc != MDB_NOTFOUND) sound_ = table_.disordered();
-    if (rc == 0 && op == MDB_NEXT && to_view(stored_key_) <= before) sound_ = table_.disordered();
-    if (rc == 0 && op == MDB_PREV && to_view(stored_key_) >= before) sound_ = table_.disordered();
-    return rc;
-  }
-
-  Impl& table_;
-  MDB_dbi dbi_;
-  RowChecks checks_{BytesView()};
-  MDB_cursor* cursor_ = nullptr;
-  MDB_val stored_key_{}, data_{};
-  Bytes assembled_;
-  size_t steps_ = 0;
-  bool sound_ = true;
-};
-
 std::unique_ptr<Table::Cursor> LmdbTable::cursor(Part part, BytesView key_head) {
+  impl_->reader();
   std::unique_ptr<Cursor> cursor = std::move(impl_->spare_cursors[static_cast<size_t>(part)]);
   if (!cursor) cursor = std::make_unique<LmdbCursor>(*impl_, impl_->dbi(part));
   static_cast<LmdbCursor&>(*cursor).open(key_head);

@@ -57,7 +57,6 @@ class LmdbTable final : public Table {
 
  private:
   struct Impl;
-  class LmdbCursor;
   explicit LmdbTable(std::unique_ptr<Impl> impl);
   std::unique_ptr<Impl> impl_;
 };

@@ -1,0 +1,48 @@
+#include "storage/tables/lmdb_cursor.h"
+
+namespace atolldb::storage {
+
+// A flipped bit in a key can hide a row from a search. A misled search ends next to the damaged key, so the
+// two entries on each side must be in order, and the nearest ones must pass their checksums. `found` is the
+// search's result code; if it is 0, the cursor `at` is on `next`.
+bool LmdbReader::is_absent(MDB_cursor* at, BytesView key, int found, MDB_val next, MDB_val data,
+                           RowChecks& checks) {
+  if (found != 0 && found != MDB_NOTFOUND) return disordered();
+  bool certain = true;
+  MDB_val further, unused;
+  if (found == 0) {
+    if (to_view(next) <= key) return disordered();
+    certain = checks.is_other_row(to_view(next), to_view(data));
+    const int rc = mdb_cursor_get(at, &further, &unused, MDB_NEXT);
+    if (rc != MDB_NOTFOUND && (rc != 0 || to_view(further) <= to_view(next))) return disordered();
+    if (rc == 0 && mdb_cursor_get(at, &further, &unused, MDB_PREV) != 0) return disordered();
+  }
+  MDB_val before;
+  int rc = mdb_cursor_get(at, &before, &data, found == 0 ? MDB_PREV : MDB_LAST);
+  if (rc == MDB_NOTFOUND) return certain;
+  if (rc != 0 || to_view(before) >= key) return disordered();
+  certain = certain && checks.is_other_row(to_view(before), to_view(data));
+  rc = mdb_cursor_get(at, &further, &unused, MDB_PREV);
+  if (rc != MDB_NOTFOUND && (rc != 0 || to_view(further) >= to_view(before))) return disordered();
+  return certain;
+}
+
+Found LmdbReader::assemble(MDB_dbi table, StoredKey& key, const StoredRow& first, Bytes& value) const {
+  if (first.length > kRecordBytesMax) return Found::damaged;
+  Bytes whole;
+  whole.reserve(first.length);
+  whole.assign(first.payload);
+  for (uint16_t chunk = 1; whole.size() < first.length; ++chunk) {
+    key.set_chunk(chunk);
+    MDB_val k = to_val(key.view()), data;
+    if (mdb_get(txn, table, &k, &data) != 0) return Found::damaged;
+    const auto row = decode_row(key.view(), to_view(data));
+    if (!row || row->kind != RowKind::more || row->payload.empty()) return Found::damaged;
+    whole.append(row->payload);
+  }
+  if (whole.size() != first.length) return Found::damaged;
+  value = std::move(whole);
+  return Found::yes;
+}
+
+}  // namespace atolldb::storage
