@@ -13,6 +13,8 @@
 namespace atolldb::storage {
 namespace {
 
+constexpr unsigned kSideTreesFormat = 15;
+
 Result<uint64_t> random_number() {
   uint64_t number = 0;
   if (::getrandom(&number, sizeof number, 0) != sizeof number) return system_error("getrandom", errno);
@@ -39,8 +41,10 @@ Result<std::unique_ptr<DiskStore>> DiskStore::open(const DiskStoreOptions& optio
                  "the cluster's digest has to be a printable word, found \"" + options.cluster + "\""};
   Result<Directory> directory = Directory::open(options.directory, {options.cluster, options.node});
   if (!directory) return directory.error();
+  SidePolicy sides = options.sides;
+  sides.is_allowed = [path = options.directory] { return has_directory_format(path, kSideTreesFormat); };
   auto table = LmdbTable::open(directory->rows_path(), {options.map_bytes, options.memtable_bytes,
-                                                        options.faults, options.defers_reserve});
+                                                        options.faults, options.defers_reserve, sides});
   if (!table) return table.error();
   const Result<uint64_t> incarnation = random_number();
   if (!incarnation) return incarnation.error();

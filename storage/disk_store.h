@@ -12,6 +12,7 @@
 #include "storage/logged_store.h"
 #include "storage/tables/prefetcher.h"
 #include "storage/tables/read_ahead.h"
+#include "storage/tables/side_policy.h"
 
 namespace atolldb::storage {
 
@@ -25,6 +26,7 @@ struct DiskStoreOptions : LoggedStoreOptions {
   const DiskFaults* faults = nullptr;  // tests only
   // A nearly empty store then allocates no reserve, so deletes may fail if other programs fill the disk.
   bool defers_reserve = false;
+  SidePolicy sides = {};  // The store derives `is_allowed` from the directory's format.
 };
 
 class DiskStore final : public LoggedStore {

@@ -32,12 +32,6 @@ LoggedStoreOptions sensible(LoggedStoreOptions options) {
   return options;
 }
 
-// Returns the head of the key to which all rows of the range belong, or an empty view.
-BytesView common_key_head(BytesView from, BytesView to) {
-  const BytesView head = from.substr(0, kKeyHeadBytes);
-  return head.size() == kKeyHeadBytes && to.starts_with(head) ? head : BytesView();
-}
-
 }  // namespace
 
 LoggedStore::LoggedStore(const LoggedStoreOptions& options, Parts&& parts)

@@ -138,6 +138,12 @@ Status raise_directory_format(const std::string& path, unsigned format) {
   return write_identity(path, identity_text(format, field(*text, "cluster"), field(*text, "node")));
 }
 
+bool has_directory_format(const std::string& path, unsigned format) {
+  const auto text = read_identity(path);
+  return text && verifies(*text) && std::strtoul(field(*text, "format").c_str(), nullptr, 10) >= format &&
+         sync_directory(path);
+}
+
 Status Directory::lock() {
   auto file = PosixFile::open(path_, O_RDONLY | O_DIRECTORY);
   if (!file) return file.error();

@@ -31,6 +31,9 @@ struct DirectoryIdentity {
 // is.
 Status raise_directory_format(const std::string& path, unsigned format);
 
+// Returns whether the directory durably has at least this format. Any thread may call this.
+bool has_directory_format(const std::string& path, unsigned format);
+
 class Directory {
  public:
   // Locks the directory for this process and makes it if it is absent or empty. Refuses, and changes nothing:

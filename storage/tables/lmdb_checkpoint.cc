@@ -29,15 +29,13 @@ class TableWriter {
     return rc;
   }
 
-  // As much as `most` allows, which is less afterwards; `at` moves on.
-  int write(Memtable::Iterator& at, const Memtable::Iterator& end, Load& most) {
+  // Writes up to `rows_max` rows, and moves `at` behind them.
+  int write(Memtable::Iterator& at, const Memtable::Iterator& end, size_t rows_max = SIZE_MAX) {
     int rc = open();
-    for (; rc == 0 && most.rows > 0 && most.bytes > 0 && at != end; ++at) {
+    for (; rc == 0 && rows_max > 0 && at != end; ++at, --rows_max) {
       at.prefetch();
       const Memtable::Entry change = *at;
       rc = change.erased ? erase(change.key) : put(change.key, change.value);
-      --most.rows;
-      most.bytes -= std::min(most.bytes, change.value.size());
     }
     return rc;
   }
@@ -166,26 +164,15 @@ class TableWriter {
 // page of a later list pushes all behind it aside. Small transactions within the large one keep that short.
 constexpr size_t kNestedRows = 1024;
 
-int write_rows(MDB_env* env, MDB_txn* txn, MDB_dbi dbi, Memtable::Iterator& at, const Memtable::Iterator& end,
-               Load most, bool nesting) {
-  if (!nesting) return TableWriter(txn, dbi).write(at, end, most);
-  int rc = 0;
-  while (rc == 0 && at != end && most.rows > 0 && most.bytes > 0) {
-    Load part{std::min(kNestedRows, most.rows), most.bytes};
-    most.rows -= part.rows;
+int write_nested(MDB_env* env, MDB_txn* txn, const TreeChanges& changes) {
+  int rc = TableWriter(txn, changes.table).erase(changes.erased);
+  for (Memtable::Iterator at = changes.begin; rc == 0 && at != changes.end;) {
     WriteTxn nested(env, txn);
     rc = nested.begun();
-    if (rc == 0) rc = TableWriter(nested.get(), dbi).write(at, end, part);
+    if (rc == 0) rc = TableWriter(nested.get(), changes.table).write(at, changes.end, kNestedRows);
     if (rc == 0) rc = nested.commit();
-    most.bytes = part.bytes;
   }
   return rc;
-}
-
-int write_table(MDB_env* env, MDB_txn* txn, MDB_dbi dbi, const Memtable& changes, bool nesting) {
-  Memtable::Iterator at = changes.begin();
-  const int rc = TableWriter(txn, dbi).erase(changes.ranges());
-  return rc != 0 ? rc : write_rows(env, txn, dbi, at, changes.end(), {}, nesting);
 }
 
 int put_entry(MDB_txn* txn, MDB_dbi dbi, BytesView stored_key, BytesView payload, unsigned flags) {
@@ -216,14 +203,30 @@ int commit(WriteTxn& txn, const LmdbTables& tables, const CheckpointState& state
   return txn.commit();
 }
 
+// LMDB frees every page that the table names, so a damaged table would free the pages of others.
+int drop_runs(MDB_txn* txn, MDB_dbi table, uint32_t runs) {
+  const int rc = visit_runs(txn, table, runs, [](uint32_t, const MDB_val&, const MDB_val&) {});
+  return rc != 0 ? rc : mdb_drop(txn, table, 0);
+}
+
 }  // namespace
 
-int write_changes(MDB_txn* txn, MDB_dbi table, const TreeChanges& changes,
-                  std::optional<BytesView> last_key) {
+std::vector<MDB_dbi> LmdbTables::trees() const {
+  std::vector<MDB_dbi> out(sides.begin(), sides.end());
+  for (const MDB_dbi table : {filters, rows(), meta()}) out.push_back(table);
+  return out;
+}
+
+std::vector<MDB_dbi> LmdbTables::all() const {
+  std::vector<MDB_dbi> out = trees();
+  for (const MDB_dbi table : runs) out.push_back(table);
+  return out;
+}
+
+int write_changes(MDB_txn* txn, const TreeChanges& changes, std::optional<BytesView> last_key) {
   Memtable::Iterator at = changes.begin;
-  Load all;
-  const int rc = TableWriter(txn, table).erase(changes.erased);
-  return rc != 0 ? rc : TableWriter(txn, table, last_key).write(at, changes.end, all);
+  const int rc = TableWriter(txn, changes.table).erase(changes.erased);
+  return rc != 0 ? rc : TableWriter(txn, changes.table, last_key).write(at, changes.end);
 }
 
 int visit_runs(MDB_txn* txn, MDB_dbi table, uint32_t runs, const RunVisitor& visit) {
@@ -242,32 +245,24 @@ int visit_runs(MDB_txn* txn, MDB_dbi table, uint32_t runs, const RunVisitor& vis
   return all ? 0 : rc == 0 || rc == MDB_NOTFOUND ? MDB_CORRUPTED : rc;
 }
 
-int write_checkpoint(MDB_env* env, const LmdbTables& tables, const MemtablePair& changes,
-                     const CheckpointState& state, bool as_run, bool nesting) {
-  WriteTxn txn(env);
-  int rc = txn.begun();
-  if (rc == 0)
-    rc = as_run ? append_run(txn.get(), tables.runs[state.generation % 2], state.runs - 1, changes.rows)
-                : write_table(env, txn.get(), tables.rows(), changes.rows, nesting);
-  if (rc == 0) rc = write_table(env, txn.get(), tables.meta(), changes.meta, nesting);
-  return rc != 0 ? rc : commit(txn, tables, state);
-}
-
-int merge_rows(MDB_env* env, const LmdbTables& tables, const Memtable& generation, const ErasureStep& erasure,
-               Memtable::Iterator& at, Load step, CheckpointState& state, bool nesting) {
-  WriteTxn txn(env);
-  int rc = txn.begun();
-  if (rc == 0) rc = TableWriter(txn.get(), tables.rows()).erase(erasure.ranges);
-  if (rc == 0 && erasure.next) return commit(txn, tables, state);
-  if (rc == 0) rc = write_rows(env, txn.get(), tables.rows(), at, generation.end(), step, nesting);
-  if (rc == 0 && at == generation.end()) {
-    // LMDB frees every page that the table names, and would free those of others.
-    const MDB_dbi runs = tables.runs[(state.generation + 1) % 2];
-    rc = visit_runs(txn.get(), runs, state.merging, [](uint32_t, const MDB_val&, const MDB_val&) {});
-    if (rc == 0) rc = mdb_drop(txn.get(), runs, 0);
-    state.merging = 0;
-  }
-  return rc != 0 ? rc : commit(txn, tables, state);
+// LMDB has room for 131,072 dirty pages. Beyond that, it writes pages ahead of the commit, but only those of
+// the innermost transaction. If that transaction has too few, the step is repeated without nested
+// transactions.
+int write_step(MDB_env* env, const LmdbTables& tables, const LmdbStep& step, const CheckpointState& state) {
+  const auto attempt = [&](bool nests) {
+    WriteTxn txn(env);
+    int rc = txn.begun();
+    if (rc == 0 && step.run != nullptr)
+      rc = append_run(txn.get(), tables.runs[state.generation % 2], state.runs - 1, *step.run);
+    for (const TreeChanges& changes : step.trees)
+      if (rc == 0)
+        rc = nests ? write_nested(env, txn.get(), changes) : write_changes(txn.get(), changes, std::nullopt);
+    if (rc == 0 && step.dropped_runs > 0)
+      rc = drop_runs(txn.get(), tables.runs[(state.generation + 1) % 2], step.dropped_runs);
+    return rc != 0 ? rc : commit(txn, tables, state);
+  };
+  const int rc = attempt(true);
+  return rc == MDB_TXN_FULL ? attempt(false) : rc;
 }
 
 }  // namespace atolldb::storage

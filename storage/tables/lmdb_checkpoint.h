@@ -5,8 +5,10 @@
 
 #include <lmdb.h>
 
+#include <array>
 #include <functional>
 #include <utility>
+#include <vector>
 
 #include "storage/tables/checkpoint_state.h"
 #include "storage/tables/table.h"
@@ -19,9 +21,17 @@ inline BytesView to_view(const MDB_val& val) { return {static_cast<const char*>(
 // The store's own entry in `meta`. Stored keys of callers have at least three bytes.
 inline constexpr BytesView kCheckpointKey("\0", 1);
 
+inline constexpr size_t kSideTreesMax = 48;
+
 struct LmdbTables {
   MDB_dbi parts[2] = {};  // by Table::Part
   MDB_dbi runs[2] = {};   // of every other generation
+  std::array<MDB_dbi, kSideTreesMax> sides{};
+  MDB_dbi filters = 0;  // of the side trees
+  friend bool operator==(const LmdbTables&, const LmdbTables&) = default;
+  // Returns the tables that hold rows, which are all but those of the runs.
+  std::vector<MDB_dbi> trees() const;
+  std::vector<MDB_dbi> all() const;
   MDB_dbi rows() const { return parts[static_cast<size_t>(Table::Part::rows)]; }
   MDB_dbi meta() const { return parts[static_cast<size_t>(Table::Part::meta)]; }
 };
@@ -51,33 +61,26 @@ struct Load {
 // What one step of merging takes: LMDB keeps the memory of the pages that a transaction changes.
 inline constexpr Load kMergeStep{8192, 8u << 20};
 
-// One transaction applies these changes to the tree of a part. It erases the ranges first.
+// One transaction applies these changes to a table. It erases the ranges first.
 struct TreeChanges {
-  Table::Part part;
+  MDB_dbi table;
   const Memtable::Ranges& erased;
   Memtable::Iterator begin, end;
 };
 // Leaves out the entries whose stored keys lie behind `last_key`, and does not commit.
-int write_changes(MDB_txn* txn, MDB_dbi table, const TreeChanges& changes, std::optional<BytesView> last_key);
+int write_changes(MDB_txn* txn, const TreeChanges& changes, std::optional<BytesView> last_key);
 
-// The erased ranges of one merge step.
-struct ErasureStep {
-  Memtable::Ranges ranges;
-  std::optional<Bytes> next;  // the key at which the next step continues, if there is more to erase
+// A checkpoint, or a step of a merge.
+struct LmdbStep {
+  std::vector<TreeChanges> trees;
+  const Memtable* run = nullptr;  // These rows become the last run of their generation.
+  uint32_t dropped_runs = 0;      // The last step of a merge deletes the runs of its generation.
+  void add(MDB_dbi table, const Memtable& changes) {
+    trees.push_back({table, changes.ranges(), changes.begin(), changes.end()});
+  }
 };
-
-// Nothing is changed unless they answer 0, and then all is synced. MDB_TXN_FULL comes with `nesting` alone:
-// too many pages for small transactions within the large one.
-
-// A checkpoint. `state` is what holds afterwards. Its rows are a new run, the last one of their generation,
-// or go right into the tree.
-int write_checkpoint(MDB_env* env, const LmdbTables& tables, const MemtablePair& changes,
-                     const CheckpointState& state, bool as_run, bool nesting);
-
-// The next rows of a generation go into the tree, from `at` on, which moves. With the last ones its runs are
-// deleted, and `state` says so then. The rows wait until the last step of `erasure`.
-int merge_rows(MDB_env* env, const LmdbTables& tables, const Memtable& generation, const ErasureStep& erasure,
-               Memtable::Iterator& at, Load step, CheckpointState& state, bool nesting);
+// Writes and syncs the step, with the state that holds afterwards. A failure changes nothing.
+int write_step(MDB_env* env, const LmdbTables& tables, const LmdbStep& step, const CheckpointState& state);
 
 // The parts of the first `runs` runs. MDB_CORRUPTED: a table of runs has other keys than it should, and so
 // its pages may be anybody's. Parts are for the caller to verify.

@@ -29,8 +29,10 @@ int LmdbCopy::open(const std::string& directory) {
   int rc = open_environment(directory, map_bytes_of(source_), env_);
   if (rc == 0) rc = open_tables(env_, own);
   if (rc != 0) return rc;
-  ensure(std::ranges::equal(own.parts, tables_.parts) && std::ranges::equal(own.runs, tables_.runs),
-         "LMDB numbers tables in the order in which they are opened");
+  ensure(own == tables_, "LMDB numbers tables in the order in which they are opened");
+  ReadTxn source(source_);
+  for (const MDB_dbi table : tables_.trees())
+    trees_[table].is_complete = source.seek(table, {}) == MDB_NOTFOUND;
   return mdb_env_set_flags(env_, MDB_NOSYNC, 1);  // A crash discards an incomplete copy anyway.
 }
 
@@ -52,10 +54,9 @@ int LmdbCopy::write(const std::function<int(MDB_txn*)>& change) {
 int LmdbCopy::repeat(const TreeChanges& changes) {
   for (auto at = changes.begin; at != changes.end; ++at)
     written_bytes_ += at.key().size() + (*at).value.size();
-  const auto part = static_cast<size_t>(changes.part);
-  const auto last_key =
-      parts_[part].is_complete ? std::nullopt : std::optional<BytesView>(parts_[part].last_key);
-  return write([&](MDB_txn* txn) { return write_changes(txn, tables_.parts[part], changes, last_key); });
+  const Position& position = trees_[changes.table];
+  const auto last_key = position.is_complete ? std::nullopt : std::optional<BytesView>(position.last_key);
+  return write([&](MDB_txn* txn) { return write_changes(txn, changes, last_key); });
 }
 
 int LmdbCopy::copy(MDB_dbi table, Position& position, size_t bytes_max) {
@@ -82,9 +83,11 @@ int LmdbCopy::copy(MDB_dbi table, Position& position, size_t bytes_max) {
 
 // A step is larger by what the source has written meanwhile, so that the copy outruns a growing source.
 int LmdbCopy::step() {
-  const size_t part = parts_.front().is_complete ? 1 : 0;
+  const auto is_copied = [](const auto& tree) { return tree.second.is_complete; };
+  const auto next = std::ranges::find_if_not(trees_, is_copied);
   const size_t extra = std::min(std::exchange(written_bytes_, 0), kCatchUpStepsMax * step_bytes_);
-  int rc = copy(tables_.parts[part], parts_[part], step_bytes_ + extra);
+  int rc = next == trees_.end() ? 0 : copy(next->first, next->second, step_bytes_ + extra);
+  is_complete_ = std::ranges::all_of(trees_, is_copied);
   if (rc == 0 && is_complete()) rc = finish();
   const SyncInPieces pieces;
   return rc != 0 ? rc : mdb_env_sync(env_, 1);
@@ -105,7 +108,7 @@ int LmdbCopy::finish() {
   });
   if (rc != 0) return rc;
   const ReadTxn own(env_);
-  for (const MDB_dbi table : {tables_.rows(), tables_.meta(), tables_.runs[0], tables_.runs[1]})
+  for (const MDB_dbi table : tables_.all())
     if (own.stat(table).ms_entries != source.stat(table).ms_entries) return MDB_CORRUPTED;
   return mdb_env_set_flags(env_, MDB_NOSYNC, 0);
 }
@@ -113,7 +116,9 @@ int LmdbCopy::finish() {
 uint32_t LmdbCopy::percent() const {
   const auto entries = [this](MDB_env* of) {
     const ReadTxn txn(of);
-    return uint64_t{txn.stat(tables_.rows()).ms_entries} + txn.stat(tables_.meta()).ms_entries;
+    uint64_t sum = 0;
+    for (const MDB_dbi table : tables_.trees()) sum += txn.stat(table).ms_entries;
+    return sum;
   };
   return static_cast<uint32_t>(100 * entries(env_) / (entries(source_) + 1));
 }

@@ -8,7 +8,7 @@
 // Only the source's writer may use this class. Functions return LMDB's result codes. After an error, the copy
 // must be discarded.
 
-#include <array>
+#include <map>
 #include <string>
 
 #include "storage/tables/lmdb_file.h"
@@ -26,10 +26,10 @@ class LmdbCopy {
   int open(const std::string& directory);
   // Copies and syncs the next entries. MDB_CORRUPTED means that the source's tree is damaged.
   int step();
-  // Repeats changes that the source has committed. Every change of its rows and meta entries must come here.
+  // Repeats changes that the source has committed. Every change of its trees must come here.
   int repeat(const TreeChanges& changes);
   // Returns whether the last step has made the copy equal to the source, which must not change any more.
-  bool is_complete() const { return parts_.back().is_complete; }
+  bool is_complete() const { return is_complete_; }
   uint32_t percent() const;
   MDB_env* env() const { return env_; }
   // The caller must close the environment. Its tables have the same handles as those of the source.
@@ -48,8 +48,9 @@ class LmdbCopy {
   const LmdbTables& tables_;
   const size_t step_bytes_;
   MDB_env* env_ = nullptr;
-  std::array<Position, 2> parts_;  // by Table::Part
-  size_t written_bytes_ = 0;       // what the source has written since the last step
+  std::map<MDB_dbi, Position> trees_;
+  bool is_complete_ = false;
+  size_t written_bytes_ = 0;  // what the source has written since the last step
 };
 
 }  // namespace atolldb::storage

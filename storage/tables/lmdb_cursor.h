@@ -45,6 +45,7 @@ class LmdbCursor final : public Table::Cursor {
     const int rc = cursor_ ? mdb_cursor_renew(txn, cursor_) : mdb_cursor_open(txn, dbi_, &cursor_);
     sound_ = rc == 0 || reader_.disordered();
   }
+  MDB_dbi table() const { return dbi_; }
   bool holds_large_value() const { return !assembled_.empty(); }
 
   void seek(BytesView from) override {
@@ -110,7 +111,8 @@ class LmdbCursor final : public Table::Cursor {
 
   // A page stores its entries in no order, so without prefetching nearly each would be a cache miss.
   void prefetch_page() const {
-    const auto* const page = reinterpret_cast<const char*>(page_of(stored_key_.mv_data));
+    const auto* const key = static_cast<const char*>(stored_key_.mv_data);
+    const char* const page = key - (reinterpret_cast<uintptr_t>(key) - page_of(key));
     for (size_t line = 0; line < reader_.page_bytes; line += kLineBytes) __builtin_prefetch(page + line);
   }
 

@@ -3,17 +3,17 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <cstring>
 #include <optional>
+#include <vector>
 
 #include "crdt/base/prng.h"
 
 namespace atolldb::storage {
 namespace {
 
-constexpr unsigned kNamedTables = 4;
+constexpr unsigned kNamedTables = 5 + kSideTreesMax;
 constexpr MDB_dbi kTableOfTables = 1;
 constexpr uint64_t kHeaderPages = 2;
 constexpr uint64_t kMapBytesMin = 64U << 20;
@@ -94,12 +94,19 @@ int open_environment(const std::string& directory, uint64_t map_bytes, MDB_env*&
 int open_tables(MDB_env* env, LmdbTables& tables) {
   WriteTxn txn(env);
   if (txn.begun() != 0) return txn.begun();
-  const std::array<std::pair<const char*, MDB_dbi*>, kNamedTables> named{{{"rows", &tables.parts[0]},
-                                                                          {"meta", &tables.parts[1]},
-                                                                          {"runs0", &tables.runs[0]},
-                                                                          {"runs1", &tables.runs[1]}}};
+  std::vector<std::pair<std::string, MDB_dbi*>> named{{"rows", &tables.parts[0]},
+                                                      {"meta", &tables.parts[1]},
+                                                      {"runs0", &tables.runs[0]},
+                                                      {"runs1", &tables.runs[1]},
+                                                      {"filters", &tables.filters}};
+  for (size_t side = 0; side < kSideTreesMax; ++side)
+    named.emplace_back(std::string("side").append(std::to_string(side)), &tables.sides[side]);
   for (const auto& [name, dbi] : named)
-    if (const int rc = mdb_dbi_open(txn.get(), name, MDB_CREATE, dbi); rc != 0) return rc;
+    if (const int rc = mdb_dbi_open(txn.get(), name.c_str(), MDB_CREATE, dbi); rc != 0) return rc;
+  // A table with a damaged name would be replaced by an empty table.
+  MDB_stat names{};
+  if (mdb_stat(txn.get(), kTableOfTables, &names) != 0 || names.ms_entries != kNamedTables)
+    return MDB_CORRUPTED;
   return txn.commit();
 }
 
@@ -140,8 +147,9 @@ uint64_t free_page_bytes(MDB_env* env, const LmdbTables& tables) {
   const ReadTxn txn(env);
   if (!txn.has_begun()) return 0;
   uint64_t pages = kHeaderPages;
-  for (const MDB_dbi table :
-       {kFreePages, kTableOfTables, tables.rows(), tables.meta(), tables.runs[0], tables.runs[1]}) {
+  std::vector<MDB_dbi> counted = tables.all();
+  for (const MDB_dbi table : {kFreePages, kTableOfTables}) counted.push_back(table);
+  for (const MDB_dbi table : counted) {
     const MDB_stat stat = txn.stat(table);
     pages += stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;
   }

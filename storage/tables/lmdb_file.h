@@ -28,6 +28,7 @@ class ReadTxn {
   int next() { return mdb_cursor_get(cursor_, &key_, &data_, MDB_NEXT); }
   BytesView key() const { return to_view(key_); }
   BytesView data() const { return to_view(data_); }
+  MDB_txn* get() const { return txn_; }
   bool has_begun() const { return rc_ == 0; }
   MDB_stat stat(MDB_dbi table) const;
 

@@ -11,6 +11,7 @@
 #include <cerrno>
 #include <mutex>
 #include <shared_mutex>
+#include <typeinfo>
 #include <utility>
 #include <vector>
 
@@ -72,6 +73,7 @@ struct LmdbTable::Impl : LmdbReader {
   std::string path;
   const DiskFaults* faults = nullptr;
   size_t runs_bytes = 0;
+  SidePolicy side_policy;
   std::unique_ptr<LmdbRuns> runs;
   std::unique_ptr<LmdbCompactor> compactor;
   ReclaimableSpace reclaimable;
@@ -89,6 +91,7 @@ struct LmdbTable::Impl : LmdbReader {
   }
   void close_reader() {
     spare_cursors = {};
+    spare_side_cursor.reset();
     for (Probe& probe : probes)
       if (probe.cursor) mdb_cursor_close(std::exchange(probe.cursor, nullptr));
     if (txn) mdb_txn_abort(std::exchange(txn, nullptr));
@@ -116,7 +119,16 @@ struct LmdbTable::Impl : LmdbReader {
   };
   Probe probes[2];
   std::array<std::unique_ptr<Cursor>, 2> spare_cursors;  // for the next walk over each part
+  std::unique_ptr<SideCursor> spare_side_cursor;
   uint64_t readers = 0;
+
+  SideSet sides_with(Part part, BytesView head) const {
+    return part == Part::rows && layers.sides ? layers.sides->candidates(head) : 0;
+  }
+  std::unique_ptr<SideCursor> take_side_cursor() {
+    return spare_side_cursor ? std::move(spare_side_cursor) : std::make_unique<SideCursor>(*this, tables);
+  }
+  Found get_from_sides(SideSet sides, BytesView key, Bytes& value);
 
   MDB_cursor* probe(Part part) {
     reader();
@@ -190,7 +202,7 @@ Status LmdbTable::Impl::read_checkpoint() {
     return {Errc::corrupt,
             "the checkpoint's position in " + path + " does not verify; " + damage_remedy(path)};
   checkpoint = state->position;
-  auto found = std::make_unique<LmdbRuns>(env, tables, runs_bytes,
+  auto found = std::make_unique<LmdbRuns>(env, tables, runs_bytes, side_policy,
                                           [this](const TreeChanges& changes) { compactor->repeat(changes); });
   rc = found->load(reader(), std::move(*state));
   if (rc == MDB_CORRUPTED) return disorder();
@@ -206,6 +218,7 @@ Result<std::unique_ptr<LmdbTable>> LmdbTable::open(const std::string& directory,
   impl->faults = options.faults;
   impl->defers_reserve = options.defers_reserve;
   impl->runs_bytes = options.runs_bytes;
+  impl->side_policy = options.sides;
   impl->compactor =
       std::make_unique<LmdbCompactor>(directory, impl->tables, options.runs_bytes, options.faults);
   if (Status opened = impl->open(options.map_bytes); !opened) return opened.error();
@@ -214,11 +227,25 @@ Result<std::unique_ptr<LmdbTable>> LmdbTable::open(const std::string& directory,
   return table;
 }
 
+Found LmdbTable::Impl::get_from_sides(SideSet sides, BytesView key, Bytes& value) {
+  spare_side_cursor = take_side_cursor();
+  SideCursor& at = *spare_side_cursor;
+  at.open(sides, {});
+  at.seek(key);
+  if (!at.valid() || at.key() != key) return at.sound() ? Found::no : Found::damaged;
+  BytesView stored;
+  const Found found = at.read(stored);
+  if (found == Found::yes) value.assign(stored);
+  return found;
+}
+
 Found LmdbTable::get(Part part, BytesView key, Bytes& value) {
   if (key.empty() || key.size() > kRowKeyBytesMax) return Found::no;
   StoredKey stored(key);
   MDB_cursor* at = impl_->probe(part);
   if (!at) return Found::damaged;
+  if (const SideSet sides = impl_->sides_with(part, head_of_row(key)); sides != 0)
+    if (const Found found = impl_->get_from_sides(sides, key, value); found != Found::no) return found;
   MDB_val k = to_val(stored.view()), data;
   const int rc = mdb_cursor_get(at, &k, &data, MDB_SET_RANGE);
   if (rc != 0 || to_view(k) != stored.view()) {
@@ -265,14 +292,31 @@ Status LmdbTable::remap() {
 void LmdbTable::touch(BytesView key_head) {
   const std::shared_lock lock(impl_->mapped);
   touch_rows(impl_->env, impl_->dbi(Part::rows), key_head);
+  const auto sides = impl_->runs->side_filters();
+  for (SideSet left = sides ? sides->candidates(head_of_row(key_head)) : 0; left != 0;)
+    touch_rows(impl_->env, impl_->tables.sides[take_side(left)], key_head);
 }
 
 void LmdbTable::touch(const ScanStep& step) {
   const std::shared_lock lock(impl_->mapped);
   touch_rows(impl_->env, impl_->dbi(Part::rows), step);
+  // All side trees together usually have at most a tenth of the step's rows.
+  constexpr size_t kSideShare = 8;
+  const auto sides = impl_->runs->side_filters();
+  for (SideSet left = sides ? sides->used : 0; left != 0;)
+    touch_rows(impl_->env, impl_->tables.sides[take_side(left)],
+               ScanStep{step.from, step.rows / kSideShare, step.bytes / kSideShare});
 }
 
-bool LmdbTable::is_in_memory(BytesView head) { return are_rows_in_memory(impl_->probe(Part::rows), head); }
+size_t LmdbTable::side_trees() const {
+  const auto sides = impl_->runs->side_filters();
+  return sides ? static_cast<size_t>(std::popcount(sides->used)) : 0;
+}
+
+bool LmdbTable::is_in_memory(BytesView head) {
+  return are_rows_in_memory(impl_->probe(Part::rows), head) && impl_->sides_with(Part::rows, head) == 0;
+}
+
 uint64_t LmdbTable::used_bytes() const { return file_bytes(impl_->env); }
 uint64_t LmdbTable::reclaimable_bytes() const { return impl_->reclaimable_bytes; }
 LmdbCompactor& LmdbTable::compactor() { return *impl_->compactor; }
@@ -393,7 +437,7 @@ bool LmdbTable::is_merge_behind() const { return impl_->runs->is_merge_behind();
 Table::Written LmdbTable::merge(std::optional<Error>& error) {
   if (impl_->faults && impl_->faults->no_checkpoints) return Written::disk_full;
   const bool compacts = impl_->wants_compaction_step();
-  const int rc = !compacts || impl_->wants_merge() ? impl_->runs->merge() : 0;
+  const int rc = !compacts || impl_->wants_merge() ? impl_->runs->merge(!impl_->pressed) : 0;
   if (rc != 0 || !impl_->wants_compaction_step()) return impl_->outcome(rc, "merge checkpoints in ", error);
   if (const Status stepped = impl_->compactor->step(impl_->env); !stepped) {
     error = stepped.error();
@@ -407,10 +451,18 @@ std::unique_ptr<Table::Cursor> LmdbTable::cursor(Part part, BytesView key_head) 
   std::unique_ptr<Cursor> cursor = std::move(impl_->spare_cursors[static_cast<size_t>(part)]);
   if (!cursor) cursor = std::make_unique<LmdbCursor>(*impl_, impl_->dbi(part));
   static_cast<LmdbCursor&>(*cursor).open(key_head);
-  return cursor;
+  const SideSet sides = impl_->sides_with(part, key_head);
+  if (sides == 0) return cursor;
+  std::unique_ptr<SideCursor> joined = impl_->take_side_cursor();
+  joined->open(sides, key_head, std::move(cursor));
+  return joined;
 }
 
 void LmdbTable::recycle(Part part, std::unique_ptr<Cursor> cursor) {
+  if (const Cursor& used = *cursor; typeid(used) != typeid(LmdbCursor)) {
+    impl_->spare_side_cursor.reset(static_cast<SideCursor*>(cursor.release()));
+    cursor = impl_->spare_side_cursor->release_below();
+  }
   if (!static_cast<LmdbCursor&>(*cursor).holds_large_value())
     impl_->spare_cursors[static_cast<size_t>(part)] = std::move(cursor);
 }

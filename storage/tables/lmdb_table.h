@@ -5,6 +5,7 @@
 #include <string>
 
 #include "storage/files/disk_faults.h"
+#include "storage/tables/side_policy.h"
 #include "storage/tables/table.h"
 
 namespace atolldb::storage {
@@ -18,6 +19,7 @@ class LmdbTable final : public Table {
     size_t runs_bytes = 8u << 20;        // rows in memory before they go into the tree, and as many meanwhile
     const DiskFaults* faults = nullptr;  // tests only
     bool defers_reserve = false;         // See DiskStoreOptions.
+    SidePolicy sides = {};
   };
   // Opens or creates the environment in an existing directory. Syncs it: what an earlier process had written
   // and not synced counts from now on.
@@ -49,6 +51,7 @@ class LmdbTable final : public Table {
   Written merge(std::optional<Error>& error) override;
 
   // -- any thread
+  size_t side_trees() const;
   // Merges the rows of the first `writes` calls of write() into the tree, without waiting for further runs.
   void merge_soon(uint64_t writes);
   // The compactor's steps run within merge(). Its copy begins when merge_soon() is fulfilled.

@@ -24,6 +24,12 @@ struct MemtablePair {
   size_t bytes() const { return rows.bytes() + meta.bytes(); }
 };
 
+// Returns the head of the key to which all rows of the range belong, or an empty view.
+inline BytesView common_key_head(BytesView from, BytesView to) {
+  const BytesView head = from.substr(0, kKeyHeadBytes);
+  return head.size() == kKeyHeadBytes && to.starts_with(head) ? head : BytesView();
+}
+
 class Table {
  public:
   enum class Part : unsigned char { rows, meta };

@@ -4,6 +4,9 @@ benchmark('echo', executable('echo_bench', 'echo_bench.cc',
 executable('storage_bench', 'storage_bench.cc',
   include_directories: root_inc,
   dependencies: [storage_dep, lmdb_dep, command_line_dep, json_dep])
+benchmark('merge', executable('merge_bench', 'merge_bench.cc',
+  include_directories: root_inc,
+  dependencies: [storage_dep, command_line_dep]), timeout: 300)
 benchmark('crdt', executable('crdt_bench', 'crdt_bench.cc',
   include_directories: root_inc,
   dependencies: [crdt_dep, command_line_dep, json_dep, msgpack_dep]))

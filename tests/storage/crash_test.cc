@@ -22,7 +22,7 @@ using namespace atolldb::storage::testing;
 
 namespace {
 
-constexpr uint64_t kRows = 50;
+constexpr uint64_t kRows = 200;
 
 // What the child tells the parent, in memory that outlives it.
 struct Told {
@@ -41,7 +41,7 @@ uint64_t number(BytesView bytes) {
 // Update n sets row n mod kRows to n. Its record is n and filler that depends on n.
 Bytes record_of(uint64_t n) { return number_key(n) + Bytes(n * 37 % 5000, static_cast<char>(n)); }
 Batch::Change row_of(uint64_t n) {
-  return put("row" + number_key(n % kRows), number_key(n) + Bytes(n % 700, static_cast<char>(n)));
+  return put(number_key(n % kRows) + "row", number_key(n) + Bytes(n % 700, static_cast<char>(n)));
 }
 
 void apply(Store& store, uint64_t n) {
@@ -137,7 +137,13 @@ TEST_CASE("disk store: killed at random moments, everything that was durable is 
   void* shared = ::mmap(nullptr, sizeof(Told), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   REQUIRE(shared != MAP_FAILED);
   Told& told = *new (shared) Told;
-  Prng prng(GENERATE(1u, 2u));
+  const bool uses_side_trees = GENERATE(false, true);
+  if (uses_side_trees) {
+    options.sides = {.distance_min = 0, .rows_per_side_row = 2};
+    must_open(options);
+    REQUIRE(raise_directory_format(dir.path(), kDirectoryFormatMax));
+  }
+  Prng prng(uses_side_trees ? 2 : 1);
   uint64_t last = 0;
   for (int round = 0; round < 40; ++round) {
     // Most are killed at work, after so much of it and not after so much time: a child that gets no processor
