@@ -134,17 +134,23 @@ bool Prefetcher::take_finished() {
 
 // Returns whether the key is recent, and notes its use if so.
 bool Prefetcher::refresh(uint64_t hash) {
-  for (Recent& recent : recent_[hash % kRecentBuckets]) {
+  Bucket& bucket = recent_[hash % kRecentBuckets];
+  for (Recent& recent : bucket) {
     if (recent.tag != tag_of(hash) || recent.second == 0 || second_ - recent.second > kRecentSeconds)
       continue;
     recent.second = second_;
+    std::rotate(bucket.data(), &recent, &recent + 1);
     return true;
   }
   return false;
 }
 
+// A bucket is ordered by last use, newest first. The seconds alone can tie, and two keys of one request would
+// then keep evicting each other.
 void Prefetcher::remember(uint64_t hash) {
-  *std::ranges::min_element(recent_[hash % kRecentBuckets], {}, &Recent::second) = {tag_of(hash), second_};
+  Bucket& bucket = recent_[hash % kRecentBuckets];
+  std::copy_backward(bucket.begin(), bucket.end() - 1, bucket.end());
+  bucket.front() = {tag_of(hash), second_};
 }
 
 void Prefetcher::work() {

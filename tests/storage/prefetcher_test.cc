@@ -81,6 +81,22 @@ TEST_CASE("prefetcher: many keys are submitted at once, the loop is woken until 
   CHECK(disk.prefetcher.fetches() == kKeys);
 }
 
+TEST_CASE("prefetcher: two keys enter a full bucket in one second, both are remembered", "[storage]") {
+  constexpr size_t kBuckets = 1U << 16, kKeysOfBucket = 4;
+  HeldDisk disk;
+  disk.pass_second(1'000, 100);
+  std::vector<Bytes> keys;
+  for (int number = 0; keys.size() < kKeysOfBucket + 2; ++number) {
+    const Bytes key = std::to_string(number);
+    if (std::hash<BytesView>()(key) % kBuckets != 0) continue;
+    REQUIRE(disk.prefetcher.fetch(key));
+    disk.finish_fetch();
+    keys.push_back(key);
+  }
+  CHECK_FALSE(disk.prefetcher.fetch(keys[kKeysOfBucket]));
+  CHECK_FALSE(disk.prefetcher.fetch(keys.back()));
+}
+
 TEST_CASE("prefetcher: most keys are in memory, only the others wait until the loop faults", "[storage]") {
   HeldDisk disk;
   disk.pass_second(1'000, 100);
