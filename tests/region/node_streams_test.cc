@@ -68,6 +68,18 @@ TEST_CASE("node streams: a peer answers nothing, its numbers are bounded and exp
   CHECK(assign() == region::NodeStreams::kUpdatesMax + 1);
 }
 
+TEST_CASE("node streams: a peer merges a large update for long, its acknowledgement counts", "[region]") {
+  region::NodeStreams streams;
+  region::UnreportedNumbers unreported;
+  const uint64_t number = streams.assign_number(NodeNumber{2}, {}, unreported);
+  const auto acknowledged_after = [&](int seconds) {
+    for (int i = 0; i < seconds; ++i) streams.tick_second();
+    return streams.take_acknowledged(NodeNumber{2}, {0, {{number, number}}, {}}).size();
+  };
+  CHECK(acknowledged_after(45) == 1);
+  CHECK(acknowledged_after(15) == 0);
+}
+
 TEST_CASE("node streams: a report names gaps, repeats or another process, none of them commits", "[region]") {
   region::NodeStreams streams;
   const region::StreamSource source{NodeNumber{2}, 7};

@@ -8,8 +8,10 @@
 namespace atolldb::region {
 
 namespace {
-// A coordinator resends an unacknowledged update without a number before this time has passed.
 constexpr uint32_t kNumberKeptSeconds = 4;
+// The acknowledgement of a forgotten number is lost. This time therefore exceeds the longest merge of a large
+// update, during which the coordinator resends nothing (large_updates.h).
+constexpr uint32_t kAckAwaitedSeconds = 60;
 // Fewer commits wait for the tick, so that applying them does not delay the next write of a lone client.
 constexpr size_t kCommitsWorthReport = 8;
 constexpr size_t kUsualUpdatesPerMessage = 16;
@@ -28,7 +30,8 @@ void NodeStreams::Window::pop() {
 
 void NodeStreams::Window::trim(uint32_t second) {
   const auto is_needed = [second](const Slot& slot) {
-    return (slot.awaits_commit || slot.awaits_ack) && second - slot.second < kNumberKeptSeconds;
+    const uint32_t age = second - slot.second;
+    return slot.awaits_ack ? age < kAckAwaitedSeconds : slot.awaits_commit && age < kNumberKeptSeconds;
   };
   while (!slots.empty() && !is_needed(slots.front())) pop();
 }
@@ -47,8 +50,10 @@ uint64_t NodeStreams::assign_number(NodeNumber to, NumberedUpdate update, Unrepo
   Stream& stream = streams_[to];
   Window& sent = stream.sent;
   if (sent.slots.size() == kUpdatesMax) {
-    if (stream.last_applied < sent.first) return 0;
-    sent.pop();  // Later updates have overtaken this update, so only its own partition is stuck.
+    // If later updates have overtaken the oldest update, only that update's partition is stuck.
+    const bool is_overtaken = stream.last_applied >= sent.first;
+    if (!is_overtaken && second_ - sent.slots.front().second < kNumberKeptSeconds) return 0;
+    sent.pop();
   }
   update.number = sent.end();
   (sent.find(unreported.first) != nullptr ? sent.find(unreported.last)->next : unreported.first) =
