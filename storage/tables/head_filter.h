@@ -27,7 +27,7 @@ class HeadFilter {
 
   // This filter must not be used before another filter is assigned to it. Copies share their bits.
   HeadFilter() = default;
-  // Makes an empty filter with room for so many heads.
+  // Makes an empty filter with room for the given number of heads.
   explicit HeadFilter(size_t heads) { allocate(heads / kHeadsPerBlock + 1); }
   // Restores a filter from its bytes(). Without any bytes, the filter passes every head.
   explicit HeadFilter(BytesView stored);

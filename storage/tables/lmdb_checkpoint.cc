@@ -29,7 +29,7 @@ class TableWriter {
     return rc;
   }
 
-  // Writes up to `rows_max` rows, and moves `at` behind them.
+  // Writes up to `rows_max` rows, and advances `at` past them.
   int write(Memtable::Iterator& at, const Memtable::Iterator& end, size_t rows_max = SIZE_MAX) {
     int rc = open();
     for (; rc == 0 && rows_max > 0 && at != end; ++at, --rows_max) {
@@ -203,7 +203,7 @@ int commit(WriteTxn& txn, const LmdbTables& tables, const CheckpointState& state
   return txn.commit();
 }
 
-// LMDB frees every page that the table names, so a damaged table would free the pages of others.
+// LMDB frees every page that the table names, so a damaged table would free other tables' pages.
 int drop_runs(MDB_txn* txn, MDB_dbi table, uint32_t runs) {
   const int rc = visit_runs(txn, table, runs, [](uint32_t, const MDB_val&, const MDB_val&) {});
   return rc != 0 ? rc : mdb_drop(txn, table, 0);

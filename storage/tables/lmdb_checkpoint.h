@@ -27,9 +27,9 @@ struct LmdbTables {
   MDB_dbi parts[2] = {};  // by Table::Part
   MDB_dbi runs[2] = {};   // of every other generation
   std::array<MDB_dbi, kSideTreesMax> sides{};
-  MDB_dbi filters = 0;  // of the side trees
+  MDB_dbi filters = 0;  // This table holds the side trees' filters and the sweep's position.
   friend bool operator==(const LmdbTables&, const LmdbTables&) = default;
-  // Returns the tables that hold rows, which are all but those of the runs.
+  // Returns all tables except the two tables of runs.
   std::vector<MDB_dbi> trees() const;
   std::vector<MDB_dbi> all() const;
   MDB_dbi rows() const { return parts[static_cast<size_t>(Table::Part::rows)]; }
@@ -70,7 +70,7 @@ struct TreeChanges {
 // Leaves out the entries whose stored keys lie behind `last_key`, and does not commit.
 int write_changes(MDB_txn* txn, const TreeChanges& changes, std::optional<BytesView> last_key);
 
-// A checkpoint, or a step of a merge.
+// One transaction writes these changes, for a checkpoint or for a step of a merge.
 struct LmdbStep {
   std::vector<TreeChanges> trees;
   const Memtable* run = nullptr;  // These rows become the last run of their generation.

@@ -50,7 +50,7 @@ class LmdbCopy {
   MDB_env* env_ = nullptr;
   std::map<MDB_dbi, Position> trees_;
   bool is_complete_ = false;
-  size_t written_bytes_ = 0;  // what the source has written since the last step
+  size_t written_bytes_ = 0;  // The source has written these bytes since the last step.
 };
 
 }  // namespace atolldb::storage

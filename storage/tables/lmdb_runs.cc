@@ -178,7 +178,8 @@ std::optional<Bytes> LmdbRuns::plan_erasures(const Bytes& from, LmdbSides::Plan&
   return next;
 }
 
-// The generation hides all its rows from readers, so they learn of its side tree only when the merge ends.
+// A reader may combine older filters with a newer snapshot. That is safe, because any row that those filters
+// miss is still in the reader's generations or in the frozen memtable.
 int LmdbRuns::merge_step(bool has_room) {
   const Memtable& generation = *layers_.older;
   if (!merged_) {

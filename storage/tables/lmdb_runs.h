@@ -5,7 +5,7 @@
 // memory: a generation that checkpoints add to, and the one before it, which is being merged. If the tree is
 // much larger than a generation, the merge leads through side trees (lmdb_sides.h).
 //
-// The checkpointer calls everything here but layers().
+// The checkpointer calls everything here except layers(), side_filters() and bytes().
 
 #include <memory>
 #include <mutex>

@@ -51,7 +51,7 @@ class SideCursor final : public Table::Cursor {
   const LmdbTables& tables_;
   std::array<std::unique_ptr<LmdbCursor>, kSideTreesMax> cursors_;
   std::unique_ptr<Cursor> below_;
-  std::vector<LmdbCursor*> opened_, heap_;  // The heap has those open cursors that stand at a row.
+  std::vector<LmdbCursor*> opened_, heap_;  // The heap has the open cursors that are valid.
   ComesLater comes_later_;
   bool is_in_side_ = false, has_duplicate_ = false;
 };

@@ -110,7 +110,7 @@ size_t LmdbSides::filter_bytes() const {
   return bytes;
 }
 
-// The rows of a queue, or of a partition that is being fetched, share their pages without any help.
+// The rows of a queue, or of a partition that is being fetched, are adjacent and need no side tree.
 bool LmdbSides::is_scattered(const Memtable& generation) const {
   ReadTxn txn(env_);
   if (txn.stat(tables_.rows()).ms_entries < policy_.distance_min * generation.size()) return false;
@@ -138,7 +138,7 @@ MDB_dbi LmdbSides::holder_of(BytesView head, Reading& reading) const {
   return cursor.valid() && head_of_row(cursor.key()) == head ? cursor.table() : tables_.rows();
 }
 
-// The filter omits the heads that other side trees hold. A key that is written often would pass all filters.
+// The filter omits the heads that other side trees hold, or a frequently written key would pass all filters.
 HeadFilter LmdbSides::filter_of(const Memtable& generation) const {
   Reading reading(*this);
   HeadFilter filter(generation.size());

@@ -45,15 +45,15 @@ class LmdbSides {
   // Opens a side tree for the generation, if its rows are scattered over a much larger tree.
   int begin_generation(const Memtable& generation, bool is_large);
   bool has_open_tree() const { return open_.has_value(); }
-  // Closes the open side tree, and gives up the side trees that have become empty.
+  // Closes the open side tree, and frees the side trees that have become empty.
   void end_generation();
 
-  // Returns those of the ranges that may have rows in each side tree.
+  // Returns, for each side tree, the ranges that end after `from` and may cover rows of that tree.
   std::map<MDB_dbi, Memtable::Ranges> overlaps(const Memtable::Ranges& ranges, BytesView from) const;
-  // With an open side tree, the plan gets all the rows. Otherwise the caller writes them into the tree of
-  // rows, and the plan only erases their older versions.
+  // Chooses a table for each row. If a side tree is open, the plan gets all the rows. Otherwise the caller
+  // writes them into the tree of rows, and the plan only erases their older versions.
   int route(Memtable::Iterator at, const Memtable::Iterator& end, Plan& plan) const;
-  // Moves up to so many rows into the tree of rows, if the side trees have more than their share.
+  // Moves up to `rows_max` rows into the tree of rows, if the side trees have more than their share.
   int sweep(size_t rows_max);
 
  private:
