@@ -40,7 +40,7 @@ bool dispatch_one(crdt::Reader& reader, BytesView whole, MessageHandler& handler
 ATOLL_PEER_MESSAGES(X)
 #undef X
 
-Bytes encode_header(const FrameHeader& header) {
+[[gnu::flatten]] Bytes encode_header(const FrameHeader& header) {
   Bytes out;
   out.reserve(64);
   crdt::Writer(out).uint(kPeerProtocolVersion);

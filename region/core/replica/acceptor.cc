@@ -102,7 +102,8 @@ bool Acceptor::has_applied_through(const Dot& dot) const {
 
 void Acceptor::acknowledge(const StreamSource& to, NumberedUpdate& update, crdt::DotSet&& dots) {
   update.is_applied = has_applied_through(update.dot);
-  if (update.is_applied || !partition_.conditional.judged_by(update.epoch, dots).empty())
+  const ConditionalWrites::Pending* write = partition_.conditional.find_pending(update.dot);
+  if (update.is_applied || (write != nullptr && write->judged == update.epoch))
     out_.ack_number_when(store_.log_end(), to, update.number, update.is_applied);
   else
     acknowledge(to.node, update.epoch, std::move(dots));
@@ -272,10 +273,12 @@ crdt::DotSet Acceptor::carry_out(const Epoch& epoch, const crdt::DotSet& committ
   crdt::DotSet dots, late;
   if (partition_.conditional.pending().empty()) return dots;
   const size_t bytes_before = partition_.conditional.pending_bytes();
-  partition_.conditional.judged_by(epoch, committed).each([&](const Dot& dot) {
-    (partition_.carry_out(dot) ? dots : late).insert(dot);
+  dots = partition_.conditional.judged_by(epoch, committed);
+  dots.each([this, &late](const Dot& dot) {
+    if (!partition_.carry_out(dot)) late.insert(dot);
     return true;
   });
+  if (!late.empty()) dots.subtract(late);
   if (damaged_.contains(partition_.id)) return dots;
   late.each([&](const Dot& dot) {
     missed_.dropped(partition_, {epoch, dot, true});  // The write is requested again when there is room.

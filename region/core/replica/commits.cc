@@ -44,7 +44,8 @@ std::shared_ptr<const KeyUncommitted> Commits::uncommitted_of(KeyView key) const
   return at == by_key_.end() ? nullptr : at->second;
 }
 
-void Commits::enter(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<const Key> more_keys) {
+[[gnu::noinline]] void Commits::enter(const Dot& dot, KeyView key, crdt::Hlc stamp,
+                                      std::span<const Key> more_keys) {
   index();
   if (!add(dot, key, stamp, last_entered_ + 1)) return;
   ++last_entered_;
@@ -52,7 +53,7 @@ void Commits::enter(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<cons
     uncommitted_.at(dot).of_more_keys.emplace_back(find_or_add(one))->add(last_entered_);
 }
 
-void Commits::enter_unindexed(const Dot& dot, KeyView key, crdt::Hlc stamp) {
+[[gnu::flatten]] void Commits::enter_unindexed(const Dot& dot, KeyView key, crdt::Hlc stamp) {
   if (!bulk_.empty()) return enter(dot, key, stamp);
   std::list<Unindexed>& spares = spares_->unindexed;
   if (spares.empty()) spares.emplace_front();
@@ -97,7 +98,7 @@ bool Commits::add(const Dot& dot, KeyView key, crdt::Hlc stamp, uint64_t number)
   return true;
 }
 
-std::shared_ptr<KeyUncommitted> Commits::find_or_add(KeyView key) {
+[[gnu::flatten]] std::shared_ptr<KeyUncommitted> Commits::find_or_add(KeyView key) {
   if (const auto at = by_key_.find(key); at != by_key_.end()) return at->second;
   ByKey::node_type again = spares_->keys.take();
   if (again.mapped())

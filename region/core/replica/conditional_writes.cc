@@ -83,7 +83,10 @@ void ConditionalWrites::count_key(KeyView key) const {
   Counts::node_type spare = spares_->keys.take();
   overwrite_key(spare.key(), key);
   spare.mapped() = 0;
-  ++of_key_.insert(std::move(spare)).position->second;
+  const size_t key_bytes = spare.key().bytes().capacity();
+  auto result = of_key_.insert(std::move(spare));
+  ++result.position->second;
+  if (!result.inserted) spares_->keys.keep(std::move(result.node), key_bytes);
 }
 
 void ConditionalWrites::count_keys(const Pending& write) const {
@@ -126,7 +129,8 @@ void ConditionalWrites::add(const Dot& dot, Pending&& pending) {
   pending_.insert(end(), std::move(spare));
 }
 
-void ConditionalWrites::add_plain(const Plain& plain, const Entry& entry, storage::LogPosition at) {
+[[gnu::flatten]] void ConditionalWrites::add_plain(const Plain& plain, const Entry& entry,
+                                                   storage::LogPosition at) {
   AllPending::node_type spare = spares_->writes.take();
   spare.key() = plain.head.dot;
   Pending& write = spare.mapped();
