@@ -6,12 +6,14 @@ depends on the machine's load.
 Each line of the file names a request, the region's nodes and partitions, the requests in flight, and the table. A table
 is "empty", "full" (the keys exist), "dated" (full, and one SET in a hundred has a TTL) or "feed" (full, with the change
 feed on). The four limits follow. If a request exceeds a limit, the exit status is 1: find out why, or raise the limit
-in the same commit. A run takes some minutes, and needs Debian's valgrind.
+in the same commit. The cache's simulation is slow, so a limit of "-" on the misses turns it off. A run takes some
+minutes, and needs Debian's valgrind.
 
     tests/bench/instructions.py [--build build] [FILE]"""
 
 import argparse
 import concurrent.futures
+import math
 import os
 import re
 import subprocess
@@ -26,10 +28,11 @@ SLACK = {"instructions": 0.02, "misses": 0.1, "syncs": 0.02, "frames": 0.02}
 CACHES = ("--cache-sim=yes", "--I1=32768,8,64", "--D1=32768,8,64", "--LL=1048576,16,64")
 
 
-def of_one(bench: Path, case: list[str]) -> list[float]:
+def of_one(bench: Path, line: list[str]) -> list[float]:
     """Counts the second half of the requests. The start and the filling of the table run without instrumentation."""
-    mix, nodes, partitions, in_flight, table = case
-    command = ["valgrind", "--tool=callgrind", "--callgrind-out-file=/dev/null", "--instr-atstart=no", *CACHES,
+    mix, nodes, partitions, in_flight, table, _, misses, *_ = line
+    command = ["valgrind", "--tool=callgrind", "--callgrind-out-file=/dev/null", "--instr-atstart=no",
+               *(CACHES if misses != "-" else ()),
                "--toggle-collect=atolldb::node::Engine::handle_*",
                "--toggle-collect=atolldb::node::Engine::take_output*", str(bench), "--mix", mix, "--nodes", nodes,
                "--partitions", partitions, "--in-flight", in_flight, "--requests", str(2 * REQUESTS),
@@ -43,7 +46,8 @@ def of_one(bench: Path, case: list[str]) -> list[float]:
     events = dict(zip(collected[1].split(), map(int, collected[2].split())))
     if events["Ir"] == 0:
         sys.exit("{}: nothing was counted; compile it again now that valgrind is installed".format(bench))
-    return [total / REQUESTS for total in (events["Ir"], events["DLmr"] + events["DLmw"], *map(int, counted.groups()))]
+    missed = events["DLmr"] + events["DLmw"] if misses != "-" else math.nan
+    return [total / REQUESTS for total in (events["Ir"], missed, *map(int, counted.groups()))]
 
 
 def main() -> int:
@@ -61,11 +65,12 @@ def main() -> int:
         sys.exit("{}: not found; build it with ninja -C {}".format(bench, args.build))
     status = 0
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        for line, figures in zip(lines, pool.map(lambda one: of_one(bench, one[:CASE_WORDS]), lines)):
+        for line, figures in zip(lines, pool.map(lambda one: of_one(bench, one), lines)):
             print("{:<4} {} nodes, {:>3} partitions, {:>2} in flight, {:<5} table: {:>6.0f} instructions, "
-                  "{:>5.1f} misses, {:.3f} syncs, {:.3f} frames".format(*line[:CASE_WORDS], *figures), flush=True)
+                  "{:>5.1f} misses, {:.3f} syncs, {:.3f} frames".format(*line[:CASE_WORDS], *figures)
+                  .replace(" nan ", "   - "), flush=True)
             for (name, slack), found, limit in zip(SLACK.items(), figures, line[CASE_WORDS:]):
-                if found > float(limit) * (1 + slack):
+                if limit != "-" and found > float(limit) * (1 + slack):
                     print("     MORE than the limit of {} {}".format(limit, name), flush=True)
                     status = 1
     return status

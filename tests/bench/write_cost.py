@@ -46,7 +46,7 @@ def main() -> None:
     if not options.one_region:
         clusters["Three regions, 256 partitions"] = (options.build, ["eu", "us", "ap"], 256)
     with contextlib.ExitStack() as stack:
-        systems = [stack.enter_context(atoll(build, regions, 3, options.base_port + 1000 * i, ["--partitions", str(n)]))
+        systems = [stack.enter_context(atoll(build, regions, 3, options.base_port + 100 * i, ["--partitions", str(n)]))
                    for i, (build, regions, n) in enumerate(clusters.values())]
         for system in systems:
             fill(options, system, Setup(), SET, Setup().keys)
