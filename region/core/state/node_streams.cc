@@ -9,9 +9,6 @@ namespace atolldb::region {
 
 namespace {
 constexpr uint32_t kNumberKeptSeconds = 4;
-// The acknowledgement of a forgotten number is lost. This time therefore exceeds the longest merge of a large
-// update, during which the coordinator resends nothing (large_updates.h).
-constexpr uint32_t kAckAwaitedSeconds = 60;
 // Fewer commits wait for the tick, so that applying them does not delay the next write of a lone client.
 constexpr size_t kCommitsWorthReport = 8;
 constexpr size_t kUsualUpdatesPerMessage = 16;
@@ -28,10 +25,10 @@ void NodeStreams::Window::pop() {
   ++first;
 }
 
+// An unacknowledged number stays until the window is full, because an update can take minutes on a slow link.
 void NodeStreams::Window::trim(uint32_t second) {
   const auto is_needed = [second](const Slot& slot) {
-    const uint32_t age = second - slot.second;
-    return slot.awaits_ack ? age < kAckAwaitedSeconds : slot.awaits_commit && age < kNumberKeptSeconds;
+    return slot.awaits_ack || (slot.awaits_commit && second - slot.second < kNumberKeptSeconds);
   };
   while (!slots.empty() && !is_needed(slots.front())) pop();
 }
