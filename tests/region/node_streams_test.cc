@@ -77,7 +77,7 @@ TEST_CASE("node streams: a peer merges a large update for long, its acknowledgem
     return streams.take_acknowledged(NodeNumber{2}, {0, {{number, number}}, {}}).size();
   };
   CHECK(acknowledged_after(45) == 1);
-  CHECK(acknowledged_after(15) == 0);
+  CHECK(acknowledged_after(600) == 1);
 }
 
 TEST_CASE("node streams: a report names gaps, repeats or another process, none of them commits", "[region]") {

@@ -186,6 +186,46 @@ void second_write_overtakes(uint64_t seed, region::Op op) {
          "the replicas have differed");
 }
 
+// Every other write of a burst reaches no follower, so one sync covers the numbers around a gap (rule 72).
+void stream_has_gaps(uint64_t seed) {
+  ReplicaStage s(ReplicaStage::options(seed));
+  s.withhold("withheld");
+  std::vector<ReplicaStage::Answer> withheld;
+  for (int i = 0; i < 20; ++i) {
+    const Bytes key = std::to_string(i);
+    s.start(s.x, s.request(region::Op::set, "a" + key, "sent"), Duration::micros(20));
+    withheld.push_back(s.start(s.x, s.request(region::Op::set, "b" + key, "withheld"), Duration::micros(20)));
+  }
+  s.world.run_for(Duration::millis(100));
+  expect(std::ranges::none_of(withheld, ReplicaStage::is_done), "one replica commits a write");
+  s.converge();
+  expect(s.wait([&] { return std::ranges::all_of(withheld, ReplicaStage::is_done); }),
+         "a lost write is not sent again");
+}
+
+// The followers log a burst of writes, but x receives only the first acknowledgement (rule 72).
+void stream_loses_acknowledgements(uint64_t seed) {
+  struct Acks : region::MessageHandler {
+    using region::MessageHandler::on;
+    void on(const region::StreamAck&) override { ++count; }
+    size_t count = 0;
+  } acks;
+  ReplicaStage s(ReplicaStage::options(seed));
+  s.world.network().loses = [&acks](uint32_t, uint32_t, BytesView frame) {
+    const size_t before = acks.count;
+    return region::decode_header(frame) && region::dispatch(frame, acks) && before > 0 && acks.count > before;
+  };
+  std::map<Bytes, ReplicaStage::Answer> answers;
+  for (int i = 0; i < 20; ++i) {
+    const Bytes key = std::to_string(i);
+    answers[key] = s.start(s.x, s.request(region::Op::set, key, "new"), Duration::micros(50));
+  }
+  s.world.run_for(Duration::millis(100));
+  for (const auto& [key, answer] : answers)
+    expect(s.is_done(answer) || s.held(s.y, key).empty(), "a follower applies an uncommitted write");
+  s.converge();
+}
+
 // Machine x logs a SET NX alone, and dies. Its successor commits another write. With `takes_over`, x returns
 // as a part of the next failover, and otherwise as a follower.
 void conditional_write_returns(uint64_t seed, bool takes_over) {
@@ -460,6 +500,8 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: writes cancel out", unguarded_writes_cancel_out},
       {"commit: woken client", [](uint64_t seed) { rival_follows_push(seed, true); }},
       {"commit: woken client is gone", [](uint64_t seed) { rival_follows_push(seed, false); }},
+      {"commit: gaps in a stream", stream_has_gaps},
+      {"commit: lost acknowledgements", stream_loses_acknowledgements},
       {"commit: sum", sum_waits},
       {"commit: safe moment", acknowledged_write_is_not_shipped},
       {"commit: safe moment, short log", unshipped_write_is_dropped},
