@@ -137,7 +137,7 @@ dev_tools_lib = static_library('dev_tools',
   include_directories: root_inc,
   override_options: command_options,
   link_with: replace_file_lib,
-  dependencies: dev_tools_deps)
+  dependencies: [dev_tools_deps, resp_dep])
 dev_tools_dep = declare_dependency(link_with: dev_tools_lib, include_directories: root_inc, dependencies: dev_tools_deps)
 # `atoll node invite` and `atoll node join` call into the commands' library, which tests do not link.
 joining_lib = static_library('joining',
