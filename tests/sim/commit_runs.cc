@@ -186,6 +186,12 @@ void second_write_overtakes(uint64_t seed, region::Op op) {
          "the replicas have differed");
 }
 
+region::Request guarded_stream_set(const Bytes& key, BytesView value) {
+  region::Request request = ReplicaStage::request(region::Op::set, key, value);
+  request.by_user = true;
+  return request;
+}
+
 // Every other write of a burst reaches no follower, so one sync covers the numbers around a gap (rule 72).
 void stream_has_gaps(uint64_t seed) {
   ReplicaStage s(ReplicaStage::options(seed));
@@ -193,8 +199,8 @@ void stream_has_gaps(uint64_t seed) {
   std::vector<ReplicaStage::Answer> withheld;
   for (int i = 0; i < 20; ++i) {
     const Bytes key = std::to_string(i);
-    s.start(s.x, s.request(region::Op::set, "a" + key, "sent"), Duration::micros(20));
-    withheld.push_back(s.start(s.x, s.request(region::Op::set, "b" + key, "withheld"), Duration::micros(20)));
+    s.start(s.x, guarded_stream_set("a" + key, "sent"), Duration::micros(20));
+    withheld.push_back(s.start(s.x, guarded_stream_set("b" + key, "withheld"), Duration::micros(20)));
   }
   s.world.run_for(Duration::millis(100));
   expect(std::ranges::none_of(withheld, ReplicaStage::is_done), "one replica commits a write");
@@ -218,7 +224,7 @@ void stream_loses_acknowledgements(uint64_t seed) {
   std::map<Bytes, ReplicaStage::Answer> answers;
   for (int i = 0; i < 20; ++i) {
     const Bytes key = std::to_string(i);
-    answers[key] = s.start(s.x, s.request(region::Op::set, key, "new"), Duration::micros(50));
+    answers[key] = s.start(s.x, guarded_stream_set(key, "new"), Duration::micros(50));
   }
   s.world.run_for(Duration::millis(100));
   for (const auto& [key, answer] : answers)
