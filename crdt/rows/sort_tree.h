@@ -27,7 +27,7 @@ class SortTree {
   struct Change {
     Bytes text;
     bool inserts = false;  // Otherwise, the change erases the string.
-    friend auto operator<=>(const Change&, const Change&) = default;
+    friend auto operator<=>(const Change&, const Change&) = default;  // NOLINT(modernize-use-nullptr)
   };
 
   // The keys of the nodes begin with `prefix`, and no other keys do. `rows` outlives the tree.

@@ -144,7 +144,8 @@ TEST_CASE("sort tree: many changes at once, as an ordered set has them, and no n
                          std::to_string(random.below(400));
       if (expected.insert(text).second) changes.push_back({text, true});
     }
-    REQUIRE(tree.apply(std::move(changes)));
+    const bool is_applied = tree.apply(std::move(changes));
+    REQUIRE(is_applied);
     REQUIRE(strings_in(tree) == std::vector<Bytes>(expected.begin(), expected.end()));
   }
   CHECK(rows.rows.empty());

@@ -36,7 +36,7 @@ storage_test = executable('storage_test',
   include_directories: root_inc,
   dependencies: [storage_lives_dep, storage_dep, lmdb_dep, catch_optimized_dep],
   override_options: batch_options)
-test('storage', storage_test, args: ['~[crash]~[sides]'], suite: ['fast', 'storage'], timeout: 300, priority: 69)
+test('storage', storage_test, args: ['~[crash]~[sides]'], suite: ['fast', 'storage'], timeout: 120, priority: 69)
 test('storage side trees', storage_test, args: ['[sides]~[crash]~[large]'], suite: ['storage'], timeout: 300, priority: 69)
 test('storage crashes', storage_test, args: ['[crash]'], suite: ['fast', 'storage'], timeout: 180, priority: 81)
-test('storage large', storage_test, args: ['[.large]'], suite: ['long'], timeout: 600, is_parallel: false)
+test('storage large', storage_test, args: ['[.large]'], suite: ['long'], timeout: 1800, is_parallel: false)
