@@ -7,6 +7,7 @@
 #include <numbers>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/base/causes.h"
 
 namespace atolldb::crdt {
 
@@ -110,7 +111,7 @@ bool is_sketch(BytesView value) {
 
 Status check_sketch(BytesView value) {
   if (is_sketch(value)) return ok();
-  if (hll::has_header(value)) return {Errc::invalid, "INVALIDOBJ Corrupted HLL object detected"};
+  if (hll::has_header(value)) return {cause::kInvalidObject, "INVALIDOBJ Corrupted HLL object detected"};
   return {Errc::wrong_type, "Key is not a valid HyperLogLog string value."};
 }
 

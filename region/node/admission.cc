@@ -52,7 +52,7 @@ std::optional<Error> refusal_when_stretched(const topology::Region& home, const 
 std::optional<Error> refusal_at_node(const region::NodeState& state, const UsersPort& users,
                                      const region::Request& request) {
   if (users.refuses_clients() && !only_asks_for_state(request))
-    return Error{Errc::unavailable, users.why_refusing()};
+    return Error{cause::kNeedsOperator, users.why_refusing()};
   if (state.topology.is_stretched())
     if (auto refusal = refusal_when_stretched(state.home(), request)) return refusal;
   if (request.condition == region::Condition::absent && region::is_own(request.key))

@@ -44,7 +44,7 @@ uint32_t count_within_reach(const region::NodeState& node) {
 
 std::optional<Error> refusal_of_regions(const region::NodeState& node, uint32_t regions, bool pops) {
   if (!node.compatibility.has_agreed_on(region::Feature::copy_waits))
-    return Error{Errc::unavailable, node.why_not_agreed(region::op_table::kCopyWaits)};
+    return Error{cause::kNeedsOperator, node.why_not_agreed(region::op_table::kCopyWaits)};
   const uint32_t serving = count_with_own(node, node.present);
   if (regions <= serving && pops && count_within_reach(node) < regions)
     return Error{Errc::unavailable, "nothing was removed: this node reaches fewer than the " +

@@ -1,17 +1,26 @@
 #pragma once
-// Builds and classifies refusals. The released wire formats send some refusals with a general code, so
-// decode_refusal() restores their kinds from their messages. No other code may examine a message, and a new
-// refusal that a caller must recognize needs a code.
+// Builds and classifies refusals. A refusal that a caller must recognize needs a code or a cause. No code may
+// examine a message, except that the codec restores the causes in the responses of versions before 0.6.
 
+#include "crdt/base/causes.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {
 
-// Returns a response which says that the request was rejected and had no effect.
+// Returns a response which says that the request was rejected and had no effect. `code` may be a cause.
 inline Response rejected(Errc code, std::string message) {
-  return {.outcome = Outcome::rejected, .code = code, .message = std::move(message)};
+  return {.outcome = Outcome::rejected,
+          .code = general_code(code),
+          .message = std::move(message),
+          .cause = is_cause(code) ? code : cause::kNone};
 }
 inline Response rejected(const Error& error) { return rejected(error.code, error.message); }
+// This is the inverse of rejected(). The result may have a cause as its code, so it is not for applications.
+inline Error error_with_cause(const Response& response) {
+  return {is_cause(response.cause) && general_code(response.cause) == response.code ? response.cause
+                                                                                    : response.code,
+          response.message};
+}
 
 // Returns a response which says that the request may have taken effect, or may do so later.
 inline Response uncertain(Errc code, std::string message) {
@@ -26,6 +35,7 @@ inline Response unreplicated(uint32_t reached, uint32_t required) {
                        " required regions have confirmed it in time; its replication continues");
 }
 
+// Versions before 0.6 recognize refusals by these phrases, so the phrases must not change.
 inline constexpr const char* kTooManyLargeReplies =
     "this node has too many large replies in flight; try again soon";
 // In the error message, this text follows the number of the operation.
@@ -35,26 +45,21 @@ inline constexpr const char* kOnceAllSupport =
     " once every node of all regions runs a version that supports them";
 inline constexpr const char* kRefusesClients = "this node refuses clients, because ";
 
-// A lasting refusal has the code of an outage, but ends only when an operator acts.
-enum class RefusalKind : uint8_t { general, lasting, large_replies, unknown_operation };
-RefusalKind decode_refusal(BytesView message);
-
 // A client port may retry this read, unlike a read that is refused because the node is overloaded.
 inline bool is_refused_for_large_replies(const Response& response) {
-  return response.outcome == Outcome::rejected && response.code == Errc::busy &&
-         decode_refusal(response.message) == RefusalKind::large_replies;
+  return response.outcome == Outcome::rejected && response.cause == cause::kLargeReplies;
 }
 
 // Returns whether the request has failed because nodes are down, slow or stopping.
 inline bool is_outage(const Response& response) {
   return response.outcome != Outcome::done &&
          (response.code == Errc::unavailable || response.code == Errc::timeout) &&
-         decode_refusal(response.message) != RefusalKind::lasting;
+         !is_lasting(response.cause);
 }
 
 inline bool is_unknown_operation(const Response& response) {
   return response.outcome == Outcome::rejected &&
-         decode_refusal(response.message) == RefusalKind::unknown_operation;
+         (response.cause == cause::kUnknownOperation || response.cause == cause::kUnknownRight);
 }
 
 // How a node tells a C++ client which region a `Behind` means. A client numbers the regions by its own

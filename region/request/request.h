@@ -164,6 +164,7 @@ struct Response {
   bool found = false;  // get, hget, sismember, siblings, type, getdel: a value exists; set: one existed
   bool stale = false;  // The read used less than the topology's R, or the region lags behind the session.
   bool follows_failure = false;  // The port has refused the request after a failed write. This is never sent.
+  Errc cause{};                  // This refines `code` for Atoll's own use, or is 0 (crdt/base/causes.h).
   // get, hget, add, hadd (decimal), inspect, status, digest (JSON); smembers, hgetall and scan: next cursor;
   // siblings: the context; set, getdel: the previous value; keys: the next cursor
   Bytes value;

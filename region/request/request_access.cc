@@ -250,7 +250,7 @@ bool Access::may_subscribe(Who who, BytesView name, bool is_pattern) const {
 Result<Admitted> Access::admit(Who who, Request& request) const {
   if (!is_open()) {
     const std::optional<Need> need = need_of(request);
-    if (!need) return {Errc::forbidden, kUnknownRight};
+    if (!need) return {cause::kUnknownRight, kUnknownRight};
     const bool asks_for_file = request.op == Op::file && *need == Need::user;
     if (is_node_key(who) && !knows(who)) who = kOtherNode;
     if (who == kOtherNode && !asks_for_file)

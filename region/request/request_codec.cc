@@ -26,6 +26,11 @@ constexpr size_t kBinHeaderBytesMax = 5;
 // Request::regions is a part of the operation's number. An older node thus rejects that one request as an
 // unknown operation, whereas a new field would make the node refuse the whole frame.
 constexpr int kRegionsShift = 16;
+// For the same reason, a failure's cause is the top byte of `hidden`, which older programs ignore or pass on.
+// That byte is 0 only in the failures of versions before 0.6.
+constexpr int kCauseShift = 24;
+constexpr uint32_t kBelowCause = (1U << kCauseShift) - 1;
+constexpr uint32_t kWithoutCause = 1;
 
 // The bits in the order of their fields. Persistent; those that most messages have come first, so that the
 // bitmap is one byte.
@@ -269,13 +274,26 @@ void take_request(FrameReader& frame, Request& request) {
   if (bits & kExpiry) request.expiry = take_expiry(in);
 }
 
+uint32_t hidden_with_cause(const Response& failure) {
+  const uint32_t top = is_cause(failure.cause) ? static_cast<uint32_t>(failure.cause) : kWithoutCause;
+  return top << kCauseShift | (failure.hidden & kBelowCause);
+}
+
+void take_cause(Response& failure) {
+  const auto top = static_cast<Errc>(failure.hidden >> kCauseShift);
+  failure.hidden &= kBelowCause;
+  if (top == cause::kNone) failure.cause = cause_from_older_node(failure.code, failure.message);
+  if (is_cause(top)) failure.cause = top;
+}
+
 void put_response(Writer& out, const Response& response) {
+  const uint32_t hidden = response.outcome == Outcome::done ? response.hidden : hidden_with_cause(response);
   const uint32_t bits = when(response.found, kFound) | when(!response.value.empty(), kAnswer) |
                         when(response.epoch != Epoch{}, kEpoch) | when(response.stamp_ms != 0, kStamp) |
                         when(response.coordinator != NodeNumber{}, kCoordinator) |
                         when(response.node != NodeNumber{}, kNode) | when(response.number != 0, kNumber) |
                         when(response.outcome != Outcome::done, kOutcome) | when(response.stale, kStale) |
-                        when(!response.values.empty(), kItems) | when(response.hidden != 0, kHidden) |
+                        when(!response.values.empty(), kItems) | when(hidden != 0, kHidden) |
                         when(response.code != Errc::invalid, kCode) |
                         when(!response.message.empty(), kMessage) | when(response.seen != 0, kSeenStamp) |
                         when(!response.token.empty(), kNewToken) | when(response.behind.has_value(), kBehind);
@@ -290,7 +308,7 @@ void put_response(Writer& out, const Response& response) {
   if (bits & kNumber) out.integer(response.number);
   if (bits & kOutcome) out.uint(static_cast<uint8_t>(response.outcome));
   if (bits & kItems) put_items(out, response.values);
-  if (bits & kHidden) out.uint(response.hidden);
+  if (bits & kHidden) out.uint(hidden);
   if (bits & kCode) out.uint(static_cast<uint8_t>(response.code));
   if (bits & kMessage) out.str(response.message);
   if (bits & kSeenStamp) out.uint(response.seen);
@@ -330,6 +348,7 @@ void take_response(FrameReader& frame, Response& response) {
     response.behind->region = RegionId{static_cast<uint16_t>(in.uint(UINT16_MAX))};
     response.behind->ms = in.uint();
   }
+  if (response.outcome != Outcome::done) take_cause(response);
 }
 
 void put_header(Writer& out, uint8_t version, uint64_t kind, size_t messages) {
@@ -497,13 +516,20 @@ Result<std::vector<Response>> decode_responses(BytesView frame, size_t bytes_max
   return decode<Response>(frame, bytes_max, kKindResponse, take_response);
 }
 
-RefusalKind decode_refusal(BytesView message) {
-  const auto says = [message](BytesView phrase) { return message.find(phrase) != BytesView::npos; };
-  if (says(kOnceAllSupport) || says(kRefusesClients)) return RefusalKind::lasting;
-  if (says(kUnknownOperation) || says(kUnknownRight)) return RefusalKind::unknown_operation;
-  constexpr BytesView kLargeRepliesOfVersion03 = "too many large";
-  return says(kTooManyLargeReplies) || says(kLargeRepliesOfVersion03) ? RefusalKind::large_replies
-                                                                      : RefusalKind::general;
+Errc cause_from_older_node(Errc code, BytesView message) {
+  if (message.starts_with("NOTOFFERED ")) return cause::kNotOffered;
+  if (message.starts_with("CROSSSLOT ")) return cause::kCrossSlot;
+  if (message.starts_with("INVALIDOBJ ")) return cause::kInvalidObject;
+  if (message.starts_with("BUSYGROUP ")) return cause::kBusyGroup;
+  if (message.starts_with("NOGROUP ")) return code == Errc::not_found ? cause::kNoStream : cause::kNoGroup;
+  static constexpr std::pair<Errc, BytesView> kPhrases[] = {
+      {cause::kNeedsOperator, kOnceAllSupport},      {cause::kNeedsOperator, kRefusesClients},
+      {cause::kNeedsUpgrade, kOnceAllSupport},       {cause::kNeedsUpgrade, kRefusesClients},
+      {cause::kUnknownOperation, kUnknownOperation}, {cause::kUnknownRight, kUnknownRight},
+      {cause::kLargeReplies, "too many large"}};
+  for (const auto& [found, phrase] : kPhrases)
+    if (general_code(found) == code && message.find(phrase) != BytesView::npos) return found;
+  return cause::kNone;
 }
 
 }  // namespace atolldb::region

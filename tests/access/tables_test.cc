@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "crdt/base/causes.h"
 #include "region/http/paths/console.h"
 #include "region/http/protocol/exchange.h"
 #include "region/io/ports/gate.h"
@@ -72,7 +73,7 @@ struct Site {
     Response response;
     if (!admitted) {
       response.outcome = Outcome::rejected;
-      response.code = admitted.error().code;
+      response.code = general_code(admitted.error().code);
       response.message = admitted.error().message;
       return response;
     }

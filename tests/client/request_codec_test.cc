@@ -7,6 +7,7 @@
 #include "crdt/base/prng.h"
 #include "crdt/encoding/wire.h"
 #include "region/request/arguments.h"
+#include "region/request/refusals.h"
 
 namespace atolldb::region {
 
@@ -112,7 +113,7 @@ Response random_response(Prng& dice) {
   r.value = random_bytes(dice, 300);
   r.values = random_items(dice);
   r.number = static_cast<int64_t>(random_number(dice)) * (dice.chance(1, 2) ? 1 : -1);
-  r.hidden = static_cast<uint32_t>(random_number(dice));
+  r.hidden = static_cast<uint32_t>(random_number(dice)) >> (r.outcome == Outcome::done ? 0 : 8);
   r.epoch = random_epoch(dice);
   r.stamp_ms = random_number(dice);
   r.coordinator = NodeNumber{static_cast<uint16_t>(random_number(dice))};
@@ -208,7 +209,23 @@ TEST_CASE("request codec: golden bytes of version 1", "[client]") {
   rejected.outcome = Outcome::rejected;
   rejected.code = Errc::busy;
   rejected.message = "x";
-  CHECK(encode_responses({rejected}) == hex("93010295cd188008010aa178"));
+  CHECK(encode_responses({rejected}) == hex("93010296cd1c800801ce010000000aa178"));
+}
+
+TEST_CASE("request codec: a refusal, only an older node's wording decides its cause", "[client]") {
+  const auto received = [](const Response& sent) {
+    return decode_responses(encode_responses({sent}))->front();
+  };
+  const Response typed = received(rejected(cause::kLargeReplies, "any wording"));
+  CHECK(is_refused_for_large_replies(typed));
+  CHECK(typed.code == Errc::busy);
+  CHECK(typed.hidden == 0);
+  CHECK_FALSE(is_refused_for_large_replies(received(rejected(Errc::busy, kTooManyLargeReplies))));
+  CHECK(is_outage(received(rejected(Errc::unavailable, kRefusesClients))));
+
+  Bytes older = hex("93010295cd188008010a");
+  crdt::Writer(older).str(kTooManyLargeReplies);
+  CHECK(is_refused_for_large_replies(decode_responses(older)->front()));
 }
 
 TEST_CASE("request codec: an unknown operation, only its own request is lost", "[client]") {

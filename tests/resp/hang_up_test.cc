@@ -69,7 +69,7 @@ TEST_CASE("lost quorum: any other command fails, it gets its error", "[resp]") {
 
 TEST_CASE("blocking pop: the cluster awaits an upgrade, the client is told so", "[resp]") {
   Outage at;
-  at.failure.message = Bytes("lists can be used") + region::kOnceAllSupport;
+  at.failure = region::rejected(cause::kNeedsOperator, "lists cannot be used yet");
   CHECK(at.pipeline("BRPOP down 1\n").starts_with("-UNAVAILABLE lists"));
 }
 

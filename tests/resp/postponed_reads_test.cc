@@ -23,12 +23,8 @@ struct Crowded : Fixture {
     node.room->set_unread(get().output_bytes());
     answer_value(to, Bytes(kLargeReplyBytes, letter));
   }
-  void refuse(const Connection::Asked& to, const char* why = region::kTooManyLargeReplies) {
-    region::Response response;
-    response.outcome = region::Outcome::rejected;
-    response.code = Errc::busy;
-    response.message = why;
-    answer(to, std::move(response));
+  void refuse(const Connection::Asked& to, Errc why = cause::kLargeReplies) {
+    answer(to, region::rejected(why, "this node has too many requests in flight"));
   }
 };
 
@@ -106,7 +102,7 @@ TEST_CASE("postponed reads: a read is refused again and again, or for another re
           "[resp]") {
   Crowded f;
   f.send({"GET", "k"});
-  f.refuse(f.next(), "this node has too many requests in flight");
+  f.refuse(f.next(), Errc::busy);
   CHECK(f.output().starts_with("-BUSY "));
   f.send({"GET", "k"});
   int attempts = 0;

@@ -64,8 +64,7 @@ TEST_CASE_METHOD(AtClusterPort, "cluster port: a write fails, only a safe retry 
     CHECK(end_next(region::uncertain(Errc::timeout, "late")) == "-UNKNOWN late\r\n");
   }
   SECTION("the refusal lasts until an operator acts") {
-    CHECK(
-        end_next(region::rejected(Errc::unavailable, region::kRefusesClients)).starts_with("-UNAVAILABLE "));
+    CHECK(end_next(region::rejected(cause::kNeedsOperator, "any wording")).starts_with("-UNAVAILABLE "));
   }
   SECTION("a later write has begun") {
     say("SET a 2\r\n");

@@ -3,6 +3,7 @@
 #include <tuple>
 
 #include "crdt/base/canary.h"
+#include "crdt/base/causes.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/registers/placed_items.h"
 #include "crdt/types/streams/stream_update.h"
@@ -105,7 +106,7 @@ Status StreamUpdate::start_group(BytesView name, std::optional<Id> id, std::opti
   if (const std::optional<Item> before = item_like(started)) {
     if (std::get<Group>(*before).name != name)
       return {
-          Errc::invalid,
+          cause::kNotOffered,
           "NOTOFFERED the name of another group of this stream has the same hash; choose a different name"};
     started.generation = std::max(started.generation, std::get<Group>(*before).generation + 1);
   }

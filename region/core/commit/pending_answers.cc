@@ -39,7 +39,7 @@ void PendingAnswers::add(PendingAnswer&& answer) {
   answer.bytes = bytes_of_values(answer.response);
   if (answer.bytes < kAnswerBytesLarge) answer.bytes = 0;
   if (!answer.write && work_.answers.waiting() + answer.bytes > kAnswerBytesMax)
-    return replies_.reject(answer.to, Errc::busy, kTooManyLargeReplies);
+    return replies_.reject(answer.to, cause::kLargeReplies, kTooManyLargeReplies);
   answer.period = work_.answers.add(node_.now.monotonic, answer.bytes);
   ++work_.load.waiting;
   const bool awaits_commit = answer.own || (answer.of_key && !answer.of_key->empty());

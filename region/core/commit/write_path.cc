@@ -358,14 +358,15 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
   // The router cannot check the format for a script's or transaction's writes, so they are checked here. The
   // error is Errc::version, because the router would retry Errc::unavailable.
   if (!node.compatibility.has_agreed_on(Feature::ordered_types) && needs_ordered_types(delta))
-    return {Errc::version, node.why_not_agreed("sorted sets, lists and decimal increments can be used")};
+    return {cause::kNeedsUpgrade,
+            node.why_not_agreed("sorted sets, lists and decimal increments can be used")};
   if (!node.compatibility.has_agreed_on(Feature::streams) && writes_stream(delta))
-    return {Errc::version, node.why_not_agreed(op_table::kStreams)};
+    return {cause::kNeedsUpgrade, node.why_not_agreed(op_table::kStreams)};
   if (!node.compatibility.has_agreed() && has_ttl(delta))
-    return {Errc::version, node.why_not_agreed("keys can have TTLs")};
+    return {cause::kNeedsUpgrade, node.why_not_agreed("keys can have TTLs")};
   const auto has_field_ttls = [](const crdt::Part& part) { return crdt::any_field_ttl(part.live); };
   if (!node.compatibility.has_agreed_on(Feature::field_ttls) && delta.any_part(has_field_ttls))
-    return {Errc::version, node.why_not_agreed(op_table::kFieldTtls)};
+    return {cause::kNeedsUpgrade, node.why_not_agreed(op_table::kFieldTtls)};
   // Older nodes cannot read bounds, so ZADD GT and LT write plain scores until the upgrade is complete.
   if (!node.compatibility.allows(Feature::score_bounds))
     crdt::zsets::give_bound(delta, crdt::ScoreBound::none);

@@ -151,7 +151,7 @@ Result<crdt::Mutation> write_string_bytes(crdt::Replica& data, const Request& re
   auto string = StringBuffer::load(data, request.key);
   if (!string) return string.error();
   Response response = string->perform(request);
-  if (response.outcome != Outcome::done) return {response.code, response.message};
+  if (response.outcome != Outcome::done) return error_with_cause(response);
   auto mutation = string->changes > 0 ? crdt::strings::set(data, request.key, string->value, dot, stamp)
                                       : crdt::Mutation{};
   if (!mutation) return mutation;

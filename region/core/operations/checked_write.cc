@@ -7,6 +7,7 @@
 #include "crdt/base/reply_records.h"
 #include "crdt/deltas/context_codec.h"
 #include "crdt/types/strings/strings.h"
+#include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/write_checks.h"
 
@@ -42,7 +43,7 @@ class CheckedWrite final : public TransactionCommands {
     if (step_ == Step::command) return commands_->answer(std::move(response));
     if (step_ == Step::write) return write_record(encode_responses(std::array{&std::as_const(response)}));
     if (step_ == Step::read_target) return compare(response);
-    if (response.outcome != Outcome::done) return fail({response.code, response.message});
+    if (response.outcome != Outcome::done) return fail(error_with_cause(response));
     if (step_ == Step::read_record) return response.values.empty() ? read_unmarked() : replay(response);
     if (step_ == Step::read_unmarked) return response.values.empty() ? read_target() : replay(response);
     step_ = Step::done;

@@ -52,7 +52,8 @@ Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request,
     return takes_no_condition(request.op);
   if (!has_condition(request) && !has_right_arguments(request)) return wrong_arguments(request);
   const auto unknown = [&]() -> Result<crdt::Mutation> {
-    return {Errc::invalid, "operation " + std::to_string(static_cast<int>(request.op)) + kUnknownOperation};
+    return {cause::kUnknownOperation,
+            "operation " + std::to_string(static_cast<int>(request.op)) + kUnknownOperation};
   };
   return call_handler<OpSite::value, OpEffect::write>(request.op, unknown, data, request, dot, stamp);
 }

@@ -99,14 +99,14 @@ void Page::resume(BytesView cursor, Id& next) {
 }
 
 Error no_key_or_group(const Stream& stream, BytesView group, bool is_read) {
-  return {stream.exists() ? Errc::invalid : Errc::not_found,
+  return {stream.exists() ? cause::kNoGroup : cause::kNoStream,
           "NOGROUP No such key " + in_message(stream.key().name().bytes()) + " or consumer group " +
               in_message(group) + (is_read ? " in XREADGROUP with GROUP option" : "")};
 }
 
 Error no_group(const Stream& stream, BytesView group) {
-  return {Errc::invalid, "NOGROUP No such consumer group " + in_message(group) + " for key name " +
-                             in_message(stream.key().name().bytes())};
+  return {cause::kNoGroup, "NOGROUP No such consumer group " + in_message(group) + " for key name " +
+                               in_message(stream.key().name().bytes())};
 }
 
 Response read_stream(const crdt::Replica& data, const Request& request, const Arguments& args,

@@ -65,7 +65,8 @@ Written position_group(const Writing& by, Arguments& args, bool creates) {
     const auto id =
         position.take("$") ? std::nullopt : std::optional(creates ? position.id() : position.id_or_end());
     if (position.has_failed()) return position.error();
-    if (creates && stream.group(name)) return {Errc::invalid, "BUSYGROUP Consumer Group name already exists"};
+    if (creates && stream.group(name))
+      return {cause::kBusyGroup, "BUSYGROUP Consumer Group name already exists"};
     if (!stream.exists()) stream.create();
     const Status started =
         stream.start_group(name, id, read < 0 ? std::nullopt : std::optional<uint64_t>(read));

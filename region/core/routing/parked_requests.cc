@@ -102,7 +102,7 @@ void ParkedRequests::reject_late(const Job& job, Placed why) const {
   if (why == Placed::no_room)
     return reject(node_, work_, job.to, Errc::busy,
                   "checkpoints do not keep up with the writes of this node; try again soon");
-  if (why == Placed::answers) return reject(node_, work_, job.to, Errc::busy, kTooManyLargeReplies);
+  if (why == Placed::answers) return reject(node_, work_, job.to, cause::kLargeReplies, kTooManyLargeReplies);
   if (why == Placed::on_disk)
     return reject(node_, work_, job.to, Errc::busy,
                   "the request timed out while this node was reading from its disk; try again soon");

@@ -108,7 +108,7 @@ Response ReplicaReads::read_at_once(const KeyPlace& place, const Request& reques
 
 void ReplicaReads::answer_local(const Job& job) {
   if (job.request.forwarded && has_many_replies(job))
-    return reject(node_, work_, job.to, Errc::busy, kTooManyLargeReplies);
+    return reject(node_, work_, job.to, cause::kLargeReplies, kTooManyLargeReplies);
   const Partition* partition = partitions_.peek(job.partition);
   if (job.request.forwarded || why_unreadable(partition, job.request) ||
       !partition->conditional.waits_for(job.request.key) || !has_running_coordinator(node_, *partition) ||

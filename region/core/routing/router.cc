@@ -86,7 +86,7 @@ bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request) c
   if (arg::HasChecks::of(request))
     if (auto error = refusal_of_checks(request)) return refuse(error->code, std::move(error->message));
   if (const char* what = awaits_agreement(node_, request))
-    return refuse(Errc::unavailable, node_.why_not_agreed(what));
+    return refuse(cause::kNeedsOperator, node_.why_not_agreed(what));
   if (runs_on_draft(request.op) && node_.host.interpreter == nullptr)
     return refuse(Errc::invalid, kNoInterpreter);
   const bool pairs = info.args.in_pairs;
@@ -228,7 +228,7 @@ Placed Router::place(Job& job) {
   if (!node_.compatibility.has_agreed_on(Feature::long_names) && may_have_long_name(job.request)) {
     if (!node_.compatibility.has_agreed() && node_.now.monotonic < agreement_due_) return Placed::nobody;
     if (const Status known = check_key_format(node_, job.request.key.size()); !known) {
-      const Errc code = node_.compatibility.has_agreed() ? known.error().code : Errc::unavailable;
+      const Errc code = node_.compatibility.has_agreed() ? known.error().code : cause::kNeedsOperator;
       reject(node_, work_, job.to, code, known.error().message);
       return Placed::yes;
     }
@@ -359,6 +359,7 @@ void Router::heard(Job&& job, Response&& response) {
     return unsure_.answer_unknown(job);  // This attempt was rejected, but an earlier one may have counted.
   if (runs_script(job.request.op) && is_unknown_operation(response)) {
     response.code = Errc::unavailable;
+    response.cause = cause::kNone;
     response.message =
         "the key's coordinator runs a version without scripts: upgrade " + node_.name_of(job.sent_to);
   }

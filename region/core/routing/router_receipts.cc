@@ -37,7 +37,7 @@ std::optional<Error> Router::refusal_of_checks(const Request& request) const {
   if (stays_weak(node_, request)) return Error{Errc::version, "a weak write has no reply record"};
   if (node_.compatibility.has_agreed_on(Feature::checked_writes)) return std::nullopt;
   const bool is_upgrading = node_.compatibility.has_agreed() && !node_.own.joining && !request.forwarded;
-  return Error{is_upgrading ? Errc::version : Errc::unavailable,
+  return Error{is_upgrading ? cause::kNeedsUpgrade : cause::kNeedsOperator,
                node_.why_not_agreed("idempotency keys, entity tags and the contexts of writes can be used")};
 }
 

@@ -13,6 +13,7 @@
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/replies.h"
+#include "region/request/refusals.h"
 #include "region/request/write_effects.h"
 
 namespace atolldb::region {
@@ -238,7 +239,7 @@ Status Batch::perform(const Request& request, uint64_t& steps_left) {
   const Op adds = request.op == Op::zreplace ? Op::zadd : Op::sadd;
   Response response = draft_.perform(
       {.op = replaced_ == 0 ? request.op : adds, .key = request.key, .args = {args.begin(), args.end()}});
-  if (response.outcome != Outcome::done) return {response.code, response.message};
+  if (response.outcome != Outcome::done) return error_with_cause(response);
   replaced_count_ += response.number;
   replaced_ += args.size();
   if (replaced_ < size) return ok();

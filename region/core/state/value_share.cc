@@ -19,7 +19,7 @@ size_t writing_regions(const NodeState& node) {
 // While older nodes run, all nodes answer with the code that the older nodes use.
 Status check_name_format(const NodeState& node, const char* what, size_t bytes, size_t short_bytes_max) {
   if (bytes <= short_bytes_max || node.compatibility.has_agreed_on(Feature::long_names)) return ok();
-  return {node.compatibility.has_agreed() ? Errc::too_large : Errc::version,
+  return {node.compatibility.has_agreed() ? Errc::too_large : cause::kNeedsUpgrade,
           std::string(what) + " has " + std::to_string(bytes) + " bytes; names of more than " +
               std::to_string(short_bytes_max) + node.why_not_agreed(" bytes can be used")};
 }

@@ -25,7 +25,7 @@ Status EventSetting::check(const region::Request& request) const {
   if (const auto flags = pubsub::EventFlags::parse(request.value); !flags) return flags.error();
   if (state.own.joining) return {Errc::unavailable, port_.why_unavailable()};
   if (!state.compatibility.has_agreed_on(region::Feature::change_feed))
-    return {Errc::unavailable, state.why_not_agreed("keyspace notifications can be used")};
+    return {cause::kNeedsOperator, state.why_not_agreed("keyspace notifications can be used")};
   if (!state.store.has_reserve()) return {Errc::full, "this node cannot write its log now; use another node"};
   if (waiting_.size() == kWaitingSettersMax)
     return {Errc::busy, "too many changes are waiting; try again soon"};

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "region/request/refusals.h"
+#include "region/request/request_codec.h"
 
 namespace atolldb::resp {
 namespace {
@@ -51,7 +52,7 @@ BytesView error_line(BytesView reply) { return reply.substr(1, reply.find('\r') 
 
 bool may_retry_after(ErrorCode code, BytesView text) {
   return (code == ErrorCode::unavailable || code == ErrorCode::timeout || code == ErrorCode::busy) &&
-         region::decode_refusal(text) != region::RefusalKind::lasting;
+         !is_lasting(region::cause_from_older_node(Errc::unavailable, text));
 }
 
 Failure failure_of_response(const region::Response& response) {
@@ -75,7 +76,7 @@ Failure::Failure(ErrorCode code_in, BytesView sentence)
 
 // A queue entry that follows a failed write must not be repeated, because its job may still be missing.
 Failure::Failure(const region::Response& response) : Failure(failure_of_response(response)) {
-  is_retryable = is_retryable && !response.follows_failure;
+  is_retryable = is_retryable && !response.follows_failure && !is_lasting(response.cause);
 }
 
 Failure::Failure(const Output& reply)
