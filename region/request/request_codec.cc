@@ -279,6 +279,22 @@ uint32_t hidden_with_cause(const Response& failure) {
   return top << kCauseShift | (failure.hidden & kBelowCause);
 }
 
+Errc cause_from_older_node(Errc code, BytesView message) {
+  if (message.starts_with("NOTOFFERED ")) return cause::kNotOffered;
+  if (message.starts_with("CROSSSLOT ")) return cause::kCrossSlot;
+  if (message.starts_with("INVALIDOBJ ")) return cause::kInvalidObject;
+  if (message.starts_with("BUSYGROUP ")) return cause::kBusyGroup;
+  if (message.starts_with("NOGROUP ")) return code == Errc::not_found ? cause::kNoStream : cause::kNoGroup;
+  static constexpr std::pair<Errc, BytesView> kPhrases[] = {
+      {cause::kNeedsOperator, kOnceAllSupport},      {cause::kNeedsOperator, kRefusesClients},
+      {cause::kNeedsUpgrade, kOnceAllSupport},       {cause::kNeedsUpgrade, kRefusesClients},
+      {cause::kUnknownOperation, kUnknownOperation}, {cause::kUnknownRight, kUnknownRight},
+      {cause::kLargeReplies, "too many large"}};
+  for (const auto& [found, phrase] : kPhrases)
+    if (general_code(found) == code && message.find(phrase) != BytesView::npos) return found;
+  return cause::kNone;
+}
+
 void take_cause(Response& failure) {
   const auto top = static_cast<Errc>(failure.hidden >> kCauseShift);
   failure.hidden &= kBelowCause;
@@ -514,22 +530,6 @@ Result<std::vector<Request>> decode_client_requests(BytesView frame, bool by_slo
 
 Result<std::vector<Response>> decode_responses(BytesView frame, size_t bytes_max) {
   return decode<Response>(frame, bytes_max, kKindResponse, take_response);
-}
-
-Errc cause_from_older_node(Errc code, BytesView message) {
-  if (message.starts_with("NOTOFFERED ")) return cause::kNotOffered;
-  if (message.starts_with("CROSSSLOT ")) return cause::kCrossSlot;
-  if (message.starts_with("INVALIDOBJ ")) return cause::kInvalidObject;
-  if (message.starts_with("BUSYGROUP ")) return cause::kBusyGroup;
-  if (message.starts_with("NOGROUP ")) return code == Errc::not_found ? cause::kNoStream : cause::kNoGroup;
-  static constexpr std::pair<Errc, BytesView> kPhrases[] = {
-      {cause::kNeedsOperator, kOnceAllSupport},      {cause::kNeedsOperator, kRefusesClients},
-      {cause::kNeedsUpgrade, kOnceAllSupport},       {cause::kNeedsUpgrade, kRefusesClients},
-      {cause::kUnknownOperation, kUnknownOperation}, {cause::kUnknownRight, kUnknownRight},
-      {cause::kLargeReplies, "too many large"}};
-  for (const auto& [found, phrase] : kPhrases)
-    if (general_code(found) == code && message.find(phrase) != BytesView::npos) return found;
-  return cause::kNone;
 }
 
 }  // namespace atolldb::region

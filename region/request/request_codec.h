@@ -48,7 +48,4 @@ void encode_forwarded(const Response& response, Bytes& frame);
 bool decode_forwarded(BytesView frame, Request& request);
 bool decode_forwarded(BytesView frame, Response& response);
 
-// Versions before 0.6 send no causes, so decoders restore them from the messages of those versions.
-Errc cause_from_older_node(Errc code, BytesView message);
-
 }  // namespace atolldb::region

@@ -81,46 +81,54 @@ std::unique_ptr<region::TransactionCommands> Commands::begin_transaction(uint64_
 }
 
 // Errors that Redis would not have do not begin with ERR, as in resp::unknown_command().
-std::optional<std::string> Commands::why_not(const Run& run, const std::vector<BytesView>& words) const {
+std::optional<resp::Failure> Commands::why_not(const Run& run, const std::vector<BytesView>& words) const {
   const Command* command = resp::find_command(words.front());
   if (command == nullptr) {
     const Bytes name(words.front().substr(0, kWordShown));
     if (const char* why = resp::why_not_offered(name))
-      return "NOTOFFERED unknown command '" + name +
-             "' called from script: this command is not allowed (not offered: " + why + ")";
+      return resp::Failure(resp::ErrorCode::not_offered,
+                           "unknown command '" + name +
+                               "' called from script: this command is not allowed (not offered: " + why +
+                               ")");
     return "ERR Unknown Redis command called from script: '" + name + "'";
   }
   if (!resp::takes(command->arity, words.size()))
     return "ERR Wrong number of args calling Redis command from script";
   if (!is_for_scripts(*command, node_.placement.by_slots))
-    return std::string("NOTOFFERED This Redis command is not allowed from script: '") + command->name + "'";
+    return resp::Failure(
+        resp::ErrorCode::not_offered,
+        std::string("This Redis command is not allowed from script: '") + command->name + "'");
   if (auto fault = resp::subcommand_fault(*command, words)) return fault;
   if (run.read_only && (command->flags & (Command::kWrite | Command::kPublishes)) != 0)
     return "ERR Write commands are not allowed from read-only scripts.";
   if ((command->flags & Command::kPublishes) != 0 && !pubsub::Grant::of(run.script).allows(words[1]))
-    return resp::why_no_messages(node_).value_or(std::string("NOPERM ") + region::kNoChannel);
+    return resp::why_no_messages(node_).value_or(
+        resp::Failure(resp::ErrorCode::no_permission, region::kNoChannel));
   return why_not_keys(run, *command, words);
 }
 
 // A script that has no key yet may use any group, because it starts again at that group's coordinator.
-std::optional<std::string> Commands::why_not_keys(const Run& run, const Command& command,
-                                                  const std::vector<BytesView>& words) const {
+std::optional<resp::Failure> Commands::why_not_keys(const Run& run, const Command& command,
+                                                    const std::vector<BytesView>& words) const {
   const resp::KeyScope scope(node_.placement, run.script);
   const uint8_t database = session_.database;
   const bool has_key = run.context.key != nullptr, may_move = !has_key && scope.has_group();
   if (resp::walks_database(command) &&
       !(may_move ? node_.placement.is_whole(database) : scope.contains_database(database)))
-    return std::string("CROSSSLOT '") + command.name +
-           "' uses all keys of a database, so its script has to run in a whole database, such as /1 in the "
-           "URL";
+    return resp::Failure(
+        resp::ErrorCode::cross_slot,
+        std::string("'") + command.name +
+            "' uses all keys of a database, so its script has to run in a whole database, such as /1 in the "
+            "URL");
   const std::vector<BytesView> keys = resp::keys_of(command, words);
   for (const BytesView key : keys) {
     if (may_move || (has_key && scope.contains({key, database}))) continue;
     const std::string what = "Script attempted to access the key '" + Bytes(key.substr(0, kWordShown));
     if (scope.has_group()) return resp::cross_slot(what + "', which is not in the group of its first key");
-    return "NOTOFFERED " + what +
-           "', which it has not named: a script may use only the one key that it is given as KEYS[1], in the "
-           "database of its connection";
+    return resp::Failure(resp::ErrorCode::not_offered, what +
+                                                           "', which it has not named: a script may use only "
+                                                           "the one key that it is given as KEYS[1], in the "
+                                                           "database of its connection");
   }
   return scope.why_forbidden(command, keys, database);
 }
@@ -142,7 +150,7 @@ void Commands::end_if_refused(Run& run, const std::vector<BytesView>& words,
   // Redis, too, checks the user's permissions while a script runs.
   if (refusal->code == Errc::forbidden && !region::KeyRights(region::key_rights_of(run.script)).is_confined())
     return;
-  run.refusal = refusal->code;
+  run.refusal = general_code(refusal->code);
   if (!carries_data(command_, words)) return;
   run.fatal_error = resp::Failure(reply).text;
   run.budget.spend_all();
@@ -155,7 +163,8 @@ void Commands::run_command(Run& run, const std::vector<BytesView>& words, resp::
   }
   const Command& command = *command_;
   if (run.has_short_read && resp::may_destroy_unread(command))
-    return writer(out, run.protocol).error(resp::kTooLarge + Bytes(resp::kWriteAfterShortRead));
+    return writer(out, run.protocol)
+        .error(resp::Failure(resp::ErrorCode::too_large, resp::kWriteAfterShortRead));
   command_bytes_ = 0;
   for (const BytesView word : words) command_bytes_ += word.size();
   if (!run.budget.spend(own_steps(command, words)) || !run.budget.require_memory(command_bytes_)) return;
@@ -174,16 +183,16 @@ void Commands::publish(Run& run, const Command& command, const std::vector<Bytes
   resp::Writer reply = writer(out, run.protocol);
   const size_t bytes = pubsub::kEntryBytes + words[1].size() + words[2].size();
   if (const Status fits = pubsub::check_name(words[1]); !fits)
-    return reply.error(resp::text_of(fits.error()));
+    return reply.error(resp::Failure(fits.error()));
   if (words[2].size() > pubsub::kPayloadBytesMax ||
       run.message_bytes + bytes > pubsub::kScriptMessageBytesMax)
-    return reply.error(
-        resp::kTooLarge +
-        ("a script can publish messages of " + std::to_string(pubsub::kPayloadBytesMax >> 20)) +
-        " MiB each, and of " + std::to_string(pubsub::kScriptMessageBytesMax >> 20) + " MiB together");
+    return reply.error(resp::Failure(
+        resp::ErrorCode::too_large,
+        "a script can publish messages of " + std::to_string(pubsub::kPayloadBytesMax >> 20) +
+            " MiB each, and of " + std::to_string(pubsub::kScriptMessageBytesMax >> 20) + " MiB together"));
   const pubsub::Kind kind = resp::kind_of(command);
   const Result<int64_t> subscribers = node_.audience(kind, words[1]);
-  if (!subscribers) return reply.error(resp::text_of(subscribers.error()));
+  if (!subscribers) return reply.error(resp::Failure(subscribers.error()));
   if (!run.budget.spend(kPublishSteps)) return;
   run.message_bytes += bytes;
   run.messages.push_back({kind, Bytes(words[1]), Bytes(words[2])});

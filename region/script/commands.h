@@ -26,7 +26,7 @@ class Commands {
   // Returns the reply or error in the run's protocol. The result is meaningless once the budget is spent.
   Bytes call(Run& run, const std::vector<BytesView>& words);
   // Returns why the script may not call this command, or nothing if the call is allowed.
-  std::optional<std::string> why_not(const Run& run, const std::vector<BytesView>& words) const;
+  std::optional<resp::Failure> why_not(const Run& run, const std::vector<BytesView>& words) const;
 
   std::unique_ptr<region::TransactionCommands> begin_transaction(uint64_t seed) const;
 
@@ -36,8 +36,8 @@ class Commands {
   }
 
  private:
-  std::optional<std::string> why_not_keys(const Run& run, const resp::Command& command,
-                                          const std::vector<BytesView>& words) const;
+  std::optional<resp::Failure> why_not_keys(const Run& run, const resp::Command& command,
+                                            const std::vector<BytesView>& words) const;
   void run_command(Run& run, const std::vector<BytesView>& words, resp::Output& out);
   void end_if_refused(Run& run, const std::vector<BytesView>& words, const resp::Output& reply) const;
   void publish(Run& run, const resp::Command& command, const std::vector<BytesView>& words,

@@ -126,15 +126,20 @@ int run_protected(lua_State* lua) {
 }
 
 Bytes too_costly(uint64_t steps_max) {
-  return resp::kTooLarge + ("the script has used up its " + std::to_string(steps_max)) +
-         " steps for instructions, memory, commands and its reply, and nothing was done: let it do less, or "
-         "raise steps_max under [scripts] in the settings of the nodes";
+  return resp::Failure(resp::ErrorCode::too_large,
+                       "the script has used up its " + std::to_string(steps_max) +
+                           " steps for instructions, memory, commands and its reply, and nothing was done: "
+                           "let it do less, or "
+                           "raise steps_max under [scripts] in the settings of the nodes")
+      .text;
 }
 
 Bytes too_much_memory() {
-  return resp::kTooLarge +
-         ("the script has used up its " + std::to_string(region::ScriptBudget::kMemoryBytesMax >> 20)) +
-         " MiB for strings, tables and writes, and nothing was done: let it do less";
+  return resp::Failure(resp::ErrorCode::too_large,
+                       "the script has used up its " +
+                           std::to_string(region::ScriptBudget::kMemoryBytesMax >> 20) +
+                           " MiB for strings, tables and writes, and nothing was done: let it do less")
+      .text;
 }
 
 size_t argument_bytes_of(const region::Request& script) {
@@ -144,8 +149,11 @@ size_t argument_bytes_of(const region::Request& script) {
 }
 
 Bytes too_complex(uint64_t steps_max) {
-  return resp::kTooLarge + ("compiling the script takes more than " + std::to_string(steps_max)) +
-         " steps, and nothing was done: shorten its chains of and, or and elseif, or nest fewer functions";
+  return resp::Failure(resp::ErrorCode::too_large, "compiling the script takes more than " +
+                                                       std::to_string(steps_max) +
+                                                       " steps, and nothing was done: shorten its chains of "
+                                                       "and, or and elseif, or nest fewer functions")
+      .text;
 }
 
 }  // namespace
@@ -231,10 +239,13 @@ class LuaInterpreter::Execution final : public Running {
     else if (run_.budget.is_spent())
       outcome_.error = run_.budget.lacks_memory() ? too_much_memory() : too_costly(owner_.steps_max_);
     else if (!ended)
-      outcome_.error = resp::kTooLarge +
-                       ("the script's reply is larger than " + std::to_string(kReplyBytesMax >> 20)) +
-                       " MiB or than the memory that is left, or is nested too deeply, and nothing was done: "
-                       "let it return less";
+      outcome_.error =
+          resp::Failure(
+              resp::ErrorCode::too_large,
+              "the script's reply is larger than " + std::to_string(kReplyBytesMax >> 20) +
+                  " MiB or than the memory that is left, or is nested too deeply, and nothing was done: "
+                  "let it return less")
+              .text;
     outcome_.ran.wanted = std::move(run_.wanted);
     if (!outcome_.error) pubsub::put_messages_before(outcome_.ran.reply, std::move(run_.messages));
   }

@@ -103,7 +103,7 @@ class ReplyWriter {
   bool special(int depth) {
     spend(lua_, 7 * kValueSteps);
     if (const auto error = tagged_text(lua_, "err"))
-      reply_.error(paid(*error));
+      reply_.error(resp::decode_error(paid(*error)));
     else if (const auto status = tagged_text(lua_, "ok"))
       reply_.simple(on_one_line(paid(*status)));
     else if (push_entry(lua_, "double", LUA_TNUMBER))

@@ -14,10 +14,12 @@ LIST = re.compile(r'"[a-z_. +]+"(?:,\s*"[a-z_. +]+")*')
 WORDING = re.compile(
     r'(?:\bmessage|\bwhat\(\)|\b(?:error|failure|refusal)_?(?:\.|->)text)'
     r'(?:\.(?:r?find|starts_with|ends_with)\(|\s*[!=]=\s*)(?:"[^"\n]*[A-Za-z][^"\n]*"|(?:\w+::)*k[A-Z]\w+)')
+CODE_WORD = re.compile(r'"\(?(?:NOTOFFERED|CROSSSLOT|NOGROUP|WRONGTYPE|TOOLARGE|BUSY|BUSYGROUP|FULL|'
+                       r'UNAVAILABLE|NOPERM|NOAUTH|NOSCRIPT|COUNTED|UNKNOWN|BEHIND|TIMEOUT) ')
 # These files have words that only resemble commands: keyspace events, rights, workloads and a progress message.
 HOMONYMS = ("/key_events.cc", "/access_listing.cc", "/bench_command.cc", "/join.cc")
 # These files decode wire formats.
-DECODERS = ("region/request/request_codec.cc", "region/request/refusals.h", "region/io/net/zmtp_curve.cc")
+DECODERS = ("region/request/request_codec.cc", "region/request/refusals.h",  "region/io/net/zmtp_curve.cc")
 
 
 def describe(path: str, found: re.Match[str], expected: str) -> str:
@@ -33,6 +35,8 @@ def check(root: str) -> list[str]:
     for path, text in texts.items():
         if path not in DECODERS:
             findings += [describe(path, one, "a test of the error's code") for one in WORDING.finditer(text)]
+        if path.startswith(("region/resp/", "region/script/")):
+            findings += [describe(path, one, "a Failure with an ErrorCode") for one in CODE_WORD.finditer(text)]
         if ROW.search(text) or path.endswith(("/not_offered.cc", *HOMONYMS)):
             continue
         found = [one for one in COMPARISON.finditer(text) if one[1] in names]

@@ -35,8 +35,9 @@ bool gives_up(Conversation& c) {
   c.blocking.gave_up = c.blocking.is_abandoned && c.blocking.connection != 0;
   if (c.blocking.gave_up)
     c.reply.error(
-        "UNAVAILABLE nothing was popped, because the connection is closing: the client has closed its side, "
-        "or this node is stopping; connect again");
+        Failure(ErrorCode::unavailable,
+                "nothing was popped, because the connection is closing: the client has closed its side, "
+                "or this node is stopping; connect again"));
   return c.blocking.gave_up;
 }
 

@@ -88,14 +88,15 @@ void try_command(Conversation& c, const region::User* user) {
   if (command == nullptr) return c.reply.error("ERR Command '" + shortened_word(words[0]) + "' not found");
   if (!takes(command->arity, words.size())) return c.reply.error(wrong_arity(command->name));
   if (!command->subcommands.empty() && command->keys.empty())
-    return c.reply.error(std::string("NOTOFFERED ACL DRYRUN cannot check the subcommands of '") +
-                         command->name + "'");
+    return c.reply.error(
+        Failure(ErrorCode::not_offered,
+                std::string("ACL DRYRUN cannot check the subcommands of '") + command->name + "'"));
   std::vector<region::User> alone{*user};
   alone.front().disabled = false;
   alone.front().secrets = {region::kNoSecret};
   region::SecretNumbers numbers;
   const auto why = why_forbidden(region::Access(std::move(alone), true, "", numbers), {}, *command, words);
-  why ? c.reply.bulk(why->substr(why->find(' ') + 1)) : c.reply.ok();
+  why ? c.reply.bulk(why->sentence()) : c.reply.ok();
 }
 
 void show_users(Conversation& c, const Node& node, region::AccessRules rules, region::UsersSource source) {
@@ -159,8 +160,9 @@ std::vector<Bytes> users_named_by(const Conversation& c, BytesView action) {
 Routine manage_users(Conversation& c, const Node& node) {
   const Bytes action = lower(c.words[1]);
   if (!node.access->may(c.who, region::Need::users))
-    co_return c.reply.error("NOPERM this user has no permissions to run the 'acl|" + action +
-                            "' command, which needs the permission 'users'");
+    co_return c.reply.error(
+        Failure(ErrorCode::no_permission, "this user has no permissions to run the 'acl|" + action +
+                                              "' command, which needs the permission 'users'"));
   Request request = request_of(Op::users, {});
   request.args = users_named_by(c, action);
   const Response read = co_await c.ask(std::move(request));

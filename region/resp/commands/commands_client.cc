@@ -144,7 +144,8 @@ Result<bool> passes_filter(const Call& call, const Session& session, BytesView n
 
 void kill_clients(Call& call) {
   if (!call.node.access->may(call.session.who, region::Need::operate))
-    return call.reply.error("NOPERM this user has no permissions to run the 'client|kill' command");
+    return call.reply.error(
+        Failure(ErrorCode::no_permission, "this user has no permissions to run the 'client|kill' command"));
   const bool is_old_form = call.words.size() == 3;
   if (!is_old_form && call.words.size() % 2 != 0) return call.reply.error(kSyntax);
   std::map<Bytes, BytesView> filters{{"skipme", is_old_form ? "no" : "yes"}};
@@ -194,7 +195,8 @@ void on_or_off(Call& call) {
 // It concerns a connection of any user, so it needs the right to write all keys.
 void unblock(Call& call) {
   if (!call.node.access->may(call.session.who, region::Need::all_write))
-    return call.reply.error("NOPERM this user has no permissions to run the 'client|unblock' command");
+    return call.reply.error(Failure(ErrorCode::no_permission,
+                                    "this user has no permissions to run the 'client|unblock' command"));
   if (call.words.size() > 4) return call.reply.error(kSyntax);
   const bool with_error = call.words.size() == 4 && !equals(call.words[3], "timeout");
   if (with_error && !equals(call.words[3], "error"))

@@ -59,7 +59,7 @@ constexpr const char* kNoPassword =
 constexpr const char* kWrongPassword = "WRONGPASS invalid username-password pair or user is disabled.";
 
 constexpr const char* kHelloFirst =
-    "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH "
+    "HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH "
     "<user> <pass> option can be used to authenticate the client and select the RESP protocol version at the "
     "same time";
 
@@ -110,7 +110,8 @@ void hello(Call& call) {
     }
   }
   if (user && !sign_in(call, user->first, user->second)) return;
-  if (!call.node.access->knows(call.session.who)) return call.reply.error(kHelloFirst);
+  if (!call.node.access->knows(call.session.who))
+    return call.reply.error(Failure(ErrorCode::no_auth, kHelloFirst));
   if (name) call.session.name = *name;
   call.session.protocol = protocol;
   call.reply.set_protocol(protocol);

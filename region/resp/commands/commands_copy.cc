@@ -26,7 +26,7 @@ struct Copying {
   uint8_t database = 0;  // of the destination
   size_t name_at = 2;    // the argument that names the destination
   bool renames = false, replaces = false;
-  const char* fault = nullptr;
+  std::optional<Failure> fault = {};
 };
 
 const char* read_database(BytesView word, Copying& how) {
@@ -39,12 +39,13 @@ const char* read_database(BytesView word, Copying& how) {
   return nullptr;
 }
 
-const char* fault_of_destination(const Conversation& c, const Copying& how) {
+std::optional<Failure> fault_of_destination(const Conversation& c, const Copying& how) {
   if (how.database == c.database && c.words[1] == c.words[how.name_at])
     return "ERR source and destination objects are the same";
   if (how.database != c.database && c.is_in_group)
-    return "CROSSSLOT a script cannot copy a key to another database; send the command outside the script";
-  return nullptr;
+    return Failure(ErrorCode::cross_slot,
+                   "a script cannot copy a key to another database; send the command outside the script");
+  return std::nullopt;
 }
 
 Copying options_of_copy(const Conversation& c) {
@@ -96,7 +97,7 @@ void reply_after_copy(Conversation& c, const Copying& how, bool is_copied) {
 
 // The source is deleted last, so it stays if any earlier request fails.
 Routine copy_key(Conversation& c, const Copying how, const bool stored_times) {
-  if (how.fault != nullptr) co_return c.reply.error(how.fault);
+  if (how.fault) co_return c.reply.error(*how.fault);
   c.names_databases = true;
   const KeyView source(c.words[1], c.database), destination(c.words[how.name_at], how.database);
   std::vector<Request> requests{with_times(stored_times, request_on(Op::type, source)),
@@ -147,8 +148,8 @@ Routine copy_with_options(Conversation& c, const Node& node) {
 
 Routine move_to_database(Conversation& c, const Node& node) {
   Copying how{.name_at = 1, .renames = true};
-  how.fault = read_database(c.words[2], how);
-  if (how.fault == nullptr) how.fault = fault_of_destination(c, how);
+  if (const char* fault = read_database(c.words[2], how)) how.fault = fault;
+  if (!how.fault) how.fault = fault_of_destination(c, how);
   return copy_key(c, how, node.has_format_15());
 }
 

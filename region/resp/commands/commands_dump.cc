@@ -6,6 +6,7 @@
 
 #include "region/rdb/payload_reader.h"
 #include "region/rdb/payload_writer.h"
+#include "region/request/refusals.h"
 #include "region/request/request_backup.h"
 #include "region/resp/commands/whole_writes.h"
 #include "region/resp/dispatch/commands.h"
@@ -28,9 +29,7 @@ Request read_between_slices(const Conversation& c) {
   return {.op = Op::sismember, .key = Key(c.words[1]), .args = {Bytes()}};
 }
 
-void reply_with_error(Conversation& c, const Error& error) {
-  c.failed({.outcome = region::Outcome::rejected, .code = error.code, .message = error.message});
-}
+void reply_with_error(Conversation& c, const Error& error) { c.failed(region::rejected(error)); }
 
 Routine dump_payload(Conversation& c, const Node&) {
   rdb::PayloadWriter writer;
@@ -83,10 +82,10 @@ RestoreOptions options_of_restore(const Words<Bytes>& words) {
   return options;
 }
 
-std::string payload_fault(const Error& error) {
+Failure payload_fault(const Error& error) {
   if (error.code == Errc::version) return "ERR DUMP payload version or checksum are wrong";
   if (error.code == Errc::corrupt) return "ERR Bad data format";
-  return (error.code == Errc::refused ? "NOTOFFERED " : kTooLarge) + error.message;
+  return {error.code == Errc::refused ? ErrorCode::not_offered : ErrorCode::too_large, error.message};
 }
 
 // Surrounds the writes of the key's content with the removal of its old content, and with its TTL.

@@ -20,7 +20,7 @@ namespace {
 // Returns nothing after it has replied with an error.
 std::optional<Request> parse_geoadd(Conversation& c) {
   using namespace region;
-  const auto refuse = [&](const std::string& error) {
+  const auto refuse = [&](const Failure& error) {
     c.reply.error(error);
     return std::optional<Request>();
   };
@@ -185,9 +185,9 @@ Routine run_search(Conversation& c, Result<Search> parsed) {
     c.steps += members * kStepsOfCandidate;
     hits.add_page(page.values);
     if (hits.is_too_large())
-      co_return c.reply.error(kTooLarge +
-                              ("the search finds more than " + std::to_string(region::kElementsMax)) +
-                              " members, or more than 64 MiB; use COUNT or a smaller area");
+      co_return c.reply.error(
+          Failure(ErrorCode::too_large, "the search finds more than " + std::to_string(region::kElementsMax) +
+                                            " members, or more than 64 MiB; use COUNT or a smaller area"));
     skipped = members == kPageMembers || !page.value.empty() ? skipped + members : 0;
     if (skipped == 0) ++range;
   }

@@ -281,7 +281,9 @@ Routine hrandfield(Conversation& c, const Node&) {
   }
   const auto count = c.words.size() > 2 ? parse_number(c.words[2]) : std::optional<int64_t>(1);
   if (!count || *count < -kRepeatedMax || (with_values && *count > INT64_MAX / 2)) {
-    c.reply.error(!count ? kNotANumber : *count > 0 ? "ERR value is out of range" : kCountOutOfRange);
+    c.reply.error(!count       ? kNotANumber
+                  : *count > 0 ? "ERR value is out of range"
+                               : Failure(ErrorCode::too_large, kCountOutOfRange));
     co_return;
   }
   const auto wanted = static_cast<size_t>(std::abs(*count));
@@ -307,7 +309,7 @@ Routine hrandfield(Conversation& c, const Node&) {
     bytes += fields[places[i]].first.size() + (with_values ? fields[places[i]].second.size() : 0);
   }
   if (bytes > Conversation::kAnswerBytesMax) {
-    c.reply.error(kTooManyAgain);
+    c.reply.error(Failure(ErrorCode::too_large, kTooManyAgain));
     co_return;
   }
   const bool pairs = with_values && c.reply.three();

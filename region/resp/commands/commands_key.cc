@@ -135,8 +135,8 @@ Routine keys(Conversation& c, const Node& node) {
       shown.push_back(std::move(found[i]));
     }
     if (bytes <= limit_of(SizeLimit::listed_key_bytes, kKeysBytesMax)) continue;
-    c.reply.error("TOOLARGE the keys have more than " + std::to_string(kKeysBytesMax) +
-                  " bytes together; use SCAN");
+    c.reply.error(Failure(ErrorCode::too_large, "the keys have more than " + std::to_string(kKeysBytesMax) +
+                                                    " bytes together; use SCAN"));
     co_return;
   } while (!walk.ended());
   c.reply.strings(shown);
@@ -184,8 +184,9 @@ bool may_lack_new_owner(const Session& session, const Node& node) {
 Routine dbsize(Conversation& c, const Node& node) {
   if (lists_share(c, node) && may_lack_new_owner(*c.session, node))
     co_return c.reply.error(
-        "NOTOFFERED slots have moved, so the sum of DBSIZE may lack a node; send CLUSTER SLOTS on this "
-        "connection first, or send DBSIZE to the standalone port");
+        Failure(ErrorCode::not_offered,
+                "slots have moved, so the sum of DBSIZE may lack a node; send CLUSTER SLOTS on this "
+                "connection first, or send DBSIZE to the standalone port"));
   WholeWalk walk(listed_partitions(c, node));
   do {
     std::vector<Response> pages = co_await c.ask_all(walk.ask());

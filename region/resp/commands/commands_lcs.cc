@@ -111,9 +111,10 @@ Routine lcs(Conversation& c, const Node&) {
   const BytesView first = values[0].value, second = first.empty() ? first : BytesView(values[1].value);
   const size_t words = (first.size() + kByteValues) * words_of_row(second);
   if (words > limit_of(SizeLimit::lcs_words, kLcsWordsMax))
-    co_return c.reply.error(kTooLarge + ("strings of " + std::to_string(first.size())) + " and " +
-                            std::to_string(second.size()) +
-                            " bytes are too long for LCS, which can compare about 16000 bytes with 16000");
+    co_return c.reply.error(
+        Failure(ErrorCode::too_large,
+                "strings of " + std::to_string(first.size()) + " and " + std::to_string(second.size()) +
+                    " bytes are too long for LCS, which can compare about 16000 bytes with 16000"));
   c.steps += 2 * words;
   write_lcs(c.reply, first, common_runs(first, second), options);
 }

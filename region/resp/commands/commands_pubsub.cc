@@ -44,7 +44,7 @@ Routine subscribe(Conversation& c, const Node& node) {
     const Result<bool> is_new = session.subscriber->add(kKind, name);
     if (!is_new) {
       drop_names(session, kKind, added);
-      c.reply.error(text_of(is_new.error()));
+      c.reply.error(Failure(is_new.error()));
       co_return;
     }
     if (*is_new) added.emplace_back(name);
@@ -128,7 +128,7 @@ Routine count_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
   const region::Who who = std::exchange(c.who, region::kNodeItself);
   const Words names = c.words.from(2);
   if (!std::ranges::all_of(names, [&](const Bytes& name) { return may_know_of(node, who, kind, name); })) {
-    c.reply.error(std::string("NOPERM ") + region::kNoChannel);
+    c.reply.error(Failure(ErrorCode::no_permission, region::kNoChannel));
     co_return;
   }
   Request request = question_about(Op::subscribers, kind, names);

@@ -14,10 +14,11 @@ namespace {
 
 constexpr size_t kScriptArgumentBytesMax = 20u << 20;  // This exceeds the largest value, and fits a frame.
 
-std::optional<std::string> too_long(BytesView text) {
+std::optional<Failure> too_long(BytesView text) {
   if (text.size() <= region::kScriptBytesMax) return std::nullopt;
-  return kTooLarge + ("found a script of " + std::to_string(text.size())) + " bytes, expected at most " +
-         std::to_string(region::kScriptBytesMax);
+  return Failure(ErrorCode::too_large, "found a script of " + std::to_string(text.size()) +
+                                           " bytes, expected at most " +
+                                           std::to_string(region::kScriptBytesMax));
 }
 
 // With slots, an empty key decides nothing, because libraries declare it in place of a key that they omit.
@@ -55,7 +56,7 @@ void pass_on_reply(Conversation& c, Response&& ran) {
   if (c.failed(ran)) return;
   c.is_scripts_reply = true;
   if (ran.value.starts_with('-') && ran.value.ends_with("\r\n"))
-    c.reply.error(BytesView(ran.value).substr(1, ran.value.size() - 3));
+    c.reply.error(decode_error(BytesView(ran.value).substr(1, ran.value.size() - 3)));
   else
     c.output.append(std::move(ran.value));
 }
@@ -94,7 +95,8 @@ Routine eval(Conversation& c, const Node& node) {
     co_await c.ask(std::move(lookup));
     text = node.scripts->find(digest);
   }
-  if (text == nullptr) co_return c.reply.error("NOSCRIPT No matching script. Please use EVAL.");
+  if (text == nullptr)
+    co_return c.reply.error(Failure(ErrorCode::no_script, "No matching script. Please use EVAL."));
   const std::optional<BytesView> key = first_key_of(c, node);
   // A script without a key runs on this node until it uses a key. The cache may forget the source meanwhile.
   const bool may_move = !key && node.placement.by_slots && !c.is_in_group;
@@ -199,18 +201,20 @@ bool are_in_one_group(const Placement& placement, std::span<const BytesView> key
 
 }  // namespace
 
-std::optional<std::string> script_fault(const Command& command, const std::vector<BytesView>& words,
-                                        uint8_t database, const Node* node) {
+std::optional<Failure> script_fault(const Command& command, const std::vector<BytesView>& words,
+                                    uint8_t database, const Node* node) {
   const auto keys = parse_number(words[2]);
   if (!keys) return kNotANumber;
   if (*keys < 0) return "ERR Number of keys can't be negative";
   if (static_cast<uint64_t>(*keys) > words.size() - 3)
     return "ERR Number of keys can't be greater than number of args";
   if (*keys > 1 && (node == nullptr || !node->placement.by_slots))
-    return "NOTOFFERED found a script with " + std::to_string(*keys) +
-           " keys, expected one or none, since each key may have another coordinator: keep what belongs "
-           "together in the fields of one hash, run a script for each key, or move to a cluster with "
-           "placement by slots";
+    return Failure(
+        ErrorCode::not_offered,
+        "found a script with " + std::to_string(*keys) +
+            " keys, expected one or none, since each key may have another coordinator: keep what belongs "
+            "together in the fields of one hash, run a script for each key, or move to a cluster with "
+            "placement by slots");
   if (*keys > 1 &&
       !are_in_one_group(node->placement, std::span(words).subspan(3, static_cast<size_t>(*keys)), database))
     return cross_slot("the keys of the script are not in one group");
@@ -219,9 +223,10 @@ std::optional<std::string> script_fault(const Command& command, const std::vecto
   size_t bytes = 0;
   for (size_t i = 3; i < words.size(); ++i) bytes += words[i].size();
   if (bytes <= kScriptArgumentBytesMax && words.size() <= region::kElementsMax) return std::nullopt;
-  return kTooLarge + ("found " + std::to_string(words.size() - 3)) + " arguments of " +
-         std::to_string(bytes) + " bytes, expected at most " + std::to_string(region::kElementsMax - 3) +
-         " of " + std::to_string(kScriptArgumentBytesMax >> 20) + " MiB together for a script";
+  return Failure(ErrorCode::too_large,
+                 "found " + std::to_string(words.size() - 3) + " arguments of " + std::to_string(bytes) +
+                     " bytes, expected at most " + std::to_string(region::kElementsMax - 3) + " of " +
+                     std::to_string(kScriptArgumentBytesMax >> 20) + " MiB together for a script");
 }
 
 std::span<const Command> script_commands() { return kScriptCommands; }

@@ -297,7 +297,8 @@ Routine set_settings(Conversation& c, const Node& node) {
 
 Routine reset_statistics(Conversation& c, const Node& node) {
   if (!node.access->may(c.who, region::Need::operate))
-    co_return c.reply.error("NOPERM this user has no permissions to run the 'config|resetstat' command");
+    co_return c.reply.error(Failure(ErrorCode::no_permission,
+                                    "this user has no permissions to run the 'config|resetstat' command"));
   node.statistics->reset();
   c.reply.ok();
 }

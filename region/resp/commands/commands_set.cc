@@ -108,8 +108,9 @@ Routine combine(Conversation& c, Combine how, size_t first_key, size_t keys, boo
           if (!result.contains(member)) united.push_back(member);
       if (!take_page(c, std::move(found), adds ? result : others, next)) co_return;
       if (bytes > limit_of(SizeLimit::combined_bytes, kCombinedBytesMax)) {
-        c.reply.error("TOOLARGE the sets have more than " + std::to_string(kCombinedBytesMax) +
-                      " bytes together");
+        c.reply.error(
+            Failure(ErrorCode::too_large,
+                    "the sets have more than " + std::to_string(kCombinedBytesMax) + " bytes together"));
         co_return;
       }
     } while (!next.args.empty());
@@ -192,7 +193,7 @@ Routine srandmember(Conversation& c, const Node&) {
   }
   const auto count = parse_number(c.words[2]);
   if (!count || *count < -kRepeatedMax) {
-    c.reply.error(count ? kCountOutOfRange : kNotANumber);
+    c.reply.error(count ? Failure(ErrorCode::too_large, kCountOutOfRange) : kNotANumber);
     co_return;
   }
   const int64_t wanted = std::abs(*count);
@@ -211,7 +212,7 @@ Routine srandmember(Conversation& c, const Node&) {
     bytes += member.size();
   }
   if (bytes > Conversation::kAnswerBytesMax) {
-    c.reply.error(kTooManyAgain);
+    c.reply.error(Failure(ErrorCode::too_large, kTooManyAgain));
     co_return;
   }
   c.reply.strings(shown);

@@ -19,8 +19,8 @@ constexpr SlowlogParameter kSlowlogParameters[] = {
 // Returns nullptr after it has replied with an error.
 slow::SlowLog* admit_to_slowlog(Call& call, region::Need need) {
   if (!call.node.access->may(call.session.who, need))
-    call.reply.error("NOPERM this user has no permissions to run the 'slowlog|" + lower(call.words[1]) +
-                     "' command");
+    call.reply.error(Failure(ErrorCode::no_permission, "this user has no permissions to run the 'slowlog|" +
+                                                           lower(call.words[1]) + "' command"));
   else if (call.node.slow_log == nullptr)
     call.reply.error("ERR the slow log cannot be used here");
   else

@@ -52,8 +52,7 @@ struct SortOptions {
   std::optional<BytesView> destination;
 };
 
-// Returns an error, or an empty string.
-std::string parse_sort(const Conversation& c, const Placement& placement, SortOptions& out) {
+std::optional<Failure> parse_sort(const Conversation& c, const Placement& placement, SortOptions& out) {
   for (size_t at = 2; at < c.words.size(); ++at) {
     const BytesView word = c.words[at];
     const size_t left = c.words.size() - at - 1;
@@ -144,8 +143,7 @@ Request push_of_portion(BytesView key, SortResult& result, size_t& at, size_t it
 
 Routine sort_elements(Conversation& c, const Node& node) {
   SortOptions options;
-  if (const std::string fault = parse_sort(c, node.placement, options); !fault.empty())
-    co_return c.reply.error(fault);
+  if (const auto fault = parse_sort(c, node.placement, options)) co_return c.reply.error(*fault);
   const Response type = co_await c.ask(request_of(Op::type, c.words[1]));
   if (c.failed(type)) co_return;
   const Op read = type.value == "set" ? Op::smembers : type.value == "zset" ? Op::zrange : Op::lrange;
@@ -176,7 +174,7 @@ Routine sort_elements(Conversation& c, const Node& node) {
       if (lookup_failed(c, got)) co_return;
       bytes += sizeof(Bytes) + got.value.size();
       if (bytes > Conversation::kAnswerBytesMax)
-        co_return c.reply.error("TOOLARGE the result is larger than 64 MiB; use LIMIT");
+        co_return c.reply.error(Failure(ErrorCode::too_large, "the result is larger than 64 MiB; use LIMIT"));
       result.push_back(got.found ? std::optional(std::move(got.value)) : std::nullopt);
     }
   }

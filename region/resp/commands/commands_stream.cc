@@ -187,7 +187,8 @@ class StreamRead {
     if (is_gone || (read.outcome != region::Outcome::done && Failure(read).code == ErrorCode::no_group)) {
       if (of_group_)
         c_.reply.error(is_gone ? "UNBLOCKED the stream key no longer exists"
-                               : "NOGROUP the consumer group this client was blocked on no longer exists");
+                               : Failure(ErrorCode::no_group,
+                                         "the consumer group this client was blocked on no longer exists"));
       return of_group_;
     }
     std::vector<Response> reads;

@@ -124,9 +124,9 @@ Routine mget(Conversation& c, const Node&) {
     if (value.code != Errc::wrong_type && c.failed(value)) co_return;
   if (copies > 1) {
     if (copies * values.front().value.size() > Conversation::kAnswerBytesMax) {
-      c.reply.error("TOOLARGE the values that this command reads are larger than " +
-                    std::to_string(Conversation::kAnswerBytesMax >> 20) +
-                    " MiB together; read fewer at once");
+      c.reply.error(Failure(ErrorCode::too_large, "the values that this command reads are larger than " +
+                                                      std::to_string(Conversation::kAnswerBytesMax >> 20) +
+                                                      " MiB together; read fewer at once"));
       co_return;
     }
     values.resize(copies, Response(values.front()));
@@ -212,7 +212,8 @@ Routine msetex(Conversation& c, const Node&) {
   if (condition != Condition::none && sets.size() > 1) {
     if (!c.is_in_group)
       co_return c.reply.error(
-          "TOOLARGE with NX or XX, all keys have to fit into one transaction; set fewer at once");
+          Failure(ErrorCode::too_large,
+                  "with NX or XX, all keys have to fit into one transaction; set fewer at once"));
     std::vector<Request> looks;
     looks.reserve(sets.size());
     for (const Request& request : sets) looks.push_back(request_of(Op::type, request.key.bytes()));

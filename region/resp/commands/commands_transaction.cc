@@ -12,7 +12,7 @@ namespace atolldb::resp {
 namespace {
 
 constexpr const char* kNoWatchYet =
-    "NOTOFFERED WATCH works once every node of all regions runs version 0.4 or later; 'atoll status' shows "
+    "WATCH works once every node of all regions runs version 0.4 or later; 'atoll status' shows "
     "the versions";
 
 void multi(Call& call) {
@@ -29,7 +29,7 @@ std::optional<std::string> why_not_executed(const Call& call) {
   for (const QueuedCommand& queued : call.session.queued->commands())
     if (const auto fault =
             why_forbidden(*call.node.access, call.session.who, *queued.command, queued.views()))
-      return "EXECABORT Transaction discarded because of: " + *fault;
+      return "EXECABORT Transaction discarded because of: " + fault->text;
   return std::nullopt;
 }
 
@@ -63,7 +63,7 @@ void unwatch(Call& call) {
 }
 
 // Enters the keys that are not watched yet, still without their tokens. Returns why they cannot be watched.
-std::optional<std::string> add_watches(Conversation& c, const Node& node, std::vector<Key>& added) {
+std::optional<Failure> add_watches(Conversation& c, const Node& node, std::vector<Key>& added) {
   constexpr size_t kWatchBytes = 192;  // beside its key
   WatchedKeys& watched = *c.watched;
   if (watched.tokens.empty()) watched.hold = Hold(*node.queued);
@@ -71,10 +71,11 @@ std::optional<std::string> add_watches(Conversation& c, const Node& node, std::v
     Key key(word, c.database);
     if (watched.tokens.contains(key)) continue;
     if (watched.tokens.size() == WatchedKeys::kCountMax)
-      return kTooLarge + ("a connection may watch at most " + std::to_string(WatchedKeys::kCountMax)) +
-             " keys";
+      return Failure(ErrorCode::too_large,
+                     "a connection may watch at most " + std::to_string(WatchedKeys::kCountMax) + " keys");
     if (!watched.hold.grow(kWatchBytes + key.size()))
-      return "BUSY watched keys and queued commands fill this node's memory for them; try again soon";
+      return Failure(ErrorCode::busy,
+                     "watched keys and queued commands fill this node's memory for them; try again soon");
     watched.tokens.emplace(key, Bytes());
     added.push_back(std::move(key));
   }
@@ -83,7 +84,8 @@ std::optional<std::string> add_watches(Conversation& c, const Node& node, std::v
 
 Routine watch(Conversation& c, const Node& node) {
   if (c.watched == nullptr || !node.takes_transactions()) {
-    c.reply.error(c.watched == nullptr ? "ERR WATCH inside MULTI is not allowed" : kNoWatchYet);
+    c.reply.error(c.watched == nullptr ? "ERR WATCH inside MULTI is not allowed"
+                                       : Failure(ErrorCode::not_offered, kNoWatchYet));
     co_return;
   }
   std::vector<Key> added;

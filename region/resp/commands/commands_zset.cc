@@ -15,7 +15,7 @@ namespace {
 // -- Writing scores
 
 void render_new_score(Writer& reply, Response&& response, int64_t) {
-  if (response.value.empty()) return reply.error(kCounted);
+  if (response.value.empty()) return reply.error(Failure(ErrorCode::counted, kCounted));
   write_score(reply, response.value);
 }
 
@@ -47,7 +47,7 @@ std::optional<Request> parse_zadd(Conversation& c) {
   size_t first = 2;
   for (; first < c.words.size() && zadd_flag(c.words[first]) != 0; ++first)
     flags |= zadd_flag(c.words[first]);
-  const auto refuse = [&](const std::string& error) {
+  const auto refuse = [&](const Failure& error) {
     c.reply.error(error);
     return std::optional<Request>();
   };
@@ -231,15 +231,11 @@ Routine zrandmember(Conversation& c, const Node&) {
   constexpr int64_t kAmongMin = 1000, kAmongMax = 20'000, kAmongLarge = 200;
   const bool with_scores = c.words.size() == 4;
   const std::optional<int64_t> count = c.words.size() > 2 ? parse_number(c.words[2]) : 1;
-  const char* error = count ? nullptr : kNotANumber;
-  if (count && (c.words.size() > 4 || (with_scores && !equals(c.words[3], "withscores"))))
-    error = kSyntax;
-  else if (count && (*count < -kRepeatedMax || (with_scores && *count > INT64_MAX / 2)))
-    error = *count > 0 ? "ERR value is out of range" : kCountOutOfRange;
-  if (!count || error != nullptr) {
-    c.reply.error(error);
-    co_return;
-  }
+  if (!count) co_return c.reply.error(kNotANumber);
+  if (c.words.size() > 4 || (with_scores && !equals(c.words[3], "withscores")))
+    co_return c.reply.error(kSyntax);
+  if (*count < -kRepeatedMax) co_return c.reply.error(Failure(ErrorCode::too_large, kCountOutOfRange));
+  if (with_scores && *count > INT64_MAX / 2) co_return c.reply.error("ERR value is out of range");
   const bool repeats = *count < -1;
   c.asks_again = repeats;
   const int64_t among = repeats ? std::clamp(-*count, kAmongMin, kAmongMax) : std::abs(*count);
@@ -252,7 +248,7 @@ Routine zrandmember(Conversation& c, const Node&) {
   if (c.words.size() == 2)
     render_first(c.reply, std::move(found), 0);
   else if (repeats && !draw_with_repetition(found.values, -*count, c.random))
-    c.reply.error(kTooManyAgain);
+    c.reply.error(Failure(ErrorCode::too_large, kTooManyAgain));
   else
     write_members(c.reply, std::move(found.values), with_scores);
 }

@@ -146,8 +146,9 @@ std::vector<Bytes> ranked_pairs(const Scores& scores) {
 // Returns nothing after it has replied with an error.
 std::optional<Request> request_to_store(Conversation& c, std::vector<Bytes>&& pairs, bool is_source) {
   if (pairs.size() / 2 > limit_of(SizeLimit::stored_members, region::kElementsMax)) {
-    c.reply.error(kTooLarge + ("the result has " + std::to_string(pairs.size() / 2)) + " members; at most " +
-                  std::to_string(region::kElementsMax) + " can be stored at once");
+    c.reply.error(Failure(ErrorCode::too_large,
+                          "the result has " + std::to_string(pairs.size() / 2) + " members; at most " +
+                              std::to_string(region::kElementsMax) + " can be stored at once"));
     return std::nullopt;
   }
   Request request = request_of(Op::zreplace, c.words[1]);

@@ -14,7 +14,7 @@ using region::MoveStep;
 constexpr Duration kHoldTrustedFor = Duration::millis(500);
 constexpr int kMoveAttemptsMax = 12;
 constexpr const char* kSourceWasLost =
-    "BUSY the command has lost its hold on the member while it waited for the destination, and nothing was "
+    "the command has lost its hold on the member while it waited for the destination, and nothing was "
     "done; try again";
 
 // One of the two sets, and its coordinator's answer to the move's SISMEMBER request.
@@ -85,7 +85,7 @@ Routine move_under_holds(Conversation& c, const Node& node) {
     co_await c.ask_all(std::move(releases));
     if (can_move) {
       if (attempt < kMoveAttemptsMax) continue;
-      c.reply.error(kSourceWasLost);
+      c.reply.error(Failure(ErrorCode::busy, kSourceWasLost));
     } else if (source.has_answered() && !source.look.found && destination.is_other_type()) {
       // As in Redis, the destination's type does not matter if the source does not exist.
       Request type = request_of(Op::type, source.key);
@@ -133,7 +133,7 @@ Routine move_without_holds(Conversation& c) {
   }
   for (const Response& type : types) {
     if (!type.found || type.value == "set") continue;
-    c.reply.error("WRONGTYPE Operation against a key holding the wrong kind of value");
+    c.reply.error(Failure(ErrorCode::wrong_type, "Operation against a key holding the wrong kind of value"));
     co_return;
   }
   if (c.failed(contained)) co_return;

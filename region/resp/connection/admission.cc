@@ -41,15 +41,16 @@ bool follows_pipelined_exec(const Command& command, const std::vector<BytesView>
   return key ? node.placement.group_of(*key) != pipeline.exec_group() : !command.has(Command::kBegins);
 }
 
-std::optional<std::string> why_not_with_messages(const Command& command, const Session& session,
-                                                 const Node& node) {
+std::optional<Failure> why_not_with_messages(const Command& command, const Session& session,
+                                             const Node& node) {
   const BytesView name = command.name;
   const bool subscribes = command.has(Command::kSubscribes);
   if (session.queued) {
     // A change of user may end subscriptions, and the reply to EXEC has no place for their confirmations.
     if (subscribes || (session.subscriber && command.has(Command::kAuthenticates) && !node.access->is_open()))
-      return "NOTOFFERED '" + Bytes(name) +
-             "' cannot be part of a transaction; send it before MULTI or after EXEC";
+      return Failure(
+          ErrorCode::not_offered,
+          "'" + Bytes(name) + "' cannot be part of a transaction; send it before MULTI or after EXEC");
     return command.has(Command::kPublishes) ? why_no_messages(node) : std::nullopt;
   }
   if (subscribes || session.protocol == Protocol::resp3 || command.has(Command::kWhileSubscribed))
@@ -139,7 +140,7 @@ void Admission::submit(const Command* command, const std::vector<BytesView>& wor
     if (equals(words.front(), "post") || equals(words.front(), "host:")) session.closing = true;
     return pipeline.refuse(unknown_command(words, session.queued != nullptr));
   }
-  const auto reject = [&](BytesView fault) {
+  const auto reject = [&](const Failure& fault) {
     node_.statistics->reject(command->number);
     pipeline.refuse(fault);
   };
@@ -151,12 +152,14 @@ void Admission::submit(const Command* command, const std::vector<BytesView>& wor
     return reject(*fault);
   }
   if (session.queued && command->keys.empty() && command->has(Command::kMutes, words))
-    return reject("NOTOFFERED 'client|reply' cannot be part of a transaction; send it before MULTI");
+    return reject(Failure(ErrorCode::not_offered,
+                          "'client|reply' cannot be part of a transaction; send it before MULTI"));
   if (session.queued && command->has(Command::kOnCopies))
-    return reject("NOTOFFERED '" + Bytes(command->name) + "' cannot be part of a transaction");
+    return reject(
+        Failure(ErrorCode::not_offered, "'" + Bytes(command->name) + "' cannot be part of a transaction"));
   if (command->has(Command::kWrite))
     if (const auto fault = pipeline.replies().held.admit_write(*command, words, session, node_)) {
-      pipeline.note_refused_write(*command, errc_of(Failure(*fault).code));
+      pipeline.note_refused_write(*command, errc_of(fault->code));
       return reject(*fault);
     }
   if (session.subscriber || session.queued)

@@ -88,10 +88,10 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
     if (parsed == Parsed::refused) {
       ++commands_;
       Admission::apply_reply_mode(nullptr, {}, pipeline_);
-      pipeline_.refuse(kTooLarge + parser.error());
+      pipeline_.refuse(Failure(ErrorCode::too_large, parser.error()));
     } else if (is_interrupted() && !parser.words().empty() && !read_ahead.covers(first_at + begun)) {
       Admission::apply_reply_mode(find_command(parser.words().front()), parser.words(), pipeline_);
-      pipeline_.refuse("UNAVAILABLE not carried out, because this node is stopping");
+      pipeline_.refuse(Failure(ErrorCode::unavailable, "not carried out, because this node is stopping"));
     } else if (const std::vector<BytesView>& words = parser.words(); !words.empty()) {
       const Command* command = find_command(words.front());
       const bool waits = admission_.await_earlier(command, words, pipeline_);

@@ -96,8 +96,7 @@ void Pipeline::begin(const Command& command, const std::vector<BytesView>& words
 void Pipeline::queue(const Command& command, const std::vector<BytesView>& words) {
   if (const auto fault = unfit_for_transaction(command, words, session_.database, node_))
     return refuse(*fault);
-  if (const std::string fault = session_.queued->queue(command, words); !fault.empty())
-    return reply_error(fault);
+  if (const auto fault = session_.queued->queue(command, words)) return reply_error(*fault);
   Slot slot;
   writer(output_for_new_slot(slot), session_.protocol).simple("QUEUED");
   push_done(std::move(slot));
@@ -162,8 +161,9 @@ void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesVi
                                std::vector<Asked>& asked) {
   const bool sends_portions = command.routine == nullptr || command.has(Command::kPortions);
   if (!sends_portions && words.size() > kCoroutineArgumentsMax)
-    return reply_error("TOOLARGE found " + std::to_string(words.size()) + " arguments, expected at most " +
-                       std::to_string(kCoroutineArgumentsMax) + " in a command of several keys");
+    return reply_error(Failure(ErrorCode::too_large,
+                               "found " + std::to_string(words.size()) + " arguments, expected at most " +
+                                   std::to_string(kCoroutineArgumentsMax) + " in a command of several keys"));
   const Isolation isolation = execution_ ? Isolation::none : isolation_of(command, words, session_, node_);
   if (region::Allowance* limits = session_.seat.limits(); limits != nullptr && isolation != Isolation::none)
     limits->charge(node_.statistics->now(), keys_of(command, words).size() - 1, 0);
@@ -173,8 +173,9 @@ void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesVi
       return push_done(std::move(slot));
     }
   if (command.has(Command::kIsolated) && isolation != Isolation::one_request)
-    return reply_error("NOTOFFERED '" + Bytes(command.name) +
-                       "' needs a transaction, and cannot have one here");
+    return reply_error(
+        Failure(ErrorCode::not_offered,
+                "'" + Bytes(command.name) + "' needs a transaction, and cannot have one here"));
   Hold hold(*node_.room);
   if (!hold.grow(coroutine_bytes(words, sends_portions))) return refuse_for_memory(command);
   node_.statistics->begin(command.number);
@@ -411,15 +412,15 @@ void Pipeline::finish_slots() {
 }
 
 // Rejects a command that can be neither run nor queued. Inside MULTI, this also makes EXEC fail.
-void Pipeline::refuse(BytesView text) {
+void Pipeline::refuse(const Failure& error) {
   if (session_.queued) session_.queued->refuse();
-  reply_error(text);
+  reply_error(error);
 }
 
-void Pipeline::reply_error(BytesView text) {
+void Pipeline::reply_error(const Failure& error) {
   Slot slot;
   node_.statistics->leave();
-  writer(output_for_new_slot(slot), session_.protocol).error(text);
+  writer(output_for_new_slot(slot), session_.protocol).error(error);
   push_done(std::move(slot));
 }
 
@@ -434,14 +435,15 @@ bool Pipeline::refuse_after_failure(const Command& command) {
     session_.watched = {};
   }
   node_.statistics->reject(command.number);
-  reply_error((executes ? "EXECABORT nothing was done: " : "") + failed_.refusal());
+  reply_error(executes ? Failure("EXECABORT nothing was done: " + failed_.refusal().text)
+                       : failed_.refusal());
   return true;
 }
 
 void Pipeline::refuse_for_memory(const Command& command) {
   if (!execution_ && command.has(Command::kWrite)) note_refused_write(command, Errc::busy);
   const Failure error(ErrorCode::busy, kNoRoomForCommands);
-  reply_error(redirects_ && !execution_ ? redirects_->make_retryable(error, session_).text : error.text);
+  reply_error(redirects_ && !execution_ ? redirects_->make_retryable(error, session_) : error);
 }
 
 bool Pipeline::tick(Instant now, std::vector<Asked>& asked) {
@@ -563,13 +565,13 @@ bool Pipeline::try_make_lone(const Command& command, const std::vector<BytesView
       Transaction::bytes_of(words) > Transaction::kBytesMax)
     return false;
   auto transaction = std::make_shared<Transaction>(*node_.room);
-  if (transaction->queue(command, words).empty()) {
+  if (!transaction->queue(command, words).has_value()) {
     lone_ = std::make_unique<Execution>(std::move(transaction), session_, node_, random_);
     timer_.begin_transaction(command, words, session_);
   } else {
     if (command.has(Command::kWrite)) note_refused_write(command, Errc::busy);
     node_.statistics->go_on(command.number);
-    writer(error, session_.protocol).error(std::string("BUSY ") + kNoRoomForCommands);
+    writer(error, session_.protocol).error(Failure(ErrorCode::busy, kNoRoomForCommands));
   }
   return true;
 }

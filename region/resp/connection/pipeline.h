@@ -37,12 +37,12 @@ class Pipeline {
   }
   // Runs an admitted command, or queues it after MULTI.
   void begin(const Command& command, const std::vector<BytesView>& words, std::vector<Asked>& asked);
-  void refuse(BytesView text);
+  void refuse(const Failure& error);
   // Makes the pipeline's later queue entries fail. The write's error has to be the next reply.
   void note_refused_write(const Command& write, Errc code) {
     failed_.note(next_slot() - 1, write.entry, code);
   }
-  void reply_error(BytesView text);
+  void reply_error(const Failure& error);
   void answer(uint32_t slot, uint32_t number, Response&& response, std::vector<Asked>& asked);
   // Continues the work that has waited for a response or for the client.
   void advance(std::vector<Asked>& asked);
@@ -52,7 +52,9 @@ class Pipeline {
   bool tick(Instant now, std::vector<Asked>& asked);
   void prepare(Request& request) const;
 
-  void end_with(BytesView error) { is_in_transaction() ? void(last_error_ = error) : reply_error(error); }
+  void end_with(BytesView error) {
+    is_in_transaction() ? void(last_error_ = error) : reply_error(Bytes(error));
+  }
   void end_input() {
     ended_ = true;
     abandon_wait();

@@ -76,12 +76,10 @@ pubsub::Grant grant_of(const Node& node, region::Who who) {
 }
 
 // Probes whether pub/sub is available. Using a shard channel is cheap, because no patterns are matched.
-std::optional<std::string> why_no_messages(const Node& node) {
+std::optional<Failure> why_no_messages(const Node& node) {
   const Result<int64_t> subscribers = node.audience(pubsub::Kind::shard, {});
-  return subscribers ? std::nullopt : std::optional(text_of(subscribers.error()));
+  return subscribers ? std::nullopt : std::optional(Failure(subscribers.error()));
 }
-
-std::string text_of(const Error& error) { return Failure(region::rejected(error)).text; }
 
 region::Request publish_request(pubsub::Message&& message) {
   if (message.kind == pubsub::Kind::pattern)  // This is a script's notice of a flush (audit/flushes.h).

@@ -24,8 +24,7 @@ bool gets_notification(const Node& node, const Session& session, const pubsub::M
 // Where the scripts of this user may publish.
 pubsub::Grant grant_of(const Node& node, region::Who who);
 // The error for a client while pub/sub cannot be used.
-std::optional<std::string> why_no_messages(const Node& node);
-std::string text_of(const Error& error);
+std::optional<Failure> why_no_messages(const Node& node);
 
 region::Request publish_request(pubsub::Message&& message);
 // The message as a subscriber gets it, except for its first byte (Writer::push_mark). `pattern`: what the

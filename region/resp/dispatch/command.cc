@@ -21,25 +21,27 @@ EntryKind entry_kind_of(const Command& command) {
   return (command.flags & Command::kOneGroup) != 0 ? EntryKind::list_move : EntryKind::none;
 }
 
-std::optional<std::string> fault_of_key(KeyView key, const Node* node) {
+std::optional<Failure> fault_of_key(KeyView key, const Node* node) {
   if (key.size() > kKeyBytesMax)
-    return std::string(kTooLarge) + "a key has " + std::to_string(key.size()) + " bytes; at most " +
-           std::to_string(kKeyBytesMax) + " are allowed";
+    return Failure(ErrorCode::too_large, "a key has " + std::to_string(key.size()) + " bytes; at most " +
+                                             std::to_string(kKeyBytesMax) + " are allowed");
   if (is_long(key) && node != nullptr)
     if (const std::optional<Error> refusal = node->refusal_of_long_key(key.size()))
-      return kTooLarge + refusal->message;
-  if (region::is_own(key)) return std::string("NOPERM ") + region::kWhyOwn;
+      return Failure(ErrorCode::too_large, refusal->message);
+  if (region::is_own(key)) return Failure(ErrorCode::no_permission, region::kWhyOwn);
   return std::nullopt;
 }
 
-std::string needs_upgrade(const Command& command) {
-  return std::string("NOTOFFERED '") + command.name +
-         "' works once every node of all regions runs a version that has it; 'atoll status' shows the "
-         "versions";
+Failure needs_upgrade(const Command& command) {
+  return Failure(
+      ErrorCode::not_offered,
+      std::string("'") + command.name +
+          "' works once every node of all regions runs a version that has it; 'atoll status' shows the "
+          "versions");
 }
 
-std::optional<std::string> fault_of_isolated(const Command& command, std::span<const BytesView> words,
-                                             uint8_t database, const Node* node) {
+std::optional<Failure> fault_of_isolated(const Command& command, std::span<const BytesView> words,
+                                         uint8_t database, const Node* node) {
   if (node != nullptr && !node->placement.by_slots && !node->copies_keys()) return needs_upgrade(command);
   for (const KeyView key : keys_in(database, command, words))
     if (auto fault = fault_of_key(key, node)) return fault;
@@ -100,16 +102,16 @@ const Command* find_command(BytesView name) {
   return found != by_name.end() ? found->second : nullptr;
 }
 
-std::string unknown_command(const std::vector<BytesView>& words, bool is_queued) {
+Failure unknown_command(const std::vector<BytesView>& words, bool is_queued) {
   constexpr size_t kShown = 128;
   const char* why = words.front().size() <= kShown ? why_not_offered(words.front()) : nullptr;
-  std::string out = std::string(why != nullptr ? "NOTOFFERED" : "ERR") + " unknown command '" +
-                    std::string(words.front().substr(0, kShown)) + "', with args beginning with: ";
+  std::string out =
+      "unknown command '" + std::string(words.front().substr(0, kShown)) + "', with args beginning with: ";
   for (size_t i = 1; i < words.size() && out.size() < 2 * kShown; ++i)
     out += "'" + std::string(words[i].substr(0, kShown)) + "' ";
   if (why != nullptr && is_queued) out += "- Command not allowed inside a transaction or outside ";
   if (why != nullptr) out += std::string("(not offered: ") + why + ")";
-  return out;
+  return {why != nullptr ? ErrorCode::not_offered : ErrorCode::other, out};
 }
 
 std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words) {
@@ -133,13 +135,13 @@ std::vector<KeyView> keys_in(uint8_t database, const Command& command, std::span
   return keys;
 }
 
-std::string across_groups(BytesView what, const Placement& placement) {
+Failure across_groups(BytesView what, const Placement& placement) {
   return cross_slot(Bytes(what) + " must use keys of one group" +
                     (placement.by_slots ? "" : ", which needs a cluster with slots"));
 }
 
-std::optional<std::string> unfit_key(const Command& command, const std::vector<BytesView>& words,
-                                     uint8_t database, const Node* node) {
+std::optional<Failure> unfit_key(const Command& command, const std::vector<BytesView>& words,
+                                 uint8_t database, const Node* node) {
   if ((command.flags & Command::kScript) != 0) return script_fault(command, words, database, node);
   if (!command.has(Command::kIsolated | Command::kFormat15) && !may_name_several_keys(command))
     return std::nullopt;
@@ -160,10 +162,11 @@ std::optional<std::string> unfit_key(const Command& command, const std::vector<B
   return std::nullopt;
 }
 
-std::optional<std::string> unfit_for_transaction(const Command& command, const std::vector<BytesView>& words,
-                                                 uint8_t database, const Node& node) {
+std::optional<Failure> unfit_for_transaction(const Command& command, const std::vector<BytesView>& words,
+                                             uint8_t database, const Node& node) {
   if ((command.flags & Command::kPublishes) != 0)
-    if (const Status fits = pubsub::check_name(words[1]); !fits) return kTooLarge + fits.error().message;
+    if (const Status fits = pubsub::check_name(words[1]); !fits)
+      return Failure(ErrorCode::too_large, fits.error().message);
   return has_one_key(command) ? fault_of_key({words[1], database}, &node) : std::nullopt;
 }
 

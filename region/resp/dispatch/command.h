@@ -176,19 +176,19 @@ enum CommandUse : uint8_t {
 bool has_use(BytesView name, CommandUse use);  // The command need not be supported.
 // These return the errors for an unknown command and a wrong argument count. Unsupported Redis commands avoid
 // the prefix ERR, because some libraries turn it into `false`, which their callers mistake for a result.
-std::string unknown_command(const std::vector<BytesView>& words, bool is_queued);
+Failure unknown_command(const std::vector<BytesView>& words, bool is_queued);
 std::string wrong_arity(BytesView name);
 // Returns an error if a multi-key command names a key that is too long or reserved for the cluster. The
 // command then runs for none of its keys. For a script, this returns the result of script_fault().
-std::optional<std::string> unfit_key(const Command& command, const std::vector<BytesView>& words,
-                                     uint8_t database, const Node* node = nullptr);
+std::optional<Failure> unfit_key(const Command& command, const std::vector<BytesView>& words,
+                                 uint8_t database, const Node* node = nullptr);
 // Returns the keys that a command names. Key positions beyond its last argument are ignored.
 std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words);
 // Returns the error for an EVAL or similar command that no node can run, such as a script on two groups.
-std::optional<std::string> script_fault(const Command& command, const std::vector<BytesView>& words,
-                                        uint8_t database, const Node* node);
+std::optional<Failure> script_fault(const Command& command, const std::vector<BytesView>& words,
+                                    uint8_t database, const Node* node);
 // Returns the error for keys that are not in one group. It says `what` is wrong, and names both remedies.
-std::string cross_slot(BytesView what);
+Failure cross_slot(BytesView what);
 // Returns the same keys with their databases. `database` is that of the connection.
 std::vector<KeyView> keys_in(uint8_t database, const Command& command, std::span<const BytesView> words);
 // Returns whether the command's first argument is its only key, whatever its other arguments are.
@@ -210,7 +210,7 @@ constexpr bool writes_key_at(const Command& command, size_t place) {
           ((place == 0 ? command.keys.front() : command.keys.back()).use & KeySpec::kRO) == 0);
 }
 // Returns cross_slot() for something that needs keys of one group. `what` is the subject of its sentence.
-std::string across_groups(BytesView what, const Placement& placement);
+Failure across_groups(BytesView what, const Placement& placement);
 constexpr bool watches_keys(const Command& command) {
   return command.has(Command::kAtOnce) && !command.keys.empty();
 }
@@ -241,22 +241,20 @@ void plain(Call& call) {
 // Returns the request of an operation that draws `count` members at random.
 Request random_members(Op op, BytesView key, int64_t count, Prng& random);
 // Returns an error for a name that unfit_key() leaves to the node. A transaction has to know it in advance.
-std::optional<std::string> unfit_for_transaction(const Command& command, const std::vector<BytesView>& words,
-                                                 uint8_t database, const Node& node);
+std::optional<Failure> unfit_for_transaction(const Command& command, const std::vector<BytesView>& words,
+                                             uint8_t database, const Node& node);
 bool equals(BytesView word, const char* option);  // ignores the case of `word`
 Bytes lower(BytesView word);
 // Parses an integer as Redis does: decimal, without spaces, a plus sign or leading zeros.
 std::optional<int64_t> parse_number(BytesView word);
 // The Redis version whose behaviour Atoll follows. Some client libraries check this version.
 inline constexpr const char* kRedisVersion = "7.0.15";
-// Errors about Atoll's own limits have this prefix instead of ERR; unknown_command() explains why.
-inline constexpr const char* kTooLarge = "TOOLARGE ";
 inline constexpr const char* kNotANumber = "ERR value is not an integer or out of range";
 inline constexpr int64_t kRepeatedMax = 1 << 20;  // the limit for random draws with repetition
 inline constexpr const char* kCountOutOfRange =
-    "TOOLARGE value is out of range, value must between -1048576 and 9223372036854775807";
+    "value is out of range, value must between -1048576 and 9223372036854775807";
 inline constexpr const char* kTooManyAgain =
-    "TOOLARGE so many at random are larger than 64 MiB together; ask for fewer at once";
+    "so many at random are larger than 64 MiB together; ask for fewer at once";
 inline constexpr const char* kNoRoomForCommands =
     "this node's buffer for commands in flight is full; try again soon";
 inline constexpr const char* kFollowsFailedWrite =

@@ -3,13 +3,12 @@
 #include <algorithm>
 
 #include "region/request/refusals.h"
-#include "region/request/request_codec.h"
 
 namespace atolldb::resp {
 namespace {
 
-// A response has the code itself, or its message begins with the word, or only replies have the code.
-enum class CodeSource : uint8_t { errc, message, reply };
+// A response has the code itself, or has it as its cause, or only replies have the code.
+enum class CodeSource : uint8_t { errc, cause, reply };
 struct ErrorRow {
   ErrorCode code;
   BytesView word;
@@ -28,11 +27,12 @@ constexpr ErrorRow kErrorRows[] = {
     {ErrorCode::timeout, "TIMEOUT", CodeSource::errc, Errc::timeout},
     {ErrorCode::no_permission, "NOPERM", CodeSource::errc, Errc::forbidden},
     {ErrorCode::no_permission, "NOPERM", CodeSource::errc, Errc::refused},
-    {ErrorCode::not_offered, "NOTOFFERED", CodeSource::message},
-    {ErrorCode::cross_slot, "CROSSSLOT", CodeSource::message},
-    {ErrorCode::invalid_object, "INVALIDOBJ", CodeSource::message},
-    {ErrorCode::no_group, "NOGROUP", CodeSource::message},
-    {ErrorCode::busy_group, "BUSYGROUP", CodeSource::message},
+    {ErrorCode::not_offered, "NOTOFFERED", CodeSource::cause, cause::kNotOffered},
+    {ErrorCode::cross_slot, "CROSSSLOT", CodeSource::cause, cause::kCrossSlot},
+    {ErrorCode::invalid_object, "INVALIDOBJ", CodeSource::cause, cause::kInvalidObject},
+    {ErrorCode::no_group, "NOGROUP", CodeSource::cause, cause::kNoGroup},
+    {ErrorCode::no_group, "NOGROUP", CodeSource::cause, cause::kNoStream},
+    {ErrorCode::busy_group, "BUSYGROUP", CodeSource::cause, cause::kBusyGroup},
     {ErrorCode::no_auth, "NOAUTH", CodeSource::reply, Errc::forbidden},
     {ErrorCode::no_script, "NOSCRIPT", CodeSource::reply, Errc::not_found},
     {ErrorCode::counted, "COUNTED", CodeSource::reply},
@@ -45,14 +45,10 @@ const ErrorRow& error_row(T ErrorRow::*column, T value) {
   const ErrorRow* row = std::ranges::find(kErrorRows, value, column);
   return row == std::end(kErrorRows) ? kErrorRows[0] : *row;
 }
-const ErrorRow& row_of_line(BytesView line) {
-  return error_row(&ErrorRow::word, line.substr(0, line.find(' ')));
-}
 BytesView error_line(BytesView reply) { return reply.substr(1, reply.find('\r') - 1); }
 
-bool may_retry_after(ErrorCode code, BytesView text) {
-  return (code == ErrorCode::unavailable || code == ErrorCode::timeout || code == ErrorCode::busy) &&
-         !is_lasting(region::cause_from_older_node(Errc::unavailable, text));
+bool may_retry_after(ErrorCode code) {
+  return code == ErrorCode::unavailable || code == ErrorCode::timeout || code == ErrorCode::busy;
 }
 
 Failure failure_of_response(const region::Response& response) {
@@ -61,16 +57,17 @@ Failure failure_of_response(const region::Response& response) {
             response.message};
   if (const ErrorRow& row = error_row(&ErrorRow::errc, response.code); row.source == CodeSource::errc)
     return {row.code, response.message};
-  if (row_of_line(response.message).source == CodeSource::message) return Failure(response.message);
-  return {ErrorCode::other, response.message};
+  const ErrorRow& row = error_row(&ErrorRow::errc, response.cause);
+  if (row.source != CodeSource::cause) return {ErrorCode::other, response.message};
+  Failure failure(response.message);
+  failure.code = row.code;
+  return failure;
 }
 
 }  // namespace
 
 Failure::Failure(ErrorCode code_in, BytesView sentence)
-    : code(code_in),
-      is_retryable(may_retry_after(code, sentence)),
-      text(error_row(&ErrorRow::code, code).word) {
+    : code(code_in), is_retryable(may_retry_after(code)), text(error_row(&ErrorRow::code, code).word) {
   text.append(" ").append(sentence);
 }
 
@@ -84,8 +81,14 @@ Failure::Failure(const Output& reply)
       is_retryable(reply.outcome().is_retryable),
       text(error_line(reply.front())) {}
 
-Failure::Failure(BytesView line)
-    : code(row_of_line(line).code), is_retryable(may_retry_after(code, line)), text(line) {}
+Failure::Failure(const Error& error) : Failure(region::rejected(error)) {}
+
+Error Failure::error() const {
+  const ErrorRow& row = error_row(&ErrorRow::code, code);
+  if (row.source == CodeSource::cause) return {row.errc, text};
+  return {code == ErrorCode::unavailable && !is_retryable ? cause::kNeedsOperator : row.errc,
+          Bytes(sentence())};
+}
 
 Output Failure::reply() const {
   Output output(ReplyOutcome{code, is_retryable});
@@ -95,11 +98,19 @@ Output Failure::reply() const {
   return output;
 }
 
-Errc errc_of(ErrorCode code) { return error_row(&ErrorRow::code, code).errc; }
+Errc errc_of(ErrorCode code) { return general_code(error_row(&ErrorRow::code, code).errc); }
+
+// A coordinator that has run a command has no outage, so its UNAVAILABLE lasts until an operator acts.
+Failure decode_error(BytesView line) {
+  Failure failure = Bytes(line);
+  failure.code = error_row(&ErrorRow::word, line.substr(0, line.find(' '))).code;
+  failure.is_retryable = may_retry_after(failure.code) && failure.code != ErrorCode::unavailable;
+  return failure;
+}
 
 ReplyOutcome decode_outcome(BytesView reply) {
   if (!reply.starts_with('-')) return {};
-  const Failure failure(error_line(reply));
+  const Failure failure = decode_error(error_line(reply));
   return {failure.code, failure.is_retryable};
 }
 

@@ -37,11 +37,16 @@ struct Failure {
   explicit Failure(const region::Response& response);
   // Requires: the first reply is an error.
   explicit Failure(const Output& reply);
-  // Decodes "CODE sentence", which is the form in which handlers, scripts and other nodes state an error.
-  explicit Failure(BytesView line);
+  explicit Failure(const Error& error);
+  // An error on which the node does not act, such as "ERR sentence", may be given as its whole line.
+  Failure(Bytes line) : code(ErrorCode::other), text(std::move(line)) {}  // NOLINT: implicit on purpose
+  Failure(const char* line) : Failure(Bytes(line)) {}                     // NOLINT: implicit on purpose
 
   // Line breaks in the text become spaces.
   Output reply() const;
+  // Returns the Error from which the constructor would make this failure again.
+  Error error() const;
+  BytesView sentence() const { return BytesView(text).substr(text.find(' ') + 1); }
 
   ErrorCode code = ErrorCode::none;
   bool is_retryable = false;  // See ReplyOutcome.
@@ -50,7 +55,9 @@ struct Failure {
 
 // Returns the code that a response has for this error.
 Errc errc_of(ErrorCode code);
-// Both restore the outcome of a reply that has traveled as bytes.
+// These read the code of an error that is encoded in the Redis protocol, as the replies of coordinators and
+// scripts are. They never examine the sentence.
+Failure decode_error(BytesView line);
 ReplyOutcome decode_outcome(BytesView reply);
 inline Output decode_reply(Bytes&& reply) {
   Output output(decode_outcome(reply));

@@ -13,10 +13,12 @@ constexpr const char* kKeyIsNotNamed =
     "FLUSHDB, would miss other keys; declare the key, move that command to the end, or use a whole database";
 }  // namespace
 
-std::string cross_slot(BytesView what) {
-  return "CROSSSLOT " + Bytes(what) +
-         ": give the keys the same hash tag, as in {user1}:name, or use a whole database, such as /1 in the "
-         "URL";
+Failure cross_slot(BytesView what) {
+  return Failure(
+      ErrorCode::cross_slot,
+      Bytes(what) +
+          ": give the keys the same hash tag, as in {user1}:name, or use a whole database, such as /1 in the "
+          "URL");
 }
 
 // Without a group, the port and the router have checked the only key.
@@ -31,21 +33,22 @@ Status KeyScope::check_key(KeyView key, bool writes) const {
   return {Errc::forbidden, is_unnamed ? kKeyIsNotNamed : region::kNoRightToKey};
 }
 
-std::optional<std::string> KeyScope::why_forbidden(const Command& command, std::span<const BytesView> keys,
-                                                   uint8_t database) const {
+std::optional<Failure> KeyScope::why_forbidden(const Command& command, std::span<const BytesView> keys,
+                                               uint8_t database) const {
   const bool writes = (command.flags & Command::kWrite) != 0;
   if ((command.flags & Command::kAllKeys) != 0 && !rights_.allow_all(writes))
-    return std::string("NOPERM this user has no permissions to run the '") + command.name + "' command";
+    return Failure(ErrorCode::no_permission,
+                   std::string("this user has no permissions to run the '") + command.name + "' command");
   for (size_t place = 0; place < keys.size(); ++place)
     if (const Status may = check_key({keys[place], database}, writes_key_at(command, place)); !may)
-      return text_of(may.error());
+      return Failure(may.error());
   return std::nullopt;
 }
 
 Status KeyScope::check(const region::Request& request) const {
   const bool lists = request.op == Op::keys, writes = !region::reads_key(request.op);
   if (!(lists ? contains_database(request.key.database()) : contains(request.key)))
-    return {Errc::invalid, cross_slot("the command uses a key of another group")};
+    return cross_slot("the command uses a key of another group").error();
   if (writes && region::reads_key(program_.op)) return {Errc::invalid, "found a write among reads"};
   return lists || region::runs_script(request.op) ? ok() : check_key(request.key, writes);
 }

@@ -30,8 +30,8 @@ class KeyScope {
     return has_group() && placement_.is_whole(database) && database == program_.key.database();
   }
   // Returns the error for a command that may not use its `keys`, even if they belong to the group.
-  std::optional<std::string> why_forbidden(const Command& command, std::span<const BytesView> keys,
-                                           uint8_t database) const;
+  std::optional<Failure> why_forbidden(const Command& command, std::span<const BytesView> keys,
+                                       uint8_t database) const;
   Status check(const region::Request& request) const;
   // Removes the keys that the user may not read from a response to Op::keys.
   void hide(region::Response& page) const;

@@ -67,7 +67,8 @@ GroupCall call_of_command(const Conversation& c, const Node& node) {
 
 void write_last_reply(Conversation& c, Response&& response) {
   if (c.failed(response)) return;
-  if (response.values.empty()) return c.reply.error("UNKNOWN the keys' coordinator has sent no reply");
+  if (response.values.empty())
+    return c.reply.error(Failure(ErrorCode::unknown, "the keys' coordinator has sent no reply"));
   Bytes& reply = response.values.back();
   if (reply.starts_with('-')) return c.reply.error(Failure(decode_reply(std::move(reply))));
   c.output.append(std::move(reply));
@@ -84,8 +85,9 @@ Routine run_checked(Conversation& c, const Node& node) {
   const Command& command = *find_command(words.front());
   if (command.has(Command::kPublishes) || !key_of_sole_group(command, words, c.database, node.placement))
     co_return c.reply.error(
-        "NOTOFFERED found an Idempotency-Key with a command that names no key, or keys of several "
-        "groups; name the keys of one group, or leave the header out");
+        Failure(ErrorCode::not_offered,
+                "found an Idempotency-Key with a command that names no key, or keys of several "
+                "groups; name the keys of one group, or leave the header out"));
   region::WriteChecks checks = region::decode_checks(c.session->write_checks).value();
   Request request = call_of_command(c, node).next_request();
   const bool runs_script = command.entry == EntryKind::script;

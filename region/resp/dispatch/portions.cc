@@ -114,9 +114,9 @@ bool portion_failed(Conversation& c, Response& portion, size_t done_before) {
   return c.failed(portion);
 }
 
-std::string too_large_member(size_t bytes) {
-  return kTooLarge + std::string("a member or field has ") + std::to_string(bytes) + " bytes; at most " +
-         std::to_string(kElementBytesMax) + " are allowed";
+Failure too_large_member(size_t bytes) {
+  return Failure(ErrorCode::too_large, "a member or field has " + std::to_string(bytes) + " bytes; at most " +
+                                           std::to_string(kElementBytesMax) + " are allowed");
 }
 
 }  // namespace atolldb::resp

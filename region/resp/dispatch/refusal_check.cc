@@ -28,13 +28,14 @@ std::optional<Error> RefusalCheck::refusal_in(const Output& reply) const {
   using enum ErrorCode;
   const ErrorCode code = reply.outcome().code;
   if (code == none || (is_scripts_reply_ && !code_) || canary("refusal_is_ordinary")) return std::nullopt;
-  const Bytes line = Failure(reply).text, message = line.substr(line.find(' ') + 1);
+  const Failure failure(reply);
   // Redis has NOPERM too, but checks the permissions before a transaction begins.
-  for (const ErrorCode refusal : {too_large, busy, full, unavailable, behind, timeout, no_permission})
-    if (code == refusal) return Error{errc_of(code), message};
-  if (code == not_offered || code == cross_slot) return Error{Errc::invalid, line};
+  for (const ErrorCode refusal : {too_large, busy, full, unavailable, behind, timeout, no_permission,
+                                  not_offered, ErrorCode::cross_slot})
+    if (code == refusal) return failure.error();
   if (!code_ || (code == unknown && !is_scripts_reply_)) return std::nullopt;
-  return Error{*code_, (code_ == Errc::invalid ? "NOTOFFERED " : "") + message};
+  if (code_ == Errc::invalid) return Failure(not_offered, failure.sentence()).error();
+  return Error{*code_, Bytes(failure.sentence())};
 }
 
 }  // namespace atolldb::resp

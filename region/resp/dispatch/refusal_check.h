@@ -27,7 +27,7 @@ class RefusalCheck {
  public:
   // Takes each response that the command gets.
   void note(const Command& command, const Response& response);
-  // Returns the refusal, if the command's reply is one.
+  // Returns the refusal, if the command's reply is one. Its code may be a cause (crdt/base/causes.h).
   std::optional<Error> refusal_in(const Output& reply) const;
 
  private:

@@ -14,14 +14,14 @@ void render_value(Writer& reply, region::Response&& response, int64_t) {
 void render_number(Writer& reply, region::Response&& response, int64_t) { reply.integer(response.number); }
 
 void render_decimal(Writer& reply, region::Response&& response, int64_t) {
-  if (response.value.empty()) return reply.error(kCounted);
+  if (response.value.empty()) return reply.error(Failure(ErrorCode::counted, kCounted));
   int64_t number = 0;
   std::from_chars(response.value.data(), response.value.data() + response.value.size(), number);
   reply.integer(number);
 }
 
 void render_sum(Writer& reply, region::Response&& response, int64_t) {
-  if (response.value.empty()) return reply.error(kCounted);
+  if (response.value.empty()) return reply.error(Failure(ErrorCode::counted, kCounted));
   reply.bulk(std::move(response.value));
 }
 

@@ -27,7 +27,7 @@ inline void render_outcome(Writer& reply, Response&& response, Render render, in
 // The reply to a retried increment that was recognized by its request id. The original result is not stored,
 // and the current value may include other clients' increments.
 inline constexpr const char* kCounted =
-    "COUNTED the increment was counted, once; the node that processed it went down before it could "
+    "the increment was counted, once; the node that processed it went down before it could "
     "return the new value: do not retry, and read the counter instead";
 
 void render_value(Writer& reply, region::Response&& response, int64_t option);    // bulk, or null

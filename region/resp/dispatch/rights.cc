@@ -9,9 +9,8 @@ namespace {
 
 using region::Need;
 
-constexpr const char* kNotSignedIn = "NOAUTH Authentication required.";
-constexpr const char* kNoKey =
-    "NOPERM this user has no permissions to access one of the keys used as arguments";
+constexpr const char* kNotSignedIn = "Authentication required.";
+constexpr const char* kNoKey = "this user has no permissions to access one of the keys used as arguments";
 
 bool may_touch_keys(const region::Access& access, region::Who who, const Command& command,
                     const std::vector<BytesView>& words) {
@@ -30,15 +29,17 @@ bool is_for_anybody(const Command& command, const std::vector<BytesView>& words)
   return command.keys.empty() && command.has(Command::kAnybody, words);
 }
 
-std::optional<std::string> why_forbidden(const region::Access& access, region::Who who,
-                                         const Command& command, const std::vector<BytesView>& words) {
+std::optional<Failure> why_forbidden(const region::Access& access, region::Who who, const Command& command,
+                                     const std::vector<BytesView>& words) {
   if (access.is_open() || is_for_anybody(command, words)) return std::nullopt;
-  if (!access.knows(who)) return kNotSignedIn;
+  if (!access.knows(who)) return Failure(ErrorCode::no_auth, kNotSignedIn);
   const Need all = (command.flags & Command::kWrite) != 0 ? Need::all_write : Need::all_read;
   if ((command.flags & Command::kAllKeys) != 0 && !access.may(who, all))
-    return std::string("NOPERM this user has no permissions to run the '") + command.name + "' command";
-  if (!may_touch_keys(access, who, command, words)) return kNoKey;
-  if (!may_use_channels(access, who, command, words)) return std::string("NOPERM ") + region::kNoChannel;
+    return Failure(ErrorCode::no_permission,
+                   std::string("this user has no permissions to run the '") + command.name + "' command");
+  if (!may_touch_keys(access, who, command, words)) return Failure(ErrorCode::no_permission, kNoKey);
+  if (!may_use_channels(access, who, command, words))
+    return Failure(ErrorCode::no_permission, region::kNoChannel);
   return std::nullopt;
 }
 

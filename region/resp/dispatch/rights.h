@@ -15,8 +15,8 @@ namespace atolldb::resp {
 bool is_for_anybody(const Command& command, const std::vector<BytesView>& words);
 
 // The error that answers the command. Nothing: it may begin. `words` are as many as the command takes.
-std::optional<std::string> why_forbidden(const region::Access& access, region::Who who,
-                                         const Command& command, const std::vector<BytesView>& words);
+std::optional<Failure> why_forbidden(const region::Access& access, region::Who who, const Command& command,
+                                     const std::vector<BytesView>& words);
 
 // Counts the connection among those of the user `who`. If that user has no connection left, the session is
 // closed, and the error for the client is returned.

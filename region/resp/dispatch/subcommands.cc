@@ -25,17 +25,17 @@ const Subcommand* find_subcommand(const Command& command, BytesView name) {
   return equals(name, kHelp.name) ? &kHelp : nullptr;
 }
 
-std::optional<std::string> subcommand_fault(const Command& command, const std::vector<BytesView>& words) {
+std::optional<Failure> subcommand_fault(const Command& command, const std::vector<BytesView>& words) {
   constexpr size_t kShown = 128;
   if (command.subcommands.empty() || words.size() < 2) return std::nullopt;
   const Subcommand* found = find_subcommand(command, words[1]);
   if (found == nullptr) {
     const std::string shown(words[1].substr(0, kShown));
-    const std::string text = " unknown subcommand '" + shown + "'. Try " + upper(command.name) + " HELP.";
+    const std::string text = "unknown subcommand '" + shown + "'. Try " + upper(command.name) + " HELP.";
     const Bytes name = std::string(command.name) + "|" + lower(shown);
     const char* why = why_not_offered(name);
-    if (why == nullptr) return "ERR" + text;
-    return "NOTOFFERED" + text + " (not offered: " + why + ")";
+    if (why == nullptr) return "ERR " + text;
+    return Failure(ErrorCode::not_offered, text + " (not offered: " + why + ")");
   }
   if (takes(found->arity, words.size())) return std::nullopt;
   return std::string("ERR wrong number of arguments for '") + command.name + "|" + found->name + "' command";

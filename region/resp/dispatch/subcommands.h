@@ -17,7 +17,7 @@ extern const Subcommand kHelp;
 const Subcommand* find_subcommand(const Command& command, BytesView name);
 // Why the subcommand that these words name cannot be done with so many of them. Nothing: it can, or the
 // command has no subcommands, or the words name none.
-std::optional<std::string> subcommand_fault(const Command& command, const std::vector<BytesView>& words);
+std::optional<Failure> subcommand_fault(const Command& command, const std::vector<BytesView>& words);
 // Answers with the subcommand that the call names.
 void run_subcommand(Call& call);
 void write_help(Writer& reply, const Command& command);

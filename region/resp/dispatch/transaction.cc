@@ -14,7 +14,7 @@ size_t Transaction::bytes_of(const std::vector<BytesView>& words) {
   return bytes;
 }
 
-std::string Transaction::queue(const Command& command, const std::vector<BytesView>& words) {
+std::optional<Failure> Transaction::queue(const Command& command, const std::vector<BytesView>& words) {
   const size_t bytes = bytes_of(words);
   if (refused_) return {};  // it will never be asked for
   const bool too_large = hold_.bytes() + bytes > kBytesMax;
@@ -23,9 +23,11 @@ std::string Transaction::queue(const Command& command, const std::vector<BytesVi
     return {};
   }
   refuse();
-  return too_large ? kTooLarge + std::string("the commands between MULTI and EXEC have more than ") +
-                         std::to_string(kBytesMax >> 20) + " MiB together"
-                   : "BUSY commands between MULTI and EXEC fill this node's memory for them; try again soon";
+  return too_large
+             ? Failure(ErrorCode::too_large, "the commands between MULTI and EXEC have more than " +
+                                                 std::to_string(kBytesMax >> 20) + " MiB together")
+             : Failure(ErrorCode::busy,
+                       "commands between MULTI and EXEC fill this node's memory for them; try again soon");
 }
 
 void Transaction::refuse() {

@@ -8,6 +8,7 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/key.h"
+#include "region/resp/dispatch/failure.h"
 #include "region/resp/protocol/room.h"
 
 namespace atolldb::resp {
@@ -39,7 +40,7 @@ class Transaction {
   static size_t bytes_of(const std::vector<BytesView>& words);
   // Keeps a command. Else the answer to it: there is no room, and EXEC will do nothing. From then on commands
   // are taken and not kept, as in Redis.
-  std::string queue(const Command& command, const std::vector<BytesView>& words);
+  std::optional<Failure> queue(const Command& command, const std::vector<BytesView>& words);
   // A command was refused when it was to be queued: EXEC does nothing.
   void refuse();
   size_t bytes() const { return hold_.bytes(); }

@@ -20,7 +20,7 @@ void Writer::simple(BytesView text) {
   out.append(text).append("\r\n");
 }
 
-void Writer::error(BytesView text) { error(Failure(text)); }
+void Writer::error(const char* text) { error(Failure(text)); }
 
 void Writer::error(const Failure& failure) {
   statistics_->fail(failure.text);

@@ -26,8 +26,7 @@ class Writer {
 
   void simple(BytesView text);  // `text` must not contain line breaks.
   void ok() { out_->append(BytesView("+OK\r\n")); }
-  // `text` has the format "CODE sentence". Line breaks are replaced with spaces.
-  void error(BytesView text);
+  void error(const char* text);  // This overload keeps the many calls with literals small.
   void error(const Failure& failure);
   void integer(int64_t number) { line(':', number); }
   void bulk(BytesView value);

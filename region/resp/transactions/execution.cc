@@ -51,7 +51,7 @@ Result<std::deque<Step>> first_steps(const TransactionPlan& plan, Grouping group
     return step.kind == Step::Kind::combine && step.position > 0;
   };
   if (steps && std::ranges::any_of(*steps, combines_later) && !node.keeps_drafts_open())
-    return {Errc::version, std::string("NOTOFFERED ") + kOlderCoordinator};
+    return Failure(ErrorCode::not_offered, kOlderCoordinator).error();
   return steps;
 }
 
@@ -112,7 +112,7 @@ std::unique_ptr<Execution> Execution::next_attempt(const Session& session, Prng&
 // Replaces the steps that have not begun. If planning has failed, this stops the execution and returns false.
 bool Execution::adopt(Result<std::deque<Step>>&& steps) {
   if (!steps) {
-    stopped_by_ = Failure(steps.error().message);
+    stopped_by_ = Failure(steps.error());
     return false;
   }
   steps_ = std::move(*steps);
@@ -252,7 +252,7 @@ bool Execution::begin_again() {
 // A lone command stops only for a reason that may pass.
 void Execution::note_reply(const Output& reply, bool changes, const RefusalCheck& check, bool of_script) {
   const std::optional<Error> refusal = check.refusal_in(reply);
-  if (refusal && (!plan_.is_lone() || is_temporary(refusal->code))) return stop(Failure(reply));
+  if (refusal && (!plan_.is_lone() || is_temporary(general_code(refusal->code)))) return stop(Failure(reply));
   if (!of_script && reply.outcome().code == ErrorCode::unknown) stop(Failure(reply));
   note_done(changes);
 }

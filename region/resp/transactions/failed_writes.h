@@ -45,7 +45,7 @@ class FailedWrites {
   bool refuses(const Command& command) const {
     return command.entry != EntryKind::none && (kinds_ & ~bit_of(command.entry)) != 0;
   }
-  std::string refusal() const { return Failure(region::rejected(code_, kFollowsFailedWrite)).text; }
+  Failure refusal() const { return Failure(region::rejected(code_, kFollowsFailedWrite)); }
 
  private:
   static uint32_t bit_of(EntryKind kind) { return 1U << static_cast<uint32_t>(kind); }

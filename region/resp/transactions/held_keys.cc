@@ -243,7 +243,7 @@ region::Request HeldKeys::route(region::Request&& request, uint32_t command, Pro
 bool HeldKeys::accept(const region::Response& response, bool of_part) {
   if (response.outcome == region::Outcome::done) {
     if (!of_part || response.number == region::kDraftIsOpen) return true;
-    outcome_.failure = region::rejected(Errc::invalid, std::string("NOTOFFERED ") + kOlderCoordinator);
+    outcome_.failure = region::rejected(Failure(ErrorCode::not_offered, kOlderCoordinator).error());
     return false;
   }
   // Only a lone command, and commands that need several updates, may succeed without locks.

@@ -247,6 +247,7 @@ void KeyCommands::fail_if_refused(const Output& reply) {
   failure_ = check_.refusal_in(reply);
   // Clients see both codes as UNAVAILABLE, but the router would repeat the request until its timeout.
   if (failure_ && failure_->code == Errc::unavailable) failure_->code = Errc::version;
+  if (failure_ && is_lasting(failure_->code)) failure_->code = cause::kNeedsUpgrade;
 }
 
 void KeyCommands::end_command(Output&& output) {

@@ -157,7 +157,7 @@ class Planner {
   }
 
   Result<std::deque<Step>> take_steps() {
-    if (refusal_) return Error{Errc::refused, *refusal_};
+    if (refusal_) return refusal_->error();
     return std::move(steps_);
   }
 
@@ -291,8 +291,9 @@ class Planner {
     if (grouping_ != Grouping::without_holds && (is_among_others || writes_key_at(command, 1)))
       return add_held(index, keys);
     if (is_among_others)
-      refusal_ = std::string("NOTOFFERED '") + command.name +
-                 "' cannot share one update with the other commands on its keys";
+      refusal_ = Failure(
+          ErrorCode::not_offered,
+          std::string("'") + command.name + "' cannot share one update with the other commands on its keys");
     ++steps_on_keys_;
     add_alone(index);
   }
@@ -381,9 +382,11 @@ class Planner {
         Use& use = uses.try_emplace(keys[place], Use{barrier}).first->second;
         use.is_only_source &= combines_keys(command) && !writes_key_at(command, place);
         if (barrier == nullptr || use.barrier == barrier || use.is_only_source) continue;
-        refusal_ = std::string("NOTOFFERED found '") + commands_[barrier->position].command->name +
-                   "' between two commands on one key, which have to run as one update; move it before or "
-                   "behind all commands on that key";
+        refusal_ = Failure(
+            ErrorCode::not_offered,
+            std::string("found '") + commands_[barrier->position].command->name +
+                "' between two commands on one key, which have to run as one update; move it before or "
+                "behind all commands on that key");
         return;
       }
     }
@@ -443,10 +446,11 @@ class Planner {
     const std::set<KeyView, KeyLess>& named = keys_of_group(group.key);
     passed_groups_ += std::max<size_t>(1, named.size());
     if (passed_groups_ > kPassedGroupsMax)
-      refusal_ = kTooLarge +
-                 ("commands on all keys stand between two commands on one key more than " +
-                  std::to_string(kPassedGroupsMax)) +
-                 " times; move commands such as DBSIZE to the beginning or the end of the transaction";
+      refusal_ =
+          Failure(ErrorCode::too_large,
+                  "commands on all keys stand between two commands on one key more than " +
+                      std::to_string(kPassedGroupsMax) +
+                      " times; move commands such as DBSIZE to the beginning or the end of the transaction");
     if (plan_.database_of(walk.command) != group.key.database() &&
         commands_[walk.command].command->has(Command::kWalksDatabase))
       return false;
@@ -509,7 +513,7 @@ class Planner {
   std::vector<size_t> tokens_;
   std::vector<Walk> listings_, flushes_;
   size_t steps_on_keys_ = 0, passed_groups_ = 0;
-  std::optional<std::string> refusal_;
+  std::optional<Failure> refusal_;
   std::vector<BytesView> words_;  // reused for each command, to save allocations
 };
 

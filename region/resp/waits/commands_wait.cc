@@ -21,23 +21,26 @@ bool covers_whole_region(const Conversation& c, WaitCommand command) {
 }
 
 // Returns the error reply for a wait that cannot begin, or nullptr.
-const char* fault_of_wait(const Conversation& c, const Node& node, WaitCommand command) {
+std::optional<Failure> fault_of_wait(const Conversation& c, const Node& node, WaitCommand command) {
   const auto timeout = parse_number(c.words.back());
   for (size_t i = 1; i + 1 < c.words.size(); ++i)
     if (!parse_number(c.words[i])) return kNotANumber;
   if (!timeout) return "ERR timeout is not an integer or out of range";
   if (*timeout < 0) return "ERR timeout is negative";
-  if (c.session == nullptr) return "NOTOFFERED a wait cannot be part of a script or transaction";
+  if (c.session == nullptr)
+    return Failure(ErrorCode::not_offered, "a wait cannot be part of a script or transaction");
   if (command == WaitCommand::logs && c.words[1] != "0" && c.words[1] != "1")
     return "ERR value is out of range, value must between 0 and 1";
   if (command == WaitCommand::logs && !node.strict)
-    return R"(NOTOFFERED WAITAOF needs durability = "strict" in the topology file)";
+    return Failure(ErrorCode::not_offered, R"(WAITAOF needs durability = "strict" in the topology file)");
   if (covers_whole_region(c, command) && region::writes_weakly(0, node))
-    return "NOTOFFERED this region's quorums make writes weak, so their copies cannot be counted; give the "
-           "user a number of regions with `atoll access limit NAME --regions 2`";
-  if (!c.session->written.has_weak_writes) return nullptr;
-  return "NOTOFFERED this connection has made weak writes, whose copies cannot be counted; use ATOLL.REGIONS "
-         "or a larger quorum before you write";
+    return Failure(ErrorCode::not_offered,
+                   "this region's quorums make writes weak, so their copies cannot be counted; give the "
+                   "user a number of regions with `atoll access limit NAME --regions 2`");
+  if (!c.session->written.has_weak_writes) return std::nullopt;
+  return Failure(ErrorCode::not_offered,
+                 "this connection has made weak writes, whose copies cannot be counted; use ATOLL.REGIONS "
+                 "or a larger quorum before you write");
 }
 
 // As in Redis, the coordinator does not count as a replica.
@@ -45,7 +48,7 @@ template <WaitCommand kCommand>
 Routine wait_for_copies(Conversation& c, const Node& node) {
   constexpr bool kOfReplicas = kCommand != WaitCommand::regions;
   constexpr int64_t kUncounted = kOfReplicas ? 1 : 0;
-  if (const char* fault = fault_of_wait(c, node, kCommand)) co_return c.reply.error(fault);
+  if (const auto fault = fault_of_wait(c, node, kCommand)) co_return c.reply.error(*fault);
   const int64_t named = parse_number(c.words[c.words.size() - 2]).value_or(0);
   const auto wanted = static_cast<uint8_t>(std::clamp<int64_t>(named, 0, UINT8_MAX - 1) + kUncounted);
   int64_t left_ms = parse_number(c.words.back()).value_or(0);
@@ -84,8 +87,9 @@ void set_regions(Call& call) {
   }
   if (call.session.endpoint.is_cluster_port)
     return call.reply.error(
-        "NOTOFFERED the setting would not reach a cluster client's other connections; give its user "
-        "a number of regions with `atoll access limit NAME --regions 2`, or use ATOLL.WAIT");
+        Failure(ErrorCode::not_offered,
+                "the setting would not reach a cluster client's other connections; give its user "
+                "a number of regions with `atoll access limit NAME --regions 2`, or use ATOLL.WAIT"));
   const int64_t regions = parse_number(call.words[1]).value_or(0);
   const int64_t ms =
       call.words.size() == 3 ? parse_number(call.words[2]).value_or(0) : region::kDeadlineDefaultMs;

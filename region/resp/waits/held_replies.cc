@@ -42,6 +42,12 @@ uint32_t effects_of_row(const Command& command, const std::vector<BytesView>& wo
   return effect::kStores | (swaps ? effect::kPops : 0);
 }
 
+// A requirement of more regions than the cluster has is a refusal too, so it must not have the code ERR.
+Failure failure_of_regions(const Error& refusal) {
+  return Failure(
+      Error{refusal.code == Errc::invalid ? cause::kNeedsOperator : refusal.code, refusal.message});
+}
+
 bool has_queued_write(const Session& session) {
   const auto writes = [](const QueuedCommand& one) { return (one.command->flags & Command::kWrite) != 0; };
   return session.queued &&
@@ -72,9 +78,9 @@ uint8_t regions_required(const Session& session, const Node& node) {
   return std::max({uint8_t{1}, session.regions, node.access->regions_of(session.who)});
 }
 
-std::optional<std::string> HeldReplies::require_regions(const Command& command,
-                                                        const std::vector<BytesView>& words,
-                                                        const Session& session, const Node& node) {
+std::optional<Failure> HeldReplies::require_regions(const Command& command,
+                                                    const std::vector<BytesView>& words,
+                                                    const Session& session, const Node& node) {
   const uint8_t regions = regions_required(session, node);
   if (regions == 1) return std::nullopt;
   is_active_ = true;
@@ -83,7 +89,7 @@ std::optional<std::string> HeldReplies::require_regions(const Command& command,
   const bool is_program = session.queued || (command.flags & Command::kScript) != 0;
   admitted_ = {{}, regions, is_program ? 0 : effects, is_program};
   if (const auto refusal = node.refusal_of_regions(regions, region::may_return_destroyed(effects)))
-    return (refusal->code == Errc::busy ? "BUSY " : "UNAVAILABLE ") + refusal->message;
+    return failure_of_regions(*refusal);
   if (!is_program) return std::nullopt;
   // A coordinator cannot refuse pops before format 15, or in a transaction that also writes to other groups.
   // This node then refuses every write that may follow a read.
@@ -97,7 +103,7 @@ std::optional<std::string> HeldReplies::require_regions(const Command& command,
   }
   if (!coordinator_refuses && !may_follow_read) return std::nullopt;
   const std::optional<Error> refusal = node.refusal_of_regions(regions, true);
-  if (refusal && !coordinator_refuses) return "UNAVAILABLE " + refusal->message;
+  if (refusal && !coordinator_refuses) return failure_of_regions(*refusal);
   admitted_.refuses_pops = refusal.has_value();
   return std::nullopt;
 }

@@ -25,8 +25,8 @@ class HeldReplies {
   size_t bytes() const { return bytes_; }
 
   // Prepares for a command that may write. Returns its error reply if the command must not run.
-  std::optional<std::string> admit_write(const Command& command, const std::vector<BytesView>& words,
-                                         const Session& session, const Node& node) {
+  std::optional<Failure> admit_write(const Command& command, const std::vector<BytesView>& words,
+                                     const Session& session, const Node& node) {
     admitted_.regions = 0;
     return session.regions == 0 && node.access->is_open() ? std::nullopt
                                                           : require_regions(command, words, session, node);
@@ -82,8 +82,8 @@ class HeldReplies {
     std::optional<Instant> asked_at = {};  // This is set while the wait is in flight.
   };
 
-  std::optional<std::string> require_regions(const Command& command, const std::vector<BytesView>& words,
-                                             const Session& session, const Node& node);
+  std::optional<Failure> require_regions(const Command& command, const std::vector<BytesView>& words,
+                                         const Session& session, const Node& node);
   void add_report(uint32_t slot, const Response& response);
   void hold(Held&& held, Output& output);
   void release(Output& output);
