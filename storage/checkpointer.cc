@@ -12,10 +12,12 @@ Checkpointer::Checkpointer(const LogWriter& log, Table& table, uint64_t largest,
       hooks_(std::move(hooks)),
       reserved_(table.reserve(largest)) {}
 
-void Checkpointer::freeze(std::shared_ptr<const MemtablePair> frozen, LogPosition position) {
+void Checkpointer::freeze(std::shared_ptr<MemtablePair> frozen, std::vector<DeferredMeta>&& deferred,
+                          LogPosition position) {
   {
     const std::lock_guard lock(mutex_);
     frozen_ = std::move(frozen);
+    deferred_ = std::move(deferred);
     position_ = position;
   }
   hooks_.wake();
@@ -131,14 +133,21 @@ void Checkpointer::complete(Instant now) {
 }
 
 Table::Written Checkpointer::write(std::optional<Error>& error) {
-  std::shared_ptr<const MemtablePair> frozen;
+  std::shared_ptr<MemtablePair> frozen;
+  std::vector<DeferredMeta> deferred;
   LogPosition position;
   {
     const std::lock_guard lock(mutex_);
     frozen = frozen_;
+    deferred.swap(deferred_);
     position = position_;
   }
-  return table_.write(*frozen, position, error);
+  for (DeferredMeta& entry : deferred)
+    frozen->deferred_meta.change(entry.key, std::exchange(entry.encode, {})());
+  const Table::Written written = table_.write(*frozen, position, error);
+  if (written == Table::Written::done)
+    frozen->deferred_meta = {};  // The event loop would free these entries otherwise.
+  return written;
 }
 
 }  // namespace atolldb::storage

@@ -24,7 +24,8 @@ class Checkpointer final : public Worker {
 
   // -- the protocol thread
   // Every change whose record lies below `position` is in `frozen` or was checkpointed earlier.
-  void freeze(std::shared_ptr<const MemtablePair> frozen, LogPosition position);
+  void freeze(std::shared_ptr<MemtablePair> frozen, std::vector<DeferredMeta>&& deferred,
+              LogPosition position);
   // Remaps the table if the worker needs that. Returns whether a checkpoint has ended since the last call.
   bool poll();
 
@@ -59,7 +60,8 @@ class Checkpointer final : public Worker {
   Piece piece_ = Piece::look;  // the task that begin() started; only the worker uses this
 
   mutable std::mutex mutex_;
-  std::shared_ptr<const MemtablePair> frozen_;
+  std::shared_ptr<MemtablePair> frozen_;
+  std::vector<DeferredMeta> deferred_;
   LogPosition position_;
   Instant retry_at_{INT64_MIN}, reserve_at_{INT64_MIN};
   bool waits_for_log_ = false, needs_remap_ = false, done_ = false, full_ = false, stopped_ = false;

@@ -278,7 +278,7 @@ bool LoggedStore::wants_checkpoint() const {
   return active_.bytes() >= checkpoint_due_bytes_ || log_bytes >= checkpoint_due_log_bytes_;
 }
 
-bool LoggedStore::begin_checkpoint(std::vector<Batch::Change>&& meta) {
+bool LoggedStore::begin_checkpoint(std::vector<Batch::Change>&& meta, std::vector<DeferredMeta>&& deferred) {
   if (frozen_ || failed()) return false;
   for (Batch::Change& change : meta) active_.meta.change(change.key, std::move(change.value));
   frozen_rows_ += active_.rows.size();
@@ -286,7 +286,7 @@ bool LoggedStore::begin_checkpoint(std::vector<Batch::Change>&& meta) {
   excess_bytes_ = 0;
   frozen_at_ = log_->end();
   request_sync(frozen_at_);
-  checkpointer_->freeze(frozen_, frozen_at_);
+  checkpointer_->freeze(frozen_, std::move(deferred), frozen_at_);
   return true;
 }
 

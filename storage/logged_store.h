@@ -59,7 +59,8 @@ class LoggedStore : public Store {
   uint64_t log_segment_bytes() const override { return options_.log_segment_bytes; }
   void release_log(LogPosition keep_from) override;
   bool wants_checkpoint() const override;
-  bool begin_checkpoint(std::vector<Batch::Change>&& meta) override;
+  bool begin_checkpoint(std::vector<Batch::Change>&& meta,
+                        std::vector<DeferredMeta>&& deferred = {}) override;
   Room room() const override;
   bool throttles() const override {
     return row_throttle_.holds_back(written_rows()) || byte_throttle_.holds_back(active_.bytes());
@@ -132,7 +133,7 @@ class LoggedStore : public Store {
   // A merge costs time for each row, so rows are throttled as soon as the merge is behind. Bytes are
   // throttled only while a checkpoint waits for the merge, because the memtable could then fill.
   WriteThrottle row_throttle_, byte_throttle_;
-  std::shared_ptr<const MemtablePair> frozen_;
+  std::shared_ptr<MemtablePair> frozen_;
   mutable uint64_t log_space_until_ = 0;  // the position up to which there is space, as far as is known
   LogPosition frozen_at_, checkpoint_, released_, durable_;
   bool disk_full_ = false;  // as of the last poll()

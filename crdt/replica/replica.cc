@@ -43,18 +43,23 @@ Replica::Replica(PartitionId partition, const Placement& placement, Rows& rows, 
 Replica::Replica(Replica&&) noexcept = default;
 Replica::~Replica() = default;
 
-Bytes Replica::encode_state() const {
-  Bytes out;
+Bytes Replica::Snapshot::encode() const {
+  Bytes out = before_digests;
   Writer writer(out);
+  digests.write(writer);
+  writer.raw(after_digests);
+  return out;
+}
+
+Replica::Snapshot Replica::snapshot() const {
+  Snapshot out{{}, digests_.snapshot()};
+  Writer head(out.before_digests), writer(out.after_digests);
   const DotSet ahead = ahead_.dots(clock_);
   const bool plain = ahead.empty() && (sweeps_.empty() || canary("sweep_not_kept"));
   const uint64_t version = plain ? kStateVersionPlain : kStateVersion;
-  writer.array(kStateFields[version]);
-  writer.uint(version);
-  write(writer, clock_);
-  constexpr size_t kLeafBytesMax = 20, kRestBytesUsual = 16;
-  out.reserve(out.size() + digests_.used_leaves() * kLeafBytesMax + kRestBytesUsual);
-  digests_.write(writer);
+  head.array(kStateFields[version]);
+  head.uint(version);
+  write(head, clock_);
   writer.array(2 * waiting_.rows().size());
   for (const auto& [key, dot] : waiting_.rows()) {
     writer.bin(key);

@@ -89,7 +89,14 @@ class Replica {
   ItemCounts& counts() const { return counts_; }
 
   // -- The state that a checkpoint stores with the rows. Restoring may return Errc::corrupt or Errc::version.
-  Bytes encode_state() const;
+  struct Snapshot {
+    Bytes before_digests;
+    LeafDigests::Snapshot digests;
+    Bytes after_digests = {};
+    Bytes encode() const;  // Any thread may call this while the replica changes.
+  };
+  Snapshot snapshot() const;
+  Bytes encode_state() const { return snapshot().encode(); }
   Status restore(BytesView state);
   Status restore_counts(BytesView bytes);
   // Makes the replica empty. Requires: the caller has erased the rows.

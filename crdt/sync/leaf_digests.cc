@@ -19,7 +19,7 @@ constexpr size_t kDigestBytes = 16;
 constexpr size_t kPackedLeafBytesMax = 4 + kDigestBytes;
 
 // Writes the leaf's number and digest as MessagePack, and returns their end. This bypasses Writer, because a
-// checkpoint encodes 65,536 leaves while clients wait.
+// checkpoint encodes 65,536 leaves.
 char* pack_leaf(char* out, uint32_t leaf, const Digest& digest) {
   static_assert(kTreeLeaves <= 256);
   if (leaf >= 0x80) *out++ = '\xcc';
@@ -59,16 +59,16 @@ Bytes LeafDigests::begin_of(uint32_t leaf) const {
 
 void LeafDigests::set_leaf(uint32_t leaf, const Digest& digest) {
   root_ -= leaves_[leaf];
-  root_ += leaves_[leaf] = digest;
+  root_ += leaves_.change(leaf) = digest;
 }
 
 void LeafDigests::account_idle(uint32_t leaf, BytesView row_key, uint64_t before, uint64_t after) {
   if (before == after || is_off() || (!idle_known_ && row_key > scrub_.at())) return;
-  idle_[leaf] += idle_sum(row_key, after) - idle_sum(row_key, before);
+  idle_.change(leaf) += idle_sum(row_key, after) - idle_sum(row_key, before);
 }
 
 void LeafDigests::count_idle(Rows& rows, uint32_t leaf) {
-  idle_[leaf] = 0;
+  idle_.change(leaf) = 0;
   const auto add = [&](BytesView key, BytesView bytes) {
     const uint64_t old = old_baselines(decode_stored(parse_row_key(key)->name, bytes));
     account_idle(leaf, key, 0, old);
@@ -83,7 +83,7 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
   bool all = true;
   Bytes last = scrub_.at();
   Bytes named;  // the prefix of the latest long key whose name was found
-  if (!idle_known_ && last.empty()) idle_.assign(kTreeLeaves, 0);
+  if (!idle_known_ && last.empty()) idle_ = SharedVector(LeafSums(kTreeLeaves));
   const auto show = [&](BytesView key, BytesView bytes) {
     if (out.rows == rows_max || bytes_seen >= bytes_max) return all = false;
     ++out.rows;
@@ -100,20 +100,20 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
         digest = digest_without_name(key, digest);
       }
     }
-    scrub_.show(leaf, digest, leaves_);
+    scrub_.show(leaf, digest, leaves());
     out.bytes += key.size() + bytes.size();
     out.leaf = leaf;
     if (row_type(row->name.tag).may_hold_old_baselines(bytes))
       if (const uint64_t old = old_baselines(decode_stored(row->name, bytes)); old != 0) {
         rows.note_old_baselines(key, old);
-        if (!idle_known_) idle_[leaf] += idle_sum(key, old);
+        if (!idle_known_) idle_.change(leaf) += idle_sum(key, old);
       }
     last = key;
     return true;
   };
   rows.walk(next_to_check(), partition_end(partition_), std::cref(show));
   scrub_.reach(std::move(last));
-  if (all) scrub_.end(leaves_);
+  if (all) scrub_.end(leaves());
   out.differing = scrub_.take_differing();
   out.all = all;
   if (!all) return out;
@@ -126,16 +126,12 @@ Bytes LeafDigests::next_to_check() const {
   return scrub_.at().empty() ? partition_begin(partition_) : scrub_.at() + '\0';
 }
 
-size_t LeafDigests::used_leaves() const {
-  return kTreeLeaves - static_cast<size_t>(std::ranges::count(leaves_, Digest{}));
-}
-
-void LeafDigests::write(Writer& writer) const {
+void LeafDigests::Snapshot::write(Writer& writer) const {
   std::array<char, kTreeLeaves * kPackedLeafBytesMax> packed{};
   char* end = packed.data();
   size_t used = 0;
   uint32_t number = 0;
-  for (const Digest& digest : leaves_) {
+  for (const Digest& digest : leaves.all()) {
     if (digest != Digest{}) {
       end = pack_leaf(end, number, digest);
       ++used;
@@ -152,25 +148,25 @@ void LeafDigests::read(Reader& reader) {
   for (size_t i = 0, next = 0; i < fields && reader.ok(); i += 2) {
     const uint64_t leaf = reader.uint(kTreeLeaves - 1);
     if (leaf < next) reader.fail("leaves out of order");
-    leaves_[leaf] = read_digest(reader);
+    leaves_.change(leaf) = read_digest(reader);
     if (leaves_[leaf] == Digest{}) reader.fail("an empty leaf is left out");
     next = leaf + 1;
   }
-  for (const Digest& leaf : leaves_) root_ += leaf;
+  for (const Digest& leaf : leaves()) root_ += leaf;
   idle_known_ = false;
 }
 
-Bytes LeafDigests::encode_idle_sums() const {
+Bytes LeafDigests::Snapshot::encode_idle_sums() const {
   Bytes out;
-  if (!idle_known_) return out;
+  if (!idle.has_elements()) return out;
   Writer writer(out);
-  const size_t used = idle_.size() - static_cast<size_t>(std::ranges::count(idle_, uint64_t{0}));
+  const size_t used = kTreeLeaves - static_cast<size_t>(std::ranges::count(idle.all(), uint64_t{0}));
   writer.array(2 * used);
   if (used == 0) return out;
   for (uint32_t leaf = 0; leaf < kTreeLeaves; ++leaf) {
-    if (idle_[leaf] == 0) continue;
+    if (idle[leaf] == 0) continue;
     writer.uint(leaf);
-    writer.uint(idle_[leaf]);
+    writer.uint(idle[leaf]);
   }
   return out;
 }
@@ -185,7 +181,7 @@ Status LeafDigests::restore_idle_sums(BytesView bytes) {
     sums[leaf] = reader.uint();
   }
   if (!reader.done()) return reader.error("sums of idle baselines");
-  idle_ = std::move(sums);
+  idle_ = SharedVector(std::move(sums));
   idle_known_ = true;
   return ok();
 }

@@ -19,24 +19,28 @@
 #include "crdt/encoding/leaf_check.h"
 #include "crdt/encoding/wire.h"
 #include "crdt/rows/rows.h"
+#include "crdt/sync/shared_vector.h"
 
 namespace atolldb::crdt {
 
 class LeafDigests {
  public:
   LeafDigests(PartitionId partition, const Placement& placement)
-      : partition_(partition), placement_(placement), leaves_(kTreeLeaves), idle_(kTreeLeaves) {}
+      : partition_(partition),
+        placement_(placement),
+        leaves_(std::vector<Digest>(kTreeLeaves)),
+        idle_(LeafSums(kTreeLeaves)) {}
 
   // Frees the digests of a draft, which nobody compares. Afterwards, all changes of rows are ignored.
   void turn_off() {
-    leaves_ = std::vector<Digest>();
-    idle_ = LeafSums();
+    leaves_ = {};
+    idle_ = {};
   }
-  bool is_off() const { return leaves_.empty(); }
+  bool is_off() const { return !leaves_.has_elements(); }
 
   const Digest& root() const { return root_; }
-  const Digest& leaf(uint32_t leaf) const { return leaves_.at(leaf); }
-  const std::vector<Digest>& leaves() const { return leaves_; }
+  const Digest& leaf(uint32_t leaf) const { return leaves().at(leaf); }
+  const std::vector<Digest>& leaves() const { return leaves_.all(); }
   // Returns the hash by which a sync compares the leaf. Unlike the digest, the hash covers all baselines.
   uint64_t sum_of(uint32_t leaf) const { return leaves_[leaf].low + idle_[leaf]; }
   bool knows_idle_sums() const { return idle_known_; }
@@ -53,8 +57,8 @@ class LeafDigests {
   // Records that a row's digest changes from `before` to `after`.
   void account(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
                const std::optional<Digest>& after) {
-    if (before) leaves_[leaf] -= *before, root_ -= *before;
-    if (after) leaves_[leaf] += *after, root_ += *after;
+    if (before) leaves_.change(leaf) -= *before, root_ -= *before;
+    if (after) leaves_.change(leaf) += *after, root_ += *after;
     scrub_.change(leaf, row_key, before, after);
   }
   // Like account(), but tells only the scrub. A repair uses this while it fits the rows to the leaf's digest.
@@ -80,21 +84,26 @@ class LeafDigests {
   Bytes next_to_check() const;
 
   // -- Checkpoints. The idle sums (see above) are stored separately, because older versions cannot read them.
-  // Returns the number of non-empty leaves. write() writes only these leaves.
-  size_t used_leaves() const;
-  void write(Writer& writer) const;
+  // A snapshot copies no digests, and any thread may encode it.
+  struct Snapshot {
+    SharedVector<Digest> leaves;
+    SharedVector<uint64_t> idle;  // This has no elements if the idle sums are unknown.
+    // Writes the leaves that are not empty.
+    void write(Writer& writer) const;
+    // Empty bytes mean that the idle sums are unknown.
+    Bytes encode_idle_sums() const;
+  };
+  Snapshot snapshot() const { return {leaves_, idle_known_ ? idle_ : SharedVector<uint64_t>()}; }
   // Requires: this object is new. The idle sums are unknown afterwards.
   void read(Reader& reader);
-  // Empty bytes mean that the idle sums are unknown.
-  Bytes encode_idle_sums() const;
   Status restore_idle_sums(BytesView bytes);
 
  private:
   PartitionId partition_;
   Placement placement_;
-  std::vector<Digest> leaves_;
+  SharedVector<Digest> leaves_;
   Digest root_;
-  LeafSums idle_;
+  SharedVector<uint64_t> idle_;
   bool idle_known_ = true;
   LeafCheck scrub_;
 };

@@ -74,6 +74,13 @@ struct Batch {
   bool empty() const { return records.empty() && rows.empty() && meta.empty() && erased.empty(); }
 };
 
+// Encodes a meta entry from a snapshot that it owns. The checkpointer calls it once, on its own thread.
+using MetaEncoder = std::function<Bytes()>;
+struct DeferredMeta {
+  Bytes key;
+  MetaEncoder encode;
+};
+
 // How many entries a walk may pass. Those that are erased, or hidden by newer ones, take as long as others.
 struct Steps {
   size_t left = 0;
@@ -196,9 +203,10 @@ class Store {
 
   // True when the active memtable is full enough that a checkpoint should begin. begin_checkpoint freezes it
   // together with `meta`, the state that must be read back with exactly these rows (clocks, trees). False
-  // when one is still running.
+  // when one is still running. Reads see the `deferred` entries only once the checkpoint is written.
   virtual bool wants_checkpoint() const = 0;
-  virtual bool begin_checkpoint(std::vector<Batch::Change>&& meta) = 0;
+  virtual bool begin_checkpoint(std::vector<Batch::Change>&& meta,
+                                std::vector<DeferredMeta>&& deferred = {}) = 0;
   // Below plenty, both memtables or the disk are full: callers refuse what is not taken, and go on reading. A
   // full disk has plenty again when somebody frees space, or when batches from the reserve have removed
   // enough.

@@ -129,6 +129,7 @@ int LmdbRuns::write(const MemtablePair& changes, LogPosition position) {
     if (const int rc = sides_.route(changes.rows.begin(), changes.rows.end(), plan); rc != 0) return rc;
   }
   step.add(tables_.meta(), changes.meta);
+  step.add(tables_.meta(), changes.deferred_meta);
   if (const int rc = commit(std::move(step), plan, std::move(next)); rc != 0) return rc;
   if (!layers_.newer) writes_before_newer_ = writes_;
   ++writes_;

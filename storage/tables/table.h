@@ -21,6 +21,7 @@ namespace atolldb::storage {
 // What is checkpointed together.
 struct MemtablePair {
   Memtable rows, meta;
+  Memtable deferred_meta;  // Only the checkpointer uses these entries, which override `meta`.
   size_t bytes() const { return rows.bytes() + meta.bytes(); }
 };
 

@@ -125,10 +125,10 @@ TEST_CASE("difference: a replica from an older state, compares once all rows are
   a.del("n");
   a.set("k", "v");
   exchange(a, b);
-  const Bytes idle = a.replica.digests().encode_idle_sums();
+  const Bytes idle = a.replica.digests().snapshot().encode_idle_sums();
   REQUIRE(a.replica.equal_leaves(b.replica.sums()).all());
   REQUIRE(a.replica.restore(a.replica.encode_state()));
-  REQUIRE(a.replica.digests().encode_idle_sums().empty());
+  REQUIRE(a.replica.digests().snapshot().encode_idle_sums().empty());
   REQUIRE(a.replica.equal_leaves(b.replica.sums()).none());
   while (!a.replica.check(1, SIZE_MAX).all) a.add("m", 1), a.del("m");
   b.replica.reset();
@@ -137,6 +137,6 @@ TEST_CASE("difference: a replica from an older state, compares once all rows are
   REQUIRE(a.replica.equal_leaves(b.replica.sums()).all());
   REQUIRE(a.replica.restore(a.replica.encode_state()));
   REQUIRE(a.replica.digests().restore_idle_sums(idle));
-  REQUIRE(a.replica.digests().encode_idle_sums() == idle);
+  REQUIRE(a.replica.digests().snapshot().encode_idle_sums() == idle);
   REQUIRE_FALSE(a.replica.digests().restore_idle_sums("nonsense"));
 }

@@ -368,7 +368,7 @@ TEST_CASE("feed: a partition is restored from a checkpoint, its reader continues
   Site site(1, 1'000);
   Follower reader(site);
   set_many(site, 50);
-  const Bytes state = site.own().encode_state();
+  const Bytes state = site.own().snapshot_state()();
   site.own().changes.discard();
   REQUIRE(site.own().restore(state, 1));
   CHECK(reader.catch_up(site) == 50);

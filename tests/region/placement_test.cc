@@ -166,7 +166,7 @@ storage::VirtualDisk old_disk(const topology::Topology& topology, bool checkpoin
   crdt::encode_typed(1, OldNode{}, *meta[0].value);
   for (const auto& [id, partition] : node.partitions()) {
     batch.records.push_back(to_bytes(region::PromiseRecord{id, {1, partition->members().all().front(), 1}}));
-    meta.push_back({Bytes{'p', 0, static_cast<char>(raw(id))}, partition->encode_state()});
+    meta.push_back({Bytes{'p', 0, static_cast<char>(raw(id))}, partition->snapshot_state()()});
   }
   const auto committed = store.commit(std::move(batch));
   REQUIRE(committed);

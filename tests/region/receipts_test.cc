@@ -33,8 +33,12 @@ void check_kept_unless_forgotten(const Receipts& receipts, uint64_t last) {
 TEST_CASE("Receipts: a checkpoint keeps the newest receipts, the others count as forgotten", "[region]") {
   Receipts receipts, restored;
   add_receipts(receipts, 1, 500);
-  CHECK(receipts.bytes() < 20'000);
-  restored.adopt(receipts.page_for_checkpoint(), {});
+  CHECK(receipts.bytes() < 22'000);
+  const Receipts::Page page = receipts.page_for_checkpoint();
+  add_receipts(receipts, 501, 600);
+  receipts.forget_oldest(SIZE_MAX);
+  restored.adopt(page.encode(), {});
+  CHECK_FALSE(restored.find(write_made_at(501)));
   CHECK(restored.forgotten().any_ms > 0);
   CHECK(restored.forgotten().any_ms < 300);
   check_kept_unless_forgotten(restored, 500);

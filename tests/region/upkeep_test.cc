@@ -84,12 +84,12 @@ TEST_CASE("upkeep: a large set is counted in steps, and its count is kept in the
   CHECK(steps >= 5);
   REQUIRE_FALSE(at.own().data().counting());
   const Bytes counts = at.own().data().counts().encode();
-  REQUIRE(at.own().restore(at.own().encode_state(), 1));
+  REQUIRE(at.own().restore(at.own().snapshot_state()(), 1));
   CHECK(at.own().data().counts().encode() == counts);
   CHECK(*crdt::sets::count(at.own().data(), "s") == Kept::kElements);
 
   at.node.held.damaged.insert(PartitionId{0});  // a count may have missed the damaged row
-  REQUIRE(at.own().restore(at.own().encode_state(), 1));
+  REQUIRE(at.own().restore(at.own().snapshot_state()(), 1));
   CHECK(at.own().data().counting());
 }
 

@@ -33,9 +33,10 @@ Result<std::vector<storage::LogPosition>> ObservedStore::commit(storage::Batch&&
   return positions;
 }
 
-bool ObservedStore::begin_checkpoint(std::vector<storage::Batch::Change>&& meta) {
+bool ObservedStore::begin_checkpoint(std::vector<storage::Batch::Change>&& meta,
+                                     std::vector<storage::DeferredMeta>&& deferred) {
   const storage::LogPosition at = inner_->log_end();
-  if (!inner_->begin_checkpoint(std::move(meta))) return false;
+  if (!inner_->begin_checkpoint(std::move(meta), std::move(deferred))) return false;
   if (facts_) facts_->checkpoint_began(machine_, at);
   return true;
 }

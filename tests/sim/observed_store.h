@@ -26,7 +26,8 @@ class ObservedStore final : public storage::Store {
 
   Status recover(const RecordVisitor& old, const RecordVisitor& apply, storage::LogRange known = {}) override;
   Result<std::vector<storage::LogPosition>> commit(storage::Batch&& batch) override;
-  bool begin_checkpoint(std::vector<storage::Batch::Change>&& meta) override;
+  bool begin_checkpoint(std::vector<storage::Batch::Change>&& meta,
+                        std::vector<storage::DeferredMeta>&& deferred = {}) override;
   void flush() override { inner_->flush(); }
   void request_sync(storage::LogPosition end) override { inner_->request_sync(end); }
   storage::Events poll() override;

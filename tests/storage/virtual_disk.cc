@@ -434,7 +434,7 @@ Table::Written VirtualTable::write(const MemtablePair& changes, LogPosition posi
     return Written::failed;
   }
   uint64_t more = 0;
-  for (const Memtable* table : {&changes.rows, &changes.meta})
+  for (const Memtable* table : {&changes.rows, &changes.meta, &changes.deferred_meta})
     for (const auto& [key, erased, value] : *table)
       if (!erased) more += row_bytes(key.size(), value.size());
   // As LMDB's pages: what is replaced is free only afterwards.
@@ -462,6 +462,7 @@ Table::Written VirtualTable::write(const MemtablePair& changes, LogPosition posi
   for (const auto& [from, to] : changes.rows.ranges()) subtract(disk_.rows_damaged_, from, to);
   apply(changes.rows, disk_.rows_);
   apply(changes.meta, disk_.meta_);
+  apply(changes.deferred_meta, disk_.meta_);
   disk_.checkpoint_ = position;
   ++disk_.activity_.checkpoints;
   return Written::done;

@@ -382,10 +382,11 @@ bool NodeDisk::checkpoint() {
     append_big_endian(start, uint64_t{work_.weak_start});
     meta.push_back({kWeakStartKey, std::move(start)});
   }
+  std::vector<storage::DeferredMeta> states;
   for (auto& [id, partition] : partitions_.all())
-    if (partition->dirty()) meta.push_back({partition_key(id), partition->encode_state()});
+    if (partition->dirty()) states.push_back({partition_key(id), partition->snapshot_state()});
   const auto indexed = index_outboxes(meta);
-  if (!journal_.store.begin_checkpoint(std::move(meta))) return false;
+  if (!journal_.store.begin_checkpoint(std::move(meta), std::move(states))) return false;
   checkpoint_runs_ = true;
   if (indexed) outbox_index_.written(*indexed);
   for (auto& [id, partition] : partitions_.all()) partition->note_checkpoint(indexed);

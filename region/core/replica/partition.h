@@ -273,8 +273,8 @@ class Partition {
   // Returns whether the state has changed since the last checkpoint.
   bool dirty() const;
   void note_changed() { dirty_ = true; }
-  // Returns the state that a checkpoint keeps beside the rows.
-  Bytes encode_state() const;
+  // Takes a snapshot of the state that a checkpoint keeps beside the rows.
+  storage::MetaEncoder snapshot_state() const;
   // Returns the backlog entries that a checkpoint saves for a range of the log that is not indexed yet.
   OutboxImage outbox_image(storage::LogRange range) const;
   // Records that a checkpoint has saved the state, and also the backlog of the log range `imaged`, if given.

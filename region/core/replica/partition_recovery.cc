@@ -71,6 +71,18 @@ struct State {
   }
 };
 
+Bytes encode_partition_state(State state, const crdt::Replica::Snapshot& replica,
+                             const Receipts::Page& receipts) {
+  state.data = replica.encode();
+  state.idle_sums = replica.digests.encode_idle_sums();
+  state.receipts = receipts.encode();
+  constexpr size_t kBesideDataBytesUsual = 256;
+  Bytes out;
+  out.reserve(state.data.size() + state.receipts.size() + state.counts.size() + kBesideDataBytesUsual);
+  crdt::encode_typed(state.equal.empty() ? kStateVersionPlain : kStateVersion, state, out);
+  return out;
+}
+
 storage::Outbox::Entry image_of(const Dot& dot, const DeltaRecord& record, storage::LogPosition at) {
   const size_t receipt_bytes = Receipts::are_in(record.request_id) ? record.request_id.size() : 0;
   return {dot, at, static_cast<uint32_t>(record.delta.size() + receipt_bytes),
@@ -192,7 +204,7 @@ void Partition::note_checkpoint(const std::optional<storage::LogRange>& imaged) 
   if (imaged) conditional.forget_places_before(imaged->end);
 }
 
-Bytes Partition::encode_state() const {
+storage::MetaEncoder Partition::snapshot_state() const {
   State state;
   state.committed = commits.committed();
   state.confirmed = backlog.confirmed();
@@ -202,15 +214,12 @@ Bytes Partition::encode_state() const {
   state.lost_epoch = request_ids.lost_epoch();
   state.ids_forgotten_ms = request_ids.forgotten_ms();
   state.ids = request_ids.count();
-  state.receipts = request_ids.receipts.page_for_checkpoint();
   state.changes = changes.encode_state();
   state.exchanging = staging.any();
   state.sync = staging.image();
-  state.data = data_.encode_state();
   state.entered = epochs.entered();
   state.learns_in = learns_in_;
   state.ages = backlog.ages.groups();
-  state.idle_sums = data_.digests().encode_idle_sums();
   if (!held_.damaged.contains(id)) state.counts = data_.counts().encode();
   if (!staging.difference().had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
   for (const auto& [dot, p] : conditional.pending())
@@ -221,11 +230,10 @@ Bytes Partition::encode_state() const {
     if (crdt::DotSet rest = minus(minus(dots, backlog.dots()), backlog.confirmed()); !rest.empty())
       state.journalled.emplace_back(key, std::move(rest));
   }
-  constexpr size_t kBesideDataBytesUsual = 256;
-  Bytes out;
-  out.reserve(state.data.size() + state.receipts.size() + state.counts.size() + kBesideDataBytesUsual);
-  crdt::encode_typed(state.equal.empty() ? kStateVersionPlain : kStateVersion, state, out);
-  return out;
+  return [rest = std::move(state), replica = data_.snapshot(),
+          page = request_ids.receipts.page_for_checkpoint()]() mutable {
+    return encode_partition_state(std::move(rest), replica, page);
+  };
 }
 
 Status Partition::restore(BytesView bytes, uint32_t start) {

@@ -1,12 +1,14 @@
 #include "region/core/replica/receipts.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 #include <vector>
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
+#include "crdt/encoding/codec.h"
 #include "crdt/encoding/digest.h"
 #include "crdt/encoding/sizes.h"
 #include "region/request/versioned.h"
@@ -20,7 +22,7 @@ constexpr char kReceiptsMark = '\xff', kCancellationMark = '\xfe', kShortMark = 
 constexpr size_t kShortMadeBytes = 6, kShortTagAt = 1 + kShortMadeBytes;
 constexpr size_t kMadeBytes = 8, kReceiptsAt = 1 + kMadeBytes, kTagBytes = 8, kReplyLengthBytes = 3;
 constexpr size_t kCheckpointPageBytes = 8U << 10, kSyncPageBytes = 256U << 10;
-constexpr size_t kReceiptBlockBytes = 512;
+constexpr size_t kReceiptBlockBytes = 512, kReceiptBufferBytesMax = 4096;
 constexpr uint8_t kReceiptPageVersion = 1;
 
 using ReceiptsOfUpdate = std::pair<Dot, BytesView>;
@@ -130,17 +132,20 @@ void Receipts::add(BytesView request_id, const Dot& dot) {
   const bool cancels = request_id.front() == kCancellationMark;
   if (!cancels && canary("receipt_not_kept")) return;
   const uint64_t made_ms = latest_made_ms(request_id);
-  constexpr size_t kHeadBytesMax = 30;  // for the dot and the lengths
-  const size_t bytes_max = kHeadBytesMax + request_id.size();
-  if (open_.encoded.size() + bytes_max > kReceiptBlockBytes) close_block();
-  if (open_.updates++ == 0) {
-    open_.encoded.reserve(std::max(bytes_max, kReceiptBlockBytes));
-    bytes_ += sizeof(Block);
-  }
-  const size_t before = open_.encoded.size();
-  crdt::FieldsOut io(open_.encoded);
-  io(ReceiptsOfUpdate(dot, request_id));
-  bytes_ += open_.encoded.size() - before;
+  // These pieces form the encoding of a ReceiptsOfUpdate.
+  constexpr std::array<char, 3> kBeforeDot{'\x92', '\xc4', crdt::kDotBytes};
+  const auto packed = crdt::pack(dot);
+  Bytes length;
+  crdt::Writer(length).bin_header(request_id.size());
+  const size_t bytes = kBeforeDot.size() + packed.size() + length.size() + request_id.size();
+  Slice& slice = open_.encoded;
+  if (slice.size() + bytes > kReceiptBlockBytes) close_block();
+  if (slice.end + bytes > buffer_bytes_) begin_buffer(bytes);
+  char* at = std::ranges::copy(kBeforeDot, slice.buffer.get() + slice.end).out;
+  at = std::ranges::copy(packed, at).out;
+  std::ranges::copy(request_id, std::ranges::copy(length, at).out);
+  slice.end += static_cast<uint32_t>(bytes);
+  bytes_ += bytes + (open_.updates++ == 0 ? sizeof(Block) : 0);
   open_.up_to_here = latest_of(open_.up_to_here, {made_ms, cancels ? made_ms : 0});
   if (cancels) cancelled_.emplace(request_id);
   while (bytes_ > kNodeBytesMax) forget_first();
@@ -148,10 +153,22 @@ void Receipts::add(BytesView request_id, const Dot& dot) {
 
 void Receipts::close_block() {
   if (open_.updates == 0) return;
-  // bytes() does not count unused capacity, so only a little of it may stay.
-  if (open_.encoded.capacity() - open_.encoded.size() > kReceiptBlockBytes / 8) open_.encoded.shrink_to_fit();
-  closed_.push_back({std::exchange(open_.encoded, Bytes()), std::exchange(open_.updates, 0), open_.second,
-                     open_.up_to_here});
+  closed_.push_back(open_);
+  open_.encoded.begin = open_.encoded.end;
+  open_.updates = 0;
+}
+
+// bytes() does not count the unused ends of buffers. A large receipt therefore gets a buffer of its own, and
+// buffers double only while they are filled.
+void Receipts::begin_buffer(size_t bytes_min) {
+  close_block();
+  const bool follows_large = open_.encoded.end > 0 && closed_.back().updates == 1 &&
+                             closed_.back().encoded.size() > kReceiptBlockBytes / 2;
+  const size_t grown = std::min({2 * size_t{open_.encoded.end}, bytes_ / 2, kReceiptBufferBytesMax});
+  buffer_bytes_ =
+      bytes_min > kReceiptBlockBytes / 2 || follows_large ? bytes_min : std::max(grown, 2 * bytes_min);
+  open_.encoded = {
+      {static_cast<char*>(::operator new(buffer_bytes_)), [](char* at) { ::operator delete(at); }}};
 }
 
 // The search visits only the blocks since the id was made. Inquiries are too rare to pay for an index.
@@ -160,8 +177,8 @@ std::optional<Receipts::Found> Receipts::find(const Request& request) const {
   const auto is_earlier = [&](const Block& one) { return one.up_to_here.any_ms < made_ms_of(request); };
   const auto first = std::partition_point(closed_.begin(), closed_.end(), is_earlier);
   for (auto i = static_cast<size_t>(first - closed_.begin()); i < blocks(); ++i) {
-    if (block(i).encoded.find(tag) == Bytes::npos) continue;
-    for (const auto& [dot, request_id] : decode_receipt_block(block(i).encoded, block(i).updates))
+    if (block(i).encoded.view().find(tag) == Bytes::npos) continue;
+    for (const auto& [dot, request_id] : decode_receipt_block(block(i).encoded.view(), block(i).updates))
       if (auto reply = find_reply(request_id, tag)) return Found{dot, std::move(*reply)};
   }
   return std::nullopt;
@@ -176,12 +193,15 @@ void Receipts::forget_first() {
   const Block& first = closed_.front();
   forgotten_ = latest_of(forgotten_, first.up_to_here);
   if (!cancelled_.empty())
-    for (const auto& [dot, request_id] : decode_receipt_block(first.encoded, first.updates))
+    for (const auto& [dot, request_id] : decode_receipt_block(first.encoded.view(), first.updates))
       if (request_id.front() == kCancellationMark) cancelled_.erase(cancelled_.find(request_id));
   bytes_ -= sizeof(Block) + first.encoded.size();
   closed_.pop_front();
   ++dropped_;
-  if (blocks() == 0) open_.up_to_here = {};
+  if (blocks() > 0) return;
+  open_.up_to_here = {};
+  open_.encoded = {};
+  buffer_bytes_ = 0;
 }
 
 void Receipts::pass_second() {
@@ -194,15 +214,25 @@ void Receipts::forget_oldest(size_t bytes) {
   for (const size_t left = bytes_ - std::min(bytes, bytes_); bytes_ > left;) forget_first();
 }
 
-// The result is the encoding of a ReceiptPage.
-Bytes Receipts::page(size_t begin, size_t end, const Forgotten& forgotten) const {
-  if (begin == end && forgotten.any_ms == 0) return {};
-  constexpr size_t kHeadBytesMax = 25;
-  size_t updates = 0, bytes = kHeadBytesMax;
+Receipts::Page Receipts::page(size_t begin, size_t end, const Forgotten& forgotten) const {
+  Page out{forgotten};
   for (size_t i = begin; i < end; ++i) {
-    updates += block(i).updates;
-    bytes += block(i).encoded.size();
+    const Block& next = block(i);
+    out.updates += next.updates;
+    if (!out.slices.empty() && out.slices.back().buffer == next.encoded.buffer)
+      out.slices.back().end = next.encoded.end;
+    else
+      out.slices.push_back(next.encoded);
   }
+  return out;
+}
+
+// The result is the encoding of a ReceiptPage.
+Bytes Receipts::Page::encode() const {
+  if (updates == 0 && forgotten.any_ms == 0) return {};
+  constexpr size_t kHeadBytesMax = 25;
+  size_t bytes = kHeadBytesMax;
+  for (const Slice& slice : slices) bytes += slice.size();
   Bytes out;
   out.reserve(bytes);
   crdt::Writer writer(out);
@@ -211,11 +241,11 @@ Bytes Receipts::page(size_t begin, size_t end, const Forgotten& forgotten) const
   writer.uint(forgotten.any_ms);
   writer.uint(forgotten.cancelled_ms);
   writer.array(updates);
-  for (size_t i = begin; i < end; ++i) writer.raw(block(i).encoded);
+  for (const Slice& slice : slices) writer.raw(slice.view());
   return out;
 }
 
-Bytes Receipts::page_for_checkpoint() const {
+Receipts::Page Receipts::page_for_checkpoint() const {
   size_t begin = blocks();
   for (size_t bytes = 0; begin > 0; --begin) {
     bytes += block(begin - 1).encoded.size();
@@ -230,7 +260,7 @@ Bytes Receipts::page_for_sync(uint64_t& cursor) const {
   size_t end = begin;
   for (size_t bytes = 0; end < blocks() && bytes < kSyncPageBytes; ++end) bytes += block(end).encoded.size();
   cursor = end == blocks() ? 0 : dropped_ + end;
-  return canary("receipts_not_exchanged") ? Bytes() : page(begin, end, forgotten_);
+  return canary("receipts_not_exchanged") ? Bytes() : page(begin, end, forgotten_).encode();
 }
 
 void Receipts::adopt(BytesView page, const crdt::DotSet& known) {

@@ -8,8 +8,10 @@
 // or before the time in forgotten() or RequestIds::forgotten_ms().
 
 #include <deque>
+#include <memory>
 #include <optional>
 #include <set>
+#include <vector>
 
 #include "crdt/deltas/delta.h"
 #include "region/core/formats/entry.h"
@@ -31,6 +33,11 @@ class Receipts {
     Dot dot;
     Bytes reply;  // This is empty if the reply was too large.
   };
+
+  // A copy would append to the same buffer.
+  Receipts() = default;
+  Receipts(Receipts&&) = default;
+  Receipts& operator=(Receipts&&) = default;
 
   // -- The `request_id` of an update
 
@@ -60,18 +67,31 @@ class Receipts {
 
   // -- Pages, which checkpoints and syncs hold. An empty page has nothing to say.
 
+  // A slice is a part of an append-only buffer. Its bytes never change.
+  struct Slice {
+    std::shared_ptr<char> buffer;
+    uint32_t begin = 0, end = 0;
+    BytesView view() const { return {buffer.get() + begin, size()}; }
+    size_t size() const { return end - begin; }
+  };
+  struct Page {
+    Forgotten forgotten;
+    size_t updates = 0;
+    std::vector<Slice> slices = {};
+    Bytes encode() const;  // Any thread may call this while receipts come and go.
+  };
   // Returns a page with the newest receipts, which declares all others forgotten.
-  Bytes page_for_checkpoint() const;
+  Page page_for_checkpoint() const;
   // Returns the page that begins at `cursor`, which is 0 at first. Sets the cursor to 0 after the last page.
   Bytes page_for_sync(uint64_t& cursor) const;
   // Adds the page's receipts, except those of the updates in `known`.
   void adopt(BytesView page, const crdt::DotSet& known);
 
  private:
-  // A block holds consecutive updates of one second in the encoding of a page, so a checkpoint only copies
-  // bytes. Blocks are saved, sent and forgotten as a whole.
+  // A block holds consecutive updates of one second in the encoding of a page. Blocks are saved, sent and
+  // forgotten as a whole. Consecutive blocks share a buffer, so that a page consists of few slices.
   struct Block {
-    Bytes encoded;
+    Slice encoded;
     uint32_t updates = 0, second = 0;
     Forgotten up_to_here;  // the effect of forgetting this block and all earlier blocks
   };
@@ -79,11 +99,12 @@ class Receipts {
   size_t blocks() const { return closed_.size() + (open_.updates > 0 ? 1 : 0); }
   const Block& block(size_t index) const { return index < closed_.size() ? closed_[index] : open_; }
   void close_block();
-  Bytes page(size_t begin, size_t end, const Forgotten& forgotten) const;
+  void begin_buffer(size_t bytes_min);
+  Page page(size_t begin, size_t end, const Forgotten& forgotten) const;
   void forget_first();
 
-  Block open_;  // This block follows `closed_`, and its `second` is the present.
-  size_t bytes_ = 0;
+  Block open_;                           // This block follows `closed_`, and its `second` is the present.
+  size_t bytes_ = 0, buffer_bytes_ = 0;  // the memory of all blocks, and the size of the open block's buffer
   Forgotten forgotten_;
   std::multiset<Bytes, std::less<>> cancelled_;
   std::deque<Block> closed_;
