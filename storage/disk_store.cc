@@ -43,8 +43,9 @@ Result<std::unique_ptr<DiskStore>> DiskStore::open(const DiskStoreOptions& optio
   if (!directory) return directory.error();
   SidePolicy sides = options.sides;
   sides.is_allowed = [path = options.directory] { return has_directory_format(path, kSideTreesFormat); };
-  auto table = LmdbTable::open(directory->rows_path(), {options.map_bytes, options.memtable_bytes,
-                                                        options.faults, options.defers_reserve, sides});
+  auto table =
+      LmdbTable::open(directory->rows_path(), {options.map_bytes, options.memtable_bytes, options.faults,
+                                               options.defers_reserve, sides, options.summarize});
   if (!table) return table.error();
   const Result<uint64_t> incarnation = random_number();
   if (!incarnation) return incarnation.error();
@@ -63,9 +64,9 @@ DiskStore::DiskStore(const DiskStoreOptions& options, Directory&& directory, Par
       directory_(std::move(directory)),
       lmdb_(table),
       bell_(bell),
-      prefetcher_(
-          std::make_unique<Prefetcher>([&table](BytesView head) { table.touch(head); }, [this] { notify(); },
-                                       [&table](BytesView head) { return table.is_in_memory(head); })),
+      prefetcher_(std::make_unique<Prefetcher>(
+          [&table](BytesView head, Detail detail) { table.touch(head, detail); }, [this] { notify(); },
+          [&table](BytesView head, Detail detail) { return table.is_in_memory(head, detail); })),
       read_ahead_(std::make_unique<ReadAhead>([&table](const ScanStep& step) { table.touch(step); })) {}
 
 // The pool outlives the log, which may need a segment for what is left to write.
@@ -90,6 +91,11 @@ Status DiskStore::recover(const RecordVisitor& old, const RecordVisitor& apply, 
   return ok();
 }
 
+// While large values are rare, a full fetch costs no more, and also serves a later read of the key.
+bool DiskStore::prefetch(BytesView key_head, Detail detail) const {
+  return prefetcher_->fetch(key_head, has_large_values_ ? detail : Detail::rows);
+}
+
 // The loop calls flush() or sync() in each of its iterations.
 void DiskStore::end_turn() {
   prefetcher_->submit();
@@ -97,6 +103,7 @@ void DiskStore::end_turn() {
   if (++turns_ % kTurnsBetweenCounts != 0) return;
   const std::chrono::nanoseconds since_boot = std::chrono::steady_clock::now().time_since_epoch();
   prefetcher_->note_faults(Instant{since_boot.count()}, major_faults_of_thread());
+  has_large_values_ = lmdb_.has_many_large_values();
   merge_erasures(Instant{since_boot.count()});
 }
 
@@ -149,6 +156,7 @@ Events DiskStore::poll() {
 Usage DiskStore::usage() const {
   Usage out = LoggedStore::usage();
   out.prefetches = prefetcher_->fetches();
+  out.side_trees = lmdb_.side_trees();
   out.reclaimable_bytes = lmdb_.reclaimable_bytes();
   return out;
 }

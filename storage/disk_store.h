@@ -27,6 +27,7 @@ struct DiskStoreOptions : LoggedStoreOptions {
   // A nearly empty store then allocates no reserve, so deletes may fail if other programs fill the disk.
   bool defers_reserve = false;
   SidePolicy sides = {};  // The store derives `is_allowed` from the directory's format.
+  Summarizer summarize = nullptr;
 };
 
 class DiskStore final : public LoggedStore {
@@ -38,7 +39,7 @@ class DiskStore final : public LoggedStore {
   ~DiskStore() override;
 
   Status recover(const RecordVisitor& old, const RecordVisitor& apply, LogRange known = {}) override;
-  bool prefetch(BytesView key_head) const override { return prefetcher_->fetch(key_head); }
+  bool prefetch(BytesView key_head, Detail detail) const override;
   bool read_ahead(ScanStep&& step) const override { return read_ahead_->read(std::move(step)); }
   void flush() override;
   bool syncs_quickly() const override;
@@ -66,6 +67,7 @@ class DiskStore final : public LoggedStore {
   std::unique_ptr<Prefetcher> prefetcher_;
   std::unique_ptr<ReadAhead> read_ahead_;
   uint32_t turns_ = 0;
+  bool has_large_values_ = false;
   std::optional<Instant> erasures_merged_at_;
 };
 

@@ -170,8 +170,8 @@ Found LoggedStore::find(BytesView key, Bytes& value, Table::Part part) {
   return found;
 }
 
-bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps,
-                       Table::Part part) {
+bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps, Table::Part part,
+                       Detail detail) {
   const BytesView head = part == Table::Part::rows ? common_key_head(from, to) : BytesView();
   const bool uses_cache = !head.empty() && active_.rows.may_have_like(head);
   std::optional<RowCache::Cursor> cached = uses_cache ? cache_.find(from, to, checkpoints_) : std::nullopt;
@@ -182,7 +182,8 @@ bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, St
   // A walk within a walk must not replace the entry that the outer walk is reading.
   const bool fills_cache = uses_cache && !cached && walks_ == 0;
   if (fills_cache) checkpointed.begin(from, to);
-  WalkFindings findings{.checkpointed = fills_cache ? &checkpointed : nullptr, .unsaved = frozen_ ? 2U : 1U};
+  WalkFindings findings{
+      .checkpointed = fills_cache ? &checkpointed : nullptr, .unsaved = frozen_ ? 2U : 1U, .detail = detail};
   Steps unbounded{SIZE_MAX, {}};
   Steps& own = steps != nullptr ? *steps : unbounded;
   const size_t before = own.left;
@@ -193,7 +194,8 @@ bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, St
   --walks_;
   passed_ += before - own.left;
   if (!intact && table_->failed()) notify();
-  if (intact && fills_cache && findings.is_whole) cache_.insert(checkpointed, checkpoints_);
+  if (intact && findings.checkpointed != nullptr && findings.is_whole)
+    cache_.insert(checkpointed, checkpoints_);
   if (intact) close(findings.widest, part);
   if (base) table_->recycle(part, std::move(base));
   return intact && !(part == Table::Part::rows && may_be_damaged(from, to));
@@ -234,6 +236,9 @@ Found LoggedStore::get(BytesView row_key, Bytes& value) { return find(row_key, v
 Found LoggedStore::get_meta(BytesView key, Bytes& value) { return find(key, value, Table::Part::meta); }
 bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) {
   return walk(from, to, visit, steps, Table::Part::rows);
+}
+bool LoggedStore::walk_summaries(BytesView from, BytesView to, const RowVisitor& visit) {
+  return walk(from, to, visit, nullptr, Table::Part::rows, Detail::summaries);
 }
 bool LoggedStore::walk_meta(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) {
   return walk(from, to, visit, steps, Table::Part::meta);

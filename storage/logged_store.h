@@ -49,6 +49,7 @@ class LoggedStore : public Store {
   using Store::walk, Store::walk_meta;
   bool walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) override;
   bool walk_back(BytesView from, BytesView to, const RowVisitor& visit) override;
+  bool walk_summaries(BytesView from, BytesView to, const RowVisitor& visit) override;
   Found get_meta(BytesView key, Bytes& value) override;
   bool walk_meta(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) override;
   bool log_damaged() const override { return damaged_; }
@@ -106,7 +107,8 @@ class LoggedStore : public Store {
   using Above = std::array<const Memtable*, 4>;
   std::span<const Memtable* const> above(Table::Part part, Above& all) const;
   Found find(BytesView key, Bytes& value, Table::Part part);
-  bool walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps, Table::Part part);
+  bool walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps, Table::Part part,
+            Detail detail = Detail::rows);
   void close(const Gap& gap, Table::Part part);
   void drop_log();
   bool may_be_damaged(BytesView from, BytesView to) const;

@@ -3,6 +3,7 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "crdt/types/strings/plain_set.h"
 #include "region/io/config/kept_users.h"
 #include "region/io/config/mixed_up_nodes.h"
 #include "region/io/config/node_key.h"
@@ -145,6 +146,7 @@ Refusal open_store(const DaemonOptions& options, Daemon& daemon) {
                          ? storage::Durability::periodic
                          : storage::Durability::strict;
   store.memtable_bytes = daemon.topology.memtable_bytes;
+  store.summarize = crdt::strings::summarize_row;
   store.staggers_checkpoints = true;
   store.defers_reserve = std::getenv("ATOLL_DEV_NODE") != nullptr;  // `atoll dev` sets this variable.
   // Unreachable nodes and regions catch up from the log, so it is as large as the replication backlog.

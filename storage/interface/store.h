@@ -94,6 +94,12 @@ struct ScanStep {
   friend bool operator==(const ScanStep&, const ScanStep&) = default;
 };
 
+// A store may keep a short *summary* beside a large row, and can read it without the row's own pages. This
+// function returns the summary, or empty bytes for none. Readers must be able to tell a summary from a row,
+// and no other key may begin with the key of a summarized row. Any thread may call the function.
+using Summarizer = Bytes (*)(BytesView key, BytesView row);
+enum class Detail : unsigned char { rows, summaries };
+
 // What is taken now.
 enum class Room : unsigned char {
   none,
@@ -131,6 +137,7 @@ struct Usage {
   uint64_t passed = 0;             // entries that walks came by since start
   uint64_t prefetches = 0;         // keys whose rows a thread has fetched ahead since start
   uint64_t reclaimable_bytes = 0;  // an estimate of what a compaction would free
+  uint64_t side_trees = 0;         // the number of side trees in use
 };
 
 // The running compaction, or else the last one of this process.
@@ -165,7 +172,7 @@ class Store {
 
   // Returns true if reading the key's rows might block on the disk, and a thread has begun to fetch them. The
   // caller should then ask again after Events::prefetched. Reading earlier is slow, but correct.
-  virtual bool prefetch(BytesView /*key_head*/) const { return false; }
+  virtual bool prefetch(BytesView /*key_head*/, Detail) const { return false; }
   // Lets a thread bring the step's rows into memory. Returns true until the thread has done so.
   virtual bool read_ahead(ScanStep&& /*step*/) const { return false; }
   virtual Found get(BytesView row_key, Bytes& value) = 0;
@@ -175,6 +182,10 @@ class Store {
   virtual bool walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) = 0;
   // Visits the same rows as walk(), in descending order.
   virtual bool walk_back(BytesView from, BytesView to, const RowVisitor& visit) = 0;
+  // Works like walk(), but may pass a row's summary in place of the row.
+  virtual bool walk_summaries(BytesView from, BytesView to, const RowVisitor& visit) {
+    return walk(from, to, visit);
+  }
   virtual Found get_meta(BytesView key, Bytes& value) = 0;
   virtual bool walk_meta(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) = 0;
   bool walk(BytesView from, BytesView to, const RowVisitor& visit) { return walk(from, to, visit, nullptr); }

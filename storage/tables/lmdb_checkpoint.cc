@@ -14,8 +14,8 @@ namespace {
 // Writes one table's changes in key order.
 class TableWriter {
  public:
-  TableWriter(MDB_txn* txn, MDB_dbi dbi, std::optional<BytesView> last_key = std::nullopt)
-      : txn_(txn), dbi_(dbi), last_key_(last_key) {}
+  TableWriter(MDB_txn* txn, const TreeChanges& changes, std::optional<BytesView> last_key = std::nullopt)
+      : txn_(txn), dbi_(changes.table), summarize_(changes.summarize), last_key_(last_key) {}
   ~TableWriter() {
     if (cursor_) mdb_cursor_close(cursor_);
   }
@@ -49,8 +49,20 @@ class TableWriter {
     return last == MDB_NOTFOUND ? 0 : last;
   }
 
+  // A summary changes in the same transaction as its row, so it is never outdated.
   int put(BytesView row_key, BytesView value) {
     StoredKey key(row_key);
+    has_replaced_large_ = false;
+    if (const int rc = put_value(key, value); rc != 0) return rc;
+    const bool is_large = stored_size(RowKind::whole, value.size()) > kInPageBytesMax;
+    if (!is_large && !has_replaced_large_) return 0;
+    const Bytes summary = is_large && summarize_ != nullptr ? summarize_(row_key, value) : Bytes();
+    if (summary.empty()) return erase_chunks(key, kSummaryChunk);
+    key.set_chunk(kSummaryChunk);
+    return put_chunk(key, {RowKind::more, summary}, 0);
+  }
+
+  int put_value(StoredKey& key, BytesView value) {
     if (value.size() <= kChunkBytes)
       return put_chunk(key, {RowKind::whole, value, static_cast<uint32_t>(value.size())}, 1);
     const size_t chunks = (value.size() + kChunkBytes - 1) / kChunkBytes;
@@ -77,6 +89,7 @@ class TableWriter {
       rc = mdb_cursor_put(cursor_, &k, &held, MDB_RESERVE | MDB_NOOVERWRITE);
       if (rc == MDB_KEYEXIST) {
         if (is_stored(key, to_view(held), row)) return 0;
+        has_replaced_large_ |= held.mv_size > kInPageBytesMax;
         unsigned where = MDB_CURRENT;  // the refused put has left the cursor there
         if (row.kind != RowKind::more && chunks_of(to_view(held)) > chunks) {
           if ((rc = erase_chunks(key, chunks)) != 0) return rc;
@@ -126,6 +139,7 @@ class TableWriter {
     if (rc != 0) return rc;
     const size_t chunks = chunks_of(to_view(data));
     rc = mdb_cursor_del(cursor_, 0);
+    if (rc == 0 && data.mv_size > kInPageBytesMax) rc = erase_chunks(key, kSummaryChunk);
     return rc == 0 && chunks > 1 ? erase_chunks(key, 1) : rc;
   }
 
@@ -155,6 +169,8 @@ class TableWriter {
 
   MDB_txn* txn_;
   MDB_dbi dbi_;
+  Summarizer summarize_;
+  bool has_replaced_large_ = false;  // The current put() has replaced an entry that may have a summary.
   std::optional<BytesView> last_key_;
   MDB_cursor* cursor_ = nullptr;
   Bytes end_;  // no stored key is greater
@@ -165,11 +181,11 @@ class TableWriter {
 constexpr size_t kNestedRows = 1024;
 
 int write_nested(MDB_env* env, MDB_txn* txn, const TreeChanges& changes) {
-  int rc = TableWriter(txn, changes.table).erase(changes.erased);
+  int rc = TableWriter(txn, changes).erase(changes.erased);
   for (Memtable::Iterator at = changes.begin; rc == 0 && at != changes.end;) {
     WriteTxn nested(env, txn);
     rc = nested.begun();
-    if (rc == 0) rc = TableWriter(nested.get(), changes.table).write(at, changes.end, kNestedRows);
+    if (rc == 0) rc = TableWriter(nested.get(), changes).write(at, changes.end, kNestedRows);
     if (rc == 0) rc = nested.commit();
   }
   return rc;
@@ -225,8 +241,8 @@ std::vector<MDB_dbi> LmdbTables::all() const {
 
 int write_changes(MDB_txn* txn, const TreeChanges& changes, std::optional<BytesView> last_key) {
   Memtable::Iterator at = changes.begin;
-  const int rc = TableWriter(txn, changes.table).erase(changes.erased);
-  return rc != 0 ? rc : TableWriter(txn, changes.table, last_key).write(at, changes.end);
+  const int rc = TableWriter(txn, changes).erase(changes.erased);
+  return rc != 0 ? rc : TableWriter(txn, changes, last_key).write(at, changes.end);
 }
 
 int visit_runs(MDB_txn* txn, MDB_dbi table, uint32_t runs, const RunVisitor& visit) {

@@ -66,6 +66,7 @@ struct TreeChanges {
   MDB_dbi table;
   const Memtable::Ranges& erased;
   Memtable::Iterator begin, end;
+  Summarizer summarize = nullptr;
 };
 // Leaves out the entries whose stored keys lie behind `last_key`, and does not commit.
 int write_changes(MDB_txn* txn, const TreeChanges& changes, std::optional<BytesView> last_key);

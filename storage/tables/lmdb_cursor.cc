@@ -2,6 +2,20 @@
 
 namespace atolldb::storage {
 
+std::optional<BytesView> find_summary(MDB_cursor* at, BytesView stored_key, BytesView data) {
+  if (data.size() <= kInPageBytesMax || stored_key.size() <= kChunkNumberBytes ||
+      stored_key.size() > kStoredKeyBytesMax || chunk_of(stored_key) != 0)
+    return std::nullopt;
+  StoredKey key(stored_key.substr(0, stored_key.size() - kChunkNumberBytes));
+  key.set_chunk(kSummaryChunk);
+  MDB_val sought = to_val(key.view()), found;
+  if (mdb_get(mdb_cursor_txn(at), mdb_cursor_dbi(at), &sought, &found) != 0 ||
+      found.mv_size > kInPageBytesMax)
+    return std::nullopt;
+  const auto summary = decode_row(key.view(), to_view(found));
+  return summary ? std::optional(summary->payload) : std::nullopt;
+}
+
 // A flipped bit in a key can hide a row from a search. A misled search ends next to the damaged key, so the
 // two entries on each side must be in order, and the nearest ones must pass their checksums. `found` is the
 // search's result code; if it is 0, the cursor `at` is on `next`.
@@ -12,7 +26,7 @@ bool LmdbReader::is_absent(MDB_cursor* at, BytesView key, int found, MDB_val nex
   MDB_val further, unused;
   if (found == 0) {
     if (to_view(next) <= key) return disordered();
-    certain = checks.is_other_row(to_view(next), to_view(data));
+    certain = has_credible_key(at, to_view(next), to_view(data), checks);
     const int rc = mdb_cursor_get(at, &further, &unused, MDB_NEXT);
     if (rc != MDB_NOTFOUND && (rc != 0 || to_view(further) <= to_view(next))) return disordered();
     if (rc == 0 && mdb_cursor_get(at, &further, &unused, MDB_PREV) != 0) return disordered();
@@ -21,7 +35,7 @@ bool LmdbReader::is_absent(MDB_cursor* at, BytesView key, int found, MDB_val nex
   int rc = mdb_cursor_get(at, &before, &data, found == 0 ? MDB_PREV : MDB_LAST);
   if (rc == MDB_NOTFOUND) return certain;
   if (rc != 0 || to_view(before) >= key) return disordered();
-  certain = certain && checks.is_other_row(to_view(before), to_view(data));
+  certain = certain && has_credible_key(at, to_view(before), to_view(data), checks);
   rc = mdb_cursor_get(at, &further, &unused, MDB_PREV);
   if (rc != MDB_NOTFOUND && (rc != 0 || to_view(further) >= to_view(before))) return disordered();
   return certain;

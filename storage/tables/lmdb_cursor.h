@@ -9,6 +9,16 @@
 
 namespace atolldb::storage {
 
+// Returns the intact summary of the row that begins with this entry. The cursor does not move.
+std::optional<BytesView> find_summary(MDB_cursor* at, BytesView stored_key, BytesView data);
+
+// Works like RowChecks::is_other_row(). A summary proves its row's key, so that row's pages are not read.
+inline bool has_credible_key(MDB_cursor* at, BytesView key, BytesView data, RowChecks& checks) {
+  return (data.size() > kInPageBytesMax && checks.is_worth_verifying(key, data) &&
+          find_summary(at, key, data)) ||
+         checks.is_other_row(key, data);
+}
+
 // The cursors of one read transaction share this state. It does not own the transaction.
 struct LmdbReader {
   MDB_txn* txn = nullptr;
@@ -89,9 +99,15 @@ class LmdbCursor final : public Table::Cursor {
     return found;
   }
 
+  bool read_summary(BytesView& summary) override {
+    const std::optional<BytesView> found = find_summary(cursor_, to_view(stored_key_), to_view(data_));
+    if (found) summary = *found;
+    return found.has_value();
+  }
+
   // The row at which a walk stops is not read, but is verified, because its key may be damaged.
   bool sound() override {
-    if (valid_ && !checks_.is_other_row(to_view(stored_key_), to_view(data_))) sound_ = false;
+    if (valid_ && !has_credible_key(cursor_, to_view(stored_key_), to_view(data_), checks_)) sound_ = false;
     return sound_;
   }
 

@@ -39,6 +39,11 @@ class ReadTxn {
   MDB_val key_{}, data_{};
 };
 
+inline bool are_large_values_many(const MDB_stat& table) {
+  constexpr size_t kLeavesPerValuePageMax = 16;
+  return table.ms_overflow_pages * kLeavesPerValuePageMax > table.ms_leaf_pages;
+}
+
 uint64_t map_bytes_of(MDB_env* env);
 // The size of the file, without the reserve behind its end.
 uint64_t file_bytes(MDB_env* env);

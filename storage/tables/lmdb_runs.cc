@@ -104,6 +104,9 @@ size_t LmdbRuns::generation_bytes() const {
 
 int LmdbRuns::commit(LmdbStep step, const LmdbSides::Plan& plan, CheckpointState next) {
   for (const auto& [table, changes] : plan) step.add(table, changes);
+  writes_summaries_ = writes_summaries_ || (summarize_ != nullptr && allows_summaries_());
+  for (TreeChanges& changes : step.trees)
+    if (writes_summaries_ && changes.table == tables_.rows()) changes.summarize = summarize_;
   if (const int rc = write_step(env_, tables_, step, next); rc != 0) return rc;
   state_ = std::move(next);
   for (const TreeChanges& changes : step.trees) observer_(changes);

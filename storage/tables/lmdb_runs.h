@@ -28,10 +28,13 @@ class LmdbRuns {
   using Observer = std::function<void(const TreeChanges&)>;
 
   // A generation of `bytes_max` is merged. `observer` sees every committed change of a tree.
-  LmdbRuns(MDB_env* env, const LmdbTables& tables, size_t bytes_max, SidePolicy policy, Observer observer)
+  LmdbRuns(MDB_env* env, const LmdbTables& tables, size_t bytes_max, SidePolicy policy, Summarizer summarize,
+           Observer observer)
       : env_(env),
         tables_(tables),
         bytes_max_(bytes_max),
+        summarize_(summarize),
+        allows_summaries_(policy.is_allowed),
         observer_(std::move(observer)),
         sides_(env_, tables, std::move(policy),
                [this](const LmdbSides::Plan& plan) { return plan.empty() ? 0 : commit({}, plan, state_); }) {}
@@ -78,6 +81,9 @@ class LmdbRuns {
   MDB_env* env_;
   const LmdbTables& tables_;
   const size_t bytes_max_;
+  const Summarizer summarize_;
+  const std::function<bool()> allows_summaries_;
+  bool writes_summaries_ = false;
   const Observer observer_;
   LmdbSides sides_;
   CheckpointState state_;

@@ -34,6 +34,7 @@ class SideCursor final : public Table::Cursor {
   Found read(BytesView& value) override {
     return is_in_side_ ? heap_.front()->read(value) : below_->read(value);
   }
+  bool read_summary(BytesView& summary) override { return !is_in_side_ && below_->read_summary(summary); }
   bool sound() override;
 
  private:

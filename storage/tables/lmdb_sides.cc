@@ -13,8 +13,6 @@ constexpr size_t kSideRowBytesMax = 400;
 // The sweep's first round lasts for up to three times as many generations as the side trees hold.
 constexpr size_t kKeptGenerationsMax = kSideTreesMax / 3;
 constexpr size_t kDistanceSamples = 32, kRowsOfSample = 16;
-// If large values take less than this share of the tree's pages, their space may wait for the sweep.
-constexpr size_t kLargeValueShare = 16;
 constexpr size_t kFilterPieceBytes = 1984;
 constexpr BytesView kSweepKey = "sweep";
 
@@ -205,8 +203,8 @@ int LmdbSides::route(Memtable::Iterator at, const Memtable::Iterator& end, Plan&
   if (is_empty()) return 0;
   Reading reading(*this);
   const MDB_dbi tree = tables_.rows();
-  const MDB_stat pages = reading.txn.stat(tree);
-  const bool frees_large_values = pages.ms_overflow_pages * kLargeValueShare > pages.ms_leaf_pages;
+  // If large values are rare, their space may wait for the sweep.
+  const bool frees_large_values = are_large_values_many(reading.txn.stat(tree));
   for (; at != end; ++at) {
     at.prefetch();
     const Memtable::Entry row = *at;

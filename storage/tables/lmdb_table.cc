@@ -74,6 +74,8 @@ struct LmdbTable::Impl : LmdbReader {
   const DiskFaults* faults = nullptr;
   size_t runs_bytes = 0;
   SidePolicy side_policy;
+  Summarizer summarize = nullptr;
+  std::atomic<bool> has_many_large_values{false};
   std::unique_ptr<LmdbRuns> runs;
   std::unique_ptr<LmdbCompactor> compactor;
   ReclaimableSpace reclaimable;
@@ -202,7 +204,7 @@ Status LmdbTable::Impl::read_checkpoint() {
     return {Errc::corrupt,
             "the checkpoint's position in " + path + " does not verify; " + damage_remedy(path)};
   checkpoint = state->position;
-  auto found = std::make_unique<LmdbRuns>(env, tables, runs_bytes, side_policy,
+  auto found = std::make_unique<LmdbRuns>(env, tables, runs_bytes, side_policy, summarize,
                                           [this](const TreeChanges& changes) { compactor->repeat(changes); });
   rc = found->load(reader(), std::move(*state));
   if (rc == MDB_CORRUPTED) return disorder();
@@ -219,6 +221,7 @@ Result<std::unique_ptr<LmdbTable>> LmdbTable::open(const std::string& directory,
   impl->defers_reserve = options.defers_reserve;
   impl->runs_bytes = options.runs_bytes;
   impl->side_policy = options.sides;
+  impl->summarize = options.summarize;
   impl->compactor =
       std::make_unique<LmdbCompactor>(directory, impl->tables, options.runs_bytes, options.faults);
   if (Status opened = impl->open(options.map_bytes); !opened) return opened.error();
@@ -289,12 +292,12 @@ Status LmdbTable::remap() {
   return ok();
 }
 
-void LmdbTable::touch(BytesView key_head) {
+void LmdbTable::touch(BytesView key_head, Detail detail) {
   const std::shared_lock lock(impl_->mapped);
-  touch_rows(impl_->env, impl_->dbi(Part::rows), key_head);
+  touch_rows(impl_->env, impl_->dbi(Part::rows), key_head, detail);
   const auto sides = impl_->runs->side_filters();
   for (SideSet left = sides ? sides->candidates(head_of_row(key_head)) : 0; left != 0;)
-    touch_rows(impl_->env, impl_->tables.sides[take_side(left)], key_head);
+    touch_rows(impl_->env, impl_->tables.sides[take_side(left)], key_head, detail);
 }
 
 void LmdbTable::touch(const ScanStep& step) {
@@ -313,12 +316,14 @@ size_t LmdbTable::side_trees() const {
   return sides ? static_cast<size_t>(std::popcount(sides->used)) : 0;
 }
 
-bool LmdbTable::is_in_memory(BytesView head) {
-  return are_rows_in_memory(impl_->probe(Part::rows), head) && impl_->sides_with(Part::rows, head) == 0;
+bool LmdbTable::is_in_memory(BytesView head, Detail detail) {
+  return are_rows_in_memory(impl_->probe(Part::rows), head, detail) &&
+         impl_->sides_with(Part::rows, head) == 0;
 }
 
 uint64_t LmdbTable::used_bytes() const { return file_bytes(impl_->env); }
 uint64_t LmdbTable::reclaimable_bytes() const { return impl_->reclaimable_bytes; }
+bool LmdbTable::has_many_large_values() const { return impl_->has_many_large_values; }
 LmdbCompactor& LmdbTable::compactor() { return *impl_->compactor; }
 void LmdbTable::merge_soon(uint64_t writes) { impl_->writes_to_merge = writes; }
 
@@ -382,6 +387,7 @@ void LmdbTable::Impl::find_reserve(uint64_t end, uint64_t most) {
 // stored twice until their merge is complete, on pages that are two thirds full.
 bool LmdbTable::reserve(uint64_t largest) {
   impl_->reclaimable_bytes = impl_->reclaimable.estimate(impl_->env, impl_->tables);
+  impl_->has_many_large_values = are_large_values_many(ReadTxn(impl_->env).stat(impl_->tables.rows()));
   const uint64_t end = used_bytes();
   const uint64_t step = kMergeStep.rows * impl_->page_bytes;
   const uint64_t twice = impl_->runs->bytes() * 3 / 2;

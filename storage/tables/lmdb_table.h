@@ -20,6 +20,8 @@ class LmdbTable final : public Table {
     const DiskFaults* faults = nullptr;  // tests only
     bool defers_reserve = false;         // See DiskStoreOptions.
     SidePolicy sides = {};
+    // Older versions would leave summaries outdated, so summaries also wait for `sides.is_allowed`.
+    Summarizer summarize = nullptr;
   };
   // Opens or creates the environment in an existing directory. Syncs it: what an earlier process had written
   // and not synced counts from now on.
@@ -38,9 +40,9 @@ class LmdbTable final : public Table {
   std::unique_ptr<Cursor> cursor(Part part, BytesView key_head) override;
   void recycle(Part part, std::unique_ptr<Cursor> cursor) override;
   // Returns true if the key's first rows are known to be in memory (lmdb_touch.h).
-  bool is_in_memory(BytesView head);
+  bool is_in_memory(BytesView head, Detail detail);
   // Brings the pages into memory that a read of the key's first rows needs. Any thread may call this.
-  void touch(BytesView key_head);
+  void touch(BytesView key_head, Detail detail);
   void touch(const ScanStep& step);
   // Takes space behind the file's end, which is LMDB's as the file grows.
   bool reserve(uint64_t largest) override;
@@ -57,6 +59,7 @@ class LmdbTable final : public Table {
   // The compactor's steps run within merge(). Its copy begins when merge_soon() is fulfilled.
   LmdbCompactor& compactor();
   uint64_t reclaimable_bytes() const;  // as of the last reserve()
+  bool has_many_large_values() const;  // as of the last reserve()
 
  private:
   struct Impl;

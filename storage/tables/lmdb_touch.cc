@@ -7,7 +7,7 @@
 #include <array>
 #include <cstdint>
 
-#include "storage/tables/lmdb_checkpoint.h"
+#include "storage/tables/lmdb_cursor.h"
 #include "storage/tables/row_format.h"
 
 namespace atolldb::storage {
@@ -16,20 +16,31 @@ namespace {
 constexpr size_t kTouchedValueBytesMax = 64U << 10;  // One entry has at most a chunk.
 constexpr int kTouchedEntriesMax = 32, kTouchedNeighbours = 2;
 
-void touch_from(MDB_cursor* at, BytesView key_head) {
+bool is_later_chunk(BytesView key) { return key.size() > kChunkNumberBytes && chunk_of(key) != 0; }
+
+// Visits the data of those among the key's first entries that a read needs. Returns LMDB's last result code.
+template <typename Visitor>
+int visit_needed(MDB_cursor* at, BytesView key_head, Detail detail, const Visitor& visit) {
   MDB_val key = to_val(key_head), data;
   int rc = mdb_cursor_get(at, &key, &data, MDB_SET_RANGE);
+  bool is_needed = true;
   for (int i = 0; i < kTouchedEntriesMax && rc == 0 && to_view(key).starts_with(key_head); ++i) {
-    touch_value(to_view(data));
+    if (detail == Detail::summaries && !is_later_chunk(to_view(key)))
+      is_needed = !find_summary(at, to_view(key), to_view(data));
+    if (is_needed && chunk_of(to_view(key)) != kSummaryChunk) visit(to_view(data));
     rc = mdb_cursor_get(at, &key, &data, MDB_NEXT);
   }
+  return rc;
+}
+
+void touch_from(MDB_cursor* at, BytesView key_head, Detail detail) {
+  MDB_val key, data;
+  int rc = visit_needed(at, key_head, detail, touch_value);
   if (rc == 0) mdb_cursor_get(at, &key, &data, MDB_NEXT);
   key = to_val(key_head);
   rc = mdb_cursor_get(at, &key, &data, MDB_SET_RANGE);
   for (int i = 0; i < kTouchedNeighbours && rc == 0; ++i) rc = mdb_cursor_get(at, &key, &data, MDB_PREV);
 }
-
-bool is_later_chunk(BytesView key) { return key.size() > kChunkNumberBytes && chunk_of(key) != 0; }
 
 // A walk also reads the row at which it stops, and verifies that row's neighbour.
 void touch_from(MDB_cursor* at, const ScanStep& step) {
@@ -46,12 +57,12 @@ void touch_from(MDB_cursor* at, const ScanStep& step) {
   }
 }
 
-template <typename Rows>
-void touch_in_transaction(MDB_env* env, MDB_dbi rows, const Rows& wanted) {
+template <typename... Rows>
+void touch_in_transaction(MDB_env* env, MDB_dbi rows, const Rows&... wanted) {
   MDB_txn* txn = nullptr;
   if (mdb_txn_begin(env, nullptr, MDB_RDONLY, &txn) != 0) return;
   if (MDB_cursor* at = nullptr; mdb_cursor_open(txn, rows, &at) == 0) {
-    touch_from(at, wanted);
+    touch_from(at, wanted...);
     mdb_cursor_close(at);
   }
   mdb_txn_abort(txn);
@@ -71,19 +82,16 @@ bool is_value_in_memory(BytesView value) {
 
 }  // namespace
 
-bool are_rows_in_memory(MDB_cursor* at, BytesView key_head) {
-  constexpr size_t kValuePagesPerLeafMin = 16;
+bool are_rows_in_memory(MDB_cursor* at, BytesView key_head, Detail detail) {
+  constexpr size_t kValuePagesPerLeafMin = 8;
   MDB_stat tree;
   if (at == nullptr || mdb_stat(mdb_cursor_txn(at), mdb_cursor_dbi(at), &tree) != 0 ||
       tree.ms_overflow_pages <= tree.ms_leaf_pages * kValuePagesPerLeafMin)
     return false;
-  MDB_val key = to_val(key_head), data;
-  int rc = mdb_cursor_get(at, &key, &data, MDB_SET_RANGE);
-  for (int i = 0; i < kTouchedEntriesMax && rc == 0 && to_view(key).starts_with(key_head); ++i) {
-    if (!is_value_in_memory(to_view(data))) return false;
-    rc = mdb_cursor_get(at, &key, &data, MDB_NEXT);
-  }
-  return true;
+  bool are_all = true;
+  visit_needed(at, key_head, detail,
+               [&](BytesView value) { are_all = are_all && is_value_in_memory(value); });
+  return are_all;
 }
 
 void touch_value(BytesView value) {
@@ -98,7 +106,9 @@ void touch_value(BytesView value) {
     static_cast<void>(bytes[at] + bytes[std::min(at + page_bytes, value.size()) - 1]);
 }
 
-void touch_rows(MDB_env* env, MDB_dbi rows, BytesView key_head) { touch_in_transaction(env, rows, key_head); }
+void touch_rows(MDB_env* env, MDB_dbi rows, BytesView key_head, Detail detail) {
+  touch_in_transaction(env, rows, key_head, detail);
+}
 void touch_rows(MDB_env* env, MDB_dbi rows, const ScanStep& step) { touch_in_transaction(env, rows, step); }
 
 }  // namespace atolldb::storage

@@ -88,21 +88,25 @@ void Prefetcher::start_threads() {
   }
 }
 
-bool Prefetcher::fetch(BytesView head) {
+bool Prefetcher::fetch(BytesView head, Detail detail) {
   ++requests_in_period_;
   if (!is_on_) return false;
-  const uint64_t hash = hash_of_head(head);
+  uint64_t hash = hash_of_head(head);
   if (refresh(hash)) return false;
+  if (detail == Detail::summaries) {
+    hash ^= uint64_t{1} << 63;  // The same bucket remembers summaries under another tag.
+    if (refresh(hash)) return false;
+  }
   if (under_way_.contains(hash)) return true;
   if (under_way_.size() >= kFetchesUnderWayMax) return true;  // The request asks again when there is room.
-  if (probes_ && probe_(head)) {
+  if (probes_ && probe_(head, detail)) {
     ++probe_hits_in_period_;
     remember(hash);
     return false;
   }
   under_way_.insert(hash);
   ++fetches_;
-  unsubmitted_.emplace_back(head);
+  unsubmitted_.push_back({Bytes(head), detail, hash});
   return true;
 }
 
@@ -159,12 +163,12 @@ void Prefetcher::work() {
   while (true) {
     has_work_.wait(lock, [this] { return stopping_ || !waiting_.empty(); });
     if (stopping_) return;
-    const Bytes head = std::move(waiting_.front());
+    const Fetch next = std::move(waiting_.front());
     waiting_.pop_front();
     lock.unlock();
-    touch_(head);
+    touch_(next.head, next.detail);
     lock.lock();
-    finished_.push_back(hash_of_head(head));
+    finished_.push_back(next.hash);
     if (!waiting_.empty() && finished_.size() < kFinishedPerWakeUp) continue;
     if (std::exchange(has_notified_, true)) continue;
     lock.unlock();

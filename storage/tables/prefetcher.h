@@ -17,6 +17,7 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/time.h"
+#include "storage/interface/store.h"
 
 namespace atolldb::storage {
 
@@ -27,8 +28,8 @@ class Prefetcher {
  public:
   // The threads call `touch` to read the rows that begin with its argument, and `notify` to wake the loop.
   // While most keys are in memory, the loop first calls `probe`, which returns true if a key needs no fetch.
-  Prefetcher(std::function<void(BytesView)> touch, std::function<void()> notify,
-             std::function<bool(BytesView)> probe)
+  Prefetcher(std::function<void(BytesView, Detail)> touch, std::function<void()> notify,
+             std::function<bool(BytesView, Detail)> probe)
       : touch_(std::move(touch)), notify_(std::move(notify)), probe_(std::move(probe)) {}
   ~Prefetcher();
   Prefetcher(const Prefetcher&) = delete;
@@ -38,7 +39,7 @@ class Prefetcher {
   void note_faults(Instant now, uint64_t loop_faults);
   // Returns true if the rows that begin with `head` are being fetched. The caller then asks again after
   // take_finished() has returned true.
-  bool fetch(BytesView head);
+  bool fetch(BytesView head, Detail detail = Detail::rows);
   // Hands the keys of this iteration of the loop to the threads.
   void submit();
   bool take_finished();
@@ -51,15 +52,20 @@ class Prefetcher {
     uint32_t second = 0;  // of its last use; 0: the slot is free
   };
   using Bucket = std::array<Recent, 4>;
+  struct Fetch {
+    Bytes head;
+    Detail detail;
+    uint64_t hash;
+  };
 
   void start_threads();
   void work();
   bool refresh(uint64_t hash);
   void remember(uint64_t hash);
 
-  const std::function<void(BytesView)> touch_;
+  const std::function<void(BytesView, Detail)> touch_;
   const std::function<void()> notify_;
-  const std::function<bool(BytesView)> probe_;
+  const std::function<bool(BytesView, Detail)> probe_;
 
   bool is_on_ = false, probes_ = false;
   Instant no_probes_until_{INT64_MIN / 2};
@@ -69,12 +75,12 @@ class Prefetcher {
   uint64_t faults_before_period_ = 0, requests_in_period_ = 0, fetches_ = 0;
   uint64_t fetches_before_period_ = 0, fetches_per_fault_ = 1;
   std::vector<Bucket> recent_;
-  std::vector<Bytes> unsubmitted_;
+  std::vector<Fetch> unsubmitted_;
   std::unordered_set<uint64_t> under_way_;
 
   std::atomic<uint64_t> thread_faults_{0};
   std::mutex mutex_;  // guards the four members below
-  std::deque<Bytes> waiting_;
+  std::deque<Fetch> waiting_;
   std::vector<uint64_t> finished_;
   bool stopping_ = false, has_notified_ = false;
   std::condition_variable has_work_;

@@ -46,6 +46,7 @@ class RowCache {
       value = value_;
       return Found::yes;
     }
+    static bool read_summary(BytesView&) { return false; }
     static bool sound() { return true; }
 
    private:

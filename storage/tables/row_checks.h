@@ -21,10 +21,13 @@ class RowChecks {
     return last_ = decode_row(key, value);
   }
 
+  bool is_worth_verifying(BytesView key, BytesView value) const {
+    return value.size() <= kInPageBytesMax || (value.size() <= kVerifiedBytesMax && !is_far_from_head(key));
+  }
+
   // Whether a row beside the sought keys can be believed not to be one of them.
   bool is_other_row(BytesView key, BytesView value) {
-    if (value.size() > kVerifiedBytesMax || (value.size() > kInPageBytesMax && is_far_from_head(key)))
-      return true;
+    if (!is_worth_verifying(key, value)) return true;
     // A sought row is about to be read, or has just been, so its result is kept.
     return (key.starts_with(head_) ? decode(key, value) : decode_row(key, value)).has_value();
   }
@@ -32,8 +35,6 @@ class RowChecks {
  private:
   // Longer values are not read only to be certain of a key.
   static constexpr size_t kVerifiedBytesMax = 16U << 10;
-  // Longer values lie on pages of their own, which may have to come from the disk.
-  static constexpr size_t kInPageBytesMax = 2U << 10;
   static constexpr size_t kDamagedBytesMax = 3;
 
   // The hashes of two neighbouring keys differ in about six of their eight bytes.

@@ -18,6 +18,11 @@ inline constexpr size_t kRowHeadBytes = 10;  // version, kind, checksum
 inline constexpr size_t kStoredKeyBytesMax = kRowKeyBytesMax + kChunkNumberBytes;
 // Just under 64 KiB: with heads and LMDB's, a chunk fills 16 pages.
 inline constexpr size_t kChunkBytes = (64u << 10) - 128;
+// Longer entries lie on pages of their own, which may have to come from the disk.
+inline constexpr size_t kInPageBytesMax = 2U << 10;
+// The summary of a row (store.h) is stored like a later chunk, under a number that no value reaches.
+inline constexpr uint16_t kSummaryChunk = UINT16_MAX;
+static_assert(kRecordBytesMax / kChunkBytes < kSummaryChunk);
 
 enum class RowKind : uint8_t {
   whole = 0,

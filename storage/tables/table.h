@@ -68,6 +68,8 @@ class Table {
     BytesView key() const { return key_; }
     // The view lasts until the next call.
     virtual Found read(BytesView& value) = 0;
+    // Returns false if the row has no intact summary.
+    virtual bool read_summary(BytesView& /*summary*/) { return false; }
     // At the end of a walk. False: damage may have hidden rows at its beginning, between its rows or where it
     // stands now.
     virtual bool sound() { return true; }

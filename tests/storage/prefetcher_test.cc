@@ -29,8 +29,8 @@ struct HeldDisk {
   std::counting_semaphore<> answers{0}, woken{0};
   Instant now;
   uint64_t all_faults = 0;
-  Prefetcher prefetcher{[this](BytesView) { answers.acquire(); }, [this] { woken.release(); },
-                        [](BytesView head) { return head.starts_with("cached"); }};
+  Prefetcher prefetcher{[this](BytesView, Detail) { answers.acquire(); }, [this] { woken.release(); },
+                        [](BytesView head, Detail) { return head.starts_with("cached"); }};
 };
 
 }  // namespace
@@ -106,6 +106,17 @@ TEST_CASE("prefetcher: most keys are in memory, only the others wait until the l
   CHECK(disk.prefetcher.fetch("cold"));
   disk.pass_second(0, 15);
   CHECK(disk.prefetcher.fetch("cached"));
+}
+
+TEST_CASE("prefetcher: a key's summaries were fetched, a read of its rows still waits", "[storage]") {
+  HeldDisk disk;
+  disk.pass_second(1'000, 100);
+  REQUIRE(disk.prefetcher.fetch("set", Detail::summaries));
+  disk.finish_fetch();
+  REQUIRE(disk.prefetcher.fetch("read"));
+  disk.finish_fetch();
+  for (const char* key : {"set", "read"}) CHECK_FALSE(disk.prefetcher.fetch(key, Detail::summaries));
+  CHECK(disk.prefetcher.fetch("set"));
 }
 
 TEST_CASE("read-ahead: a scan asks for a step, it waits until the thread has read that step", "[storage]") {

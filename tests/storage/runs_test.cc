@@ -307,6 +307,7 @@ TEST_CASE("merged walk: all keys are erased one by one, reading one key passes n
     bool valid() const { return number < 100; }
     BytesView key() const { return row; }
     static Found read(BytesView&) { return Found::yes; }
+    static bool read_summary(BytesView&) { return false; }
     static bool sound() { return true; }
     uint64_t number = 0;
     Bytes row = number_key(0);

@@ -25,6 +25,27 @@ bool is_encoding_of(const DotSet& clock, BytesView encoded) {
   return own == encoded;
 }
 
+// MessagePack never uses this byte, so no row begins with it.
+constexpr char kSummaryMark = '\xc1';
+
+struct ReplacedString {
+  Dot dot;
+  uint64_t until_ms = kNever;
+  Digest digest;
+};
+
+// Reads a string's row, or its summary.
+std::optional<ReplacedString> read_replaced(BytesView row_key, BytesView stored) {
+  if (stored.starts_with(kSummaryMark)) {
+    Reader reader(stored.substr(1));
+    const ReplacedString old{read_dot(reader), reader.uint(), {reader.uint(), reader.uint()}};
+    return reader.done() ? std::optional(old) : std::nullopt;
+  }
+  const std::optional<LoneString> old = read_lone_string(stored);
+  if (!old) return std::nullopt;
+  return ReplacedString{old->dot, old->until_ms, digest_of_plain(row_key, stored)};
+}
+
 // Reads the key. A value outside `seen` would remain as a sibling, which only the general path can write.
 std::optional<PlainPlace> read_place(const Replica& replica, KeyView key, const DotSet* seen) {
   if (!replica.is_quiet() || is_long(key)) return std::nullopt;
@@ -33,13 +54,13 @@ std::optional<PlainPlace> read_place(const Replica& replica, KeyView key, const 
   bool plain = true;
   const auto visit = [&](BytesView row_key, BytesView row) {
     const bool is_string = row_key[out.prefix.size()] == static_cast<char>(RowTag::string);
-    const std::optional<LoneString> old = is_string ? read_lone_string(row) : std::nullopt;
+    const std::optional<ReplacedString> old = is_string ? read_replaced(row_key, row) : std::nullopt;
     if (!old || (seen != nullptr && !seen->contains(old->dot))) return plain = false;
-    out.before = digest_of_plain(row_key, row);
+    out.before = old->digest;
     out.until_ms = old->until_ms;
     return true;
   };
-  replica.rows().walk(out.prefix, key_end(out.prefix), std::cref(visit));
+  replica.rows().walk_summaries(out.prefix, key_end(out.prefix), std::cref(visit));
   return plain ? std::optional(std::move(out)) : std::nullopt;
 }
 
@@ -54,6 +75,17 @@ bool may_skip_read(const Replica& replica, const KeyPlace& key, const PlainDelta
 }
 
 }  // namespace
+
+Bytes summarize_row(BytesView row_key, BytesView row) {
+  const std::optional<RowKeyParts> parts = parse_row_key(row_key);
+  const auto old = parts && parts->name.tag == RowTag::string ? read_replaced(row_key, row) : std::nullopt;
+  if (!old) return {};
+  Bytes out(1, kSummaryMark);
+  Writer writer(out);
+  write(writer, old->dot);
+  for (const uint64_t number : {old->until_ms, old->digest.high, old->digest.low}) writer.uint(number);
+  return out;
+}
 
 std::optional<PlainPlace> plain_place(const Replica& replica, KeyView key) {
   std::optional<PlainPlace> place = read_place(replica, key, nullptr);

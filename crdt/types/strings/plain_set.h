@@ -32,6 +32,10 @@ struct PlainDelta {
   uint64_t until_ms = kNever;
 };
 
+// Returns all that a plain SET needs to know in order to replace this row, or empty bytes if it cannot
+// replace the row. The store keeps this summary beside a large row (docs/internals/formats/lmdb.md).
+Bytes summarize_row(BytesView row_key, BytesView row);
+
 // -- At the coordinator
 
 // Returns where a SET of the key writes, or nothing if the SET must take the general path. That

@@ -91,7 +91,7 @@ std::optional<Dot> Partition::keep_plain(const Epoch& epoch, const Entry& entry,
   log_pending({.head = head, .found = found, .set = set ? &*set : nullptr}, entry, add ? add->after_add : 0);
   // A SET without a TTL replaces the row that its coordinator has found, without reading that row.
   if (!set || set->until_ms != crdt::kNever || !found || !found->digest)
-    prefetch_rows(node_, data_.placement().place_in(id, head.key));
+    prefetch_rows(node_, data_.placement().place_in(id, head.key), storage::Detail::summaries);
   return head.dot;
 }
 

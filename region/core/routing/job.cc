@@ -25,6 +25,13 @@ bool prefetch_declared_keys(const NodeState& node, const Job& job) {
     waits |= prefetch_rows(node, node.topology.placement.place_in(job.partition, keys[i].key));
   return waits;
 }
+
+// A SET that neither returns the old value nor keeps its TTL usually takes the fast path.
+storage::Detail detail_for(const Request& request) {
+  const bool replaces = request.op == Op::set && !request.want_old &&
+                        (request.expiry.kind == Expiry::Kind::none || request.expiry.gives_deadline());
+  return replaces ? storage::Detail::summaries : storage::Detail::rows;
+}
 }  // namespace
 
 // The client ids of one connection's requests differ only in their last eight bytes (resp_server.h). Requests
@@ -56,7 +63,7 @@ uint64_t line_of(const Job& job) {
 // memory.
 bool prefetch_rows(const NodeState& node, const Job& job) {
   if (job.key_hash == 0) return false;
-  const bool waits = prefetch_rows(node, KeyPlace{job.partition, job.key_hash});
+  const bool waits = prefetch_rows(node, KeyPlace{job.partition, job.key_hash}, detail_for(job.request));
   if (!waits && job.parked_for != Placed::on_disk) return false;
   return prefetch_declared_keys(node, job) || waits;
 }

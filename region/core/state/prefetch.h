@@ -9,10 +9,11 @@ namespace atolldb::region {
 
 // Begins to fetch the key's rows if reading them might block the loop on the disk. Returns true while a
 // request for the key should wait.
-inline bool prefetch_rows(const NodeState& node, const KeyPlace& key) {
+inline bool prefetch_rows(const NodeState& node, const KeyPlace& key,
+                          storage::Detail detail = storage::Detail::rows) {
   const auto head = crdt::key_head(key);
   static_assert(head.size() == storage::kKeyHeadBytes);
-  return node.store.prefetch({head.data(), head.size()});
+  return node.store.prefetch({head.data(), head.size()}, detail);
 }
 
 }  // namespace atolldb::region

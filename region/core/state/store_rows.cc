@@ -65,6 +65,11 @@ void StoreRows::walk_back(BytesView from, BytesView to, const Visitor& visit) {
   });
 }
 
+void StoreRows::walk_summaries(BytesView from, BytesView to, const Visitor& visit) {
+  if (!pending_.empty()) return walk(from, to, visit);
+  if (!store_.walk_summaries(from, to, visit)) met_damage(from);
+}
+
 void StoreRows::write(crdt::PlainRow&& row, storage::Batch& batch) {
   ensure(pending_.empty(), "a row that is written alone has nothing before it");
   snapshots_.before_change(row.key);
