@@ -44,7 +44,20 @@ uint64_t idle_sum(BytesView row_key, uint64_t which) {
   return which == 0 ? 0 : XXH3_64bits_withSeed(row_key.data(), row_key.size(), which);
 }
 
+// Empty replicas and drafts share these zeros, and allocate nothing.
+template <typename T>
+SharedVector<T> zero_for_each_leaf() {
+  thread_local const SharedVector<T> zeros{std::vector<T>(kTreeLeaves)};
+  return zeros;
+}
+
 }  // namespace
+
+LeafDigests::LeafDigests(PartitionId partition, const Placement& placement)
+    : partition_(partition),
+      placement_(placement),
+      leaves_(zero_for_each_leaf<Digest>()),
+      idle_(zero_for_each_leaf<uint64_t>()) {}
 
 uint32_t LeafDigests::leaf_at(BytesView position) const {
   uint64_t hash = 0;
@@ -83,7 +96,7 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
   bool all = true;
   Bytes last = scrub_.at();
   Bytes named;  // the prefix of the latest long key whose name was found
-  if (!idle_known_ && last.empty()) idle_ = SharedVector(LeafSums(kTreeLeaves));
+  if (!idle_known_ && last.empty()) idle_ = zero_for_each_leaf<uint64_t>();
   const auto show = [&](BytesView key, BytesView bytes) {
     if (out.rows == rows_max || bytes_seen >= bytes_max) return all = false;
     ++out.rows;
@@ -181,7 +194,7 @@ Status LeafDigests::restore_idle_sums(BytesView bytes) {
     sums[leaf] = reader.uint();
   }
   if (!reader.done()) return reader.error("sums of idle baselines");
-  idle_ = SharedVector(std::move(sums));
+  idle_ = fields == 0 ? zero_for_each_leaf<uint64_t>() : SharedVector(std::move(sums));
   idle_known_ = true;
   return ok();
 }

@@ -25,11 +25,7 @@ namespace atolldb::crdt {
 
 class LeafDigests {
  public:
-  LeafDigests(PartitionId partition, const Placement& placement)
-      : partition_(partition),
-        placement_(placement),
-        leaves_(std::vector<Digest>(kTreeLeaves)),
-        idle_(LeafSums(kTreeLeaves)) {}
+  LeafDigests(PartitionId partition, const Placement& placement);
 
   // Frees the digests of a draft, which nobody compares. Afterwards, all changes of rows are ignored.
   void turn_off() {
