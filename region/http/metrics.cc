@@ -411,6 +411,7 @@ void add_node(Families& families, const json& status) {
   gauge("memtable_bytes", "atoll_memtable_bytes", "Memory used by the memtables.");
   gauge("map_bytes", "atoll_map_bytes", "Bytes used in the LMDB data file.");
   gauge("reclaimable_bytes", "atoll_reclaimable_bytes", "Estimated bytes that a compaction would free.");
+  gauge("side_trees", "atoll_side_trees", "Side trees that hold recent small rows, at most 48.");
   const double records = number(status, "records"), syncs = number(status, "syncs");
   families.counter("atoll_log_records_total", "Records written to the write-ahead log.", records);
   families.counter("atoll_log_syncs_total", "Syncs of the write-ahead log to disk.", syncs);

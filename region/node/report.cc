@@ -407,6 +407,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"memtable_bytes", usage.memtable_bytes},
       {"map_bytes", usage.map_bytes},
       {"reclaimable_bytes", usage.reclaimable_bytes},
+      {"side_trees", usage.side_trees},
       {"compaction", compaction_json(state.store.compaction())},
       {"records", usage.records},
       {"syncs", usage.syncs},
