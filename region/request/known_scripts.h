@@ -5,6 +5,7 @@
 
 #include <list>
 #include <map>
+#include <memory>
 #include <utility>
 
 #include "crdt/base/bytes.h"
@@ -15,16 +16,18 @@ class KnownScripts {
  public:
   static constexpr size_t kCountMax = 10'000, kBytesMax = 16u << 20;
 
-  // nullptr: it is not known. The text lasts until scripts are added or forgotten.
-  const Bytes* find(BytesView digest) {
+  using Source = std::shared_ptr<const Bytes>;
+
+  // Returns nullptr if the script is not known.
+  Source find(BytesView digest) {
     const auto at = by_digest_.find(digest);
     if (at == by_digest_.end()) return nullptr;
     by_use_.splice(by_use_.end(), by_use_, at->second);
-    return &at->second->second;
+    return at->second->second;
   }
   void add(BytesView digest, BytesView text) {
     if (find(digest) != nullptr) return;
-    const auto added = by_use_.emplace(by_use_.end(), digest, text);
+    const auto added = by_use_.emplace(by_use_.end(), digest, std::make_shared<const Bytes>(text));
     by_digest_.emplace(added->first, added);
     bytes_ += text.size();
     while (by_use_.size() > kCountMax || bytes_ > kBytesMax) forget(by_use_.front().first);
@@ -33,7 +36,7 @@ class KnownScripts {
     const auto at = by_digest_.find(digest);
     if (at == by_digest_.end()) return;
     const auto script = at->second;
-    bytes_ -= script->second.size();
+    bytes_ -= script->second->size();
     by_digest_.erase(at);
     by_use_.erase(script);
   }
@@ -46,7 +49,7 @@ class KnownScripts {
   size_t bytes() const { return bytes_; }
 
  private:
-  using Scripts = std::list<std::pair<Bytes, Bytes>>;  // digest and text
+  using Scripts = std::list<std::pair<Bytes, Source>>;  // digest and text
 
   Scripts by_use_;                                    // the latest last
   std::map<BytesView, Scripts::iterator> by_digest_;  // views of the digests in the list

@@ -3,6 +3,7 @@
 // request_codec.h (docs/internals/formats/client.md); the client library and the daemon share both.
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -118,7 +119,13 @@ struct Request {
   bool needs_quorum = false;
   // From 2 on, a write is acknowledged only once this many regions hold it, including the client's region.
   uint8_t regions = 0;
+  // A script's source that is shared with a cache. It takes the place of `value`, also in the encoding.
+  std::shared_ptr<const Bytes> source = {};
 };
+
+inline const Bytes& value_or_source(const Request& request) {
+  return request.source ? *request.source : request.value;
+}
 
 inline bool is_sloppy(const Request& request) { return (request.w & kSloppy) != 0; }
 // Returns the request's W, or 0 if the topology's W applies.
@@ -126,7 +133,7 @@ inline uint32_t write_quorum(const Request& request) { return request.w & (kSlop
 
 // Estimates the memory that a waiting request occupies, so that queues can enforce their limits.
 inline size_t bytes_of(const Request& request) {
-  size_t bytes = sizeof request + request.key.size() + request.value.size();
+  size_t bytes = sizeof request + request.key.size() + value_or_source(request).size();
   for (const Bytes& arg : request.args) bytes += sizeof arg + arg.size();
   return bytes + request.seen.size() * sizeof(SeenIn);
 }

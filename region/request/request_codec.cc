@@ -207,7 +207,7 @@ struct FrameReader {
 
 void put_request(Writer& out, const Request& request) {
   const uint32_t bits =
-      when(!request.key.empty(), kKey) | when(!request.value.empty(), kValue) |
+      when(!request.key.empty(), kKey) | when(!value_or_source(request).empty(), kValue) |
       when(request.id.has_value(), kId) | when(request.amount != 0, kAmount) |
       when(!request.args.empty(), kArgs) | when(request.deadline_ms != kDeadlineDefaultMs, kDeadline) |
       when(request.attempt != 1, kAttempt) | when(request.local, kLocal) | when(request.r != 0, kR) |
@@ -223,7 +223,7 @@ void put_request(Writer& out, const Request& request) {
   out.uint(static_cast<uint8_t>(request.op) |
            (request.regions > 1 ? uint64_t{request.regions} << kRegionsShift : 0));
   if (bits & kKey) out.bin(request.key.bytes());
-  if (bits & kValue) out.bin(request.value);
+  if (bits & kValue) out.bin(value_or_source(request));
   if (bits & kId) put_id(out, *request.id);
   if (bits & kAmount) out.integer(request.amount);
   if (bits & kArgs) put_items(out, request.args);
@@ -483,7 +483,7 @@ bool decode_forwarded(BytesView frame, Response& response) {
 
 size_t encoded_bytes_max(const Request& request) {
   constexpr size_t kSeenBytesMax = 3 + 9;
-  return kMessageFixedBytesMax + request.key.size() + request.value.size() + request.token.size() +
+  return kMessageFixedBytesMax + request.key.size() + value_or_source(request).size() + request.token.size() +
          kSeenBytesMax * request.seen.size() + items_bytes_max(request.args);
 }
 

@@ -95,7 +95,7 @@ int note_line(lua_State* lua) {
 }
 
 Bytes place_of_error(const Run& run) {
-  return " script: " + resp::script_digest(run.script.value) + ", on " + kChunkName + ":" +
+  return " script: " + resp::script_digest(value_or_source(run.script)) + ", on " + kChunkName + ":" +
          std::to_string(std::max(run.error_line, 1)) + ".";
 }
 
@@ -204,7 +204,7 @@ class LuaInterpreter::Execution final : public Running {
   // Compiles the script, and hands it to the fiber if it is to run.
   void prepare(uint64_t& steps_left) {
     run_.read_only = script_.op == region::Op::script_read || region::arg::ReadOnly::of(script_);
-    BytesView source = script_.value;
+    BytesView source = value_or_source(script_);
     outcome_.error = read_shebang(source, run_.read_only);
     const CompiledScript* code = outcome_.error ? nullptr : compile_or_find(source, steps_left);
     outcome_.ran.compiled = code != nullptr;

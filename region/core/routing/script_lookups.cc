@@ -32,7 +32,7 @@ void ScriptLookups::on_asked(NodeNumber from, const AskScripts& asked) {
   Scripts answer{asked.token, {}};
   size_t bytes = 0;
   for (const Bytes& digest : asked.digests) {
-    const Bytes* text = node_.host.scripts->find(digest);
+    const auto text = node_.host.scripts->find(digest);
     if (text == nullptr || bytes >= kTextBytesMax) continue;
     bytes += text->size();
     answer.texts.emplace_back(digest, *text);

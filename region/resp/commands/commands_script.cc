@@ -30,14 +30,14 @@ std::optional<BytesView> first_key_of(const Conversation& c, const Node& node) {
 }
 
 // Requires: script_fault() has found no error. At a coordinator, KeyCommands adds the transaction's rights.
-Request script_request(const Conversation& c, const Node& node, BytesView text, std::optional<BytesView> key,
-                       bool read_only) {
+Request script_request(const Conversation& c, const Node& node, region::KnownScripts::Source source,
+                       std::optional<BytesView> key, bool read_only) {
   const auto keys = static_cast<size_t>(parse_number(c.words[2]).value_or(0));
   Request request = request_of(!key        ? Op::script_alone
                                : read_only ? Op::script_read
                                            : Op::script,
                                key.value_or(BytesView()));
-  request.value = text;
+  request.source = std::move(source);
   const Words arguments = c.words.from(3 + keys);
   if (node.placement.by_slots) {
     request.args.reserve(region::kGroupArgs + arguments.size());
@@ -84,11 +84,12 @@ Request lookup_of(const Node& node, const Words<Bytes>& digests) {
 template <bool by_digest, bool read_only>
 Routine eval(Conversation& c, const Node& node) {
   const Bytes digest = by_digest ? lower(c.words[1]) : script_digest(c.words[1]);
-  const Bytes* text = node.scripts->find(digest);
+  region::KnownScripts::Source text = node.scripts->find(digest);
   const bool is_new = !by_digest && text == nullptr;
   if (!by_digest) {
-    text = &c.words[1];
-    node.scripts->add(digest, *text);
+    if (is_new) node.scripts->add(digest, c.words[1]);
+    // Two sources can have the same SHA-1, and EVAL has to run its own.
+    if (is_new || *text != c.words[1]) text = std::make_shared<const Bytes>(c.words[1]);
   } else if (text == nullptr) {
     c.asks_again = true;
     Request lookup = lookup_of(node, std::span(&digest, 1));
@@ -98,13 +99,13 @@ Routine eval(Conversation& c, const Node& node) {
   if (text == nullptr)
     co_return c.reply.error(Failure(ErrorCode::no_script, "No matching script. Please use EVAL."));
   const std::optional<BytesView> key = first_key_of(c, node);
-  // A script without a key runs on this node until it uses a key. The cache may forget the source meanwhile.
+  // A script without a key runs on this node until it uses a key.
   const bool may_move = !key && node.placement.by_slots && !c.is_in_group;
-  const Bytes source = may_move ? *text : Bytes();
   c.asks_again |= may_move;
-  Response ran = co_await c.ask(script_request(c, node, *text, key, read_only));
+  Request call = script_request(c, node, text, key, read_only);
+  Response ran = co_await c.ask(std::move(call));
   if (may_move && !ran.values.empty()) {
-    Request moved = script_request(c, node, source, ran.values.front(), read_only);
+    Request moved = script_request(c, node, text, ran.values.front(), read_only);
     moved.key.move_to(static_cast<uint8_t>(ran.number));
     region::arg::FirstDatabasePlusOne::set(moved, static_cast<uint8_t>(c.database + 1));
     c.names_databases = c.awaits_turn = true;

@@ -25,11 +25,13 @@ std::span<const Bytes> texts_of(const Request& transaction) {
 
 // Moves the script's source to the bundle's arguments, unless they already have it.
 Request with_source_in(Request& bundle, Request script) {
-  Bytes source = std::exchange(script.value, {});
+  const Bytes& source = value_or_source(script);
   const auto texts = texts_of(bundle);
   const auto from_end = static_cast<size_t>(texts.end() - std::ranges::find(texts, source));
   region::arg::SourceIndex::set(script, static_cast<uint32_t>(bundle.args.size() - from_end));
-  if (from_end == 0) bundle.args.push_back(std::move(source));
+  if (from_end == 0) bundle.args.push_back(source);
+  script.value.clear();
+  script.source.reset();
   return script;
 }
 
@@ -158,7 +160,7 @@ Asked Bundle::encode(bool shares_sources) const {
     if (region::is_transaction(request.op))
       bundle.value += request.value;
     else if (shares_sources && region::arg::SourceIndex::belongs_to(request.op) &&
-             region::is_worth_omitting(request.value))
+             region::is_worth_omitting(value_or_source(request)))
       call.add(with_source_in(bundle, request));
     else
       call.add(request);

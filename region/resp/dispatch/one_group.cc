@@ -99,7 +99,7 @@ Routine run_checked(Conversation& c, const Node& node) {
     lookup.args.push_back(digest);
     if (node.scripts->find(digest) == nullptr) co_await c.ask(std::move(lookup));
     // NOSCRIPT is not recorded, because the client goes on with EVAL under the same idempotency key.
-    if (const Bytes* text = node.scripts->find(digest))
+    if (const auto text = node.scripts->find(digest))
       request.args.push_back(*text);
     else
       checks.kept_ms = 0;

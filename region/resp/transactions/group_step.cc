@@ -105,7 +105,7 @@ void add_scripts(region::Request& request, const TransactionPlan& plan, std::spa
     const QueuedCommand& queued = plan.commands()[piece.command];
     has_script = has_script || queued.command->has(Command::kScript);
     const Bytes* text =
-        queued.command->has(Command::kByDigest) ? node.scripts->find(lower(queued.words[1])) : nullptr;
+        queued.command->has(Command::kByDigest) ? node.scripts->find(lower(queued.words[1])).get() : nullptr;
     if (text != nullptr && known.insert(text).second) request.args.push_back(*text);
   }
   if (has_script) grant.add_to(request);

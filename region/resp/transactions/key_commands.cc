@@ -166,7 +166,10 @@ Status KeyCommands::begin_encoded(const region::Request& transaction, const std:
     return malformed_transaction("a write among reads");
   if (const size_t source = region::arg::SourceIndex::of(request); source != 0) {
     if (source >= transaction.args.size()) return malformed_transaction("a script without a source");
-    request.value = transaction.args[source];
+    region::KnownScripts::Source& shared = sources_[source % sources_.size()];
+    if (!shared || *shared != transaction.args[source])
+      shared = std::make_shared<const Bytes>(transaction.args[source]);
+    request.source = shared;
   }
   request.key.move_to(transaction.key.database());
   expected_digest_ = words.size() == 3 ? words[2] : BytesView();

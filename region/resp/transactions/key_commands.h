@@ -6,6 +6,7 @@
 // A refused command (refusal_check.h) makes the whole request fail. An encoded request only gets its
 // response, because its sender knows whether other commands depend on it.
 
+#include <array>
 #include <optional>
 #include <vector>
 
@@ -54,6 +55,7 @@ class KeyCommands final : public region::TransactionCommands {
   Prng random_;
   CommandParser parser_;
   size_t read_ = 0;  // the bytes of the transaction's commands that have been parsed
+  std::array<region::KnownScripts::Source, 4> sources_;  // The calls of a bundle share these sources.
   bool knows_texts_ = false;
   bool is_uncommitted_ = false;
   const region::Request* transaction_ = nullptr;  // This is the argument of the latest next().
