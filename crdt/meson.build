@@ -22,6 +22,7 @@ crdt_with_canaries = files(
   'types/lists/hidden_versions.cc',
   'types/lists/positions.cc',
   'types/maps/maps.cc',
+  'types/plain_items.cc',
   'types/registers/folded_totals.cc',
   'types/registers/register.cc',
   'types/registers/register_conflicts.cc',

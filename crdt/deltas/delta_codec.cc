@@ -360,6 +360,12 @@ Result<UpdateHead> decode_head(BytesView bytes, DotSet* seen) {
   return UpdateHead{{own.actor, own.last()}, head.parts};
 }
 
+BytesView encoded_parts(BytesView update) {
+  Reader reader(update);
+  read_head(reader, nullptr);
+  return reader.rest();
+}
+
 EncodedItems::EncodedItems(Bytes update) : update_(std::move(update)) {
   Reader reader(update_);
   const EncodedHead head = read_head(reader, nullptr);

@@ -9,6 +9,8 @@ namespace atolldb::crdt {
 void write(Writer& writer, const Part& part);
 // `contexts`: how many there are to refer to.
 Part read_part(Reader& reader, size_t contexts);
+// Returns the bytes of a valid update from its first part on.
+BytesView encoded_parts(BytesView update);
 
 // -- The fields from which a RowType composes its parts
 

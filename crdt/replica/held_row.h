@@ -33,6 +33,10 @@ constexpr size_t held_weight(BytesView row) { return 1 + row.size() / (64U << 10
 // Returns an empty row if the row is not stored.
 Row stored_row(Rows& rows, BytesView prefix, const RowName& name);
 
+// If the first of at least kPartsWorthSearch items is absent, this search may show that all are absent.
+inline constexpr size_t kPartsWorthSearch = 3;
+bool has_rows_from_items_on(Rows& rows, BytesView prefix);
+
 // If the row is a collection item, tells the index of `rows` that the item is about to become `row`.
 void note_item(Rows& rows, BytesView prefix, const RowName& name, bool was_stored, const Row& row);
 

@@ -222,6 +222,12 @@ std::shared_ptr<const ItemWrites> ItemCounts::writes_of(const Replica& replica, 
   return count.writes;
 }
 
+std::optional<uint64_t> ItemCounts::stored_count(BytesView collection) const {
+  const auto at = counts_.find(collection);
+  if (at == counts_.end() || at->second.stage != Stage::complete) return std::nullopt;
+  return static_cast<uint64_t>(at->second.items);
+}
+
 std::vector<Bytes> ItemCounts::at_least(int64_t items) const {
   std::vector<Bytes> out;
   for (const auto& [collection, count] : counts_)

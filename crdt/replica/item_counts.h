@@ -8,7 +8,7 @@
 //   excluded. It knows nothing of time: expired items are counted until they are removed.
 // - No such dot was written under an earlier deadline than the count's `first_deadline`. A read uses the
 //   count only if this proves that no item has expired.
-// - Replica::store() reports each change of an item row. Whatever else changes rows restarts their counts.
+// - A merge reports each change of an item row. Whatever else changes rows restarts their counts.
 
 #include <functional>
 #include <map>
@@ -50,6 +50,11 @@ class ItemCounts {
   bool have_expired(const Replica& replica, BytesView prefix, RowTag tag);
 
   VersionSummaries& versions() { return versions_; }
+
+  // Whether the collection has a count, which may be incomplete.
+  bool is_counted(BytesView collection) const { return counts_.contains(collection); }
+  // Returns the collection's count, including expired items, if that count is complete.
+  std::optional<uint64_t> stored_count(BytesView collection) const;
 
   // The collections that have so many items, or whose count is not complete.
   std::vector<Bytes> at_least(int64_t items) const;

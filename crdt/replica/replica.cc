@@ -204,12 +204,13 @@ std::optional<Type> Replica::type_by(const RowKeyParts& row, BytesView bytes) {
   return decoded.live.empty() ? Type::none : type_of(tag);
 }
 
-void Replica::remember(KeyState&& key) {
+void Replica::remember(KeyState&& key, PlainFields&& fields) {
   if (key.altered()) return remembered_.reset();
   remembered_ = std::make_unique<Remembered>();
   remembered_->prefix = std::move(key.prefix_);
   remembered_->item_rows = key.has_item_rows();
-  remembered_->rows.reserve(4 + key.totals_.size());
+  remembered_->fields = std::move(fields);
+  if (!key.has_item_rows()) remembered_->rows.reserve(4 + key.totals_.size());
   for (HeldRow* held : {&key.header_, &key.string_})
     if (held->present) remembered_->rows.push_back(std::move(*held));
   std::move(key.totals_.begin(), key.totals_.end(), std::back_inserter(remembered_->rows));

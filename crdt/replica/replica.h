@@ -12,7 +12,7 @@
 // - A dot that the version vector covers and no row holds was removed, except during a merge in steps.
 // - Each row that retains a context is listed in `waiting_`.
 // - The digests, counts and indexes are derived from the rows, and store() updates them on every change. Only
-//   apply_row() and repair_leaf() bypass store().
+//   apply_row(), repair_leaf() and PlainItems bypass store().
 // - keep_name() follows the calls of store() for a key (long_keys.h).
 
 #include <algorithm>
@@ -114,7 +114,8 @@ class Replica {
   // This mutator implements DEL: it removes all that this replica holds of the key. `dot` must be unused.
   Result<Mutation> del(KeyView key, const Dot& dot, Hlc hlc);
   // Caches the rows that a mutator has read, so that the merge of its delta need not read them again.
-  void remember(KeyState&& key);
+  using PlainFields = std::vector<std::pair<RowName, Digest>>;  // These rows have one value and no TTL.
+  void remember(KeyState&& key, PlainFields&& fields = {});
   const Origin& origin() const { return origin_; }
   void set_origin(const Origin& origin) { origin_ = origin; }
 
@@ -132,7 +133,9 @@ class Replica {
   // 13 of docs/internals/replication.md).
   bool ready(const Delta& delta) const;
   // Merges the delta. Returns false if it was merged before. Requires: ready(delta).
-  bool apply(const Delta& delta);
+  // `short_path` is offered each section in turn, and returns true if it has merged the section itself.
+  using ShortPath = std::function<bool(const SectionView&)>;
+  bool apply(const Delta& delta, const ShortPath& short_path = {});
   // Removes from a row the baselines that apply to no live total, if old_baselines() of the row still equals
   // `which`. Requires: no replica can need these baselines any more (rule 13).
   void drop_baselines(BytesView row_key, uint64_t which);
@@ -255,6 +258,7 @@ class Replica {
   friend class KeySnapshot;
   friend class KeyRows;  // Data types read a replica through KeyRows and KeyState.
   friend class KeyState;
+  friend class PlainItems;  // This is the short path of collections.
 
   // A key, with the common prefix of its row keys and its leaf in the Merkle tree.
   struct At {
@@ -267,6 +271,7 @@ class Replica {
     Bytes prefix;
     std::vector<HeldRow> rows;  // the key's stored header, string and total rows, in order
     bool item_rows = false;
+    PlainFields fields;
   };
   struct Pull {
     DotSet clock;  // the sender's version vector from before its scan

@@ -17,8 +17,6 @@ namespace atolldb::crdt {
 
 namespace {
 
-constexpr size_t kPartsWorthSearch = 3;
-
 bool adds_nothing(const Part& part) {
   return part.context == Part::kNoContext && part.extra.empty() && part.live.empty() && !part.baseline &&
          part.baselines.empty() && part.timers.empty();
@@ -176,12 +174,6 @@ bool hold_as_emptied(HeldRow& held, BytesView bytes, const Part& part, const See
   return true;
 }
 
-bool has_rows_from_items_on(Rows& rows, BytesView prefix) {
-  bool found = false;
-  rows.walk(items_begin(prefix), key_end(prefix), [&found](BytesView, BytesView) { return !(found = true); });
-  return found;
-}
-
 // Only the field that is due first gives its hash an entry in the expiry index. A hash has an entry even if
 // all of its timers are those of HPERSIST, because a restarted replica learns from the index that it has
 // timers.
@@ -244,6 +236,12 @@ HeldRow held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, b
 Row stored_row(Rows& rows, BytesView prefix, const RowName& name) {
   Bytes bytes;
   return rows.get(row_key(prefix, name), bytes) ? decode_stored(name, bytes) : Row{};
+}
+
+bool has_rows_from_items_on(Rows& rows, BytesView prefix) {
+  bool found = false;
+  rows.walk(items_begin(prefix), key_end(prefix), [&found](BytesView, BytesView) { return !(found = true); });
+  return found;
 }
 
 void note_item(Rows& rows, BytesView prefix, const RowName& name, bool was_stored, const Row& row) {
@@ -550,7 +548,7 @@ void Replica::merge_section(const Delta& delta, const SectionView& section) {
     rows_.note_clear(at.prefix, delta, section);
 }
 
-bool Replica::apply(const Delta& delta) {
+bool Replica::apply(const Delta& delta, const ShortPath& short_path) {
   if (clock_.covers(delta.dots)) return false;
   if (delta.fold) {
     const DotSet dots = join(delta.fold->floors, delta.dots);
@@ -559,10 +557,9 @@ bool Replica::apply(const Delta& delta) {
     return true;
   }
   ensure(delta.omitted == 0 && !has_half_merged_key(delta), "an update is applied whole, and to whole keys");
-  merge_section(delta, delta.section(0));
-  for (const Section& section : delta.more) {
-    clock_.erase(delta.dot());
-    merge_section(delta, {section.key, section.parts});
+  for (size_t i = 0; i <= delta.more.size(); ++i) {
+    if (i > 0) clock_.erase(delta.dot());
+    if (!short_path || !short_path(delta.section(i))) merge_section(delta, delta.section(i));
   }
   if (scans_.empty()) strip_covered(delta.dots);
   return true;

@@ -32,6 +32,7 @@ struct NamedField {
 
 // Sorts the fields into row order. Of several fields with one name, it keeps the last.
 std::vector<NamedField> in_row_order(std::vector<NamedField> named) {
+  if (named.size() < 2) return named;
   std::stable_sort(named.begin(), named.end(),
                    [](const NamedField& a, const NamedField& b) { return a.name < b.name; });
   const auto same = [](const NamedField& a, const NamedField& b) { return a.name == b.name; };
@@ -44,7 +45,7 @@ Result<std::vector<NamedField>> named_fields(const std::vector<FieldValue>& valu
   std::vector<NamedField> named;
   named.reserve(values.size());
   for (const auto& [field, value] : values) {
-    if (Status checked = check_fields({field}, tag); !checked) return checked.error();
+    if (field.size() > kElementBytesMax) return check_fields({field}, tag).error();
     if (Status checked = map_type(tag).check_field_value(value); !checked) return checked.error();
     if (counted_name_bytes(field.size()) + value.size() > kValueBytesMax)
       return {Errc::too_large, "a field's name and value have " +
@@ -68,6 +69,44 @@ bool has_score(const Row& row, BytesView score) {
   const Result<Bytes> shown = register_of(row).value();
   return shown && parse_score(*shown) == parse_score(score);
 }
+
+// Reads the fields that a write replaces. A *plain* field has one value that this replica has seen, and no
+// TTL. Such a field is replaced like an absent field, so its row is not decoded.
+class ReplacedFields {
+ public:
+  ReplacedFields(const KeyState& key, size_t count, bool decodes_all)
+      : key_(key),
+        decodes_all_(decodes_all || !key.replica().sweeps().empty() ||
+                     (key.replica().dated() && !key.lifetimes().timers().empty())),
+        digests_max_(key.replica().digests().is_off() ? 0 : std::min(count, kDigestsMax)) {}
+
+  // Returns the value of a plain field, which lasts until the next call. Any other field is put into `row`.
+  std::optional<BytesView> read(const RowName& name, Row& row) {
+    if (!key_.has_item_rows()) return std::nullopt;
+    const Bytes place = row_key(key_.prefix(), name);
+    if (!key_.replica().rows().get(place, stored_)) return std::nullopt;
+    const auto item = decodes_all_ || is_dated(stored_) ? std::nullopt : read_lone_item(name.tag, stored_);
+    if (!item || !key_.clock().contains(item->dot)) {
+      key_.strip(name, row = decode_stored(name, stored_));
+      return std::nullopt;
+    }
+    if (name.tag == RowTag::field && digests_.size() < digests_max_) {
+      digests_.reserve(digests_max_);
+      digests_.emplace_back(name, digest_of_plain(place, stored_));
+    }
+    return item->value;
+  }
+  Replica::PlainFields take_digests() { return std::move(digests_); }
+
+ private:
+  static constexpr size_t kDigestsMax = 64;
+
+  const KeyState& key_;
+  const bool decodes_all_;
+  const size_t digests_max_;
+  Bytes stored_;
+  Replica::PlainFields digests_;
+};
 
 }  // namespace
 
@@ -159,11 +198,15 @@ Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValu
   int64_t added = 0;
   bool is_change = !is_sorted_item(tag) || named->size() != values.size();
   delta.parts.reserve(named->size());
+  ReplacedFields replaced(key, named->size(), !field_until_ms);
   for (const NamedField& item : *named) {
-    const Row row = key.has_item_rows() ? key.get(item.name).value_or(Row{}) : Row{};
-    if (row.live.empty()) ++added;
-    is_change = is_change || !has_score(row, item.value);
-    Part part = remove_field(key, item.name, row, true, dot, delta.parts);
+    Row row;
+    const std::optional<BytesView> plain = replaced.read(item.name, row);
+    if (!plain && row.live.empty()) ++added;
+    is_change =
+        is_change || !(plain ? parse_score(*plain) == parse_score(item.value) : has_score(row, item.value));
+    Part part = row.empty() ? key.seen_item(item.name, row)
+                            : remove_field(key, item.name, row, true, dot, delta.parts);
     if (canary("field_keeps_totals")) part.baselines.clear();
     part.live.push_back(sibling(dot, hlc, item.value));
     part.live.back().field_until_ms = field_until_ms ? *field_until_ms : own_deadline(row);
@@ -172,7 +215,7 @@ Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValu
     delta.parts.push_back(std::move(part));
   }
   sort_parts(delta.parts);
-  replica.remember(std::move(key));
+  replica.remember(std::move(key), replaced.take_digests());
   return Mutation{.delta = std::move(delta), .count = added, .is_change = is_change};
 }
 

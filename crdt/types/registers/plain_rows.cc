@@ -1,5 +1,7 @@
 #include "crdt/types/registers/plain_rows.h"
 
+#include <algorithm>
+
 #include "crdt/encoding/codec.h"
 #include "crdt/rows/row_codec.h"
 #include "crdt/types/registers/register.h"
@@ -29,7 +31,7 @@ Dot read_alone(Reader& reader) {
   const size_t bounds = reader.array();
   if (bounds == 0) return {actor, base == 1 ? 1U : 0U};
   const uint64_t first = reader.uint(kDotCounterMax);
-  return {actor, bounds == 2 && base == 0 && reader.uint() == first ? first : 0};
+  return {actor, bounds == 2 && base == 0 && reader.uint() == first && first > 1 ? first : 0};
 }
 
 }  // namespace
@@ -53,6 +55,28 @@ Dot read_alone(Reader& reader) {
   reader.uint();  // the timestamp
   found.value = reader.bin();
   return reader.rest() == kPlainRowTail ? std::optional(found) : std::nullopt;
+}
+
+[[gnu::flatten]] bool read_lone_value(Reader& reader, RowTag tag, LoneItem& item) {
+  const bool is_element = tag == RowTag::element, is_field = !is_element && tag != RowTag::item;
+  if (reader.array() != (is_element ? 2U : 3U)) return false;
+  if (tag != RowTag::item) item.subject = reader.bin(kElementBytesMax);
+  if (is_field && reader.array() != 3) return false;
+  item.dot = read_dot(reader);
+  if (is_element) return reader.ok();
+  item.hlc.value = reader.uint();
+  item.value = reader.bin(kValueBytesMax);
+  const bool has_totals = is_field && reader.array() != 0;
+  return !has_totals && reader.ok();
+}
+
+std::optional<LoneItem> read_lone_item(RowTag tag, BytesView row) {
+  LoneItem item;
+  item.until_ms = lone_deadline_of(row);
+  if (item.until_ms == 0) return std::nullopt;
+  Reader reader(row.substr(is_dated(row) ? kDatedRowHead.size() + kLoneDeadlineBytes : kPlainRowHead.size()));
+  if (!read_lone_value(reader, tag, item) || reader.rest() != kPlainRowTail) return std::nullopt;
+  return item;
 }
 
 std::optional<std::pair<BytesView, BytesView>> read_plain_field(BytesView row) {
@@ -93,17 +117,30 @@ Digest digest_of_plain(BytesView row_key, BytesView row) {
   return hash_of(row_key, row.substr(0, row.size() - kPlainRowTail.size()));
 }
 
-PlainRow enter_plain(Replica& replica, const KeyPlace& place, Bytes&& row_key,
-                     const std::optional<Digest>& before, BytesView live, const Dot& dot, uint64_t until_ms) {
-  PlainRow out{std::move(row_key), {}};
+Bytes encode_lone_row(BytesView live, uint64_t until_ms) {
+  Bytes row;
   const size_t head_bytes =
       until_ms == kNever ? kPlainRowHead.size() : kDatedRowHead.size() + kLoneDeadlineBytes;
-  out.row.reserve(head_bytes + live.size() + kPlainRowTail.size());
+  row.reserve(head_bytes + live.size() + kPlainRowTail.size());
   if (until_ms == kNever)
-    out.row.append(kPlainRowHead);
+    row.append(kPlainRowHead);
   else
-    append_lone_deadline(out.row.append(kDatedRowHead), until_ms);
-  out.row.append(live).append(kPlainRowTail);
+    append_lone_deadline(row.append(kDatedRowHead), until_ms);
+  row.append(live).append(kPlainRowTail);
+  return row;
+}
+
+bool has_only_earlier_unseen(const DotSet& clock, const DotSet& seen, const Dot& dot) {
+  return std::ranges::all_of(clock.entries(), [&](const DotSet::Entry& here) {
+    if (here.actor == dot.actor) return here.last() < dot.counter;
+    const DotSet::Entry* there = seen.find(here.actor);
+    return there != nullptr && *there == here;
+  });
+}
+
+PlainRow enter_plain(Replica& replica, const KeyPlace& place, Bytes&& row_key,
+                     const std::optional<Digest>& before, BytesView live, const Dot& dot, uint64_t until_ms) {
+  PlainRow out{std::move(row_key), encode_lone_row(live, until_ms)};
   replica.apply_row(place, out.key, before, digest_of_plain(out.key, out.row), dot);
   return out;
 }
@@ -124,7 +161,8 @@ PlainRow enter_plain(Replica& replica, const KeyPlace& place, Bytes&& row_key,
   const BytesView key = reader.bin(kShortKeyBytesMax);  // A long key also needs its name entry.
   const auto database = static_cast<uint8_t>(fields == 6 ? reader.uint(kDatabases - 1) : 0);
   const Dot dot = read_alone(reader);
-  if (!reader.ok() || dot.counter == 0) return std::nullopt;
+  if (!reader.ok() || dot.counter == 0 || (fields == 6 && !has_deadline && database == 0))
+    return std::nullopt;
   return PlainHead{KeyView(key, database), dot};
 }
 

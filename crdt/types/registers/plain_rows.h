@@ -38,6 +38,16 @@ struct LoneString {
   BytesView value = {};  // borrows from the row
 };
 std::optional<LoneString> read_lone_string(BytesView row);
+// The same for an item of a hash, set, sorted set or list. The views borrow from the row.
+struct LoneItem {
+  Dot dot;
+  Hlc hlc;
+  BytesView subject, value;  // An item of a list has no subject, and a member of a set has no value.
+  uint64_t until_ms = kNever;
+};
+std::optional<LoneItem> read_lone_item(RowTag tag, BytesView row);
+// Reads the live dots of an item's row or part. Returns false unless they are one ordinary value.
+bool read_lone_value(Reader& reader, RowTag tag, LoneItem& item);
 // Returns the name and the value of a field that has one value and nothing else, and otherwise nothing.
 std::optional<std::pair<BytesView, BytesView>> read_plain_field(BytesView row);
 // Returns nothing if the stored row has an expiry time or a decimal total.
@@ -46,6 +56,11 @@ std::optional<TotalRow> read_total_row(BytesView row);
 std::optional<PlainTotal> read_plain_total(Reader& reader);
 
 Digest digest_of_plain(BytesView row_key, BytesView row);
+// `live` is the encoding of the row's live dot, and `until_ms` is kNever or a lone deadline.
+Bytes encode_lone_row(BytesView live, uint64_t until_ms);
+
+// Returns whether all updates in `clock` are in `seen`, except for earlier updates of the actor of `dot`.
+bool has_only_earlier_unseen(const DotSet& clock, const DotSet& seen, const Dot& dot);
 
 // Merges the update `dot`, which replaces the row with the digest `before`, except for storing the new row.
 // `live` is the encoding of the new row's live dot. Requires: replica.is_quiet().
@@ -58,6 +73,7 @@ struct PlainHead {
   KeyView key;
   Dot dot;
 };
+inline constexpr BytesView kDatedUpdateHead = "\x96\x03";  // These are the six fields of version 3.
 void write(Writer& writer, const PlainHead& head, bool has_deadline = false);
 // Returns nothing if the update has several dots or predecessors, or if `has_deadline` is wrong.
 std::optional<PlainHead> read_plain_head(Reader& reader, bool has_deadline = false);

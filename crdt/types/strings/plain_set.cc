@@ -115,7 +115,7 @@ BytesView encode_plain(const Replica& replica, const PlainHead& head, const Plai
 
 std::optional<PlainDelta> read_plain(BytesView delta) {
   Reader reader(delta);
-  const bool has_deadline = delta.starts_with("\x96\x03");  // These are the six fields of version 3.
+  const bool has_deadline = delta.starts_with(kDatedUpdateHead);
   const std::optional<PlainHead> head = read_plain_head(reader, has_deadline);
   if (!head || reader.array() != 1) return std::nullopt;
   PlainDelta out{.key = head->key, .dot = head->dot};
@@ -165,13 +165,8 @@ std::optional<PlainPlace> place_of_committed(const Replica& replica, const Plain
   const KeyPlace key = replica.placement().place(delta.key);
   if (!replica.is_quiet() || !replica.clock().covers(seen) || key.partition != replica.partition())
     return std::nullopt;
-  const auto spares_key = [&](const DotSet::Entry& here) {
-    if (here.actor == delta.dot.actor) return here.last() < delta.dot.counter;
-    const DotSet::Entry* there = seen.find(here.actor);
-    return there != nullptr && *there == here;
-  };
   const bool is_unchanged =
-      std::ranges::all_of(replica.clock().entries(), spares_key) || canary("pending_set_misses_arrival");
+      has_only_earlier_unseen(replica.clock(), seen, delta.dot) || canary("pending_set_misses_arrival");
   if (found && is_unchanged && may_skip_read(replica, key, delta, *found))
     return PlainPlace{key, key_prefix(key, delta.key), found->digest};
   return read_place(replica, delta.key, &seen);

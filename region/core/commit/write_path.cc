@@ -310,6 +310,9 @@ bool WritePath::write_delta(Write& write) {
   const Bytes sum_before = increment ? increment->sum_before_at(partition.data()) : Bytes();
   entry.sum_before = sum_before;
   entry = with_verdict(entry, request, term_.epoch);
+  const Bytes found_items =
+      entry.pending() ? partition.describe_items(term_.epoch, delta, entry.stamp) : Bytes();
+  entry.found_items = found_items;
   const Merged merged = commit(
       write,
       {request.key, write.dot, entry, &delta, ends_watches(request, *mutation), {}, std::array{&request}},
@@ -318,7 +321,8 @@ bool WritePath::write_delta(Write& write) {
   ensure(merged == Merged::merged || merged == Merged::no_room, "a new delta merges");
   if (merged == Merged::merged) report_grants(write.dot, grants);
   // Without a guard, such a write would have been merged from this object, too.
-  if (entry.pending() && !has_condition(request) && !has_trait(request.op, op_table::kReadsFirst))
+  if (entry.pending() && found_items.empty() && !has_condition(request) &&
+      !has_trait(request.op, op_table::kReadsFirst))
     partition.conditional.keep_decoded(std::move(delta));
   return merged == Merged::merged;
 }
@@ -399,6 +403,8 @@ Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, Byte
     return {Errc::full, why_no_room()};
   Entry entry{term_.next_stamp(), receipts, encoded, term_.epoch, Verdict::unchanged, term_.epoch};
   if (canary("script_without_verdict") || canary("batch_without_verdict")) entry = {entry.stamp, {}, encoded};
+  const Bytes found_items = term_.partition.describe_items(term_.epoch, delta, entry.stamp);
+  entry.found_items = found_items;
   const auto earlier = term_.partition.commits.uncommitted_of(delta.key);
   const bool follows_more = std::ranges::any_of(delta.more, [this](const crdt::Section& section) {
     return term_.partition.commits.uncommitted_of(section.key) != nullptr;

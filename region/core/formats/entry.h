@@ -45,6 +45,9 @@ struct Entry {
   // Only an increment that its replica acknowledges alone has this: its running total's previous sum (rule
   // 41).
   BytesView sum_before = {};
+  // A pending write's first Append may describe the items that it replaces (crdt::FoundItems). No log has
+  // this.
+  BytesView found_items = {};
 
   bool weak() const { return !sum_before.empty(); }
   bool pending() const { return is_pending(verdict, judged); }
@@ -52,7 +55,9 @@ struct Entry {
     io(stamp, request_id, delta);
     io.behind(epoch.number != 0 || verdict != Verdict::none || weak(), epoch);
     io.behind(verdict != Verdict::none || weak(), verdict, judged);
-    io.behind(weak(), sum_before);
+    const bool has_items = verdict != Verdict::none && !found_items.empty();
+    io.behind(weak() || has_items, sum_before);
+    io.behind(has_items, found_items);
   }
 };
 

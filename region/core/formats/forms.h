@@ -63,6 +63,7 @@ enum class Feature : uint8_t {
   agreed_time = 15,    // Nodes report and log the agreed time and its lead (rule 67).
   sibling_basis = 15,  // A sibling names the increments or the TTL on which it builds (rules 54 and 69).
   node_streams = 15,   // Two nodes number their updates across partitions (rule 72).
+  found_items = 15,    // An Append describes the items that its update replaces.
   woken_moves = 15,    // The wait of a BLMOVE names its destination.
   race_reports = 15,   // Regions compare their pops and locks, and a node's status names the keys of races.
 };

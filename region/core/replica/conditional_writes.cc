@@ -142,6 +142,7 @@ void ConditionalWrites::add(const Dot& dot, Pending&& pending) {
   write.at = at;
   write.logged_early = plain.logged_early;
   overwrite_bytes(write.receipts, entry.request_id);
+  overwrite_bytes(write.found_items, entry.found_items);
   write.found = plain.found;
   write.layout = plain.set != nullptr ? layout_of(*plain.set, entry.delta) : SetLayout();
   count(write);
@@ -165,7 +166,8 @@ void ConditionalWrites::remove(Place place) {
   Pending& write = erased.mapped();
   write.more_keys = std::vector<Key>();
   write.decoded.reset();
-  const size_t bytes = write.key.bytes().capacity() + write.delta.capacity() + write.receipts.capacity();
+  const size_t bytes = write.key.bytes().capacity() + write.delta.capacity() + write.receipts.capacity() +
+                       write.found_items.capacity();
   spares_->writes.keep(std::move(erased), bytes);
 }
 

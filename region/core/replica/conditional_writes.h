@@ -43,6 +43,7 @@ class ConditionalWrites {
     bool logged_early = true;
     Bytes receipts = {};              // the replies of the update's guarded writes (rule 46)
     std::vector<Key> more_keys = {};  // the keys of the update's further sections
+    Bytes found_items = {};           // See Entry::found_items.
     // The fast path of SET need not read this row again. The log does not keep the field.
     std::optional<crdt::strings::FoundRow> found = {};
     std::shared_ptr<const crdt::Delta> decoded = {};  // This is null unless keep_decoded() has kept it.

@@ -127,9 +127,9 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
     return !data_.clock().contains(dot) && !conditional.waits(dot);
   };
   if (waits)
-    keep(delta.dot(),
-         {delta.key, record.stamp, Bytes(record.delta), record.epoch, record.verdict, record.judged, at,
-          any_predecessor(delta, is_unlogged), Bytes(record.request_id), delta.more_keys()});
+    keep(delta.dot(), {delta.key, record.stamp, Bytes(record.delta), record.epoch, record.verdict,
+                       record.judged, at, any_predecessor(delta, is_unlogged), Bytes(record.request_id),
+                       delta.more_keys(), Bytes(entry.found_items)});
   else
     entered_deltas.note(at);
   return Merged::merged;
@@ -299,7 +299,8 @@ bool Partition::take_effect(ConditionalWrites::Place at, const crdt::Delta& delt
   if (superseded) instead = Receipts::superseded(delta, at->second.receipts);
   request_ids.remember(Receipts::kept_of(at->second.receipts, at->second.verdict), at->first, batch);
   const bool fresh = !superseded && is_still_fresh(*this, at->second, delta);
-  merge_rows(instead ? *instead : delta, instead ? BytesView() : encoded, fresh, batch);
+  merge_rows(instead ? *instead : delta, instead ? BytesView() : encoded, fresh, batch,
+             at->second.found_items);
   backlog.note_journalled(instead ? *instead : delta);
   held_.rows.drain(batch);
   conditional.remove(at);

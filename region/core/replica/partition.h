@@ -169,6 +169,8 @@ class Partition {
                                       const crdt::strings::PlainValue& value, crdt::Hlc stamp, Bytes& delta);
   std::optional<crdt::counters::PlainAdd> prepare_add(const Epoch& epoch, const crdt::PlainHead& head,
                                                       int64_t amount, crdt::Hlc stamp, int64_t& sum);
+  // Returns Entry::found_items for the coordinator's next pending write.
+  Bytes describe_items(const Epoch& epoch, const crdt::Delta& delta, crdt::Hlc stamp) const;
   // These two prepare the updates of other nodes. `before` is the digest of the row that the SET replaced.
   std::optional<PlainSet> prepare_set(const Epoch& epoch, const Entry& entry,
                                       const std::optional<crdt::Digest>& before);
@@ -176,7 +178,7 @@ class Partition {
   // Merging a prepared update cannot fail. Afterwards, only the `head` of `set` or `add` is still valid.
   Merged merge(const Epoch& epoch, const Entry& entry, PlainSet& set);
   Merged merge(const Epoch& epoch, const Entry& entry, crdt::counters::PlainAdd& add);
-  // Logs a guarded SET or increment of another node as pending, and returns its dot.
+  // Logs a guarded SET, increment or write of plain items of another node as pending, and returns its dot.
   std::optional<Dot> keep_plain(const Epoch& epoch, const Entry& entry,
                                 const std::optional<crdt::strings::FoundRow>& found);
 
@@ -305,7 +307,10 @@ class Partition {
   bool follow_epoch(const Epoch& epoch, const crdt::Delta& delta);
   void index_merged(const crdt::SectionView& section, bool fresh, storage::Batch& batch);
   // Without the `encoded` delta, these three functions merge all rows at once.
-  void merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch);
+  void merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch,
+                  BytesView found_items = {});
+  bool may_name_rows(const Actor& own) const;
+  bool enter_items(const Dot& dot, BytesView update, BytesView found_items);
   void apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
              storage::Batch& batch, BytesView encoded = {});
   bool take_effect(ConditionalWrites::Place at, const crdt::Delta& delta, storage::Batch& batch,

@@ -1,6 +1,7 @@
 // The fast paths of a simple SET and a simple increment. They leave the same log records, rows and state as
 // the general Partition::merge().
 
+#include "crdt/types/plain_items.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/key_observer.h"
 #include "region/core/state/prefetch.h"
@@ -81,10 +82,11 @@ std::optional<Dot> Partition::keep_plain(const Epoch& epoch, const Entry& entry,
   if (promised() != epoch || epochs.entered() != epoch || entry.judged != epoch ||
       (entry.epoch != epoch && entry.epoch != Epoch{}) || entry.weak())
     return std::nullopt;
-  const auto add = found ? std::nullopt : crdt::counters::read_plain(entry.delta);
-  const auto set = add ? std::nullopt : crdt::strings::check_plain(entry.delta);
-  if (!add && !set) return std::nullopt;
-  const crdt::PlainHead head = add ? add->head : crdt::PlainHead{set->key, set->dot};
+  const auto items = entry.found_items.empty() ? std::nullopt : crdt::PlainItems::check(entry.delta);
+  const auto add = found || items ? std::nullopt : crdt::counters::read_plain(entry.delta);
+  const auto set = add || items ? std::nullopt : crdt::strings::check_plain(entry.delta);
+  if (!items && !add && !set) return std::nullopt;
+  const crdt::PlainHead head = items ? *items : add ? add->head : crdt::PlainHead{set->key, set->dot};
   if (data_.clock().contains(head.dot) || conditional.waits(head.dot) || !node_.store.has_room() ||
       !secure_space(entry.request_id.size() + entry.delta.size()))
     return std::nullopt;
@@ -106,11 +108,7 @@ std::optional<PlainSet> Partition::prepare_set(const Epoch& epoch, const crdt::P
     return std::nullopt;
   const BytesView live =
       crdt::strings::encode_plain(data_, head, value, stamp, node_.compatibility.dot_form(), delta);
-  // An update that this process has lost in a reset may still return, and change any key.
-  const uint64_t forgotten = last_forgotten_.front().counter;
-  const crdt::DotSet::Entry* own = forgotten != 0 ? data_.clock().find(head.dot.actor) : nullptr;
-  return PlainSet{head, std::move(*place), live, value.until_ms,
-                  forgotten <= (own != nullptr ? own->base : 0)};
+  return PlainSet{head, std::move(*place), live, value.until_ms, may_name_rows(head.dot.actor)};
 }
 
 std::optional<PlainSet> Partition::prepare_set(const Epoch& epoch, const Entry& entry,
@@ -156,13 +154,14 @@ bool Partition::carry_out_plain(ConditionalWrites::Place at) {
   if (write.verdict == Verdict::superseded || write.judged != epochs.entered() || write.logged_early ||
       conflicts.is_watched(write.key) || !node_.store.has_room() || !backlog.dots().contains(dot))
     return false;
-  std::optional<crdt::PlainRow> row = enter_committed(*this, held_, work_, dot, write);
-  if (!row) return false;
+  std::optional<crdt::PlainRow> row =
+      write.found_items.empty() ? enter_committed(*this, held_, work_, dot, write) : std::nullopt;
+  if (!row && !enter_items(dot, write.delta, write.found_items)) return false;
   storage::Batch& batch = journal_.reused_batch();
   batch.defers_sync = true;
   encode(VerdictRecord{id, dot}, batch.records.back());
-  if (work_.key_observer != nullptr) work_.key_observer->before_plain(*this, write.key, dot, row->key);
-  held_.rows.write(std::move(*row), batch);
+  if (row && work_.key_observer != nullptr) work_.key_observer->before_plain(*this, write.key, dot, row->key);
+  row ? held_.rows.write(std::move(*row), batch) : held_.rows.drain(batch);
   request_ids.remember(write.receipts, dot, batch);
   if (changes.is_on()) changes.add_merged(dot, write.key, stamp_, batch);
   entered_deltas.note(write.at);

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "crdt/types/plain_items.h"
 #include "region/core/replica/change_entries.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/key_observer.h"
@@ -30,7 +31,8 @@ Result<crdt::Delta> Partition::decode(BytesView update) const {
   return delta;
 }
 
-void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch) {
+void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch,
+                           BytesView found_items) {
   const auto index = [&](const crdt::SectionView& merged) { index_merged(merged, fresh, batch); };
   const bool in_steps = delta.rows() > node_.clears.merged_at_once_max && !encoded.empty() &&
                         held_.half_merged.size() < kHalfMergedMax && data_.may_merge_in_steps(delta);
@@ -50,7 +52,7 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
     half_merged_is_fresh_ = fresh;
     data_.begin_steps(delta, encoded, index);
   } else {
-    data_.apply(delta);
+    crdt::PlainItems::apply(data_, delta, encoded, {found_items, delta.dot().actor == node_.actor()});
     for (const auto& section : delta.sections()) index(section);
     if (observer != nullptr) observer->after_merge(*this, false);
   }
