@@ -112,6 +112,8 @@ inline constexpr uint32_t kTransaction = 1U << 11;
 inline constexpr uint32_t kBatched = 1U << 20;
 // The write removes no item of its list or sorted set, so it need not wait for the pops of woken clients.
 inline constexpr uint32_t kAddsItems = 1U << 29;
+// Without a condition, the write replaces each item that it names, and its reply depends on no other item.
+inline constexpr uint32_t kSetsItems = 1U << 31;
 // The request is routed by the cursor in args[0], which begins with a key's hash, instead of by its key.
 inline constexpr uint32_t kByCursor = 1U << 12;
 // A request without a key is routed by its cursor, and any user may send it.

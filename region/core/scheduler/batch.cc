@@ -32,13 +32,13 @@ constexpr size_t kRowsOfPortion = 1'024;
 constexpr size_t kRowsOfSmallKey = 2;  // So many rows of each further key are built with the key's write.
 
 // Returns an upper bound on the list items that the write visits to find its position.
-size_t items_searched_by(const Request& write, crdt::Replica& data) {
+size_t items_searched_by(const Request& write, KeyDraft& draft) {
   if (write.op == Op::lset && !write.args.empty()) {
     const int64_t index = crdt::parse_integer(write.args[0]).value_or(0);
     return static_cast<size_t>(std::abs(std::clamp<int64_t>(index, -INT32_MAX, INT32_MAX)));
   }
   if (write.op != Op::lrem && write.op != Op::linsert) return 0;
-  const Result<uint64_t> length = crdt::lists::count(data, write.key);
+  const Result<uint64_t> length = crdt::lists::count(draft.data(), write.key);
   return length ? *length : 0;
 }
 
@@ -91,7 +91,7 @@ Batch::Ran Batch::run_write(const Request& write) {
   KeyDraft* key = draft_.use(write.key);
   if (key == nullptr) return {Progress::blocked};
   if (key->uses_buffer(write)) return run_on_string_bytes(write);
-  weight_ += items_searched_by(write, key->data()) / kReadsOfBatchedRow;
+  weight_ += items_searched_by(write, *key) / kReadsOfBatchedRow;
   auto mutation = key->prepare(write);
   if (!mutation) {
     // A pop that is too large has already read the maximum amount of data, so the batch counts as full.

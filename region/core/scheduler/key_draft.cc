@@ -1,10 +1,13 @@
 #include "region/core/scheduler/key_draft.h"
 
 #include <algorithm>
+#include <iterator>
 
 #include "crdt/base/canary.h"
 #include "crdt/rows/field_ttls.h"
+#include "crdt/types/plain_items.h"
 #include "crdt/types/strings/strings.h"
+#include "region/core/operations/conditions.h"
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
@@ -15,6 +18,7 @@ namespace atolldb::region {
 namespace {
 // A rollback repeats at most this much of earlier writes, which takes a few milliseconds.
 constexpr size_t kSharedBytesMax = 512U << 10;
+constexpr size_t kJoinedPartsMax = 128;  // Each further part is compared with all of these parts.
 constexpr size_t kBytesOfResultRow = 2'048;
 // Storing this many bytes of the string buffer costs as much as writing a row, and scanning them as reading
 // one.
@@ -27,6 +31,11 @@ bool replaces_key(const Request& request, const crdt::Delta& delta) {
   if (request.op == Op::del) return delta.parts.front().name.tag == crdt::RowTag::header;
   if (!has_trait(request.op, op_table::kChangesTtl)) return has_trait(request.op, op_table::kReplacesKey);
   return std::ranges::none_of(delta.parts, &crdt::Part::adds_timer);
+}
+
+bool only_sets_items(const Request& write) {
+  return has_trait(write.op, op_table::kSetsItems) && !has_condition(write) &&
+         write.expiry.kind == Expiry::Kind::none;
 }
 
 // Returns the first time after `now_ms` at which a stored value expires to whose field the delta adds a
@@ -69,7 +78,7 @@ crdt::Draft& KeyDraft::rows() {
   top->rows = std::make_unique<crdt::Draft>(base != nullptr ? base->data() : stored_, key_,
                                             base != nullptr ? base->next_dot() : setting_.first_dot,
                                             setting_.sharing, count);
-  if (const auto first = std::exchange(top->only_write, std::nullopt)) top->rows->apply(*first);
+  if (const auto first = take_only_write()) top->rows->apply(*first);
   return *top->rows;
 }
 
@@ -166,7 +175,34 @@ void KeyDraft::flush_buffer() {
   meter_ = meter;
 }
 
+std::optional<crdt::Delta> KeyDraft::take_only_write() {
+  std::optional<crdt::Delta> only = std::exchange(layers_.back()->only_write, std::nullopt);
+  if (only && layers_.back()->only_sets_items) crdt::sort_parts(only->parts);
+  return only;
+}
+
+// Writes of different items do not see each other, so they can all run on the stored replica, and are merged
+// only once. Returns nothing if the write may depend on the earlier writes.
+std::optional<crdt::Mutation> KeyDraft::prepare_beside(const Request& write) {
+  Layer& top = *layers_.back();
+  if (!top.only_write || !top.only_sets_items || !only_sets_items(write) || setting_.direct == nullptr ||
+      meter_ != nullptr || stored_.dated())
+    return std::nullopt;
+  crdt::Delta& earlier = *top.only_write;
+  if (earlier.parts.size() + write.args.size() > kJoinedPartsMax) return std::nullopt;
+  setting_.direct->set_origin(setting_.origin);
+  Result<crdt::Mutation> mutation = mutate_value(*setting_.direct, write, setting_.first_dot, setting_.stamp);
+  if (!mutation || !mutation->delta) return std::nullopt;
+  const crdt::Delta& delta = mutation->update();
+  const auto is_written = [&](const crdt::Part& part) { return find_part(earlier, part.name) != nullptr; };
+  if (!crdt::PlainItems::are_plain(delta.parts) || delta.contexts != earlier.contexts ||
+      delta.parts.front().name.tag != earlier.parts.front().name.tag || delta.any_part(is_written))
+    return std::nullopt;
+  return std::move(*mutation);
+}
+
 Result<crdt::Mutation> KeyDraft::prepare(const Request& write) {
+  if (std::optional<crdt::Mutation> beside = prepare_beside(write)) return std::move(*beside);
   crdt::Replica& shown = data();
   shown.set_origin(setting_.origin);
   const bool is_faulty = canary("batch_on_stored_rows") && setting_.direct != nullptr && removes(write);
@@ -182,17 +218,21 @@ void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
 }
 
 void KeyDraft::enter_delta(const Request& write, crdt::Mutation& mutation) {
-  crdt::Replica& shown = data();
+  std::optional<crdt::Delta>& only = layers_.back()->only_write;  // Only prepare_beside() leaves this set.
+  crdt::Replica& shown = only ? *setting_.direct : data();
   give_deadline(shown, write, setting_.stamp, mutation);
   crdt::Delta& delta = mutation.update();
   if (has_trait(write.op, op_table::kExpiresFields))
     first_field_expiry_ =
         std::min(first_field_expiry_, first_replaced_expiry(stored_, delta, setting_.stamp.wall_ms()));
   if (replaces_key(write, delta)) string_bytes_ = item_bytes_ = 0;
-  if (const size_t bytes = count_values(delta); &shown == &stored_) {
+  if (const size_t bytes = count_values(delta); only) {
+    std::ranges::move(delta.parts, std::back_inserter(only->parts));
+  } else if (&shown == &stored_) {
     count_results(bytes, mutation.values);
     for (size_t left = meter_ != nullptr ? delta.rows() : 0; left > 0; --left) meter_->count({}, true);
-    layers_.back()->only_write = std::move(delta);
+    layers_.back()->only_sets_items = only_sets_items(write) && crdt::PlainItems::are_plain(delta.parts);
+    only = std::move(delta);
   } else {
     replaces_key(write, delta) ? rows().replace(delta) : rows().apply(delta);
   }
@@ -303,7 +343,7 @@ bool KeyDraft::prepare_update(size_t rows_max) {
 std::optional<crdt::Delta> KeyDraft::take_update(const Dot& dot) {
   ensure(layers_.size() == 1, "the draft is complete");
   flush_buffer();
-  std::optional<crdt::Delta> only = std::exchange(layers_.back()->only_write, std::nullopt);
+  std::optional<crdt::Delta> only = take_only_write();
   if (!only && has_writes()) return rows().update(dot);
   if (only && dot != setting_.first_dot) crdt::give_final_dot(*only, setting_.first_dot, dot);
   return only;

@@ -53,7 +53,8 @@ class KeyDraft {
 
   // If `grants` is given, it sees the result of a write.
   Response perform(const Request& request, GrantList* grants = nullptr);
-  // These are the two halves of perform() for a write. prepare() changes nothing.
+  // These are the two halves of perform() for a write. prepare() changes nothing. The draft must not be read
+  // between the two calls.
   Result<crdt::Mutation> prepare(const Request& write);
   void apply(const Request& write, crdt::Mutation& mutation);
 
@@ -119,8 +120,9 @@ class KeyDraft {
   struct Layer {
     std::unique_ptr<crdt::Draft> rows;  // created on first use
     // The delta of a first write that used Setting::direct. It moves into `rows` when another request
-    // follows.
+    // follows, unless that request only sets further items, whose parts are then appended.
     std::optional<crdt::Delta> only_write;
+    bool only_sets_items = false;
     std::list<Request> writes;  // kept only if release() or roll_back() may have to repeat them
     Siblings siblings = Siblings::unwritten;
     bool has_writes = false;
@@ -134,6 +136,8 @@ class KeyDraft {
   bool has_buffered_changes() const { return buffered_changes() > 0; }
   Response perform_on_buffer(const Request& request);
   void flush_buffer();
+  std::optional<crdt::Mutation> prepare_beside(const Request& write);
+  std::optional<crdt::Delta> take_only_write();
   void enter_delta(const Request& write, crdt::Mutation& mutation);
   void record(const Request& write);
   Layer* written_beneath() const;
