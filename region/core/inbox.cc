@@ -286,6 +286,8 @@ void Inbox::on(const ReadKeys& m) {
   parts_.router.shared_reads().on_asked(from_, process_, m, parts_.router.room());
 }
 void Inbox::on(const KeysRead& m) { parts_.router.shared_reads().on_answer(from_, m); }
+void Inbox::on(const AskReadPoints& m) { parts_.router.barriers().on_asked(from_, process_, m); }
+void Inbox::on(const ReadPoints& m) { parts_.router.barriers().on_points(from_, process_, m); }
 
 void Inbox::on(const Refuse& m) {
   if (node_.own.joining || m.start < node_.own.start) return;

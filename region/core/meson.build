@@ -66,6 +66,8 @@ region_core_with_canaries = files(
   'replica/request_ids.cc',
   'routing/key_order.cc',
   'routing/part_reader.cc',
+  'routing/read_barriers.cc',
+  'routing/read_points.cc',
   'routing/replica_reads.cc',
   'routing/router.cc',
   'routing/router_forwards.cc',

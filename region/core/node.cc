@@ -83,6 +83,7 @@ void Node::take_frames(std::vector<std::pair<NodeNumber, Bytes>>& out) {
   check_news();
   state_.work.out.open_gates(state_.journal.durable);  // Releases messages whose log is already synced.
   if (state_.work.awaited.any_changed()) waiters_.wake();
+  router_.barriers().send_questions();
   coordinators_.ask_for_confirmations();
   state_.work.streams.send_reports(state_.work.out, false);
   state_.journal.store.request_sync(state_.work.out.wanted_sync());

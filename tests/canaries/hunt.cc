@@ -289,7 +289,7 @@ Catch hunt(const char* canary, const std::string& where, uint64_t seed) {
     const auto wrong = sim::run_commit(where, seed);
     return wrong ? Catch{"commits", *wrong} : Catch{};
   }
-  if (where.starts_with("shared reads: ")) {
+  if (where.starts_with("shared reads: ") || where.starts_with("barriers: ")) {
     const auto wrong = sim::run_shared_reads(where, seed);
     return wrong ? Catch{"shared reads", *wrong} : Catch{};
   }

@@ -60,6 +60,8 @@ class PeerEcho final : public region::MessageHandler {
   void on(const region::PullGone& m) override { add(m); }
   void on(const region::Forward& m) override { add(m); }
   void on(const region::ForwardReply& m) override { add(m); }
+  void on(const region::AskReadPoints& m) override { add(m); }
+  void on(const region::ReadPoints& m) override { add(m); }
   void on(const region::Refuse& m) override { add(m); }
   void on(const region::Relay& m) override { add(m); }
   void on(const region::Handover& m) override { add(m); }

@@ -101,19 +101,19 @@ SCRIPTS = {
 }
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+def main(purpose, configs, scripts):
+    parser = argparse.ArgumentParser(description=purpose.splitlines()[0])
     parser.add_argument("--runs", type=int, default=200, help="random runs for each configuration and focus")
     runs, failures = parser.parse_args().runs, 0
-    for cfg in CONFIGS:
+    for cfg in configs:
         for focus in FOCUSES:
-            seed, what, done, _, counts = base.explore(cfg, range(runs if cfg is THREE else runs // 4), (), focus)
+            seed, what, done, _, counts = base.explore(cfg, range(runs if cfg.n == 3 else runs // 4), (), focus)
             verdict = f"VIOLATION {what}, seed {seed}" if what else ""
             print("%-9s %-24s %6d runs %6d reads without a round  %s" % (
                 cfg.name, ",".join(focus) or "all", done, counts.get("promised", 0), verdict))
             failures += what is not None
     print("\nRules switched off, one at a time")
-    for rule, (cfg, text) in SCRIPTS.items():
+    for rule, (cfg, text) in scripts.items():
         kept, broken = base.script(cfg, text)[0], base.script(cfg, text, (rule,))[0]
         print("%-38s %s %s" % (rule, broken or "MISSED", f"RULES FAIL: {kept}" if kept else ""))
         failures += broken is None or kept is not None
@@ -121,4 +121,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(1 if main() else 0)
+    sys.exit(1 if main(__doc__, CONFIGS, SCRIPTS) else 0)

@@ -4,6 +4,7 @@
 #include <map>
 
 #include "region/resp/connection/connection.h"
+#include "tests/region/frames.h"
 #include "tests/sim/redis_client.h"
 #include "tests/sim/replica_stage.h"
 
@@ -55,7 +56,10 @@ class SteppedReader {
 };
 
 struct SharedReadStage : ReplicaStage {
-  explicit SharedReadStage(uint64_t seed) : ReplicaStage(with_slots(options(seed))) { get(x, "key"); }
+  explicit SharedReadStage(uint64_t seed, uint32_t regions = 1)
+      : ReplicaStage(with_slots(options(seed, regions))) {
+    get(x, "key");
+  }
 
   static WorldOptions with_slots(WorldOptions chosen) {
     chosen.by_slots = true;
@@ -153,6 +157,106 @@ void waiting_findings_are_bounded(uint64_t seed) {
   expect(!s.declines(s.x, "key"), "answers that have left still count as waiting");
 }
 
+// -- Read barriers (rule 73)
+
+// The clients are at machine y, which follows x.
+struct BarrierStage : SharedReadStage {
+  explicit BarrierStage(uint64_t seed, uint32_t regions = 1) : SharedReadStage(seed, regions) {
+    world.network().loses = [this](uint32_t from, uint32_t to, BytesView frame) {
+      using region::MessageType;
+      if (from == y &&
+          (testing::has(frame, MessageType::forward) || testing::has(frame, MessageType::read_keys)))
+        ++forwards;
+      if (from != x || to != y || !withheld || !testing::has(frame, *withheld)) return false;
+      if (first_withheld.empty()) first_withheld = frame;
+      return true;
+    };
+  }
+  static region::Request read_of(const Bytes& key) { return {.op = Op::get, .key = key, .by_user = true}; }
+  Bytes read(const Bytes& key) { return call(y, read_of(key)).value; }
+
+  size_t forwards = 0;
+  std::optional<region::MessageType> withheld;  // Frames with this message do not reach y.
+  Bytes first_withheld;
+};
+
+void follower_reads_its_rows(uint64_t seed) {
+  BarrierStage s(seed);
+  SteppedReader writer(s, s.x), reader(s, s.y);
+  writer.check("HSET map f v\nSET brief 1 PX 2000\n", 2, ":1 +OK ");
+  s.world.run_for(Duration::seconds(1));
+  reader.check("GET brief\n", 1, "$1 1 ");
+  reader.check("HGET map f\n", 1, "$1 v ");
+  reader.check("GET key\nMGET none brief\n", 1, "$3 old *2 $-1 $1 1 ");
+  region::Request in_session = s.read_of("key");
+  in_session.session = true;
+  expect(s.call(s.y, region::Request(in_session)).seen == s.call(s.x, region::Request(in_session)).seen,
+         "a session gets another timestamp than at the coordinator");
+  expect(s.forwards == 0, "a read of a quiet key is forwarded");
+  s.world.run_for(Duration::seconds(1));
+  expect(s.read("brief").empty(), "an expired key is shown");
+  expect(s.forwards == 1, "a follower shows an expiry by itself");
+}
+
+void follower_misses_write(uint64_t seed, uint32_t regions) {
+  BarrierStage s(seed, regions);
+  s.withheld = region::MessageType::append;
+  s.set(regions == 1 ? s.x : s.world.machines() - 1, "key", "new");
+  for (int i = 0; i < 100 && s.get(s.x, "key") != "new"; ++i) s.world.run_for(Duration::millis(10));
+  expect(s.read("key") == "new", "a follower answers although it lacks a write");
+}
+
+// The write reaches y, but no acknowledgement reaches x.
+void follower_has_uncommitted_write(uint64_t seed) {
+  BarrierStage s(seed);
+  s.world.network().loses = [](uint32_t, uint32_t, BytesView frame) {
+    return testing::has(frame, region::MessageType::ack);
+  };
+  s.world.use_old_clients();
+  s.start(s.x, s.request(region::Op::set, "key", "unsafe"));
+  expect(!s.is_done(s.start(s.y, s.read_of("key"))), "a follower shows an uncommitted write");
+}
+
+// The answer to the first read's barrier arrives after a write that y has missed, and after a second read.
+void barrier_is_answered_late(uint64_t seed) {
+  BarrierStage s(seed);
+  s.withheld = region::MessageType::read_points;
+  s.start(s.y, s.read_of("key"), Duration::millis(5));
+  s.withheld = region::MessageType::append;
+  s.set(s.x, "key", "new");
+  const auto second = s.start(s.y, s.read_of("key"), Duration::millis(5));
+  s.send(s.x, s.y, s.first_withheld);
+  s.world.run_for(Duration::millis(300));
+  expect(second->value == "new", "a barrier serves a read that began after it");
+}
+
+void barrier_is_lost(uint64_t seed) {
+  BarrierStage s(seed);
+  s.withheld = region::MessageType::read_points;
+  Bytes shown;
+  s.world.request(
+      s.y, s.read_of("key"),
+      [&shown](const region::Response* read) {
+        if (read != nullptr) shown = read->value;
+      },
+      "Rpipeln");
+  s.world.run_for(Duration::millis(5));
+  s.world.request(
+      s.y, s.request(region::Op::set, "key", "new"), [](const region::Response*) {}, "Rpipeln");
+  s.world.run_for(Duration::seconds(1));
+  expect(shown == "old", "a write overtakes a read of its connection");
+  expect(s.read("key") == "new" && !s.declines(s.y, "key"), "a read fails with its barrier");
+}
+
+void barrier_meets_lock(uint64_t seed) {
+  BarrierStage s(seed);
+  region::Request lock{.op = region::Op::transaction, .key = "key", .args = {"", "holder"}};
+  region::set_flag(lock, region::TransactionFlag::goes_on);
+  s.call(s.x, std::move(lock));
+  s.world.run_for(Duration::millis(500));
+  expect(!s.is_done(s.start(s.y, s.read_of("key"))), "a follower shows a key that is locked against reads");
+}
+
 // Transactions increment both counters of a group, while clients read all groups, and nodes fail. No read may
 // show less than a reply before its start has shown, or than an earlier read of its pipeline.
 class SharedReadStory : Stage {
@@ -244,6 +348,13 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_shared_rea
       {"shared reads: unsettled", unsettled_keys_are_declined},
       {"shared reads: deposed", shared_read_needs_confirmation},
       {"shared reads: large answers", waiting_findings_are_bounded},
+      {"barriers: own rows", follower_reads_its_rows},
+      {"barriers: lost write", [](uint64_t seed) { follower_misses_write(seed, 1); }},
+      {"barriers: lost remote write", [](uint64_t seed) { follower_misses_write(seed, 2); }},
+      {"barriers: uncommitted", follower_has_uncommitted_write},
+      {"barriers: late answer", barrier_is_answered_late},
+      {"barriers: lost answer", barrier_is_lost},
+      {"barriers: lock", barrier_meets_lock},
       {"shared reads: faults", [](uint64_t seed) { SharedReadStory(seed).run(); }}};
   return runs;
 }

@@ -69,6 +69,9 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   IncomingUpdates& incoming() { return incoming_; }
   const IncomingUpdates& incoming() const { return incoming_; }
   PendingAnswers& answers() { return answers_; }
+  const PendingAnswers& answers() const { return answers_; }
+  // Returns whether a script or transaction has or awaits any key, which it may lock against reads.
+  bool has_claimed_keys() const { return !scheduler_.waits().locks().claims.empty(); }
   Horizons& horizons() { return horizons_; }
   SyncDelegation& delegation() { return delegation_; }
 

@@ -20,6 +20,7 @@
 #include "crdt/causality/hlc.h"
 #include "crdt/encoding/digest.h"
 #include "crdt/encoding/wire.h"
+#include "region/core/formats/barrier_messages.h"
 #include "region/core/formats/clock_report.h"
 #include "region/core/formats/entry.h"
 #include "region/core/formats/protections.h"
@@ -88,6 +89,8 @@ inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
   X(200, leads, Leads)                \
   X(210, read_keys, ReadKeys)         \
   X(211, keys_read, KeysRead)         \
+  X(212, ask_points, AskReadPoints)   \
+  X(213, read_points, ReadPoints)     \
   X(130, ask_scripts, AskScripts)     \
   X(131, scripts, Scripts)            \
   X(156, ask_survey, AskSurvey)       \

@@ -25,6 +25,13 @@ void PartReader::append_key(Bytes& keys, BytesView key, const Epoch& promised) {
   out.uint(promised.start);
 }
 
+bool PartReader::try_append_finding(Bytes& findings, Response& response, Bytes& memory) {
+  if (response.value.size() > kSharedValueBytesMax) return false;
+  finding_of(response).append_to(findings);
+  if (response.value.capacity() > memory.capacity()) memory.swap(response.value);
+  return true;
+}
+
 void PartReader::read(ReplyTo&& from, const ReadKeys& asked, bool is_weak) {
   const Instant now = node_.now.monotonic;
   Answer answer{std::move(from), now + kRoundAwaitedFor + node_.peers.distance(), coordinators_.next_round()};
@@ -37,11 +44,8 @@ void PartReader::read(ReplyTo&& from, const ReadKeys& asked, bool is_weak) {
     answer.to.promised_epoch = keys.uint() == node_.own.start ? promised : 0;
     if (!keys.ok()) break;
     Response response = read_key(key, is_weak, answer);
-    // The remaining keys are declined, too, so that at most one large value is read in vain.
-    if (response.value.size() > kSharedValueBytesMax) break;
-    finding_of(response).append_to(findings_);
+    if (!try_append_finding(findings_, response, value_)) break;
     answer.seen = std::max(answer.seen, response.seen);
-    if (response.value.capacity() > value_.capacity()) value_.swap(response.value);
   }
   if (answer.unconfirmed.empty()) return send(answer, findings_);
   answer.findings = findings_;

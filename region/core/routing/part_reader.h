@@ -30,6 +30,9 @@ class PartReader {
 
   // Appends to ReadKeys::keys. `promised` is what the sender has promised to the receiver (rule 37).
   static void append_key(Bytes& keys, BytesView key, const Epoch& promised);
+  // Appends to KeysRead::findings, and keeps the memory of the response's value in `memory`. Returns false at
+  // a large value. The remaining keys are then declined, too, so that at most one is read in vain.
+  static bool try_append_finding(Bytes& findings, Response& response, Bytes& memory);
 
   bool serves() const { return !node_.leaving && !node_.own.joining && node_.region_serves(); }
   size_t waiting_keys() const { return waiting_keys_; }

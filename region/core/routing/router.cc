@@ -130,10 +130,12 @@ void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place)
           .key_hash = place.hash};
   job.to.turn = ++turns_;
   job.to.trace.arrived = node_.now.monotonic;
+  bool is_first_of_line = true;
   if (is_ordered(job) && !node_.peers.all().empty()) {
     job.to.line = line_of(job);
     job.to.writes = !is_read(job.request.op);
-    work_.out.note_begun(job.to);
+    is_first_of_line = work_.out.note_begun(job.to);
+    if (!is_first_of_line) barriers_.forward_line(job.to.line);
   }
   // A Redis client names no timeout, so the coordinator may extend the timeout (patience.h).
   if (job.request.by_user && is_ordered(job)) mark_as_patient(job.request);
@@ -142,6 +144,8 @@ void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place)
     job.request.local = false;
   if (job.request.local) return replica_reads_.answer_local(job);
   if (has_weak_quorums(node_, job.request) && !job.request.forwarded) return choose_way(std::move(job));
+  if (is_first_of_line && reads_key(job.request.op) && barriers_.are_usable() && barriers_.try_add(job))
+    return;
   start(std::move(job), Way::quorum, {});
 }
 
@@ -417,6 +421,7 @@ void Router::on_disconnect(NodeNumber node) {
 
 void Router::on_connection_lost(NodeNumber node) {
   shared_reads_.on_connection_lost(node);
+  barriers_.on_connection_lost(node);
   give_up([node](const Job& job) { return job.sent_to == node; },
           "the connection to node " + node_.name_of(node) +
               " was lost while the write was in flight; it may have happened");
@@ -461,6 +466,7 @@ void Router::tick() {
   unsure_.expire();
   replica_reads_.tick();
   shared_reads_.tick();
+  barriers_.tick();
   key_order_.expire();
   retry_parked();
   parked_.expire();

@@ -74,9 +74,11 @@ class Router {
 
   size_t in_work() const {
     return parked_.size() + forwarded_.size() + unsure_.size() + replica_reads_.size() +
-           key_order_.waiting() + shared_reads_.keys_in_flight() + work_.load.waiting;
+           key_order_.waiting() + shared_reads_.keys_in_flight() + barriers_.waiting_jobs() +
+           work_.load.waiting;
   }
   size_t room() const { return kInWorkMax - std::min(kInWorkMax, in_work()); }
+  ReadBarriers& barriers() { return barriers_; }
   SharedReads& shared_reads() { return shared_reads_; }
 
  private:
@@ -133,7 +135,15 @@ class Router {
   ReplicaReads replica_reads_;
   KeyOrder key_order_;
   ForwardedScripts scripts_{node_, work_};
-  SharedReads shared_reads_{node_, work_, partitions_, coordinators_, known_, replica_reads_, next_token_};
+  ReadBarriers barriers_{node_,
+                         work_,
+                         partitions_,
+                         coordinators_,
+                         next_token_,
+                         [this](Job&& job) { start(std::move(job), Way::quorum, {}); },
+                         [this](uint64_t token, NodeNumber node) { shared_reads_.resume(token, node); }};
+  SharedReads shared_reads_{node_,  work_,          partitions_, coordinators_,
+                            known_, replica_reads_, barriers_,   next_token_};
 };
 
 }  // namespace atolldb::region

@@ -91,8 +91,8 @@ class Outgoing {
   bool any_for_router() const { return !for_router_.empty(); }
   ForRouter take_for_router() { return std::exchange(for_router_, {}); }
 
-  // Tracks a request with a ReplyTo::line until its reply.
-  void note_begun(const ReplyTo& to) { ++lines_[to.line].unanswered; }
+  // Tracks a request with a ReplyTo::line until its reply. Returns whether it is its line's only request.
+  bool note_begun(const ReplyTo& to) { return ++lines_[to.line].unanswered == 1; }
   // Records that the write may have taken effect. reply() does so, too.
   void note_written(const ReplyTo& to);
   // Returns whether a later write of the same connection and key may have taken effect. A write is also
