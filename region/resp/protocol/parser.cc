@@ -95,7 +95,7 @@ void CommandParser::next() {
   clear(line_);
 }
 
-Parsed CommandParser::fail(std::string why) {
+[[gnu::noinline]] Parsed CommandParser::fail(std::string why) {
   error_ = "Protocol error: " + std::move(why);
   return Parsed::error;
 }
@@ -107,7 +107,7 @@ void CommandParser::refuse(const Over& over) {
   std::vector<Span>().swap(spans_);
 }
 
-Parsed CommandParser::refused() {
+[[gnu::noinline]] Parsed CommandParser::refused() {
   const uint64_t found = over_.found != 0 ? over_.found : passed_ + at_;
   error_ = std::string(over_.subject) + " of " + std::to_string(found) + " " + over_.unit + ", at most " +
            std::to_string(over_.allowed) + " are allowed";
@@ -131,6 +131,16 @@ Parsed CommandParser::parse(BytesView bytes) {
 }
 
 Parsed CommandParser::take_number(BytesView bytes, const char* what, int64_t& number) {
+  // Most counts and lengths lie between 1 and 99, and need neither a search nor a general conversion.
+  if (bytes.size() - at_ >= 5 && bytes[at_ + 1] >= '1' && bytes[at_ + 1] <= '9') {
+    size_t next = at_ + 2;
+    number = bytes[at_ + 1] - '0';
+    if (bytes[next] >= '0' && bytes[next] <= '9') number = number * 10 + (bytes[next++] - '0');
+    if (bytes[next] == '\r' && bytes[next + 1] == '\n') {
+      at_ = next + 2;
+      return Parsed::command;
+    }
+  }
   const size_t from = std::max(at_, searched_);
   const size_t end = bytes.find('\r', from);
   if (end == BytesView::npos || end + 1 >= bytes.size()) {
@@ -200,7 +210,7 @@ Parsed CommandParser::take_bulk(BytesView bytes) {
   return Parsed::command;
 }
 
-Parsed CommandParser::parse_array(BytesView bytes) {
+[[gnu::flatten]] Parsed CommandParser::parse_array(BytesView bytes) {
   if (!array_)
     if (const Parsed parsed = take_count(bytes); parsed != Parsed::command) return parsed;
   for (; left_ > 0; --left_)
