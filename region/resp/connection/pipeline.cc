@@ -9,6 +9,7 @@
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/flushes.h"
 #include "region/resp/transactions/execution.h"
+#include "region/services/slow/slow_log.h"
 
 namespace atolldb::resp {
 
@@ -143,16 +144,25 @@ void Pipeline::run_command(const Command& command, const std::vector<BytesView>&
   slots_.push_back(std::move(slot));
 }
 
+// The command ends at once. It needs a slot only behind other commands, and a ticket only if it was slow.
 void Pipeline::reply_from_read_ahead(const Command& command, const std::vector<BytesView>& words) {
+  const auto reply_into = [&](Output& output) {
+    const size_t before = output.size();
+    const Instant began = read_ahead_.start_time();
+    node_.statistics->begin(command.number);
+    read_ahead_.write_reply(command, words.size() - 1, writer(output, session_.protocol));
+    node_.statistics->end(command.number, began);
+    if (node_.slow_log != nullptr && node_.slow_log->is_slow(began))
+      timer_.end(timer_.begin(command, words, session_, began), session_);
+    session_.behind.reset();
+    replies_.note_reply(output.size() - before);
+  };
+  if (is_next_direct()) {
+    reply_into(replies_.next());
+    return finish_slots();
+  }
   Slot slot;
-  Output& output = output_for_new_slot(slot);
-  const size_t before = output.size();
-  node_.statistics->begin(command.number);
-  read_ahead_.write_reply(command, words.size() - 1, writer(output, session_.protocol));
-  node_.statistics->end(command.number, read_ahead_.start_time());
-  timer_.end(timer_.begin(command, words, session_, read_ahead_.start_time()), session_);
-  session_.behind.reset();
-  replies_.note_reply(output.size() - before);
+  reply_into(slot.reply);
   push_done(std::move(slot));
 }
 

@@ -59,7 +59,8 @@ class SlowLog {
   }
   // Adds the waits of the announced reply to a command that may go on. A deliberate wait restarts its clock.
   void charge(Running& running);
-  bool is_slow(const Running& running) const { return tracer_.now() - running.began >= threshold_; }
+  bool is_slow(Instant began) const { return tracer_.now() - began >= threshold_; }
+  bool is_slow(const Running& running) const { return is_slow(running.began); }
   // Logs a command that the announced reply has ended. Requires: is_slow().
   void add(Running& running, const Client& client);
 
