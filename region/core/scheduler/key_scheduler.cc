@@ -149,7 +149,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     return waits_.end_turn(key);
   }
   if (wait_in_line(key, *open)) return;
-  if (!first->request.value.empty() && !try_grow(open)) return pause(key, *first);
+  if (!value_or_source(first->request).empty() && !try_grow(open)) return pause(key, *first);
   const bool may_leave_queue = snapshot_reads_.takes(first->request);
   uint64_t steps_left = runs_script(first->request.op)
                             ? ScriptTurns::steps_of_turn(term_.node.clears.at_once_max, open != paused)
