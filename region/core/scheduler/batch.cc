@@ -91,6 +91,8 @@ Batch::Ran Batch::run_write(const Request& write) {
   KeyDraft* key = draft_.use(write.key);
   if (key == nullptr) return {Progress::blocked};
   if (key->uses_buffer(write)) return run_on_string_bytes(write);
+  // The update needs a context (rule 12), which an increment would lack without a draft.
+  if (!has_trait(write.op, op_table::kBatched | op_table::kSetsItems)) key->end_direct_access();
   weight_ += items_searched_by(write, *key) / kReadsOfBatchedRow;
   auto mutation = key->prepare(write);
   if (!mutation) {

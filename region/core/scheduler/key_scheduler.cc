@@ -306,7 +306,8 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   KeyDraft::Setting setting{term_.next_dot(), term_.next_stamp(), term_.node.compatibility.dot_sharing()};
   setting.origin = origin_of(term_.node);
   if (!is_batched(request.op)) setting.first_dot.counter += kProvisionalAhead;
-  if (is_batched(request.op)) setting.direct = &term_.partition.data();
+  if (has_trait(request.op, op_table::kBatched | op_table::kSetsItems))
+    setting.direct = &term_.partition.data();
   if (KeyBatch* open = first.batch.get()) {
     if (!open->is_outdated()) {
       // Nothing is written while a draft has its whole group, so the draft's time can stand still.
