@@ -70,7 +70,7 @@ bool Draft::count(BytesView row_key, BytesView row, bool written) const {
 
 bool Draft::read_unmetered(BytesView row_key, Bytes& row) const {
   const auto at = rows_.find(row_key);
-  if (at == rows_.end()) return replica_.rows_.get(row_key, row);
+  if (at == rows_.end()) return get_beneath(row_key, row);
   const std::optional<Bytes>& value = at->second.value;
   if (!value || value->empty()) return false;
   row = *value;
@@ -142,15 +142,31 @@ void Draft::walk_over(BytesView from, BytesView to, const Visitor& visit, const 
     (kLive ? idle_ : erased_).walk(from, to, kBack, std::cref(step), std::cref(walk_rows));
 }
 
+// Visits the kept rows of the range, and leaves the rest of the range to `walk_stored`.
+template <typename WalkStored>
+void Draft::FirstRows::walk(BytesView from, BytesView to, const Visitor& visit,
+                            const WalkStored& walk_stored) const {
+  if (!reaches(from)) return walk_stored(from, to, visit);
+  for (const auto& [key, row] : rows)
+    if (key >= from && (key >= to || !visit(key, row))) return;
+  if (!are_all) walk_stored(rows.back().first + '\0', to, visit);
+}
+
+bool Draft::get_beneath(BytesView row_key, Bytes& row) const {
+  if (!first_stored_ || !row_key.starts_with(stored_.prefix()) || !first_stored_->reaches(row_key))
+    return replica_.rows_.get(row_key, row);
+  for (const auto& [key, kept] : first_stored_->rows) {
+    if (key != row_key) continue;
+    row = kept;
+    return true;
+  }
+  return false;
+}
+
 void Draft::walk_beneath(BytesView from, BytesView to, const Visitor& visit) {
   if (from != stored_.prefix() || to != key_end(from)) return replica_.rows_.walk(from, to, visit);
-  if (first_stored_) {
-    const auto& [rows, are_all] = *first_stored_;
-    for (const auto& [key, row] : rows)
-      if (!visit(key, row)) return;
-    if (!are_all) replica_.rows_.walk(rows.empty() ? Bytes(from) : rows.back().first + '\0', to, visit);
-    return;
-  }
+  if (first_stored_)
+    return first_stored_->walk(from, to, visit, std::bind_front(&Rows::walk, &replica_.rows_));
   FirstRows first;
   size_t bytes = 0;
   const auto keep_and_visit = [&](BytesView key, BytesView row) {
@@ -173,7 +189,11 @@ void Draft::walk_back(BytesView from, BytesView to, const Visitor& visit) {
 }
 
 void Draft::walk_live(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) {
-  walk_over<false, true>(from, to, visit, std::bind_front(&Rows::walk_live, &replica_.rows_, prefix));
+  const auto walk_stored = std::bind_front(&Rows::walk_live, &replica_.rows_, prefix);
+  walk_over<false, true>(from, to, visit, [&](BytesView low, BytesView high, const Visitor& each) {
+    first_stored_&& prefix == stored_.prefix() ? first_stored_->walk(low, high, each, walk_stored)
+                                               : walk_stored(low, high, each);
+  });
 }
 
 void Draft::walk_live_back(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) {

@@ -66,6 +66,7 @@ class Draft final : private Rows {
   std::optional<SinceClear> since_clear(BytesView prefix, const Actor& actor) override;
 
   void walk_beneath(BytesView from, BytesView to, const Visitor& visit);
+  bool get_beneath(BytesView row_key, Bytes& row) const;
   bool read_unmetered(BytesView row_key, Bytes& row) const;
   void postpone_indexing(BytesView row_key, bool is_new);
   void index_members();
@@ -88,6 +89,12 @@ class Draft final : private Rows {
   struct FirstRows {
     std::vector<std::pair<Bytes, Bytes>> rows;
     bool are_all = true;
+
+    bool reaches(BytesView row_key) const {
+      return are_all || (!rows.empty() && row_key <= rows.back().first);
+    }
+    template <typename WalkStored>
+    void walk(BytesView from, BytesView to, const Visitor& visit, const WalkStored& walk_stored) const;
   };
   std::optional<FirstRows> first_stored_;
   ChangedRows rows_;         // An erased row has an empty value, so that walks can count it.
