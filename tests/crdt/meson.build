@@ -8,7 +8,7 @@ crdt_model_dep = declare_dependency(link_with: crdt_model_lib, dependencies: crd
 
 # One program, so that what they all include is compiled once a batch; each file is a test of its own.
 crdt_tests = ['anchors', 'backup', 'codec', 'conflicts', 'containers', 'counts', 'databases', 'decimal', 'difference', 'dot_set', 'exchange', 'exhaustive', 'field_ttls', 'floors', 'golden', 'hazards', 'hlc', 'journal', 'laws', 'leaf_check', 'list', 'lives', 'long_names', 'map', 'model',
-  'merges', 'new_life', 'plain', 'removed_rows', 'replica', 'restore', 'sections', 'sparse', 'stream', 'sweep', 'timers', 'wire', 'zset']
+  'merges', 'new_life', 'plain', 'plain_items', 'removed_rows', 'replica', 'restore', 'sections', 'sparse', 'stream', 'sweep', 'timers', 'wire', 'zset']
 crdt_test_sources = []
 foreach name : crdt_tests
   crdt_test_sources += name + '_test.cc'

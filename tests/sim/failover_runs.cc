@@ -304,6 +304,7 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: missed write", missed_write_returns},
       {"failover: missed set", missed_set_returns},
       {"failover: crossing sets", pending_sets_cross},
+      {"failover: crossing items", pending_items_cross},
       {"failover: moves", moves_survive_failover},
       {"failover: delayed write", write_arrives_after_inquiry},
       {"failover: kept receipts", receipts_move_and_expire},

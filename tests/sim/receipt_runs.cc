@@ -319,29 +319,40 @@ void missed_set_returns(uint64_t seed) {
   expect(at.value() == "1", "an answered SET has come back");
 }
 
-// Each region's SET is pending when the SET of the other region arrives.
-void pending_sets_cross(uint64_t seed) {
+namespace {
+// Each region's write is pending when the write of the other region arrives. The rounds take turns at `ops`.
+void pending_writes_cross(uint64_t seed, const std::vector<Op>& ops) {
   WorldOptions options = Stage::options(seed, 2, 3);
   options.network.distance_us.assign(2, std::vector<int64_t>(2, 2'000));
   Stage at(options);
   for (int64_t round = 0; round < 40; ++round) {
     const Bytes key = "key" + std::to_string(round);
-    at.set(0, key, "old");
+    const Op op = ops[static_cast<size_t>(round) % ops.size()];
+    const std::vector<Bytes> item(op == Op::set ? 0 : 1, "item");
+    const auto write = [&](uint32_t value) {
+      region::Request request{.op = op, .key = key, .args = item, .by_user = true};
+      (item.empty() ? request.value : request.args.emplace_back()) = std::to_string(value);
+      return request;
+    };
+    at.call(0, write(9));
     at.world.run_for(Duration::millis(200));
     for (const uint32_t machine : {0U, 3U}) {
-      at.world.request(machine,
-                       {.op = Op::set, .key = key, .value = std::to_string(machine), .by_user = true},
-                       [](const region::Response*) {});
+      at.world.request(machine, write(machine), [](const region::Response*) {});
       at.world.run_for(Duration::micros(250 * round));
     }
     at.world.run_for(Duration::millis(200));
     const auto siblings = [&](uint32_t machine) {
-      return at.call(machine, {.op = Op::siblings, .key = key}).values;
+      return at.call(machine, {.op = Op::siblings, .key = key, .args = item}).values;
     };
-    expect(siblings(0) == siblings(3), "a SET has replaced a value that it had not seen");
+    expect(!siblings(0).empty(), "the writes have left no value");
+    expect(siblings(0) == siblings(3), "a write has replaced a value that it had not seen");
   }
   expect(at.wait([&] { return at.world.converged(); }, Duration::seconds(4)), "the replicas differ");
 }
+}  // namespace
+
+void pending_sets_cross(uint64_t seed) { pending_writes_cross(seed, {Op::set}); }
+void pending_items_cross(uint64_t seed) { pending_writes_cross(seed, {Op::hset, Op::zadd}); }
 
 // Moves of different members share their updates, and each of them is answered across a failover.
 void moves_survive_failover(uint64_t seed) {

@@ -12,6 +12,7 @@ void pipelines_survive_failovers(uint64_t seed);
 void missed_write_returns(uint64_t seed);
 void missed_set_returns(uint64_t seed);
 void pending_sets_cross(uint64_t seed);
+void pending_items_cross(uint64_t seed);
 void moves_survive_failover(uint64_t seed);
 void write_arrives_after_inquiry(uint64_t seed);
 void receipts_move_and_expire(uint64_t seed);
