@@ -449,3 +449,32 @@ TEST_CASE("draft: savepoints nest and share their rows, only the released writes
     for (const uint64_t now_ms : {kNowMs, kNowMs + 150}) REQUIRE(eu.shown(now_ms) == twin.shown(now_ms));
   }
 }
+
+TEST_CASE("draft: a batch sets items on the stored rows, the same replies and update as on a copy",
+          "[script]") {
+  for (uint64_t seed = 1; seed <= 600; ++seed) {
+    CAPTURE(seed);
+    Prng random(seed);
+    const auto next_write = [&] {
+      const Op ops[] = {Op::hset, Op::sadd, Op::zadd};
+      return on_key(ops[random.chance(1, 20) ? random.below(3) : seed % 3],
+                    {std::to_string(random.below(20)), std::to_string(random.below(20))});
+    };
+    Writer eu(1);
+    for (uint64_t left = random.below(10); left > 0; --left) eu.write(next_write());
+    if (seed % 7 == 0) eu.write(on_key(Op::expire, {}, 0, {}, kNowMs + 100));
+    region::KeyDraft::Setting setting{.first_dot = {eu.actor, 1'000},
+                                      .stamp = crdt::Hlc::from_wall(kNowMs),
+                                      .origin = {.records_basis = seed % 2 == 0}};
+    region::KeyDraft copy(eu.replica, "k", setting);
+    setting.direct = &eu.replica;
+    region::KeyDraft direct(eu.replica, "k", setting);
+    for (uint64_t left = 1 + random.below(6); left > 0; --left) {
+      const Request write = next_write();
+      REQUIRE(told(direct.perform(write)) == told(copy.perform(write)));
+    }
+    const Dot dot = eu.dot();
+    REQUIRE(crdt::encode(direct.take_update(dot).value_or(crdt::Delta())) ==
+            crdt::encode(copy.take_update(dot).value_or(crdt::Delta())));
+  }
+}
