@@ -4,10 +4,12 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "crdt/base/decimal.h"
 #include "crdt/base/score.h"
 #include "crdt/deltas/delta_codec.h"
 #include "crdt/encoding/packed_dots.h"
 #include "crdt/replica/expiry_rules.h"
+#include "crdt/replica/list_versions.h"
 #include "crdt/rows/row_codec.h"
 #include "crdt/rows/row_type.h"
 #include "crdt/types/zsets/zsets.h"
@@ -28,6 +30,7 @@ struct PlainPart {
   BytesView live;  // The encoded value is the same in parts and in rows. It is empty for a removal.
   LoneItem item;
   double score = 0;
+  bool is_push = false;  // The part has no context, so it replaces nothing.
   Bytes row_key;
   ReplacedItem before;
 };
@@ -42,17 +45,23 @@ constexpr bool has_plain_parts(RowTag tag) {
   return tag == RowTag::element || tag == RowTag::field || tag == RowTag::scored || tag == RowTag::item;
 }
 
+bool is_outside_versions(const RowName& name) {
+  return name.tag == RowTag::item && !ListVersion::first_id_around(name.id);
+}
+
 // -- Reading updates
 
 // Accepts only bytes that read_part() accepts, too.
 bool read_plain_part(Reader& reader, const Dot& dot, PlainPart& part) {
   constexpr BytesView kOnlyFirstContext = "\x01\x90", kNoValue = "\x90", kNoIncrements = "\x90\x90";
+  constexpr BytesView kNoContext("\x00\x90", 2);
   const size_t fields = reader.array();
   const RowTag tag = part.name.tag = RowTag{static_cast<uint8_t>(reader.uint(UINT8_MAX))};
   if (!has_plain_parts(tag)) return false;
   const bool has_id = !reader.try_nil();
   if (has_id) read_id(reader, part.name);
-  if (!reader.try_raw(kOnlyFirstContext)) return false;
+  part.is_push = is_outside_versions(part.name) && reader.try_raw(kNoContext);
+  if (!part.is_push && !reader.try_raw(kOnlyFirstContext)) return false;
   if (const BytesView rest = reader.rest(); !reader.try_raw(kNoValue)) {
     if (!read_lone_value(reader, tag, part.item) || part.item.dot != dot) return false;
     part.live = rest.substr(0, rest.size() - reader.rest().size());
@@ -136,7 +145,7 @@ class PlainItems::OfKey {
     if (known != nullptr && !known->item_rows) return out;
     out.reserve(parts.size() * kUsualEntryBytes);
     Writer writer(out);
-    for (size_t i = 0; i < parts.size(); ++i) {
+    for (size_t i = 0; i < parts.size() && !is_push(parts[i]); ++i) {
       ReplacedItem item;
       if (known != nullptr && i < known->fields.size() && known->fields[i].first == parts[i].name)
         item.digest = known->fields[i].second;
@@ -155,7 +164,7 @@ class PlainItems::OfKey {
     for (PlainPart& part : parts) {
       part.row_key = row_key(at_.prefix, part.name);
       if (is_new_key || read_replaced(described, part.before)) continue;
-      if (!read_row(part.row_key, part.before)) return false;
+      if (!read_row(part.row_key, part.before) || (part.is_push && part.before.digest)) return false;
       if (!part.before.digest && &part == parts.data() && parts.size() >= kPartsWorthSearch)
         is_new_key = !has_rows_from_items_on(replica_.rows_, at_.prefix);
     }
@@ -247,14 +256,19 @@ class PlainItems::OfKey {
   Row row_;
 };
 
+bool PlainItems::is_push(const Part& part) {
+  return part.context == Part::kNoContext && part.extra.empty() && part.live.size() == 1 &&
+         is_outside_versions(part.name);
+}
+
 bool PlainItems::are_plain(const std::vector<Part>& parts) {
   if (parts.empty() || parts.size() > kPartsMax || !has_plain_parts(parts.front().name.tag)) return false;
   const auto is_lone = [](const Live& l) {
     return l.is_added() && !l.is_total() && l.bound == ScoreBound::none && !has_life_fields(l);
   };
   return std::ranges::all_of(parts, [&](const Part& part) {
-    return part.name.tag == parts.front().name.tag && part.context == 0 && part.extra.empty() &&
-           part.baselines.empty() && part.after.empty() && part.live.size() <= 1 &&
+    return part.name.tag == parts.front().name.tag && (part.context == 0 || is_push(part)) &&
+           part.extra.empty() && part.baselines.empty() && part.after.empty() && part.live.size() <= 1 &&
            std::ranges::all_of(part.live, is_lone);
   });
 }

@@ -22,6 +22,8 @@ class PlainItems {
   // A key with more parts takes the general path.
   static constexpr size_t kPartsMax = 512;
 
+  // Returns whether the part adds a new item to a list, outside all versions (list_versions.h).
+  static bool is_push(const Part& part);
   // Returns whether there are parts, and all of them are plain and have the same tag.
   static bool are_plain(const std::vector<Part>& parts);
   // Returns FoundItems::encoded for an update that the replica has just made.

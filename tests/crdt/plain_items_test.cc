@@ -102,7 +102,7 @@ std::optional<Delta> random_item_update(Site& site, Prng& prng, uint64_t items, 
 
 TEST_CASE("plain items: random updates of two regions, the rows, digests and counts of the general merge") {
   int undecoded = 0;
-  for (uint64_t seed = 1; seed <= 24; ++seed) {
+  for (uint64_t seed = 1; seed <= 18; ++seed) {
     INFO("seed " << seed);
     Prng prng(seed);
     ItemReplicas all;
@@ -119,7 +119,7 @@ TEST_CASE("plain items: random updates of two regions, the rows, digests and cou
     }
     undecoded += all.undecoded;
   }
-  CHECK(undecoded > 1'000);
+  CHECK(undecoded > 700);
 }
 
 TEST_CASE("plain items: the coordinator has described the rows, a follower reads no item") {

@@ -8,6 +8,7 @@
 #include "crdt/deltas/context_codec.h"
 #include "crdt/replica/conflicts.h"
 #include "crdt/types/fields.h"
+#include "crdt/types/plain_items.h"
 #include "crdt/types/strings/strings.h"
 
 namespace atolldb::region {
@@ -30,7 +31,7 @@ bool clears_items(const crdt::SectionView& section) {
 bool may_leave_values(const crdt::SectionView& section) {
   const auto is_value = [](const crdt::Live& l) { return !l.standing && !l.is_total(); };
   return std::ranges::any_of(section.parts, [&](const crdt::Part& part) {
-    if (type_of(part.name.tag) == crdt::Type::stream) return false;
+    if (type_of(part.name.tag) == crdt::Type::stream || crdt::PlainItems::is_push(part)) return false;
     const bool with_context =
         part.name.tag == crdt::RowTag::string
             ? !clears_items(section)
