@@ -1,5 +1,9 @@
 #include "storage/tables/lmdb_cursor.h"
 
+#include <unistd.h>
+
+#include "storage/tables/lmdb_file.h"
+
 namespace atolldb::storage {
 
 std::optional<BytesView> find_summary(MDB_cursor* at, BytesView stored_key, BytesView data) {
@@ -20,7 +24,7 @@ std::optional<BytesView> find_summary(MDB_cursor* at, BytesView stored_key, Byte
 // two entries on each side must be in order, and the nearest ones must pass their checksums. `found` is the
 // search's result code; if it is 0, the cursor `at` is on `next`.
 bool LmdbReader::is_absent(MDB_cursor* at, BytesView key, int found, MDB_val next, MDB_val data,
-                           RowChecks& checks) {
+                           RowChecks& checks, bool is_side_tree) {
   if (found != 0 && found != MDB_NOTFOUND) return disordered();
   bool certain = true;
   MDB_val further, unused;
@@ -35,10 +39,22 @@ bool LmdbReader::is_absent(MDB_cursor* at, BytesView key, int found, MDB_val nex
   int rc = mdb_cursor_get(at, &before, &data, found == 0 ? MDB_PREV : MDB_LAST);
   if (rc == MDB_NOTFOUND) return certain;
   if (rc != 0 || to_view(before) >= key) return disordered();
+  if (is_side_tree && hides_entries(before.mv_data, found == 0 ? next.mv_data : nullptr)) return disordered();
   certain = certain && has_credible_key(at, to_view(before), to_view(data), checks);
   rc = mdb_cursor_get(at, &further, &unused, MDB_PREV);
   if (rc != MDB_NOTFOUND && (rc != 0 || to_view(further) >= to_view(before))) return disordered();
   return certain;
+}
+
+void LmdbReader::set_page_bytes(uint64_t bytes) {
+  page_bytes = bytes;
+  page_mask = std::cmp_less_equal(page_bytes, ::getpagesize()) ? ~(page_bytes - 1) : 0;
+}
+
+bool LmdbReader::hides_entries(const void* key, const void* next) const {
+  const auto address = reinterpret_cast<uintptr_t>(key);
+  if (((address ^ reinterpret_cast<uintptr_t>(next)) & page_mask) == 0) return false;
+  return !lists_all_entries({static_cast<const char*>(key) - (address & ~page_mask), page_bytes});
 }
 
 Found LmdbReader::assemble(MDB_dbi table, StoredKey& key, const StoredRow& first, Bytes& value) const {

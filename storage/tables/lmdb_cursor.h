@@ -27,7 +27,12 @@ struct LmdbReader {
   uintptr_t page_mask = 0;
   bool is_disordered = false;
 
-  bool is_absent(MDB_cursor* at, BytesView key, int found, MDB_val next, MDB_val data, RowChecks& checks);
+  void set_page_bytes(uint64_t bytes);
+  bool is_absent(MDB_cursor* at, BytesView key, int found, MDB_val next, MDB_val data, RowChecks& checks,
+                 bool is_side_tree = false);
+  // Returns whether the page of a side tree's key hides entries before the `next` key, which is null at the
+  // end.
+  bool hides_entries(const void* key, const void* next) const;
   Found assemble(MDB_dbi table, StoredKey& key, const StoredRow& first, Bytes& value) const;
   bool disordered() {
     is_disordered = true;
@@ -37,7 +42,8 @@ struct LmdbReader {
 
 class LmdbCursor final : public Table::Cursor {
  public:
-  LmdbCursor(LmdbReader& reader, MDB_dbi dbi) : reader_(reader), dbi_(dbi) {}
+  LmdbCursor(LmdbReader& reader, MDB_dbi dbi, bool is_side_tree = false)
+      : reader_(reader), dbi_(dbi), is_side_tree_(is_side_tree) {}
   ~LmdbCursor() override {
     if (cursor_) mdb_cursor_close(cursor_);
   }
@@ -63,7 +69,7 @@ class LmdbCursor final : public Table::Cursor {
     stored_key_ = to_val(from);
     int rc = step(from.empty() ? MDB_FIRST : MDB_SET_RANGE);
     if (!from.empty() && (rc != 0 || to_view(stored_key_) != from)) {
-      if (!reader_.is_absent(cursor_, from, rc, stored_key_, data_, checks_)) sound_ = false;
+      if (!reader_.is_absent(cursor_, from, rc, stored_key_, data_, checks_, is_side_tree_)) sound_ = false;
       if (rc == 0 && !go_back()) rc = step(MDB_SET_RANGE);
     }
     settle(rc);
@@ -155,11 +161,18 @@ class LmdbCursor final : public Table::Cursor {
     if (rc != 0 && rc != MDB_NOTFOUND) sound_ = reader_.disordered();
     if (rc == 0 && op == MDB_NEXT && to_view(stored_key_) <= before) sound_ = reader_.disordered();
     if (rc == 0 && op == MDB_PREV && to_view(stored_key_) >= before) sound_ = reader_.disordered();
+    if (is_side_tree_ && op == MDB_NEXT &&
+        reader_.hides_entries(before.data(), rc == 0 ? stored_key_.mv_data : nullptr))
+      sound_ = reader_.disordered();
+    if (is_side_tree_ && op == MDB_PREV && rc == 0 &&
+        reader_.hides_entries(stored_key_.mv_data, before.data()))
+      sound_ = reader_.disordered();
     return rc;
   }
 
   LmdbReader& reader_;
   MDB_dbi dbi_;
+  bool is_side_tree_;
   RowChecks checks_{BytesView()};
   MDB_cursor* cursor_ = nullptr;
   MDB_val stored_key_{}, data_{};

@@ -129,6 +129,21 @@ MDB_stat ReadTxn::stat(MDB_dbi table) const {
   return out;
 }
 
+bool lists_all_entries(BytesView leaf_page) {
+  const auto head = stored_at<LmdbPageHead>(leaf_page.data());
+  if (head.free_begin > head.free_end || head.free_end > leaf_page.size()) return false;
+  size_t end = head.free_end;
+  for (size_t at = sizeof head; at + sizeof(uint16_t) <= head.free_begin; at += sizeof(uint16_t)) {
+    const size_t entry = stored_at<uint16_t>(&leaf_page[at]), key = entry + kLmdbEntryHeadBytes;
+    if (entry < head.free_end || key > leaf_page.size()) return false;
+    // An entry begins with the size of its data, and is padded to an even size.
+    const size_t bytes = kLmdbEntryHeadBytes + stored_at<uint32_t>(&leaf_page[entry]) +
+                         stored_at<uint16_t>(&leaf_page[key - sizeof(uint16_t)]);
+    end += bytes + bytes % 2;
+  }
+  return end == leaf_page.size();
+}
+
 uint64_t map_bytes_of(MDB_env* env) {
   MDB_envinfo info;
   mdb_env_info(env, &info);

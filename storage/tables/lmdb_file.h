@@ -44,6 +44,10 @@ inline bool are_large_values_many(const MDB_stat& table) {
   return table.ms_overflow_pages * kLeavesPerValuePageMax > table.ms_leaf_pages;
 }
 
+// Returns whether the entries that a leaf page lists fill its used space. Otherwise, damage hides entries.
+// Requires: the table has no large values.
+bool lists_all_entries(BytesView leaf_page);
+
 uint64_t map_bytes_of(MDB_env* env);
 // The size of the file, without the reserve behind its end.
 uint64_t file_bytes(MDB_env* env);

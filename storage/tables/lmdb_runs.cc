@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "storage/tables/lmdb_file.h"
+#include "storage/tables/lmdb_side_sums.h"
 #include "storage/tables/row_format.h"
 #include "storage/tables/run_format.h"
 
@@ -104,6 +105,8 @@ size_t LmdbRuns::generation_bytes() const {
 
 int LmdbRuns::commit(LmdbStep step, const LmdbSides::Plan& plan, CheckpointState next) {
   for (const auto& [table, changes] : plan) step.add(table, changes);
+  const Memtable sums = plan_side_sums(env_, tables_, step);
+  if (sums.size() > 0) step.add(tables_.filters, sums);
   writes_summaries_ = writes_summaries_ || (summarize_ != nullptr && allows_summaries_());
   for (TreeChanges& changes : step.trees)
     if (writes_summaries_ && changes.table == tables_.rows()) changes.summarize = summarize_;

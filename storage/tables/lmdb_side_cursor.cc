@@ -10,7 +10,7 @@ void SideCursor::open(SideSet sides, BytesView key_head, std::unique_ptr<Cursor>
   opened_.clear();
   while (sides != 0) {
     const size_t side = take_side(sides);
-    if (!cursors_[side]) cursors_[side] = std::make_unique<LmdbCursor>(reader_, tables_.sides[side]);
+    if (!cursors_[side]) cursors_[side] = std::make_unique<LmdbCursor>(reader_, tables_.sides[side], true);
     cursors_[side]->open(key_head);
     opened_.push_back(cursors_[side].get());
   }

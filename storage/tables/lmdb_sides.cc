@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/big_endian.h"
-#include "storage/tables/lmdb_file.h"
+#include "storage/tables/lmdb_side_sums.h"
 
 namespace atolldb::storage {
 namespace {
@@ -24,14 +24,6 @@ Bytes filter_key(size_t side, size_t piece = 0) {
   Bytes key(1, static_cast<char>(side));
   append_big_endian(key, piece, 4);
   return key;
-}
-
-std::optional<BytesView> read_intact(ReadTxn& txn, MDB_dbi table, BytesView key) {
-  const StoredKey stored(key);
-  if (txn.seek(table, stored.view()) != 0 || txn.key() != stored.view()) return std::nullopt;
-  if (txn.data().size() > stored_size(RowKind::whole, kFilterPieceBytes)) return std::nullopt;
-  const auto row = decode_row(txn.key(), txn.data());
-  return row ? std::optional(row->payload) : std::nullopt;
 }
 
 // The last piece is shorter than the others, and may be empty.
@@ -77,7 +69,9 @@ SideSet SideFilters::candidates(BytesView head) const {
 
 struct LmdbSides::Reading {
   explicit Reading(const LmdbSides& sides)
-      : txn(sides.env_), reader{.txn = txn.get()}, cursor(reader, sides.tables_) {}
+      : txn(sides.env_), reader{.txn = txn.get()}, cursor(reader, sides.tables_) {
+    reader.set_page_bytes(txn.stat(sides.tables_.rows()).ms_psize);
+  }
   int result() const { return reader.is_disordered ? MDB_CORRUPTED : 0; }
 
   ReadTxn txn;
@@ -85,13 +79,26 @@ struct LmdbSides::Reading {
   SideCursor cursor;
 };
 
+bool LmdbSides::is_unused(ReadTxn& txn, size_t side) const {
+  return txn.seek(tables_.sides[side], {}) == MDB_NOTFOUND && stored_side_sum(txn, tables_, side) == 0;
+}
+
+// Verifies one side tree, and the others in later calls.
+int LmdbSides::verify_next() {
+  if (is_empty()) return 0;
+  unverified_ &= filters_.used;
+  if (unverified_ == 0) unverified_ = filters_.used;
+  const size_t side = take_side(unverified_);
+  ReadTxn txn(env_);
+  return verify_side_tree(txn, tables_, side, filters_.of[side]);
+}
+
 int LmdbSides::load() {
   ReadTxn txn(env_);
   for (size_t side = 0; side < kSideTreesMax; ++side) {
-    const int rc = txn.seek(tables_.sides[side], {});
-    if (rc == MDB_NOTFOUND) continue;
-    if (rc != 0) return rc;
+    if (is_unused(txn, side)) continue;
     filters_.of[side] = read_filter(txn, tables_.filters, side);
+    if (const int rc = verify_side_tree(txn, tables_, side, filters_.of[side]); rc != 0) return rc;
     filters_.used |= only_side(side);
   }
   sweep_position_ = read_intact(txn, tables_.filters, kSweepKey).value_or(BytesView());
@@ -160,6 +167,7 @@ LmdbSides::Plan LmdbSides::plan_filter_erasure() const {
 }
 
 int LmdbSides::begin_generation(const Memtable& generation, bool is_large) {
+  if (const int rc = verify_next(); rc != 0) return rc;
   Plan plan = plan_filter_erasure();
   const auto side = static_cast<size_t>(std::countr_one(filters_.used));
   if (!is_large || side == kSideTreesMax || !is_scattered(generation) || !policy_.is_allowed())
@@ -181,7 +189,7 @@ void LmdbSides::end_generation() {
   ReadTxn txn(env_);
   for (SideSet left = filters_.used; left != 0;) {
     const size_t side = take_side(left);
-    if (txn.seek(tables_.sides[side], {}) != MDB_NOTFOUND) continue;
+    if (!is_unused(txn, side)) continue;
     filters_.of[side] = {};
     filters_.used &= ~only_side(side);
   }

@@ -16,6 +16,7 @@
 #include <optional>
 
 #include "storage/tables/head_filter.h"
+#include "storage/tables/lmdb_file.h"
 #include "storage/tables/lmdb_side_cursor.h"
 #include "storage/tables/side_policy.h"
 
@@ -59,6 +60,8 @@ class LmdbSides {
  private:
   struct Reading;
   bool is_scattered(const Memtable& generation) const;
+  bool is_unused(ReadTxn& txn, size_t side) const;
+  int verify_next();
   SideSet closed() const { return filters_.used & ~(open_ ? only_side(*open_) : 0); }
   MDB_dbi holder_of(BytesView head, Reading& reading) const;
   HeadFilter filter_of(const Memtable& generation) const;
@@ -73,6 +76,7 @@ class LmdbSides {
   std::optional<size_t> open_;  // This side tree takes the rows of the generation that is being merged.
   size_t kept_rows_max_ = 0;    // Without an open side tree, the sweep empties all side trees.
   Bytes sweep_position_;
+  SideSet unverified_ = 0;  // the rest of the current round of verify_next()
 };
 
 }  // namespace atolldb::storage

@@ -101,8 +101,7 @@ struct LmdbTable::Impl : LmdbReader {
   void read_page_size() {
     MDB_stat stat;
     mdb_env_stat(env, &stat);
-    page_bytes = stat.ms_psize;
-    page_mask = std::cmp_less_equal(page_bytes, ::getpagesize()) ? ~(page_bytes - 1) : 0;
+    set_page_bytes(stat.ms_psize);
   }
   bool is_merged() const { return runs->merged_writes() >= writes_to_merge; }
   // On a full disk, merging deletions into the tree may free space.

@@ -150,16 +150,9 @@ size_t judge_apart(const std::string& directory, const Bytes& bytes, const Rows&
   return next;
 }
 
-TEST_CASE("LMDB: a bit flips anywhere, no row is hidden and nothing wrong is read", "[crash]") {
-  const bool merged = GENERATE(true, false);  // into the tree, or still in runs
-  CAPTURE(merged);
-  TemporaryDirectory whole, damaged;
-  const Rows rows = make_rows();
-  write_table(whole.path(), rows, merged);
-  const Bytes bytes = read_whole(whole.path() + "/data.mdb");
-  Prng prng(7);
-  std::vector<Flip> flips(3000);
-  for (Flip& one : flips) one = flip(prng, bytes.size());
+// Returns the number of flips that reads have noticed.
+int check_flips(const Bytes& bytes, const Rows& rows, const std::vector<Flip>& flips) {
+  const TemporaryDirectory damaged;
   Verdicts verdicts(flips.size());
   for (size_t next = 0; next < flips.size();) {
     const size_t before = next;
@@ -173,7 +166,58 @@ TEST_CASE("LMDB: a bit flips anywhere, no row is hidden and nothing wrong is rea
     CHECK((verdict == harmless || verdict == noticed || verdict == refused));
     ++counts[verdict];
   }
-  CHECK(counts[noticed] > 500);
+  return counts[noticed];
+}
+
+TEST_CASE("LMDB: a bit flips anywhere, no row is hidden and nothing wrong is read", "[crash]") {
+  const bool merged = GENERATE(true, false);  // into the tree, or still in runs
+  CAPTURE(merged);
+  const TemporaryDirectory whole;
+  const Rows rows = make_rows();
+  write_table(whole.path(), rows, merged);
+  const Bytes bytes = read_whole(whole.path() + "/data.mdb");
+  Prng prng(7);
+  std::vector<Flip> flips(3000);
+  for (Flip& one : flips) one = flip(prng, bytes.size());
+  CHECK(check_flips(bytes, rows, flips) > 500);
+}
+
+// Each generation gives two fifths of the rows a new value.
+void write_side_trees(const std::string& directory, Rows& rows) {
+  auto table = LmdbTable::open(directory, {.runs_bytes = 2048, .sides = {[] { return true; }, 0, 1}});
+  REQUIRE(table);
+  for (int generation = 0; generation < 3; ++generation) {
+    MemtablePair changes;
+    int i = generation;
+    for (auto& [key, value] : rows)
+      if (i++ % 5 < 2) changes.rows.change(key, value = "a newer version " + std::to_string(generation));
+    std::optional<Error> error;
+    REQUIRE((*table)->write(changes, {}, error) == Table::Written::done);
+    merge_all(**table);
+  }
+  REQUIRE((*table)->side_trees() > 1);
+}
+
+TEST_CASE("LMDB: a bit flips in the structure of a side tree, no older row is read", "[.large][sides]") {
+  const TemporaryDirectory whole;
+  Rows rows = make_rows();
+  std::erase_if(rows, [](const auto& row) { return row.second.size() > 1000; });
+  write_table(whole.path(), rows);
+  const Bytes before = read_whole(whole.path() + "/data.mdb");
+  write_side_trees(whole.path(), rows);
+  const Bytes bytes = read_whole(whole.path() + "/data.mdb");
+  std::vector<Flip> flips;
+  const auto flip_all = [&](size_t at, size_t count) {
+    for (unsigned bit = 0; bit < 8 * count; ++bit) flips.push_back({at + bit / 8, bit % 8});
+  };
+  for (size_t page = kMetaPages; page < bytes.size(); page += 4096) {
+    if (page < before.size() && before.compare(page, 4096, bytes, page, 4096) == 0) continue;
+    flip_all(page + 10, 8);        // the page's flags, its bounds, and the offset of its first entry
+    flip_all(page + 4096 - 8, 1);  // the first child of a branch
+  }
+  for (size_t at = bytes.find("side0"); at != Bytes::npos; at = bytes.find("side0", at + 1))
+    flip_all(at + 5, 48);  // the table's flags, counts and root
+  CHECK(check_flips(bytes, rows, flips) > 0);
 }
 
 TEST_CASE("LMDB: a key is out of order, the table says that nothing can be called absent", "[storage]") {

@@ -1,7 +1,10 @@
 // Side trees hold small rows on disk, above the tree of rows (storage/tables/lmdb_sides.h).
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <catch2/catch.hpp>
+#include <fstream>
 #include <map>
 
 #include "crdt/base/prng.h"
@@ -9,6 +12,7 @@
 #include "storage/tables/head_filter.h"
 #include "storage/tables/lmdb_compactor.h"
 #include "storage/tables/lmdb_table.h"
+#include "storage/tables/row_format.h"
 #include "tests/storage/disk_fixture.h"
 
 using namespace atolldb;
@@ -23,8 +27,12 @@ class SidedTable {
   using Rows = std::vector<std::pair<Bytes, Bytes>>;
   static Bytes head(uint64_t n) { return number_key(n) + "hd"; }
 
+  // Half of the large rows have a summary.
+  static Bytes summary_of(BytesView, BytesView row) { return Bytes(row.substr(0, row.size() % 2 * 8)); }
+
   SidedTable(uint64_t heads, size_t rows_per_side_row) {
     options_.sides = {[this] { return is_filled_; }, 0, rows_per_side_row};
+    options_.summarize = summary_of;
     reopen();
     for (uint64_t n = 0; n < heads; ++n) change(head(n) + 'a', "the first version");
     write_and_merge();
@@ -46,6 +54,18 @@ class SidedTable {
       bytes[at + static_cast<size_t>(distance)] ^= 2;
     write_whole(directory_.path() + "/data.mdb", bytes);
   }
+  // Lowers the number of entries of each page that has the marker, while the table stays open.
+  void shorten_pages(const Bytes& marker) {
+    constexpr size_t kEndOfOffsetsAt = 12;
+    const auto page_bytes = static_cast<size_t>(::getpagesize());
+    const std::string bytes = read_whole(directory_.path() + "/data.mdb");
+    std::fstream file(directory_.path() + "/data.mdb");
+    for (size_t at = bytes.find(marker); at != std::string::npos; at = bytes.find(marker, at + 1)) {
+      const size_t field = at - at % page_bytes + kEndOfOffsetsAt;
+      file.seekp(static_cast<std::streamoff>(field)).put(static_cast<char>(bytes[field] - 2));
+    }
+  }
+  void close() { table_.reset(); }
   bool opens() const { return static_cast<bool>(LmdbTable::open(directory_.path(), options_)); }
 
   void change(const Bytes& key, std::optional<Bytes> value) {
@@ -102,7 +122,18 @@ class SidedTable {
     std::reverse(found.begin(), found.end());
     if (is_intact)
       REQUIRE((forward == found && found == Rows(model_.lower_bound(from), model_.lower_bound(to))));
+    if (is_intact) check_summaries(from, to);
     return is_intact;
+  }
+  void check_summaries(const Bytes& from, const Bytes& to) {
+    const auto cursor = table_->cursor(Table::Part::rows, {});
+    for (cursor->seek(from); cursor->valid() && cursor->key() < to; cursor->next()) {
+      BytesView row, summary;
+      if (cursor->read(row) != Found::yes || stored_size(RowKind::whole, row.size()) <= kInPageBytesMax)
+        continue;
+      cursor->read_summary(summary);
+      REQUIRE(summary == summary_of({}, row));
+    }
   }
 
   DiskFaults faults;
@@ -223,6 +254,21 @@ TEST_CASE("side trees: a row is damaged, its older version is never returned", "
   table.erase_range(SidedTable::head(400), SidedTable::head(600));
   table.write_heads(0, 50, "newer");
   CHECK(table.walks({}, SidedTable::head(1000)));
+}
+
+TEST_CASE("side trees: a page hides its last row, reads, merges and starts notice", "[storage][sides]") {
+  SidedTable table(1000, 1);
+  table.write_heads(0, 300, "newer");
+  table.shorten_pages("newer");
+  for (uint64_t n = 0; n < 300; ++n) table.get(SidedTable::head(n) + 'a');
+  CHECK(table->failed());
+  CHECK_FALSE(table.walks({}, SidedTable::head(1000)));
+  table.change(SidedTable::head(0) + 'a', "newest");
+  table.write();
+  std::optional<Error> error;
+  CHECK(table->merge(error) == Table::Written::failed);
+  table.close();
+  CHECK_FALSE(table.opens());
 }
 
 TEST_CASE("side trees: a filter or a table's name is damaged, no row is overlooked", "[storage][sides]") {
