@@ -173,10 +173,11 @@ Found LoggedStore::find(BytesView key, Bytes& value, Table::Part part) {
 bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps, Table::Part part,
                        Detail detail) {
   const BytesView head = part == Table::Part::rows ? common_key_head(from, to) : BytesView();
-  const bool uses_cache = !head.empty() && active_.rows.may_have_like(head);
-  std::optional<RowCache::Cursor> cached = uses_cache ? cache_.find(from, to, checkpoints_) : std::nullopt;
   Above all;
   const auto memtables = above(part, all);
+  for (const Memtable* memtable : memtables) memtable->prefetch_filter(from);
+  const bool uses_cache = !head.empty() && active_.rows.may_have_like(head);
+  std::optional<RowCache::Cursor> cached = uses_cache ? cache_.find(from, to, checkpoints_) : std::nullopt;
   std::unique_ptr<Table::Cursor> base = cached ? nullptr : table_->cursor(part, head);
   RowCache::Rows checkpointed;
   // A walk within a walk must not replace the entry that the outer walk is reading.

@@ -152,6 +152,7 @@ const Memtable::Ranges::value_type* Memtable::erased_range(BytesView key) const 
 
 void Memtable::change(BytesView key, std::optional<Bytes>&& value, bool is_new) {
   const uint64_t prefix = prefix_of(key);
+  filter_.prefetch(prefix);
   const Iterator at = search(prefix, key);
   if (stands_at(at, prefix, key)) {
     if (!value && slot(at).item->is_new) return remove(at);
@@ -181,7 +182,11 @@ void Memtable::note(uint64_t prefix) {
   bytes_ -= filter_.bytes();
   filter_.clear(size_);
   bytes_ += filter_.bytes();
-  for (const auto& chunk : chunks_)
+  add_to_filter(*this);
+}
+
+void Memtable::add_to_filter(const Memtable& source) {
+  for (const auto& chunk : source.chunks_)
     for (size_t i = 0; i < chunk->count; ++i) filter_.add(chunk->slots[i].prefix);
 }
 
@@ -199,7 +204,7 @@ void Memtable::insert(Iterator at, const Slot& slot) {
                      slots + static_cast<ptrdiff_t>(chunk.count) + 1);
   chunk.slots[at.slot_] = slot;
   ++chunk.count;
-  firsts_[at.chunk_] = chunk.slots[0];
+  if (at.slot_ == 0) firsts_[at.chunk_] = slot;
 }
 
 void Memtable::remove(const Iterator& at) {
@@ -263,6 +268,11 @@ char* Memtable::allocate(size_t bytes) {
   char* const at = blocks_.back().get() + block_used_;
   block_used_ += bytes;
   bytes_ += bytes;
+  // The next entry is written into memory that is in no cache.
+  constexpr size_t kAheadBytes = 4 * kCacheLine;
+  for (size_t ahead = kCacheLine; ahead <= kAheadBytes && block_used_ + ahead < block_bytes_;
+       ahead += kCacheLine)
+    __builtin_prefetch(at + bytes + ahead, 1);
   return at;
 }
 
@@ -338,7 +348,6 @@ void Memtable::append(const Slot& slot) {
   Chunk& chunk = *chunks_.back();
   chunk.slots[chunk.count++] = slot;
   ++size_;
-  filter_.add(slot.prefix);
 }
 
 // Copies an entry without `is_new`. The entry replaces a tombstone, so an older layer may have its key.
@@ -358,8 +367,6 @@ Memtable Memtable::merged(const Memtable& older, const Memtable& newer) {
     both.large_.insert(both.large_.end(), table->large_.begin(), table->large_.end());
     both.bytes_ += table->bytes_ - table->chunks_.size() * kChunkTakes - table->filter_.bytes();
   }
-  both.filter_.clear(older.size_ + newer.size_);
-  both.bytes_ += both.filter_.bytes();
   both.ranges_ = older.ranges_;
   for (const auto& [from, to] : newer.ranges_) {
     both.bytes_ -= from.size() + to.size() + kRangeBytes;  // counted above
@@ -368,6 +375,7 @@ Memtable Memtable::merged(const Memtable& older, const Memtable& newer) {
   const auto compare = [](const Slot& a, const Slot& b) -> std::strong_ordering {
     return a.prefix != b.prefix ? a.prefix <=> b.prefix : a.item->key() <=> b.item->key();
   };
+  bool has_removed = !newer.ranges_.empty();
   Iterator above = newer.begin();
   const Iterator end = newer.end();
   for (Iterator at = older.begin(); at != older.end(); ++at) {
@@ -377,6 +385,7 @@ Memtable Memtable::merged(const Memtable& older, const Memtable& newer) {
       both.append(newer.slot(above));
     const bool replaced = above != end && order == 0;
     if (replaced && slot.item->is_new && newer.slot(above).item->value_bytes == kErased) {
+      has_removed = true;
       ++above;
       continue;
     }
@@ -389,6 +398,14 @@ Memtable Memtable::merged(const Memtable& older, const Memtable& newer) {
     if (!replaced && !hidden) both.append(slot);
   }
   for (; above != end; ++above) both.append(newer.slot(above));
+  // Copying the older filter is much cheaper than filling a new one, but keeps the bits of removed entries.
+  const bool keeps_filter = older.filter_.has_room_for(both.size_ + 1) && !has_removed;
+  if (keeps_filter)
+    both.filter_ = older.filter_;
+  else
+    both.filter_.clear(both.size_);
+  both.add_to_filter(keeps_filter ? newer : both);
+  both.bytes_ += both.filter_.bytes();
   return both;
 }
 

@@ -46,6 +46,8 @@ class Memtable {
   std::optional<Entry> find(BytesView key) const;
   // Returns false only if no entry begins with the same eight bytes as this key.
   bool may_have_like(BytesView key) const { return filter_.may_have(prefix_of(key)); }
+  // Lets the cache misses in the filters of several memtables overlap.
+  void prefetch_filter(BytesView key) const { filter_.prefetch(prefix_of(key)); }
   // Returns the erased range that contains the key, or nullptr.
   const Ranges::value_type* erased_range(BytesView key) const;
   // Returns whether an erased range overlaps [from, to).
@@ -113,6 +115,9 @@ class Memtable {
       return !words_.empty() && (words_[word_of(prefix)] & bits) == bits;
     }
     void add(uint64_t prefix) { words_[word_of(prefix)] |= bits_of(prefix); }
+    void prefetch(uint64_t prefix) const {
+      if (!words_.empty()) __builtin_prefetch(&words_[word_of(prefix)]);
+    }
     bool has_room_for(size_t count) const { return count * kBitsEach <= words_.size() * 64; }
     void clear(size_t count);  // also resizes the filter for `count` prefixes, or up to twice as many
     size_t bytes() const { return words_.size() * sizeof(uint64_t); }
@@ -148,6 +153,7 @@ class Memtable {
   void append(const Slot& slot);
   void add_range(Bytes from, Bytes to);
   void note(uint64_t prefix);
+  void add_to_filter(const Memtable& source);
 
   std::vector<std::shared_ptr<char[]>> blocks_;
   size_t block_bytes_ = 0, block_used_ = 0;  // the size and the used bytes of the last block
