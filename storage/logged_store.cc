@@ -71,7 +71,7 @@ void LoggedStore::start(RecoveredLog&& found) {
                                         SegmentPool::Hooks{[this] { wake(Job::segments); },
                                                            [this] {
                                                              wake(Job::log);
-                                                             notify();
+                                                             report_news();
                                                            }});
   for (SegmentFile& segment : found.unused) pool_->give_back(std::move(segment));
   LogWriter::Options log_options;
@@ -82,11 +82,11 @@ void LoggedStore::start(RecoveredLog&& found) {
                                   LogWriter::Hooks{[this] { wake(Job::log); },
                                                    [this] {
                                                      checkpointer_->handle_synced();
-                                                     notify();
+                                                     report_news();
                                                    }});
   checkpointer_ = std::make_unique<Checkpointer>(
       *log_, *table_, options_.memtable_bytes,
-      Checkpointer::Hooks{[this] { wake(Job::checkpoint); }, [this] { notify(); }});
+      Checkpointer::Hooks{[this] { wake(Job::checkpoint); }, [this] { report_news(); }});
   disk_full_ = !checkpointer_->has_reserve();
 }
 
@@ -110,6 +110,19 @@ std::optional<Error> LoggedStore::failed() const {
   return checkpointer_->failed();
 }
 
+bool LoggedStore::has_failed() const {
+  if (!may_have_failed_) return false;
+  may_have_failed_ = false;
+  if (!failed()) return false;
+  may_have_failed_ = true;
+  return true;
+}
+
+void LoggedStore::report_news() {
+  may_have_failed_ = true;
+  notify();
+}
+
 // Returns whether the active memtable has reached the fraction part/parts of its size limit.
 bool LoggedStore::filled(size_t part, size_t parts) const {
   return active_.bytes() * parts >= options_.memtable_bytes * part;
@@ -119,7 +132,7 @@ Result<std::vector<LogPosition>> LoggedStore::commit(Batch&& batch) {
   ensure(recovered() || batch.records.empty(), "records are committed after recover()");
   if (Status sound = check_batch(batch); !sound) return sound.error();
   if (recovered()) {
-    if (const auto error = failed()) return Error{Errc::io, error->message};
+    if (has_failed()) return Error{Errc::io, failed()->message};
     if (disk_full_ && !batch.from_reserve && !batch.continues)
       return Error{Errc::full, "the disk is full: only what makes room is taken"};
     if (active_.bytes() >= 2 * options_.memtable_bytes + excess_bytes_ && !batch.continues)
@@ -166,7 +179,7 @@ Found LoggedStore::find(BytesView key, Bytes& value, Table::Part part) {
       return Found::yes;
     }
   const Found found = table_->get(part, key, value);
-  if (found == Found::damaged && table_->failed()) notify();
+  if (found == Found::damaged && table_->failed()) report_news();
   return found;
 }
 
@@ -194,7 +207,7 @@ bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, St
              : merged_walk(memtables, *base, from, to, visit, own, findings);
   --walks_;
   passed_ += before - own.left;
-  if (!intact && table_->failed()) notify();
+  if (!intact && table_->failed()) report_news();
   if (intact && findings.checkpointed != nullptr && findings.is_whole)
     cache_.insert(checkpointed, checkpoints_);
   if (intact) close(findings.widest, part);
@@ -211,7 +224,7 @@ bool LoggedStore::walk_back(BytesView from, BytesView to, const RowVisitor& visi
   const bool intact = backward.run(visit);
   --walks_;
   passed_ += backward.passed();
-  if (!intact && table_->failed()) notify();
+  if (!intact && table_->failed()) report_news();
   if (intact) close(backward.widest(), Table::Part::rows);
   table_->recycle(Table::Part::rows, std::move(base));
   return intact && !may_be_damaged(from, to);
@@ -310,7 +323,7 @@ bool LoggedStore::log_nearly_full(uint64_t parts) const {
 }
 
 Room LoggedStore::room() const {
-  if (!log_->has_room() || failed()) return Room::none;
+  if (!log_->has_room() || has_failed()) return Room::none;
   if (!disk_full_) return filled(1, 1) || log_nearly_full(2) ? Room::none : Room::plenty;
   return filled(3, 2) || log_nearly_full(4) ? Room::none : Room::reserve;
 }
@@ -371,7 +384,10 @@ Events LoggedStore::poll() {
   byte_throttle_.follow(disk_full_ ? 0 : checkpointer_->steps_waited(), active_.bytes());
   events.unthrottled = has_throttled && !throttles();
   events.failed = failed();
-  if (!events.failed) durable_ = log_->durable();
+  if (events.failed)
+    may_have_failed_ = true;
+  else
+    durable_ = log_->durable();
   events.durable = durable_;
   return events;
 }

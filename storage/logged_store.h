@@ -4,6 +4,7 @@
 // gives each worker a thread over files and LMDB, and VirtualStore runs them in the simulator's virtual time.
 
 #include <array>
+#include <atomic>
 #include <memory>
 #include <span>
 #include <string>
@@ -103,6 +104,9 @@ class LoggedStore : public Store {
 
   void start(RecoveredLog&& found);
   std::optional<Error> failed() const;
+  // Asks the workers only if one of them has had news since the last call, because every write calls this.
+  bool has_failed() const;
+  void report_news();
   // Memtables above a part of the table, the newest first.
   using Above = std::array<const Memtable*, 4>;
   std::span<const Memtable* const> above(Table::Part part, Above& all) const;
@@ -139,6 +143,7 @@ class LoggedStore : public Store {
   mutable uint64_t log_space_until_ = 0;  // the position up to which there is space, as far as is known
   LogPosition frozen_at_, checkpoint_, released_, durable_;
   bool disk_full_ = false;  // as of the last poll()
+  mutable std::atomic<bool> may_have_failed_{true};
   bool damaged_ = false;
   std::vector<Batch::Range> rows_damaged_;
   uint64_t records_ = 0, checkpoints_ = 0, passed_ = 0;
