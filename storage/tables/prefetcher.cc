@@ -21,6 +21,8 @@ constexpr uint32_t kRecentSeconds = 60;
 constexpr Duration kFaultPeriod = Duration::seconds(1), kPrefetchingLasts = Duration::seconds(10);
 // Rarer faults do not reach the 99th percentile, and cost less than handing requests to threads would.
 constexpr uint64_t kFaultsInPeriodMin = 4, kRequestsPerFaultMax = 200;
+// So many fetches without a fault show that the data is in memory, so prefetching ends early.
+constexpr uint64_t kNeedlessFetches = 1'000;
 constexpr long kSectorsOfPage = 8;
 // With fewer new keys for each page that is read, the pages that a probe needs may be on the disk, too.
 constexpr uint64_t kProbedKeysPerFaultMin = 2;
@@ -68,6 +70,7 @@ void Prefetcher::note_faults(Instant now, uint64_t loop_faults) {
     const uint64_t fetches = fetches_ - std::exchange(fetches_before_period_, fetches_);
     fetches_per_fault_ = std::max<uint64_t>(1, fetches / std::max<uint64_t>(1, faults));
     period_began_ = now;
+    if (fetches_per_fault_ >= kNeedlessFetches) on_until_ = now;
     if (are_faults_frequent(faults, requests)) on_until_ = now + kPrefetchingLasts;
     const uint64_t own_faults = loop_faults - std::exchange(loop_faults_before_period_, loop_faults);
     if (probes_ && are_faults_frequent(own_faults, requests)) no_probes_until_ = now + kProbePause;

@@ -119,6 +119,14 @@ TEST_CASE("prefetcher: a key's summaries were fetched, a read of its rows still 
   CHECK(disk.prefetcher.fetch("set"));
 }
 
+TEST_CASE("prefetcher: many fetches cause no fault, no further request waits", "[storage]") {
+  HeldDisk disk;
+  disk.pass_second(1'000, 100);
+  for (int key = 0; key < 1'000; ++key) REQUIRE(disk.prefetcher.fetch(std::to_string(key)));
+  disk.pass_second(0, 0);
+  CHECK_FALSE(disk.prefetcher.fetch("other"));
+}
+
 TEST_CASE("read-ahead: a scan asks for a step, it waits until the thread has read that step", "[storage]") {
   std::counting_semaphore<> answers{0};
   Bytes touched;
