@@ -50,6 +50,12 @@ def wake_ups(pid: int) -> int:
     return sum(int((thread / "io").read_text().split("syscw:")[1].split()[0]) for thread in prefetch_threads(pid))
 
 
+def bytes_read_for_requests(pid: int) -> int:
+    """Counts the bytes that the event loop and the prefetch threads have read from the disk."""
+    threads = [Path(f"/proc/{pid}/task/{pid}"), *prefetch_threads(pid)]
+    return sum(int((thread / "io").read_text().split("read_bytes:")[1].split()[0]) for thread in threads)
+
+
 def begin_prefetching(client: Client, pids: Sequence[int]) -> None:
     """Uses cold keys until a node prefetches. The first keys remain unused."""
     for key in range(2 * READS, KEYS // 2):
@@ -107,6 +113,24 @@ class Followers(ClusterTest):
                         return
                     time.sleep(0.005)
             self.fail("only the coordinator has fetched keys")
+
+    def test_no_replica_reads_the_large_value_that_a_set_replaces(self) -> None:
+        keys, value_bytes = 600, 10_000
+        with Cluster(regions="eu", nodes=3, partitions=4) as cluster, Client(cluster.port("eu-1")) as client:
+            def write_all(value: bytes) -> None:
+                for key in range(keys):
+                    insist(client, "SET", key, value, *(("EX", 3600) if key % 2 else ()))
+                    time.sleep(0.003)  # Prefetching can begin meanwhile.
+            write_all(b"a" * value_bytes)
+            evict(cluster)
+            processes = cluster.processes()
+            pids = [processes[node]["pid"] for node in cluster.names()]
+            before = sum(map(bytes_read_for_requests, pids))
+            write_all(b"b" * value_bytes)
+            read = (sum(map(bytes_read_for_requests, pids)) - before) // keys
+            print("bytes read for each SET:", read)
+            self.assertLess(read, value_bytes // 3)
+            self.assertEqual(pipeline(client, (("GET", key) for key in range(keys))), [b"b" * value_bytes] * keys)
 
 
 if __name__ == "__main__":

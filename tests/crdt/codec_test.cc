@@ -216,6 +216,16 @@ TEST_CASE("units: flipped or cut, refused and nothing changed, or merged whole",
   }));
 }
 
+TEST_CASE("replica state: the replica changes after a snapshot, the snapshot does not", "[crdt]") {
+  Site site(9);
+  site.set("k", "before");
+  const Replica::Snapshot snapshot = site.replica.snapshot();
+  const Bytes state = snapshot.encode();
+  site.set("k", "after");
+  CHECK(snapshot.encode() == state);
+  CHECK(site.replica.digests().leaves() != snapshot.digests.leaves.all());
+}
+
 TEST_CASE("replica state: flipped or cut, refused and nothing changed", "[crdt]") {
   Site site(9);
   for (const Delta& delta : samples()) site.replica.apply(delta);

@@ -220,6 +220,16 @@ TEST_CASE("plain item: its own or its key's expiry time comes, reads agree with 
   }
 }
 
+TEST_CASE("plain set: it finds a summary in place of the row, the digest is the same", "[crdt]") {
+  Site one(1);
+  one.set("k", Bytes(10'000, 'v'));
+  const auto from_row = strings::plain_place(one.replica, "k");
+  for (auto& [key, row] : one.rows.rows) row = strings::summarize_row(key, row);
+  const auto from_summary = strings::plain_place(one.replica, "k");
+  REQUIRE((from_row && from_row->before && from_summary));
+  CHECK((from_summary->before == from_row->before && from_summary->until_ms == kNever));
+}
+
 TEST_CASE("plain set: its follower has seen something else, it looks for itself", "[crdt]") {
   Site one(1), other(1), third(3);
   REQUIRE(other.take(third.set("elsewhere", "v")));
