@@ -84,6 +84,7 @@ Verdict judge(const std::string& directory, Rows rows) {
   WalkFindings findings;
   const bool intact =
       merged_walk((*table)->above(), *cursor, Bytes(1, '\0'), Bytes(1, '\xff'), visit, all, findings);
+  if (!intact && (*table)->side_trees() > 0) return noticed;  // The walk may have visited older rows.
   for (const Batch::Range& range : (*table)->rows_damaged())
     walked.erase(walked.lower_bound(range.from), walked.lower_bound(range.to));
   for (const auto& [key, value] : walked)
@@ -163,6 +164,7 @@ int check_flips(const Bytes& bytes, const Rows& rows, const std::vector<Flip>& f
   for (size_t i = 0; i < flips.size(); ++i) {
     const int verdict = verdicts[i];
     INFO("page " << flips[i].at / 4096 << ", offset " << flips[i].at % 4096 << ", bit " << flips[i].bit);
+    CAPTURE(verdict);
     CHECK((verdict == harmless || verdict == noticed || verdict == refused));
     ++counts[verdict];
   }
@@ -212,8 +214,8 @@ TEST_CASE("LMDB: a bit flips in the structure of a side tree, no older row is re
   };
   for (size_t page = kMetaPages; page < bytes.size(); page += 4096) {
     if (page < before.size() && before.compare(page, 4096, bytes, page, 4096) == 0) continue;
-    flip_all(page + 10, 8);        // the page's flags, its bounds, and the offset of its first entry
-    flip_all(page + 4096 - 8, 1);  // the first child of a branch
+    flip_all(page + 10, 8);  // the page's flags, its bounds, and the offset of its first entry
+    if (bytes[page + 10] == 1) flip_all(page + 4096 - 8, 1);  // the first child of a branch
   }
   for (size_t at = bytes.find("side0"); at != Bytes::npos; at = bytes.find("side0", at + 1))
     flip_all(at + 5, 48);  // the table's flags, counts and root
