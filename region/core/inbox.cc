@@ -12,18 +12,6 @@ namespace {
 // A superseded coordinator learns of the higher epoch from a Fenced or a Handover message.
 bool hears_of_higher_epochs() { return !canary("fenced_goes_on"); }
 
-// Visits each series of updates that have the same partition and epoch.
-template <typename Visit>
-void for_each_term(std::span<const NumberedUpdate> updates, const Visit& visit) {
-  while (!updates.empty()) {
-    size_t count = 1;
-    while (count < updates.size() && updates[count].partition == updates[0].partition &&
-           updates[count].epoch == updates[0].epoch)
-      ++count;
-    visit(updates.first(count));
-    updates = updates.subspan(count);
-  }
-}
 }  // namespace
 
 // Returns the partition, or nullptr if the message must be ignored. A message between replicas counts only if
@@ -89,15 +77,21 @@ void Inbox::on(const Append& m) {
   if (m.value_of_forward != 0) return append_with_own_value(m);
   if (admit_sender(m.partition, m.epoch, m.number != 0) != nullptr)
     if (const auto numbered = parts_.partitions.acceptor(m.partition).append(from_, m, source().process))
-      work_.streams.note_received(source(), *numbered);
+      work_.received_numbers.add(source(), *numbered);
   parts_.coordinators.retire_if_deposed(m.partition);
 }
 
+// The updates follow as Appends. Their partitions can meanwhile reach the processor's cache all at once.
+void Inbox::on(const StreamAppend& m) {
+  for (const PartitionId id : m.partitions) parts_.partitions.preload(id);
+}
+
 void Inbox::on(const StreamCommit& m) {
-  for_each_term(work_.streams.take_committed(source(), m), [this](std::span<const NumberedUpdate> updates) {
-    if (admit_sender(updates[0].partition, updates[0].epoch, true) != nullptr)
-      parts_.partitions.acceptor(updates[0].partition).commit(source(), updates);
-  });
+  const auto updates = work_.received_numbers.take_committed(source(), m);
+  for (const NumberedUpdate& update : updates) parts_.partitions.preload(update.partition);
+  for (const NumberedUpdate& update : updates)
+    if (admit_sender(update.partition, update.epoch, true) != nullptr)
+      parts_.partitions.acceptor(update.partition).commit(source(), update);
 }
 
 void Inbox::on(const Progress& m) {
@@ -138,16 +132,7 @@ void Inbox::on(const Ack& m) {
 
 void Inbox::on(const StreamAck& m) {
   if (m.process != process_of(node_.own.start, node_.own.random)) return;
-  for_each_term(work_.streams.take_acknowledged(from_, m), [this](std::span<const NumberedUpdate> updates) {
-    Ack ack{updates[0].partition, updates[0].epoch, {}, {}};
-    for (const NumberedUpdate& update : updates) {
-      if (update.is_applied)
-        ack.dots.insert(update.dot.actor, 1, update.dot.counter);
-      else
-        ack.judged.insert(update.dot);
-    }
-    on(ack);
-  });
+  parts_.coordinators.take_votes(work_.streams.count(from_, m, node_.peers));
 }
 
 void Inbox::on(const Fenced& m) {

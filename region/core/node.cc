@@ -279,6 +279,7 @@ void Node::handle_storage(Now now) {
     coordinator->on_own_durable(entry.dot);
     touched.push_back(entry.partition);
   });
+  coordinators_.take_votes(state_.work.streams.count_durable(events.durable, state_.peers));
   std::ranges::sort(touched);
   touched.erase(std::unique(touched.begin(), touched.end()), touched.end());
   for (const PartitionId id : touched)
@@ -309,6 +310,7 @@ void Node::handle_tick(Now now) {
   memory_.witness(second, seconds_ % kFarPositionsSeconds == 0);
   if (second) tick_second();
   upkeep_.forget_surplus_ids();
+  coordinators_.release_overdue();
   state_.work.streams.send_reports(state_.work.out, true);
   // A tick visits only the partitions that are marked as awake, which have work under way. Timeouts or
   // changes of peers may give work to other partitions, so all partitions are woken once a second.
@@ -395,7 +397,9 @@ void Node::tick_second() {
   next_second_ = state_.now.monotonic + kSecond;
   storage::Batch batch;
   ++seconds_;
-  state_.work.streams.tick_second();
+  state_.work.streams.tick_second(state_.now.monotonic);
+  state_.work.received_numbers.tick_second();
+  state_.work.pending_buffer.free_spare_chunks();
   state_.held.rows.snapshots().expire(state_.now.monotonic);
   if (!state_.own.joining && state_.store.has_reserve()) {
     upkeep_.forget_old_ids(batch);

@@ -8,6 +8,21 @@ void DeltaStream::start_at(const Outbox& outbox) {
   sent_ = std::max(sent_, first_unacked_);
 }
 
+DeltaStream::Amount DeltaStream::spare_window(const Outbox& outbox, uint64_t first) {
+  start_at(outbox);
+  const Amount used = in_flight(outbox);
+  if (next_ != first || !room(used)) return {};
+  return {kWindowEntries - used.entries, window_bytes_ - used.bytes};
+}
+
+void DeltaStream::note_sent(Instant since, const Outbox& outbox, uint64_t end) {
+  start_at(outbox);
+  if (sent_ <= first_unacked_) progress_ = since;
+  next_ = std::max(next_, end);
+  sent_ = std::max(sent_, next_);
+  advance(outbox);
+}
+
 // Progress is that the oldest entry in flight is confirmed: acknowledgements of younger ones say nothing of a
 // frame that was lost before them.
 void DeltaStream::acknowledge(Instant now, const Outbox& outbox, const crdt::DotSet& dots) {

@@ -22,6 +22,14 @@ class DeltaStream {
   static constexpr uint64_t kWindowEntries = 4096;
   static constexpr int64_t kPatienceFactorMax = 8;
 
+  struct Amount {
+    uint64_t entries = 0, bytes = 0;
+    void add(const Outbox::Entry& entry) {
+      ++entries;
+      bytes += entry.bytes;
+    }
+  };
+
   // `concerns`: whether a dot is for this destination at all; empty = every dot is.
   explicit DeltaStream(std::function<bool(const Dot&)> concerns = {}) : concerns_(std::move(concerns)) {}
 
@@ -62,6 +70,10 @@ class DeltaStream {
     sent_ = std::max(sent_, next_);
     advance(outbox);
   }
+  // Returns how much the window has left for the entries from `first` on, if all earlier entries were sent.
+  Amount spare_window(const Outbox& outbox, uint64_t first);
+  // Records that the caller has sent the entries before `end` itself, beginning at `since`.
+  void note_sent(Instant since, const Outbox& outbox, uint64_t end);
   // The destination has these too.
   void acknowledge(Instant now, const Outbox& outbox, const crdt::DotSet& dots);
   // The destination has logged these, and can acknowledge them only after others behind them. They take no
@@ -102,14 +114,6 @@ class DeltaStream {
   bool stalled(Instant now, const Outbox& outbox, Duration patience) const;
 
  private:
-  struct Amount {
-    uint64_t entries = 0, bytes = 0;
-    void add(const Outbox::Entry& entry) {
-      ++entries;
-      bytes += entry.bytes;
-    }
-  };
-
   // The entries that were sent and are not confirmed, or a few more.
   Amount in_flight(const Outbox& outbox) const;
   Amount count_in_flight(const Outbox& outbox);

@@ -6,6 +6,7 @@
 #include "region/core/state/script_turns.h"
 #include "region/request/request_backup.h"
 #include "region/request/request_list.h"
+#include "tests/sim/node_stream_runs.h"
 #include "tests/sim/replica_stage.h"
 
 namespace atolldb::sim {
@@ -184,52 +185,6 @@ void second_write_overtakes(uint64_t seed, region::Op op) {
   const Bytes last = adds ? "2" : "second";
   expect(s.holders("other key", last) == 3 && s.total("differences_found") == 0,
          "the replicas have differed");
-}
-
-region::Request guarded_stream_set(const Bytes& key, BytesView value) {
-  region::Request request = ReplicaStage::request(region::Op::set, key, value);
-  request.by_user = true;
-  return request;
-}
-
-// Every other write of a burst reaches no follower, so one sync covers the numbers around a gap (rule 72).
-void stream_has_gaps(uint64_t seed) {
-  ReplicaStage s(ReplicaStage::options(seed));
-  s.withhold("withheld");
-  std::vector<ReplicaStage::Answer> withheld;
-  for (int i = 0; i < 20; ++i) {
-    const Bytes key = std::to_string(i);
-    s.start(s.x, guarded_stream_set("a" + key, "sent"), Duration::micros(20));
-    withheld.push_back(s.start(s.x, guarded_stream_set("b" + key, "withheld"), Duration::micros(20)));
-  }
-  s.world.run_for(Duration::millis(100));
-  expect(std::ranges::none_of(withheld, ReplicaStage::is_done), "one replica commits a write");
-  s.converge();
-  expect(s.wait([&] { return std::ranges::all_of(withheld, ReplicaStage::is_done); }),
-         "a lost write is not sent again");
-}
-
-// The followers log a burst of writes, but x receives only the first acknowledgement (rule 72).
-void stream_loses_acknowledgements(uint64_t seed) {
-  struct Acks : region::MessageHandler {
-    using region::MessageHandler::on;
-    void on(const region::StreamAck&) override { ++count; }
-    size_t count = 0;
-  } acks;
-  ReplicaStage s(ReplicaStage::options(seed));
-  s.world.network().loses = [&acks](uint32_t, uint32_t, BytesView frame) {
-    const size_t before = acks.count;
-    return region::decode_header(frame) && region::dispatch(frame, acks) && before > 0 && acks.count > before;
-  };
-  std::map<Bytes, ReplicaStage::Answer> answers;
-  for (int i = 0; i < 20; ++i) {
-    const Bytes key = std::to_string(i);
-    answers[key] = s.start(s.x, guarded_stream_set(key, "new"), Duration::micros(50));
-  }
-  s.world.run_for(Duration::millis(100));
-  for (const auto& [key, answer] : answers)
-    expect(s.is_done(answer) || s.held(s.y, key).empty(), "a follower applies an uncommitted write");
-  s.converge();
 }
 
 // Machine x logs a SET NX alone, and dies. Its successor commits another write. With `takes_over`, x returns
@@ -508,6 +463,9 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: woken client is gone", [](uint64_t seed) { rival_follows_push(seed, false); }},
       {"commit: gaps in a stream", stream_has_gaps},
       {"commit: lost acknowledgements", stream_loses_acknowledgements},
+      {"commit: stream, slow own disk", stream_awaits_own_log},
+      {"commit: stream, one copy lost", stream_loses_one_copy},
+      {"commit: stream, buffered key", buffered_write_holds_key},
       {"commit: sum", sum_waits},
       {"commit: safe moment", acknowledged_write_is_not_shipped},
       {"commit: safe moment, short log", unshipped_write_is_dropped},

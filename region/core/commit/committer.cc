@@ -1,5 +1,6 @@
 #include "region/core/commit/committer.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "region/core/state/key_observer.h"
@@ -24,8 +25,12 @@ Merged Committer::commit(const Update& update, std::span<PendingAnswer> answers)
     for (const auto& [key, parts] : (*delta)->sections())
       if (!parts.empty() || (*delta)->omitted > 0) note_change(key);
   }
-  work.effects.logged(term_.node.store.log_end(), partition.id, update.dot);
-  replicator_.send_newest(update.dot, update.entry, update.hints);
+  // The node streams only count up to W, and a fold has more dots than its number could stand for.
+  const auto has_own_quorum = [](const PendingAnswer& answer) { return answer.copies > 0 || answer.to.weak; };
+  const bool may_stream =
+      std::ranges::none_of(answers, has_own_quorum) && (delta == nullptr || !(*delta)->fold);
+  if (!replicator_.send_newest(update.dot, update.entry, update.hints, may_stream))
+    work.effects.logged(term_.node.store.log_end(), partition.id, update.dot);
   for (PendingAnswer& answer : answers) {
     answer.own = answer.dot = update.dot;
     answer.stamp = update.entry.stamp;

@@ -11,6 +11,7 @@
 #include "crdt/base/small_vector.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/key_observer.h"
+#include "region/core/state/preload.h"
 
 namespace atolldb::region {
 
@@ -69,6 +70,7 @@ void Coordinator::prepare(Follower& follower) {
 void Coordinator::on_promise(NodeNumber from, const Promise& promise) {
   Follower* follower = term_.quorum.find(from);
   if (follower == nullptr || promise.epoch != term_.epoch || deposed()) return;
+  replicator_.lane().release();
   term_.partition.raise_stamp(promise.stamp);
   follower->open_promise = promise;
   note_vote(*follower);
@@ -119,6 +121,7 @@ void Coordinator::count_promises() {
     progress_.note_committed(promise.committed);
     commit_acked(promise.clock);
     // The follower may have refused appends before it knew of this epoch's ring change, so they are resent.
+    replicator_.lane().release();
     follower.stream.begin_again();
     replicator_.pump(follower);
   }
@@ -183,30 +186,46 @@ void Coordinator::activate() {
 
 void Coordinator::commit_one(const Dot& dot) {
   ensure(term_.active, "a coordinator commits updates once it has taken over");
-  const auto* pending = term_.partition.conditional.find_pending(dot);
-  if (pending != nullptr && !term_.verdicts.may_tell_outcomes())
+  Partition& partition = term_.partition;
+  const bool is_conditional = partition.conditional.waits(dot);
+  if (is_conditional && !term_.verdicts.may_tell_outcomes())
     return;  // The write is committed later, when Verdicts::take_released() returns it.
-  const auto entered = term_.partition.commits.uncommitted().find(dot);
-  if (entered != term_.partition.commits.uncommitted().end()) answers_.note_committed(entered->second.stamp);
-  const bool is_conditional = pending != nullptr;
-  const size_t bytes = is_conditional ? pending->bytes() : 0;
-  if (is_conditional) {
+  const size_t pending_bytes = partition.conditional.pending_bytes();
+  // If the write cannot be applied yet, the next recount() tries again.
+  if (!commit_buffered(dot) && !commit_indexed(dot)) return;
+  const bool is_streamed = replicator_.lane().report_commit(dot);
+  if (is_conditional)
+    progress_.note_carried_out(dot, pending_bytes - partition.conditional.pending_bytes(), is_streamed);
+  progress_.note_committed(dot.actor, is_streamed);
+}
+
+bool Coordinator::commit_buffered(const Dot& dot) {
+  const PlainWrite* write = term_.partition.commit_next(term_.epoch, dot);
+  if (write == nullptr) return false;
+  answers_.note_committed(write->stamp);
+  wake_waiters_of(write->key);
+  return true;
+}
+
+bool Coordinator::commit_indexed(const Dot& dot) {
+  Partition& partition = term_.partition;
+  if (const Commits::Uncommitted* update = partition.commits.find(dot))
+    answers_.note_committed(update->stamp);
+  if (const auto* pending = partition.conditional.find_pending(dot)) {
     const Key key = pending->key;
     const std::vector<Key> more_keys = pending->more_keys;
-    // If the write cannot be applied yet, the next recount() tries again.
-    if (!term_.partition.carry_out(dot)) return;
-    const auto wake = [this](const Key& one) {
-      scheduler_.waits().note_committed(one);
-      term_.work.awaited.note_change(one);
-    };
-    wake(key);
-    std::ranges::for_each(more_keys, wake);
+    if (!partition.carry_out(dot)) return false;
+    wake_waiters_of(key);
+    for (const Key& one : more_keys) wake_waiters_of(one);
   }
-  term_.partition.mark_committed(dot);
+  partition.mark_committed(dot);
   incoming_.arrivals().committed(dot);
-  const bool is_streamed = progress_.stream_commit(dot);
-  if (is_conditional) progress_.note_carried_out(dot, bytes, is_streamed);
-  progress_.note_committed(dot.actor, is_streamed);
+  return true;
+}
+
+void Coordinator::wake_waiters_of(KeyView key) {
+  scheduler_.waits().note_committed(key);
+  term_.work.awaited.note_change(key);
 }
 
 // Writes the opening, a no-op update that proves to later elections that this epoch has served (rule 12).
@@ -230,6 +249,7 @@ void Coordinator::release_verdicts() {
 }
 
 void Coordinator::commit_held() {
+  replicator_.lane().release();
   release_verdicts();
   HeldDots held;
   for (const auto& [dot, entry] : term_.partition.commits.uncommitted())
@@ -240,6 +260,7 @@ void Coordinator::commit_held() {
 }
 
 void Coordinator::commit_acked(const crdt::DotSet& dots) {
+  replicator_.lane().release();
   release_verdicts();
   HeldDots held;
   for (const auto& entry : dots.entries()) {
@@ -298,7 +319,29 @@ void Coordinator::on_own_durable(const Dot& dot) {
 }
 
 void Coordinator::on_room() {
-  if (term_.active && !term_.partition.conditional.pending().empty() && !deposed()) commit_held();
+  if (term_.active && term_.partition.conditional.has_indexed() && !deposed()) commit_held();
+}
+
+void Coordinator::preload() const {
+  preload_between(term_, answers_);
+  preload_object(progress_);
+}
+
+void Coordinator::on_stream_vote(const StreamVote& vote) {
+  const bool has_quorum = vote.kind == StreamVote::Kind::quorum;
+  if (!has_quorum) {
+    replicator_.lane().close();
+    replicator_.lane().record(vote);
+  }
+  if (term_.partition.commits.is_uncommitted(vote.dot) && (has_quorum || term_.quorum.holds(vote.dot)))
+    commit_one(vote.dot);
+  if (vote.kind == StreamVote::Kind::applied) pump_if_behind(*term_.quorum.find(vote.node));
+  has_new_votes_ = true;
+}
+
+void Coordinator::pump_if_behind(Follower& follower) {
+  replicator_.lane().close();
+  if (!follower.stream.caught_up(term_.partition.backlog)) replicator_.pump(follower);
 }
 
 void Coordinator::on_merged() {
@@ -316,13 +359,14 @@ void Coordinator::on_merged() {
 void Coordinator::on_ack(NodeNumber from, const Ack& ack) {
   Follower* follower = term_.quorum.find(from);
   if (follower == nullptr || ack.epoch != term_.epoch || deposed()) return;
+  replicator_.lane().release();
   follower->stream.acknowledge(term_.now(), term_.partition.backlog, ack.dots);
   note_vote(*follower);
   progress_.note_acknowledged();
   if (!term_.active) return;
   if (!ack.judged.empty()) on_judged(*follower, ack.judged);
   commit_acked(ack.dots);
-  if (!follower->stream.caught_up(term_.partition.backlog)) replicator_.pump(*follower);
+  pump_if_behind(*follower);
 }
 
 // Handles a follower's acknowledgement of conditional writes, which stay pending there until it hears of
@@ -348,6 +392,7 @@ void Coordinator::note_vote(Follower& follower) const {
 void Coordinator::on_send_again(NodeNumber from, const Epoch& epoch) {
   Follower* follower = term_.quorum.find(from);
   if (follower == nullptr || epoch != term_.epoch || deposed() || !term_.active) return;
+  replicator_.lane().release();
   follower->stream.go_back();
   replicator_.pump(*follower);
 }
@@ -373,6 +418,7 @@ void Coordinator::on_raised(NodeNumber from, const Raised& raised) {
 void Coordinator::on_peer_up(NodeNumber peer) {
   Follower* follower = term_.quorum.find(peer);
   if (follower == nullptr || deposed()) return;
+  replicator_.lane().release();
   follower->stream.go_back();
   follower->progress_whole = true;
   if (!follower->promise_counts)
@@ -385,6 +431,7 @@ void Coordinator::on_peer_up(NodeNumber peer) {
 void Coordinator::on_forgot(NodeNumber peer) {
   Follower* follower = term_.quorum.find(peer);
   if (follower == nullptr) return;
+  replicator_.lane().release();
   follower->stream.forget();
   term_.verdicts.forget(*follower);
   watermarks_->forget(peer);
@@ -398,6 +445,7 @@ void Coordinator::on_forgot(NodeNumber peer) {
 
 bool Coordinator::tick() {
   if (deposed()) return true;
+  replicator_.lane().close();
   tick_followers();
   resume_weak_writes();
   if (!term_.active) {
@@ -410,6 +458,10 @@ bool Coordinator::tick() {
     return true;
   }
   recount();
+  if (replicator_.lane().take_news()) {
+    progress_.note_acknowledged();
+    answers_.serve();
+  }
   session_waits_.tick();
   resume_sessions();
   watermarks_->tick();
@@ -453,8 +505,8 @@ bool Coordinator::idle() const {
   };
   return term_.active && term_.partition.epochs.has_logged_entered(term_.epoch) && answers_.empty() &&
          scheduler_.is_idle() && session_waits_.empty() && watermarks_->idle() && !handover_.stands() &&
-         progress_.idle() && term_.partition.commits.uncommitted().empty() &&
-         term_.partition.commits.bulk().empty() && std::ranges::all_of(term_.quorum.followers(), done);
+         progress_.idle() && !term_.partition.commits.any_uncommitted() && replicator_.lane().is_idle() &&
+         std::ranges::all_of(term_.quorum.followers(), done);
 }
 
 // While updates that a promise names are missing, each repeated Prepare asks for the next portion of them.

@@ -83,6 +83,13 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   // Resends the appends that the replica has dropped and can now accept.
   void on_send_again(NodeNumber from, const Epoch& epoch);
   void on_ack(NodeNumber from, const Ack& ack);
+  // Asks the processor to fetch the state that a commit needs (preload.h).
+  void preload() const;
+  // Requires: the vote is of this epoch. The caller runs serve_new_votes() after a series of these calls.
+  void on_stream_vote(const StreamVote& vote);
+  void serve_new_votes() {
+    if (std::exchange(has_new_votes_, false)) serve();
+  }
   void on_stands(NodeNumber from, uint64_t round);
   void on_progress_lost(NodeNumber from, const Epoch& epoch);
   void on_raised(NodeNumber from, const Raised& raised);
@@ -109,6 +116,8 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   bool tick();
   // Returns when tick() is due, unless an event comes first.
   Instant next_tick() const;
+  // Takes all votes from the node streams, and commits the updates that W logs have. Requires: active().
+  void commit_held();
   // Sends the answers that are ready, and runs the requests that need not wait any longer.
   void serve();
 
@@ -156,7 +165,10 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
 
   // -- Acknowledgements
   void commit_one(const Dot& dot);
-  void commit_held();
+  bool commit_buffered(const Dot& dot);
+  bool commit_indexed(const Dot& dot);
+  void wake_waiters_of(KeyView key);
+  void pump_if_behind(Follower& follower);
   void commit_acked(const crdt::DotSet& dots);
   void commit_bulk();
   void recount();
@@ -173,6 +185,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   void resume_weak_writes();
 
   Term term_;
+  bool has_new_votes_ = false;
   const Instant began_;
   Replicator replicator_;
   RingChange ring_change_;

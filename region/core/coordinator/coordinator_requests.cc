@@ -47,6 +47,7 @@ struct Coordinator::Handlers {
 // The vector includes the updates that are not committed under this epoch, because an earlier coordinator may
 // have acknowledged them. It is confirmed like any read, because a later coordinator may have (rule 57).
 void Coordinator::Handlers::read_frontier() const {
+  self.replicator_.lane().release();
   const Term& term = self.term_;
   crdt::DotSet dots = term.partition.data().clock();
   for (const auto& [dot, pending] : term.partition.conditional.pending()) dots.insert(dot);
@@ -115,6 +116,7 @@ void Coordinator::serve() {
 }
 
 void Coordinator::resign(const char* why) {
+  replicator_.lane().release();
   answers_.resign(why);
   scheduler_.expire(Errc::unavailable, why, Instant::never());
   session_waits_.return_all();

@@ -24,13 +24,45 @@ void Coordinators::retire_if_deposed(PartitionId id) {
   if (coordinator != nullptr && coordinator->deposed()) depose(id);
 }
 
-Coordinator* Coordinators::wake(PartitionId id) {
+Coordinator* Coordinators::find(PartitionId id) {
   Coordinator* coordinator = running_for(id);
-  if (coordinator == nullptr) return nullptr;
-  partitions_.wake(id);
-  if (!coordinator->deposed()) return coordinator;
+  if (coordinator == nullptr || !coordinator->deposed()) return coordinator;
   depose(id);
   return nullptr;
+}
+
+Coordinator* Coordinators::wake(PartitionId id) {
+  Coordinator* coordinator = find(id);
+  if (coordinator != nullptr) partitions_.wake(id);
+  return coordinator;
+}
+
+void Coordinators::take_votes(std::span<const StreamVote> votes) {
+  for (const StreamVote& vote : votes) {
+    if (const Coordinator* coordinator = running_for(vote.partition)) coordinator->preload();
+    partitions_.peek(vote.partition)->preload();
+  }
+  for (const StreamVote& vote : votes)
+    if (Coordinator* coordinator = find(vote.partition);
+        coordinator != nullptr && coordinator->epoch() == vote.epoch)
+      coordinator->on_stream_vote(vote);
+  for (const StreamVote& vote : votes) {
+    Coordinator* coordinator = running_for(vote.partition);
+    if (coordinator == nullptr) continue;
+    coordinator->serve_new_votes();
+    if (vote.kind == StreamVote::Kind::quorum && coordinator->scheduler().waits().empty())
+      partitions_.wake_unless_timed(vote.partition);
+    else
+      partitions_.wake(vote.partition);
+  }
+}
+
+// A guarded write is complete after two round trips, each of which may also wait for a tick.
+void Coordinators::release_overdue() {
+  const Duration patience = Duration::millis(150) + node_.peers.distance() * 2;
+  for (const PartitionId id : work_.streams.take_overdue(node_.now.monotonic - patience))
+    if (Coordinator* coordinator = wake(id); coordinator != nullptr && coordinator->active())
+      coordinator->commit_held();
 }
 
 // A candidate must know the ring of its next epoch, which says whose votes count, and must be in that ring.

@@ -45,6 +45,12 @@ class Coordinators {
   // partition of any other for the next tick. Returns that coordinator, or nullptr.
   Coordinator* wake(PartitionId id);
 
+  // Works like wake(), but leaves the next tick to the caller.
+  Coordinator* find(PartitionId id);
+  // Passes the votes of the node streams to their coordinators.
+  void take_votes(std::span<const StreamVote> votes);
+  // Lets the coordinators count the updates that the node streams have failed to complete in time.
+  void release_overdue();
   // An update from elsewhere: by the coordinator, where one serves here. False: it cannot enter now.
   bool enter(PartitionId id, const Entry& entry);
   // Begins what this node has to do for the partition, or goes on with it. True: again in the next tick.

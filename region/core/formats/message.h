@@ -25,6 +25,7 @@
 #include "region/core/formats/entry.h"
 #include "region/core/formats/protections.h"
 #include "region/core/formats/repair_messages.h"
+#include "region/core/formats/stream_messages.h"
 #include "storage/interface/store.h"
 #include "topology/region_placement.h"
 #include "topology/revision.h"
@@ -47,6 +48,7 @@ inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
   X(7, confirm, Confirm)              \
   X(8, stands, Stands)                \
   X(9, progress, Progress)            \
+  X(152, stream_append, StreamAppend) \
   X(150, stream_ack, StreamAck)       \
   X(151, stream_commit, StreamCommit) \
   X(10, hello, Hello)                 \
@@ -160,7 +162,7 @@ struct Append {  // The coordinator asks a replica to log these updates under it
   std::vector<Entry> entries;
   // If the only entry is a SET, and the coordinator's key was one plain string or absent, `over` says which
   // of the two. `replaced` is the digest of the overwritten row.
-  enum class Over : uint8_t { unsaid = 0, nothing = 1, string = 2 };
+  using Over = Overwritten;
   Over over = Over::unsaid;
   crdt::Digest replaced = {};
   // If this is not 0, the entry's delta ends before its value. The value is that of the request which the
@@ -168,8 +170,7 @@ struct Append {  // The coordinator asks a replica to log these updates under it
   uint64_t value_of_forward = 0;
   // The sender's uncommitted updates of other regions, up to and including the last entry (rule 48).
   crdt::DotSet before = {};
-  // If this is not 0, it is the only entry's number in the node stream (rule 72). It must stay the last
-  // field.
+  // If this is not 0, it is the only entry's number in the node stream (rule 72).
   uint64_t number = 0;
   [[gnu::flatten]] void fields(auto& io) {
     io(partition, epoch, entries);
@@ -191,19 +192,6 @@ struct Ack {  // Answers an Append with all dots that the replica has of the act
     io.behind(!judged.empty(), judged);
   }
 };
-// Each pair has the first and the last of some consecutive numbers. The pairs are in ascending order.
-using NumberRuns = std::vector<std::pair<uint64_t, uint64_t>>;
-struct StreamAck {       // Stands for the Acks of numbered updates in any partitions (rule 72).
-  uint64_t process = 0;  // This process of the receiver has assigned the numbers (process_of()).
-  NumberRuns logged;     // These writes are pending, as in Ack::judged.
-  NumberRuns applied;    // The version vector has these updates, and all earlier updates of their actors.
-  void fields(auto& io) { io(process, logged, applied); }
-};
-struct StreamCommit {  // These updates are committed, and so are all earlier updates of their actors.
-  NumberRuns committed;
-  void fields(auto& io) { io(committed); }
-};
-constexpr uint64_t process_of(uint32_t start, uint32_t random) { return uint64_t{start} << 32U | random; }
 struct Fenced {  // Tells the receiver that its epoch is outdated. This is only a hint, and proves nothing.
   PartitionId partition{};
   Epoch promised;
@@ -563,6 +551,7 @@ Bytes encode_header(const FrameHeader& header);
 Result<FrameHeader> decode_header(BytesView& frame);
 // Passes each message in the rest of a frame to `handler`, in order. At a broken message, returns
 // Errc::corrupt after handling the earlier messages. Types that this version does not know are skipped.
+// After a StreamAppend, the handler also gets each of its updates as a numbered Append.
 Status dispatch(BytesView messages, MessageHandler& handler);
 // Dispatches messages until they add up to `bytes`, and removes them from the front of `messages`.
 Status dispatch_some(BytesView& messages, size_t bytes, MessageHandler& handler);

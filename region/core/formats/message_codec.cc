@@ -7,12 +7,35 @@ using crdt::decode_typed;
 using crdt::encode_typed;
 
 namespace {
+bool deliver_updates(const StreamAppend& stream, MessageHandler& handler) {
+  crdt::Reader reader(stream.updates);
+  Append append{.entries = {Entry()}, .number = stream.first};
+  for (const PartitionId partition : stream.partitions) {
+    StreamedUpdate update;
+    crdt::FieldsIn(reader, 0)(update);
+    if (!reader.ok()) return false;
+    update.entry.epoch = update.entry.judged = update.implied_epoch();
+    append.partition = partition;
+    append.epoch = update.epoch;
+    append.entries.front() = update.entry;
+    append.over = update.over;
+    append.replaced = update.replaced;
+    append.value_of_forward = update.value_of_forward;
+    if (!append.before.empty() || !update.before.empty()) append.before = std::move(update.before);
+    handler.on(append);
+    ++append.number;
+  }
+  return reader.done();
+}
+
 template <typename Message>
 bool deliver(crdt::Reader& reader, size_t elements, MessageHandler& handler) {
   Message message;
   if (!decode_typed(reader, elements, message)) return false;
   handler.on(message);
-  return true;
+  if constexpr (std::is_same_v<Message, StreamAppend>)
+    if (!deliver_updates(message, handler)) reader.fail("an update of a node stream is malformed");
+  return reader.ok();
 }
 
 // Decodes one message and passes it to the handler. Returns false if the message is malformed.
@@ -39,6 +62,8 @@ bool dispatch_one(crdt::Reader& reader, BytesView whole, MessageHandler& handler
   void encode(const Message& message, Bytes& out) { encode_typed(number, message, out); }
 ATOLL_PEER_MESSAGES(X)
 #undef X
+
+void encode(const StreamedUpdate& update, Bytes& out) { crdt::FieldsOut{out}(update); }
 
 [[gnu::flatten]] Bytes encode_header(const FrameHeader& header) {
   Bytes out;

@@ -19,19 +19,6 @@ constexpr Duration kStreamedIntervalMax = Duration::seconds(1), kStreamedTickEve
 constexpr size_t kWritesWorthReport = 16, kBytesWorthReport = storage::DeltaStream::kWindowBytesLeast / 4;
 }  // namespace
 
-bool ProgressReports::stream_commit(const Dot& dot) {
-  if (!term_.verdicts.may_tell_outcomes()) return false;
-  const crdt::DotSet& committed = term_.partition.commits.committed();
-  bool reaches_any = false, misses_any = false;
-  for (Follower& follower : term_.quorum.followers()) {
-    if (term_.work.streams.report(follower.node, follower.unreported, committed, dot))
-      reaches_any = true;
-    else if (term_.node.peers.up(follower.node))
-      misses_any = true;
-  }
-  return reaches_any && !misses_any;
-}
-
 Duration ProgressReports::interval() const {
   const auto busy = static_cast<int64_t>(term_.work.load.busy_partitions);
   const Duration usual = std::clamp(kProgressPerBusyPartition * busy, kProgressEvery, kProgressEveryMax);

@@ -17,8 +17,6 @@ class ProgressReports {
  public:
   explicit ProgressReports(Term& term) : term_(term) {}
 
-  // Reports the commit in the node streams. Returns false if some replica needs a Progress to learn of it.
-  bool stream_commit(const Dot& dot);
   // Notes for the next report that updates of this actor are committed, and notifies other regions' streams.
   void note_committed(const Actor& actor, bool is_streamed = false) {
     (is_streamed ? unreported_.any_streamed : unreported_.any_unstreamed) = true;

@@ -94,6 +94,8 @@ bool Quorum::has_promises_of_readers() const {
 }
 
 namespace {
+uint32_t imagined_logs() { return canary("acknowledge_at_w_minus_1") ? 1 : 0; }
+
 bool has(const Follower& follower, const Dot& dot) {
   return follower.stream.acked().contains(dot) || (!follower.judged.empty() && follower.judged.contains(dot));
 }
@@ -103,6 +105,11 @@ bool has_logged_all(const Follower& follower, const crdt::DotSet& dots) {
 }
 }  // namespace
 
+uint32_t Quorum::logs_needed() const {
+  const RingMembers& ring = members_.rings().front();
+  return members_.rings().size() == 1 && own_counts_ != 0 ? std::min(ring.w, ring.n()) - imagined_logs() : 0;
+}
+
 bool Quorum::has_copies(const Dot& dot, uint32_t copies) const {
   return is_enough(
       own_.contains(dot), [&](const Follower& follower) { return has(follower, dot); }, &RingMembers::w,
@@ -111,7 +118,7 @@ bool Quorum::has_copies(const Dot& dot, uint32_t copies) const {
 
 bool Quorum::holds(const Dot& dot) const {
   Counts holders = count(own_.contains(dot), [&](const Follower& follower) { return has(follower, dot); });
-  if (canary("acknowledge_at_w_minus_1")) ++holders[0], ++holders[1];
+  for (uint32_t& logs : holders) logs += imagined_logs();
   if (canary("writes_in_one_ring")) holders[0] = std::max(holders[0], members_.rings().front().w);
   return are_enough(holders, &RingMembers::w);
 }

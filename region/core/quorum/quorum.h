@@ -28,7 +28,6 @@ struct Follower {
   uint8_t counts = 0;  // the bits of the rings in which the node's votes count
   // The revision of the topology that the node used when it last voted under this epoch.
   std::optional<uint64_t> voted;
-  UnreportedNumbers unreported;
   storage::DeltaStream stream;
   bool promise_counts = false;
   // The number of the epoch in which the node last recovered from an empty or outdated disk, or 0.
@@ -84,6 +83,8 @@ class Quorum {
   bool may_get_promises() const;
 
   // -- Acknowledgements
+  // Returns how many logs commit an update, or 0 if two rings count or this node has no vote.
+  uint32_t logs_needed() const;
   bool has_copies(const Dot& dot, uint32_t copies) const;
   bool holds(const Dot& dot) const;            // W logs have the update.
   bool holds(const crdt::DotSet& dots) const;  // W logs each have all these updates.

@@ -16,7 +16,7 @@ constexpr size_t kPumpBytes = 512U << 10;
 // the replies to that node's clients would queue behind seconds of old updates.
 constexpr uint64_t kCatchUpWindowBytes = 1U << 20, kCatchUpShareBytesMin = 4U << 10;
 constexpr size_t kAppendFixedBytes = 96;  // an Append's size without its request id and its delta
-constexpr size_t kSharedAppendBytesMax = 1024;
+constexpr size_t kSharedAppendBytesMax = 2048;
 }  // namespace
 
 crdt::DotSet Replicator::recount_arrivals() {
@@ -26,45 +26,54 @@ crdt::DotSet Replicator::recount_arrivals() {
   return arrivals;
 }
 
-void Replicator::send_newest(const Dot& dot, const Entry& entry, const SetHints& hints) {
+bool Replicator::send_newest(const Dot& dot, const Entry& entry, const SetHints& hints, bool may_stream) {
   // A candidate's writes with W = 1 (rule 35) are sent only after it has won the election.
-  if (!term_.active) return;
+  if (!term_.active) return false;
   const bool is_own = dot.actor.node == term_.node.self;
   may_have_arrivals_ = may_have_arrivals_ || !is_own;
-  const bool is_numbered =
-      dot.actor == term_.node.actor() && term_.node.compatibility.allows(Feature::node_streams);
-  Newest newest{dot, entry, hints, !is_own || entry.pending(), is_numbered};
-  for (Follower& follower : term_.quorum.followers()) pump(follower, &newest);
+  Newest newest{{term_.epoch, entry, hints.over, hints.replaced, 0,
+                 !is_own || entry.pending() ? recount_arrivals() : crdt::DotSet()},
+                hints};
+  const auto copies = may_stream ? lane_.add_newest(dot) : std::span<const NodeStreams::Copy>();
+  if (copies.empty()) lane_.release();
+  for (const NodeStreams::Copy& copy : copies) send(copy.node, copy.number, newest);
+  if (!copies.empty() && lane_.has_all_followers()) return true;
+  for (Follower& follower : term_.quorum.followers())
+    if (std::ranges::count(copies, follower.node, &NodeStreams::Copy::node) == 0) pump(follower, &newest);
+  return !copies.empty();
 }
 
-void Replicator::send(Follower& follower, Newest& newest) {
-  Outgoing& out = term_.work.out;
-  const NodeNumber to = follower.node;
-  const NumberedUpdate update{0, term_.epoch, newest.dot, term_.partition.id};
-  const uint64_t number =
-      newest.is_numbered ? term_.work.streams.assign_number(to, update, follower.unreported) : 0;
-  const auto send_shared = [&] {
-    if (newest.is_numbered) return out.send_renumbered(to, newest.append, number);
-    out.send_encoded(to, newest.append);
-  };
-  const SetHints& hints = newest.hints;
-  const bool has_value = hints.forward != nullptr && hints.forward->via == to;
-  if (!has_value && !newest.append.empty()) return send_shared();
-  Append append{term_.partition.id, term_.epoch, {newest.entry}, hints.over, hints.replaced};
-  append.number = number;
-  if (newest.follows_arrivals) append.before = recount_arrivals();
-  if (has_value) {
-    append.entries.front().delta.remove_suffix(hints.value_bytes);
-    append.value_of_forward = hints.forward->token;
+// `number` is 0 for a follower outside the lane.
+void Replicator::send(NodeNumber to, uint64_t number, Newest& newest) {
+  const StreamedUpdate& update = newest.update;
+  if (const ReplyTo* forward = newest.hints.forward; forward != nullptr && forward->via == to) {
+    const SetHints none;
+    Newest without_value{update, none};
+    without_value.update.entry.delta.remove_suffix(newest.hints.value_bytes);
+    without_value.update.value_of_forward = forward->token;
+    return send(to, number, without_value);
   }
+  Outgoing& out = term_.work.out;
+  const Entry& entry = update.entry;
   const size_t bytes =
-      kAppendFixedBytes + newest.entry.request_id.size() + append.entries.front().delta.size();
-  // A large update is encoded for each follower, because sharing one encoding would copy it a second time.
-  if (has_value || bytes >= kSharedAppendBytesMax) return out.send(to, append, bytes);
-  newest.append.reserve(bytes);
-  if (newest.is_numbered) append.number = Outgoing::kAnyNumber;
-  encode(append, newest.append);
-  send_shared();
+      kAppendFixedBytes + entry.request_id.size() + entry.delta.size() + entry.found_items.size();
+  // A large update is encoded into each frame, because sharing one encoding would copy it twice more.
+  if (number == 0 || bytes >= kSharedAppendBytesMax || !update.is_encodable())
+    return out.send(to,
+                    Append{term_.partition.id,
+                           update.epoch,
+                           {entry},
+                           update.over,
+                           update.replaced,
+                           update.value_of_forward,
+                           update.before,
+                           number},
+                    bytes);
+  if (newest.encoded.empty()) {
+    newest.encoded.reserve(bytes);
+    encode(update, newest.encoded);
+  }
+  out.stream(to, number, term_.partition.id, newest.encoded);
 }
 
 // The window stays as it is if commits wait for this follower, or if tick() may have opened it.
@@ -93,7 +102,7 @@ void Replicator::pump(Follower& follower, Newest* newest) {
   };
   follower.stream.take(term_.now(), backlog, kPumpBytes, may_leave, sequences_);
   if (sequences_.empty()) return;
-  if (newest != nullptr && sequences_.front() == backlog.end() - 1) return send(follower, *newest);
+  if (newest != nullptr && sequences_.front() == backlog.end() - 1) return send(follower.node, 0, *newest);
   std::vector<std::pair<uint64_t, Backlog::Sendable>> read;
   read.reserve(sequences_.size());
   for (const uint64_t sequence : sequences_) {

@@ -1,6 +1,6 @@
 #pragma once
 // Streams a partition's updates from the replication backlog to the other replicas (rule 6 of
-// docs/internals/replication.md). A new update takes the same path as one that a replica has missed.
+// docs/internals/replication.md). Followers that keep up get new updates through the node streams instead.
 //
 // Invariants:
 // - Only an active coordinator sends updates.
@@ -9,6 +9,7 @@
 
 #include <vector>
 
+#include "region/core/quorum/stream_lane.h"
 #include "region/core/quorum/term.h"
 
 namespace atolldb::region {
@@ -24,11 +25,15 @@ struct SetHints {
 
 class Replicator {
  public:
-  explicit Replicator(Term& term) : term_(term) {}
+  explicit Replicator(Term& term) : term_(term), lane_(term) {}
 
-  // Sends the newest update of the backlog, which is `entry` with `dot`, to all replicas that are up.
-  void send_newest(const Dot& dot, const Entry& entry, const SetHints& hints);
-  // Sends the follower as much of what it lacks as its window allows.
+  StreamLane& lane() { return lane_; }
+  const StreamLane& lane() const { return lane_; }
+
+  // Sends the newest update of the backlog, which is `entry` with `dot`, to all replicas that are up. Returns
+  // whether the node streams count the update's votes, including that of this node's log.
+  bool send_newest(const Dot& dot, const Entry& entry, const SetHints& hints, bool may_stream);
+  // Sends the follower as much of what it lacks as its window allows. Requires: the lane is closed.
   void pump(Follower& follower) { pump(follower, nullptr); }
   // Restarts a stalled stream, and asks for a sync if the backlog no longer has what the follower lacks.
   void tick(Follower& follower);
@@ -36,23 +41,21 @@ class Replicator {
   bool nearly_has_all(NodeNumber node) const;
 
  private:
-  // The newest update. It is encoded once for all followers that lack nothing else.
+  // The newest update. It is encoded once for all followers in the lane.
   struct Newest {
-    const Dot& dot;
-    const Entry& entry;
+    StreamedUpdate update;
     const SetHints& hints;
-    bool follows_arrivals = false;
-    bool is_numbered = false;
-    Bytes append = {};
+    Bytes encoded = {};
   };
 
   void pump(Follower& follower, Newest* newest);
   void limit_catch_up(Follower& follower, const Peer& peer) const;
-  void send(Follower& follower, Newest& newest);
+  void send(NodeNumber to, uint64_t number, Newest& newest);
   void ask_for_sync(Follower& follower);
   crdt::DotSet recount_arrivals();
 
   Term& term_;
+  StreamLane lane_;
   bool may_have_arrivals_ = true;    // If false, no update of another region is uncommitted, except in bulk.
   std::vector<uint64_t> sequences_;  // pump() reuses the capacity of this vector.
 };

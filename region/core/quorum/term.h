@@ -48,7 +48,7 @@ struct Term {
   void raise_to_seen(const Request& request) const;
   // Returns whether the partition and the node are below 1/`divisor` of their limits for uncommitted updates.
   bool has_few_uncommitted(size_t divisor = 1) const {
-    return partition.commits.uncommitted().size() < kUncommittedMax / divisor &&
+    return partition.commits.count_uncommitted() < kUncommittedMax / divisor &&
            work.load.uncommitted < kUncommittedOfNodeMax / divisor;
   }
   // New updates also wait until W replicas have the election's decisions on conditional writes (rule 12).

@@ -189,7 +189,7 @@ void Verdicts::note_acknowledged(Follower& follower, const crdt::DotSet& dots) c
 
 void Verdicts::send_again(Follower& follower) const {
   const Instant now = node_.now.monotonic;
-  if (partition_.conditional.pending().empty()) return;
+  if (!partition_.conditional.has_indexed()) return;  // A write that is stuck gets indexed by a recount.
   if (now - follower.pending_sent < follower.pending_pause + node_.peers.delay(node_.now, follower.node))
     return;
   follower.pending_sent = now;

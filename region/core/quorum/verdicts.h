@@ -48,6 +48,7 @@ class Verdicts {
   bool may_tell_outcomes() const;
   // Returns the writes that have waited for may_tell_outcomes(). Only the first call after that returns any.
   std::vector<Dot> take_released();
+  bool has_released() const { return released_; }
   size_t missing() const;  // Counts the updates of the closed phase that fewer than W replicas have.
 
   // Returns whether this replica has applied the write, or has a decision on it from `judged` or later.

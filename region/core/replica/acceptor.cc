@@ -52,6 +52,12 @@ std::optional<NumberedUpdate> Acceptor::append(NodeNumber from, const Append& m,
       continue;
     }
     if (const auto dot = merge_plain(m, entry)) {
+      // The fast path has checked that the epoch is promised, and has given the verdict.
+      if (m.number != 0 && entry.pending() && m.entries.size() == 1 && may_acknowledge()) {
+        out_.want_sync(store_.log_end());
+        out_.ack_number_when(store_.log_end(), {from, process}, m.number, false);
+        return NumberedUpdate{m.number, m.epoch, *dot, m.partition};
+      }
       dots.insert(*dot);
       continue;
     }
@@ -240,19 +246,36 @@ std::optional<crdt::DotSet> Acceptor::learn_commits(const Epoch& epoch, const cr
   return applied;
 }
 
-void Acceptor::commit(const StreamSource& source, std::span<const NumberedUpdate> updates) {
-  const NumberedUpdate& last = updates.back();
+// Returns false, and changes nothing, unless the update is its actor's next commit and needs no other work.
+bool Acceptor::commit_next(const NumberedUpdate& update) {
+  const Dot& dot = update.dot;
+  if (update.epoch != partition_.promised() || !partition_.epochs.has_logged_entered(update.epoch) ||
+      !has_all_through(partition_.commits.committed(), {dot.actor, dot.counter - 1}))
+    return false;
+  if (const PlainWrite* write = partition_.commit_next(update.epoch, dot)) {
+    note_applied(write->bytes());
+    return true;
+  }
+  if (!partition_.data().clock().contains(dot)) return false;
+  partition_.mark_committed(dot);
+  return true;
+}
+
+void Acceptor::commit(const StreamSource& source, const NumberedUpdate& update) {
   crdt::DotSet committed;
-  committed.insert(last.dot.actor, 1, last.dot.counter);
-  auto applied = learn_commits(last.epoch, committed, false);
-  if (!applied || !may_acknowledge()) return;
-  if (!has_applied_through(last.dot)) return acknowledge(source.node, last.epoch, std::move(*applied));
-  for (const NumberedUpdate& update : updates)
-    if (!update.is_applied) out_.ack_number_when(store_.log_end(), source, update.number, true);
+  if (!commit_next(update)) {
+    committed.insert(update.dot.actor, 1, update.dot.counter);
+    if (!learn_commits(update.epoch, committed, false)) return;
+  }
+  if (update.is_applied || !may_acknowledge()) return;
+  if (has_applied_through(update.dot))
+    return out_.ack_number_when(store_.log_end(), source, update.number, true);
+  committed.insert(update.dot);
+  acknowledge(source.node, update.epoch, std::move(committed));
 }
 
 void Acceptor::progress(NodeNumber from, const Progress& m) {
-  const bool had_pending = !partition_.conditional.pending().empty();
+  const bool had_pending = partition_.conditional.any();
   auto applied = learn_commits(m.epoch, m.committed, m.whole);
   if (!applied) return;
   if (!partition_.progress_order.take(m.epoch, m.number, m.whole))
@@ -271,7 +294,7 @@ void Acceptor::progress(NodeNumber from, const Progress& m) {
 // verdict only if the sender of the Progress also gave the verdict.
 crdt::DotSet Acceptor::carry_out(const Epoch& epoch, const crdt::DotSet& committed) {
   crdt::DotSet dots, late;
-  if (partition_.conditional.pending().empty()) return dots;
+  if (!partition_.conditional.any()) return dots;
   const size_t bytes_before = partition_.conditional.pending_bytes();
   dots = partition_.conditional.judged_by(epoch, committed);
   dots.each([this, &late](const Dot& dot) {
@@ -284,10 +307,15 @@ crdt::DotSet Acceptor::carry_out(const Epoch& epoch, const crdt::DotSet& committ
     missed_.dropped(partition_, {epoch, dot, true});  // The write is requested again when there is room.
     return true;
   });
-  // No client waits for the second acknowledgement, so it usually shares the sync of a later update.
-  if (bytes_before - partition_.conditional.pending_bytes() >= kAppliedBytesWorthSync)
-    out_.want_sync(store_.log_end());
+  note_applied(bytes_before - partition_.conditional.pending_bytes());
   return dots;
+}
+
+// No client waits for the second acknowledgement, so it usually shares the sync of a later update.
+void Acceptor::note_applied(size_t bytes) {
+  if ((applied_bytes_ += bytes) < kAppliedBytesWorthSync) return;
+  applied_bytes_ = 0;
+  out_.want_sync(store_.log_end());
 }
 
 void Acceptor::raise(NodeNumber from, const Raise& m) {

@@ -13,7 +13,6 @@
 // partition and name a valid epoch.
 
 #include <optional>
-#include <span>
 
 #include "region/core/formats/message.h"
 #include "region/core/replica/missed_updates.h"
@@ -48,8 +47,8 @@ class Acceptor {
   Epoch promise_for(NodeNumber coordinator, storage::LogPosition durable) const;
   // Rules 7 and 12: learns which updates are committed, and applies the conditional writes among them.
   void progress(NodeNumber from, const Progress& m);
-  // Rule 72: does the same for numbered updates of one epoch, which are in ascending order.
-  void commit(const StreamSource& source, std::span<const NumberedUpdate> updates);
+  // Rule 72: does the same for a numbered update and the earlier updates of its actor.
+  void commit(const StreamSource& source, const NumberedUpdate& update);
   // Rule 18: logs the timestamp of a watermark, and promises the epoch.
   void raise(NodeNumber from, const Raise& m);
 
@@ -72,6 +71,8 @@ class Acceptor {
   std::optional<Dot> merge_plain(const Append& m, const Entry& entry);
   void acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dots);
   bool may_acknowledge() const;
+  bool commit_next(const NumberedUpdate& update);
+  void note_applied(size_t bytes);
   bool has_applied_through(const Dot& dot) const;
   void acknowledge(const StreamSource& to, NumberedUpdate& update, crdt::DotSet&& dots);
   std::optional<crdt::DotSet> learn_commits(const Epoch& epoch, const crdt::DotSet& committed, bool whole);
@@ -86,6 +87,7 @@ class Acceptor {
   MissedUpdates& missed_;
   const Standing& standing_;
   const std::set<PartitionId>& damaged_;  // Partitions with a corrupt row acknowledge nothing.
+  size_t applied_bytes_ = 0;  // the size of the writes that were applied since a sync was last requested
   crdt::DotSet lacking_;
   Dot awaited_;  // the first update in `lacking_` when a read last checked
   Instant awaited_since_;

@@ -38,49 +38,27 @@ void KeyUncommitted::erase(uint64_t number) {
   }
 }
 
+const Commits::Uncommitted* Commits::find(const Dot& dot) const {
+  if (buffered_.contains(dot)) buffered_.unpack();
+  const auto at = uncommitted_.find(dot);
+  return at != uncommitted_.end() ? &at->second : nullptr;
+}
+
 std::shared_ptr<const KeyUncommitted> Commits::uncommitted_of(KeyView key) const {
-  if (uncommitted().empty()) return nullptr;
+  if (buffered_.has(key)) buffered_.unpack();
+  if (uncommitted_.empty()) return nullptr;
   const auto at = by_key_.find(key);
   return at == by_key_.end() ? nullptr : at->second;
 }
 
 [[gnu::noinline]] void Commits::enter(const Dot& dot, KeyView key, crdt::Hlc stamp,
                                       std::span<const Key> more_keys) {
-  index();
+  // The updates of one key have to be added in the order of their numbers.
+  if (buffered_.contains(dot) || buffered_.has(key) || !more_keys.empty()) buffered_.unpack();
   if (!add(dot, key, stamp, last_entered_ + 1)) return;
   ++last_entered_;
   for (const Key& one : more_keys)
     uncommitted_.at(dot).of_more_keys.emplace_back(find_or_add(one))->add(last_entered_);
-}
-
-[[gnu::flatten]] void Commits::enter_unindexed(const Dot& dot, KeyView key, crdt::Hlc stamp) {
-  if (!bulk_.empty()) return enter(dot, key, stamp);
-  std::list<Unindexed>& spares = spares_->unindexed;
-  if (spares.empty()) spares.emplace_front();
-  unindexed_.splice(unindexed_.end(), spares, spares.begin());
-  Unindexed& update = unindexed_.back();
-  update.dot = dot;
-  overwrite_key(update.key, key);
-  update.stamp = stamp;
-  update.number = ++last_entered_;
-  ++node_count_;
-}
-
-void Commits::remove_unindexed(std::list<Unindexed>::iterator at) {
-  std::list<Unindexed>& spares = spares_->unindexed;
-  if (spares.size() < kSparesMax && at->key.bytes().capacity() <= kSpareBytesMax)
-    spares.splice(spares.begin(), unindexed_, at);
-  else
-    unindexed_.erase(at);
-  --node_count_;
-}
-
-void Commits::index_all() {
-  while (!unindexed_.empty()) {
-    const Unindexed& update = unindexed_.front();
-    add(update.dot, update.key, update.stamp, update.number);
-    remove_unindexed(unindexed_.begin());
-  }
 }
 
 // Returns false if the update is committed or known already.
@@ -130,12 +108,7 @@ Commits::Place Commits::remove(Place at) {
 }
 
 void Commits::mark_committed(const Dot& dot) {
-  if (!unindexed_.empty()) {
-    if (unindexed_.front().dot == dot)
-      remove_unindexed(unindexed_.begin());
-    else if (!uncommitted_.contains(dot))
-      index_all();
-  }
+  if (buffered_.contains(dot)) buffered_.unpack();
   if (!bulk_.empty()) bulk_.erase(dot);
   committed_.insert(dot);
   has_changed = true;
@@ -146,10 +119,9 @@ void Commits::mark_committed(const crdt::DotSet& dots, const crdt::DotSet& clock
   crdt::DotSet here = dots;
   here.intersect(clock);
   if (committed_.covers(here)) return;
+  buffered_.unpack_if_among(here);
   for (auto at = uncommitted_.begin(); at != uncommitted_.end();)
     at = here.contains(at->first) ? remove(at) : std::next(at);
-  for (auto next = unindexed_.begin(); next != unindexed_.end();)
-    if (const auto at = next++; here.contains(at->dot)) remove_unindexed(at);
   bulk_.subtract(here);
   committed_.join(here);
   has_changed = true;
@@ -162,8 +134,8 @@ void Commits::recount(const crdt::DotSet& clock) {
 }
 
 void Commits::clear() {
-  node_count_ -= uncommitted_.size() + unindexed_.size();
-  unindexed_.clear();
+  buffered_.unpack();
+  node_count_ -= uncommitted_.size();
   committed_.clear();
   uncommitted_.clear();
   by_key_.clear();

@@ -4,7 +4,6 @@
 // delta has known keys. An anti-entropy sync brings rows and dots without saying which dot belongs to which
 // key, so its updates are committed in bulk. Owned by Partition.
 
-#include <list>
 #include <map>
 #include <memory>
 #include <span>
@@ -18,6 +17,7 @@
 #include "crdt/causality/dot_set.h"
 #include "crdt/causality/hlc.h"
 #include "region/core/replica/spare_nodes.h"
+#include "region/core/state/pending_buffer.h"
 
 namespace atolldb::region {
 
@@ -61,29 +61,25 @@ class Commits {
 
   using All = std::map<Dot, Uncommitted>;
   using ByKey = std::unordered_map<KeyView, std::shared_ptr<KeyUncommitted>, KeyHash, KeyEqual>;
-  struct Unindexed {
-    Dot dot;
-    Key key;
-    crdt::Hlc stamp;
-    uint64_t number = 0;
-  };
   struct Spares {
     SpareNodes<All> updates;
     SpareNodes<ByKey> keys;
-    std::list<Unindexed> unindexed;
   };
 
   // `node_count` counts the uncommitted updates with known keys in all partitions of the node.
-  explicit Commits(uint64_t& node_count) : node_count_(node_count) {}
+  Commits(uint64_t& node_count, PendingQueue& buffered) : node_count_(node_count), buffered_(buffered) {}
   void share_spares(std::shared_ptr<Spares> spares) { spares_ = std::move(spares); }
 
   const crdt::DotSet& committed() const { return committed_; }
   const std::map<Dot, Uncommitted>& uncommitted() const {
-    index();
+    buffered_.unpack();
     return uncommitted_;
   }
-  bool any_uncommitted() const { return !uncommitted_.empty() || !unindexed_.empty() || !bulk_.empty(); }
-  bool is_uncommitted(const Dot& dot) const { return uncommitted().contains(dot); }
+  bool any_uncommitted() const { return !uncommitted_.empty() || !buffered_.empty() || !bulk_.empty(); }
+  bool is_uncommitted(const Dot& dot) const { return buffered_.contains(dot) || uncommitted_.contains(dot); }
+  size_t count_uncommitted() const { return buffered_.size() + uncommitted_.size(); }
+  // Returns nullptr unless is_uncommitted().
+  const Uncommitted* find(const Dot& dot) const;
   // Returns the uncommitted updates that a sync has brought. Their keys are unknown.
   const crdt::DotSet& bulk() const { return bulk_; }
   // Returns the uncommitted updates of a key, or nullptr. A waiting reader keeps the object, from which
@@ -94,14 +90,24 @@ class Commits {
 
   // Records a newly logged update as uncommitted. Does nothing if the update is committed or known already.
   void enter(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<const Key> more_keys = {});
-  // Like enter(), for a follower. A follower rarely looks up its uncommitted updates, so they are indexed
-  // only at the next lookup.
-  void enter_unindexed(const Dot& dot, KeyView key, crdt::Hlc stamp);
+  // These three count a write of the PendingQueue. The first one returns the write's sequence number.
+  uint64_t note_buffered() {
+    ++node_count_;
+    return ++last_entered_;
+  }
+  void note_unpacked(const PlainWrite& write) {
+    --node_count_;
+    add(write.dot, write.key, write.stamp, write.arrival);
+  }
+  void commit_buffered(const Dot& dot) {
+    --node_count_;
+    committed_.insert(dot);
+    has_changed = true;
+  }
   void mark_weak(const Dot& dot) {
-    index();
+    buffered_.unpack();
     if (const auto at = uncommitted_.find(dot); at != uncommitted_.end()) at->second.weak = true;
   }
-  // Updates that commit in the order of their arrival are never indexed.
   void mark_committed(const Dot& dot);
   // Dots that the version vector `clock` lacks are ignored.
   void mark_committed(const crdt::DotSet& dots, const crdt::DotSet& clock);
@@ -127,20 +133,14 @@ class Commits {
 
  private:
   using Place = std::map<Dot, Uncommitted>::iterator;
-  // Indexing changes nothing that a caller can observe.
-  void index() const {
-    if (!unindexed_.empty()) const_cast<Commits*>(this)->index_all();
-  }
-  void index_all();
   bool add(const Dot& dot, KeyView key, crdt::Hlc stamp, uint64_t number);
   Place remove(Place at);
-  void remove_unindexed(std::list<Unindexed>::iterator at);
   std::shared_ptr<KeyUncommitted> find_or_add(KeyView key);
 
   uint64_t& node_count_;
+  PendingQueue& buffered_;
   std::shared_ptr<Spares> spares_ = std::make_shared<Spares>();
   uint64_t last_entered_ = 0;
-  std::list<Unindexed> unindexed_;  // These updates arrived after all those in `uncommitted_`.
   All uncommitted_;
   crdt::DotSet bulk_;
   crdt::DotSet committed_;  // a subset of the version vector

@@ -8,32 +8,24 @@
 
 namespace atolldb::region {
 
-namespace {
-ConditionalWrites::SetLayout layout_of(const crdt::strings::PlainDelta& set, BytesView delta) {
-  return {static_cast<uint32_t>(set.context.data() - delta.data()), static_cast<uint32_t>(set.context.size()),
-          static_cast<uint32_t>(set.live.data() - delta.data()), static_cast<uint32_t>(set.live.size()),
-          set.until_ms};
-}
-
-// Assigning to a string that is too small could double its memory.
-void overwrite_bytes(Bytes& to, BytesView from) {
-  if (from.size() > to.capacity())
-    to = Bytes(from);
-  else
-    to.assign(from);
-}
-}  // namespace
-
-std::optional<crdt::strings::PlainDelta> ConditionalWrites::Pending::as_plain_set(const Dot& dot) const {
-  const BytesView encoded = delta;
-  if (layout.live_bytes == 0) return crdt::strings::read_plain(encoded);
-  return crdt::strings::PlainDelta{key, dot, encoded.substr(layout.context_at, layout.context_bytes),
-                                   encoded.substr(layout.live_at, layout.live_bytes), layout.until_ms};
+ConditionalWrites::Pending ConditionalWrites::Pending::copy_of(const Epoch& epoch, const PlainWrite& write) {
+  return {.key = Key(write.key),
+          .stamp = write.stamp,
+          .delta = Bytes(write.delta),
+          .epoch = epoch,
+          .verdict = write.verdict,
+          .judged = epoch,
+          .at = write.at,
+          .logged_early = write.logged_early,
+          .receipts = Bytes(write.receipts),
+          .found_items = Bytes(write.found_items),
+          .found = write.found};
 }
 
 // Writes arrive and leave in the order of their dots, so most searches end at one end of the map. The writes
 // in between have usually left the processor's cache.
 ConditionalWrites::Place ConditionalWrites::find(const Dot& dot) const {
+  if (buffered_->contains(dot)) buffered_->unpack();
   if (pending_.empty()) return end();
   if (dot == pending_.begin()->first) return pending_.begin();
   const auto last = std::prev(end());
@@ -43,13 +35,14 @@ ConditionalWrites::Place ConditionalWrites::find(const Dot& dot) const {
 
 uint64_t ConditionalWrites::last_of(const Actor& actor) const {
   const auto behind = pending_.upper_bound({actor, UINT64_MAX});
-  if (behind == pending_.begin()) return 0;
+  if (behind == pending_.begin()) return buffered_->last_of(actor);
   const Dot& dot = std::prev(behind)->first;
-  return dot.actor == actor ? dot.counter : 0;
+  return std::max(buffered_->last_of(actor), dot.actor == actor ? dot.counter : 0);
 }
 
 crdt::DotSet ConditionalWrites::judged_by(const Epoch& epoch, crdt::DotSet among) const {
   crdt::DotSet out;
+  buffered_->unpack_if_among(among);
   if (pending_.empty()) return out;
   if (among.is_one_dot()) {  // Most Appends carry one write, whose set is reused.
     const Pending* write = find_pending({among.entries().front().actor, among.entries().front().last()});
@@ -79,19 +72,9 @@ bool ConditionalWrites::has_key(KeyView key) const {
   return of_key_.contains(key);
 }
 
-void ConditionalWrites::count_key(KeyView key) const {
-  Counts::node_type spare = spares_->keys.take();
-  overwrite_key(spare.key(), key);
-  spare.mapped() = 0;
-  const size_t key_bytes = spare.key().bytes().capacity();
-  auto result = of_key_.insert(std::move(spare));
-  ++result.position->second;
-  if (!result.inserted) spares_->keys.keep(std::move(result.node), key_bytes);
-}
-
 void ConditionalWrites::count_keys(const Pending& write) const {
-  count_key(write.key);
-  for (const Key& key : write.more_keys) count_key(key);
+  ++of_key_[write.key];
+  for (const Key& key : write.more_keys) ++of_key_[key];
 }
 
 void ConditionalWrites::count(const Pending& write) {
@@ -101,10 +84,9 @@ void ConditionalWrites::count(const Pending& write) {
 }
 
 void ConditionalWrites::uncount(const Pending& write) {
-  const auto take_one = [this](Counts& counts, KeyView key) {
+  const auto take_one = [](Counts& counts, KeyView key) {
     const auto at = counts.find(key);
-    const size_t key_bytes = at->first.bytes().capacity();
-    if (--at->second == 0) spares_->keys.keep(counts.extract(at), key_bytes);
+    if (--at->second == 0) counts.erase(at);
   };
   pending_bytes_ -= write.bytes();
   if (!of_key_.empty()) {
@@ -116,39 +98,14 @@ void ConditionalWrites::uncount(const Pending& write) {
 }
 
 void ConditionalWrites::add(const Dot& dot, Pending&& pending) {
-  count(pending);
   const auto at = find(dot);
+  count(pending);
   if (at != end()) {
     uncount(at->second);
     pending_.insert_or_assign(at, dot, std::move(pending));
     return;
   }
-  AllPending::node_type spare = spares_->writes.take();
-  spare.key() = dot;
-  spare.mapped() = std::move(pending);
-  pending_.insert(end(), std::move(spare));
-}
-
-[[gnu::flatten]] void ConditionalWrites::add_plain(const Plain& plain, const Entry& entry,
-                                                   storage::LogPosition at) {
-  AllPending::node_type spare = spares_->writes.take();
-  spare.key() = plain.head.dot;
-  Pending& write = spare.mapped();
-  overwrite_key(write.key, plain.head.key);
-  write.stamp = entry.stamp;
-  overwrite_bytes(write.delta, entry.delta);
-  write.epoch = write.judged = entry.judged;
-  write.verdict = entry.verdict;
-  write.at = at;
-  write.logged_early = plain.logged_early;
-  overwrite_bytes(write.receipts, entry.request_id);
-  overwrite_bytes(write.found_items, entry.found_items);
-  write.found = plain.found;
-  write.layout = plain.set != nullptr ? layout_of(*plain.set, entry.delta) : SetLayout();
-  count(write);
-  const size_t before = pending_.size();
-  pending_.insert(end(), std::move(spare));
-  ensure(pending_.size() > before, "the fast path takes only writes that are not pending yet");
+  pending_.emplace_hint(end(), dot, std::move(pending));
 }
 
 // A decoded update takes up to twenty times the memory of its bytes.
@@ -162,22 +119,16 @@ void ConditionalWrites::keep_decoded(crdt::Delta&& delta) {
 void ConditionalWrites::remove(Place place) {
   ensure(place != end(), "only a write that waits can be removed");
   uncount(place->second);
-  AllPending::node_type erased = pending_.extract(place);
-  Pending& write = erased.mapped();
-  write.more_keys = std::vector<Key>();
-  write.decoded.reset();
-  const size_t bytes = write.key.bytes().capacity() + write.delta.capacity() + write.receipts.capacity() +
-                       write.found_items.capacity();
-  spares_->writes.keep(std::move(erased), bytes);
+  pending_.erase(place);
 }
 
 void ConditionalWrites::clear() {
-  ConditionalWrites empty(placement_);
-  empty.share_spares(spares_);
-  *this = std::move(empty);
+  buffered_->unpack();
+  *this = ConditionalWrites(*buffered_, placement_);
 }
 
 void ConditionalWrites::remove_known(const crdt::DotSet& clock) {
+  buffered_->unpack_if_among(clock);
   for (auto at = pending_.cbegin(); at != pending_.cend();) {
     const auto next = std::next(at);
     if (clock.contains(at->first)) remove(at);

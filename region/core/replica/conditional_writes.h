@@ -18,18 +18,13 @@
 #include "crdt/causality/hlc.h"
 #include "crdt/types/strings/plain_set.h"
 #include "region/core/formats/entry.h"
-#include "region/core/replica/spare_nodes.h"
+#include "region/core/state/pending_buffer.h"
 #include "storage/interface/store.h"
 
 namespace atolldb::region {
 
 class ConditionalWrites {
  public:
-  // The places of a plain SET's parts within its delta. `live_bytes` is 0 if the delta has not been parsed.
-  struct SetLayout {
-    uint32_t context_at = 0, context_bytes = 0, live_at = 0, live_bytes = 0;
-    uint64_t until_ms = crdt::kNever;
-  };
   struct Pending {
     Key key;
     Entry entry() const { return {stamp, receipts, delta, epoch, verdict, judged}; }
@@ -47,9 +42,11 @@ class ConditionalWrites {
     // The fast path of SET need not read this row again. The log does not keep the field.
     std::optional<crdt::strings::FoundRow> found = {};
     std::shared_ptr<const crdt::Delta> decoded = {};  // This is null unless keep_decoded() has kept it.
-    SetLayout layout = {};
-    // Returns the write as a plain SET, or nothing if it is another kind of update.
-    std::optional<crdt::strings::PlainDelta> as_plain_set(const Dot& dot) const;
+
+    static Pending copy_of(const Epoch& epoch, const PlainWrite& write);
+    PlainWrite view(const Dot& dot) const {
+      return {dot, key, delta, receipts, found_items, stamp, at, verdict, logged_early, found};
+    }
     // Returns whether an election has found the write, and has let it take effect.
     bool is_inherited() const { return epoch != judged && verdict != Verdict::superseded; }
     size_t bytes() const { return delta.size() + receipts.size(); }
@@ -57,24 +54,19 @@ class ConditionalWrites {
   using AllPending = std::map<Dot, Pending>;
   using Place = AllPending::const_iterator;
   using Counts = std::unordered_map<Key, uint32_t, KeyHash, KeyEqual>;
-  struct Spares {
-    SpareNodes<AllPending> writes;
-    SpareNodes<Counts> keys;
-  };
-  // A SET or increment of the fast path. The views in `set` point into the delta of the write's entry.
-  struct Plain {
-    crdt::PlainHead head;
-    bool logged_early = false;
-    std::optional<crdt::strings::FoundRow> found = {};
-    const crdt::strings::PlainDelta* set = nullptr;
-  };
 
-  explicit ConditionalWrites(const Placement& placement = {}) : placement_(placement) {}
-  void share_spares(std::shared_ptr<Spares> spares) { spares_ = std::move(spares); }
+  explicit ConditionalWrites(PendingQueue& buffered, const Placement& placement = {})
+      : buffered_(&buffered), placement_(placement) {}
 
   // -- Pending writes
 
-  const AllPending& pending() const { return pending_; }
+  const AllPending& pending() const {
+    buffered_->unpack();
+    return pending_;
+  }
+  bool any() const { return !buffered_->empty() || has_indexed(); }
+  // Returns whether a write is pending outside the PendingQueue, as every write is that could not be applied.
+  bool has_indexed() const { return !pending_.empty(); }
   // Returns end() if the write is not pending.
   Place find(const Dot& dot) const;
   Place end() const { return pending_.end(); }
@@ -83,15 +75,17 @@ class ConditionalWrites {
     const auto at = find(dot);
     return at == end() ? nullptr : &at->second;
   }
-  bool waits(const Dot& dot) const { return find(dot) != end(); }
-  bool waits_for(KeyView key) const { return !pending_.empty() && has_key(key); }
+  bool waits(const Dot& dot) const {
+    return buffered_->contains(dot) || (has_indexed() && find(dot) != end());
+  }
+  bool waits_for(KeyView key) const { return buffered_->has(key) || (has_indexed() && has_key(key)); }
   // These two return whether an inherited write is pending, in any group or in the key's group (rule 47).
   bool has_inherited() const { return !inherited_.empty(); }
   bool has_inherited(KeyView key) const {
     return has_inherited() && inherited_.contains(placement_.stored_group_of(key));
   }
   // Returns the total size of the pending deltas and their receipts.
-  size_t pending_bytes() const { return pending_bytes_; }
+  size_t pending_bytes() const { return buffered_->bytes() + pending_bytes_; }
   // Returns the pending writes in `among` that the coordinator of `epoch` has decided.
   crdt::DotSet judged_by(const Epoch& epoch, crdt::DotSet among) const;
   // Returns the highest dot counter among the actor's pending writes, or 0.
@@ -99,8 +93,6 @@ class ConditionalWrites {
 
   // Adds a pending write, or replaces the write's entry when a later epoch has decided it again.
   void add(const Dot& dot, Pending&& pending);
-  // Adds a write that its own epoch has decided, usually without an allocation. Requires: !waits().
-  void add_plain(const Plain& plain, const Entry& entry, storage::LogPosition at);
   // If the update is pending, may keep it so that it need not be decoded when it is applied.
   void keep_decoded(crdt::Delta&& delta);
   // Removes a pending write whose outcome is known.
@@ -127,12 +119,11 @@ class ConditionalWrites {
 
  private:
   bool has_key(KeyView key) const;
-  void count_key(KeyView key) const;
   void count_keys(const Pending& write) const;
   void count(const Pending& write);
   void uncount(const Pending& write);
 
-  std::shared_ptr<Spares> spares_ = std::make_shared<Spares>();
+  PendingQueue* buffered_;
   size_t pending_bytes_ = 0;
   AllPending pending_;
   // This counts the pending writes of each key. A follower rarely asks for keys, so the map stays empty until

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "region/core/state/preload.h"
+
 namespace atolldb::region {
 
 HeldPartitions::HeldPartitions(const NodeState& node, Work& work, Journal& journal, HeldRows& held,
@@ -22,7 +24,6 @@ Partition& HeldPartitions::hold(PartitionId id) {
   if (held != nullptr) return *held;
   held = all_.emplace(id, std::make_unique<Partition>(node_, work_, journal_, held_, id)).first->second.get();
   held->commits.share_spares(commit_spares_);
-  held->conditional.share_spares(write_spares_);
   acceptors_[raw(id)] =
       std::make_unique<Acceptor>(*held, node_.store, work_.out, missed_, node_.own.standing, held_.damaged);
   return *held;
@@ -33,6 +34,13 @@ void HeldPartitions::hold_own() {
   for (uint32_t p = 0; p < by_number_.size(); ++p) {
     const PartitionId id{static_cast<uint16_t>(p)};
     if (std::ranges::count(node_.replicas(id), node_.self) > 0) hold(id);
+  }
+}
+
+void HeldPartitions::preload(PartitionId id) const {
+  if (const Partition* partition = at(id)) {
+    partition->preload();
+    preload_object(acceptor(id));
   }
 }
 

@@ -27,6 +27,8 @@ class HeldPartitions {
   Partition* find(PartitionId id) { return at(id); }
   // Requires: this node has a replica of the partition.
   Acceptor& acceptor(PartitionId id) const { return *acceptors_[raw(id)]; }
+  // Asks the processor to fetch the state that an update of the partition will need.
+  void preload(PartitionId id) const;
   const Partitions& all() const { return all_; }
 
   Partition& hold(PartitionId id);
@@ -40,6 +42,10 @@ class HeldPartitions {
   void wake_all();
   // Sets a timer that wakes the partition. Any earlier tick of the partition cancels the timer.
   void wake_at(PartitionId id, Instant due);
+  // Makes sure of a later tick, for an event that can wait for the partition's timer.
+  void wake_unless_timed(PartitionId id) {
+    if (due_[raw(id)] == Instant::never()) wake(id);
+  }
   size_t timers() const { return timers_; }
   // Returns the partitions that are awake or whose timer is due.
   std::vector<Partition*> take_awake();
@@ -57,8 +63,6 @@ class HeldPartitions {
   const std::function<void()> hurry_;
   MissedUpdates missed_;
   const std::shared_ptr<Commits::Spares> commit_spares_ = std::make_shared<Commits::Spares>();
-  const std::shared_ptr<ConditionalWrites::Spares> write_spares_ =
-      std::make_shared<ConditionalWrites::Spares>();
   Partitions all_;
   std::vector<Partition*> by_number_;  // nullptr if this node has no replica of the partition
   std::vector<std::unique_ptr<Acceptor>> acceptors_;

@@ -55,9 +55,14 @@ Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRo
       journal_(journal),
       held_(held),
       data_(id_in, node.topology.placement, held.rows, node.clears.at_once_max),
+      buffered_(work.pending_buffer,
+                [this](const Epoch& epoch, const PlainWrite& write) {
+                  commits.note_unpacked(write);
+                  conditional.add(write.dot, ConditionalWrites::Pending::copy_of(epoch, write));
+                }),
       id(id_in),
-      commits(work.load.uncommitted),
-      conditional(node.topology.placement),
+      commits(work.load.uncommitted, buffered_),
+      conditional(buffered_, node.topology.placement),
       backlog(node, work, journal.store, data_, conditional),
       request_ids(journal.store, id_in, work.load.ids),
       conflicts(journal.store, node.topology.placement, data_),
@@ -71,8 +76,14 @@ Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRo
 const Members& Partition::members() const {
   const uint32_t stage = stage_of(highest());
   if (known_.stage != stage || known_.rings_version != node_.rings.version())
-    known_ = {node_.rings.members(id, stage), stage, node_.rings.version()};
+    known_ = {node_.rings.members(id, stage), {}, stage, node_.rings.version()};
   return known_.members;
+}
+
+bool Partition::listens_to(NodeNumber node) const {
+  const Members& present = members();
+  if (known_.heard != node && present.has(node)) known_.heard = node;
+  return known_.heard == node || node_.rings.target(id).has(node);
 }
 
 bool Partition::may_count() const {
@@ -83,7 +94,7 @@ bool Partition::may_count() const {
 Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delta& delta) {
   if (data_.clock().covers(delta.dots)) return Merged::known;
   const bool waits = entry.pending();
-  const auto held = conditional.pending().empty() ? conditional.end() : conditional.find(delta.dot());
+  const auto held = conditional.find(delta.dot());
   const bool is_held = held != conditional.end();
   if (is_held && waits && held->second.judged >= entry.judged) return Merged::known;
   if (!waits && (!data_.ready(delta) || data_.has_half_merged_key(delta))) return Merged::not_ready;
@@ -234,10 +245,7 @@ void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView
 void Partition::keep(const Dot& dot, ConditionalWrites::Pending&& pending) {
   ensure(is_pending(pending.verdict, pending.judged), "only an undecided write waits for its verdict");
   dirty_ = true;
-  if (coordinator_ == nullptr && pending.more_keys.empty() && !conditional.waits(dot))
-    commits.enter_unindexed(dot, pending.key, pending.stamp);
-  else
-    commits.enter(dot, pending.key, pending.stamp, pending.more_keys);
+  commits.enter(dot, pending.key, pending.stamp, pending.more_keys);
   conditional.add(dot, std::move(pending));
 }
 
@@ -249,7 +257,10 @@ bool Partition::carry_out(const Dot& dot_in) {
   if (data_.is_half_merged() &&
       (is_half_merged(at->second.key) || std::ranges::any_of(at->second.more_keys, is_half_merged)))
     return false;
-  if (carry_out_plain(at)) return true;
+  if (carry_out_plain(at->second.judged, at->second.view(dot))) {
+    conditional.remove(at);
+    return true;
+  }
   const BytesView encoded = at->second.delta;
   std::shared_ptr<const crdt::Delta> delta = at->second.decoded;
   if (!delta) {

@@ -74,6 +74,7 @@ class Partition {
   Journal& journal_;
   HeldRows& held_;
   crdt::Replica data_;  // Several members refer to `data_`, so it is constructed first.
+  PendingQueue buffered_;
 
  public:
   Partition(const NodeState& node, Work& work, Journal& journal, HeldRows& held, PartitionId id);
@@ -106,13 +107,11 @@ class Partition {
     learns_in_ = stage + 1;
     dirty_ = true;
   }
-  bool has_nothing() const {
-    return data_.clock().empty() && conditional.pending().empty() && !staging.any();
-  }
+  bool has_nothing() const { return data_.clock().empty() && !conditional.any() && !staging.any(); }
   // Returns whether this node is a member, or may have become one since its disk was last current.
   bool may_count() const;
   // Returns whether `node` is a member, or will be one when the present change of the ring has ended.
-  bool listens_to(NodeNumber node) const { return members().has(node) || node_.rings.target(id).has(node); }
+  bool listens_to(NodeNumber node) const;
   // Returns whether `node` is a replica in the later ring of `epoch`. This node may be two changes behind.
   bool counts_in(const Epoch& epoch, NodeNumber node) const {
     return stage_of(epoch) > stage_of(promised()) && !node_.rings.is_unknown(stage_of(epoch)) &&
@@ -143,6 +142,9 @@ class Partition {
   // Applies a committed conditional write, or drops it if it was superseded. Returns false if there is no
   // room, or if an earlier increment is missing (rule 13).
   bool carry_out(const Dot& dot);
+  // Applies the first buffered write and marks it as committed, if `epoch` has made it with this dot. Returns
+  // the write (PendingQueue::front_if()), or nullptr if it needs carry_out() instead.
+  const PlainWrite* commit_next(const Epoch& epoch, const Dot& dot);
   void mark_committed(const Dot& dot) { commits.mark_committed(dot); }
   // Dots that the version vector lacks are ignored.
   void mark_committed(const crdt::DotSet& dots) { commits.mark_committed(dots, data_.clock()); }
@@ -162,6 +164,9 @@ class Partition {
   }
 
   // -- The fast paths of SET and INCR (partition_plain.cc)
+  // Asks the processor to fetch the state that these paths need (preload.h).
+  void preload() const;
+
   // Each prepare function returns nothing if the update has to take the general path.
 
   // The coordinator prepares its own writes with these two functions. The first one encodes into `delta`.
@@ -322,13 +327,14 @@ class Partition {
   bool takes_plain(const Epoch& epoch, KeyView key) const;
   storage::LogPosition log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
                                  std::optional<crdt::PlainRow>&& row);
-  void log_pending(ConditionalWrites::Plain write, const Entry& entry, uint64_t after_add);
-  bool carry_out_plain(ConditionalWrites::Place at);
+  void log_pending(PlainWrite write, const Entry& entry, uint64_t after_add);
+  bool carry_out_plain(const Epoch& judged, const PlainWrite& write);
   void enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp, std::span<const Key> more_keys);
   void erase_all(storage::Batch& batch);
 
   struct KnownMembers {
     Members members;
+    std::optional<NodeNumber> heard;  // listens_to() has last found this member.
     uint32_t stage = 0;
     uint64_t rings_version = UINT64_MAX;
   };

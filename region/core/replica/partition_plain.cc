@@ -5,6 +5,7 @@
 #include "region/core/replica/partition.h"
 #include "region/core/state/key_observer.h"
 #include "region/core/state/prefetch.h"
+#include "region/core/state/preload.h"
 
 namespace atolldb::region {
 
@@ -14,10 +15,16 @@ bool is_observed_ttl(const Work& work, const crdt::strings::PlainPlace& place, u
   return work.key_observer != nullptr && std::min(place.until_ms, until_ms) != crdt::kNever;
 }
 
+PlainWrite plain_write_of(const crdt::PlainHead& head, const Entry& entry,
+                          const std::optional<crdt::strings::FoundRow>& found) {
+  return {head.dot,      head.key, entry.delta, entry.request_id, entry.found_items, entry.stamp, {},
+          entry.verdict, false,    found};
+}
+
 // Merges a committed SET or increment that can cause no conflict, and returns its row unstored.
 std::optional<crdt::PlainRow> enter_committed(Partition& partition, const HeldRows& held, const Work& work,
-                                              const Dot& dot, const ConditionalWrites::Pending& write) {
-  if (const auto set = write.as_plain_set(dot)) {
+                                              const PlainWrite& write) {
+  if (const auto set = write.as_plain_set()) {
     auto place = crdt::strings::place_of_committed(partition.data(), *set, write.found);
     if (!place || is_observed_ttl(work, *place, set->until_ms) || held.damaged.contains(partition.id))
       return std::nullopt;
@@ -35,6 +42,12 @@ std::optional<crdt::PlainRow> enter_committed(Partition& partition, const HeldRo
   return crdt::counters::enter_plain(partition.data(), std::move(*add));
 }
 }  // namespace
+
+void Partition::preload() const {
+  preload_between(*this, data_.clock());
+  preload_between(buffered_, backlog.dots());
+  preload_between(known_, coordinator_);
+}
 
 // Returns whether the fast path is open: the epoch is already promised and serving, and the key has no
 // conflict that an update could end. An update that passes is_fresh() cannot cause a conflict either.
@@ -59,10 +72,7 @@ storage::LogPosition Partition::log_plain(const Epoch& epoch, const crdt::PlainH
   const auto bytes = static_cast<uint32_t>(batch.records.back().size());
   raise_stamp(entry.stamp);
   dirty_ = true;
-  if (coordinator_ == nullptr)
-    commits.enter_unindexed(head.dot, head.key, entry.stamp);
-  else
-    commits.enter(head.dot, head.key, entry.stamp);
+  if (row) commits.enter(head.dot, head.key, entry.stamp);
   const storage::LogPosition at = journal_.commit_reused();
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
   backlog.add({head.dot, at, bytes, entry.pending(), 0});
@@ -71,10 +81,12 @@ storage::LogPosition Partition::log_plain(const Epoch& epoch, const crdt::PlainH
 }
 
 // `after_add` is the counter of the increment that the write has to follow, or 0.
-void Partition::log_pending(ConditionalWrites::Plain write, const Entry& entry, uint64_t after_add) {
-  const Dot before{write.head.dot.actor, after_add};
+void Partition::log_pending(PlainWrite write, const Entry& entry, uint64_t after_add) {
+  const Dot before{write.dot.actor, after_add};
   write.logged_early = after_add != 0 && !data_.clock().contains(before) && !conditional.waits(before);
-  conditional.add_plain(write, entry, log_plain(entry.judged, write.head, entry, std::nullopt));
+  write.at = log_plain(entry.judged, {write.key, write.dot}, entry, std::nullopt);
+  write.arrival = commits.note_buffered();
+  buffered_.push(entry.judged, write);
 }
 
 std::optional<Dot> Partition::keep_plain(const Epoch& epoch, const Entry& entry,
@@ -90,7 +102,9 @@ std::optional<Dot> Partition::keep_plain(const Epoch& epoch, const Entry& entry,
   if (data_.clock().contains(head.dot) || conditional.waits(head.dot) || !node_.store.has_room() ||
       !secure_space(entry.request_id.size() + entry.delta.size()))
     return std::nullopt;
-  log_pending({.head = head, .found = found, .set = set ? &*set : nullptr}, entry, add ? add->after_add : 0);
+  PlainWrite write = plain_write_of(head, entry, found);
+  if (set) write.note_layout(*set);
+  log_pending(write, entry, add ? add->after_add : 0);
   // A SET without a TTL replaces the row that its coordinator has found, without reading that row.
   if (!set || set->until_ms != crdt::kNever || !found || !found->digest)
     prefetch_rows(node_, data_.placement().place_in(id, head.key), storage::Detail::summaries);
@@ -148,14 +162,13 @@ std::optional<crdt::counters::PlainAdd> Partition::prepare_add(const Epoch& epoc
 
 // Applies a committed conditional write. Returns false, and changes nothing, if the write has to take the
 // general path.
-bool Partition::carry_out_plain(ConditionalWrites::Place at) {
-  const Dot dot = at->first;
-  const ConditionalWrites::Pending& write = at->second;
-  if (write.verdict == Verdict::superseded || write.judged != epochs.entered() || write.logged_early ||
+bool Partition::carry_out_plain(const Epoch& judged, const PlainWrite& write) {
+  const Dot& dot = write.dot;
+  if (write.verdict == Verdict::superseded || judged != epochs.entered() || write.logged_early ||
       conflicts.is_watched(write.key) || !node_.store.has_room() || !backlog.dots().contains(dot))
     return false;
   std::optional<crdt::PlainRow> row =
-      write.found_items.empty() ? enter_committed(*this, held_, work_, dot, write) : std::nullopt;
+      write.found_items.empty() ? enter_committed(*this, held_, work_, write) : std::nullopt;
   if (!row && !enter_items(dot, write.delta, write.found_items)) return false;
   storage::Batch& batch = journal_.reused_batch();
   batch.defers_sync = true;
@@ -165,17 +178,27 @@ bool Partition::carry_out_plain(ConditionalWrites::Place at) {
   request_ids.remember(write.receipts, dot, batch);
   if (changes.is_on()) changes.add_merged(dot, write.key, stamp_, batch);
   entered_deltas.note(write.at);
-  conditional.remove(at);
   conditional.note_carried_out(dot, journal_.commit_reused());
   dirty_ = true;
   return true;
 }
 
+// A KeyObserver looks the write up while it is being applied, which would unpack it.
+const PlainWrite* Partition::commit_next(const Epoch& epoch, const Dot& dot) {
+  const PlainWrite* write = buffered_.front_if(epoch, dot);
+  if (write == nullptr || work_.key_observer != nullptr || data_.is_half_merged() ||
+      !carry_out_plain(epoch, *write))
+    return nullptr;
+  buffered_.pop();
+  commits.commit_buffered(dot);
+  return write;
+}
+
 Merged Partition::merge(const Epoch& epoch, const Entry& entry, PlainSet& set) {
   const crdt::strings::FoundRow found{set.place.before, true};
   if (entry.pending())
-    log_pending({.head = set.head, .found = set.may_name_row ? std::optional(found) : std::nullopt}, entry,
-                0);
+    log_pending(plain_write_of(set.head, entry, set.may_name_row ? std::optional(found) : std::nullopt),
+                entry, 0);
   else
     log_plain(epoch, set.head, entry,
               crdt::strings::enter_plain(data_, std::move(set.place), set.live, set.head.dot, set.until_ms));
@@ -185,7 +208,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, PlainSet& set) {
 Merged Partition::merge(const Epoch& epoch, const Entry& entry, crdt::counters::PlainAdd& add) {
   const crdt::PlainHead head = add.head;
   if (entry.pending())
-    log_pending({.head = head}, entry, add.after_add);
+    log_pending(plain_write_of(head, entry, {}), entry, add.after_add);
   else
     log_plain(epoch, head, entry, crdt::counters::enter_plain(data_, std::move(add)));
   return Merged::merged;

@@ -244,10 +244,20 @@ Placed Router::place(Job& job) {
     return Placed::yes;
   }
   const uint64_t taken_back = taken_back_;
-  if (Coordinator* coordinator = coordinators_.wake(job.partition)) return place_here(job, *coordinator);
+  if (const PartitionId id = job.partition; Coordinator* coordinator = coordinators_.find(id)) {
+    const uint64_t streamed = work_.streams.added();
+    const Placed placed = place_here(job, *coordinator);
+    // The node streams wake the partition if their update is late.
+    if (work_.streams.added() != streamed)
+      partitions_.wake_unless_timed(id);
+    else
+      partitions_.wake(id);
+    return placed;
+  }
   // A deposed coordinator may just have returned older jobs.
   if (taken_back != taken_back_) return Placed::nobody;
-  partitions_.wake(job.partition);  // The next tick decides whether this node starts an election.
+  // The next tick decides whether this node starts an election.
+  if (job.request.forwarded || job.is_repeated) partitions_.wake(job.partition);
   if (job.to.weak && (!job.request.forwarded || job.to.nobody_else))
     if (Coordinator* candidate = coordinators_.stand_alone(job.partition)) return place_here(job, *candidate);
   if (job.request.forwarded) {
@@ -259,7 +269,9 @@ Placed Router::place(Job& job) {
   if (node_.own.joining && node_.host.waits_for_clocks && node_.peers.time().is_awaited(false))
     return Placed::nobody;
   const auto to = known_.next_to_ask(job.partition);
-  return to ? forward(job, *to) : Placed::nobody;
+  if (to) return forward(job, *to);
+  partitions_.wake(job.partition);
+  return Placed::nobody;
 }
 
 Placed Router::place_here(Job& job, Coordinator& coordinator) {

@@ -83,8 +83,7 @@ bool KeyWaits::try_open() {
 
 bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale) {
   if (canary("transaction_overtaken") && !runs_on_draft(request.op) && has_begun(request.key)) return false;
-  const bool behind = !partition_.conditional.pending().empty() &&
-                      partition_.conditional.waits_for(request.key) && !canary("verdict_overtaken") &&
+  const bool behind = partition_.conditional.waits_for(request.key) && !canary("verdict_overtaken") &&
                       !(canary("inquiry_passes_pending") && is_inquiry(request));
   const bool queued = !waiting_.empty() && is_behind_others(request, stale);
   const uint64_t ticket = resumed_ticket_ != 0 ? resumed_ticket_ : ++last_ticket_;

@@ -84,9 +84,9 @@ class KeyWaits {
   // Returns whether a plain read may run now. Unlike hold(), this never queues the read.
   bool admit_shared_read(const Request& read);
   // A conditional write of this key is committed, so the key's requests may go on.
-  void note_committed(const Key& key) {
+  void note_committed(KeyView key) {
     locks_.forget_applied();
-    if (waiting_.contains(key)) released_.push_back(key);
+    if (!empty() && waiting_.contains(Key(key))) released_.emplace_back(key);
   }
   // Executes the requests that need not wait any longer.
   void run(const Execute& execute);

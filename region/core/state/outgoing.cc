@@ -13,6 +13,8 @@ namespace {
 // A frame that doubles its memory copies its messages each time. Large messages therefore get a frame of a
 // fixed capacity, which the processor's cache can hold, and the next frame begins when that one is full.
 constexpr size_t kLargeMessageBytes = 4U << 10, kFrameOfLargeBytes = 128U << 10;
+// A replica serves its clients only between messages, so a StreamAppend ends at about this size.
+constexpr size_t kStreamAppendBytes = 16U << 10;
 
 storage::LogPosition gate_of_ack(storage::LogPosition after) {
   return canary("acknowledge_before_sync") ? storage::LogPosition{} : after;
@@ -20,7 +22,7 @@ storage::LogPosition gate_of_ack(storage::LogPosition after) {
 }  // namespace
 
 NumberRuns take_runs(std::vector<uint64_t>& numbers) {
-  std::ranges::sort(numbers);
+  if (!std::ranges::is_sorted(numbers)) std::ranges::sort(numbers);
   NumberRuns runs;
   for (const uint64_t number : numbers) {
     if (!runs.empty() && (number - runs.back().second <= 1 || canary("stream_run_spans_gap")))
@@ -32,7 +34,7 @@ NumberRuns take_runs(std::vector<uint64_t>& numbers) {
   return runs;
 }
 
-Bytes& Outgoing::frame_for(NodeNumber to) {
+Bytes& Outgoing::open_frame(NodeNumber to) {
   if (raw(to) >= frames_.size()) frames_.resize(size_t{raw(to)} + 1);
   Frames& frames = frames_[raw(to)];
   if (!std::exchange(frames.any, true)) {
@@ -45,7 +47,7 @@ Bytes& Outgoing::frame_for(NodeNumber to) {
 }
 
 Bytes& Outgoing::frame_with_room(NodeNumber to, size_t bytes) {
-  Bytes& frame = frame_for(to);
+  Bytes& frame = open_frame(to);
   if (frame.capacity() - frame.size() >= bytes) return frame;
   const bool is_large = bytes >= kLargeMessageBytes;
   if (is_large && frame.size() >= kFrameOfLargeBytes / 2) begin_next(frames_[raw(to)]);
@@ -53,9 +55,25 @@ Bytes& Outgoing::frame_with_room(NodeNumber to, size_t bytes) {
   return frame;
 }
 
-void Outgoing::send_renumbered(NodeNumber to, BytesView append, uint64_t number) {
-  append.remove_suffix(1);  // The number is the last field, and kAnyNumber takes one byte.
-  crdt::Writer(frame_for(to).append(append)).uint(number);
+void Outgoing::stream(NodeNumber to, uint64_t number, PartitionId partition, BytesView update) {
+  open_frame(to);
+  Frames& frames = frames_[raw(to)];
+  if (number != frames.stream.first + frames.stream.partitions.size() ||
+      frames.stream_updates.size() >= kStreamAppendBytes) {
+    end_stream(to);
+    frames.stream.first = number;
+  }
+  frames.stream.partitions.push_back(partition);
+  frames.stream_updates.append(update);
+}
+
+void Outgoing::end_stream(NodeNumber to) {
+  if (raw(to) >= frames_.size() || frames_[raw(to)].stream.partitions.empty()) return;
+  Frames& frames = frames_[raw(to)];
+  frames.stream.updates = frames.stream_updates;
+  encode(frames.stream, open_frame(to));
+  frames.stream.partitions.clear();
+  frames.stream_updates.clear();
 }
 
 void Outgoing::send_first(NodeNumber to, const Waited& message) {
@@ -76,7 +94,7 @@ void Outgoing::begin_next(Frames& frames) {
 void Outgoing::forward(NodeNumber to, Forward message, const Request& request) {
   encode_forwarded(request, encoded_);
   message.request = encoded_;
-  send(to, message, kForwardFixedBytes + encoded_.size());
+  encode(message, frame_with_room(to, kForwardFixedBytes + encoded_.size()));
   if (encoded_.capacity() > kKeptMax) Bytes().swap(encoded_);
 }
 
@@ -171,7 +189,7 @@ void Outgoing::reply(const ReplyTo& to, Response&& response) {
   }
   if (to.in_order && is_sent_back(response)) refused_forwards_.note(to);
   encode_forwarded(response, encoded_);
-  send(to.via, ForwardReply{to.token, encoded_}, kForwardFixedBytes + encoded_.size());
+  encode(ForwardReply{to.token, encoded_}, frame_with_room(to.via, kForwardFixedBytes + encoded_.size()));
   if (encoded_.capacity() > kKeptMax) Bytes().swap(encoded_);
 }
 
@@ -188,6 +206,7 @@ void Outgoing::take_frames(const FrameHeader& header, std::vector<std::pair<Node
   const Bytes head = encode_header(header);
   std::ranges::sort(to_);
   for (const NodeNumber to : to_) {
+    end_stream(to);
     Frames& frames = frames_[raw(to)];
     for (Bytes& full : frames.full) out.emplace_back(to, std::move(full.replace(0, head_bytes_, head)));
     frames.full.clear();

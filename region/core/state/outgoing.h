@@ -41,6 +41,7 @@ class Outgoing {
   // This overload takes the size of the message, so that a growing frame does not move large messages.
   template <typename Message>
   void send(NodeNumber to, const Message& message, size_t bytes) {
+    end_stream(to);
     encode(message, frame_with_room(to, bytes));
   }
   // Sends the message with the encoding of `request`.
@@ -48,9 +49,9 @@ class Outgoing {
   // A sign of life: a frame goes out, if only its header.
   void beat(NodeNumber to) { frame_for(to); }
   void send_encoded(NodeNumber to, BytesView message) { frame_for(to).append(message); }
-  // Sends an Append that was encoded with kAnyNumber, and gives it `number` instead.
-  void send_renumbered(NodeNumber to, BytesView append, uint64_t number);
-  static constexpr uint64_t kAnyNumber = 1;
+  // Adds an encoded StreamedUpdate to the peer's StreamAppend. Only forwarded requests and their replies can
+  // overtake the update.
+  void stream(NodeNumber to, uint64_t number, PartitionId partition, BytesView update);
   // Puts the message before all messages that wait for `to`.
   void send_first(NodeNumber to, const Waited& message);
 
@@ -146,18 +147,26 @@ class Outgoing {
     bool any = false;
     std::vector<Bytes> full;
     Bytes last;
+    StreamAppend stream;  // This message follows `last`.
+    Bytes stream_updates;
   };
-  Bytes& frame_for(NodeNumber to);
+  Bytes& frame_for(NodeNumber to) {
+    end_stream(to);
+    return open_frame(to);
+  }
+  void end_stream(NodeNumber to);
+  Bytes& open_frame(NodeNumber to);
   Bytes& frame_with_room(NodeNumber to, size_t bytes);
   void begin_next(Frames& frames);
   void send_acks(storage::LogPosition durable);
   void send_stream_ack(storage::LogPosition durable);
 
-  std::vector<Frames> frames_;   // by node number; kept for their capacity
-  std::vector<NodeNumber> to_;   // those that have any
-  std::deque<Gate> gates_;       // in order of position: every gate is put behind the log's end of its time
-  std::deque<PendingAck> acks_;  // likewise
-  std::vector<PendingNumber> numbers_;      // likewise
+  std::vector<Frames> frames_;  // by node number; kept for their capacity
+  std::vector<NodeNumber> to_;  // those that have any
+  // The next three queues are in the order of their log positions.
+  std::deque<Gate> gates_;
+  std::deque<PendingAck> acks_;
+  std::vector<PendingNumber> numbers_;
   std::vector<uint64_t> logged_, applied_;  // send_stream_ack() reuses their capacity.
   storage::LogPosition wanted_sync_;
   std::vector<ClientReply> replies_;

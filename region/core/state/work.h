@@ -17,6 +17,8 @@
 #include "region/core/state/large_answers.h"
 #include "region/core/state/node_streams.h"
 #include "region/core/state/outgoing.h"
+#include "region/core/state/pending_buffer.h"
+#include "region/core/state/received_numbers.h"
 #include "region/core/state/script_turns.h"
 #include "region/core/state/session_stamps.h"
 #include "region/core/state/watches.h"
@@ -65,6 +67,8 @@ struct Work {
   Outgoing out;     // messages to other nodes, and replies to clients
   Effects effects;  // effects on other parts of this node
   NodeStreams streams;
+  ReceivedNumbers received_numbers;
+  PendingBuffer pending_buffer;
   Load load;
   Counted counted;
   LargeAnswers answers;

@@ -11,6 +11,7 @@ Cause cause_of_region(region::MessageType type) {
   using Type = region::MessageType;
   switch (type) {
     case Type::append:
+    case Type::stream_append:
     case Type::ack:
     case Type::stream_ack:
     case Type::send_again:
@@ -56,7 +57,8 @@ Cause cause_of_region(region::MessageType type) {
 }
 
 Cause cause_of(uint64_t type) {
-  if (type < region::kWanTypesFrom) return cause_of_region(static_cast<region::MessageType>(type));
+  if (type < region::kWanTypesFrom || type >= region::kWanTypesEnd)
+    return cause_of_region(static_cast<region::MessageType>(type));
   switch (static_cast<wan::MessageType>(type)) {
     case wan::MessageType::open:
     case wan::MessageType::unsent:
@@ -89,6 +91,7 @@ Cause cause_of(uint64_t type) {
 
 bool brings_data(uint64_t type) {
   return type == static_cast<uint64_t>(region::MessageType::append) ||
+         type == static_cast<uint64_t>(region::MessageType::stream_append) ||
          type == static_cast<uint64_t>(region::MessageType::late) ||
          type == static_cast<uint64_t>(region::MessageType::chunk) ||
          type == static_cast<uint64_t>(wan::MessageType::batch);
