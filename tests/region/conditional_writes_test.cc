@@ -23,10 +23,23 @@ crdt::DotSet dots(std::initializer_list<uint64_t> counters) {
   return out;
 }
 
+struct BufferedWrites {
+  void push(uint64_t counter, BytesView key, BytesView delta = "delta", const Epoch& epoch = {}) {
+    queue.push(epoch,
+               {.dot = {kActor, counter}, .key = key, .delta = delta, .receipts = "r", .found_items = "i"});
+  }
+
+  region::PendingBuffer buffer;
+  region::PendingQueue queue{buffer, [this](const Epoch& epoch, const region::PlainWrite& one) {
+                               writes.add(one.dot, ConditionalWrites::Pending::copy_of(epoch, one));
+                             }};
+  ConditionalWrites writes{queue};
+};
+
 }  // namespace
 
-TEST_CASE("ConditionalWrites: two writes of a key wait, it is free when both are gone", "[region]") {
-  ConditionalWrites writes;
+TEST_CASE_METHOD(BufferedWrites, "ConditionalWrites: two writes of a key wait, it is free when both are gone",
+                 "[region]") {
   writes.add({kActor, 1}, write("k", "12"));
   writes.add({kActor, 2}, write("k", "345"));
   writes.add({kActor, 3}, write("other", ""));
@@ -38,8 +51,9 @@ TEST_CASE("ConditionalWrites: two writes of a key wait, it is free when both are
   CHECK(writes.pending_bytes() == 0);
 }
 
-TEST_CASE("ConditionalWrites: writes arrive before and after a question, all their keys wait", "[region]") {
-  ConditionalWrites writes;
+TEST_CASE_METHOD(BufferedWrites,
+                 "ConditionalWrites: writes arrive before and after a question, all their keys wait",
+                 "[region]") {
   for (const uint64_t first : {1, 3}) {
     writes.add({kActor, first}, write("before", ""));
     CHECK_FALSE(writes.waits_for("after"));
@@ -50,8 +64,8 @@ TEST_CASE("ConditionalWrites: writes arrive before and after a question, all the
   }
 }
 
-TEST_CASE("ConditionalWrites: a write gets another verdict, it waits once", "[region]") {
-  ConditionalWrites writes;
+TEST_CASE_METHOD(BufferedWrites, "ConditionalWrites: a write gets another verdict, it waits once",
+                 "[region]") {
   writes.add({kActor, 1}, write("k", "12"));
   writes.add({kActor, 1}, write("k", "345"));
   CHECK(writes.pending().size() == 1);
@@ -61,9 +75,10 @@ TEST_CASE("ConditionalWrites: a write gets another verdict, it waits once", "[re
   CHECK_FALSE(writes.waits_for("k"));
 }
 
-TEST_CASE("ConditionalWrites: a takeover asks for the verdicts of its epoch, it gets those among its dots",
-          "[region]") {
-  ConditionalWrites writes;
+TEST_CASE_METHOD(
+    BufferedWrites,
+    "ConditionalWrites: a takeover asks for the verdicts of its epoch, it gets those among its dots",
+    "[region]") {
   const Epoch earlier{1, NodeNumber{1}, 1}, present{2, NodeNumber{2}, 1};
   for (const uint64_t counter : {1, 2, 3, 4}) {
     ConditionalWrites::Pending one = write("k", "");
@@ -73,8 +88,8 @@ TEST_CASE("ConditionalWrites: a takeover asks for the verdicts of its epoch, it 
   CHECK(writes.judged_by(present, dots({1, 2, 4})) == dots({1, 4}));
 }
 
-TEST_CASE("ConditionalWrites: writes of two actors wait, each has its own last counter", "[region]") {
-  ConditionalWrites writes;
+TEST_CASE_METHOD(BufferedWrites,
+                 "ConditionalWrites: writes of two actors wait, each has its own last counter", "[region]") {
   CHECK(writes.last_of(kActor) == 0);
   writes.add({kActor, 3}, write("k", ""));
   writes.add({kActor, 7}, write("l", ""));
@@ -84,8 +99,9 @@ TEST_CASE("ConditionalWrites: writes of two actors wait, each has its own last c
   CHECK(writes.last_of({NodeNumber{3}, 1, 1}) == 0);
 }
 
-TEST_CASE("ConditionalWrites: a checkpoint keeps part of the log, the rest is for the next one", "[region]") {
-  ConditionalWrites writes;
+TEST_CASE_METHOD(BufferedWrites,
+                 "ConditionalWrites: a checkpoint keeps part of the log, the rest is for the next one",
+                 "[region]") {
   for (const uint64_t counter : {1, 2, 3})
     writes.note_carried_out({kActor, counter}, LogPosition{counter * 10});
   CHECK(writes.carried_out_in({LogPosition{0}, LogPosition{30}}) == dots({1, 2}));
@@ -100,38 +116,46 @@ TEST_CASE("ConditionalWrites: a checkpoint keeps part of the log, the rest is fo
   CHECK(writes.carried_out_in({LogPosition{0}, LogPosition{99}}).empty());
 }
 
-TEST_CASE("ConditionalWrites: a write reuses a spare, nothing of the earlier write remains", "[region]") {
-  ConditionalWrites writes;
-  ConditionalWrites::Pending earlier = write("earlier", Bytes(100, 'x'));
-  earlier.more_keys = {"second"};
-  earlier.receipts = "receipt";
-  earlier.found.emplace();
-  writes.add({kActor, 1}, std::move(earlier));
-  writes.remove_known(dots({1}));
-  const region::Entry entry{.delta = "..context.live"};
-  const crdt::strings::PlainDelta set{"k", {kActor, 2}, entry.delta.substr(2, 7), entry.delta.substr(10), 5};
-  writes.add_plain({.head = {set.key, set.dot}, .set = &set}, entry, {});
-  CHECK(writes.find(set.dot)->second.delta.capacity() >= 100);
-  const ConditionalWrites::Pending copy = writes.find(set.dot)->second;
-  CHECK((copy.more_keys.empty() && copy.receipts.empty() && !copy.found && !copy.logged_early));
-  writes.remove_known(dots({2}));
-  writes.add_plain({.head = {"l", {kActor, 3}}}, {.delta = "another kind of update"}, {});
-  CHECK_FALSE(writes.find({kActor, 3})->second.as_plain_set({kActor, 3}));
-  const crdt::strings::PlainDelta kept = copy.as_plain_set(set.dot).value();
-  CHECK((kept.key == set.key && kept.context == "context" && kept.live == "live" && kept.until_ms == 5));
+TEST_CASE_METHOD(BufferedWrites, "ConditionalWrites: buffered writes are unpacked, all answers stay the same",
+                 "[region]") {
+  for (const uint64_t counter : {4, 5, 6}) push(counter, "k" + std::to_string(counter));
+  queue.pop();
+  for (const bool is_unpacked : {false, true}) {
+    CHECK((writes.waits({kActor, 5}) && writes.waits_for("k6")));
+    CHECK_FALSE((writes.waits({kActor, 4}) || writes.waits({kOther, 5}) || writes.waits_for("k4")));
+    CHECK(writes.last_of(kActor) == 6);
+    CHECK(writes.pending_bytes() == 12);
+    CHECK(writes.judged_by({}, dots({4})).empty());
+    CHECK(queue.empty() == is_unpacked);
+    CHECK(writes.judged_by({}, dots({4, 5})) == dots({5}));
+  }
+  const ConditionalWrites::Pending& last = *writes.find_pending({kActor, 6});
+  CHECK(last.key.bytes() + last.delta + last.receipts + last.found_items == "k6deltari");
 }
 
-TEST_CASE("ConditionalWrites: many writes or large writes leave, the spares stay bounded", "[region]") {
-  const bool is_large = GENERATE(false, true);
-  const auto spares = std::make_shared<ConditionalWrites::Spares>();
-  ConditionalWrites writes;
-  writes.share_spares(spares);
-  for (uint64_t counter = 1; counter <= region::kSparesMax + 2; ++counter)
-    writes.add({kActor, counter},
-               write(std::to_string(counter / 2), Bytes(is_large ? region::kSpareBytesMax : 1, 'x')));
-  CHECK(writes.waits_for("7"));
-  while (writes.pending().size() > 1) writes.remove(std::next(writes.pending().begin()));
-  CHECK(writes.waits_for("0"));
-  CHECK_FALSE(writes.waits_for("7"));
-  CHECK(spares->writes.size() == (is_large ? 0 : region::kSparesMax));
+TEST_CASE_METHOD(BufferedWrites, "ConditionalWrites: a write does not continue the queue, none is lost",
+                 "[region]") {
+  const Epoch later{2, NodeNumber{1}, 1};
+  push(1, "first");
+  push(3, "after a gap");
+  push(4, "of another epoch", "", later);
+  push(5, "large", Bytes(region::PendingBuffer::kWriteBytesMax, 'x'), later);
+  CHECK(writes.judged_by({}, dots({1, 2, 3, 4, 5})) == dots({1, 3}));
+  CHECK(writes.judged_by(later, dots({1, 2, 3, 4, 5})) == dots({4, 5}));
+}
+
+TEST_CASE_METHOD(BufferedWrites, "PendingBuffer: writes are stuck, the memory stays bounded and returns",
+                 "[region]") {
+  region::PendingQueue stuck(buffer, {});
+  stuck.push({}, {.dot = {kOther, 1}, .key = "stuck"});
+  const bool do_commit = GENERATE(true, false);
+  for (uint64_t counter = 1; counter <= 2000; ++counter) {
+    push(counter, std::to_string(counter), Bytes(3000, 'x'));
+    if (do_commit) queue.pop();
+  }
+  CHECK(buffer.chunks() == (do_commit ? 2 : region::PendingBuffer::kChunksMax));
+  CHECK(writes.pending().size() == (do_commit ? 0 : 2000));
+  buffer.free_spare_chunks();
+  CHECK(buffer.chunks() == 2);
+  CHECK(stuck.has("stuck"));
 }

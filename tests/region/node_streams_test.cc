@@ -4,6 +4,8 @@
 
 #include <catch2/catch.hpp>
 
+#include "region/core/quorum/stream_lane.h"
+#include "tests/region/coordinator_rig.h"
 #include "tests/region/serving.h"
 #include "tests/region/world.h"
 
@@ -18,6 +20,22 @@ struct StreamTraffic : region::MessageHandler {
   void on(const region::StreamAck&) override { ++shared; }
   void on(const region::StreamCommit&) override { ++shared; }
   size_t numbered = 0, unnumbered = 0, acks = 0, reports = 0, shared = 0;
+};
+
+struct StreamRig : testing::CoordinatorRig {
+  uint64_t add() {
+    ++last.counter;
+    return streams.add(term.now(), route, last, {1}).front().number;
+  }
+  std::span<const region::StreamVote> votes(NodeNumber from, uint64_t number, bool is_applied) {
+    region::StreamAck ack;
+    (is_applied ? ack.applied : ack.logged).emplace_back(number, number);
+    return streams.count(from, ack, node.peers);
+  }
+
+  region::NodeStreams& streams = node.work.streams;
+  const region::StreamRoute route{epoch, {second, third}, partition.id, 2};
+  Dot last{dot.actor, 0};
 };
 }  // namespace
 
@@ -44,48 +62,79 @@ TEST_CASE("node streams: steady writes to many partitions, no partition sends an
   testing::require_converged(world, Duration::millis(50));
 }
 
-TEST_CASE("node streams: one partition is stuck, the others keep their numbers", "[region]") {
-  region::NodeStreams streams;
-  const NodeNumber peer{2};
-  region::UnreportedNumbers stuck, busy;
-  REQUIRE(streams.assign_number(peer, {}, stuck) == 1);
-  crdt::DotSet committed;
-  for (Dot dot{{}, 1}; dot.counter < 2 * region::NodeStreams::kUpdatesMax; ++dot.counter) {
-    const uint64_t number = streams.assign_number(peer, {0, {}, dot, PartitionId{1}}, busy);
-    committed.insert(dot);
-    REQUIRE(streams.report(peer, busy, committed, dot));
-    REQUIRE(streams.take_acknowledged(peer, {0, {}, {{number, number}}}).size() == 1);
-  }
+TEST_CASE_METHOD(StreamRig, "node streams: all replicas keep up, the coordinator gets one vote", "[region]") {
+  const uint64_t number = add();
+  CHECK(votes(second, number, false).empty());
+  const auto quorum_votes = streams.count_durable({1}, node.peers);
+  REQUIRE(quorum_votes.size() == 1);
+  CHECK(quorum_votes[0].kind == region::StreamVote::Kind::quorum);
+  CHECK(votes(third, number, false).empty());
+  CHECK(votes(second, number, true).empty());
+  CHECK(streams.take_complete(route).empty());
+  CHECK(votes(third, number, true).empty());
+  CHECK(streams.take_complete(route).contains(dot));
+  CHECK_FALSE(streams.has_votes(route));
 }
 
-TEST_CASE("node streams: a peer answers nothing, its numbers are bounded and expire", "[region]") {
-  region::NodeStreams streams;
-  region::UnreportedNumbers unreported;
-  const auto assign = [&] { return streams.assign_number(NodeNumber{2}, {}, unreported); };
-  for (size_t i = 0; i < region::NodeStreams::kUpdatesMax; ++i) assign();
-  CHECK(assign() == 0);
-  for (int i = 0; i < 4; ++i) streams.tick_second();
-  CHECK(assign() == region::NodeStreams::kUpdatesMax + 1);
+TEST_CASE_METHOD(StreamRig, "node streams: a replica repeats itself or has no vote, there is no quorum",
+                 "[region]") {
+  const uint64_t number = add();
+  CHECK(votes(second, number, false).empty());
+  CHECK(votes(second, number, true).empty());
+  hear(third, false);
+  CHECK(votes(third, number, false).empty());
 }
 
-TEST_CASE("node streams: a peer merges a large update for long, its acknowledgement counts", "[region]") {
-  region::NodeStreams streams;
-  region::UnreportedNumbers unreported;
-  const uint64_t number = streams.assign_number(NodeNumber{2}, {}, unreported);
-  const auto acknowledged_after = [&](int seconds) {
-    for (int i = 0; i < seconds; ++i) streams.tick_second();
-    return streams.take_acknowledged(NodeNumber{2}, {0, {{number, number}}, {}}).size();
-  };
-  CHECK(acknowledged_after(45) == 1);
-  CHECK(acknowledged_after(600) == 1);
+TEST_CASE_METHOD(StreamRig, "node streams: a peer takes minutes, the coordinator gets each vote",
+                 "[region]") {
+  const uint64_t number = add();
+  votes(second, number, false);
+  const Instant later = term.now() + Duration::seconds(600);
+  CHECK(streams.take_overdue(later) == std::vector{route.partition});
+  CHECK(streams.release(route).size() == 1);
+  streams.tick_second(later);
+  CHECK(votes(third, number, false).size() == 1);
+}
+
+TEST_CASE_METHOD(StreamRig, "node streams: the window is full, only an old or overtaken update leaves",
+                 "[region]") {
+  while (streams.make_room(term.now(), node.peers)) add();
+  REQUIRE(last.counter == region::kStreamUpdatesMax);
+  streams.count_durable({1}, node.peers);
+  const Instant later = term.now() + Duration::seconds(4);
+  CHECK_FALSE(streams.make_room(later, node.peers));
+  streams.release(route);
+  CHECK_FALSE(streams.make_room(term.now(), node.peers));
+  CHECK(streams.make_room(later, node.peers));
+  const uint64_t number = add();
+  for (const NodeNumber peer : route.recipients) votes(peer, number, true);
+  CHECK(streams.make_room(term.now(), node.peers));
+}
+
+TEST_CASE_METHOD(StreamRig, "node streams: a follower joins the lane, earlier updates are not its own",
+                 "[region]") {
+  node.compatibility.required = node.compatibility.lowest_up = region::kForms;
+  region::StreamLane lane(term);
+  hear(third, false);
+  enter(dot, "k");
+  REQUIRE(lane.add_newest(dot).size() == 1);
+  quorum.find(third)->stream.note_sent(term.now(), partition.backlog, partition.backlog.end());
+  lane.close();
+  hear(third, true);
+  enter({dot.actor, 2}, "l");
+  REQUIRE(lane.add_newest({dot.actor, 2}).size() == 2);
+  streams.count_durable(store.log_end(), node.peers);
+  votes(second, 1, true);
+  lane.close();
+  CHECK(quorum.find(third)->stream.acked().empty());
 }
 
 TEST_CASE("node streams: a report names gaps, repeats or another process, none of them commits", "[region]") {
-  region::NodeStreams streams;
+  region::ReceivedNumbers streams;
   const region::StreamSource source{NodeNumber{2}, 7};
   const region::StreamCommit all{{{0, UINT64_MAX}, {0, UINT64_MAX}}};
-  streams.note_received(source, {3, {}, {}});
-  streams.note_received(source, {9, {}, {}});
+  streams.add(source, {3, {}, {}});
+  streams.add(source, {9, {}, {}});
   CHECK(streams.take_committed({source.node, 8}, all).empty());
   CHECK(streams.take_committed(source, all).size() == 2);
   CHECK(streams.take_committed(source, all).empty());

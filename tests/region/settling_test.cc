@@ -19,7 +19,9 @@ crdt::DotSet from_to(uint64_t first, uint64_t last) {
 
 TEST_CASE("Settling: a reader waits for a key, it sees the key's updates settle", "[region]") {
   uint64_t of_node = 0;
-  Commits settling(of_node);
+  region::PendingBuffer buffer;
+  region::PendingQueue queue(buffer, {});
+  Commits settling(of_node, queue);
   settling.enter({kIssuer, 1}, "k", {});
   settling.enter({kIssuer, 2}, "k", {});
   settling.enter({kIssuer, 3}, "other", {});
@@ -37,7 +39,9 @@ TEST_CASE("Settling: a reader waits for a key, it sees the key's updates settle"
 
 TEST_CASE("Settling: an update is settled before it comes, nobody waits for it", "[region]") {
   uint64_t of_node = 0;
-  Commits settling(of_node);
+  region::PendingBuffer buffer;
+  region::PendingQueue queue(buffer, {});
+  Commits settling(of_node, queue);
   settling.mark_committed({kIssuer, 1});
   settling.enter({kIssuer, 1}, "k", {});
   CHECK(settling.uncommitted_of("k") == nullptr);
@@ -47,7 +51,9 @@ TEST_CASE("Settling: an update is settled before it comes, nobody waits for it",
 TEST_CASE("Settling: an exchange brings rows, what is not known by key is bulk until it settles",
           "[region]") {
   uint64_t of_node = 0;
-  Commits settling(of_node);
+  region::PendingBuffer buffer;
+  region::PendingQueue queue(buffer, {});
+  Commits settling(of_node, queue);
   settling.enter({kIssuer, 2}, "k", {});
   settling.recount(from_to(1, 5));
   CHECK(settling.bulk() == crdt::minus(from_to(1, 5), from_to(2, 2)));
@@ -61,21 +67,4 @@ TEST_CASE("Settling: an exchange brings rows, what is not known by key is bulk u
   CHECK(settling.uncommitted().empty());
   settling.mark_committed(from_to(1, 9), from_to(1, 5));
   CHECK_FALSE(settling.has_changed);
-}
-
-TEST_CASE("Commits: a follower commits single updates, only a change of order builds the index", "[region]") {
-  uint64_t of_node = 0;
-  const auto spares = std::make_shared<Commits::Spares>();
-  Commits commits(of_node);
-  commits.share_spares(spares);
-  for (const uint64_t counter : {1, 2, 3}) commits.enter_unindexed({kIssuer, counter}, "k", {});
-  commits.mark_committed({kIssuer, 1});
-  CHECK(spares->unindexed.size() == 1);
-  commits.mark_committed({kIssuer, 3});
-  commits.enter_unindexed({kIssuer, 4}, "l", {});
-  commits.mark_committed({kIssuer, 2});
-  CHECK(of_node == 1);
-  CHECK(commits.committed() == from_to(1, 3));
-  CHECK(commits.uncommitted_of("k") == nullptr);
-  CHECK(commits.uncommitted_of("l") != nullptr);
 }
