@@ -10,7 +10,8 @@ namespace atolldb {
 
 RedisValue parse_redis_reply(BytesView reply);
 // Returns {"type": ..., "value": ...} as docs/reference/http.md describes it. No tree is built, because a
-// tree of small items would be many times as large as the reply.
-std::string redis_reply_as_json(BytesView reply);
+// tree of small items would be many times as large as the reply. An escaped control character takes six
+// bytes, so `is_compact` writes the strings that have any in base64.
+std::string redis_reply_as_json(BytesView reply, bool is_compact = false);
 
 }  // namespace atolldb

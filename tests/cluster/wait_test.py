@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Writes that wait for other regions, through every port (G16)."""
 
+import base64
 import contextlib
 import http.client
 import itertools
@@ -174,8 +175,42 @@ class SlowRegions(ClusterTest):
             error = str([client.read() for _ in range(4)][-1])
         finally:
             os.kill(processes["us-1"]["pid"], signal.SIGCONT)
-        self.assertRegex(error, "^UNREPLICATED .*; result: ")
-        self.assertEqual(json.loads(error.partition("result: ")[2])["value"], ["old", None])
+        self.assertEqual(self.result_in(error), ["old", None])
+
+    def test_a_stopping_node_delivers_large_removed_values(self):
+        text, zeros = b"v" * (2 << 20), bytes(8 << 20)
+        programs = [[["GETSET", "zeros", 0]], transaction("GETSET a 0", "GETSET b 0"),
+                    transaction("GETSET {c}1 0", "GET absent{c}", "GETSET {c}2 0"),
+                    transaction("GET {d}1", "SET {d}2 0") + [["GETDEL", "{d}3"]], transaction("GET {d}1", "SET {d}4 0")]
+        with Cluster(regions="eu,us", nodes=1, partitions=4) as cluster, contextlib.ExitStack() as stack:
+            clients = [stack.enter_context(Client(cluster.port("eu-1"))) for _ in programs]
+            clients[0].call("MSET", "zeros", zeros, "a", text, "b", 1, "{c}1", text, "{c}2", 2, "{d}1", text, "{d}3", 3)
+            clients[0].call("ATOLL.WAIT", 2, 0)
+            processes = cluster.processes()
+            os.kill(processes["us-1"]["pid"], signal.SIGSTOP)
+            stack.callback(os.kill, processes["us-1"]["pid"], signal.SIGCONT)
+            pool = stack.enter_context(ThreadPoolExecutor(len(programs)))
+            runs = [pool.submit(self.run_waiting, *pair) for pair in zip(clients, programs)]
+            wait_until("the writes wait", lambda: cluster.status("eu-1")["copy_waits_open"] >= len(programs))
+            os.kill(processes["eu-1"]["pid"], signal.SIGTERM)
+            alone, across, within, before_pop = (run.result() for run in runs[:-1])
+            self.assertIsNotNone(runs[-1].exception(), "a reply without removed data is cut off")
+        self.assertTrue(base64.b64decode(self.result_in(alone[-1])["base64"]) == zeros)
+        self.assertTrue(across[-1][:-1] == [text] and within[-1][:-1] == [text, None])
+        self.assertEqual([self.result_in(across[-1][-1]), self.result_in(within[-1][-1])], ["1", "2"])
+        self.assertRegex(str(before_pop[-2][-1]), "^UNREPLICATED ")
+        self.assertEqual(before_pop[-1], b"3")
+
+    @staticmethod
+    def run_waiting(client, program):
+        client.call("ATOLL.REGIONS", 2, 60000)
+        client.raw(b"".join(Client.encode(*command) for command in program))
+        return [client.read() for _ in program]
+
+    def result_in(self, error):
+        sentence, _, result = str(error).partition("; result: ")
+        self.assertRegex(sentence[:100], "^UNREPLICATED ")
+        return json.loads(result)["value"]
 
     def check_reported_effects(self, client, database):
         """The keys of database 0 lie in several groups, and the requests on database 1 share bundles."""

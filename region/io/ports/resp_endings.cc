@@ -113,7 +113,8 @@ void RespServer::look_after(Peer& peer) {
     if (peer.sends_no_more()) peer.connection.end_input();
     took(peer);
   }
-  const bool holds_up_stop = draining_ && peer.connection.is_half_done() && peer.unwritten > 0;
+  const bool holds_up_stop =
+      draining_ && peer.unwritten > 0 && (peer.connection.is_half_done() || peer.connection.holds_replies());
   if (holds_up_stop && now_ - peer.wrote > kUnreadWhileStopping) return close(peer);
   if (peer.left) {
     if (now_ - *peer.left > limits_.leave_max) close(peer);
@@ -186,9 +187,12 @@ void RespServer::end_drain() {
   }
 }
 
+// A reply that has waited for other regions may carry removed data, so the node stays until it is written.
 bool RespServer::is_finishing() const {
   const auto is_half_done = [](const auto& peer) {
-    return peer && (peer->relayed || peer->connection.is_half_done());
+    return peer && (peer->relayed || peer->connection.is_half_done() ||
+                    (peer->connection.holds_replies() && peer->is_open() &&
+                     (peer->unwritten > 0 || peer->connection.has_output())));
   };
   return pipelines_until_ || has_requests() || std::ranges::any_of(peers_, is_half_done);
 }

@@ -138,8 +138,8 @@ void Connection::answer(uint32_t slot, uint32_t number, region::Response&& respo
   }
   if (HeldReplies::is_wait(number)) {
     ReplyQueue& replies = pipeline_.replies();
-    if (!replies.held.answer(number, response, !pipeline_.has_input_ended() && !state.closing, node_,
-                             replies.output()))
+    if (!replies.held.answer(number, response, !pipeline_.has_input_ended() && !state.closing,
+                             pipeline_.has_commands(), node_, replies.output()))
       stop();
     replies.recount();
     return go_on(asked);

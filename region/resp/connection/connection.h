@@ -88,10 +88,14 @@ class Connection {
   // A transaction, a write of several steps or a read-ahead has begun and may have more to ask, or a write
   // has yet to reach other regions.
   bool is_half_done() const { return pipeline_.is_half_done(); }
+  // The replies of this connection may wait for other regions.
+  bool holds_replies() const { return pipeline_.replies().held.is_active(); }
   // The beginning of a command waits for its end.
   bool is_half_sent() const { return !input_.empty() && !blocked(); }
   size_t input_bytes() const { return input_.capacity(); }
-  size_t output_bytes() const { return pipeline_.replies().queued_bytes(); }
+  size_t output_bytes() const {
+    return pipeline_.replies().queued_bytes() + pipeline_.replies().held.open_bytes();
+  }
   uint64_t commands() const { return commands_; }
   uint32_t first_slot() const { return pipeline_.first_slot(); }
   const Session& session() const { return pipeline_.session(); }

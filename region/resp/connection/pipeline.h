@@ -74,9 +74,8 @@ class Pipeline {
     return bytes >= replies_.bytes_max() || (bytes >= kUnreadBeforeSignIn && !is_known());
   }
   bool is_blocked() const;
-  bool has_work() const {
-    return !slots_.empty() || is_in_transaction() || !replies_.held.empty() || read_ahead_.is_waiting();
-  }
+  bool has_commands() const { return !slots_.empty() || is_in_transaction() || read_ahead_.is_waiting(); }
+  bool has_work() const { return has_commands() || !replies_.held.empty(); }
   bool is_half_done() const {
     return is_in_transaction() || read_ahead_.is_waiting() || (barrier_ != nullptr && barrier_writes_) ||
            (replies_.held.is_active() &&

@@ -3,8 +3,8 @@
 namespace atolldb::resp {
 
 void ReplyQueue::append_part(Output&& part) {
+  if (!part.empty()) held.pass_if_large(output_);
   next().append(std::move(part));
-  held.pass_if_large(output_);
   recount();
 }
 

@@ -33,7 +33,8 @@ class ReplyQueue {
     if (is_muted) dropped_ = {};
     output_bytes_ = output_.size();
   }
-  // Appends a part of a transaction's reply, which need not fit into memory as a whole.
+  // Appends a part of a transaction's reply, which need not fit into memory as a whole. Every part
+  // after the first consists of whole elements.
   void append_part(Output&& part);
   Output& output() { return output_; }
   bool has_output() const { return !output_.empty(); }

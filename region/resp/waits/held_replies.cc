@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/base/redis_reply.h"
+#include "crdt/base/reply_head.h"
 #include "region/request/quorums.h"
 #include "region/request/refusals.h"
 #include "region/request/request_transaction.h"
@@ -30,6 +31,20 @@ bool contains_bulk_string(BytesView reply) {
   for (size_t at = reply.find('$'); at != BytesView::npos; at = reply.find('$', at + 1))
     if ((at == 0 || reply[at - 1] == '\n') && !reply.substr(at).starts_with("$-1")) return true;
   return false;
+}
+
+size_t offset_of_last_value(BytesView values) {
+  size_t offset = 0, nested = 0;
+  for (BytesView rest = values; !rest.empty();) {
+    if (nested == 0)
+      offset = values.size() - rest.size();
+    else
+      --nested;
+    const std::optional<ReplyHead> head = take_reply_token(rest);
+    if (!head) break;
+    nested += head->items;
+  }
+  return offset;
 }
 
 uint32_t effects_of_row(const Command& command, const std::vector<BytesView>& words) {
@@ -188,16 +203,10 @@ void HeldReplies::end_reply(bool of_script, Output& output) {
   if (Held ended = std::exchange(open_, {}); !ended.reply.empty()) hold(std::move(ended), output);
 }
 
-// The last byte stays, so that the client never has a complete reply too early.
 void HeldReplies::pass_if_large(Output& output) {
   if (open_.reply.size() < kOpenReplyBytesMax || is_relayed_) return;
-  Bytes bytes = std::exchange(open_.reply, {}).joined();
-  open_.reply.tail().push_back(bytes.back());
   open_.has_begun = true;
-  bytes.pop_back();
-  Held beginning;
-  beginning.reply.append(std::move(bytes));
-  hold(std::move(beginning), output);
+  hold({std::exchange(open_.reply, {})}, output);
 }
 
 void HeldReplies::hold(Held&& held, Output& output) {
@@ -210,8 +219,7 @@ void HeldReplies::release(Output& output) {
   for (; !held_.empty() && held_.begin()->second.need.regions == 0; held_.erase(held_.begin())) {
     Held& first = held_.begin()->second;
     bytes_ -= first.reply.size();
-    is_broken_ |= first.has_begun && first.has_failed;
-    if (!is_broken_) output.append(std::move(first.reply));
+    output.append(std::move(first.reply));
   }
 }
 
@@ -232,8 +240,31 @@ std::optional<HeldReplies::Wait> HeldReplies::take_wait(const Session& session, 
   return std::nullopt;
 }
 
-bool HeldReplies::answer(uint32_t number, const Response& response, bool may_go_on, const Node& node,
-                         Output& output) {
+// Replaces the reply with an error. If the reply has begun, the error replaces only its last element.
+void HeldReplies::fail(Held& held, uint32_t reached, const Node& node) {
+  Bytes result = std::exchange(held.reply, {}).joined();
+  bytes_ -= result.size();
+  if (const size_t kept = held.has_begun ? offset_of_last_value(result) : 0; kept > 0) {
+    held.reply.append(result.substr(0, kept));
+    result.erase(0, kept);
+  }
+  node.statistics->leave();
+  Writer(held.reply, Protocol::resp2, *node.statistics)
+      .error(Failure(region::unreplicated(reached, held.need.regions)));
+  if (is_relayed_) {
+    held.reply.append(std::move(result));
+  } else if (held.on_timeout == OnTimeout::wait) {
+    // The result may be the only copy of removed data, and a Redis client can receive only one reply.
+    Bytes& line = held.reply.tail();
+    line.replace(line.size() - 2, 2, "; result: ");
+    held.reply.append(redis_reply_as_json(result, result.size() > kOpenReplyBytesMax));
+    held.reply.append(BytesView("\r\n"));
+  }
+  bytes_ += held.reply.size();
+}
+
+bool HeldReplies::answer(uint32_t number, const Response& response, bool may_go_on, bool has_commands,
+                         const Node& node, Output& output) {
   const auto at = held_.find(next_ticket_ - ((next_ticket_ - number) & kTicketMask));
   if (at == held_.end()) return true;
   Held& held = at->second;
@@ -247,22 +278,19 @@ bool HeldReplies::answer(uint32_t number, const Response& response, bool may_go_
       first_unasked_ = std::min(first_unasked_, at->first);
       return true;
     }
-    held.has_failed = true;
-    Bytes result = std::exchange(held.reply, {}).joined();
-    bytes_ -= result.size();
-    Failure failure(region::unreplicated(reached, held.need.regions));
-    // The result may be the only copy of removed data, and a Redis client can receive only one reply.
-    if (held.on_timeout == OnTimeout::wait && !is_relayed_ && !held.has_begun)
-      failure.text += result.size() <= kOpenReplyBytesMax ? "; result: " + redis_reply_as_json(result)
-                                                          : "; its result is too large for this error";
-    node.statistics->leave();
-    Writer(held.reply, Protocol::resp2, *node.statistics).error(failure);
-    if (is_relayed_) held.reply.append(std::move(result));
-    bytes_ += held.reply.size();
+    // A client may overlook an error in the last element, so the reply is cut off unless that would lose
+    // data.
+    if (held.has_begun && held.on_timeout == OnTimeout::fail && !has_commands &&
+        std::next(at) == held_.end()) {
+      bytes_ -= held.reply.size();
+      held_.erase(at);
+      return false;
+    }
+    fail(held, reached, node);
   }
   held.need = {};
   release(output);
-  return !is_broken_;
+  return true;
 }
 
 }  // namespace atolldb::resp

@@ -23,6 +23,7 @@ class HeldReplies {
   bool empty() const { return held_.empty(); }
   bool is_full() const { return held_.size() >= kRepliesMax; }
   size_t bytes() const { return bytes_; }
+  size_t open_bytes() const { return open_.reply.size(); }
 
   // Prepares for a command that may write. Returns its error reply if the command must not run.
   std::optional<Failure> admit_write(const Command& command, const std::vector<BytesView>& words,
@@ -46,6 +47,7 @@ class HeldReplies {
   // Ends the open reply. An error acknowledges nothing and need not wait, unless a script has returned it.
   void end_reply(bool of_script, Output& output);
   // Lets the beginning of a large reply pass, so that a transaction's reply need not fit into memory.
+  // Requires: a further element follows, so that the client never has a complete reply too early.
   void pass_if_large(Output& output);
 
   struct Wait {
@@ -55,8 +57,10 @@ class HeldReplies {
   static bool is_wait(uint32_t number) { return number >> kTicketBits == 1; }
   std::optional<Wait> take_wait(const Session& session, const Node& node);
   // Returns false if the connection has to close, because the beginning of a failed reply has passed.
-  // `may_go_on` says that the client can still wait beyond the timeout.
-  bool answer(uint32_t number, const Response& response, bool may_go_on, const Node& node, Output& output);
+  // `may_go_on` says that the client can still wait beyond the timeout, and `has_commands` that later
+  // commands are running.
+  bool answer(uint32_t number, const Response& response, bool may_go_on, bool has_commands, const Node& node,
+              Output& output);
 
  private:
   static constexpr size_t kRepliesMax = 1024;
@@ -77,7 +81,7 @@ class HeldReplies {
     Output reply;
     Need need = {};
     bool has_begun = false;  // The client may have received the reply's beginning.
-    bool has_failed = false;
+
     OnTimeout on_timeout = OnTimeout::fail;
     std::optional<Instant> asked_at = {};  // This is set while the wait is in flight.
   };
@@ -85,10 +89,11 @@ class HeldReplies {
   std::optional<Failure> require_regions(const Command& command, const std::vector<BytesView>& words,
                                          const Session& session, const Node& node);
   void add_report(uint32_t slot, const Response& response);
+  void fail(Held& held, uint32_t reached, const Node& node);
   void hold(Held&& held, Output& output);
   void release(Output& output);
 
-  bool is_active_ = false, is_broken_ = false;
+  bool is_active_ = false;
   bool is_relayed_ = false;  // The command comes from another port, which gets its reply after UNREPLICATED.
   Need admitted_;            // The slots of the latest write or transaction begin with this value.
   std::optional<Key> sole_group_;  // All writes of the latest transaction belong to this group.
