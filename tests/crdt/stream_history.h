@@ -8,7 +8,7 @@
 namespace atolldb::crdt {
 
 // The seeds from 1 up to this number run the fixed histories of stream_stories.cc.
-inline constexpr uint64_t kStreamStories = 31;
+inline constexpr uint64_t kStreamStories = 34;
 
 // These return what has gone wrong, or an empty string.
 std::string run_stream_history(uint64_t seed);

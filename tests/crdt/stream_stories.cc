@@ -315,6 +315,64 @@ class StreamStory : public StreamRegions {
     return finish_with(region, 1);
   }
 
+  enum class Twist : uint8_t { reused_id, expired_top, removed_top, lowered_before, lowered_after };
+
+  // A region loses the entries 10, 25 and 30 of format 12. They return with a top that hides the fork.
+  std::string run_hidden_branch(Twist twist, bool has_old_reader, bool deletes) {
+    Region &eu = regions_[0], before_loss(0);
+    const auto lower = [](auto& stream) { stream.set_totals({50, 0}, {}, {}); };
+    const auto raise = [](auto& stream) { stream.set_totals({60, 0}, {}, {}); };
+    const bool expires = twist == Twist::expired_top || twist == Twist::removed_top;
+    omit_runs(true);
+    rewind(before_loss);
+    add_at(before_loss, 1);
+    hear_all(eu);
+    hear_all(regions_[1]);
+    add_at(before_loss, 10);
+    add_at(before_loss, 25);
+    add_at(before_loss, 30, expires ? 1'000 : kNever);
+    if (twist >= Twist::lowered_before) write(before_loss, raise);
+    if (twist == Twist::lowered_before) write(before_loss, lower);
+    const std::vector<Delta> lost = std::exchange(updates_, {});
+    omit_runs(has_old_reader);
+    eu.fail_over();
+    add_at(eu, twist == Twist::reused_id ? 30 : 35);
+    work(eu);
+    if (has_old_reader) forget_runs(eu);
+    if (deletes) delete_during_read(eu);
+    if (has_old_reader) forget_runs(eu);
+    omit_runs(false);
+    for (const Delta& update : lost) merge(eu, update);
+    if (expires) eu.replica.set_time(2'000);
+    if (twist == Twist::removed_top) merge(eu, *remove_expired(eu.replica, key_, eu.next_dot()).delta);
+    if (twist == Twist::lowered_after) write(eu, lower);
+    add_at(eu, 100);
+    work(eu);
+    return find_missed(eu);
+  }
+
+  // A group has processed a lane before the upgrade. The lane is complete, or the reader has written it.
+  std::string run_old_reader(bool is_trimmed) {
+    Region& eu = regions_[0];
+    omit_runs(true);
+    rewind(eu);
+    for (uint64_t ms = 1; ms <= 4; ++ms) add_at(eu, ms);
+    if (is_trimmed)
+      write(eu, [](auto& stream) { stream.trim({.max_length = 3}); });
+    else
+      eu.fail_over();
+    work(eu);
+    forget_runs(eu);
+    omit_runs(false);
+    for (uint64_t ms = 5; ms <= 6; ++ms) {
+      eu.fail_over();
+      add_at(eu, ms);
+      if (count_unread(eu) != 1) return "an upgrade repeats processed entries";
+      work(eu);
+    }
+    return find_missed(eu);
+  }
+
  private:
   // A concurrent read of the new entry 40 lets the group survive the DEL.
   void delete_during_read(Region& region) {
@@ -324,6 +382,15 @@ class StreamStory : public StreamRegions {
     merge(region, region.replica.del(key_, region.next_dot(), Hlc{++time_})->update());
     hear_all(region);
   }
+  // Rewrites the group as a version without runs would have stored it.
+  void forget_runs(Region& region) {
+    write(region, [](streams::StreamUpdate& stream) {
+      streams::Group group = stream.group("g").value();
+      group.seen.clear();
+      for (auto& [lane, cursor] : group.cursors) cursor.fork = 0;
+      stream.put(group);
+    });
+  }
   void add_twin(Region& region) {
     write(region, [](auto& stream) { stream.add({1, 0}, fields_of(0)).value(); });
   }
@@ -331,6 +398,16 @@ class StreamStory : public StreamRegions {
     merge(late, set_deadline(in_time.replica, key_, 9'000, in_time.next_dot(), Hlc{++time_})->update());
   }
 };
+
+std::string run_hidden_branches(StreamStory&) {
+  std::string faults;
+  for (unsigned variant = 0; variant < 20; ++variant) {
+    const std::string fault = StreamStory().run_hidden_branch(static_cast<StreamStory::Twist>(variant / 4),
+                                                              (variant & 2U) != 0, (variant & 1U) != 0);
+    if (!fault.empty()) faults += "variant " + std::to_string(variant) + ": " + fault + "\n";
+  }
+  return faults;
+}
 
 using StoryRun = std::string (*)(StreamStory&);
 
@@ -375,6 +452,9 @@ constexpr auto kStoryRuns = std::to_array<StoryRun>({
     [](StreamStory& story) { return story.run_old_branch(true, false); },
     [](StreamStory& story) { return story.run_old_queue(0); },
     [](StreamStory& story) { return story.run_old_queue(1); },
+    run_hidden_branches,
+    [](StreamStory& story) { return story.run_old_reader(false); },
+    [](StreamStory& story) { return story.run_old_reader(true); },
 });
 static_assert(kStreamStories == kStoryRuns.size());
 

@@ -1,7 +1,6 @@
 #include "crdt/types/streams/stream.h"
 
 #include <algorithm>
-#include <set>
 #include <tuple>
 
 #include "crdt/base/canary.h"
@@ -37,24 +36,9 @@ bool has_branches(const TopSiblings& all) {
   return std::ranges::count_if(all, [](const auto& one) { return one.first.owner.has_value(); }) > 1;
 }
 
-// Returns 0 if runs tell all branches apart, which they cannot for additions from before format 14. Any other
-// result changes whenever a branch grows.
-uint64_t fork_in(const TopSiblings& all) {
-  if (!has_branches(all) || canary("stream_fork_ignored")) return 0;
-  uint64_t hash = 0, branches = 0;
-  std::map<Id, std::set<uint64_t>> series_from;
-  for (const auto& [top, l] : all) {
-    if (!top.owner) continue;
-    hash += Prng(Prng(top.last.ms).next() + top.last.seq).next();
-    ++branches;
-    if (top.run) series_from[top.run->from].insert(top.run->series);
-  }
-  return !series_from.empty() && series_from.begin()->second.size() == branches ? 0 : hash | 1U;
-}
-
-bool is_known(const Run& run, const SeenRuns& seen) {
-  return seen.contains(run.series) ||
-         std::ranges::any_of(run.ancestors, [&seen](const auto& one) { return seen.contains(one.first); });
+// The additions of one actor to a lane arrive in order, like those of a run.
+uint64_t implied_series(Lane lane, const Dot& dot) {
+  return Prng(Prng(Prng(lane).next() + raw(dot.actor.node)).next() + rank_of(dot.actor)).next();
 }
 
 // The merged cursor begins where the earliest one does, and ends before the first id that no sibling has
@@ -77,8 +61,9 @@ Cursor merge_cursors(const std::vector<Group>& siblings, uint64_t generation, La
   return merged;
 }
 
-// Returns the siblings that have the name of the winning one.
-std::vector<Group> groups_in(const Row& row) {
+// Returns the siblings that have the name of the winning one. Each passes through `check` with its dot.
+template <typename Check>
+std::vector<Group> groups_in(const Row& row, const Check& check) {
   auto all = decoded_siblings<Group>(row);
   if (all.empty()) return {};
   const Bytes name = std::ranges::max_element(all, {}, [](const auto& one) {
@@ -87,7 +72,7 @@ std::vector<Group> groups_in(const Row& row) {
   std::vector<Group> siblings;
   for (auto& [group, l] : all) {
     if (group.generation == 0) group.generation = l->hlc.value;  // A put-back has written this sibling.
-    if (group.name == name) siblings.push_back(std::move(group));
+    if (group.name == name) check(siblings.emplace_back(std::move(group)), l->dot);
   }
   return siblings;
 }
@@ -111,7 +96,8 @@ std::optional<Item> item_in(const Row& row) {
   if (row.live.empty()) return std::nullopt;
   std::optional<Item> item = decode_item(row.subject, register_of(row).winner->value);
   if (!item) return item;
-  if (std::holds_alternative<Group>(*item)) return merge_groups(groups_in(row));
+  if (std::holds_alternative<Group>(*item))
+    return merge_groups(groups_in(row, [](const Group&, const Dot&) {}));
   if (!std::holds_alternative<Top>(*item)) return item;
   TopSiblings all = decoded_siblings<Top>(row);
   return std::move(highest_top(all).first);
@@ -122,43 +108,42 @@ std::optional<Item> Stream::item_like(const Item& item) const {
   return row ? item_in(*row) : std::nullopt;
 }
 
-void Stream::check_cursors(Group& sibling) {
+// An older version has written the cursor, and recorded no implied runs. The cursor may belong to another
+// branch, which a DEL has removed together with the lane's beginning. That cannot be the case if the stream
+// still has all its entries, or if the cursor's writer has added the entries itself.
+bool Stream::has_read_same_branch(const HeldRun& implied, const Cursor& cursor, const Dot& written) {
+  if (canary("stream_branch_trusted")) return true;
+  const HeldTop* held = find_top(implied.lane);
+  if (cursor.fork != 0 || held == nullptr || !held->top.owner || cursor.to > implied.to) return false;
+  const auto is_other = [&](const HeldRun& run) { return run.lane == implied.lane && run.dot != held->dot; };
+  if (std::ranges::any_of(runs(), is_other)) return false;
+  const auto has_added = [&](bool of_last) {
+    const auto entry = end_of_lane(implied.lane, implied.to, of_last);
+    return entry && entry->second.actor == written.actor;
+  };
+  return (has_added(false) && has_added(true)) || length() == sum_of_tops().added;
+}
+
+void Stream::check_cursors(Group& sibling, const Dot& written) {
   const auto is_here = [this](const Dot& dot) { return key_.clock().contains(dot); };
   const bool is_backed = !sibling.relies_on || std::ranges::all_of(*sibling.relies_on, is_here) ||
                          canary("stream_cursor_trusted");
-  // A DEL can remove the branch that a cursor has read, so that a lost branch returns without a fork. If that
-  // branch has additions without a run, the cursor counts only with evidence that it belongs to the branch.
-  const auto fits_branch = [&](const HeldTop& held, const Cursor& cursor) {
-    if (held.fork != 0) return !sibling.relies_on || held.fork == cursor.fork;
-    const Top& top = held.top;
-    const Id end_without_run = top.run ? top.run->from : top.last;
-    if (!top.owner || end_without_run == Id{} || canary("stream_branch_trusted")) return true;
-    if (!top.run && cursor.fork == fork_of(top.lane)) return true;
-    bool may_be_restored = false;
-    for (const HeldRun& run : runs()) {
-      if (run.lane != top.lane) continue;
-      if (!run.is_bare && !run.restorer && is_known(run, sibling.seen)) return true;
-      may_be_restored |= run.from < cursor.to && cursor.to <= run.to;
-    }
-    if (cursor.to > end_without_run || may_be_restored) return false;
-    return cursor.to == top.max_deleted ||
-           has_entry(top.lane, predecessor(cursor.to).value_or(Id{}), cursor.to);
-  };
   for (auto& [lane, cursor] : sibling.cursors) {
     if (!is_backed)
       for (const auto& [from, to] : cursor.borrowed) cursor.reopen(from, to);
-    if (const HeldTop* held = find_top(lane); held != nullptr && !fits_branch(*held, cursor))
-      cursor = {cursor.from, cursor.from};
+    imply_missing_top(lane);
     if (canary("stream_return_ignored")) continue;
-    for (const HeldRun& run : runs())
-      if (run.lane == lane) cursor.reopen(run.seen_up_to(sibling.seen), run.to);
+    for (const HeldRun& run : runs()) {
+      if (run.lane != lane) continue;
+      const Id seen = run.seen_up_to(sibling.seen);
+      if (seen < run.to && !(run.is_implied && has_read_same_branch(run, cursor, written)))
+        cursor.reopen(seen, run.to);
+    }
   }
 }
 
 std::vector<Group> Stream::checked_siblings(const Row& row) {
-  std::vector<Group> siblings = groups_in(row);
-  for (Group& one : siblings) check_cursors(one);
-  return siblings;
+  return groups_in(row, [this](Group& one, const Dot& dot) { check_cursors(one, dot); });
 }
 
 std::optional<Group> Stream::group(BytesView name) {
@@ -184,9 +169,12 @@ void Stream::walk_named(const Item& like, size_t bytes, const std::function<bool
 std::vector<Stream::HeldTop>& Stream::tops() {
   if (tops_) return *tops_;
   std::vector<HeldTop>& all = tops_.emplace();
-  const auto note_runs = [this](const TopSiblings& siblings) {
-    for (const auto& [top, l] : siblings)
+  std::vector<std::pair<Top, Dot>> incomplete;  // These siblings have no run that begins with the lane.
+  const auto note_runs = [&](const TopSiblings& siblings) {
+    for (const auto& [top, l] : siblings) {
       if (top.run) runs_.push_back({*top.run, top.lane, l->dot, top.is_bare()});
+      if (!top.run || top.run->from != Id{}) incomplete.emplace_back(top, l->dot);
+    }
     return true;
   };
   walk_named(Top{}, kKindBytes, [&](const Row& row) {
@@ -194,17 +182,58 @@ std::vector<Stream::HeldTop>& Stream::tops() {
     if (siblings.empty()) return true;
     note_runs(siblings);
     const bool is_forked = has_branches(siblings);
-    const uint64_t fork = fork_in(siblings);
     auto& [top, l] = highest_top(siblings);
-    all.push_back({std::move(top), l->dot, is_forked, fork});
+    all.push_back({std::move(top), l->dot, is_forked});
     return true;
   });
-  if (key_.replica().passed() == 0) return all;
-  // An entry can outlive its top, because each value has the TTL under which it was written.
-  runs_.clear();
-  const ReadTime::Rewound any_time(key_.replica().read_time());
-  walk_named(Top{}, kKindBytes, [&](const Row& row) { return note_runs(decoded_siblings<Top>(row)); });
+  if (key_.replica().passed() != 0) {
+    // An entry can outlive its top, because each value has the TTL under which it was written.
+    runs_.clear();
+    incomplete.clear();
+    const ReadTime::Rewound any_time(key_.replica().read_time());
+    walk_named(Top{}, kKindBytes, [&](const Row& row) { return note_runs(decoded_siblings<Top>(row)); });
+  }
+  for (const auto& [top, dot] : incomplete) imply_run(top, dot);
   return all;
+}
+
+// A top without an owner comes from a put-back, whose entries have runs, or from an XSETID. An XSETID may
+// have joined branches or lowered the top below an expired entry, so its dot names a run that spans all ids.
+void Stream::imply_run(const Top& top, const Dot& dot) {
+  if (top.lane == kImportedLane || top.is_bare() || (top.run && top.run->restorer)) return;
+  Run run{implied_series(top.lane, dot), {}, top.last};
+  if (top.run)
+    run = {top.run->series, {}, top.run->from, top.run->ancestors};
+  else if (!top.owner)
+    run = {Prng(run.series + dot.counter).next(), {}, kLastId};
+  if (top.owner || (has_unrestored_entry(top.lane, run.to) && !canary("stream_fork_ignored")))
+    runs_.push_back({std::move(run), top.lane, dot, false, true});
+}
+
+void Stream::imply_missing_top(Lane lane) {
+  const auto is_of_top = [lane](const HeldRun& run) { return run.lane == lane && !run.is_bare; };
+  if (lane == kImportedLane || std::ranges::any_of(runs(), is_of_top) || !has_unrestored_entry(lane, kLastId))
+    return;
+  if (const auto last = end_of_lane(lane, kLastId, true))
+    runs_.push_back({{implied_series(lane, last->second), {}, last->first}, lane, {}, false, true});
+}
+
+// Returns whether a stored entry lies outside the runs of put-backs.
+bool Stream::has_unrestored_entry(Lane lane, const Id& up_to) const {
+  IdRanges gaps{{Id{}, up_to}};
+  for (const HeldRun& run : runs_)
+    if (run.lane == lane && (run.is_bare || run.restorer)) remove_range(gaps, run.from, run.to);
+  const ReadTime::Rewound any_time(key_.replica().read_time());
+  return std::ranges::any_of(gaps, [&](const auto& gap) { return has_entry(lane, gap.first, gap.second); });
+}
+
+std::optional<std::pair<Id, Dot>> Stream::end_of_lane(Lane lane, const Id& up_to, bool of_last) const {
+  std::optional<std::pair<Id, Dot>> found;
+  walk_lane(lane, {{}, up_to}, of_last, [&found](const FoundEntry& entry) {
+    found.emplace(entry.id, entry.dot);
+    return false;
+  });
+  return found;
 }
 
 std::vector<Stream::HeldRun>& Stream::runs() {
@@ -223,12 +252,11 @@ const Stream::HeldTop* Stream::find_top(Lane lane) {
   return held != tops().end() ? &*held : nullptr;
 }
 
-// A single branch without a run is named by the actor that has written its top.
-uint64_t Stream::fork_of(Lane lane) {
-  const HeldTop* held = find_top(lane);
-  if (held == nullptr) return 0;
-  if (held->fork != 0 || held->top.run || !held->top.owner) return held->fork;
-  return Prng(Prng(raw(held->dot.actor.node)).next() + rank_of(held->dot.actor)).next() | 1U;
+const Stream::HeldRun* Stream::find_implied_run(const HeldTop& held) {
+  const auto found = std::ranges::find_if(runs(), [&held](const HeldRun& run) {
+    return run.is_implied && run.lane == held.top.lane && run.dot == held.dot;
+  });
+  return found != runs().end() ? &*found : nullptr;
 }
 
 Top Stream::totals() {

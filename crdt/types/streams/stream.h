@@ -4,8 +4,8 @@
 // tests/model/stream_model.py is the executable specification.
 //
 // Invariants:
-// - Every stored entry of format 14 lies in a Run that a stored sibling of its lane's top describes. A group
-//   has one cursor per lane, which counts only for those parts of runs that its writer had received.
+// - Every stored entry lies in a Run that a sibling of its lane's top describes or implies. A group has one
+//   cursor per lane, which counts only for those parts of runs that its writer had received.
 // - A region that has no top begins a new lane, so no cursor applies to ids that are used again after a DEL.
 // - Any row can be missing, because a DEL or a TTL spares concurrent writes.
 
@@ -97,13 +97,14 @@ class Stream {
     Top top;
     Dot dot = {};            // of the sibling that `top` comes from; counter 0 for a new lane
     bool is_forked = false;  // The lane went on after a loss of writes, and the lost writes have returned.
-    uint64_t fork = 0;       // identifies the branches if their runs do not, or is 0
+
     bool is_changed = false;
   };
   struct HeldRun : Run {
     Lane lane = 0;
     Dot dot = {};  // of the top's sibling
     bool is_bare = false;
+    bool is_implied = false;  // No top stores this run. It stands for entries from before format 14.
   };
   static constexpr size_t kKindBytes = 5;  // The ids of all tops share so many bytes, as do those of groups.
   // The counters from which Redis derives `entries-read` and `lag`.
@@ -118,7 +119,10 @@ class Stream {
   std::vector<HeldTop>& tops();
   Top sum_of_tops();
   const HeldTop* find_top(Lane lane);
-  uint64_t fork_of(Lane lane);
+  // Returns the run that a top's sibling implies, or nullptr.
+  const HeldRun* find_implied_run(const HeldTop& held);
+  // Adds an implied run for the entries of a lane that has lost its top.
+  void imply_missing_top(Lane lane);
   // Returns the runs of all lanes, including those of expired tops.
   std::vector<HeldRun>& runs();
   // Returns the first id of each lane that has entries.
@@ -145,7 +149,12 @@ class Stream {
 
   void merge_lanes(Heads heads, bool descending, const EntryVisitor& visit) const;
   // Reopens the ids that a sibling may have passed without a delivery that this replica has.
-  void check_cursors(Group& sibling);
+  void check_cursors(Group& sibling, const Dot& written);
+  void imply_run(const Top& top, const Dot& dot);
+  bool has_unrestored_entry(Lane lane, const Id& up_to) const;
+  bool has_read_same_branch(const HeldRun& implied, const Cursor& cursor, const Dot& written);
+  // Returns the id and dot of the lane's first or last entry up to `up_to`.
+  std::optional<std::pair<Id, Dot>> end_of_lane(Lane lane, const Id& up_to, bool of_last) const;
 
   std::vector<HeldRun> runs_;  // tops() fills this list.
   std::optional<std::map<Lane, Id>> lanes_;

@@ -107,7 +107,10 @@ struct Cursor {
   Id from, to;
   IdRanges holes = {};     // local: These ids are not delivered.
   IdRanges borrowed = {};  // local: These ids count as delivered only if Group::relies_on has arrived.
-  uint64_t fork = 0;       // local: the fork of the lane that the deliveries have seen, or 0
+  uint64_t fork = 0;       // local: 0, kKnowsImpliedRuns, or an odd hash that version 0.5 has written
+
+  // Group::seen includes the implied runs of this lane.
+  static constexpr uint64_t kKnowsImpliedRuns = 2;
 
   IdRanges delivered() const;
   void reopen(const Id& low, const Id& high) { add_range(holes, std::max(low, from), std::min(high, to)); }

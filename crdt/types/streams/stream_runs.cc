@@ -44,9 +44,15 @@ uint64_t StreamUpdate::new_series(Lane lane) const {
 // The caller has checked the cursors against the same runs, so all their unread entries lie in holes.
 void StreamUpdate::note_runs(Group& group) {
   group.seen.clear();
-  for (const HeldRun& run : runs())
-    if (group.cursors.contains(run.lane)) run.add_to(group.seen);
-  for (auto& [lane, cursor] : group.cursors) cursor.fork = fork_of(lane);
+  for (auto& [lane, cursor] : group.cursors) {
+    imply_missing_top(lane);
+    cursor.fork = 0;
+    for (const HeldRun& run : runs()) {
+      if (run.lane != lane) continue;
+      run.add_to(group.seen);
+      if (run.is_implied) cursor.fork = Cursor::kKnowsImpliedRuns;
+    }
+  }
 }
 
 // -- Additions
@@ -57,6 +63,8 @@ void StreamUpdate::begin_run(HeldTop& held) {
   if (!top.run) {
     const Id from = held.dot.counter == 0 ? Id{} : top.last;
     top.run = Run{new_series(top.lane), from, from};
+    if (const HeldRun* implied = find_implied_run(held))
+      top.run->ancestors.emplace_back(implied->series, from);
   } else if (!canary("stream_run_continued")) {
     top.run->ancestors.emplace_back(std::exchange(top.run->series, new_series(top.lane)), top.run->to);
     limit_ancestors(top.lane, *top.run);
@@ -87,9 +95,11 @@ void StreamUpdate::limit_ancestors(Lane lane, Run& run) const {
 // siblings with a last id, so it gets a run that spans theirs, and that no group has seen.
 void StreamUpdate::put_top(HeldTop&& held) {
   Top& top = held.top;
+  if (const HeldRun* implied = top.run ? nullptr : find_implied_run(held))
+    top.run = Run{implied->series, implied->from, implied->to};
   std::vector<Dot> kept;
   for (const HeldRun& other : runs()) {
-    if (other.lane != top.lane || other.dot == held.dot) continue;
+    if (other.lane != top.lane || other.dot.counter == 0 || other.dot == held.dot) continue;
     if ((top.run && includes_run(*top.run, other)) || !is_stored(top.lane, other.from, other.to)) continue;
     if (top.owner || other.is_bare) {
       kept.push_back(other.dot);

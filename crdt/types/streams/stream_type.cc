@@ -136,8 +136,10 @@ class StateType final : public PlacedItems {
       if (top == nullptr) return false;
       if (key.lifetimes().expiry_of(name.tag, row, l).until_ms > key.replica().time()) continue;
       if (l.until_ms > key.replica().time()) return false;
-      is_needed |=
-          top->run && Stream(key.replica(), key.name()).has_entry(top->lane, top->run->from, top->run->to);
+      // Any top but a bare one also stands for the entries from before its run.
+      is_needed |= Stream(key.replica(), key.name())
+                       .has_entry(top->lane, top->is_bare() ? top->run->from : Id{},
+                                  top->run ? top->run->to : top->last);
     }
     return is_needed;
   }
