@@ -183,9 +183,8 @@ void Pipeline::begin_coroutine(const Command& command, const std::vector<BytesVi
       return push_done(std::move(slot));
     }
   if (command.has(Command::kIsolated) && isolation != Isolation::one_request)
-    return reply_error(
-        Failure(ErrorCode::not_offered,
-                "'" + Bytes(command.name) + "' needs a transaction, and cannot have one here"));
+    return reply_error({ErrorCode::not_offered,
+                        "'" + Bytes(command.name) + "' needs a transaction, and cannot have one here"});
   Hold hold(*node_.room);
   if (!hold.grow(coroutine_bytes(words, sends_portions))) return refuse_for_memory(command);
   node_.statistics->begin(command.number);
@@ -422,11 +421,6 @@ void Pipeline::finish_slots() {
 }
 
 // Rejects a command that can be neither run nor queued. Inside MULTI, this also makes EXEC fail.
-void Pipeline::refuse(const Failure& error) {
-  if (session_.queued) session_.queued->refuse();
-  reply_error(error);
-}
-
 void Pipeline::reply_error(const Failure& error) {
   Slot slot;
   node_.statistics->leave();

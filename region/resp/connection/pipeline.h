@@ -37,7 +37,10 @@ class Pipeline {
   }
   // Runs an admitted command, or queues it after MULTI.
   void begin(const Command& command, const std::vector<BytesView>& words, std::vector<Asked>& asked);
-  void refuse(const Failure& error);
+  void refuse(const Failure& error) {
+    if (session_.queued) session_.queued->refuse();
+    reply_error(error);
+  }
   // Makes the pipeline's later queue entries fail. The write's error has to be the next reply.
   void note_refused_write(const Command& write, Errc code) {
     failed_.note(next_slot() - 1, write.entry, code);

@@ -5,7 +5,6 @@
 #include <map>
 #include <optional>
 #include <set>
-#include <string>
 #include <unordered_map>
 #include <utility>
 
@@ -291,9 +290,8 @@ class Planner {
     if (grouping_ != Grouping::without_holds && (is_among_others || writes_key_at(command, 1)))
       return add_held(index, keys);
     if (is_among_others)
-      refusal_ = Failure(
-          ErrorCode::not_offered,
-          std::string("'") + command.name + "' cannot share one update with the other commands on its keys");
+      refusal_ = {ErrorCode::not_offered,
+                  "'" + Bytes(command.name) + "' cannot share one update with other commands on its keys"};
     ++steps_on_keys_;
     add_alone(index);
   }
@@ -382,11 +380,10 @@ class Planner {
         Use& use = uses.try_emplace(keys[place], Use{barrier}).first->second;
         use.is_only_source &= combines_keys(command) && !writes_key_at(command, place);
         if (barrier == nullptr || use.barrier == barrier || use.is_only_source) continue;
-        refusal_ = Failure(
-            ErrorCode::not_offered,
-            std::string("found '") + commands_[barrier->position].command->name +
-                "' between two commands on one key, which have to run as one update; move it before or "
-                "behind all commands on that key");
+        refusal_ = {ErrorCode::not_offered,
+                    "found '" + Bytes(commands_[barrier->position].command->name) +
+                        "' between two commands on one key, which have to run as one update; move it "
+                        "before or behind all commands on that key"};
         return;
       }
     }
@@ -446,11 +443,9 @@ class Planner {
     const std::set<KeyView, KeyLess>& named = keys_of_group(group.key);
     passed_groups_ += std::max<size_t>(1, named.size());
     if (passed_groups_ > kPassedGroupsMax)
-      refusal_ =
-          Failure(ErrorCode::too_large,
+      refusal_ = {ErrorCode::too_large,
                   "commands on all keys stand between two commands on one key more than " +
-                      std::to_string(kPassedGroupsMax) +
-                      " times; move commands such as DBSIZE to the beginning or the end of the transaction");
+                      std::to_string(kPassedGroupsMax) + " times; move commands like DBSIZE to either end"};
     if (plan_.database_of(walk.command) != group.key.database() &&
         commands_[walk.command].command->has(Command::kWalksDatabase))
       return false;
