@@ -269,6 +269,7 @@ class StreamStory : public StreamRegions {
       omit_runs(ms < 3);
       add_at(eu, ms);
       if (!read(eu) || read(eu)) return "an entry is not delivered exactly once";
+      if (ms < 3) forget_runs(eu);
     }
     return finish_with(eu, 6);
   }
