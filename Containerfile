@@ -9,7 +9,7 @@ FROM ${BASE} AS toolchain
 COPY tools/packages tools/steps.sh /src/tools/
 RUN apt-get update && \
     DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
-      $(bash /src/tools/packages build --list | grep -vx ccache) busybox ca-certificates && \
+      $(bash /src/tools/packages build --list | grep -vx ccache) busybox ca-certificates redis-tools && \
     apt-get clean
 
 FROM toolchain AS configured
@@ -19,8 +19,9 @@ RUN meson setup /build /src -Dbatch=true -Dtests=false
 FROM configured AS compiled
 # By default, one compiler runs for each processor, as far as each compiler can have 2 GiB of memory.
 ARG JOBS=""
-RUN ninja -C /build atolld atoll -j "${JOBS:-$(awk -v cores="$(nproc)" \
-      '/^MemTotal/ { fit = int($2 / 2097152); print (fit < 1 ? 1 : fit < cores ? fit : cores) }' /proc/meminfo)}"
+RUN ninja -C /build atoll -j "${JOBS:-$(awk -v cores="$(nproc)" \
+      '/^MemTotal/ { fit = int($2 / 2097152); print (fit < 1 ? 1 : fit < cores ? fit : cores) }' /proc/meminfo)}" && \
+    bash /src/tools/profile /build
 
 FROM toolchain AS assembled
 COPY --from=compiled /build/atolld /build/atoll /programs/

@@ -6,7 +6,7 @@ test('containers files', debian_python, args: [files('files_test.py'), atoll_exe
 foreach name : ['image', 'kubernetes']
   test('containers ' + name, debian_python,
     args: [files(name + '_test.py'), '--work', meson.current_build_dir() / 'image'],
-    suite: 'long', is_parallel: false, timeout: 3600)
+    suite: 'long', is_parallel: false, timeout: 7200)
 endforeach
 test('containers validation', debian_python,
   args: [files('validation_test.py'), atoll_exe, meson.current_build_dir() / 'tools'],
