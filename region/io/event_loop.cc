@@ -363,13 +363,14 @@ void EventLoop::carry_out(Now now) {
   if (parts_.engine.cut_sites() != parts_.ring.cut_sites()) parts_.ring.set_cut(parts_.engine.cut_sites());
   // If the node is alone in its region, the loop may sync the log itself instead of waking a thread.
   const bool syncs = parts_.ring.is_empty() && parts_.store.syncs_quickly();
-  if (!syncs) parts_.store.flush();
   for (auto& frame : output.frames) {
     if (parts_.ring.has(frame.to))
       parts_.ring.send(frame.to, frame.bytes);
     else
       parts_.transport.send(now.monotonic, frame.to, std::move(frame.bytes), frame.urgent);
   }
+  // The frames leave first, because the thread of the log may take the processor from this thread.
+  if (!syncs) parts_.store.flush();
   for (const NodeNumber peer : output.renewals) {
     parts_.ring.renew(peer);
     parts_.transport.renew(now.monotonic, peer);

@@ -30,6 +30,8 @@ class Outbox {
   using Entry = OutboxEntry;
 
   void add(Entry entry);
+  // Returns where add() will probably write, so that the caller can prefetch that memory.
+  const void* tail() const { return std::to_address(recent_.end()); }
   uint64_t begin() const { return first_; }
   uint64_t end() const { return recent_first_ + recent_.size(); }
   // Requires: begin() <= sequence < end().

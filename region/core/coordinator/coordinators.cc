@@ -37,11 +37,15 @@ Coordinator* Coordinators::wake(PartitionId id) {
   return coordinator;
 }
 
-void Coordinators::take_votes(std::span<const StreamVote> votes) {
-  for (const StreamVote& vote : votes) {
-    if (const Coordinator* coordinator = running_for(vote.partition)) coordinator->preload();
-    partitions_.peek(vote.partition)->preload();
+void Coordinators::preload(PartitionId id) const {
+  if (const Coordinator* coordinator = running_for(id)) {
+    coordinator->preload();
+    partitions_.peek(id)->preload();
   }
+}
+
+void Coordinators::take_votes(std::span<const StreamVote> votes) {
+  for (const StreamVote& vote : votes) preload(vote.partition);
   for (const StreamVote& vote : votes)
     if (Coordinator* coordinator = find(vote.partition);
         coordinator != nullptr && coordinator->epoch() == vote.epoch)

@@ -47,6 +47,8 @@ class Coordinators {
 
   // Works like wake(), but leaves the next tick to the caller.
   Coordinator* find(PartitionId id);
+  // If the partition has a coordinator here, fetches the state that a write needs (preload.h).
+  void preload(PartitionId id) const;
   // Passes the votes of the node streams to their coordinators.
   void take_votes(std::span<const StreamVote> votes);
   // Lets the coordinators count the updates that the node streams have failed to complete in time.

@@ -104,6 +104,8 @@ class ConditionalWrites {
 
   // `at` is the position of the record which says that the write was applied.
   void note_carried_out(const Dot& dot, storage::LogPosition at);
+  // Returns where note_carried_out() will probably write (preload.h).
+  const void* tail() const { return std::to_address(carried_out_at_.end()); }
   // Restores the applied writes that a checkpoint has kept.
   void restore_carried_out(const crdt::DotSet& dots) { carried_out_.join(dots); }
   bool carried_out(const Dot& dot) const { return carried_out_.contains(dot); }

@@ -10,6 +10,8 @@
 namespace atolldb::region {
 
 namespace {
+constexpr size_t kPreloadedBytes = 128;
+
 // Keyspace notifications about TTLs need the decoded update.
 bool is_observed_ttl(const Work& work, const crdt::strings::PlainPlace& place, uint64_t until_ms) {
   return work.key_observer != nullptr && std::min(place.until_ms, until_ms) != crdt::kNever;
@@ -46,6 +48,7 @@ std::optional<crdt::PlainRow> enter_committed(Partition& partition, const HeldRo
 void Partition::preload() const {
   preload_between(*this, data_.clock());
   preload_between(buffered_, backlog.dots());
+  preload_bytes(&request_ids, kPreloadedBytes);
   preload_between(known_, coordinator_);
 }
 
@@ -94,6 +97,7 @@ std::optional<Dot> Partition::keep_plain(const Epoch& epoch, const Entry& entry,
   if (promised() != epoch || epochs.entered() != epoch || entry.judged != epoch ||
       (entry.epoch != epoch && entry.epoch != Epoch{}) || entry.weak())
     return std::nullopt;
+  preload_bytes(backlog.tail(), kPreloadedBytes);
   const auto items = entry.found_items.empty() ? std::nullopt : crdt::PlainItems::check(entry.delta);
   const auto add = found || items ? std::nullopt : crdt::counters::read_plain(entry.delta);
   const auto set = add || items ? std::nullopt : crdt::strings::check_plain(entry.delta);
@@ -117,6 +121,7 @@ std::optional<PlainSet> Partition::prepare_set(const Epoch& epoch, const crdt::P
   if (!takes_plain(epoch, head.key) || !is_fresh(head.dot, epoch, stamp) ||
       backlog.prune_journalled(head.key) != nullptr || !secure_space(value.bytes.size()))
     return std::nullopt;
+  preload_bytes(backlog.tail(), kPreloadedBytes);
   auto place = crdt::strings::plain_place(data_, head.key);
   if (!place || is_observed_ttl(work_, *place, value.until_ms) || held_.damaged.contains(id))
     return std::nullopt;
@@ -164,6 +169,9 @@ std::optional<crdt::counters::PlainAdd> Partition::prepare_add(const Epoch& epoc
 // general path.
 bool Partition::carry_out_plain(const Epoch& judged, const PlainWrite& write) {
   const Dot& dot = write.dot;
+  preload_bytes(&write, sizeof write + 2 * kPreloadedBytes);
+  preload_bytes(request_ids.receipts.tail(), kPreloadedBytes);
+  preload_bytes(conditional.tail(), 1);
   if (write.verdict == Verdict::superseded || judged != epochs.entered() || write.logged_early ||
       conflicts.is_watched(write.key) || !node_.store.has_room() || !backlog.dots().contains(dot))
     return false;

@@ -56,6 +56,8 @@ class Receipts {
 
   // Requires: are_in().
   void add(BytesView request_id, const Dot& dot);
+  // Returns where add() will probably write (preload.h).
+  const void* tail() const { return open_.encoded.buffer.get() + open_.encoded.end; }
   // These two require has_receipt_id().
   std::optional<Found> find(const Request& request) const;
   bool is_cancelled(const Request& request) const;

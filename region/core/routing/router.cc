@@ -115,6 +115,7 @@ void Router::handle(const ReplyTo& to, Request&& request) {
 }
 
 void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place) {
+  if (!is_read(request.op)) coordinators_.preload(place.partition);
   take_returned();  // Requests that a coordinator has handed back are older, so they are queued first.
   if (refuse_if_unacceptable(to, request)) return;
   // If the region has lost its disks since the session saw it, the session token is not advanced. A later

@@ -5,6 +5,7 @@
 #include <type_traits>
 
 #include "crdt/base/canary.h"
+#include "region/core/state/preload.h"
 
 namespace atolldb::region {
 
@@ -55,6 +56,7 @@ PendingBuffer::Slot* PendingBuffer::add(const PlainWrite& write) {
   slot->write.delta = keep(write.delta);
   slot->write.receipts = keep(write.receipts);
   slot->write.found_items = keep(write.found_items);
+  preload_bytes(next, 2 * sizeof(Slot));
   return slot;
 }
 
