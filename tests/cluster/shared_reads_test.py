@@ -52,6 +52,14 @@ class SharedReads(ClusterTest):
         commands = gets(KEYS) + [("SET", KEYS[0], "new")] + gets(KEYS)
         self.assertEqual(pipeline(self.client, commands), [*KEYS, "OK", b"new", *KEYS[1:]])
 
+    def test_each_node_shows_a_write_that_another_has_acknowledged(self):
+        clients = [self.enterContext(self.users.redis("ops", node)[0]) for node in self.cluster.names()]
+        for turn in range(120):
+            key, value = KEYS[turn % len(KEYS)], b"%d" % turn
+            insist(clients[turn % 3], "SET", key, value)
+            self.assertEqual(clients[(turn + 1) % 3].call("GET", key), value)
+            self.assertEqual(clients[(turn + 2) % 3].call("MGET", key, "absent"), [value, None])
+
     def test_a_forbidden_key_fails_only_its_own_command(self):
         replies = pipeline(self.connect("shop"), gets([*KEYS, "secret"]) + [("MGET", KEYS[0], "secret")] + gets(KEYS))
         self.assertEqual(replies[:40] + replies[42:], KEYS * 2)

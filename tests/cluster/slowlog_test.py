@@ -129,9 +129,9 @@ class SlowlogTest(ClusterTest):
             self.clients[0].call("SET", "{a}" + str(name), LARGE)
 
         def evict():
-            for node in self.nodes:  # Only mapped pages can be evicted.
-                self.clients[0].call("STRLEN", "{a}" + node)
-            if not page_out_rows(self.cluster.processes()[self.coordinator()]["pid"]):
+            for node, client in zip(self.nodes, self.clients):  # Only mapped pages can be evicted.
+                client.call("STRLEN", "{a}" + node)
+            if not all(page_out_rows(self.cluster.processes()[node]["pid"]) for node in self.nodes):
                 self.skipTest("evicting the pages of another process needs CAP_SYS_NICE")
             return contextlib.nullcontext()
 
