@@ -1,14 +1,12 @@
 #include "region/core/replica/receipts.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 #include <vector>
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
-#include "crdt/encoding/codec.h"
 #include "crdt/encoding/digest.h"
 #include "crdt/encoding/sizes.h"
 #include "region/request/versioned.h"
@@ -132,18 +130,18 @@ void Receipts::add(BytesView request_id, const Dot& dot) {
   const bool cancels = request_id.front() == kCancellationMark;
   if (!cancels && canary("receipt_not_kept")) return;
   const uint64_t made_ms = latest_made_ms(request_id);
-  // These pieces form the encoding of a ReceiptsOfUpdate.
-  constexpr std::array<char, 3> kBeforeDot{'\x92', '\xc4', crdt::kDotBytes};
-  const auto packed = crdt::pack(dot);
-  Bytes length;
-  crdt::Writer(length).bin_header(request_id.size());
-  const size_t bytes = kBeforeDot.size() + packed.size() + length.size() + request_id.size();
+  // The head and the id form the encoding of a ReceiptsOfUpdate. The head keeps its memory between calls.
+  thread_local Bytes head;
+  head.clear();
+  crdt::Writer writer(head);
+  writer.array(2);
+  crdt::FieldsOut{head}(dot);
+  writer.bin_header(request_id.size());
+  const size_t bytes = head.size() + request_id.size();
   Slice& slice = open_.encoded;
   if (slice.size() + bytes > kReceiptBlockBytes) close_block();
   if (slice.end + bytes > buffer_bytes_) begin_buffer(bytes);
-  char* at = std::ranges::copy(kBeforeDot, slice.buffer.get() + slice.end).out;
-  at = std::ranges::copy(packed, at).out;
-  std::ranges::copy(request_id, std::ranges::copy(length, at).out);
+  std::ranges::copy(request_id, std::ranges::copy(head, slice.buffer.get() + slice.end).out);
   slice.end += static_cast<uint32_t>(bytes);
   bytes_ += bytes + (open_.updates++ == 0 ? sizeof(Block) : 0);
   open_.up_to_here = latest_of(open_.up_to_here, {made_ms, cancels ? made_ms : 0});
