@@ -14,18 +14,23 @@ from typing import Any, Iterator
 
 from servers import Client
 
+PARTITIONS = 256
 PORT_OFFSETS = {"resp": 0, "http": 1000, "peer": 2000, "client": 3000, "ring": 4000}
 
 
 class KeptNode:
     """The node is eu-1 at first. Each replacement gets the next number."""
 
-    def __init__(self, build: str, folder: Path, base_port: int) -> None:
+    def __init__(self, build: str, folder: Path, base_port: int, shrink: int = 1) -> None:
+        """`shrink` divides the memtable and the number of partitions of a new node."""
         self.build, self.folder, self.topology = Path(build), folder, folder / "topology.toml"
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         if not self.topology.exists():
-            self.run("dev", "up", "--regions", "eu", "--nodes", "1", "--base-port", base_port, "--dir", folder)
+            self.run("dev", "up", "--regions", "eu", "--nodes", "1", "--base-port", base_port, "--dir", folder,
+                     "--partitions", PARTITIONS // shrink)
             self.run("dev", "down", "--dir", folder)
+            smaller = "memtable_bytes = {}".format(self.setting("memtable_bytes") // shrink)
+            self.topology.write_text(re.sub(r"memtable_bytes = \d+", smaller, self.topology.read_text()))
 
     def run(self, *words: object) -> str:
         done = subprocess.run([self.build / "atoll", *map(str, words)], capture_output=True, text=True)

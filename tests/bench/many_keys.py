@@ -3,7 +3,11 @@
 restart, backup, compaction and replacement. Only one of the nodes runs at a time. The script needs
 redis-benchmark. With --keep, the data stays for further runs, and an interrupted load continues.
 
-    tests/bench/many_keys.py [--build build] [--keys 5000000,50000000] [--phases get,restart] [--keep DIR]"""
+    tests/bench/many_keys.py [--build build] [--keys 5000000,50000000] [--phases get,restart] [--keep DIR]
+
+This scale model compares the rates of pipelined SET in about two minutes:
+
+    tests/bench/many_keys.py --shrink 16 --keys 300000,3000000 --phases set16"""
 
 from __future__ import annotations
 
@@ -23,11 +27,11 @@ from functools import partial
 from pathlib import Path
 from typing import Callable, Iterator
 
-from kept_node import KeptNode
+from kept_node import PARTITIONS, KeptNode
 from paced_load import Request, percentile, run_paced
 from servers import Client, cpu_seconds, say, write_into
 
-PARTITIONS, SLOTS, SUFFIX_DIGITS = 256, 16384, 5
+SLOTS, SUFFIX_DIGITS = 16384, 5
 KEYS_PER_PREFIX = 10 ** SUFFIX_DIGITS
 VALUE, OK = b"0123456789abcdef" * 2, b"+OK\r\n"
 WRITES_IN_FLIGHT, PACED_RATE = 4000, 1000
@@ -181,7 +185,8 @@ def measure(folder: Path, sizes: list[int], options: argparse.Namespace) -> list
     nodes, columns = {}, {}
     with contextlib.ExitStack() as stack:
         for number, keys in enumerate(sizes):
-            node = nodes[keys] = KeptNode(options.build, folder / str(keys), options.base_port + 20 * number)
+            node = nodes[keys] = KeptNode(options.build, folder / str(keys), options.base_port + 20 * number,
+                                          options.shrink)
             stack.callback(node.kill)
             node.start()
             with node.resumed():
@@ -207,6 +212,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--build", default="build")
     parser.add_argument("--keys", default="5000000,50000000", help="multiples of 100,000")
+    parser.add_argument("--shrink", type=int, default=1, choices=[1, 2, 4, 8, 16, 32],
+                        help="divide the memtable and the partitions by this, for a scale model with fewer keys")
     parser.add_argument("--phases", default=",".join(PHASES), help="of %(default)s; or load, which only loads")
     parser.add_argument("--keep", metavar="DIR", help="keep the loaded nodes in this folder, and reuse them")
     parser.add_argument("--lock", action="store_true", help="lock the data in memory, if the system evicts idle pages")
