@@ -246,7 +246,7 @@ std::optional<crdt::DotSet> Acceptor::learn_commits(const Epoch& epoch, const cr
   return applied;
 }
 
-// Returns false, and changes nothing, unless the update is its actor's next commit and needs no other work.
+// Returns false unless the update is its actor's next commit, and can be applied now.
 bool Acceptor::commit_next(const NumberedUpdate& update) {
   const Dot& dot = update.dot;
   if (update.epoch != partition_.promised() || !partition_.epochs.has_logged_entered(update.epoch) ||
@@ -255,6 +255,11 @@ bool Acceptor::commit_next(const NumberedUpdate& update) {
   if (const PlainWrite* write = partition_.commit_next(update.epoch, dot)) {
     note_applied(write->bytes());
     return true;
+  }
+  if (const auto* write = partition_.conditional.find_pending(dot)) {
+    const size_t bytes = write->bytes();
+    if (write->judged != update.epoch || !partition_.carry_out(dot)) return false;
+    note_applied(bytes);
   }
   if (!partition_.data().clock().contains(dot)) return false;
   partition_.mark_committed(dot);
