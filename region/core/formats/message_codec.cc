@@ -30,7 +30,11 @@ bool deliver_updates(const StreamAppend& stream, MessageHandler& handler) {
 
 template <typename Message>
 bool deliver(crdt::Reader& reader, size_t elements, MessageHandler& handler) {
+  constexpr size_t kUsualPartitions = 32;
   Message message;
+  if constexpr (std::is_same_v<Message, StreamAppend> || std::is_same_v<Message, AskReadPoints>)
+    message.partitions.reserve(kUsualPartitions);
+  if constexpr (std::is_same_v<Message, ReadPoints>) message.points.reserve(kUsualPartitions);
   if (!decode_typed(reader, elements, message)) return false;
   handler.on(message);
   if constexpr (std::is_same_v<Message, StreamAppend>)

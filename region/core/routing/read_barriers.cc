@@ -6,6 +6,7 @@
 #include "crdt/base/canary.h"
 #include "region/core/operations/reads.h"
 #include "region/core/routing/read_points.h"
+#include "region/core/state/preload.h"
 #include "region/request/request_own_keys.h"
 
 namespace atolldb::region {
@@ -26,6 +27,23 @@ bool suits_barrier(const Request& request) {
          !has_trait(request.op, op_table::kShowsSiblings | op_table::kReadsTime) && !request.forwarded &&
          request.r == 0 && request.w == 0 && request.seen.empty() && !request.id && !request.needs_quorum &&
          !request.passes_holds && !arg::IsWoken::of(request) && step_of(request) == MoveStep::none;
+}
+
+// Fetches the state from which the read points of these partitions are computed.
+void preload_for_points(const HeldPartitions& partitions, const std::vector<PartitionId>& ids) {
+  for (const PartitionId id : ids) {
+    const Partition* partition = partitions.peek(id);
+    if (partition == nullptr) continue;
+    preload_between(partition->epochs, partition->commits.bulk());
+    preload_object(partition->data().clock());
+    preload_bytes(&partition->staging, 1);
+    preload_between(partition->uncommitted_watch, *partition);
+    preload_bytes(&partitions.acceptor(id), 1);
+  }
+  for (const PartitionId id : ids)
+    if (const Partition* partition = partitions.peek(id);
+        partition != nullptr && partition->coordinator() != nullptr)
+      preload_object(partition->coordinator()->term());
 }
 }  // namespace
 
@@ -143,6 +161,7 @@ void ReadBarriers::send_open() {
 void ReadBarriers::on_asked(NodeNumber from, uint32_t process, const AskReadPoints& asked) {
   const Peer& sender = *node_.peers.find(from);
   if (!sender.local) return;
+  preload_for_points(partitions_, asked.partitions);
   answer_.token = asked.token;
   answer_.time_ms = node_.data_time_ms();
   answer_.strings_only = work_.awaited.may_reserve_any();
@@ -170,6 +189,7 @@ void ReadBarriers::on_points(NodeNumber from, uint32_t process, const ReadPoints
       sent_, [&](const Barrier& one) { return one.question.token == answer.token && one.node == from; });
   if (at == sent_.end()) return;
   const std::vector<PartitionId>& asked = at->question.partitions;
+  preload_for_points(partitions_, asked);
   const bool counts = answer.points.size() == asked.size() && at->own_start == node_.own.start &&
                       !node_.own.joining && node_.held.missing.empty();
   for (size_t i = 0; i < asked.size(); ++i) {
