@@ -98,7 +98,9 @@ class Waits(ClusterTest):
         self.assertEqual(pipeline(client, "BRPOP jobs 1", "LLEN jobs"), ["UNAVAILABLE", 1])
         self.check_refusals(cluster, client)
         client.raw(b"MULTI\r\nINCR m\r\nGET large\r\nGET large\r\nEXEC\r\n")
-        self.assertFalse(client.file.read().endswith(b"\r\n"), "a large reply must stay incomplete")
+        self.assertEqual([client.read() for _ in range(4)], ["OK", "QUEUED", "QUEUED", "QUEUED"])
+        with self.assertRaises(EOFError, msg="a large reply must stay incomplete"):
+            client.read()
         once = {"Idempotency-Key": "once"}
         for method, path, headers in [("POST", "redis", {})] + 2 * [("POST", "redis", once), ("PUT", "kv/k", once)]:
             self.assertEqual(over_http(cluster, method, f"/v1/{path}?regions=2&deadline_ms=1000", '["INCR", "b"]',
