@@ -200,7 +200,8 @@ class SlowRegions(ClusterTest):
         self.assertTrue(base64.b64decode(self.result_in(alone[-1])["base64"]) == zeros)
         self.assertTrue(across[-1][:-1] == [text] and within[-1][:-1] == [text, None])
         self.assertEqual([self.result_in(across[-1][-1]), self.result_in(within[-1][-1])], ["1", "2"])
-        self.assertRegex(str(before_pop[-2][-1]), "^UNREPLICATED ")
+        failed = before_pop[-2]  # The error replaces the whole reply unless that reply has begun.
+        self.assertRegex(str(failed[-1] if isinstance(failed, list) else failed), "^UNREPLICATED ")
         self.assertEqual(before_pop[-1], b"3")
 
     @staticmethod
