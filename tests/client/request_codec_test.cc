@@ -26,14 +26,15 @@ TEST_CASE("request arguments: each keeps its released bits, and is absent from o
   CHECK_FALSE(region::arg::OnlyTypeOf::of(request).has_value());
 }
 
-TEST_CASE("request: its members lie where version 0.3 has them", "[client]") {
+TEST_CASE("request: its members lie where the binary interface 0.6 has them", "[client]") {
   const Request request;
   const auto after_r = [&](const void* member) {
     return static_cast<const char*>(member) - reinterpret_cast<const char*>(&request.r);
   };
   CHECK(after_r(&request.forwarded) == 3);
   CHECK(after_r(&request.deadline_ms) == 4);
-  CHECK(after_r(&request + 1) == after_r(&request.by_user) + int{alignof(Request)});
+  CHECK(after_r(&request.source) == after_r(&request.by_user) + int{alignof(Request)});
+  CHECK(after_r(&request + 1) == after_r(&request.source + 1));
 }
 
 bool operator==(const Request& a, const Request& b) {
