@@ -148,7 +148,7 @@ void Draft::FirstRows::walk(BytesView from, BytesView to, const Visitor& visit,
                             const WalkStored& walk_stored) const {
   if (!reaches(from)) return walk_stored(from, to, visit);
   for (const auto& [key, row] : rows)
-    if (key >= from && (key >= to || !visit(key, row))) return;
+    if (from.compare(key) <= 0 && (to.compare(key) <= 0 || !visit(key, row))) return;
   if (!are_all) walk_stored(rows.back().first + '\0', to, visit);
 }
 

@@ -96,6 +96,7 @@ void reply_after_copy(Conversation& c, const Copying& how, bool is_copied) {
 }
 
 // The source is deleted last, so it stays if any earlier request fails.
+// NOLINTNEXTLINE(performance-unnecessary-value-param): a coroutine outlives the arguments of its call.
 Routine copy_key(Conversation& c, const Copying how, const bool stored_times) {
   if (how.fault) co_return c.reply.error(*how.fault);
   c.names_databases = true;
