@@ -555,8 +555,9 @@ void World::flush(uint32_t i, std::string_view event, size_t bytes) {
     end(i, false, true);
   } else if (out.starts_again) {
     machine.revision = machine.kept;
+    const bool is_stopping = draining(i);  // After SIGTERM, the daemon does not start again either.
     end(i, false, true);
-    start(i);
+    if (!is_stopping) start(i);
   }
 }
 
