@@ -31,6 +31,7 @@ bool Replicator::send_newest(const Dot& dot, const Entry& entry, const SetHints&
   if (!term_.active) return false;
   const bool is_own = dot.actor.node == term_.node.self;
   may_have_arrivals_ = may_have_arrivals_ || !is_own;
+  if (term_.quorum.followers().empty()) return false;
   Newest newest{{term_.epoch, entry, hints.over, hints.replaced, 0,
                  !is_own || entry.pending() ? recount_arrivals() : crdt::DotSet()},
                 hints};

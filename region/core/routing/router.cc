@@ -145,7 +145,8 @@ void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place)
     job.request.local = false;
   if (job.request.local) return replica_reads_.answer_local(job);
   if (has_weak_quorums(node_, job.request) && !job.request.forwarded) return choose_way(std::move(job));
-  if (is_first_of_line && reads_key(job.request.op) && barriers_.are_usable() && barriers_.try_add(job))
+  if (!node_.peers.all().empty() && is_first_of_line && reads_key(job.request.op) && barriers_.are_usable() &&
+      barriers_.try_add(job))
     return;
   start(std::move(job), Way::quorum, {});
 }
