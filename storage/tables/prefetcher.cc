@@ -21,7 +21,7 @@ constexpr uint32_t kRecentSeconds = 60;
 constexpr Duration kFaultPeriod = Duration::seconds(1), kPrefetchingLasts = Duration::seconds(10);
 // Rarer faults do not reach the 99th percentile, and cost less than handing requests to threads would.
 constexpr uint64_t kFaultsInPeriodMin = 4, kRequestsPerFaultMax = 200;
-// So many fetches without a fault show that the data is in memory, so prefetching ends early.
+// Prefetching ends early after this many fetches without a page fault, because the data is in memory.
 constexpr uint64_t kNeedlessFetches = 1'000;
 constexpr long kSectorsOfPage = 8;
 // With fewer new keys for each page that is read, the pages that a probe needs may be on the disk, too.

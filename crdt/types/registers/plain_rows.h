@@ -38,7 +38,7 @@ struct LoneString {
   BytesView value = {};  // borrows from the row
 };
 std::optional<LoneString> read_lone_string(BytesView row);
-// The same for an item of a hash, set, sorted set or list. The views borrow from the row.
+// Describes the only value of an item of a hash, set, sorted set or list. The views borrow from the row.
 struct LoneItem {
   Dot dot;
   Hlc hlc;
