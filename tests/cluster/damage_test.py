@@ -31,6 +31,12 @@ def places(path, pattern):
         return [match.end() for match in re.finditer(pattern, file.read())]
 
 
+def values_in(path):
+    """Maps the offsets of the load's padded texts to their names."""
+    with open(path, "rb") as file:
+        return {match.start(1): match[1] for match in re.finditer(MARKER + rb"([ -~]{1,40}?)\.{8}", file.read())}
+
+
 def last_segment(cluster, node):
     """The log file that holds the newest records."""
     log = os.path.join(cluster.node_dir(node), "log")
@@ -87,25 +93,26 @@ class Damage(ClusterTest):
                     cluster.run("node", "forget-disk", "eu-1", "-t", cluster.topology)
                     self.assertEqual(insist(client, "GET", "key"), MARKER + b"3")
 
-    @staticmethod
-    def some(found, count):
-        return random.Random(SEED).sample(found, min(count, len(found)))
-
-    def flip_in_rows(self, pattern, behind, count):
-        """Rows in LMDB, under a log that is replayed over some of them."""
+    def test_in_values_that_are_written_once_hazard_17_hazard_30(self):
+        """Only the values of earlier checkpoints are damaged. A newer value may be a pending write in its partition's
+        state, and a node with a damaged state refuses to start."""
         with Cluster(regions="eu,us", memtable_bytes=1 << 20) as cluster, cluster.load("us", "eu,bytes=2000") as load:
-            while cluster.status("eu-2")["checkpoints"] < 3:
-                load.wait(100)
-            cluster.kill("eu-2")
+            def pass_checkpoints(count):
+                goal = cluster.status("eu-2")["checkpoints"] + count
+                while cluster.status("eu-2")["checkpoints"] < goal:
+                    load.wait(100)
+
             rows = os.path.join(cluster.node_dir("eu-2"), "rows", "data.mdb")
-            flip(rows, (end + behind for end in self.some(places(rows, pattern), count)))
+            pass_checkpoints(2)
+            earlier = set(values_in(rows).values())
+            pass_checkpoints(3)
+            cluster.kill("eu-2")
+            found = [at for at, name in values_in(rows).items() if name in earlier]
+            flip(rows, random.Random(SEED).sample(found, min(100, len(found))))
             cluster.start("eu-2")
             load.wait(200)
             self.assert_untouched(load.finish(), "us")
             self.assertGreater(self.count_in_log(cluster, "eu-2", "a damaged row was found"), 0)
-
-    def test_in_values_that_are_written_once_hazard_17_hazard_30(self):
-        self.flip_in_rows(MARKER, 0, 100)
 
 
 if __name__ == "__main__":
