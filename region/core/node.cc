@@ -463,7 +463,8 @@ bool Node::drained() const {
 }
 
 void Node::checkpoint() {
-  if (disk_.checkpoint()) upkeep_.note_checkpoint();
+  if (disk_.is_checkpoint_due() && disk_.checkpoint(hints_.copy_weak_writes(partitions_.all())))
+    upkeep_.note_checkpoint();
 }
 
 // A damaged or missing row is handled like an outdated disk (docs/internals/hazards.md, 30 and 38). The row's

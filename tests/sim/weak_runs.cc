@@ -35,7 +35,8 @@ class OnePartition : public Stage {
  public:
   using Op = region::Op;
 
-  OnePartition(uint64_t seed, uint32_t nodes, uint32_t n = 3) : Stage(one_partition(seed, nodes, n)) {
+  OnePartition(uint64_t seed, uint32_t nodes, uint32_t n = 3) : OnePartition(one_partition(seed, nodes, n)) {}
+  explicit OnePartition(const WorldOptions& chosen) : Stage(chosen) {
     for (const NodeNumber node : world.ring(0).replicas(PartitionId{}))
       replicas.push_back(world.machine(node));
     for (uint32_t i = 0; i < world.machines(); ++i)
@@ -361,6 +362,24 @@ void hand_off_when_leaving(uint64_t seed) {
   expect(s.weak("writes_dropped") == 0 && s.weak("hints") == 0, "hints are dropped or left");
 }
 
+void hand_off_what_the_log_has_dropped(uint64_t seed) {
+  WorldOptions options = one_partition(seed, 3, 3);
+  options.disk = {.memtable_bytes = 64U << 10, .log_segment_bytes = 64U << 10, .log_bytes_max = 64U << 10};
+  OnePartition s(options);
+  s.isolate(s.z);
+  expect(s.adds(s.z, 1) && s.put(s.z, "key", "alone", 1), "a lone write fails");
+  for (int i = 0; i < 40; ++i) s.put(s.z, "large", Bytes(10'000, 'v'), 1);
+  expect(s.adds(s.z, 1), "a lone write fails");
+  s.world.run_for(Duration::seconds(2));
+  s.world.kill(s.z, true);
+  s.drop_last_replica();
+  s.part({s.z}, false);
+  s.world.start(s.z);
+  s.converge();
+  expect(s.get(s.x, "key") == "alone" && s.get(s.x, "counter") == "2", "lone writes are lost with the log");
+  expect(s.weak("writes_dropped") == 0 && s.weak("hints") == 0, "hints are dropped or left");
+}
+
 // z has coordinated, and has logged an ordinary increment that the new ring counts again.
 void drop_unanswered_increments(uint64_t seed) {
   OnePartition s(seed, 3);
@@ -509,6 +528,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& weak_scripts() {
       {"weak: slow commit", keep_hints_until_their_commit},
       {"weak: predecessor", refuse_hints_without_predecessors},
       {"weak: leaving", hand_off_when_leaving},
+      {"weak: leaving, short log", hand_off_what_the_log_has_dropped},
       {"weak: unanswered increment", drop_unanswered_increments},
       {"weak: leaving, deleted sum", hand_off_without_deleted_sums},
       {"weak: leaving, deleted increment", keep_deleted_increments_away},

@@ -13,6 +13,7 @@ namespace {
 constexpr Duration kAskForHandoffEvery = Duration::seconds(1);
 constexpr Duration kLeavingRest = Duration::seconds(5);  // Delays handoff while this replica leaves.
 constexpr size_t kHandoffBytes = 512U << 10;             // per tick
+constexpr size_t kCopiedBytesPerSecond = 8U << 20;
 constexpr size_t kLeavingUpdatesAtOnce = 4096;
 constexpr uint64_t kCommittedWithinMs = 1'000;  // A partition with a quorum commits a write in this time.
 }  // namespace
@@ -85,15 +86,31 @@ bool Hints::keep_leaving(const Partition& partition, const DeltaRecord& record, 
   return store_.keep(HintRecord{partition.id, entry, 0}, dot);
 }
 
-// A write can be handed off only while it is in the replication backlog. Without a quorum, only weak writes
-// (rules 35 and 36) add to the backlog, so the node refuses them before the backlog overflows.
+// Without a quorum, only weak writes (rules 35 and 36) add to the backlog. The node refuses them before the
+// backlog overflows, which also bounds their copies.
 void Hints::watch_weak_writes(const Partitions& partitions) {
-  const auto has_waiting_writes = [this](const auto& one) {
-    return one.second->weak_writes().oldest_ms < node_.data_time_ms() - kCommittedWithinMs;
-  };
+  const bool has_room = node_.store.has_room();
+  size_t bytes_left = kCopiedBytesPerSecond;
+  storage::Batch batch;
+  if (has_room) copies_.drop_unneeded(partitions, batch.meta);
+  bool any_waits = false;
+  for (const auto& [id, partition] : partitions) {
+    if (partition->weak_writes().oldest_ms >= node_.data_time_ms() - kCommittedWithinMs) continue;
+    any_waits = true;
+    if (has_room) copies_.copy(*partition, bytes_left, batch.meta);
+  }
+  if (!batch.empty()) journal_.commit(std::move(batch));
   const uint64_t end = node_.store.log_end().value;
-  if (!all_committed_at_ || std::ranges::none_of(partitions, has_waiting_writes)) all_committed_at_ = end;
+  if (!all_committed_at_ || !any_waits) all_committed_at_ = end;
   work_.weak_writes_fill_log = end > *all_committed_at_ + node_.topology.outbox_bytes_max / 2;
+}
+
+WeakCopies::Changes Hints::copy_weak_writes(const Partitions& partitions) {
+  WeakCopies::Changes meta;
+  size_t bytes_left = SIZE_MAX;
+  for (const auto& [id, partition] : partitions)
+    if (!partition->weak_writes().dots.empty()) copies_.copy(*partition, bytes_left, meta);
+  return meta;
 }
 
 // The hints of a replica that leaves the ring may exceed HintStore::kBytesMax, because the limit on
@@ -103,20 +120,15 @@ bool Hints::keep_weak_writes(const Partition& partition) {
   if (weak.empty() || canary("weak_writes_left_behind")) return true;
   deliveries_[partition.id] = {node_.now.monotonic + kLeavingRest, {}, {}};
   crdt::DotSet coming = partition.commits.committed();
-  crdt::DotSet followed;  // Weak writes may depend on these updates of other nodes (journalled.h).
-  for (const auto& [key, dots] : partition.backlog.journalled.all()) followed.join(dots);
   const size_t hints_max = store_.count(partition.id) + kLeavingUpdatesAtOnce;
-  for (uint64_t sequence = partition.backlog.begin(); sequence < partition.backlog.end(); ++sequence) {
-    const storage::Outbox::Entry entry = partition.backlog.at(sequence);
-    if (entry.dot.actor.node != node_.self && !followed.contains(entry.dot)) continue;
-    if (coming.contains(entry.dot)) continue;
-    if (store_.contains(partition.id, entry.dot)) {
-      coming.insert(entry.dot);
-      continue;
-    }
+  for (const auto& update : copies_.list(partition)) {
+    if (store_.contains(partition.id, update.second)) coming.insert(update.second);
+    if (coming.contains(update.second)) continue;
     if (store_.count(partition.id) >= hints_max) return false;
-    const auto logged = partition.backlog.read(entry);
-    if (logged && !keep_leaving(partition, logged->record, coming)) return false;
+    const Bytes bytes = copies_.read(partition, update).value_or(Bytes());
+    const auto record = decode_record(bytes);
+    const auto* logged = record ? std::get_if<DeltaRecord>(&*record) : nullptr;
+    if (logged != nullptr && !keep_leaving(partition, *logged, coming)) return false;
   }
   deliveries_.erase(partition.id);
   if (const uint64_t unreadable = crdt::minus(weak, coming).size()) note_dropped(partition.id, unreadable);
@@ -126,7 +138,7 @@ bool Hints::keep_weak_writes(const Partition& partition) {
 void Hints::note_dropped(PartitionId partition, uint64_t writes) {
   work_.counted.weak_writes_dropped += writes;
   node_.note(LogLevel::error,
-             "this node leaves a partition with weak writes that its replication backlog no longer has; they "
+             "this node leaves a partition with weak writes whose records it cannot read; they "
              "may be lost partition=" +
                  std::to_string(raw(partition)) + " writes=" + std::to_string(writes));
 }

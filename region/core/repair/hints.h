@@ -9,15 +9,24 @@
 
 #include "region/core/coordinator/coordinators.h"
 #include "region/core/repair/hint_store.h"
+#include "region/core/repair/weak_copies.h"
 
 namespace atolldb::region {
 
 class Hints {
  public:
   Hints(const NodeState& node, Work& work, Journal& journal, Coordinators& coordinators)
-      : node_(node), work_(work), coordinators_(coordinators), store_(node, journal) {}
+      : node_(node),
+        work_(work),
+        journal_(journal),
+        coordinators_(coordinators),
+        store_(node, journal),
+        copies_(node, journal.store) {}
 
-  void load() { store_.load(); }
+  void load() {
+    store_.load();
+    copies_.load();
+  }
   const HintStore& store() const { return store_; }
 
   // -- as a stand-in
@@ -29,8 +38,10 @@ class Hints {
   void on_handoff(NodeNumber from, const Handoff& m);
 
   // -- as a replica with weak writes
-  // Sets Work::weak_writes_fill_log. It is called once a second.
+  // Sets Work::weak_writes_fill_log, and copies writes ahead of the checkpoint. It is called once a second.
   void watch_weak_writes(const Partitions& partitions);
+  // Returns the meta entries that the checkpoint which now begins must store.
+  WeakCopies::Changes copy_weak_writes(const Partitions& partitions);
 
   // -- as a replica that is about to erase its copy of the partition
   // Turns this node's uncommitted updates into hints, if there are weak writes among them. False: the work is
@@ -53,8 +64,10 @@ class Hints {
 
   const NodeState& node_;
   Work& work_;
+  Journal& journal_;
   Coordinators& coordinators_;
   HintStore store_;
+  WeakCopies copies_;
   std::map<PartitionId, Delivery> deliveries_;
   std::optional<uint64_t> all_committed_at_;  // the log's end when no weak write had been waiting
 };

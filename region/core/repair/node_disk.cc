@@ -367,11 +367,13 @@ void NodeDisk::log_time() {
   journal_.commit_hearsay({.records = {to_bytes(clocks_)}});
 }
 
-bool NodeDisk::checkpoint() {
+bool NodeDisk::is_checkpoint_due() const {
   if (checkpoint_runs_ || !node_.store.wants_checkpoint()) return false;
   // The checkpoint waits while a large update is partly merged, because a restart must replay that update.
-  if (!node_.held.half_merged.empty() && checkpoints_await_merges()) return false;
-  std::vector<storage::Batch::Change> meta;
+  return node_.held.half_merged.empty() || !checkpoints_await_merges();
+}
+
+bool NodeDisk::checkpoint(std::vector<storage::Batch::Change>&& meta) {
   meta.push_back({kNodeKey, encode_node()});
   if (compatibility_.agreed > 0)
     meta.push_back({kFormsKey, Bytes(1, static_cast<char>(compatibility_.agreed))});

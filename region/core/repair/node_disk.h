@@ -35,8 +35,9 @@ class NodeDisk {
 
   Status recover();
 
-  // Begins a checkpoint if the store wants one and none is running. Returns whether a checkpoint began.
-  bool checkpoint();
+  bool is_checkpoint_due() const;
+  // Begins the due checkpoint, which also stores `meta`. Returns false if the store has failed.
+  bool checkpoint(std::vector<storage::Batch::Change>&& meta);
   bool checkpoint_runs() const { return checkpoint_runs_; }
   void note_checkpoint_done() { checkpoint_runs_ = false; }
 
