@@ -13,7 +13,7 @@ namespace {
 constexpr Duration kAskForHandoffEvery = Duration::seconds(1);
 constexpr Duration kLeavingRest = Duration::seconds(5);  // Delays handoff while this replica leaves.
 constexpr size_t kHandoffBytes = 512U << 10;             // per tick
-constexpr size_t kCopiedBytesPerSecond = 8U << 20;
+constexpr size_t kSecondsToCopyMemtable = 8;
 constexpr size_t kLeavingUpdatesAtOnce = 4096;
 constexpr uint64_t kCommittedWithinMs = 1'000;  // A partition with a quorum commits a write in this time.
 }  // namespace
@@ -89,27 +89,34 @@ bool Hints::keep_leaving(const Partition& partition, const DeltaRecord& record, 
 // Without a quorum, only weak writes (rules 35 and 36) add to the backlog. The node refuses them before the
 // backlog overflows, which also bounds their copies.
 void Hints::watch_weak_writes(const Partitions& partitions) {
+  const uint64_t end = node_.store.log_end().value, half_log = node_.topology.outbox_bytes_max / 2;
   const bool has_room = node_.store.has_room();
-  size_t bytes_left = kCopiedBytesPerSecond;
+  size_t bytes_left = node_.topology.memtable_bytes / kSecondsToCopyMemtable;
   storage::Batch batch;
-  if (has_room) copies_.drop_unneeded(partitions, batch.meta);
+  if (node_.store.has_reserve()) copies_.drop_unneeded(partitions, batch.meta);
   bool any_waits = false;
   for (const auto& [id, partition] : partitions) {
-    if (partition->weak_writes().oldest_ms >= node_.data_time_ms() - kCommittedWithinMs) continue;
-    any_waits = true;
-    if (has_room) copies_.copy(*partition, bytes_left, batch.meta);
+    if (!partition->commits.any_uncommitted()) continue;
+    const Partition::WeakWrites weak = partition->weak_writes();
+    const bool waits = weak.oldest_ms < node_.data_time_ms() - kCommittedWithinMs ||
+                       weak.dots.intersects(partition->commits.bulk());
+    any_waits |= waits;
+    // Old ordinary updates are copied too, because they need fillers if weak writes follow.
+    const storage::LogPosition before{waits ? end : end - std::min(end, half_log)};
+    if (has_room) copies_.copy(*partition, before, bytes_left, batch.meta);
   }
-  if (!batch.empty()) journal_.commit(std::move(batch));
-  const uint64_t end = node_.store.log_end().value;
-  if (!all_committed_at_ || !any_waits) all_committed_at_ = end;
-  work_.weak_writes_fill_log = end > *all_committed_at_ + node_.topology.outbox_bytes_max / 2;
+  if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
+  if (!any_waits) all_committed_at_ = end;
+  if (!all_committed_at_) all_committed_at_ = copies_.oldest().value;
+  work_.weak_writes_fill_log = end > *all_committed_at_ + half_log;
 }
 
 WeakCopies::Changes Hints::copy_weak_writes(const Partitions& partitions) {
   WeakCopies::Changes meta;
   size_t bytes_left = SIZE_MAX;
   for (const auto& [id, partition] : partitions)
-    if (!partition->weak_writes().dots.empty()) copies_.copy(*partition, bytes_left, meta);
+    if (!partition->weak_writes().dots.empty())
+      copies_.copy(*partition, node_.store.log_end(), bytes_left, meta);
   return meta;
 }
 

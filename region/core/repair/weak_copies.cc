@@ -36,12 +36,21 @@ void WeakCopies::load() {
   if (!intact) node_.note(LogLevel::error, "damaged copies of weak writes were skipped; check the disk");
 }
 
-WeakCopies::Updates WeakCopies::list_logged(const Partition& partition, storage::LogPosition from) const {
+storage::LogPosition WeakCopies::oldest() const {
+  storage::LogPosition at = store_.log_end();
+  for (const auto& [id, updates] : copies_)
+    if (!updates.empty()) at = std::min(at, updates.begin()->first);
+  return at;
+}
+
+WeakCopies::Updates WeakCopies::list_logged(const Partition& partition, storage::LogRange range) const {
   const Backlog& backlog = partition.backlog;
+  const uint64_t first = backlog.first_from(range.begin), end = backlog.first_from(range.end);
+  if (first >= end) return {};
   crdt::DotSet followed;  // Weak writes may depend on these updates of other nodes (journalled.h).
   for (const auto& [key, dots] : backlog.journalled.all()) followed.join(dots);
   Updates out;
-  for (uint64_t sequence = backlog.first_from(from); sequence < backlog.end(); ++sequence) {
+  for (uint64_t sequence = first; sequence < end; ++sequence) {
     const storage::Outbox::Entry entry = backlog.at(sequence);
     if (entry.dot.actor.node != node_.self && !followed.contains(entry.dot)) continue;
     if (awaits_commit(partition, entry.dot)) out.emplace(entry.at, entry.dot);
@@ -50,7 +59,7 @@ WeakCopies::Updates WeakCopies::list_logged(const Partition& partition, storage:
 }
 
 WeakCopies::Updates WeakCopies::list(const Partition& partition) const {
-  Updates out = list_logged(partition, {});
+  Updates out = list_logged(partition, {{}, store_.log_end()});
   if (const auto kept = copies_.find(partition.id); kept != copies_.end())
     for (const auto& update : kept->second)
       if (awaits_commit(partition, update.second)) out.insert(update);
@@ -64,19 +73,21 @@ std::optional<Bytes> WeakCopies::read(const Partition& partition, const Updates:
   return std::nullopt;
 }
 
-void WeakCopies::copy(const Partition& partition, size_t& bytes_left, Changes& meta) {
-  if (canary("weak_writes_not_copied")) return;
+void WeakCopies::copy(const Partition& partition, storage::LogPosition before, size_t& bytes_left,
+                      Changes& meta) {
   storage::LogPosition& next = copied_before_[partition.id];
-  for (const auto& [at, dot] : list_logged(partition, next)) {
-    next = at;
-    if (bytes_left == 0) return;
-    if (!copies_[partition.id].emplace(at, dot).second) continue;
-    auto record = store_.read_log(at);
-    if (!record) continue;
+  if (next >= before || bytes_left == 0 || canary("weak_writes_not_copied")) return;
+  for (const auto& [at, dot] : list_logged(partition, {std::exchange(next, before), before})) {
+    if (copies_[partition.id].contains(at)) continue;
+    auto record = bytes_left > 0 ? read(partition, {at, dot}) : std::nullopt;
+    if (!record) {
+      next = std::min(next, at);
+      continue;
+    }
     bytes_left -= std::min(bytes_left, record->size());
+    copies_[partition.id].emplace(at, dot);
     meta.push_back({key_of_copy(partition.id, at), std::move(*record)});
   }
-  next = store_.log_end();
 }
 
 void WeakCopies::drop_unneeded(const Partitions& partitions, Changes& meta) {

@@ -22,9 +22,11 @@ class WeakCopies {
 
   // Builds the index after recovery.
   void load();
+  // Returns the position of the oldest copied record, or else the log's end.
+  storage::LogPosition oldest() const;
 
   // The caller of these two must store `meta`. Copying stops when `bytes_left` has reached 0.
-  void copy(const Partition& partition, size_t& bytes_left, Changes& meta);
+  void copy(const Partition& partition, storage::LogPosition before, size_t& bytes_left, Changes& meta);
   void drop_unneeded(const Partitions& partitions, Changes& meta);
 
   // Returns this node's uncommitted updates, and the uncommitted updates that they may depend on.
@@ -33,7 +35,7 @@ class WeakCopies {
   std::optional<Bytes> read(const Partition& partition, const Updates::value_type& update) const;
 
  private:
-  Updates list_logged(const Partition& partition, storage::LogPosition from) const;
+  Updates list_logged(const Partition& partition, storage::LogRange range) const;
 
   const NodeState& node_;
   storage::Store& store_;
