@@ -51,7 +51,8 @@ struct Process {
     return at;
   }
   void checkpoint() {
-    REQUIRE(parts.disk.checkpoint());
+    REQUIRE(parts.disk.is_checkpoint_due());
+    REQUIRE(parts.disk.checkpoint({}));
     bool done = false;
     for (int i = 0; i < 10 && !done; ++i) done = store.poll().checkpoint_done;
     REQUIRE(done);
@@ -128,9 +129,10 @@ TEST_CASE("node disk: a checkpoint begins when the store wants one, and not whil
   storage::VirtualDisk disk;
   Process process(disk);
   process.join();
-  CHECK_FALSE(process.parts.disk.checkpoint());
+  CHECK_FALSE(process.parts.disk.is_checkpoint_due());
   process.write();
-  CHECK(process.parts.disk.checkpoint());
+  CHECK(process.parts.disk.is_checkpoint_due());
+  CHECK(process.parts.disk.checkpoint({}));
   CHECK(process.parts.disk.checkpoint_runs());
-  CHECK_FALSE(process.parts.disk.checkpoint());
+  CHECK_FALSE(process.parts.disk.is_checkpoint_due());
 }
