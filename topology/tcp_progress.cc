@@ -13,8 +13,12 @@ std::optional<TcpProgress> tcp_progress(int fd) {
   socklen_t size = sizeof info;
   if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return std::nullopt;
   if (size < offsetof(tcp_info, tcpi_notsent_bytes) + sizeof info.tcpi_notsent_bytes) return std::nullopt;
-  return TcpProgress{info.tcpi_bytes_acked, info.tcpi_bytes_received, info.tcpi_notsent_bytes,
-                     Duration::millis(info.tcpi_last_data_sent), Duration::millis(info.tcpi_last_data_recv)};
+  return TcpProgress{info.tcpi_bytes_acked,
+                     info.tcpi_bytes_received,
+                     info.tcpi_notsent_bytes,
+                     Duration::millis(info.tcpi_last_data_sent),
+                     Duration::millis(info.tcpi_last_data_recv),
+                     Duration::micros(info.tcpi_min_rtt)};
 }
 
 std::optional<uint16_t> local_port(int fd) {

@@ -15,6 +15,7 @@ struct TcpProgress {
   uint64_t unsent_bytes = 0;  // written to the socket, and not transmitted yet
   Duration since_sent;        // since data was last transmitted; keepalive probes do not count
   Duration since_received;    // since data last arrived
+  Duration least_round_trip;  // of the last minutes
 };
 
 // Returns nothing if `fd` is not a TCP socket, or if the system does not keep these figures.

@@ -213,6 +213,7 @@ void EventLoop::look_at_links(Now now) {
   std::vector<NodeNumber> arriving;
   std::vector<wan::SlowSend> sending;
   parts_.transport.look(now.monotonic, arriving, sending);
+  if (parts_.engine.allows(Feature::link_lanes)) parts_.ring.use_lanes();
   parts_.ring.look(now.monotonic, sending);
   if (ready_.ring) parts_.ring.find_unread(arriving);  // This node is working through a backlog.
   keepalive_.set_heartbeat(parts_.engine.heartbeat());
@@ -365,7 +366,7 @@ void EventLoop::carry_out(Now now) {
   const bool syncs = parts_.ring.is_empty() && parts_.store.syncs_quickly();
   for (auto& frame : output.frames) {
     if (parts_.ring.has(frame.to))
-      parts_.ring.send(frame.to, frame.bytes);
+      parts_.ring.send(frame.to, std::move(frame.bytes));
     else
       parts_.transport.send(now.monotonic, frame.to, std::move(frame.bytes), frame.urgent);
   }

@@ -68,16 +68,17 @@ region_io_lib = static_library('region_io',
   'ports/slow_requests.cc',
   'ring/keepalive.cc',
   'ring/ring_links.cc',
+  'ring/ring_output.cc',
   'ring/ring_session.cc',
   'security/access_source.cc',
   'security/client_keys.cc',
   'security/user_allowances.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [node_config_dep, request_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, uring_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep, spdlog_dep, fmt_dep, json_dep,
+  dependencies: [node_config_dep, region_core_dep, request_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, uring_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep, spdlog_dep, fmt_dep, json_dep,
                  threads_dep])
 region_io_dep = declare_dependency(link_with: region_io_lib, include_directories: root_inc,
-  dependencies: [request_dep, services_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, threads_dep])
+  dependencies: [region_core_dep, request_dep, services_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, threads_dep])
 
 # The executable is declared in the top-level meson.build, so that it lands at build/atolld.
 # Its command line is parsed once, so CLI11 needs no optimization.

@@ -14,6 +14,7 @@
 #include <deque>
 
 #include "crdt/base/big_endian.h"
+#include "region/core/cluster/link_lanes.h"
 #include "tests/wan/free_port.h"
 #include "tests/wan/transport_rig.h"
 
@@ -38,7 +39,7 @@ class Member {
   void pump() {
     if (!deaf) links_->receive(monotonic_now(), 64, received, changes);
   }
-  bool send(const Member& to, BytesView frame) { return links_->send(to.number(), frame); }
+  bool send(const Member& to, BytesView frame) { return links_->send(to.number(), Bytes(frame)); }
   bool up(const Member& peer) const {
     const auto last = std::find_if(changes.rbegin(), changes.rend(),
                                    [&](const auto& change) { return change.peer == peer.number(); });
@@ -118,6 +119,43 @@ TEST_CASE("ring links: frame that takes long to arrive, its sender is known to b
   CHECK(known);
   for (int i = 0; i < 5; ++i) b.pump();
   CHECK(b.links().take_arriving().empty());
+}
+
+TEST_CASE("ring links: large messages fill the socket, a small reply passes them", "[region]") {
+  const Cluster cluster({2});
+  Member a(cluster, 1), b(cluster, 2);
+  REQUIRE(connected(a, b));
+  a.links().use_lanes();
+  const Bytes heartbeat = encode_header({});
+  Bytes value, large = heartbeat, chunk = heartbeat, small = heartbeat;
+  while (value.size() < (16U << 20)) value += std::to_string(value.size()) + Bytes(1'000, '.');
+  encode(ForwardReply{1, value}, large);
+  encode(Chunk{.units = value}, chunk);
+  encode(ForwardReply{2, "small"}, small);
+  for (const Bytes* frame : {&chunk, &large, &small}) REQUIRE(a.send(b, *frame));
+  REQUIRE(eventually({&a, &b}, [&] {
+    std::erase_if(b.received, [&](const auto& one) { return one.frame == heartbeat; });
+    return b.received.size() == 3;
+  }));
+  CHECK((b.received[0].frame == small));
+  CHECK((b.received[1].frame == large));
+  CHECK((b.received[2].frame == chunk));
+}
+
+TEST_CASE("ring links: a malformed segment, it is refused", "[region]") {
+  SegmentReader reader;
+  const auto reads = [&](uint64_t lane, uint64_t left, BytesView body) {
+    Bytes segment;
+    for (const uint64_t number : {lane, left, uint64_t{0}}) crdt::Writer(segment).uint(number);
+    crdt::Writer(segment).bin("header");
+    return reader.read(segment.append(body), 100).has_value();
+  };
+  CHECK_FALSE(reader.read("", 100).has_value());
+  CHECK_FALSE(reads(kLinkLanes, 0, "body"));
+  CHECK_FALSE(reads(1, UINT64_MAX, "body"));
+  CHECK_FALSE(reads(1, 97, "body"));
+  CHECK(reads(1, 96, "body"));
+  CHECK_FALSE(reads(1, 0, "body"));
 }
 
 Cluster two_sites() {

@@ -6,6 +6,7 @@
 #include "region/core/state/script_turns.h"
 #include "region/request/request_backup.h"
 #include "region/request/request_list.h"
+#include "tests/sim/lane_runs.h"
 #include "tests/sim/node_stream_runs.h"
 #include "tests/sim/replica_stage.h"
 
@@ -466,6 +467,10 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: stream, slow own disk", stream_awaits_own_log},
       {"commit: stream, one copy lost", stream_loses_one_copy},
       {"commit: stream, buffered key", buffered_write_holds_key},
+      {"commit: lanes, large reply", small_messages_pass_large_reply},
+      {"commit: lanes, omitted value", reply_follows_its_update},
+      {"commit: lanes, sync", sync_shares_slow_link},
+      {"commit: lanes, order", lanes_keep_their_promises},
       {"commit: sum", sum_waits},
       {"commit: safe moment", acknowledged_write_is_not_shipped},
       {"commit: safe moment, short log", unshipped_write_is_dropped},

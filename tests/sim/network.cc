@@ -63,7 +63,7 @@ std::optional<Duration> Network::backlog(Instant now, uint32_t from, uint32_t to
   Link& link = this->link(from, to);
   std::erase_if(link.transmissions, [now](const Transmission& one) { return one.ends <= now; });
   if (link.transmissions.empty() || link.blocks > 0 || link.stuck || link.stranded) return std::nullopt;
-  return now - link.transmissions.front().sent;
+  return now - link.transmissions.front().sent + waited_in_lanes(now, from, to);
 }
 
 void Network::send(Instant now, uint32_t from, uint32_t to, Bytes&& frame) {
@@ -80,7 +80,14 @@ void Network::send(Instant now, uint32_t from, uint32_t to, Bytes&& frame) {
     ++counts_.lost;
     return;
   }
-  Instant at = transmit(now, link, frame.size()) + delay(from, to);
+  if (try_lanes(now, from, to, frame)) return;
+  const Instant sent = transmit(now, link, frame.size());
+  carry(sent, from, to, std::move(frame));
+}
+
+void Network::carry(Instant sent, uint32_t from, uint32_t to, Bytes&& frame) {
+  Link& link = this->link(from, to);
+  Instant at = sent + delay(from, to);
   if (options_.datagrams) {
     if (rates.doubled > 0 && prng_.chance(rates.doubled, 1000)) {
       ++counts_.doubled;
@@ -131,12 +138,14 @@ void Network::disconnect(uint32_t from, uint32_t to, bool tell) {
   ++link.timer;
   link.held.reset();
   link.transmissions.clear();
+  link.lanes.reset();
   if (tell && std::exchange(link.told, false)) link_news_(from, to, false);
 }
 
 void Network::handle_link(Instant now, const Event& event) {
   const uint32_t from = event.a, to = event.b;
   Link& link = this->link(from, to);
+  if (event.payload == kLanesTimer && link.lanes) return send_segments(now, from, to);
   if (event.payload != link.timer) return;
   if (link.connected || !alive_[from] || !alive_[to]) {
     const bool again = (link.stuck || link.stranded) && link.blocks == 0;

@@ -15,7 +15,7 @@
 // it, until its connection breaks in the same way. It is made again at once, and small frames pass.
 //
 // A slow direction loses nothing. It transmits one frame after the other at its rate, and a frame arrives
-// when its last byte does.
+// when its last byte does. Within a region, a slow or congested direction has lanes (rule 80).
 //
 // Between the sites of a stretched region, a lost packet is retransmitted, and holds up the frames behind it.
 
@@ -40,6 +40,8 @@ struct NetworkOptions {
   uint64_t far_bytes_per_second = 0;  // of each connection between regions; 0: no limit
   // This is the one-way delay by site and site. Machines belong to the sites in turn, as they do to zones.
   std::vector<std::vector<Duration>> site_delays = {};
+  bool is_congested = false;  // The links within regions often pause for a moment.
+  Duration ring_buffer = {};  // A slow link within a region buffers this much, beyond the reach of its lanes.
 };
 
 struct NetworkRates {  // of a thousand frames
@@ -90,6 +92,9 @@ class Network {
   // How long the frame that a slow direction is transmitting has been under way. Nothing: no bytes are
   // moving.
   std::optional<Duration> backlog(Instant now, uint32_t from, uint32_t to);
+  // These two describe the messages in the direction's lanes. Syncs do not count as unsent.
+  size_t unsent(uint32_t from, uint32_t to) const;
+  Duration waited_in_lanes(Instant now, uint32_t from, uint32_t to) const;
   bool connected(uint32_t from, uint32_t to) const { return link(from, to).connected; }
   // The machine's process is there: its peers connect, and it connects to them.
   void up(Instant now, uint32_t machine);
@@ -110,6 +115,8 @@ class Network {
   const NetworkCounts& counts() const { return counts_; }
 
  private:
+  static constexpr uint64_t kLanesTimer = UINT64_MAX;  // the payload of the event that continues the lanes
+  struct Lanes;
   struct Packet {
     uint32_t connection = 0;
     Bytes frame;
@@ -132,6 +139,7 @@ class Network {
     std::unique_ptr<std::deque<Bytes>> held;
     uint64_t rate = 0;
     std::vector<Transmission> transmissions;  // that may not have ended, in order
+    std::shared_ptr<Lanes> lanes;
   };
   Link& link(uint32_t from, uint32_t to) { return links_[size_t{from} * machines_ + to]; }
   const Link& link(uint32_t from, uint32_t to) const { return links_[size_t{from} * machines_ + to]; }
@@ -139,6 +147,9 @@ class Network {
   Duration delay(uint32_t from, uint32_t to);
   void put(Instant at, uint32_t from, uint32_t to, uint32_t connection, Bytes&& frame);
   static Instant transmit(Instant now, Link& link, size_t bytes);
+  void carry(Instant sent, uint32_t from, uint32_t to, Bytes&& frame);
+  bool try_lanes(Instant now, uint32_t from, uint32_t to, Bytes& frame);
+  void send_segments(Instant now, uint32_t from, uint32_t to);
   void hold(Link& link, Bytes&& frame);
   void release(Instant now, uint32_t from, uint32_t to);
   void arm(Instant at, uint32_t from, uint32_t to);

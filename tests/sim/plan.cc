@@ -70,6 +70,7 @@ WorldOptions draw_world(const Scenario& scenario, Prng& dice) {
     out.network.jitter_max =
         Duration::micros(1 + static_cast<int64_t>(dice.below(dice.chance(1, 3) ? 50'000 : 2'000)));
   out.network.datagrams = dice.chance(1, 3);
+  out.network.is_congested = out.seed % 5 == 4;
   out.sync_time = Duration::micros(50 + static_cast<int64_t>(dice.below(dice.chance(1, 5) ? 20'000 : 500)));
   out.walked_max = scenario.walked_max;
   if (scenario.link_bytes_per_second.most > 0)
@@ -556,9 +557,10 @@ std::string describe(const Plan& plan) {
          (w.folds.delay == kFastFolds.delay ? ", fast folds" : "") +
          (w.clears.merged_at_once_max < 10 ? ", merges in steps" : "") +
          (w.strict_disks ? ", strict disks" : "") + (w.clears.at_once_max < 10 ? ", clears in steps" : "") +
-         (w.network.datagrams ? ", datagrams" : "") + (plan.backup ? ", backup" : "") +
-         (plan.streams ? ", streams" : "") + (w.feed_bytes_max > 0 ? ", feed" : "") +
-         (plan.changes_users ? ", users" : "") + (w.has_joins ? ", joins" : "") +
+         (w.network.datagrams ? ", datagrams" : "") + (w.network.is_congested ? ", congested" : "") +
+         (plan.backup ? ", backup" : "") + (plan.streams ? ", streams" : "") +
+         (w.feed_bytes_max > 0 ? ", feed" : "") + (plan.changes_users ? ", users" : "") +
+         (w.has_joins ? ", joins" : "") +
          (plan.old_clients_percent > 0 ? ", " + number(plan.old_clients_percent) + " % old clients" : "") +
          (plan.clock_jumps ? ", jumping clocks" : "") + (w.spares > 0 ? ", spare nodes" : "") +
          (w.spare_regions > 0 ? ", spare regions" : "") +

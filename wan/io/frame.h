@@ -19,6 +19,7 @@ enum class FrameKind : uint8_t {
   first_compressed = 2,  // The body is such a frame, and begins a compressed stream (compression.h).
   next_compressed = 3,
   stream_refused = 4,  // A compressed frame of the receiver could not be read.
+  segment = 5,         // The body is a part of one lane's messages. Only links within a region have lanes.
 };
 
 // A node that reads compressed frames begins the ZeroMQ routing ids of its connections with this.

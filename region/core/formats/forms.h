@@ -63,6 +63,7 @@ enum class Feature : uint8_t {
   agreed_time = 15,    // Nodes report and log the agreed time and its lead (rule 67).
   sibling_basis = 15,  // A sibling names the increments or the TTL on which it builds (rules 54 and 69).
   node_streams = 15,   // Two nodes number their updates across partitions (rule 72).
+  link_lanes = 15,     // Links within a region carry segments, and headers report slow disks (rules 80, 81).
   found_items = 15,    // An Append describes the items that its update replaces.
   woken_moves = 15,    // The wait of a BLMOVE names its destination.
   read_barriers = 15,  // A follower answers its own clients' reads after a barrier (rule 73).

@@ -14,23 +14,18 @@
 #include "crdt/base/ensure.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
-#include "topology/tcp_progress.h"
+#include "region/io/ring/ring_output.h"
 #include "wan/io/frame.h"
 
 namespace atolldb::region {
 namespace {
 
-constexpr size_t kLengthBytes = 4;
-constexpr size_t kHeadBytes = kLengthBytes + wan::kFrameHeadBytes;
 constexpr size_t kReadAtOnceBytes = 256u << 10;  // per recv()
 constexpr size_t kReadTurnBytes =
     8u << 20;  // per connection and iteration; large values make iterations long
-constexpr size_t kSmallFrameBytes = 16u << 10;  // Up to this size, head and body share one TLS record.
-constexpr size_t kPortionBytes = 256u << 10;    // encrypted between two writes to the socket
-constexpr size_t kQueueBytesMax = 192u << 20;   // waiting for one peer
-constexpr size_t kKeptBytes = 1u << 20;         // An emptied queue keeps its memory up to this size.
-constexpr size_t kTurnBytesMax = 4u << 20;      // handed out by one receive(), give or take one frame
-constexpr size_t kHandshakesMax = 64;           // concurrent handshakes of incoming connections
+constexpr size_t kQueueBytesMax = 192u << 20;  // waiting for one peer
+constexpr size_t kTurnBytesMax = 4u << 20;     // handed out by one receive(), give or take one frame
+constexpr size_t kHandshakesMax = 64;          // concurrent handshakes of incoming connections
 constexpr size_t kConnectionsMax = 4;  // per node, allowing for a clone and for silently broken connections
 constexpr Duration kPatience = Duration::seconds(3);  // from the first try to the end of the handshake
 constexpr Duration kPause = Duration::millis(50), kPauseMax = Duration::seconds(1);
@@ -46,20 +41,18 @@ struct RingLinks::Connection {
     if (fd >= 0) close(fd);
   }
 
-  size_t unsent() { return session.output().size() - sent; }
-
   int fd;  // -1 once the connection is closed
   RingSession session;
-  Link* link = nullptr;               // null for an incoming connection
-  std::string address;                // the source of an incoming connection
-  Instant gives_up;                   // when an incoming connection's handshake times out
-  size_t sent = 0;                    // the sent bytes of the session's output
-  uint64_t written = 0, counted = 0;  // bytes given to the socket; bytes that the backlog knows of
-  wan::SendBacklog backlog;
+  Link* link = nullptr;  // null for an incoming connection
+  std::string address;   // the source of an incoming connection
+  Instant gives_up;      // when an incoming connection's handshake times out
+  RingOutput output{fd, session};
+  SegmentReader segments;
+  Duration waited;  // The peer's messages have waited this long in their lanes, since the last look().
   uint32_t watched = 0;
   bool connected = false;
   // The frame that is arriving: its head, then its body.
-  std::array<char, kHeadBytes> head;
+  std::array<char, kRingHeadBytes> head;
   Bytes body;
   size_t got = 0;
   bool headed = false;
@@ -192,6 +185,7 @@ void RingLinks::tick(Instant now) {
   if (!accepting_ && accept_again_ <= now) watch_listener();
   if (!accepting_) due(accept_again_);
   for (auto& [number, link] : links_) {
+    if (link.up && link.connection->output.next_deadline() != Instant::never()) flush(*link.connection);
     if (link.up || link.finding || shaper_.is_cut(number)) continue;
     if (link.due <= now && link.connection)
       end(*link.connection, "no answer");
@@ -293,14 +287,13 @@ void RingLinks::take(Connection& connection, BytesView bytes) {
   take_frames(connection);
   if (!was_open && session.is_open()) opened(connection);
   if (connection.fd >= 0) flush(connection);  // This sends handshake replies, including refusals.
-  if (connection.fd >= 0 && session.broken()) end(connection, session.problem());
 }
 
 void RingLinks::take_frames(Connection& connection) {
   RingSession& session = connection.session;
   while (true) {
     char* const to = connection.headed ? connection.body.data() : connection.head.data();
-    const size_t size = connection.headed ? connection.body.size() : kHeadBytes;
+    const size_t size = connection.headed ? connection.body.size() : kRingHeadBytes;
     if (connection.got < size) {
       const size_t got = session.read(to + connection.got, size - connection.got);
       if (got == 0) {
@@ -316,7 +309,7 @@ void RingLinks::take_frames(Connection& connection) {
       deliver(connection);
       continue;
     }
-    const uint64_t length = read_big_endian({connection.head.data(), kLengthBytes});
+    const uint64_t length = read_big_endian({connection.head.data(), kRingLengthBytes});
     if (length < wan::kFrameHeadBytes || length - wan::kFrameHeadBytes > wan::kPeerFrameBytesMax)
       return session.give_up("a frame of " + std::to_string(length) + " bytes");
     connection.body.resize(length - wan::kFrameHeadBytes);
@@ -327,10 +320,17 @@ void RingLinks::deliver(Connection& connection) {
   const NodeNumber from = connection.session.peer();
   Bytes body = std::exchange(connection.body, {});
   if (shaper_.is_cut(from)) return;
-  const auto head = wan::read_head({connection.head.data() + kLengthBytes, wan::kFrameHeadBytes});
-  if (*head == wan::FrameHead{}) {
+  const auto head = wan::read_head({connection.head.data() + kRingLengthBytes, wan::kFrameHeadBytes});
+  const bool is_segment = *head == wan::FrameHead{.kind = static_cast<uint8_t>(wan::FrameKind::segment)};
+  if (*head == wan::FrameHead{} || is_segment) {
     ++stats_.frames_received;
     stats_.bytes_received += body.size();
+    if (is_segment) {
+      auto arrival = connection.segments.read(body, wan::kPeerFrameBytesMax);
+      if (!arrival) return connection.session.give_up("a segment does not continue its lane");
+      connection.waited = std::max(connection.waited, arrival->waited);
+      body = std::move(arrival->frame);
+    }
     if (shaper_.delays(from)) return shaper_.hold(now_, Received{from, std::move(body)});
     arrived_.push_back({from, std::move(body)});
     return;
@@ -369,7 +369,8 @@ void RingLinks::opened(Connection& connection) {
 void RingLinks::each_unsent(const std::function<void(NodeNumber, size_t)>& tell) const {
   if (links_.empty()) return;
   const std::lock_guard lock(mutex_);
-  for (const auto& [number, link] : links_) tell(number, link.connection ? link.connection->unsent() : 0);
+  for (const auto& [number, link] : links_)
+    tell(number, link.connection ? link.connection->output.unsent_without_syncs() : 0);
 }
 
 void RingLinks::find_unread(std::vector<NodeNumber>& unread) const {
@@ -385,54 +386,30 @@ void RingLinks::find_unread(std::vector<NodeNumber>& unread) const {
 
 void RingLinks::look(Instant now, std::vector<wan::SlowSend>& sending) {
   const std::lock_guard lock(mutex_);
-  for (auto& [number, link] : links_) {
-    if (!link.up) continue;
-    Connection& connection = *link.connection;
-    const uint64_t handed = connection.written + connection.unsent();
-    connection.backlog.add(handed - std::exchange(connection.counted, handed));
-    if (!connection.backlog.is_worth_a_look()) continue;
-    const auto progress = topology::tcp_progress(connection.fd);
-    const auto waited = progress ? connection.backlog.look(now, progress->acknowledged_bytes) : std::nullopt;
-    if (waited) sending.push_back({number, *waited});
-  }
+  for (auto& [number, link] : links_)
+    if (const auto waited = link.up ? link.connection->output.look(now) : std::nullopt)
+      sending.push_back({number, *waited});
+  for (const auto& connection : incoming_)
+    if (connection->waited > Duration{})
+      sending.push_back({connection->session.peer(), std::exchange(connection->waited, {})});
 }
 
-// Encrypts the head of a frame of `size` bytes, and the first of those bytes.
-void RingLinks::begin_frame(Connection& connection, size_t size, BytesView first) {
-  scratch_.clear();
-  append_big_endian(scratch_, wan::kFrameHeadBytes + size, kLengthBytes);
-  scratch_ += {static_cast<char>(wan::kFrameVersion), static_cast<char>(wan::FrameKind::node)};
-  const bool small = first.size() + kHeadBytes <= kSmallFrameBytes;
-  if (small) scratch_ += first;
-  connection.session.write(scratch_);
-  if (!small) connection.session.write(first);
-}
-
-// While the socket takes each portion, all portions pass through the same memory. Memory for the whole of a
-// large frame would cost a page fault for each page.
-void RingLinks::send_in_portions(Connection& connection, BytesView frame) {
-  BytesView portion = frame.substr(0, kPortionBytes);
-  begin_frame(connection, frame.size(), portion);
-  while (!connection.session.broken()) {
-    frame.remove_prefix(portion.size());
-    if (connection.watched == EPOLLIN) flush(connection);
-    if (frame.empty() || connection.fd < 0) return;
-    portion = connection.watched == EPOLLIN ? frame.substr(0, kPortionBytes) : frame;
-    connection.session.write(portion);
-  }
-  end(connection, connection.session.problem());
+void RingLinks::use_lanes() {
+  const std::lock_guard lock(mutex_);
+  for (auto& [number, link] : links_)
+    if (link.up) link.connection->output.use_lanes();
 }
 
 void RingLinks::send_keepalive(BytesView frame) {
   const std::lock_guard lock(mutex_);
   for (auto& [number, link] : links_) {
     if (!link.up || shaper_.is_cut(number)) continue;
-    if (link.connection->unsent() == 0) begin_frame(*link.connection, frame.size(), frame);
-    send_output(*link.connection);
+    RingOutput& output = link.connection->output;
+    output.unsent() == 0 ? output.send(Bytes(frame)) : output.flush();
   }
 }
 
-bool RingLinks::send(NodeNumber to, BytesView frame) {
+bool RingLinks::send(NodeNumber to, Bytes&& frame) {
   const std::lock_guard lock(mutex_);
   const auto found = links_.find(to);
   Link* const link = found == links_.end() ? nullptr : &found->second;
@@ -443,12 +420,13 @@ bool RingLinks::send(NodeNumber to, BytesView frame) {
           "to=" + link->node.name + " bytes=" + std::to_string(frame.size()) + " at_most=" +
               std::to_string(wan::kPeerFrameBytesMax) + " held_back=" + std::to_string(*held_back));
   if (link == nullptr || !link->up || !fits || shaper_.is_cut(to) ||
-      link->connection->unsent() + frame.size() > kQueueBytesMax) {
+      link->connection->output.unsent() + frame.size() > kQueueBytesMax) {
     ++stats_.dropped;
     return false;
   }
   Connection& connection = *link->connection;
-  send_in_portions(connection, frame);
+  const size_t bytes = frame.size();
+  follow_output(connection, connection.output.send(std::move(frame)));
   ended_.clear();
   if (!link->up) {
     due(now_);  // receive() must report that the link is down.
@@ -456,7 +434,7 @@ bool RingLinks::send(NodeNumber to, BytesView frame) {
     return false;
   }
   ++stats_.frames_sent;
-  stats_.bytes_sent += frame.size();
+  stats_.bytes_sent += bytes;
   return true;
 }
 
@@ -477,34 +455,14 @@ void RingLinks::renew(NodeNumber peer) {
   if (found != links_.end() && found->second.up) end(*found->second.connection, "it carries nothing");
 }
 
-// Returns the errno of the call that has failed, or 0 if all is sent.
-int RingLinks::send_output(Connection& connection) {
-  const Bytes& output = connection.session.output();
-  size_t& sent = connection.sent;
-  while (sent < output.size()) {
-    const ssize_t size = ::send(connection.fd, output.data() + sent, output.size() - sent, MSG_NOSIGNAL);
-    if (size < 0 && errno != EINTR) return errno;
-    if (size < 0) continue;
-    sent += static_cast<size_t>(size);
-    connection.written += static_cast<uint64_t>(size);
-  }
-  return 0;
-}
+void RingLinks::flush(Connection& connection) { follow_output(connection, connection.output.flush()); }
 
-// Sends the pending output, and watches for EPOLLOUT if the socket is full.
-void RingLinks::flush(Connection& connection) {
-  Bytes& output = connection.session.output();
-  size_t& sent = connection.sent;
-  const int error = send_output(connection);
-  if (error == EAGAIN) {
-    if (sent >= output.size() / 2) output.erase(0, std::exchange(sent, 0));
-    return watch(connection, EPOLLIN | EPOLLOUT);
-  }
-  if (error != 0) return end(connection, std::strerror(error));
-  output.clear();
-  sent = 0;
-  if (output.capacity() > kKeptBytes) output.shrink_to_fit();
-  watch(connection, EPOLLIN);
+// Acts on the result of a call of the connection's output.
+void RingLinks::follow_output(Connection& connection, int error) {
+  if (connection.session.broken()) return end(connection, connection.session.problem());
+  if (error != 0 && error != EAGAIN) return end(connection, std::strerror(error));
+  watch(connection, error == EAGAIN ? EPOLLIN | EPOLLOUT : EPOLLIN);
+  due(connection.output.next_deadline());
 }
 
 void RingLinks::watch(Connection& connection, uint32_t events) {

@@ -3,9 +3,9 @@
 // a write crosses these links twice before its reply, and each extra thread would add a wake-up
 // (docs/internals/architecture.md, "Threads of the daemon"). wan/io/transport.h links regions with ZeroMQ.
 //
-// Both give the same guarantees (docs/internals/formats/ring.md): a frame arrives at most once, and in order
-// within one connection. Frames for an unreachable node are refused. Each direction has its own connection,
-// which the sender opens.
+// A message arrives at most once (docs/internals/formats/ring.md). A connection keeps the order of its
+// messages, except where lanes let small messages pass (ring_output.h). Frames for an unreachable node are
+// refused. Each direction has its own connection, which the sender opens.
 //
 // One thread, the loop's, calls everything but send_keepalive().
 
@@ -54,7 +54,9 @@ class RingLinks {
   bool has(NodeNumber peer) const;
   bool is_empty() const { return links_.empty(); }  // the node is alone in its region
   // Never blocks. Drops the frame and returns false if it is too large, or if the link is down or full.
-  bool send(NodeNumber to, BytesView frame);
+  bool send(NodeNumber to, Bytes&& frame);
+  // Gives lanes to all connections that are up. Requires: all nodes have Feature::link_lanes.
+  void use_lanes();
   // Sends a frame to all nodes, or more of the frames that wait for them. It may be called on any thread, and
   // leaves every failure for the loop to find.
   void send_keepalive(BytesView frame);
@@ -71,10 +73,10 @@ class RingLinks {
   std::vector<NodeNumber> take_arriving() { return std::exchange(arriving_, {}); }
   // Appends the nodes whose frames have arrived and wait behind others, here or in their sockets.
   void find_unread(std::vector<NodeNumber>& unread) const;
-  // Appends the nodes for which data waits on a slow link; call it a few times a second.
+  // Appends the nodes for or from which data waits on a slow link; call it a few times a second.
   void look(Instant now, std::vector<wan::SlowSend>& sending);
   int fd() const { return epoll_.get(); }
-  // Calls `tell` with the number of unsent bytes for each peer.
+  // Calls `tell` with the number of unsent bytes for each peer. Syncs do not count, because they yield.
   void each_unsent(const std::function<void(NodeNumber, size_t)>& tell) const;
   // Returns when receive() must be called even if fd() is not readable.
   Instant next_deadline() const { return std::min(next_deadline_, shaper_.next_deadline()); }
@@ -99,10 +101,8 @@ class RingLinks {
   void deliver(Connection& connection);
   void report(const LinkChange& change);
   void opened(Connection& connection);
-  void begin_frame(Connection& connection, size_t size, BytesView first);
-  void send_in_portions(Connection& connection, BytesView frame);
-  static int send_output(Connection& connection);
   void flush(Connection& connection);
+  void follow_output(Connection& connection, int error);
   void watch(Connection& connection, uint32_t events);
   void end(Connection& connection, const std::string& why);
   void end_link(Link& link, const std::string& why, const char* problem);
@@ -127,7 +127,6 @@ class RingLinks {
   std::vector<LinkChange> changes_;
   std::vector<NodeNumber> arriving_;
   Instant now_, next_deadline_{INT64_MIN};
-  Bytes scratch_;
   std::unique_ptr<char[]> input_;
   wan::LogLimit refused_log_;
   wan::TransportStats stats_;
