@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/canary.h"
 #include "crdt/base/prng.h"
 #include "storage/checkpointer.h"
 #include "storage/interface/batch_check.h"
@@ -26,6 +27,7 @@ constexpr uint64_t kLittleBytes = 256u << 10;
 constexpr size_t kGapEntriesMin = 16;
 // These size the portions of throttled writes. A portion has at most half the rows of a merge step.
 constexpr size_t kPortionsOfMemtable = 64, kPortionRowsMax = 4096, kSmallRowBytes = 128;
+constexpr size_t kLogPortionsOfMemtable = 32;  // A write takes more space in the log than in the memtable.
 
 LoggedStoreOptions sensible(LoggedStoreOptions options) {
   options.log_segment_bytes = std::max(options.log_segment_bytes, kSegmentBytesMin);
@@ -43,6 +45,7 @@ LoggedStore::LoggedStore(const LoggedStoreOptions& options, Parts&& parts)
       row_throttle_(
           std::min(kPortionRowsMax, options_.memtable_bytes / kPortionsOfMemtable / kSmallRowBytes)),
       byte_throttle_(options_.memtable_bytes / kPortionsOfMemtable),
+      log_throttle_(options_.memtable_bytes / kLogPortionsOfMemtable),
       checkpoint_(table_->checkpoint()),
       rows_damaged_(table_->rows_damaged()) {
   plan_checkpoint();
@@ -328,6 +331,17 @@ Room LoggedStore::room() const {
   return filled(3, 2) || log_nearly_full(4) ? Room::none : Room::reserve;
 }
 
+bool LoggedStore::is_portion_used() const {
+  return row_throttle_.holds_back(written_rows()) || byte_throttle_.holds_back(active_.bytes()) ||
+         log_throttle_.holds_back(log_->end().value);
+}
+
+// At five eighths, even a staggered checkpoint is due, so the disk stays busy while background work waits.
+Pressure LoggedStore::pressure() const {
+  return {(frozen_ && !disk_full_ && filled(5, 8)) || LoggedStore::throttles(),
+          static_cast<uint32_t>(options_.memtable_bytes / kLogPortionsOfMemtable), steps_waited_};
+}
+
 bool LoggedStore::secure_space(size_t record_bytes, IfNoSpace otherwise) {
   // room() leaves a quarter of a segment at least.
   if (record_bytes < options_.log_segment_bytes / 4 || !recovered()) return true;
@@ -380,8 +394,12 @@ Events LoggedStore::poll() {
   disk_full_ = !pool_->has_room() || !checkpointer_->has_reserve();
   if (!pool_->has_room()) drop_log();
   const bool has_throttled = throttles();
-  row_throttle_.follow(disk_full_ ? 0 : checkpointer_->steps_behind(), written_rows());
-  byte_throttle_.follow(disk_full_ ? 0 : checkpointer_->steps_waited(), active_.bytes());
+  const uint64_t steps_behind = disk_full_ ? 0 : checkpointer_->steps_behind();
+  steps_waited_ = disk_full_ ? 0 : checkpointer_->steps_waited();
+  is_merge_slow_ = steps_behind > 0 || steps_waited_ > 0;
+  row_throttle_.follow(steps_behind, written_rows());
+  byte_throttle_.follow(steps_waited_, active_.bytes());
+  log_throttle_.follow(canary("throttle_misses_pending") ? 0 : steps_waited_, log_->end().value);
   events.unthrottled = has_throttled && !throttles();
   events.failed = failed();
   if (events.failed)

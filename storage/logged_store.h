@@ -13,9 +13,9 @@
 #include "storage/files/file_system.h"
 #include "storage/files/worker.h"
 #include "storage/interface/store.h"
+#include "storage/interface/write_throttle.h"
 #include "storage/tables/row_cache.h"
 #include "storage/tables/table.h"
-#include "storage/write_throttle.h"
 
 namespace atolldb::storage {
 
@@ -64,9 +64,8 @@ class LoggedStore : public Store {
   bool begin_checkpoint(std::vector<Batch::Change>&& meta,
                         std::vector<DeferredMeta>&& deferred = {}) override;
   Room room() const override;
-  bool throttles() const override {
-    return row_throttle_.holds_back(written_rows()) || byte_throttle_.holds_back(active_.bytes());
-  }
+  bool throttles() const override { return is_merge_slow_ && is_portion_used(); }
+  Pressure pressure() const override;
   bool secure_space(size_t record_bytes, IfNoSpace otherwise) override;
   bool disk_full(Room wanted = Room::plenty) const override;
   void flush() override;
@@ -117,6 +116,7 @@ class LoggedStore : public Store {
   void drop_log();
   bool may_be_damaged(BytesView from, BytesView to) const;
   bool filled(size_t part, size_t parts) const;
+  bool is_portion_used() const;
   void plan_checkpoint();
   uint64_t written_rows() const { return frozen_rows_ + active_.rows.size(); }
   bool log_nearly_full(uint64_t parts) const;  // whether less than 1/parts of a segment is free
@@ -138,7 +138,10 @@ class LoggedStore : public Store {
   uint64_t frozen_rows_ = 0;               // the rows of all earlier memtables
   // A merge costs time for each row, so rows are throttled as soon as the merge is behind. Bytes are
   // throttled only while a checkpoint waits for the merge, because the memtable could then fill.
-  WriteThrottle row_throttle_, byte_throttle_;
+  // The log is throttled with them, because a guarded write enters the memtable only at its commit.
+  WriteThrottle row_throttle_, byte_throttle_, log_throttle_;
+  uint64_t steps_waited_ = 0;
+  bool is_merge_slow_ = false;
   std::shared_ptr<MemtablePair> frozen_;
   mutable uint64_t log_space_until_ = 0;  // the position up to which there is space, as far as is known
   LogPosition frozen_at_, checkpoint_, released_, durable_;

@@ -1,6 +1,7 @@
 # The files that hold canaries, apart: tests/canaries compiles all of these once more, and takes none from here.
 storage_with_canaries = files(
   'checkpointer.cc',
+  'logged_store.cc',
   'log/log_format.cc',
   'log/log_recovery.cc',
   'log/log_writer.cc',
@@ -24,7 +25,6 @@ storage_lib = static_library('storage',
   'interface/packed_entries.cc',
   'log/log_group.cc',
   'log/segment_pool.cc',
-  'logged_store.cc',
   'tables/checkpoint_state.cc',
   'tables/head_filter.cc',
   'tables/lmdb_checkpoint.cc',

@@ -83,6 +83,7 @@ region_core_with_canaries = files(
   'scheduler/script_run.cc',
   'scheduler/watch_tokens.cc',
   'state/cut_off.cc',
+  'state/disk_shares.cc',
   'state/dump_snapshots.cc',
   'state/old_baselines.cc',
   'state/node_streams.cc',

@@ -300,6 +300,7 @@ void Node::handle_tick(Now now) {
   refresh_time();
   fitness_.refresh();
   if (disk_watch_.look()) partitions_.wake_all();
+  state_.work.disk_shares.follow_peers(state_);
   memory_.tick();
   // After recovering from a lost disk, this node acknowledges all its updates, so that they count again.
   if (std::exchange(standing_seen_, state_.own.standing) == Standing::lost &&

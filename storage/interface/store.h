@@ -128,6 +128,13 @@ struct Events {
       failed;  // an fsync or checkpoint failed in a way that cannot be answered for: stop the node
 };
 
+// Says how far the checkpoints lag behind the writes. A full disk does not count as lagging.
+struct Pressure {
+  bool is_behind = false;      // Background work should leave the remaining room to clients.
+  uint32_t portion_bytes = 0;  // A throttle admits this much log for each merge step.
+  uint64_t merge_steps = 0;    // A checkpoint has waited for this many steps of a merge.
+};
+
 struct Usage {
   uint64_t log_bytes = 0;       // of kept segments
   uint64_t memtable_bytes = 0;  // of all rows that are not in LMDB's tree yet
@@ -227,6 +234,7 @@ class Store {
   // Returns true if new writes should wait although there is room, because they outpace a long merge. Work
   // that has begun, such as the replication of a write, should continue.
   virtual bool throttles() const = 0;
+  virtual Pressure pressure() const = 0;
   // room() speaks for small records. Before a commit whose records may be large, this secures their place in
   // the log, or returns false if the disk has none. A record that was accepted without a place would block
   // all behind it, deletes included. The place is kept for the next commit, until the next flush().

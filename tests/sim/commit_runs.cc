@@ -6,6 +6,7 @@
 #include "region/core/state/script_turns.h"
 #include "region/request/request_backup.h"
 #include "region/request/request_list.h"
+#include "tests/sim/disk_share_runs.h"
 #include "tests/sim/lane_runs.h"
 #include "tests/sim/node_stream_runs.h"
 #include "tests/sim/replica_stage.h"
@@ -471,6 +472,9 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: lanes, omitted value", reply_follows_its_update},
       {"commit: lanes, sync", sync_shares_slow_link},
       {"commit: lanes, order", lanes_keep_their_promises},
+      {"commit: slow disk, stream", stream_meets_slow_disks},
+      {"commit: slow disk, sync", sync_meets_slow_disk},
+      {"commit: slow disk, writes", writes_meet_long_merge},
       {"commit: sum", sum_waits},
       {"commit: safe moment", acknowledged_write_is_not_shipped},
       {"commit: safe moment, short log", unshipped_write_is_dropped},

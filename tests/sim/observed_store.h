@@ -54,6 +54,7 @@ class ObservedStore final : public storage::Store {
   bool wants_checkpoint() const override { return inner_->wants_checkpoint(); }
   storage::Room room() const override { return inner_->room(); }
   bool throttles() const override { return inner_->throttles(); }
+  storage::Pressure pressure() const override { return inner_->pressure(); }
   bool secure_space(size_t record_bytes, storage::IfNoSpace otherwise) override {
     return inner_->secure_space(record_bytes, otherwise);
   }

@@ -124,6 +124,9 @@ Peers::Heard Peers::hear(Now now, NodeNumber from, const FrameHeader& header) {
   peer.full = header.full;
   peer.disk_full = header.disk_full;
   if (header.disk_full) has_heard_of_full_disk_ = true;
+  peer.disk_is_behind = header.disk_is_behind;
+  peer.merge_steps = header.merge_steps;
+  if (peer.has_slow_disk()) is_any_disk_slow_ = true;
   peer.hint_bytes = header.hint_bytes;
   peer.revision = header.revision;
   peer.forms = header.forms;
@@ -190,13 +193,14 @@ std::vector<NodeNumber> Peers::expire(Now now) {
   const Instant listening = note_running(now.monotonic);
   std::vector<NodeNumber> down;
   next_timeout_ = Instant::never();
-  is_any_gone_ = false;
+  is_any_gone_ = is_any_disk_slow_ = false;
   for (auto& [node, peer] : peers_) {
     const Duration left = timeout(now, peer) - peer.suspicion.silence(listening);
     peer.silent = peer.heard_of() && left < Duration{};
     peer.gone = has_gone(now, peer);
     is_any_gone_ = is_any_gone_ || peer.gone;
     if (!peer.up) continue;
+    if (peer.has_slow_disk()) is_any_disk_slow_ = true;
     if (peer.silent || peer.deaf) {
       peer.up = false;
       peer.down_since = now.monotonic;

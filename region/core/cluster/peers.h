@@ -37,6 +37,8 @@ struct Peer {
   bool withdraws = false;                // see Leads
   bool gives_notice = false;             // see FrameHeader
   bool disk_full = false;                // see FrameHeader
+  bool disk_is_behind = false;           // see FrameHeader
+  uint64_t merge_steps = 0;              // see FrameHeader
   uint64_t hint_bytes = 0;               // see FrameHeader
   uint64_t revision = 0;                 // the number of the file that it goes by
   uint32_t forms = 0;                    // of stored data, that it reads; 0: its frames do not say
@@ -57,6 +59,7 @@ struct Peer {
   Suspicion suspicion;
 
   bool is_catching_up() const { return lagging_partitions > 0; }
+  bool has_slow_disk() const { return (disk_is_behind || merge_steps > 0) && local; }
   bool heard_of() const { return heard.ns > INT64_MIN / 2; }  // by this process
   // Beside a process with this random one runs that has joined: it was heard of just now, and its connection
   // stands.
@@ -120,8 +123,9 @@ class Peers {
   bool is_gone(NodeNumber node) const;
   bool is_any_gone() const { return is_any_gone_; }
   bool has_heard_of_full_disk() const { return has_heard_of_full_disk_; }
-  uint64_t suspicions() const { return suspicions_; }  // how often a peer went down
-  Duration paused() const { return paused_; }          // the sum of this node's own pauses
+  bool is_any_disk_slow() const { return is_any_disk_slow_; }  // This stays true until the next expire().
+  uint64_t suspicions() const { return suspicions_; }          // how often a peer went down
+  Duration paused() const { return paused_; }                  // the sum of this node's own pauses
 
   Peer* find(NodeNumber node) { return raw(node) < by_number_.size() ? by_number_[raw(node)] : nullptr; }
   const Peer* find(NodeNumber node) const { return const_cast<Peers*>(this)->find(node); }
@@ -158,7 +162,7 @@ class Peers {
   Instant ran_, next_timeout_ = Instant::never();
   Duration paused_, distance_;
   uint64_t suspicions_ = 0;
-  bool is_any_gone_ = false, has_heard_of_full_disk_ = false;
+  bool is_any_gone_ = false, has_heard_of_full_disk_ = false, is_any_disk_slow_ = false;
   LargeUpdates large_updates_;
   AgreedTime time_;
   Instant time_held_until_{INT64_MIN};

@@ -8,8 +8,10 @@ namespace atolldb::region {
 Merged IncomingUpdates::commit(Update&& update) {
   update.ends_watches = !canary("watch_misses_arrivals");
   const Merged merged = committer_.commit(update);
-  if (merged == Merged::merged && !update.entry.pending())
+  if (merged == Merged::merged && !update.entry.pending()) {
     arrivals_.add(term_.now(), update.dot, update.entry.delta.size());
+    term_.work.disk_shares.spend(term_.node, DiskShares::Use::stream, update.entry.delta.size());
+  }
   return merged;
 }
 

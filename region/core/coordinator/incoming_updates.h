@@ -26,7 +26,7 @@ class IncomingUpdates {
   // the limit, because the updates that have already arrived may need them in order to commit.
   bool takes_arrivals() const {
     return term_.work.load.arriving_bytes < Arrivals::kBytesMax && term_.may_enter() &&
-           !term_.node.store.throttles();
+           term_.work.disk_shares.allows_stream(term_.node, term_.quorum.members());
   }
   // Returns whether the last enter() found its key locked or partly merged, so that a retry will soon work.
   bool has_deferred() const { return has_deferred_; }

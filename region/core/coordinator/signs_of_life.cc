@@ -34,13 +34,18 @@ FrameHeader SignsOfLife::header() const {
   header.forms = kForms;
   header.hint_bytes = work_.hint_bytes;
   header.large_update_rows = work_.large_updates.rows(node_.now.monotonic);
+  const storage::Pressure pressure = node_.store.pressure();
+  if ((pressure.is_behind || pressure.merge_steps > 0) && node_.compatibility.allows(Feature::link_lanes)) {
+    header.disk_is_behind = pressure.is_behind;
+    header.merge_steps = pressure.merge_steps;
+  }
   return header;
 }
 
 // What others decide by, they hear at once: a large region's heartbeats are far apart.
 void SignsOfLife::beat() {
   const FrameHeader now = header();
-  const std::array<bool, 4> said{now.vote, now.joining, now.leaving, now.full};
+  const std::array<bool, 5> said{now.vote, now.joining, now.leaving, now.full, now.disk_is_behind};
   const bool news = std::exchange(said_, said) != said;
   // All regions have to hear of a large update before it reaches them.
   const bool has_grown = now.large_update_rows > 2 * said_rows_;

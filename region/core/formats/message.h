@@ -134,19 +134,23 @@ struct FrameHeader {
   uint64_t large_update_rows = 0;
   uint64_t hint_bytes = 0;  // the size of the hints that the sender keeps as a stand-in (rule 36)
   ClockReport time = {};
+  bool disk_is_behind = false;  // This field and the next are those of storage::Pressure (rule 81).
+  uint64_t merge_steps = 0;
   [[gnu::flatten]] void fields(auto& io) {
     io(start, random, vote, joining, leaving, full, wall_ms, cluster, synced.value, forgot);
     io.behind(sessions != crdt::Hlc{} || revision > 0 || forms > 0, sessions);
     io.behind(revision > 0 || forms > 0, revision);
     io.behind(forms > 0, forms);
-    const bool hints = forms > 0 && (hint_bytes > 0 || disk_full || time.is_present),
+    const bool is_slow = disk_is_behind || merge_steps > 0, with_time = time.is_present || is_slow;
+    const bool hints = forms > 0 && (hint_bytes > 0 || disk_full || with_time),
                rows = hints || (forms > 0 && large_update_rows > 0);
     io.behind(rows || (forms > 0 && gives_notice), gives_notice);
     io.behind(rows, large_update_rows);
     io.behind(hints, hint_bytes);
-    io.behind(hints && (disk_full || time.is_present), disk_full);
-    io.behind(hints && time.is_present, time.is_present, time.agreed_ms, time.lead_ms, time.stalled_at_ms);
-    io.behind(hints && time.is_present && time.logged_ms > 0, time.logged_ms);
+    io.behind(hints && (disk_full || with_time), disk_full);
+    io.behind(hints && with_time, time.is_present, time.agreed_ms, time.lead_ms, time.stalled_at_ms);
+    io.behind(hints && with_time && (time.logged_ms > 0 || is_slow), time.logged_ms);
+    io.behind(hints && is_slow, disk_is_behind, merge_steps);
   }
 };
 

@@ -15,15 +15,6 @@ namespace atolldb::region {
 
 namespace {
 constexpr uint32_t kStagedInReserve = 4;  // the most chunks of one sync that a nearly full disk stores
-
-// A receiver's pace is a rate for each sender. Otherwise all nodes that fill a new node would share the least
-// rate of one sender.
-template <typename Pulls>
-uint64_t per_sender(size_t bytes, const Pulls& pulls) {
-  std::set<NodeNumber> senders;
-  for (const auto& [partition, pull] : pulls) senders.insert(pull.from);
-  return bytes / std::max<size_t>(senders.size(), 1);
-}
 }  // namespace
 
 // This file is the receiver's side of an anti-entropy sync. The sender's side is in exchange_scans.cc.
@@ -246,12 +237,11 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
     return want(chunk.partition, from, again.lost, again.lacks);
   }
   running.scan = chunk.scan;
-  if (receives_move(chunk.partition))
-    pace_.spend(MovePace::Step::fetch, per_sender(bytes.size(), pulls_), node_.now.monotonic);
   ++chunks_;
   batch.records.push_back(bytes);
   keep_aside(partition, record, bytes, batch);
   journal_.commit_from_reserve(std::move(batch));
+  note_received(chunk.partition, MovePace::Step::fetch, bytes.size());
   if (partition.staging.complete()) {
     running.vote = chunk.vote;
     running.promised = chunk.promised;
@@ -327,7 +317,7 @@ size_t Exchanges::begun() const {
 
 // Returns whether the pull may ask for its next chunk. Only a few large remote pulls continue at a time.
 bool Exchanges::may_go_on(PartitionId id) const {
-  if (receives_move(id)) return pace_.allows(MovePace::Step::fetch, node_.now.monotonic);
+  if (!may_receive(id, MovePace::Step::fetch)) return false;
   if (is_near(pulls_.at(id).from) || expects_little(id)) return true;
   size_t before = 0;
   for (const auto& [partition, running] : pulls_) {
@@ -390,15 +380,14 @@ void Exchanges::apply_some(PartitionId id) {
   Partition& partition = *wake_(id);
   if (partition.data().is_half_merged() || held_.damaged.contains(id) || !admit_merge(partition)) return;
   if (partition.rows_ahead() && !end_scans(id)) return;
-  const bool is_move = receives_move(id);
   for (size_t bytes = 0; bytes < kApplyBytes && node_.store.has_reserve();) {
-    if (is_move && !pace_.allows(MovePace::Step::merge, node_.now.monotonic)) return;
+    if (!may_receive(id, MovePace::Step::merge)) return;
     Bytes chunk;
     storage::Batch batch;
     batch.records.push_back(to_bytes(PullAppliedRecord{id}));
     const auto applied = apply_next(partition, chunk, batch, false);
     bytes += std::max(chunk.size(), kChunkBytes);  // A short chunk may stand for large rows.
-    if (is_move) pace_.spend(MovePace::Step::merge, per_sender(chunk.size(), pulls_), node_.now.monotonic);
+    note_received(id, MovePace::Step::merge, chunk.size());
     if (!applied) {
       node_.note(LogLevel::error, "an exchange brought bytes that cannot be read partition=" +
                                       std::to_string(raw(id)) + " why=\"" + applied.error().message + "\"");

@@ -221,6 +221,9 @@ class Exchanges {
   // These return whether a sync brings the partition to a future replica, so that `pace_` applies.
   bool sends_move(const Partition& partition, NodeNumber to) const;
   bool receives_move(PartitionId partition) const;
+  // These two apply the pace of moves and the shares of the disk (rule 81) to a step of the receiver.
+  bool may_receive(PartitionId partition, MovePace::Step step) const;
+  void note_received(PartitionId partition, MovePace::Step step, size_t bytes);
   void adjust_pace();
   bool is_outside(const Partition& partition, NodeNumber to) const;
   bool admit_scan(const Partition& partition, NodeNumber to, const Pull& pull);

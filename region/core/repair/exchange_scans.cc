@@ -1,6 +1,7 @@
 // This file is the sender's side of an anti-entropy sync. The receiver's side is in exchange.cc.
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "crdt/base/big_endian.h"
@@ -47,6 +48,19 @@ bool needs_coordinator(const NodeState& node, NodeNumber from, const Pull& pull)
 bool has_applied_all_committed(const NodeState& node, const Partition& partition) {
   return partition.highest().node == node.self && partition.epochs.entered() == partition.highest() &&
          !partition.conditional.has_inherited();
+}
+
+// A receiver's pace is a rate for each sender. Otherwise all nodes that fill a new node would share the least
+// rate of one sender.
+template <typename Pulls>
+uint64_t per_sender(size_t bytes, const Pulls& pulls) {
+  std::set<NodeNumber> senders;
+  for (const auto& [partition, pull] : pulls) senders.insert(pull.from);
+  return bytes / std::max<size_t>(senders.size(), 1);
+}
+
+DiskShares::Use disk_use_of(MovePace::Step step) {
+  return step == MovePace::Step::fetch ? DiskShares::Use::sync_fetch : DiskShares::Use::sync_merge;
 }
 }  // namespace
 
@@ -154,6 +168,19 @@ bool Exchanges::sends_move(const Partition& partition, NodeNumber to) const {
 bool Exchanges::receives_move(PartitionId id) const {
   const auto pull = pulls_.find(id);
   return pull != pulls_.end() && !pull->second.lost && is_near(pull->second.from) && !wake_(id)->is_member();
+}
+
+bool Exchanges::may_receive(PartitionId id, MovePace::Step step) const {
+  if (receives_move(id) && !pace_.allows(step, node_.now.monotonic)) return false;
+  if (work_.disk_shares.allows_sync(node_, disk_use_of(step))) return true;
+  // A coordinator's clients wait for its merges, and for the syncs of its election.
+  return wake_(id)->coordinator() != nullptr &&
+         (step == MovePace::Step::merge || is_near(pulls_.at(id).from));
+}
+
+void Exchanges::note_received(PartitionId id, MovePace::Step step, size_t bytes) {
+  if (receives_move(id)) pace_.spend(step, per_sender(bytes, pulls_), node_.now.monotonic);
+  work_.disk_shares.spend(node_, disk_use_of(step), bytes);
 }
 
 void Exchanges::adjust_pace() {

@@ -291,6 +291,8 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
   const auto wanted = removes(job.request) ? storage::Room::reserve : storage::Room::plenty;
   if (!reads && (node_.store.room() < wanted || node_.store.throttles()) && !node_.store.disk_full(wanted))
     return Placed::no_room;
+  if (!reads && work_.disk_shares.peers_throttle(node_, coordinator.term().quorum.members()) && !job.to.weak)
+    return Placed::no_room;
   if (reads && work_.answers.are_many(node_.now.monotonic, job.to.via, work_.out.bytes())) {
     reads_wait_ = true;
     return Placed::answers;

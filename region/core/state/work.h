@@ -12,6 +12,7 @@
 #include "region/core/cluster/large_updates.h"
 #include "region/core/state/awaited_keys.h"
 #include "region/core/state/conflict_counts.h"
+#include "region/core/state/disk_shares.h"
 #include "region/core/state/effects.h"
 #include "region/core/state/kept_replies.h"
 #include "region/core/state/large_answers.h"
@@ -72,6 +73,7 @@ struct Work {
   Load load;
   Counted counted;
   LargeAnswers answers;
+  DiskShares disk_shares;
   ScriptTurns scripts;
   Watches watches;
   AwaitedKeys awaited;
