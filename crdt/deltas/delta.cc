@@ -94,6 +94,20 @@ void let_stand(Part& part, const Dot& dot) {
   if (find(part.live, dot) == nullptr) insert_sorted(part.live, {.dot = dot, .standing = true});
 }
 
+void give_values_final_dot(Part& part, const Dot& first, const Dot& dot) {
+  const auto is_provisional = [&](const Dot& d) {
+    return d.actor == first.actor && d.counter >= first.counter;
+  };
+  for (Live& l : part.live) {
+    if (!is_provisional(l.dot)) continue;
+    l.dot = dot;
+    l.started = std::min(l.started, dot.counter);
+    for (BasisWrite& earlier : l.basis)
+      if (is_provisional(earlier.dot)) earlier.dot = dot;
+    if (part.name.tag != RowTag::scored) std::erase(l.basis, BasisWrite{dot});
+  }
+}
+
 void sort_parts(std::vector<Part>& parts) {
   std::sort(parts.begin(), parts.end(), [](const Part& a, const Part& b) { return a.name < b.name; });
 }
@@ -127,7 +141,7 @@ Delta join_sections(std::vector<Delta>&& of_keys) {
   out.more.reserve(of_keys.size() - 1);
   std::vector<uint32_t> indexes;
   for (Delta& one : std::span(of_keys).subspan(1)) {
-    ensure(one.dots == out.dots && one.omitted + out.omitted == 0 && one.more.empty(),
+    ensure(one.dots == out.dots && one.more_elements.empty() && out.more_elements.empty() && one.more.empty(),
            "only whole deltas of one update are joined");
     ensure(one.key.database() == out.key.database() && one.key != out.section(out.more.size()).key,
            "the sections of an update have different keys of one database");
@@ -139,6 +153,12 @@ Delta join_sections(std::vector<Delta>&& of_keys) {
     }
     for (Part& part : one.parts)
       if (part.context != Part::kNoContext) part.context = indexes.at(part.context);
+    for (PackedItems& block : one.packed) {
+      block.section = 1 + out.more.size();
+      block.context = indexes.at(block.context);
+      out.packed.push_back(std::move(block));
+    }
+    out.omitted += one.omitted;
     out.after.join(one.after);
     out.more.push_back({std::move(one.key), std::move(one.parts)});
   }

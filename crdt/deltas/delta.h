@@ -31,6 +31,14 @@ struct SectionView {
   const std::vector<Part>& parts;
 };
 
+// A block of compressed parts of items (packed_items.h).
+struct PackedItems {
+  size_t section = 0, count = 0;
+  uint32_t context = 0;  // The context 0 of the parts stands for this context of the update.
+  Dot provisional;       // This dot stands for the update's dot.
+  Bytes bytes = {};
+};
+
 // `key` and `parts` are the first section, and the only one unless the delta comes from join_sections().
 struct Delta {
   Key key;
@@ -51,6 +59,8 @@ struct Delta {
   std::shared_ptr<const Fold> fold = {};
   // The further sections. All keys are in one group, and ascend from `key` on.
   std::vector<Section> more = {};
+  // These blocks hold the omitted items if a draft has made the outline.
+  std::vector<PackedItems> packed = {};
 
   // A range of all sections, which is its own iterator.
   struct Sections {
@@ -87,7 +97,8 @@ struct Delta {
 };
 
 // Makes one update of the deltas of different keys (rule 47 of docs/internals/replication.md). A single delta
-// is returned unchanged. Requires: the deltas have the same dot, are of one group, and are no outlines.
+// is returned unchanged. Requires: the deltas have the same dot, are of one group, and omit only packed
+// items.
 Delta join_sections(std::vector<Delta>&& of_keys);
 
 // Returns the delta's part for a row, or nullptr. The parts need not be sorted.
@@ -96,7 +107,7 @@ Part* find_part(Delta& delta, const RowName& name);
 // Returns one canonical, versioned MessagePack value (docs/internals/formats/delta.md).
 Bytes encode(const Delta& delta, DotForm contexts = DotForm::plain);
 // Validates everything, with limits taken from the bytes at hand. Fails with Errc::version, Errc::corrupt or
-// Errc::too_large. Returns an outline if the delta has more than `parts_max` parts.
+// Errc::too_large. Returns an outline if the delta has more than `parts_max` parts, or many packed items.
 Result<Delta> decode_delta(BytesView bytes, size_t parts_max = SIZE_MAX);
 // Also refuses a coalesced delta with Errc::corrupt, because such a delta has no dot of its own.
 Result<Delta> decode_update(BytesView bytes);
@@ -106,15 +117,24 @@ Result<Delta> decode_outline(BytesView bytes, size_t parts_max);
 class EncodedItems {
  public:
   explicit EncodedItems(Bytes update);
-  size_t left_in(size_t section) const { return left_[section]; }
-  // Reads the section's next `count` parts, and returns those of items. Requires: nothing is left in earlier
-  // sections.
+  const std::shared_ptr<const Bytes>& update() const { return update_; }
+  size_t left_in(size_t section) const { return left_[section] + packed_left_[section]; }
+  // Reads at least one and at most `count` of the section's remaining parts, and returns those of items in
+  // row order. Requires: nothing is left in earlier sections.
   std::vector<Part> take(size_t section, size_t count);
+  // Returns whether take() has dropped a malformed block, which only a faulty sender can have made.
+  bool has_dropped() const { return has_dropped_; }
 
  private:
-  Bytes update_;
-  size_t contexts_ = 0, offset_ = 0;
-  std::vector<size_t> left_;
+  std::vector<Part> take_packed(size_t section, size_t count);
+
+  std::shared_ptr<const Bytes> update_;
+  BytesView parts_, blocks_;  // These bytes have not been read yet.
+  Dot dot_;
+  size_t contexts_ = 0;
+  std::vector<size_t> left_, packed_left_;
+  std::vector<Part> unpacked_;  // This is the rest of the latest block.
+  bool has_dropped_ = false;
 };
 // The fields of an encoded update before its parts, which are neither read nor validated.
 struct UpdateHead {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "crdt/deltas/delta.h"
+#include "crdt/deltas/packed_items.h"
 #include "crdt/encoding/packed_dots.h"
 #include "crdt/encoding/sizes.h"
 #include "crdt/rows/row_codec.h"
@@ -17,8 +18,9 @@ namespace {
 
 // Version 2 has the key's database behind the key. Keys of database 0 are written in version 1. Version 3 has
 // deadlines, and always the database. Version 4 has several keys in place of one, and may have deadlines.
+// Version 5 has packed items, which an update of another version follows.
 constexpr uint64_t kDeltaVersionPlain = 1, kDeltaVersionDatabase = 2, kDeltaVersionDated = 3,
-                   kDeltaVersionSections = 4;
+                   kDeltaVersionSections = 4, kDeltaVersionPacked = 5;
 constexpr size_t kDeltaFields =
     5;  // version, key, dots, contexts, parts; behind them `after`, where there is one
 
@@ -144,14 +146,23 @@ bool read_sections(Reader& reader, Delta& delta, const std::vector<size_t>& coun
 // The fields of an encoded update before its parts.
 struct EncodedHead {
   BytesView sections;  // This is empty if the update has one key.
+  BytesView blocks;    // These are the packed items, if there are any.
   DotSet dots;
-  size_t contexts = 0, parts = 0;
+  size_t contexts = 0, parts = 0, packed = 0;
 };
 
 EncodedHead read_head(Reader& reader, DotSet* seen) {
   EncodedHead head;
   reader.array();
-  const uint64_t version = reader.uint(kDeltaVersionSections);
+  uint64_t version = reader.uint(kDeltaVersionPacked);
+  if (version == kDeltaVersionPacked) {
+    size_t left = reader.array();
+    head.blocks = reader.rest();
+    for (; left > 0 && reader.ok(); --left) head.packed += PackedView::read(reader).head.count;
+    head.blocks.remove_suffix(reader.rest().size());
+    reader.array();
+    version = reader.uint(kDeltaVersionSections);
+  }
   if (version == kDeltaVersionSections)
     head.sections = reader.value();
   else
@@ -195,7 +206,30 @@ size_t estimate_size(const Delta& delta) {
     }
   }
   for (const BytesView element : delta.more_elements) size += 40 + element.size();
+  for (const PackedItems& block : delta.packed) size += 56 + block.bytes.size();
   return size;
+}
+
+// Writes all that precedes the rest of the update, and returns the number of packed items.
+size_t write_packed_items(Writer& writer, const std::vector<PackedItems>& blocks) {
+  writer.raw(kPackedUpdateHead);
+  writer.array(blocks.size());
+  size_t items = 0;
+  for (const PackedItems& block : blocks) {
+    write(writer, block);
+    items += block.count;
+  }
+  return items;
+}
+
+Result<Delta> decode_with_packed_items(Reader& reader, size_t parts_max) {
+  const BytesView blocks = reader.value();
+  if (has_packed_items(reader.rest())) reader.fail("an update has one list of packed items");
+  if (!reader.ok()) return reader.error("delta");
+  Result<Delta> delta = decode_delta(reader.rest(), parts_max);
+  if (!delta) return delta;
+  if (const Status added = add_packed_items(blocks, parts_max, *delta); !added) return added.error();
+  return delta;
 }
 
 void write_more_elements(Writer& writer, const Part& like, const std::vector<BytesView>& elements) {
@@ -276,9 +310,11 @@ Part read_part(Reader& reader, size_t contexts) {
 
 Bytes encode(const Delta& delta, DotForm contexts) {
   Bytes out;
-  ensure(delta.omitted == delta.more_elements.size(), "an outline that was decoded is not encoded again");
   out.reserve(estimate_size(delta));
   Writer writer(out);
+  const size_t packed = delta.packed.empty() ? 0 : write_packed_items(writer, delta.packed);
+  ensure(delta.omitted == delta.more_elements.size() + packed,
+         "an outline that was decoded is not encoded again");
   const uint64_t version = version_of_delta(delta);
   const bool plain = version == kDeltaVersionPlain;
   writer.array(kDeltaFields + (plain ? 0 : 1) + (delta.fold ? kFoldFields : delta.after.empty() ? 0 : 1));
@@ -289,10 +325,10 @@ Bytes encode(const Delta& delta, DotForm contexts) {
   writer.array(delta.contexts.size());
   for (const DotSet& c : delta.contexts)
     contexts == DotForm::packed ? write_packed(writer, c) : write(writer, c);
-  writer.array(delta.rows());
+  writer.array(delta.rows() - packed);
   for (const Part& part : delta.parts) {
     write(writer, part);
-    if (delta.omitted > 0 && part.name.tag == RowTag::element)
+    if (delta.omitted > packed && part.name.tag == RowTag::element)
       write_more_elements(writer, part, delta.more_elements);
   }
   for (const Section& section : delta.more)
@@ -310,8 +346,11 @@ Result<Delta> decode_delta(BytesView bytes, size_t parts_max) {
   Reader reader(bytes);
   const size_t fields = reader.array();
   const uint64_t version = reader.uint();
-  if (reader.ok() && (version == 0 || version > kDeltaVersionSections))
-    return {Errc::version, "delta: version " + std::to_string(version) + ", expected 1 to 4"};
+  if (reader.ok() && (version == 0 || version > kDeltaVersionSections)) {
+    if (has_packed_items(bytes)) return decode_with_packed_items(reader, parts_max);
+    if (version == kDeltaVersionPacked) return {Errc::corrupt, "delta: version 5 has three fields"};
+    return {Errc::version, "delta: version " + std::to_string(version) + ", expected 1 to 5"};
+  }
   const size_t fields_min = kDeltaFields + (version == kDeltaVersionPlain ? 0 : 1);
   if (fields < fields_min || fields > fields_min + kFoldFields)
     reader.fail("a delta of another number of fields");
@@ -357,7 +396,7 @@ Result<UpdateHead> decode_head(BytesView bytes, DotSet* seen) {
   if (reader.ok() && !head.dots.is_one_dot()) reader.fail("an update has one dot");
   if (!reader.ok()) return reader.error("delta");
   const DotSet::Entry& own = head.dots.entries().front();
-  return UpdateHead{{own.actor, own.last()}, head.parts};
+  return UpdateHead{{own.actor, own.last()}, head.parts + head.packed};
 }
 
 BytesView encoded_parts(BytesView update) {
@@ -366,26 +405,52 @@ BytesView encoded_parts(BytesView update) {
   return reader.rest();
 }
 
-EncodedItems::EncodedItems(Bytes update) : update_(std::move(update)) {
-  Reader reader(update_);
+EncodedItems::EncodedItems(Bytes update) : update_(std::make_shared<const Bytes>(std::move(update))) {
+  Reader reader(*update_);
   const EncodedHead head = read_head(reader, nullptr);
   contexts_ = head.contexts;
-  offset_ = update_.size() - reader.rest().size();
+  parts_ = reader.rest();
+  blocks_ = head.blocks;
   Reader sections(head.sections);
   Delta keys;
   left_ = head.sections.empty() ? std::vector{head.parts} : read_section_keys(sections, keys);
   ensure(reader.ok() && sections.ok(), "an update is validated before it is merged");
+  dot_ = {head.dots.entries().front().actor, head.dots.entries().front().last()};
+  packed_left_.resize(left_.size());
+  for (Reader blocks(blocks_); !blocks.at_end();) {
+    const PackedItems block = PackedView::read(blocks).head;
+    packed_left_[block.section] += block.count;
+  }
+}
+
+std::vector<Part> EncodedItems::take_packed(size_t section, size_t count) {
+  if (unpacked_.empty()) {
+    Reader reader(blocks_);
+    const PackedView block = PackedView::read(reader);
+    blocks_ = reader.rest();
+    unpacked_ = block.unpack(dot_).value_or(std::vector<Part>());
+    has_dropped_ |= unpacked_.empty();
+    packed_left_[section] -= block.head.count - unpacked_.size();
+  }
+  count = std::min(count, unpacked_.size());
+  packed_left_[section] -= count;
+  if (count == unpacked_.size()) return std::exchange(unpacked_, {});
+  const auto end = unpacked_.begin() + static_cast<ptrdiff_t>(count);
+  std::vector<Part> items(std::make_move_iterator(unpacked_.begin()), std::make_move_iterator(end));
+  unpacked_.erase(unpacked_.begin(), end);
+  return items;
 }
 
 std::vector<Part> EncodedItems::take(size_t section, size_t count) {
-  Reader reader(BytesView(update_).substr(offset_));
+  if (left_[section] == 0 && packed_left_[section] > 0) return take_packed(section, count);
+  Reader reader(parts_);
   size_t& left = left_[section];
   std::vector<Part> items;
   items.reserve(std::min(count, left));
   for (; count > 0 && left > 0; --count, --left)
     if (Part part = read_part(reader, contexts_); is_item(part.name.tag)) items.push_back(std::move(part));
   ensure(reader.ok(), "an update is validated before it is merged");
-  offset_ = update_.size() - reader.rest().size();
+  parts_ = reader.rest();
   return items;
 }
 

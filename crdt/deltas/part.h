@@ -49,6 +49,8 @@ struct Part {
 
 // Makes the part keep a dot of its row, unless the part names that dot already.
 void let_stand(Part& part, const Dot& dot);
+// Gives `dot` to the part's values that have provisional dots, which are those from `first` on.
+void give_values_final_dot(Part& part, const Dot& first, const Dot& dot);
 // Sorts parts into row order, which a delta requires.
 void sort_parts(std::vector<Part>& parts);
 

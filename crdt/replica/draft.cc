@@ -13,6 +13,7 @@ namespace {
 // Indexing this many members takes about a millisecond. Each member reads and writes about so many nodes.
 constexpr size_t kUnindexedMembersMax = 256, kNodesOfIndexedMember = 4;
 constexpr size_t kFirstStoredBytesMax = 1024;
+constexpr size_t kUnspilledRowsMax = 255;  // A large draft keeps so many recent rows in its maps.
 
 // The draft may have closed its own timers, which cannot keep their provisional dots. The update therefore
 // omits the timers that the draft has closed, and then closes the stored timers again.
@@ -47,8 +48,9 @@ void Draft::begin() {
   erased_ = idle_ = {};
   seen_.clear();
   after_.clear();
-  writes_ = 0;
-  closes_timers_ = false;
+  if (is_large_) spilled_ = SpilledItems(stored_.prefix());
+  writes_ = cleared_at_ = 0;
+  closes_timers_ = is_large_ = has_cleared_stored_ = false;
   Rows& rows = *this;
   data_ = std::make_unique<Replica>(replica_.partition_, replica_.placement_, rows, 0);
   data_->copy_for_key(replica_, stored_.prefix());
@@ -132,11 +134,16 @@ void Draft::walk_over(BytesView from, BytesView to, const Visitor& visit, const 
     return visit(key, row) ? Step::go_on : Step::stop;
   };
   const auto walk_rows = [&](BytesView low, BytesView high, const auto& each) {
-    const auto beneath = [&](const Visitor& stored) { walk_stored(low, high, stored); };
+    const auto unchanged = [&](const Visitor& stored) {
+      if (!kLive || !has_cleared_stored_ || !is_large_) walk_stored(low, high, stored);
+    };
+    const auto beneath = [&](const Visitor& lower) {
+      is_large_ ? spilled_.walk(low, high, kBack, lower, std::cref(unchanged)) : unchanged(lower);
+    };
     kBack ? walk_changed_back(rows_, low, high, each, beneath)
           : walk_changed(rows_, low, high, each, beneath);
   };
-  if (rows_.size() < RowGaps::kRowsMin)
+  if (rows_.size() + spilled_.size() < RowGaps::kRowsMin)
     walk_rows(from, to, [&](BytesView key, BytesView row) { return step(key, row) != Step::stop; });
   else
     (kLive ? idle_ : erased_).walk(from, to, kBack, std::cref(step), std::cref(walk_rows));
@@ -153,6 +160,12 @@ void Draft::FirstRows::walk(BytesView from, BytesView to, const Visitor& visit,
 }
 
 bool Draft::get_beneath(BytesView row_key, Bytes& row) const {
+  if (is_large_)
+    if (std::optional<SpilledItems::Item> item = spilled_.find(row_key); item && item->row) {
+      if (item->row->empty()) return false;
+      row = std::move(*item->row);
+      return true;
+    }
   if (!first_stored_ || !row_key.starts_with(stored_.prefix()) || !first_stored_->reaches(row_key))
     return replica_.rows_.get(row_key, row);
   for (const auto& [key, kept] : first_stored_->rows) {
@@ -202,6 +215,7 @@ void Draft::walk_live_back(BytesView prefix, BytesView from, BytesView to, const
 
 // Adds the item rows that the draft has changed, because the replica's index does not know of them.
 std::optional<Rows::SinceClear> Draft::since_clear(BytesView prefix, const Actor& actor) {
+  if (is_large_) return std::nullopt;
   std::optional<SinceClear> since = replica_.rows_.since_clear(prefix, actor);
   if (!since) return since;
   std::vector<RowName>& names = since->rows;
@@ -216,7 +230,9 @@ std::optional<Rows::SinceClear> Draft::since_clear(BytesView prefix, const Actor
 
 void Draft::apply(const Delta& delta) {
   ensure(delta.dot() == next_dot(), "a draft's writes take its dots in their order");
+  if (is_large_) unspill_rows_of(delta);
   data_->apply(delta);
+  if (!delta.parts.empty() && delta.parts.front().name.tag == RowTag::header) note_cleared(delta);
   ++writes_;
   delta.after.each([this](const Dot& earlier) {
     if (!is_own(earlier)) after_.insert(earlier);
@@ -233,10 +249,12 @@ void Draft::apply(const Delta& delta) {
     if (part.after_add > 0 && part.after_add < dot_.counter) seen.after_add = part.after_add;
     if (!part.after.empty() && !is_own(part.after.front())) seen.after = part.after;
   }
+  is_large_ = is_large_ || seen_.size() > data_->origin().packed_from;
+  if (is_large_ && seen_.size() > std::min(kUnspilledRowsMax, data_->origin().packed_from)) spill();
 }
 
 void Draft::replace(const Delta& delta) {
-  if (writes_ == 0) return apply(delta);
+  if (writes_ == cleared_at_) return apply(delta);
   const Live* value = nullptr;
   for (const Part& part : delta.parts)
     if (part.name.tag == RowTag::string) value = find(part.live, delta.dot());
@@ -319,7 +337,9 @@ Part Draft::part_for(const Part& seen) const {
 }
 
 bool Draft::prepare_update(size_t rows) {
-  prepared_.reserve(rows_changed());
+  if (is_large_ && !std::exchange(is_packing_, true)) spill();
+  while (rows > 0 && !spilled_.empty()) rows -= std::min(rows, pack_first_spilled());
+  if (!is_large_) prepared_.reserve(rows_changed());
   for (; rows > 0 && !seen_.empty(); --rows) {
     prepared_.push_back(part_for(seen_.begin()->second));
     seen_.erase(seen_.begin());
@@ -330,7 +350,8 @@ bool Draft::prepare_update(size_t rows) {
 bool Draft::discard(size_t rows) {
   for (; rows > 0 && !seen_.empty(); --rows) seen_.erase(seen_.begin());
   for (; rows > 0 && !rows_.empty(); --rows) rows_.erase(rows_.begin());
-  return seen_.empty() && rows_.empty();
+  while (rows > 0 && !spilled_.empty()) rows -= std::min(rows, spilled_.take_first().size());
+  return seen_.empty() && rows_.empty() && spilled_.empty();
 }
 
 // A timer has seen all writes of its update, which share the final dot. It must not claim to have seen later
@@ -345,14 +366,7 @@ void give_final_dot(Delta& delta, const Dot& first, const Dot& dot) {
     if (is_delete_mark(part) && actor_of(part.name).node == dot.actor.node &&
         later(part.baseline, delete_mark(first).baseline) == part.baseline)
       part = delete_mark(dot);
-    for (Live& l : part.live) {
-      if (!is_provisional(l.dot)) continue;
-      l.dot = dot;
-      l.started = std::min(l.started, dot.counter);
-      for (BasisWrite& earlier : l.basis)
-        if (is_provisional(earlier.dot)) earlier.dot = dot;
-      if (part.name.tag != RowTag::scored) std::erase(l.basis, BasisWrite{dot});
-    }
+    give_values_final_dot(part, first, dot);
     for (Timer& timer : part.timers) {
       if (!is_provisional(timer.dot)) continue;
       timer.dot = dot;
@@ -369,6 +383,8 @@ void give_final_dot(Delta& delta, const Dot& first, const Dot& dot) {
 
 std::optional<Delta> Draft::update(const Dot& dot) {
   if (writes_ == 0) return std::nullopt;
+  while (!spilled_.empty())
+    for (auto& [key, item] : spilled_.take_first()) unspill(key, std::move(item));
   Delta delta;
   delta.key = key_;
   // Even if no part uses this context, a failover needs it to tell what the update had seen.
@@ -376,6 +392,10 @@ std::optional<Delta> Draft::update(const Dot& dot) {
   delta.parts = std::exchange(prepared_, {});
   delta.parts.reserve(delta.parts.size() + seen_.size());
   for (const auto& [name, seen] : seen_) delta.parts.push_back(part_for(seen));
+  if (is_packing_) {
+    sort_parts(delta.parts);
+    packer_.move_into(delta);
+  }
   const DraftWrites writes{stored_, dot_, sharing_};
   for (Part& part : delta.parts)
     if (type_of(part.name.tag) != Type::none) data_type(part.name.tag).share_dot(writes, part, delta.parts);

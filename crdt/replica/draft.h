@@ -5,23 +5,32 @@
 // Each write is built and merged as usual, under a provisional dot, in a private replica whose rows overlay
 // the stored rows. The final update has one dot. It supersedes whatever any of the writes superseded, and
 // adds the values that remain after the last write.
+//
+// A draft of more than Origin::packed_from rows is *large*. It spills its items into compressed blocks, and
+// its update has packed items. An item that the writes have changed is either in `seen_` or in `spilled_`.
 
 #include <functional>
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
+#include "crdt/deltas/packed_items.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/changed_rows.h"
 #include "crdt/rows/index_changes.h"
 #include "crdt/rows/row_gaps.h"
+#include "crdt/rows/spilled_items.h"
 
 namespace atolldb::crdt {
 
 // Replaces the provisional dots in the delta of one key, which are those from `first` on, by `dot`.
 void give_final_dot(Delta& delta, const Dot& first, const Dot& dot);
+
+// Returns a collection with values of which the key may store more than `items_min` items. It reads no row.
+std::optional<RowTag> large_collection_of(const Replica& replica, KeyView key, size_t items_min);
 
 class Draft final : private Rows {
  public:
@@ -41,6 +50,9 @@ class Draft final : private Rows {
   void apply(const Delta& delta);
   // Applies a write that sets or deletes the whole key. Earlier writes leave no trace.
   void replace(const Delta& delta);
+  // Does the work of a clear in advance for up to `rows` items, and returns true at the end. The next write
+  // must be that clear, and the draft must not be read before it.
+  bool prepare_clear(RowTag tag, size_t rows);
   // Returns the latest expiry time of the values that the draft has hidden as expired, or 0.
   uint64_t passed() const { return std::max(passed_, data_->passed()); }
 
@@ -53,7 +65,8 @@ class Draft final : private Rows {
   // Frees up to `rows` rows of a draft that is being discarded. Returns whether all rows are freed.
   bool discard(size_t rows);
   // How many rows the update would change.
-  size_t rows_changed() const { return prepared_.size() + seen_.size(); }
+  size_t rows_changed() const { return prepared_.size() + seen_.size() + spilled_.size() + packer_.size(); }
+  bool is_large() const { return is_large_; }
 
  private:
   bool get(BytesView row_key, Bytes& row) override;
@@ -78,6 +91,11 @@ class Draft final : private Rows {
   bool is_own(const Dot& dot) const { return dot.actor == dot_.actor && dot.counter >= dot_.counter; }
   std::optional<Baseline> before_own_adds(const Part& seen) const;
   Part part_for(const Part& seen) const;
+  void spill();
+  void unspill(const Bytes& key, SpilledItems::Item&& item);
+  void unspill_rows_of(const Delta& delta);
+  size_t pack_first_spilled();
+  void note_cleared(const Delta& delta);
 
   const Replica& replica_;
   const Key key_;
@@ -108,6 +126,17 @@ class Draft final : private Rows {
   bool closes_timers_ = false;
   DotSet after_;  // the updates that the writes must follow
   uint64_t writes_ = 0, passed_ = 0;
+
+  struct Clearing {
+    Bytes next;            // The next step begins at this row.
+    std::set<RowId> left;  // The clear itself has to look at these items.
+    bool has_shown_item;
+  };
+  SpilledItems spilled_{stored_.prefix()};  // These items lie beneath `rows_`.
+  ItemPacker packer_;
+  std::optional<Clearing> clearing_;
+  uint64_t cleared_at_ = 0;  // This was `writes_` when prepare_clear() ended.
+  bool is_large_ = false, is_packing_ = false, has_cleared_stored_ = false;
 };
 
 }  // namespace atolldb::crdt

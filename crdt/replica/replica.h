@@ -57,6 +57,7 @@ struct Origin {
   size_t regions = 1;
   bool versions_lists = false;  // All nodes show only one version of a list.
   bool records_basis = false;   // There are several regions, and all nodes read Live::basis and delete marks.
+  size_t packed_from = SIZE_MAX;  // A draft of more rows packs its items, which all nodes can read.
 };
 
 class Replica {
@@ -167,14 +168,26 @@ class Replica {
 
   // -- Merging a large update in steps (replica_steps.cc). From begin_steps() to the last step, the version
   // vector contains the update, and all its keys are *half merged*. Meanwhile, callers must not read or
-  // change those keys, scan or repair the replica, remove baselines, or take a checkpoint.
+  // change those keys, scan or repair the replica, or remove baselines. A checkpoint has to keep
+  // unfinished_merge().
   using Merged = std::function<void(const SectionView&)>;  // This gets what a step has merged of one key.
   // Whether the version vector covers all dots in the key's rows and contexts, and no sync is under way.
   bool has_only_covered_rows(KeyView key) const;
   bool may_merge_in_steps(const Delta& delta) const;
   // `delta` may omit items, which are read from `encoded`. Requires: the update is new, and ready(delta).
   void begin_steps(const Delta& delta, BytesView encoded, const Merged& merged);
-  void take_step(size_t rows_max, const Merged& merged);
+  // Returns false at the end of an update that had malformed packed items, and true otherwise.
+  bool take_step(size_t rows_max, const Merged& merged);
+  struct UnfinishedMerge {
+    std::shared_ptr<const Bytes> update;  // This is null if no key is half merged.
+    uint64_t section = 0, left = 0;       // The steps go on with so many remaining parts of this section.
+  };
+  UnfinishedMerge unfinished_merge() const;
+  // Continues the steps after restore(). Fails with Errc::corrupt.
+  Status resume_steps(Bytes&& update, size_t section, size_t left);
+  // Works like apply(), and needs no may_merge_in_steps(), but decodes only `rows_max` items at a time.
+  // Returns false if the update had malformed packed items.
+  bool apply_in_portions(const Delta& delta, BytesView encoded, size_t rows_max, const Merged& merged);
   void abandon_steps() { steps_.reset(); }  // The caller will reset the replica.
   bool is_half_merged() const { return steps_ != nullptr; }
   bool is_half_merged(KeyView key) const { return steps_ && steps_->delta.has_key(key); }

@@ -44,7 +44,49 @@ void Replica::begin_steps(const Delta& delta, BytesView encoded, const Merged& m
   steps_ = std::make_unique<Steps>(Steps{std::move(rest), EncodedItems(Bytes(encoded))});
 }
 
-void Replica::take_step(size_t rows_max, const Merged& merged) {
+Replica::UnfinishedMerge Replica::unfinished_merge() const {
+  if (!steps_) return {};
+  return {steps_->rest.update(), steps_->section, steps_->rest.left_in(steps_->section)};
+}
+
+Status Replica::resume_steps(Bytes&& update, size_t section, size_t left) {
+  constexpr size_t kSkippedAtOnce = 1'024;
+  Result<Delta> delta = decode_outline(update, 0);
+  if (!delta) return delta.error();
+  EncodedItems rest(std::move(update));
+  if (!clock_.covers(delta->dots) || section > delta->more.size() || left > rest.left_in(section))
+    return {Errc::corrupt, "a checkpoint has another update than the one that it has half merged"};
+  delta->parts.clear();
+  for (Section& one : delta->more) one.parts = without_items(one.parts);
+  if (section > 0 && left < rest.left_in(section)) delta->more[section - 1].parts.clear();
+  for (size_t i = 0; i <= section; ++i)
+    for (const size_t kept = i < section ? 0 : left; rest.left_in(i) > kept;)
+      rest.take(i, std::min(kSkippedAtOnce, rest.left_in(i) - kept));
+  steps_ = std::make_unique<Steps>(Steps{std::move(*delta), std::move(rest), section});
+  return ok();
+}
+
+// The dot enters the version vector last, so all retained contexts keep it until then.
+bool Replica::apply_in_portions(const Delta& delta, BytesView encoded, size_t rows_max,
+                                const Merged& merged) {
+  ensure(!has_half_merged_key(delta), "an update is applied to whole keys");
+  if (clock_.covers(delta.dots)) return true;
+  EncodedItems rest{Bytes(encoded)};
+  const DotSet no_dots;
+  for (size_t i = 0; i <= delta.more.size(); ++i) {
+    const Key& key = delta.section(i).key;
+    for (std::vector<Part> parts = without_items(delta.section(i).parts);; parts = rest.take(i, rows_max)) {
+      merge_key(locate(key), delta.contexts, parts, &no_dots);
+      merged({key, parts});
+      if (rest.left_in(i) == 0) break;
+    }
+  }
+  clock_.join(delta.dots);
+  if (scans_.empty()) strip_covered(delta.dots);
+  return !rest.has_dropped();
+}
+
+bool Replica::take_step(size_t rows_max, const Merged& merged) {
   // Clearing `steps_` during the step lets the merge and the callback read the half-merged keys.
   std::unique_ptr<Steps> steps = std::move(steps_);
   Delta& delta = steps->delta;
@@ -58,17 +100,19 @@ void Replica::take_step(size_t rows_max, const Merged& merged) {
       merge_section(delta, {key, parts});
       clock_ = clock;  // If the dot lies beneath a floor by now, this makes the floor one entry again.
     }
-    const size_t count = std::min(rows_max, steps->rest.left_in(section));
-    std::vector<Part> items = steps->rest.take(section, count);
+    const size_t left = steps->rest.left_in(section);
+    std::vector<Part> items = steps->rest.take(section, rows_max);
     in_step_ = true;
     merge_key(locate(key), delta.contexts, items, &delta.dots);
     in_step_ = false;
     items.insert(items.begin(), std::make_move_iterator(parts.begin()), std::make_move_iterator(parts.end()));
     merged({key, items});
-    rows_max -= std::max<size_t>(count, 1);
+    rows_max -= std::clamp<size_t>(left - steps->rest.left_in(section), 1, rows_max);
     if (steps->rest.left_in(section) == 0) ++section;
   }
-  if (section <= delta.more.size()) steps_ = std::move(steps);
+  if (section > delta.more.size()) return !steps->rest.has_dropped();
+  steps_ = std::move(steps);
+  return true;
 }
 
 // Erases the cleared dots from up to `rows_max` rows of the first key that has a background clear. If no

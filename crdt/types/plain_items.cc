@@ -7,6 +7,7 @@
 #include "crdt/base/decimal.h"
 #include "crdt/base/score.h"
 #include "crdt/deltas/delta_codec.h"
+#include "crdt/deltas/packed_items.h"
 #include "crdt/encoding/packed_dots.h"
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/list_versions.h"
@@ -307,7 +308,7 @@ bool PlainItems::try_apply(Replica& replica, BytesView update, const FoundItems&
 }
 
 void PlainItems::apply(Replica& replica, const Delta& delta, BytesView encoded, const FoundItems& found) {
-  if (encoded.empty() || delta.contexts.size() != 1 ||
+  if (encoded.empty() || has_packed_items(encoded) || delta.contexts.size() != 1 ||
       (!are_plain(delta.parts) && std::ranges::none_of(delta.more, are_plain, &Section::parts)) ||
       !replica.clock().covers(delta.contexts.front())) {
     replica.apply(delta);

@@ -16,6 +16,9 @@ constexpr Duration kSecond = Duration::seconds(1);
 constexpr uint64_t kFarPositionsSeconds = 10;
 // The interval between the steps of a large merge. A step takes longer, so the event loop does not idle.
 constexpr Duration kMergeEvery = Duration::millis(1);
+// A large update merges only so many rows while a checkpoint runs, which leaves the memtable to other
+// requests.
+constexpr size_t kMergedInCheckpointMax = 8'192;
 constexpr size_t kFramePortionBytes = 8U << 10;
 }  // namespace
 
@@ -374,10 +377,14 @@ Result<uint64_t> Node::repair_time() {
 // Merges one step of a large update. After the last step, the work that waited for the key continues.
 void Node::merge_on() {
   next_merge_ = state_.now.monotonic + kMergeEvery;
+  if (disk_.checkpoint_runs() && !state_.store.disk_full()) {
+    if (merged_in_checkpoint_ >= kMergedInCheckpointMax) return;
+    merged_in_checkpoint_ += state_.clears.merged_a_step;
+  }
   const PartitionId id = state_.held.half_merged.front();
   Partition& partition = *wake(id);
   partition.merge_on();
-  if (partition.data().is_half_merged()) return;
+  if (partition.data().is_half_merged()) return checkpoint();
   std::erase(state_.held.half_merged, id);
   checkpoint();
   partitions_.missed().ask_again(id);
@@ -464,8 +471,10 @@ bool Node::drained() const {
 }
 
 void Node::checkpoint() {
-  if (disk_.is_checkpoint_due() && disk_.checkpoint(hints_.copy_weak_writes(partitions_.all())))
+  if (disk_.is_checkpoint_due() && disk_.checkpoint(hints_.copy_weak_writes(partitions_.all()))) {
     upkeep_.note_checkpoint();
+    merged_in_checkpoint_ = 0;
+  }
 }
 
 // A damaged or missing row is handled like an outdated disk (docs/internals/hazards.md, 30 and 38). The row's

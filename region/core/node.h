@@ -180,7 +180,8 @@ class Node {
   Steward steward_;
   Inbox inbox_;
   Instant next_tick_, next_second_, next_merge_;
-  bool had_room_ = true;  // when the store was asked last
+  size_t merged_in_checkpoint_ = 0;  // Large updates have merged so many rows during the running checkpoint.
+  bool had_room_ = true;             // when the store was asked last
   Standing standing_seen_ = Standing::unsure;
   uint64_t seconds_ = 0;
   Instant drain_began_;

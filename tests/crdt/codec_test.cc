@@ -132,7 +132,7 @@ TEST_CASE("delta: another version, an oversized key, a foreign dot, refused with
           "[crdt]") {
   const Bytes bytes = encode(samples().front());
   Bytes newer = bytes;
-  newer[1] = 5;
+  newer[1] = 6;
   REQUIRE(decode_delta(newer).error().code == Errc::version);
   Delta delta = samples().front();
   delta.key = Bytes(kKeyBytesMax + 1, 'k');

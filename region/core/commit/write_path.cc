@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "crdt/base/printable.h"
 #include "crdt/base/size_limits.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/expiry.h"
@@ -382,15 +383,16 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
   term_.work.counted.conflicts_dropped += crdt::bound_journal(partition.data(), delta);
   if (node.topology.placement.by_slots) add_clock(delta, partition.data().clock());
   Bytes bytes = crdt::encode(delta, node.compatibility.dot_form());
+  delta.packed.clear();  // The merge reads these items from the bytes.
   if (bytes.size() > limit_of(SizeLimit::update_bytes, crdt::kDeltaBytesMax))
-    return {Errc::too_large, "the update has " + std::to_string(bytes.size()) +
-                                 " bytes including the values that it overwrites; at most " +
-                                 std::to_string(crdt::kDeltaBytesMax) +
-                                 " are allowed: send it in smaller parts"};
+    return {Errc::too_large,
+            "the update of the key '" + printable_name(delta.key.bytes()) + "' has " +
+                std::to_string(bytes.size()) + " bytes including the values that it overwrites; at most " +
+                std::to_string(crdt::kDeltaBytesMax) + " are allowed: send it in smaller parts"};
   // An unreadable update would stop every replica at every restart. Writes to a key that still stores expired
   // values are rare and have the most intricate encoding, so they are decoded once as a check.
   if (partition.data().dated() && follows_expiry(delta))
-    if (const auto read = crdt::decode_update(bytes); !read) return read.error();
+    if (const auto read = crdt::decode_outline(bytes, 0); !read) return read.error();
   return bytes;
 }
 

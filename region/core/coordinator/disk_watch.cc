@@ -15,7 +15,7 @@ bool DiskWatch::look() {
       node_.journal.durable >= node_.store.log_end() || slept)
     synced_at_ = now;
   const bool hangs = now - synced_at_ > kFullAfter;
-  // No checkpoint makes room during a merge in steps, which ends soon.
+  // A merge in steps can fill the memtable, but ends soon.
   const bool merges = !node_.held.half_merged.empty() && !node_.store.disk_full();
   if ((node_.store.has_room() || merges) && !hangs)
     room_lost_.reset();

@@ -34,6 +34,12 @@ Result<crdt::Mutation> delete_expired(crdt::Replica& data, KeyView key, crdt::Ty
   return data.del(key, dot, stamp);
 }
 
+bool clears_type(const Request& write, crdt::Type type) {
+  return std::ranges::none_of(kCountsOfTypes, [&](const auto& one) {
+    return arg::OnlyTypeOf::of(write) == one.first && one.second != type;
+  });
+}
+
 Result<crdt::Mutation> delete_key(crdt::Replica& data, const Request& request, const Dot& dot,
                                   crdt::Hlc stamp) {
   if (Status checked = crdt::check_key(request.key); !checked) return checked.error();

@@ -33,4 +33,7 @@ bool needs_ordered_types(const crdt::Delta& delta);
 // Returns whether the write makes the transactions fail that watch its key.
 bool ends_watches(const Request& request, const crdt::Mutation& mutation);
 
+// Returns false if the write is a delete that is restricted to another type.
+bool clears_type(const Request& write, crdt::Type type);
+
 }  // namespace atolldb::region

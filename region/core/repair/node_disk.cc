@@ -369,8 +369,9 @@ void NodeDisk::log_time() {
 
 bool NodeDisk::is_checkpoint_due() const {
   if (checkpoint_runs_ || !node_.store.wants_checkpoint()) return false;
-  // The checkpoint waits while a large update is partly merged, because a restart must replay that update.
-  return node_.held.half_merged.empty() || !checkpoints_await_merges();
+  // Older programs could not finish a half-merged update, and have to replay it from the log.
+  return node_.held.half_merged.empty() || compatibility_.allows(Feature::packed_items) ||
+         !checkpoints_respect_merges();
 }
 
 bool NodeDisk::checkpoint(std::vector<storage::Batch::Change>&& meta) {
@@ -385,8 +386,11 @@ bool NodeDisk::checkpoint(std::vector<storage::Batch::Change>&& meta) {
     meta.push_back({kWeakStartKey, std::move(start)});
   }
   std::vector<storage::DeferredMeta> states;
-  for (auto& [id, partition] : partitions_.all())
-    if (partition->dirty()) states.push_back({partition_key(id), partition->snapshot_state()});
+  for (auto& [id, partition] : partitions_.all()) {
+    if (!partition->dirty()) continue;
+    states.push_back({partition_key(id), partition->snapshot_state()});
+    partition->save_merge(meta, states);
+  }
   const auto indexed = index_outboxes(meta);
   if (!journal_.store.begin_checkpoint(std::move(meta), std::move(states))) return false;
   checkpoint_runs_ = true;

@@ -11,7 +11,9 @@ inline crdt::Origin origin_of(const NodeState& node) {
       .region = node.region,
       .regions = node.topology.regions.size(),
       .versions_lists = node.compatibility.allows(Feature::list_versions),
-      .records_basis = node.topology.regions.size() > 1 && node.compatibility.allows(Feature::sibling_basis)};
+      .records_basis = node.topology.regions.size() > 1 && node.compatibility.allows(Feature::sibling_basis),
+      .packed_from =
+          node.compatibility.allows(Feature::packed_items) ? node.clears.merged_at_once_max : SIZE_MAX};
 }
 
 }  // namespace atolldb::region

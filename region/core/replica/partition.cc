@@ -4,6 +4,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
+#include "crdt/deltas/packed_items.h"
 #include "crdt/replica/conflicts.h"
 #include "crdt/rows/row_key.h"
 #include "region/core/replica/predecessors.h"
@@ -127,7 +128,8 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
     if (held_.damaged.contains(id)) return Merged::damaged;  // The partition will be reset; store nothing.
   }
   if (canary("feed_indexes_when_logged") && waits && changes.is_on()) changes.add_before_merge(delta, stamp_);
-  const storage::LogPosition at = journal_.commit(std::move(batch));
+  // The temporary frees the record before a pending write is copied.
+  const storage::LogPosition at = journal_.commit(storage::Batch(std::move(batch)));
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
   if (promises) epochs.note_promise_logged(node_.store.log_end());
   backlog.add({delta.dot(), at, bytes, record.verdict != Verdict::none, 0});
@@ -254,8 +256,10 @@ bool Partition::carry_out(const Dot& dot_in) {
   const auto at = conditional.find(dot);
   if (at == conditional.end()) return true;
   const auto is_half_merged = [this](KeyView key) { return data_.is_half_merged(key); };
+  // A second large update could not be merged in steps now.
   if (data_.is_half_merged() &&
-      (is_half_merged(at->second.key) || std::ranges::any_of(at->second.more_keys, is_half_merged)))
+      ((crdt::has_packed_items(at->second.delta) && at->second.delta.size() >= LargeUpdates::kBytesMin) ||
+       is_half_merged(at->second.key) || std::ranges::any_of(at->second.more_keys, is_half_merged)))
     return false;
   if (carry_out_plain(at->second.judged, at->second.view(dot))) {
     conditional.remove(at);
@@ -369,6 +373,8 @@ void Partition::erase_all(storage::Batch& batch) {
   held_.rows.snapshots().close_all_of(id);
   held_.sizes.erase(id);
   data_.reset();
+  std::vector<storage::DeferredMeta> none;
+  save_merge(batch.meta, none);
   changes.discard();
   commits.clear();
   conditional.clear();

@@ -45,8 +45,8 @@ namespace atolldb::region {
 bool rivals_are_judged();
 // With a seeded bug in conditional writes, reads do not record their epoch, because that would hide the bug.
 bool verdicts_are_faulty();
-// Returns whether a checkpoint has to wait while a large update is partly merged.
-bool checkpoints_await_merges();
+// Returns whether a checkpoint waits for a half-merged update, or else keeps its remaining steps.
+bool checkpoints_respect_merges();
 
 enum class Merged : uint8_t {
   merged,
@@ -282,6 +282,8 @@ class Partition {
   void note_changed() { dirty_ = true; }
   // Takes a snapshot of the state that a checkpoint keeps beside the rows.
   storage::MetaEncoder snapshot_state() const;
+  // Adds the update of an unfinished merge to a checkpoint, or removes the update of a merge that has ended.
+  void save_merge(std::vector<storage::Batch::Change>& meta, std::vector<storage::DeferredMeta>& deferred);
   // Returns the backlog entries that a checkpoint saves for a range of the log that is not indexed yet.
   OutboxImage outbox_image(storage::LogRange range) const;
   // Records that a checkpoint has saved the state, and also the backlog of the log range `imaged`, if given.
@@ -314,6 +316,10 @@ class Partition {
   // Without the `encoded` delta, these three functions merge all rows at once.
   void merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch,
                   BytesView found_items = {});
+  void merge_in_portions(const crdt::Delta& delta, BytesView encoded, const crdt::Replica::Merged& index);
+  storage::Batch take_merge_step();
+  Status resume_merge(uint64_t section, uint64_t left);
+  Status commit_replayed_merge(storage::Batch&& batch);
   bool may_name_rows(const Actor& own) const;
   bool enter_items(const Dot& dot, BytesView update, BytesView found_items);
   void apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
@@ -348,6 +354,8 @@ class Partition {
   std::set<Bytes> chunk_ends_;  // The row keys at which the merged chunks of the present sync have ended.
   bool dirty_ = true;
   bool half_merged_is_fresh_ = false;
+  // This says which update the checkpoints hold for this partition.
+  enum class SavedMerge : uint8_t { none, earlier, present } saved_merge_ = SavedMerge::none;
   Coordinator* coordinator_ = nullptr;
 };
 

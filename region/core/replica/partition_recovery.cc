@@ -49,10 +49,13 @@ struct State {
   Bytes counts;
   Bytes receipts;  // a page of Receipts
   Bytes changes;   // the state of the ChangeIndex
+  bool is_half_merged = false;
+  uint64_t merged_section = 0, unmerged_parts = 0;  // See Replica::UnfinishedMerge.
   void fields(auto& io) {
     io(committed, confirmed, promised, stamp, lost_epoch, ids_forgotten_ms, ids, exchanging, sync.clock,
        sync.staged, sync.merged, sync.complete, data);
-    const bool has_receipts = !changes.empty() || !receipts.empty();
+    const bool has_changes = is_half_merged || !changes.empty(),
+               has_receipts = has_changes || !receipts.empty();
     const bool counted = has_receipts || !counts.empty(), aged = counted || !ages.empty();
     const bool applied = aged || !applied_by_quorum.empty(), differs = applied || !equal.empty();
     const bool idle = differs || !idle_sums.empty(), learns = idle || learns_in > 0,
@@ -67,7 +70,8 @@ struct State {
     io.behind(aged, ages);
     io.behind(counted, counts);
     io.behind(has_receipts, receipts);
-    io.behind(!changes.empty(), changes);
+    io.behind(has_changes, changes);
+    io.behind(is_half_merged, is_half_merged, merged_section, unmerged_parts);
   }
 };
 
@@ -111,9 +115,9 @@ Status Partition::replay(const DeltaRecord& record, storage::LogPosition at) {
   } else {
     if (const auto held = conditional.find(dot); held != conditional.end()) conditional.remove(held);
     storage::Batch batch;
-    apply(*delta, record.stamp, Receipts::kept_of(record.request_id, record.verdict), fresh, batch);
-    const auto committed = journal_.store.commit(std::move(batch));
-    if (!committed) return committed.error();
+    apply(*delta, record.stamp, Receipts::kept_of(record.request_id, record.verdict), fresh, batch,
+          delta->omitted > 0 ? record.delta : BytesView());
+    if (Status stored = commit_replayed_merge(std::move(batch)); !stored) return stored;
   }
   if (!backlog.confirmed().contains(dot)) backlog.add(image_of(dot, record, at));
   return ok();
@@ -128,8 +132,9 @@ Status Partition::replay(const VerdictRecord& record, storage::LogPosition at) {
   const auto delta = crdt::decode_update(held->second.delta);
   ensure(delta.has_value(), "what waits for its verdict was decoded before");
   storage::Batch batch;
-  if (take_effect(held, *delta, batch)) conditional.note_carried_out(record.dot, at);
-  return journal_.commit_replayed(std::move(batch));
+  if (take_effect(held, *delta, batch, delta->omitted > 0 ? BytesView(held->second.delta) : BytesView()))
+    conditional.note_carried_out(record.dot, at);
+  return commit_replayed_merge(std::move(batch));
 }
 
 Status Partition::remember(const DeltaRecord& record, storage::LogPosition at) {
@@ -219,6 +224,10 @@ storage::MetaEncoder Partition::snapshot_state() const {
   state.sync = staging.image();
   state.entered = epochs.entered();
   state.learns_in = learns_in_;
+  const crdt::Replica::UnfinishedMerge merge = data_.unfinished_merge();
+  state.is_half_merged = merge.update != nullptr && checkpoints_respect_merges();
+  state.merged_section = merge.section;
+  state.unmerged_parts = merge.left;
   state.ages = backlog.ages.groups();
   if (!held_.damaged.contains(id)) state.counts = data_.counts().encode();
   if (!staging.difference().had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
@@ -280,7 +289,7 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   if (held_.deadlines.reload(id)) data_.read_time().note_dated();
   note_checkpoint(std::nullopt);
   changes.configure(node_.topology);
-  return ok();
+  return state.is_half_merged ? resume_merge(state.merged_section, state.unmerged_parts) : ok();
 }
 
 }  // namespace atolldb::region

@@ -3,7 +3,9 @@
 
 #include <algorithm>
 
+#include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
+#include "crdt/deltas/packed_items.h"
 #include "crdt/types/plain_items.h"
 #include "region/core/replica/change_entries.h"
 #include "region/core/replica/partition.h"
@@ -16,9 +18,21 @@ namespace {
 constexpr size_t kHalfMergedMax = 16;
 
 bool reads_other_keys(const Request& request) { return info_of(request.op).site == OpSite::partition; }
+
+Bytes unfinished_merge_key(PartitionId id) {
+  Bytes key = "m";
+  append_big_endian(key, raw(id), 2);
+  return key;
+}
+
+void note_dropped_items(const NodeState& node, PartitionId id) {
+  node.note(LogLevel::error,
+            "an update had items that cannot be read, and was merged without them partition=" +
+                std::to_string(raw(id)));
+}
 }  // namespace
 
-bool checkpoints_await_merges() { return !canary("half_merged_is_kept"); }
+bool checkpoints_respect_merges() { return !canary("half_merged_is_kept"); }
 
 Result<crdt::Delta> Partition::decode(BytesView update) const {
   auto delta = crdt::decode_outline(update, node_.clears.merged_at_once_max);
@@ -36,7 +50,7 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
   const auto index = [&](const crdt::SectionView& merged) { index_merged(merged, fresh, batch); };
   const bool in_steps = delta.rows() > node_.clears.merged_at_once_max && !encoded.empty() &&
                         held_.half_merged.size() < kHalfMergedMax && data_.may_merge_in_steps(delta);
-  if (!in_steps && delta.omitted > 0)
+  if (!in_steps && delta.omitted > 0 && !crdt::has_packed_items(encoded))
     return merge_rows(crdt::decode_update(encoded).value(), {}, fresh, batch);
   if (changes.is_on()) {
     // All replicas name the same rows, whether or not they hold the update as an outline.
@@ -50,7 +64,11 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
   if (in_steps) {
     if (std::ranges::count(held_.half_merged, id) == 0) held_.half_merged.push_back(id);
     half_merged_is_fresh_ = fresh;
+    saved_merge_ = std::min(saved_merge_, SavedMerge::earlier);
     data_.begin_steps(delta, encoded, index);
+  } else if (delta.omitted > 0) {
+    merge_in_portions(delta, encoded, index);
+    if (observer != nullptr) observer->after_merge(*this, false);
   } else {
     crdt::PlainItems::apply(data_, delta, encoded, {found_items, delta.dot().actor == node_.actor()});
     for (const auto& section : delta.sections()) index(section);
@@ -59,18 +77,71 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
   if (changes.is_on()) changes.store_if_full(batch);
 }
 
-void Partition::merge_on() {
-  if (!data_.is_half_merged()) return;
+// The rows of each portion go to the memtable at once, where they need the least memory. No checkpoint can
+// begin before the caller has logged the update.
+void Partition::merge_in_portions(const crdt::Delta& delta, BytesView encoded,
+                                  const crdt::Replica::Merged& index) {
+  const auto store_portion = [&](const crdt::SectionView& merged) {
+    index(merged);
+    storage::Batch rows;
+    rows.continues = true;
+    held_.rows.drain(rows);
+    if (!journal_.store.commit(std::move(rows))) held_.damaged.insert(id);
+  };
+  if (!data_.apply_in_portions(delta, encoded, node_.clears.merged_a_step, store_portion))
+    note_dropped_items(node_, id);
+}
+
+storage::Batch Partition::take_merge_step() {
   storage::Batch batch;
   batch.continues = true;
-  data_.take_step(node_.clears.merged_a_step, [&](const crdt::SectionView& merged) {
+  const auto index = [&](const crdt::SectionView& merged) {
     index_merged(merged, half_merged_is_fresh_, batch);
-  });
+  };
+  if (!data_.take_step(node_.clears.merged_a_step, index)) note_dropped_items(node_, id);
+  dirty_ = true;
+  return batch;
+}
+
+void Partition::merge_on() {
+  if (!data_.is_half_merged()) return;
+  storage::Batch batch = take_merge_step();
   if (work_.key_observer != nullptr && !data_.is_half_merged()) work_.key_observer->after_merge(*this, true);
   held_.rows.drain(batch);
-  dirty_ = true;
   if (held_.damaged.contains(id)) return data_.abandon_steps();  // The partition is fetched again.
   if (!batch.empty()) journal_.commit(std::move(batch));
+}
+
+// Later records of the log may change the update's keys, so a start takes all steps at once.
+Status Partition::commit_replayed_merge(storage::Batch&& batch) {
+  Status stored = journal_.commit_replayed(std::move(batch));
+  while (stored && data_.is_half_merged()) {
+    storage::Batch step = take_merge_step();
+    held_.rows.drain(step);
+    stored = journal_.commit_replayed(std::move(step));
+  }
+  std::erase(held_.half_merged, id);
+  return stored;
+}
+
+void Partition::save_merge(std::vector<storage::Batch::Change>& meta,
+                           std::vector<storage::DeferredMeta>& deferred) {
+  if (!data_.is_half_merged()) {
+    if (std::exchange(saved_merge_, SavedMerge::none) != SavedMerge::none)
+      meta.push_back({unfinished_merge_key(id), std::nullopt});
+  } else if (std::exchange(saved_merge_, SavedMerge::present) != SavedMerge::present) {
+    deferred.push_back(
+        {unfinished_merge_key(id), [update = data_.unfinished_merge().update] { return *update; }});
+  }
+}
+
+Status Partition::resume_merge(uint64_t section, uint64_t left) {
+  Bytes update;
+  if (journal_.store.get_meta(unfinished_merge_key(id), update) != storage::Found::yes)
+    return {Errc::corrupt, "the state of partition " + std::to_string(raw(id)) + " in LMDB is damaged"};
+  saved_merge_ = SavedMerge::earlier;
+  if (Status resumed = data_.resume_steps(std::move(update), section, left); !resumed) return resumed;
+  return commit_replayed_merge({});
 }
 
 void Partition::finish_merge() {

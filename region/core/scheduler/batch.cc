@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <span>
 
+#include "crdt/base/printable.h"
 #include "crdt/base/size_limits.h"
 #include "crdt/types/lists/lists.h"
 #include "crdt/types/registers/register.h"
@@ -201,41 +202,66 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (script_) return Progress::paused;
     if (may_return_destroyed(effects_) && arg::RefusesPops::of(transaction)) return refusal_of_pop();
     if (draft_.further_keys() >= limit_of(SizeLimit::draft_keys, kDraftKeysMax)) return too_many_keys();
-    if (draft_.further_bytes() > limit_of(SizeLimit::draft_bytes, ScriptBudget::kMemoryBytesMax))
-      return {Errc::too_large,
-              "the transaction writes more than " + std::to_string(ScriptBudget::kMemoryBytesMax) +
-                  " bytes to the keys of one group, and nothing was done to them; send smaller transactions"};
     // The sender repeats a refused bundle in halves (rule 50), so the move can run between its commands.
     if (arg::IsBundle::of(transaction) && draft_.has_overtaken_move())
       return {Errc::refused, "a blocked move has to run between these commands; send them separately"};
     if (draft_.needs_several_updates()) return {Errc::refused, kNeedsSeveralUpdates};
-    if (draft_.rows_changed() > limit_of(SizeLimit::draft_rows, LargeUpdates::kRowsMax))
-      return {Errc::too_large, "the transaction changes more than " + std::to_string(LargeUpdates::kRowsMax) +
-                                   " members or fields of one key, and nothing was done to that key; send "
-                                   "smaller transactions"};
+    if (const Status fits = check_size(draft_.latest_key()); !fits) return fits.error();
     steps_ += kStepsOfRequest + commands_->take_steps() +
               (reply_bytes() - bytes_before) / ScriptBudget::kBytesInStep;
     steps_left -= std::min(steps_left, std::exchange(steps_, 0));
   }
 }
 
-// Answers one request of a command, or does the next portion of a script or of a large STORE command.
+// The counters of a cleared key have a limit of their own, so RENAME takes as many counters as other items.
+Status Batch::check_size(KeyView key) const {
+  const auto refuse = [key](const char* verb, size_t limit, const char* unit) {
+    return Error{Errc::too_large, std::string("the transaction ") + verb + " more than " +
+                                      std::to_string(limit) + unit + " in the group of the key '" +
+                                      printable_name(key.bytes()) +
+                                      "', and nothing was done to that group; send smaller transactions"};
+  };
+  if (draft_.further_bytes() > limit_of(SizeLimit::draft_bytes, ScriptBudget::kMemoryBytesMax))
+    return refuse("writes", ScriptBudget::kMemoryBytesMax, " bytes");
+  const size_t rows_max = limit_of(SizeLimit::draft_rows, LargeUpdates::kRowsMax);
+  if (draft_.rows_changed() > rows_max + cleared_rows_ || cleared_rows_ > rows_max)
+    return refuse("changes", LargeUpdates::kRowsMax, " members or fields");
+  return ok();
+}
+
+// Answers one request of a command, or does the next portion of a script, a clear or a large STORE command.
 Status Batch::perform(const Request& request, uint64_t& steps_left) {
   if (runs_script(request.op)) {
     if (!script_) ++seed_;
     if (auto response = resume_script(request, seed_, steps_left)) commands_->answer(std::move(*response));
     return ok();
   }
-  const size_t each = request.op == Op::zreplace ? 2 : 1, size = request.args.size();
-  const bool replaces = (request.op == Op::sreplace || request.op == Op::zreplace) && !has_condition(request);
-  KeyDraft* key = replaces ? draft_.use(request.key) : nullptr;
-  // A STORE onto its own source is not split if the key has expired values. The first portion would remove
-  // the expired values of the members that later portions store.
-  if (key == nullptr || size <= each * kRowsOfPortion || size > each * kElementsMax ||
-      (replaced_ == 0 && stores_beside_expired(key->data(), request))) {
+  if (replaced_ > 0) return store_portion(request);
+  const bool replaces = request.op == Op::sreplace || request.op == Op::zreplace;
+  KeyDraft* key =
+      (replaces || request.op == Op::del) && !has_condition(request) ? draft_.use(request.key) : nullptr;
+  if (key == nullptr) {
     commands_->answer(draft_.perform(request));
     return ok();
   }
+  const size_t rows_before = key->rows_changed();
+  const KeyDraft::Clearing clearing = key->prepare_clear(request, kRowsOfPortion);
+  cleared_rows_ += std::max(key->rows_changed(), rows_before) - rows_before;
+  if (clearing == KeyDraft::Clearing::more) return ok();
+  // A STORE onto its own source is not split if the key has expired values. The first portion would remove
+  // the expired values of the members that later portions store.
+  const size_t members = replaces ? request.args.size() / (request.op == Op::zreplace ? 2 : 1) : 0;
+  if (members > kRowsOfPortion && members <= kElementsMax && !stores_beside_expired(key->data(), request))
+    return store_portion(request);
+  Response response = draft_.perform(request);
+  if (clearing == KeyDraft::Clearing::done && response.outcome != Outcome::done)
+    return error_with_cause(response);
+  commands_->answer(std::move(response));
+  return ok();
+}
+
+Status Batch::store_portion(const Request& request) {
+  const size_t each = request.op == Op::zreplace ? 2 : 1, size = request.args.size();
   const auto args =
       std::span(request.args).subspan(replaced_, std::min(each * kRowsOfPortion, size - replaced_));
   const Op adds = request.op == Op::zreplace ? Op::zadd : Op::sadd;

@@ -63,6 +63,8 @@ class Batch final : KeyDraft::Meter {
   Result<Ran> run_transaction(const Request& transaction, uint64_t seed, uint64_t& steps_left);
   Result<Progress> run_commands(const Request& transaction, uint64_t& steps_left);
   Status perform(const Request& request, uint64_t& steps_left);
+  Status store_portion(const Request& request);
+  Status check_size(KeyView key) const;
   Progress prepare_update(uint64_t& steps_left);
   bool count(BytesView row, bool written) override;
 
@@ -83,6 +85,7 @@ class Batch final : KeyDraft::Meter {
   // so far, and the members that those arguments have added.
   size_t replaced_ = 0;
   int64_t replaced_count_ = 0;
+  size_t cleared_rows_ = 0;  // The draft has changed so many rows only to clear counters.
 };
 
 }  // namespace atolldb::region

@@ -98,6 +98,7 @@ class GroupDraft {
   size_t rows_changed() const { return rows_; }
   // Estimates the size of the buffered values of all keys but the first.
   size_t further_bytes() const { return bytes_ - first_.bytes; }
+  KeyView latest_key() const { return latest_->key; }
   size_t further_keys() const { return further_.size(); }
   uint64_t passed() const;
   uint64_t first_field_expiry() const { return first_field_expiry_; }

@@ -210,6 +210,23 @@ Result<crdt::Mutation> KeyDraft::prepare(const Request& write) {
                       &shown == &stored_ ? setting_.first_dot : rows().next_dot(), setting_.stamp);
 }
 
+KeyDraft::Clearing KeyDraft::prepare_clear(const Request& write, size_t rows_max) {
+  if (setting_.origin.packed_from == SIZE_MAX || !crdt::check_key(key_)) return Clearing::unneeded;
+  Layer& top = *layers_.back();
+  if (!top.cleared) {
+    const auto tag = crdt::large_collection_of(stored_, key_, setting_.origin.packed_from);
+    if (!tag || !clears_type(write, type_of(*tag)) || data().type(key_) != type_of(*tag) ||
+        stores_beside_expired(data(), write))
+      return Clearing::unneeded;
+    top.cleared = tag;
+  }
+  rows().data().set_origin(setting_.origin);
+  top.has_writes = true;
+  if (!rows().prepare_clear(*top.cleared, rows_max)) return Clearing::more;
+  top.cleared.reset();
+  return Clearing::done;
+}
+
 void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
   layers_.back()->has_changes |= ends_watches(write, mutation);
   if (!mutation.delta || (canary("batch_drops_guarded_write") && write.id && has_writes())) return;
@@ -344,7 +361,10 @@ std::optional<crdt::Delta> KeyDraft::take_update(const Dot& dot) {
   ensure(layers_.size() == 1, "the draft is complete");
   flush_buffer();
   std::optional<crdt::Delta> only = take_only_write();
-  if (!only && has_writes()) return rows().update(dot);
+  if (!only && has_writes()) {
+    if (rows().is_large()) rows().prepare_update(SIZE_MAX);
+    return rows().update(dot);
+  }
   if (only && dot != setting_.first_dot) crdt::give_final_dot(*only, setting_.first_dot, dot);
   return only;
 }

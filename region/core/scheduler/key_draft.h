@@ -58,6 +58,11 @@ class KeyDraft {
   Result<crdt::Mutation> prepare(const Request& write);
   void apply(const Request& write, crdt::Mutation& mutation);
 
+  // Prepares a write that clears a large collection, `rows_max` items at a time. After `more`, the caller
+  // must call this again. After `done`, the write must follow and succeed, or the caller has to roll back.
+  enum class Clearing : uint8_t { unneeded, more, done };
+  Clearing prepare_clear(const Request& write, size_t rows_max);
+
   // Returns whether perform() runs the request on the string buffer, which is cheaper than its two halves.
   bool uses_buffer(const Request& request) const {
     return has_trait(request.op, op_table::kOnStringBytes) ||
@@ -125,6 +130,7 @@ class KeyDraft {
     bool only_sets_items = false;
     std::list<Request> writes;  // kept only if release() or roll_back() may have to repeat them
     Siblings siblings = Siblings::unwritten;
+    std::optional<crdt::RowTag> cleared;  // prepare_clear() has begun with this collection.
     bool has_writes = false;
     bool has_changes = false;
     bool has_borrowed =

@@ -56,8 +56,9 @@ class KeyWaits {
     bool pauses = false;        // See KeyLocks::Asker.
     uint8_t expiries = 0;       // The request has started again so often because one of its keys had expired.
     std::shared_ptr<KeyBatch> batch = nullptr;  // This is set once the request has begun.
-    bool has_long_script = false;  // The request's timeout does not allow for a script that pauses.
-    bool had_room = false;         // The request has been given its turn after it had waited for room.
+    // The request's timeout does not allow for a script that pauses, nor for a large draft.
+    bool is_long_running = false;
+    bool had_room = false;  // The request has been given its turn after it had waited for room.
 
     KeyLocks::Asker asker() const { return {request, ticket, claim.get(), pauses}; }
   };
@@ -111,7 +112,7 @@ class KeyWaits {
   void refuse(const Waiter& waiter, const Error& why) const;
   // Returns whether the key's first request has paused in a script.
   bool is_in_script(const Key& key) const {
-    return has_begun(key) && waiting_.at(key).front().has_long_script;
+    return has_begun(key) && waiting_.at(key).front().is_long_running;
   }
   // Locks the keys of a transaction that has left its queue. See KeyLocks::begin_hold().
   void begin_hold(Waiter& transaction, std::shared_ptr<KeyBatch> open);

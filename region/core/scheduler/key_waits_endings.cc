@@ -30,7 +30,7 @@ void KeyWaits::shorten_deadlines() {
 }
 
 void KeyWaits::interrupt_long_scripts() {
-  return_queues([](const Waiter& first) { return first.has_long_script; });
+  return_queues([](const Waiter& first) { return first.is_long_running; });
 }
 
 void KeyWaits::return_unstarted() {
@@ -85,7 +85,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
     };
     const bool first_lacks_quorum = lacks_quorum(at->second.front().request);
     const auto gone = std::erase_if(at->second, [&](Waiter& waiter) {
-      if (makes_progress && (!waiter.batch || waiter.has_long_script) && !lacks_quorum(waiter.request))
+      if (makes_progress && (!waiter.batch || waiter.is_long_running) && !lacks_quorum(waiter.request))
         extend_deadline(node_, work_, waiter);
       // A command that runs as its own transaction has a long timeout to wait for its key, not for replicas.
       if (is_yielding(waiter.request) && !reads_key(waiter.request.op) &&
