@@ -5,6 +5,7 @@
 
 #include "region/request/request_backup.h"
 #include "region/resp/commands/item_pages.h"
+#include "region/resp/commands/result_store.h"
 #include "region/resp/commands/whole_writes.h"
 #include "region/resp/dispatch/commands.h"
 
@@ -74,6 +75,21 @@ Request request_to_copy(Op add, KeyView destination, std::vector<Bytes>&& page) 
   return request;
 }
 
+void add_page(KeySize& size, Op read, const Response& page) {
+  if (read != Op::pieces) {
+    size.items += page.values.size() / (read == Op::hgetall || read == Op::zscan ? 2 : 1);
+    size.bytes += bytes_of_values(page);
+    return;
+  }
+  for (const Bytes& encoded : page.values) {
+    const auto piece = region::decode_piece(encoded);
+    if (!piece) continue;
+    size.items += piece->items.size();
+    for (const crdt::PieceItem& item : piece->items)
+      size.bytes += item.name.size() + (item.values.empty() ? 0 : item.values.front().value.size());
+  }
+}
+
 // The two keys' coordinators may have different leads, so a translation to real times could shift a TTL.
 Request with_times(bool are_stored, Request&& request) {
   if (!are_stored) return std::move(request);
@@ -124,6 +140,17 @@ Routine copy_key(Conversation& c, const Copying how, const bool stored_times) {
       Response page = co_await c.ask(with_times(stored_times, pages.next()));
       if (c.failed(page)) co_return;
       pages.advance(page);
+      // A source of several pages is measured first, so that a refusal needs no memory.
+      if (KeySize size; must_delete && !pages.has_ended()) {
+        add_page(size, type->read, page);
+        for (ItemPages rest = pages; !rest.has_ended();) {
+          const Response later = co_await c.ask(rest.next());
+          if (c.failed(later)) co_return;
+          rest.advance(later);
+          add_page(size, type->read, later);
+          if (const auto fault = size.fault(source.bytes())) co_return c.reply.error(*fault);
+        }
+      }
       if (std::exchange(must_delete, false))
         if (const Response gone = co_await c.ask(write_of_copy(how, request_on(Op::del, destination)));
             c.failed(gone))

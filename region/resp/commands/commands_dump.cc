@@ -4,10 +4,12 @@
 #include <algorithm>
 #include <deque>
 
+#include "crdt/base/printable.h"
 #include "region/rdb/payload_reader.h"
 #include "region/rdb/payload_writer.h"
 #include "region/request/refusals.h"
 #include "region/request/request_backup.h"
+#include "region/resp/commands/result_store.h"
 #include "region/resp/commands/whole_writes.h"
 #include "region/resp/dispatch/commands.h"
 
@@ -22,11 +24,6 @@ bool run_slice(Conversation& c, rdb::Steps& steps) {
     c.steps += work / kBytesOfScriptStep;
   }
   return true;
-}
-
-// A transaction or script can pause only at a request, so a cheap read follows each slice.
-Request read_between_slices(const Conversation& c) {
-  return {.op = Op::sismember, .key = Key(c.words[1]), .args = {Bytes()}};
 }
 
 void reply_with_error(Conversation& c, const Error& error) { c.failed(region::rejected(error)); }
@@ -48,7 +45,7 @@ Routine dump_payload(Conversation& c, const Node&) {
     cursor = std::move(page.value);
   } while (!cursor.empty());
   if (writer.is_empty()) co_return c.reply.null();
-  for (rdb::Steps steps = writer.finish(); run_slice(c, steps);) co_await c.ask(read_between_slices(c));
+  for (rdb::Steps steps = writer.finish(); run_slice(c, steps);) co_await c.ask(cheap_read_of(c.words[1]));
   Result<Bytes> payload = writer.take_payload();
   payload ? c.reply.bulk(std::move(*payload)) : reply_with_error(c, payload.error());
 }
@@ -82,10 +79,11 @@ RestoreOptions options_of_restore(const Words<Bytes>& words) {
   return options;
 }
 
-Failure payload_fault(const Error& error) {
+Failure payload_fault(BytesView key, const Error& error) {
   if (error.code == Errc::version) return "ERR DUMP payload version or checksum are wrong";
   if (error.code == Errc::corrupt) return "ERR Bad data format";
-  return {error.code == Errc::refused ? ErrorCode::not_offered : ErrorCode::too_large, error.message};
+  if (error.code == Errc::refused) return {ErrorCode::not_offered, error.message};
+  return {ErrorCode::too_large, error.message + " (key '" + printable_name(key) + "')"};
 }
 
 // Surrounds the writes of the key's content with the removal of its old content, and with its TTL.
@@ -117,8 +115,8 @@ Routine restore_payload(Conversation& c, const Node&) {
   Status status = ok();
   for (rdb::Steps steps = rdb::read_untrusted(c.words[3], c.random.next(), collect, status);
        run_slice(c, steps);)
-    co_await c.ask(read_between_slices(c));
-  if (!status) co_return c.reply.error(payload_fault(status.error()));
+    co_await c.ask(cheap_read_of(c.words[1]));
+  if (!status) co_return c.reply.error(payload_fault(c.words[1], status.error()));
 
   frame_writes(writes, options.replaces, {options.ttl_kind, std::min<uint64_t>(*ttl, region::kExpiryMsMax)});
   for (; !writes.empty(); writes.pop_front()) {

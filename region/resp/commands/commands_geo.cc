@@ -3,10 +3,13 @@
 // pages.
 
 #include <algorithm>
+#include <deque>
 
+#include "crdt/base/printable.h"
 #include "crdt/base/size_limits.h"
 #include "region/request/arguments.h"
 #include "region/resp/commands/geo_words.h"
+#include "region/resp/commands/result_store.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/portions.h"
@@ -89,8 +92,10 @@ class Hits {
   explicit Hits(const Search& search) : search_(search) {}
 
   bool is_complete() const { return search_.takes_any && hits_.size() == search_.count; }
+  size_t members_max() const { return search_.destination ? KeySize::kItemsMax : region::kElementsMax; }
+  size_t size() const { return hits_.size(); }
   bool is_too_large() const {
-    return hits_.size() > limit_of(SizeLimit::search_results, region::kElementsMax) ||
+    return hits_.size() > limit_of(SizeLimit::search_results, members_max()) ||
            bytes_ > Conversation::kAnswerBytesMax;
   }
 
@@ -115,14 +120,11 @@ class Hits {
     }
   }
 
-  Request store_in(BytesView destination) {
-    Request request = request_of(Op::zreplace, destination);
-    region::arg::OntoSource::set(request, destination == search_.key);
-    for (Hit& hit : hits_) {
-      request.args.push_back(std::move(hit.member));
-      request.args.push_back(score_text(search_.stores_distance ? hit.distance : hit.score));
+  void fill(ResultStore& store) {
+    for (; store.wants_member(); hits_.pop_front()) {
+      Hit& hit = hits_.front();
+      store.add(std::move(hit.member), score_text(search_.stores_distance ? hit.distance : hit.score));
     }
-    return request;
   }
 
  private:
@@ -140,15 +142,15 @@ class Hits {
   void add(Hit&& hit) {
     bytes_ += hit.member.size();
     hits_.push_back(std::move(hit));
-    if (search_.count <= region::kElementsMax) std::ranges::push_heap(hits_, {}, &Hit::rank);
-    if (search_.count > region::kElementsMax || hits_.size() <= search_.count) return;
+    if (search_.count <= members_max()) std::ranges::push_heap(hits_, {}, &Hit::rank);
+    if (search_.count > members_max() || hits_.size() <= search_.count) return;
     std::ranges::pop_heap(hits_, {}, &Hit::rank);
     bytes_ -= hits_.back().member.size();
     hits_.pop_back();
   }
 
   const Search& search_;
-  std::vector<Hit> hits_;
+  std::deque<Hit> hits_;
   size_t found_ = 0, bytes_ = 0;
 };
 
@@ -186,16 +188,18 @@ Routine run_search(Conversation& c, Result<Search> parsed) {
     hits.add_page(page.values);
     if (hits.is_too_large())
       co_return c.reply.error(
-          Failure(ErrorCode::too_large, "the search finds more than " + std::to_string(region::kElementsMax) +
-                                            " members, or more than 64 MiB; use COUNT or a smaller area"));
+          Failure(ErrorCode::too_large, "the search finds more than " + std::to_string(hits.members_max()) +
+                                            " members, or more than 64 MiB, in the key '" +
+                                            printable_name(search.key) + "'; use COUNT or a smaller area"));
     skipped = members == kPageMembers || !page.value.empty() ? skipped + members : 0;
     if (skipped == 0) ++range;
   }
   if (!search.destination) co_return hits.write(c.reply);
-  Request store = hits.store_in(*search.destination);
-  const int64_t count = std::ssize(store.args) / 2;
-  const Response done = co_await c.ask(std::move(store));
-  if (!c.failed(done)) c.reply.integer(count);
+  ResultStore store(c, Op::zreplace, *search.destination, *search.destination == search.key, hits.size());
+  while (store.goes_on()) {
+    hits.fill(store);
+    store.answer(co_await c.ask(store.take_request()));
+  }
 }
 
 template <SearchForm kForm, bool kMayStore>

@@ -6,6 +6,7 @@
 #include "crdt/base/size_limits.h"
 #include "region/request/arguments.h"
 #include "region/request/request_zset.h"
+#include "region/resp/commands/result_store.h"
 #include "region/resp/commands/set_move.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/scan.h"
@@ -81,7 +82,6 @@ Routine combine(Conversation& c, Combine how, size_t first_key, size_t keys, boo
     if (how == Combine::intersection) std::ranges::stable_sort(sets, {}, &Operand::size);
   }
   Members result;
-  std::vector<Bytes> united;  // A union that is stored is copied page by page, and not in one long event.
   size_t bytes = 0;
   for (const Operand& set : sets) {
     const bool adds = how == Combine::all || &set == &sets.front(),
@@ -103,9 +103,6 @@ Routine combine(Conversation& c, Combine how, size_t first_key, size_t keys, boo
       Request page = next;
       Response found = co_await c.ask(std::move(page));
       for (const Bytes& member : found.values) bytes += member.size() + sizeof member;
-      if (store && how == Combine::all)
-        for (const Bytes& member : found.values)
-          if (!result.contains(member)) united.push_back(member);
       if (!take_page(c, std::move(found), adds ? result : others, next)) co_return;
       if (bytes > limit_of(SizeLimit::combined_bytes, kCombinedBytesMax)) {
         c.reply.error(
@@ -118,13 +115,11 @@ Routine combine(Conversation& c, Combine how, size_t first_key, size_t keys, boo
       std::erase_if(result, [&](const Bytes& member) { return others.contains(member) != keeps_found; });
   }
   if (store) {
-    Request request = request_of(Op::sreplace, c.words[1]);
-    if (std::ranges::count(sets, BytesView(c.words[1]), &Operand::key) > 0)
-      region::arg::OntoSource::set(request, true);
-    request.args = std::move(united);
-    if (how != Combine::all) request.args.assign(result.begin(), result.end());
-    const Response done = co_await c.ask(std::move(request));
-    if (!c.failed(done)) c.reply.integer(static_cast<int64_t>(result.size()));
+    const bool is_source = std::ranges::count(sets, BytesView(c.words[1]), &Operand::key) > 0;
+    for (ResultStore out(c, Op::sreplace, c.words[1], is_source, result.size()); out.goes_on();) {
+      while (out.wants_member()) out.add(std::move(result.extract(result.begin()).value()));
+      out.answer(co_await c.ask(out.take_request()));
+    }
     co_return;
   }
   if (limit >= 0) {

@@ -5,16 +5,19 @@
 #include <cerrno>
 #include <cmath>
 #include <cstdlib>
+#include <deque>
 #include <set>
 
 #include "region/request/arguments.h"
 #include "region/resp/commands/item_pages.h"
+#include "region/resp/commands/result_store.h"
 #include "region/resp/dispatch/commands.h"
 
 namespace atolldb::resp {
 namespace {
 
 constexpr size_t kStoredBytesAtOnce = 1U << 20;
+constexpr uint64_t kStepsOfSortedElement = 50;
 
 // The argument of BY or GET. Its first asterisk stands for an element, and "->" may precede a hash's field.
 class SortPattern {
@@ -131,13 +134,13 @@ bool lookup_failed(Conversation& c, const Response& found) {
   return found.code != Errc::wrong_type && c.failed(found);
 }
 
-using SortResult = std::vector<std::optional<Bytes>>;
+using SortResult = std::deque<std::optional<Bytes>>;
 
-Request push_of_portion(BytesView key, SortResult& result, size_t& at, size_t items_max) {
+Request push_of_portion(BytesView key, SortResult& result, size_t items_max) {
   Request push = request_of(Op::rpush, key);
-  for (size_t bytes = 0; at < result.size() && push.args.size() < items_max && bytes < kStoredBytesAtOnce;
-       ++at)
-    bytes += push.args.emplace_back(std::move(result[at]).value_or(Bytes())).size();
+  for (size_t bytes = 0; !result.empty() && push.args.size() < items_max && bytes < kStoredBytesAtOnce;
+       result.pop_front())
+    bytes += push.args.emplace_back(std::move(result.front()).value_or(Bytes())).size();
   return push;
 }
 
@@ -154,26 +157,33 @@ Routine sort_elements(Conversation& c, const Node& node) {
     Response page = co_await c.ask(pages.next());
     if (c.failed(page)) co_return;
     pages.advance(page);
-    c.keep(page);
+    c.keep(bytes_of_values(page), page.values.size() / (read == Op::zrange ? 2 : 1));
+    c.steps += page.values.size() * kStepsOfSortedElement;
     for (size_t at = 0; at < page.values.size(); at += read == Op::zrange ? 2 : 1) {
       Response weight;
       if (options.by) weight = co_await c.ask(options.by->lookup_of(page.values[at]));
-      if (lookup_failed(c, weight)) co_return;
+      if (options.by && lookup_failed(c, weight)) co_return;
       if (!sorted.add(std::move(page.values[at]), weight.found ? &weight.value : nullptr))
         co_return c.reply.error("ERR One or more scores can't be converted into double");
     }
   }
   for (int64_t skipped = 0; skipped < options.offset && !sorted.empty(); ++skipped) sorted.take_next();
   SortResult result;
-  size_t bytes = 0;
+  KeySize size;
   for (int64_t taken = 0; taken != options.count && !sorted.empty(); ++taken) {
+    if (static_cast<size_t>(taken + 1) % kElementsAtOnce == 0) {
+      c.steps += kElementsAtOnce * kStepsOfSortedElement;
+      co_await c.ask(cheap_read_of(c.words[1]));
+    }
     const Bytes element = sorted.take_next();
     for (const SortPattern& get : options.gets) {
       Response got{.found = get.is_element(), .value = get.is_element() ? element : Bytes()};
       if (get.names_keys()) got = co_await c.ask(get.lookup_of(element));
-      if (lookup_failed(c, got)) co_return;
-      bytes += sizeof(Bytes) + got.value.size();
-      if (bytes > Conversation::kAnswerBytesMax)
+      if (get.names_keys() && lookup_failed(c, got)) co_return;
+      size = {size.items + 1, size.bytes + got.value.size()};
+      if (options.destination)
+        if (const auto fault = size.fault(*options.destination)) co_return c.reply.error(*fault);
+      if (!options.destination && size.bytes + size.items * sizeof(Bytes) > Conversation::kAnswerBytesMax)
         co_return c.reply.error(Failure(ErrorCode::too_large, "the result is larger than 64 MiB; use LIMIT"));
       result.push_back(got.found ? std::optional(std::move(got.value)) : std::nullopt);
     }
@@ -187,9 +197,9 @@ Routine sort_elements(Conversation& c, const Node& node) {
   Request deletion = request_of(Op::del, destination);
   region::arg::SparesExpired::set(deletion, destination == c.words[1]);
   Response written = co_await c.ask(std::move(deletion));
-  for (size_t at = 0; at < result.size() && written.outcome == region::Outcome::done;)
-    written = co_await c.ask(push_of_portion(destination, result, at, portion_size(c)));
-  if (!c.failed(written)) c.reply.integer(std::ssize(result));
+  while (!result.empty() && written.outcome == region::Outcome::done)
+    written = co_await c.ask(push_of_portion(destination, result, portion_size(c)));
+  if (!c.failed(written)) c.reply.integer(static_cast<int64_t>(size.items));
 }
 
 constexpr Command kSortCommands[] = {

@@ -3,10 +3,12 @@
 
 #include <algorithm>
 #include <cmath>
+#include <deque>
 #include <map>
 
 #include "crdt/base/size_limits.h"
 #include "region/request/arguments.h"
+#include "region/resp/commands/result_store.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 
@@ -143,18 +145,11 @@ std::vector<Bytes> ranked_pairs(const Scores& scores) {
   return pairs;
 }
 
-// Returns nothing after it has replied with an error.
-std::optional<Request> request_to_store(Conversation& c, std::vector<Bytes>&& pairs, bool is_source) {
-  if (pairs.size() / 2 > limit_of(SizeLimit::stored_members, region::kElementsMax)) {
-    c.reply.error(Failure(ErrorCode::too_large,
-                          "the result has " + std::to_string(pairs.size() / 2) + " members; at most " +
-                              std::to_string(region::kElementsMax) + " can be stored at once"));
-    return std::nullopt;
+void move_scores(Scores& scores, ResultStore& out) {
+  while (out.wants_member()) {
+    auto one = scores.extract(scores.begin());
+    out.add(std::move(one.key()), score_text(one.mapped()));
   }
-  Request request = request_of(Op::zreplace, c.words[1]);
-  request.args = std::move(pairs);
-  region::arg::OntoSource::set(request, is_source);
-  return request;
 }
 
 Routine combine_sorted_sets(Conversation& c, SetOperation how, Destination to) {
@@ -178,7 +173,7 @@ Routine combine_sorted_sets(Conversation& c, SetOperation how, Destination to) {
       cursor = std::move(page.value);
     } while (!cursor.empty());
   }
-  const Scores result = combined(how, combination);
+  Scores result = combined(how, combination);
   const auto count = static_cast<int64_t>(result.size());
   if (to == Destination::count) {
     c.reply.integer(combination.limit == 0 ? count : std::min(count, combination.limit));
@@ -187,10 +182,10 @@ Routine combine_sorted_sets(Conversation& c, SetOperation how, Destination to) {
   } else {
     const bool is_source =
         std::ranges::count(combination.sources, BytesView(c.words[1]), &WeightedSource::key) > 0;
-    std::optional<Request> request = request_to_store(c, ranked_pairs(result), is_source);
-    if (!request) co_return;
-    const Response done = co_await c.ask(std::move(*request));
-    if (!c.failed(done)) c.reply.integer(count);
+    for (ResultStore out(c, Op::zreplace, c.words[1], is_source, result.size()); out.goes_on();) {
+      move_scores(result, out);
+      out.answer(co_await c.ask(out.take_request()));
+    }
   }
 }
 
@@ -203,13 +198,23 @@ Routine zrangestore(Conversation& c, const Node&) {
   const RangeForm form{.takes_with_scores = false};
   std::optional<RangeQuery> query = parse_range_query(c.words.from(2), form, c.reply);
   if (!query) co_return;
-  Response all = co_await c.ask_pages(std::move(query->request));
-  if (c.failed(all)) co_return;
-  const int64_t count = std::ssize(all.values) / 2;
-  std::optional<Request> request = request_to_store(c, std::move(all.values), c.words[1] == c.words[2]);
-  if (!request) co_return;
-  const Response done = co_await c.ask(std::move(*request));
-  if (!c.failed(done)) c.reply.integer(count);
+  std::deque<std::pair<Bytes, Bytes>> range;
+  do {
+    Request next = query->request;
+    Response page = co_await c.ask(std::move(next));
+    if (c.failed(page)) co_return;
+    c.keep(bytes_of_values(page), page.values.size() / 2);
+    for (size_t i = 0; i + 1 < page.values.size(); i += 2)
+      range.emplace_back(std::move(page.values[i]), std::move(page.values[i + 1]));
+    query->request.value = std::move(page.value);
+    c.writes_portions =
+        range.size() > region::kElementsMax;  // An early restart saves reading the rest twice.
+  } while (!query->request.value.empty());
+  for (ResultStore out(c, Op::zreplace, c.words[1], c.words[1] == c.words[2], range.size()); out.goes_on();) {
+    for (; out.wants_member(); range.pop_front())
+      out.add(std::move(range.front().first), std::move(range.front().second));
+    out.answer(co_await c.ask(out.take_request()));
+  }
 }
 
 constexpr Command kCombiningCommands[] = {

@@ -584,13 +584,13 @@ bool Pipeline::try_make_lone(const Command& command, const std::vector<BytesView
 // dropped. Only a command that blocks later commands (`barrier_`) can restart, since none of those has begun.
 bool Pipeline::try_restart(Slot& slot) {
   Conversation& conversation = *slot.run.conversation();
-  if (!conversation.is_past_first_question() || barrier_ != &conversation ||
-      !std::exchange(conversation.may_restart, false))
-    return false;
+  const bool is_asked = conversation.writes_portions && !execution_;
+  if (!conversation.is_past_first_question() || barrier_ != &conversation) return false;
+  if (!std::exchange(conversation.may_restart, false) && !is_asked) return false;
   const Command& command = all_commands()[slot.command];
   const std::vector<BytesView> words(conversation.words.begin(), conversation.words.end());
-  if (!restarts_as_transaction(command, words) || !try_make_lone(command, words, conversation.output))
-    return false;
+  if (!is_asked && !restarts_as_transaction(command, words)) return false;
+  if (!try_make_lone(command, words, conversation.output)) return false;
   timer_.hand_to_transaction(slot.ticket);
   return true;
 }

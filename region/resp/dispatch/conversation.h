@@ -114,6 +114,8 @@ class Conversation {
   uint8_t database = 0;       // the connection's database
   bool is_buffered = false;   // The command runs at the port, but writes to the drafts of locked keys.
   bool is_cut_short = false;  // A limit has kept stream entries out of the reply, without an error.
+  // The command needs several writes. Without a draft, the driver restarts it as a transaction if possible.
+  bool writes_portions = false;
   std::span<const KeyView> left_out;  // sorted; pages of keys arrive without these keys (left_out.h)
   Prng& random;
   // A command that computes much adds its work here, so that its script or transaction pauses in time.
