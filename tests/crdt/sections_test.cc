@@ -61,10 +61,24 @@ TEST_CASE("sections: a merge in steps, hides all keys and ends like a single mer
     for (const auto& section : s.update.sections()) CHECK(data.is_half_merged(section.key));
     CHECK_FALSE(data.is_half_merged("other"));
     s.origin.take(s.copy.set("other", "meanwhile"));
+    const Replica::UnfinishedMerge saved = data.unfinished_merge();
+    if (rows_max < 5) REQUIRE(data.resume_steps(Bytes(*saved.update), saved.section, saved.left));
     data.take_step(rows_max, count);
   }
   while (data.sweeping()) data.sweep(10);
   CHECK(merged == s.update.rows());
+  CHECK(s.copy.everything() == s.origin.everything());
+}
+
+TEST_CASE("sections: a merge in portions after later removals, ends like a single merge (G6)", "[crdt]") {
+  SixKeys s;
+  s.copy.take(s.add);
+  s.origin.replica.apply(s.update);
+  s.copy.take(s.origin.del("words"));
+  s.copy.take(s.origin.hdel("hash", {"f"}));
+  REQUIRE_FALSE(s.copy.replica.may_merge_in_steps(s.update));
+  CHECK(s.copy.replica.apply_in_portions(decode_outline(s.bytes, 0).value(), s.bytes, 1,
+                                         [](const SectionView&) {}));
   CHECK(s.copy.everything() == s.origin.everything());
 }
 

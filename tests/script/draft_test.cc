@@ -118,8 +118,9 @@ struct Writer : Site {
     const Bytes before = everything();
     OpenGate gate(replica);
     const Dot provisional{actor, counter + (is_further_key ? uint64_t{1} << 32 : 1)};
-    region::GroupDraft draft(replica, is_further_key ? "first" : "k",
-                             {provisional, crdt::Hlc::from_wall(kNowMs), sharing}, &gate);
+    region::GroupDraft draft(
+        replica, is_further_key ? "first" : "k",
+        {provisional, crdt::Hlc::from_wall(kNowMs), sharing, nullptr, {.packed_from = packed_from}}, &gate);
     Giving script(writes);
     uint64_t steps = 0;
     testing::run_script(draft, script, {}, 0, steps);
@@ -144,6 +145,7 @@ struct Writer : Site {
   std::vector<crdt::Conflict> lost() { return crdt::conflicts_at(replica, "k", crdt::journal_place()); }
 
   std::vector<crdt::Delta> merged;
+  size_t packed_from = SIZE_MAX;
   bool is_further_key = false;  // Drafts begin on another key, so their first write runs on the stored rows.
 };
 
@@ -203,6 +205,7 @@ void compare_with_twin(uint64_t seed) {
   twin.merge_all(one.merged);
   twin.counter = one.counter;
   one.is_further_key = seed % 2 == 0;
+  if (seed % 3 == 0) one.packed_from = 0;
   Writes writes(1 + random.below(6));
   std::vector<Bytes> answers;
   std::string story;
