@@ -79,6 +79,7 @@ class Node {
   // Another file counts since the last call.
   bool take_revised() { return moves_.take_revised(); }
   void handle_request(Now now, const ReplyTo& to, Request&& request);  // keyed requests, and scripts
+  Intake& intake() { return router_.intake(); }
   void handle_storage(Now now);
   void handle_tick(Now now);
   void withdraw();

@@ -117,7 +117,7 @@ EventLoop::End EventLoop::run() {
 EventLoop::Ready EventLoop::wait(Instant next) {
   Ready ready = ready_;  // These sources have input left, even if their descriptors are not readable.
   Duration left;
-  if (!ready.any() && !parts_.resp.has_requests()) {
+  if (!ready.any() && !parts_.resp.has_requests() && !parts_.engine.has_due_deferred()) {
     // `next` may be the earliest or the latest instant, so a subtraction before the clamp could overflow.
     const Instant now = system_now().monotonic;
     left = std::clamp(next, now, now + kWaitMax) - now;
@@ -161,6 +161,10 @@ void EventLoop::turn(Now now) {
   if (next_look_ <= now.monotonic) look_at_links(now);
   if (deadline_ <= now.monotonic) tick(now, began);
   carry_out_much(now);
+  if (parts_.engine.has_due_deferred()) {
+    take_deferred(now);
+    carry_out_much(now);
+  }
   if (ready.clients) ready_.clients |= take_clients(now);
   carry_out_much(now);
   // Redis requests that arrived during a long event are read now, instead of in the next iteration.
@@ -264,6 +268,8 @@ bool EventLoop::take_clients(Now& now) {
     more = parts_.clients.receive(now.monotonic, kClientFramesMax, clients_.requests);
     if (parts_.keyed_clients != nullptr)
       more |= parts_.keyed_clients->receive(now.monotonic, kClientFramesMax, clients_.requests);
+    for (ClientServer* const server : {&parts_.clients, parts_.keyed_clients.get()})
+      if (server != nullptr) parts_.engine.note_overload(now, server->take_overload_refusals());
     for (auto& accepted : clients_.requests) {
       accepted.request.seen.clear();  // Session timestamps are trusted only if they come from a token.
       accepted.request.forwarded = false;
@@ -291,11 +297,12 @@ std::pair<Who, std::string> EventLoop::sender_of(const ClientServer::Accepted& a
 
 void EventLoop::take_resp(Now now) {
   parts_.resp.tick(now.monotonic);
+  if (parts_.resp.is_crowded()) count_refused(now, parts_.resp.refuse_excess());
   ClientServer::Accepted accepted;
   PortShare share;
   while (share.has_time_left() && !parts_.engine.has_much_output() && parts_.resp.take_request(accepted)) {
     share.note(accepted.request);
-    hand_over(now, accepted);
+    if (!parts_.engine.must_defer(accepted.request) || !try_defer(now, accepted)) hand_over(now, accepted);
   }
 }
 
@@ -314,7 +321,8 @@ void EventLoop::hand_over(Now now, Queue& queue) {
   while (!queue.empty() && share.has_time_left() && !parts_.engine.has_much_output()) {
     ClientServer::Accepted& accepted = queue.requests[queue.begun++];
     share.note(accepted.request);
-    if (server_of(accepted.client).may_begin(accepted.client)) hand_over(now, accepted);
+    if (!server_of(accepted.client).may_begin(accepted.client)) continue;
+    if (!parts_.engine.must_defer(accepted.request) || !try_defer(now, accepted)) hand_over(now, accepted);
   }
   if (!queue.empty()) return;
   queue.requests.clear();
@@ -386,6 +394,7 @@ void EventLoop::carry_out(Now now) {
   for (auto& reply : output.replies) answer(std::move(reply), answered);
   slow_.end_output();
   parts_.resp.flush(now.monotonic);
+  parts_.engine.handle_unread_replies(parts_.resp.unread_bytes());
   for (auto& reply : parts_.resp.take_relayed_replies()) {
     reply.response.node = parts_.node.number;
     answer(std::move(reply), answered);

@@ -124,6 +124,11 @@ class EventLoop {
   bool take_http(Now& now);
   void hand_over(Now now, Queue& queue);
   void hand_over(Now now, ClientServer::Accepted& accepted);
+  bool try_defer(Now now, ClientServer::Accepted& accepted);
+  void take_deferred(Now& now);
+  void begin_deferred(Now now, ClientServer::Accepted& accepted);
+  void refuse_deferred(Now now, const ClientServer::Accepted& accepted);
+  void count_refused(Now now, const std::vector<Op>& refused);
   void refuse(const node::ClientId& client, uint64_t correlation, const Error& why, Instant now);
   void answer(node::ClientReply&& reply, Instant now);
   http::Figures figures() const;

@@ -518,6 +518,21 @@ void Engine::handle_request(Now now, const ClientId& client, region::Admitted&& 
   impl_->node.handle_request(now, to, std::move(request));
 }
 
+bool Engine::must_defer(const region::Request& request, bool has_turn) const {
+  return impl_->node.intake().must_defer(request, has_turn);
+}
+void Engine::defer(Now now, region::DeferredRequest&& deferred) {
+  impl_->node.intake().defer(now.monotonic, std::move(deferred));
+}
+bool Engine::has_due_deferred() const { return impl_->node.intake().has_due(); }
+std::optional<region::DeferredRequest> Engine::take_deferred(Now now) {
+  return impl_->node.intake().take(now.monotonic);
+}
+void Engine::note_overload(Now now, size_t refused) {
+  impl_->node.work().counted.note_overload(now.monotonic, refused);
+}
+void Engine::handle_unread_replies(size_t bytes) { impl_->node.work().answers.set_unread(bytes); }
+
 void Engine::handle_tick(Now now) {
   impl_->node.handle_tick(now);
   impl_->follow_regions();

@@ -21,6 +21,7 @@
 #include "region/core/formats/forms.h"
 #include "region/core/state/host.h"
 #include "region/core/state/reply_to.h"
+#include "region/request/overload.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 #include "region/request/request_script.h"
@@ -135,6 +136,15 @@ class Engine {
   // Reports the bytes queued for a peer of this region. Large reads wait while this is high.
   void handle_unsent(NodeNumber peer, size_t bytes);
   void handle_request(Now now, const ClientId& client, region::Admitted&& admitted);
+  // The client ports let a request wait in the engine's Intake while the region has no room for it (rule 77).
+  bool must_defer(const region::Request& request, bool has_turn = false) const;
+  void defer(Now now, region::DeferredRequest&& deferred);
+  bool has_due_deferred() const;
+  std::optional<region::DeferredRequest> take_deferred(Now now);
+  // Counts the requests that a port has refused after a long wait in its own queue.
+  void note_overload(Now now, size_t refused);
+  // Reports the bytes of replies that Redis clients have yet to read.
+  void handle_unread_replies(size_t bytes);
   // Adopts a topology that the regions have agreed on. Fails with Errc::refused if this node cannot use it.
   Status handle_revision(Now now, const topology::Revision& revision);
   void handle_storage(Now now);  // the store's event_fd was readable

@@ -20,6 +20,7 @@
 #include "tests/sim/healing_runs.h"
 #include "tests/sim/move_runs.h"
 #include "tests/sim/notification_runs.h"
+#include "tests/sim/overload_runs.h"
 #include "tests/sim/pipeline_runs.h"
 #include "tests/sim/planted.h"
 #include "tests/sim/pubsub/run.h"
@@ -234,6 +235,7 @@ std::string names(const sim::RunResult& result) {
 std::vector<std::string> checkers() {
   std::vector<std::string> out{"G13", "lives", "model", "planted", "failovers", "healing", "detours"};
   out.emplace_back("commits");
+  out.emplace_back("overload");
   out.emplace_back("rings");
   out.emplace_back("backlogs");
   out.emplace_back("weak");
@@ -284,6 +286,10 @@ Catch hunt(const char* canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("users: ")) {
     const auto wrong = sim::run_users(where, seed);
     return wrong ? Catch{"users", *wrong} : Catch{};
+  }
+  if (where.starts_with("overload: ")) {
+    const auto wrong = sim::run_overload(where, seed);
+    return wrong ? Catch{"overload", *wrong} : Catch{};
   }
   if (where.starts_with("commit: ")) {
     const auto wrong = sim::run_commit(where, seed);

@@ -74,7 +74,8 @@ TEST_CASE(
   options.partitions = 1;
   World world(options);
   start(world);
-  REQUIRE(world.set(world.node(0, 0), "k", "1").outcome == Outcome::done);
+  const Bytes first(8000, '1'), second(8000, '2');
+  REQUIRE(world.set(world.node(0, 0), "k", first).outcome == Outcome::done);
   const NodeNumber coordinator = world.get(world.node(0, 0), "k").coordinator;
   const NodeNumber slow = world.node(0, coordinator == world.node(0, 0) ? 1 : 0);
   const auto read = [&](NodeNumber at) {
@@ -88,8 +89,8 @@ TEST_CASE(
   world.run_for(Duration::millis(100));
   REQUIRE_FALSE(world.response(refused));
   const Instant asked = world.now();
-  CHECK(world.set(coordinator, "k", "2").outcome == Outcome::done);
-  CHECK(world.get(coordinator, "k").value == "2");
+  CHECK(world.set(coordinator, "k", second).outcome == Outcome::done);
+  CHECK(world.get(coordinator, "k").value == second);
   CHECK(world.now() - asked < Duration::millis(50));
   REQUIRE(world.run_until([&] { return world.response(refused).has_value(); }, Duration::seconds(1)));
   CHECK(world.response(refused)->code == Errc::busy);
@@ -99,7 +100,7 @@ TEST_CASE(
   REQUIRE_FALSE(world.response(answered));
   world.unsent(coordinator, slow, 0);
   REQUIRE(world.run_until([&] { return world.response(answered).has_value(); }, Duration::millis(10)));
-  CHECK(world.response(answered)->value == "2");
+  CHECK(world.response(answered)->value == second);
 }
 
 TEST_CASE(
@@ -165,10 +166,23 @@ TEST_CASE("large answers: a link has much to send, only reads for its node wait"
   CHECK(answers.are_many({}, peer, 0));
   CHECK_FALSE(answers.are_many({}, other, 0));
   CHECK_FALSE(answers.are_many({}, client, 0));
-  CHECK(answers.are_many({}, 0));
   answers.set_unsent(peer, 0);
-  CHECK_FALSE(answers.are_many({}, 0));
+  CHECK_FALSE(answers.are_many({}, peer, 0));
   CHECK(answers.are_many({}, client, 32 * kMiB));
+}
+
+TEST_CASE("large answers: clients have much to read, large reads wait only while they make progress",
+          "[region]") {
+  LargeAnswers answers;
+  const auto has_room = [&](int64_t second, size_t unread) {
+    answers.set_unread(unread);
+    answers.tick(Instant{} + Duration::seconds(second));
+    return answers.has_room();
+  };
+  CHECK(has_room(1, 144 * kMiB));  // One connection can hold this much.
+  CHECK_FALSE(has_room(2, 200 * kMiB));
+  CHECK_FALSE(has_room(3, 199 * kMiB));
+  CHECK(has_room(4, 199 * kMiB));
 }
 
 // Hazard 86. All of them stand in one row, an update that replaces them takes them along, and an exchange

@@ -64,6 +64,18 @@ TEST_CASE("parked requests: the first of a lane cannot go, it holds up its own l
   CHECK(at.retry() == Turns{1, 2, 4});
 }
 
+TEST_CASE("parked requests: a read has to wait for large replies, only its key waits with it", "[region]") {
+  Parked at;
+  for (const uint64_t turn : Turns{1, 2, 3}) {
+    Job job = at.job(turn);
+    job.key_hash = turn == 2 ? 20 : 10;
+    at.parked.add(std::move(job));
+  }
+  at.parked.retry([](Job& job) { return job.to.turn == 1 ? Placed::answers : Placed::yes; });
+  CHECK_FALSE(at.parked.blocked_by(at.job(4)));
+  CHECK(at.retry() == Turns{1, 3});
+}
+
 TEST_CASE("parked requests: one is handed back while it is placed, it is not tried again at once",
           "[region]") {
   Parked at;

@@ -46,7 +46,7 @@ class Server {
   bool eventually(const std::vector<TestClient*>& clients, const std::function<bool()>& condition) {
     const Instant end = monotonic_now() + wan::kHangAfter;
     while (true) {
-      while (server->receive(monotonic_now(), 16, requests)) continue;
+      while (server->receive(monotonic_now() + later, 16, requests)) continue;
       server->flush(monotonic_now());
       for (auto* client : clients) client->take();
       if (condition()) return true;
@@ -56,6 +56,7 @@ class Server {
     }
   }
 
+  Duration later;  // The server takes each frame this much later.
   wan::CapturingLog log;
   std::unique_ptr<ClientServer> server;
   std::vector<ClientServer::Accepted> requests;
@@ -97,6 +98,17 @@ TEST_CASE("client port: clients turned away, one with a request in work hears it
   REQUIRE(server.eventually({&client}, [&] { return !client.responses.empty(); }));
   CHECK(client.responses.front().correlation == 1);
   CHECK(client.responses.size() == 1);
+}
+
+TEST_CASE("client port: a request times out before the node takes it, it does not begin", "[region]") {
+  Server server;
+  server.later = Duration::seconds(6);
+  TestClient client(server.node().client);
+  client.send({request(1, Op::set, "k", "v")});
+  REQUIRE(
+      server.eventually({&client}, [&] { return client.responses.size() + server.requests.size() == 1; }));
+  REQUIRE(server.requests.empty());
+  CHECK(client.responses.front().code == Errc::timeout);
 }
 
 TEST_CASE("client port: requests of one frame, answered in one frame and matched by correlation",

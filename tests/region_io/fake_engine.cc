@@ -69,6 +69,12 @@ std::function<Bytes(uint64_t)> Engine::heartbeat() const { return {}; }
 void Engine::handle_unread(Now, NodeNumber) {}
 void Engine::handle_backlog(Now, NodeNumber, Duration) {}
 void Engine::handle_unsent(NodeNumber, size_t) {}
+bool Engine::must_defer(const region::Request&, bool) const { return false; }
+void Engine::defer(Now, region::DeferredRequest&&) {}
+bool Engine::has_due_deferred() const { return false; }
+std::optional<region::DeferredRequest> Engine::take_deferred(Now) { return std::nullopt; }
+void Engine::note_overload(Now, size_t) {}
+void Engine::handle_unread_replies(size_t) {}
 void Engine::handle_refused(Now, NodeNumber) {}
 void Engine::withdraw() {}
 std::optional<Error> Engine::refusal_of_regions(uint32_t, bool) const { return std::nullopt; }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <catch2/catch.hpp>
+#include <deque>
 #include <functional>
 #include <optional>
 #include <string>
@@ -21,10 +22,10 @@ namespace {
 
 // Two places, and an engine that answers nothing. Its turns end when `turn_max` requests are taken.
 struct Rig {
-  explicit Rig(RespLimits limits = {}) {
+  explicit Rig(RespLimits limits = {}, size_t places = 2) {
     resp::Node node;
     node.name = "eu-1";
-    limits.connections_max = 2;
+    limits.connections_max = places;
     auto opened = RespServer::open({{"127.0.0.1", port}}, std::move(node), 1, limits, log);
     REQUIRE(opened);
     server = std::move(*opened);
@@ -107,6 +108,39 @@ struct Client {
 };
 
 }  // namespace
+
+TEST_CASE("Redis port: a request is deferred, its connection submits nothing until it resumes", "[region]") {
+  Rig rig;
+  Client client(rig);
+  rig.turn_max = 1;
+  client.send("SET a 1\r\nSET a 2\r\n");
+  REQUIRE(rig.eventually([&] { return rig.requests.size() == 1; }));
+  CHECK(rig.server->suspend(rig.requests[0].client) == Deferral::refusable);
+  REQUIRE(rig.eventually([&] { return !rig.server->has_requests(); }));
+  CHECK(rig.requests.size() == 1);
+  CHECK(rig.server->is_finishing());
+  rig.server->resume(rig.requests[0].client);
+  CHECK(rig.eventually([&] { return rig.requests.size() == 2; }));
+}
+
+TEST_CASE("Redis port: many clients wait for their turn, they get BUSY if that lasts, but not for a stall",
+          "[region]") {
+  Rig rig({}, OverloadWatch::kClientsMin);
+  rig.frozen = rig.now();
+  rig.turn_max = 0;
+  std::deque<Client> clients;
+  while (clients.size() < OverloadWatch::kClientsMin) clients.emplace_back(rig).send("SET a 1\r\n");
+  REQUIRE(rig.eventually([&] { return rig.server->is_crowded(); }));
+  const auto refused_after = [&](Duration time) {
+    rig.later = rig.later + time;
+    rig.server->tick(rig.now());
+    return rig.server->refuse_excess().size();
+  };
+  CHECK(refused_after(Duration::seconds(10)) == 0);
+  for (int i = 0; i < 19; ++i) CHECK(refused_after(Duration::millis(100)) == 0);
+  CHECK(refused_after(Duration::millis(100)) == clients.size());
+  CHECK(rig.eventually([&] { return clients.back().got().starts_with("-BUSY this node is overloaded"); }));
+}
 
 TEST_CASE("RESP port: full, whoever sends no more gives their place to somebody who comes", "[region]") {
   Rig rig;

@@ -248,6 +248,27 @@ TEST_CASE("RESP connection: members at random are larger together than a reply m
   }
 }
 
+TEST_CASE("RESP connection: a bulk load of large values, the rest waits in the input", "[resp][G9]") {
+  Fixture f;
+  for (int i = 0; i < 3; ++i) f.send({"SET", "k", Bytes(4U << 20, 'v')});
+  CHECK(f.asked.size() == 2);
+  f.answer(f.next(), Response());
+  CHECK(f.asked.size() == 2);
+}
+
+TEST_CASE("RESP connection: the node is overloaded, only a whole command may be refused", "[resp][G9]") {
+  const auto deferral_of = [](const std::vector<Bytes>& words) {
+    Fixture f;
+    f.send(words);
+    const Connection::Asked first = f.next();
+    return f.get().deferral_of(first.slot, first.number);
+  };
+  CHECK(deferral_of({"SET", "a", "v"}) == region::Deferral::refusable);
+  CHECK(deferral_of({"DEL", "a"}) == region::Deferral::refusable);
+  CHECK(deferral_of({"DEL", "a", "b"}) < region::Deferral::refusable);
+  CHECK(deferral_of({"BLPOP", "a", "0"}) == region::Deferral::none);
+}
+
 TEST_CASE("RESP connection: commands of all connections fill the room, busy and nothing is asked",
           "[resp][G9]") {
   Fixture f, other;

@@ -5,6 +5,7 @@
 
 #include "tests/sim/commit_runs.h"
 #include "tests/sim/move_runs.h"
+#include "tests/sim/overload_runs.h"
 #include "tests/sim/pipeline_runs.h"
 #include "tests/sim/ring_runs.h"
 #include "tests/sim/schedule_runs.h"
@@ -17,6 +18,13 @@ TEST_CASE("commits: an update has reached one replica, nothing relies on it (G4,
   const uint64_t seed = GENERATE(1, 2, 3);
   INFO(name << ", seed " << seed);
   CHECK(run_commit(name, seed).value_or("") == "");
+}
+
+TEST_CASE("overload: clients ask for too much, the region delivers in order and refuses the rest (G9)",
+          "[sim]") {
+  const std::string name = GENERATE(from_range(overload_runs()));
+  INFO(name);
+  CHECK(run_overload(name, 1).value_or("") == "");
 }
 
 TEST_CASE("moves between sets: a member is held, it is taken once and never lost (hazard 128, G7)", "[sim]") {

@@ -226,6 +226,8 @@ class World {
   // at once.
   // `connection`: seven bytes or none; the requests of one have an order (region/io/ports/resp_server.h).
   void request(uint32_t machine, region::Request&& request, OnResponse&& done, BytesView connection = {});
+  // Serves the runs that play a client port. Requires: the machine runs.
+  node::Engine& engine(uint32_t machine);
   // From now on, nodes guard the writes of request() as they guard those of Redis clients (rule 46).
   void use_current_clients() { guards_writes_ = true; }
   // From now on, requests arrive unchanged. Programs of releases 0.3 and 0.4 send such unguarded writes.

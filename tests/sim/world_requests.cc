@@ -41,6 +41,8 @@ void World::request(uint32_t i, region::Request&& request, OnResponse&& done, By
      });
 }
 
+node::Engine& World::engine(uint32_t i) { return machines_[i].process->engine; }
+
 size_t World::rows_stored(uint32_t i) {
   size_t out = 0;
   machines_[i].process->store.walk({}, Bytes(1, '\xff'), [&](BytesView, BytesView) { return ++out > 0; });

@@ -36,7 +36,7 @@ struct ReplacedString {
 
 // Reads a string's row, or its summary.
 std::optional<ReplacedString> read_replaced(BytesView row_key, BytesView stored) {
-  if (stored.starts_with(kSummaryMark)) {
+  if (is_summary(stored)) {
     Reader reader(stored.substr(1));
     const ReplacedString old{read_dot(reader), reader.uint(), {reader.uint(), reader.uint()}};
     return reader.done() ? std::optional(old) : std::nullopt;
@@ -75,6 +75,8 @@ bool may_skip_read(const Replica& replica, const KeyPlace& key, const PlainDelta
 }
 
 }  // namespace
+
+bool is_summary(BytesView stored) { return stored.starts_with(kSummaryMark); }
 
 Bytes summarize_row(BytesView row_key, BytesView row) {
   const std::optional<RowKeyParts> parts = parse_row_key(row_key);

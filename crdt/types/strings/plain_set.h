@@ -35,6 +35,7 @@ struct PlainDelta {
 // Returns all that a plain SET needs to know in order to replace this row, or empty bytes if it cannot
 // replace the row. The store keeps this summary beside a large row (docs/internals/formats/lmdb.md).
 Bytes summarize_row(BytesView row_key, BytesView row);
+bool is_summary(BytesView stored);
 
 // -- At the coordinator
 

@@ -22,8 +22,7 @@ constexpr const char* kWriteTimedOut =
 }  // namespace
 
 bool PendingAnswers::is_paced(const Response& response) {
-  constexpr size_t kPacedBytesMin = 64U << 10;
-  return bytes_of_values(response) >= kPacedBytesMin;
+  return bytes_of_values(response) >= LargeAnswers::kLargeBytes;
 }
 
 void PendingAnswers::send(PendingAnswer& answer) const {

@@ -163,6 +163,7 @@ void Coordinator::log_entered() {
 void Coordinator::activate() {
   ensure(!term_.active, "a coordinator takes over once");
   term_.active = true;
+  ++term_.work.counted.elections;
   inherited_stamp_ = term_.partition.stamp();
   if (KeyObserver* observer = term_.work.key_observer) observer->after_term_change(term_.partition);
   // The partition's timestamp is raised above every watermark of earlier coordinators, because such a

@@ -102,6 +102,9 @@ void Coordinator::perform(const Request& request, const ReplyTo& to, Instant dea
   if (step_of(request) != MoveStep::none)
     return MoveSteps{term_, scheduler_, reads_, writes_}.perform(request, to, deadline);
   if (!reads_key(request.op)) return writes_.write(request, to, deadline);
+  if (term_.now() > deadline && !canary("reply_built_after_timeout"))
+    return term_.replies.reject(to, Errc::timeout,
+                                "the request timed out while it waited at its coordinator");
   Response response = execute_read(term_.node, term_.partition, request);
   if (term_.is_damaged()) return term_.replies.send(to, std::move(response));
   reads_.mark_if_behind(request, response);

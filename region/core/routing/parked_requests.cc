@@ -9,9 +9,6 @@
 namespace atolldb::region {
 
 namespace {
-// Limits a read's wait for large replies to be sent. After a second, the client retries at another node, and
-// the read would then be queued here twice.
-constexpr Duration kAnswersAwaitedMax = Duration::millis(700);
 // Only the first requests of a lane fetch their keys, so that a long lane leaves room for the other lanes.
 constexpr size_t kFetchesOfLaneMax = 256;
 
@@ -35,24 +32,42 @@ slow::Cause cause_of_parking(Placed why) {
 void ParkedRequests::set_reason(Job& job, Placed why) const {
   job.parked_for = why;
   job.to.trace.wait_for(cause_of_parking(why), node_.now.monotonic);
-  if (why != Placed::answers)
+  if (why != Placed::answers || !is_read(job.request.op))
     job.refuse_at = Instant::never();
   else if (job.refuse_at == Instant::never())
-    job.refuse_at = node_.now.monotonic + kAnswersAwaitedMax;
+    job.refuse_at = node_.now.monotonic + LargeAnswers::kAwaitedAtMost;
 }
 
 std::optional<Placed> ParkedRequests::blocked_by(const Job& job) const {
   if (size_ == 0) return std::nullopt;
-  const auto ahead = lanes_.find(lane_of(job));
+  auto ahead = lanes_.find(key_lane_of(job));
+  if (ahead == lanes_.end()) ahead = lanes_.find(shared_lane_of(job));
   if (ahead == lanes_.end()) return std::nullopt;
   return ahead->second.begin()->second.parked_for;
+}
+
+// Returns the lane in which the job has to wait.
+std::map<uint64_t, Job>& ParkedRequests::open_lane(const Job& job) {
+  const Lane own = key_lane_of(job);
+  if (const auto at = lanes_.find(own); at != lanes_.end()) return at->second;
+  if (job.parked_for != Placed::answers) return lanes_[shared_lane_of(job)];
+  auto& jobs = lanes_[own];
+  const auto shared = lanes_.find(shared_lane_of(job));
+  if (shared == lanes_.end()) return jobs;
+  for (auto next = shared->second.begin(); next != shared->second.end();)
+    if (const auto at = next++; key_lane_of(at->second) == own) {
+      set_reason(at->second, Placed::answers);
+      jobs.insert(shared->second.extract(at));
+    }
+  if (shared->second.empty()) lanes_.erase(shared);
+  return jobs;
 }
 
 void ParkedRequests::add(Job&& job, Placed why) {
   if (!admit_waiting(node_, work_, job)) return;
   set_reason(job, why);
   ++size_;
-  auto& jobs = lanes_[lane_of(job)];
+  auto& jobs = open_lane(job);
   if (why == Placed::on_disk && jobs.size() < kFetchesOfLaneMax) prefetch_once(node_, job);
   const uint64_t turn = job.to.turn;
   jobs.emplace(turn, std::move(job));
@@ -92,10 +107,10 @@ bool ParkedRequests::retry_first(const Lane& lane, const Place& place) {
   work_.load.parked_bytes += bytes_of(job.request);
   ++size_;
   const bool begins_fetches = placed == Placed::on_disk && !job.has_prefetch;
-  auto& jobs = lanes_[lane];
+  auto& jobs = open_lane(job);
   jobs.insert(std::move(taken));
   if (begins_fetches) prefetch_front(node_, jobs);
-  return false;
+  return placed == Placed::answers && lane.second.key == 0;  // The job has left the shared lane.
 }
 
 void ParkedRequests::reject_late(const Job& job, Placed why) const {

@@ -3,6 +3,9 @@
 // that came through different nodes, or that concern different partitions, have no order among themselves: a
 // lane that is blocked holds up no other one. Weak writes have lanes of their own. While a lane waits for
 // the disk, the keys of its requests are fetched in parallel.
+//
+// A read that waits for large replies opens a lane for its key, so that it holds up no other key. All parked
+// requests of that key and source are then in that lane.
 
 #include <functional>
 #include <map>
@@ -37,11 +40,16 @@ class ParkedRequests {
   struct Source {
     NodeNumber via{};  // who forwarded them; 0: this node's clients
     bool weak = false;
+    uint64_t key = 0;  // This is odd for the lane of one key.
     // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the generated comparison with 0.
     friend auto operator<=>(const Source&, const Source&) = default;
   };
   using Lane = std::pair<PartitionId, Source>;
-  static Lane lane_of(const Job& job) { return {job.partition, {job.to.via, job.to.weak}}; }
+  static Lane shared_lane_of(const Job& job) { return {job.partition, {job.to.via, job.to.weak}}; }
+  static Lane key_lane_of(const Job& job) {
+    return {job.partition, {job.to.via, job.to.weak, job.key_hash | 1}};
+  }
+  std::map<uint64_t, Job>& open_lane(const Job& job);
 
   void set_reason(Job& job, Placed why) const;
   bool retry_first(const Lane& lane, const Place& place);

@@ -17,7 +17,7 @@ constexpr Duration kPointsAwaitedFor = Duration::millis(100);
 constexpr Duration kChoiceKeptFor = Duration::millis(100);
 // If the data exceeds the memory, each node should cache only the keys that it coordinates.
 constexpr Duration kPauseAfterColdKey = Duration::seconds(1);
-// These limits keep the event short in which a barrier's reads run. Only forwarded reads are paced.
+// These limits keep the event short in which a barrier's reads run. The Intake paces known large reads.
 constexpr size_t kJobsOfBarrierMax = 128, kKeysOfBarrierMax = 4096, kBarrierReplyBytesMax = 1U << 20;
 constexpr size_t kSentBarriersMax = 64, kSpareBarriersMax = 4;
 
@@ -251,8 +251,7 @@ template <typename Read>
 Response ReadBarriers::read_at_point(const KeyPlace& place, KeyView key, const Read& read_rows) {
   const Slot& slot = slots_[raw(place.partition)];
   Partition& partition = *partitions_.find(place.partition);
-  bool is_readable = slot.passed_in == ending_ && work_.out.bytes() < kBarrierReplyBytesMax &&
-                     (!slot.is_busy || is_key_committed(partition, key));
+  bool is_readable = slot.passed_in == ending_ && (!slot.is_busy || is_key_committed(partition, key));
   if (is_readable && prefetch_rows(node_, place)) {
     cold_until_ = node_.now.monotonic + kPauseAfterColdKey;
     is_readable = false;
@@ -268,12 +267,15 @@ Response ReadBarriers::read_at_point(const KeyPlace& place, KeyView key, const R
 }
 
 Response ReadBarriers::read(PartitionId partition, KeyView key, Bytes& memory) {
+  if (work_.out.bytes() >= kBarrierReplyBytesMax) return declined();
   return read_at_point(node_.topology.placement.place_in(partition, key), key,
                        [&](crdt::Replica& data) { return read_string(data, key, &memory); });
 }
 
 // The response names the node for which the read has waited, so that the slow log does, too.
 bool ReadBarriers::try_answer(const Job& job, NodeNumber coordinator) {
+  if (work_.out.bytes() >= kBarrierReplyBytesMax && job.to.load.kind != LoadTicket::Kind::large_read)
+    return false;
   Response response = read_at_point({job.partition, job.key_hash}, job.request.key,
                                     [&job](crdt::Replica& data) { return read_value(data, job.request); });
   if (response.outcome != Outcome::done) return false;

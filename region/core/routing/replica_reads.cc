@@ -7,6 +7,7 @@
 #include "region/core/operations/checked_write.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
+#include "region/core/operations/reply_sizes.h"
 #include "region/core/state/cut_off.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
@@ -42,6 +43,11 @@ bool may_succeed_elsewhere(const Response& response) {
 }  // namespace
 
 // -- Reading from this node's replica
+
+bool ReplicaReads::is_small(const Job& job) const {
+  const Partition* partition = partitions_.peek(job.partition);
+  return partition != nullptr && has_small_reply(node_, *partition, job.request);
+}
 
 std::optional<ReplicaReads::Refusal> ReplicaReads::why_unreadable(const Partition* partition,
                                                                   const Request& request) const {

@@ -60,8 +60,9 @@ class ReplicaReads {
   };
 
   bool has_many_replies(const Job& job) const {
-    return work_.answers.are_many(node_.now.monotonic, job.to.via, work_.out.bytes());
+    return work_.answers.are_many(node_.now.monotonic, job.to.via, work_.out.bytes()) && !is_small(job);
   }
+  bool is_small(const Job& job) const;
   bool begin_prefetch(const Job& job) const {
     return partitions_.peek(job.partition) != nullptr && prefetch_rows(node_, job);
   }

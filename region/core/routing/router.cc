@@ -7,6 +7,7 @@
 #include "crdt/base/ensure.h"
 #include "region/core/commit/retries.h"
 #include "region/core/operations/reads.h"
+#include "region/core/operations/reply_sizes.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/patience.h"
 #include "region/core/state/value_share.h"
@@ -72,7 +73,7 @@ std::string why_closed(const NodeState& node) {
 }  // namespace
 
 // Returns true if the request was refused. The client has then been told why.
-bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request) const {
+bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request, size_t in_flight) const {
   const auto refuse = [&](Errc code, std::string message) {
     reject(node_, work_, to, code, std::move(message));
     return true;
@@ -100,7 +101,7 @@ bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request) c
       return refuse(Errc::invalid, "the session names region number " + std::to_string(raw(seen.region)) +
                                        ", but the topology has " +
                                        std::to_string(node_.topology.regions.size()) + " regions");
-  if (in_work() >= kInWorkMax)
+  if (in_flight >= kInWorkMax)
     return refuse(Errc::busy, "this node has too many requests in flight; try again soon");
   const bool completes_write = request.op == Op::frontier && !request.forwarded;
   if (node_.leaving && !completes_write)
@@ -117,7 +118,8 @@ void Router::handle(const ReplyTo& to, Request&& request) {
 void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place) {
   if (!is_read(request.op)) coordinators_.preload(place.partition);
   take_returned();  // Requests that a coordinator has handed back are older, so they are queued first.
-  if (refuse_if_unacceptable(to, request)) return;
+  const size_t in_flight = in_work();
+  if (refuse_if_unacceptable(to, request, in_flight)) return;
   // If the region has lost its disks since the session saw it, the session token is not advanced. A later
   // timestamp would hide the lost writes from the session's next request.
   for (const SeenIn& seen : request.seen)
@@ -131,6 +133,7 @@ void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place)
           .key_hash = place.hash};
   job.to.turn = ++turns_;
   job.to.trace.arrived = node_.now.monotonic;
+  if (to.token == 0) intake_.count(job, in_flight);
   bool is_first_of_line = true;
   if (is_ordered(job) && !node_.peers.all().empty()) {
     job.to.line = line_of(job);
@@ -293,8 +296,10 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
     return Placed::no_room;
   if (!reads && work_.disk_shares.peers_throttle(node_, coordinator.term().quorum.members()) && !job.to.weak)
     return Placed::no_room;
-  if (reads && work_.answers.are_many(node_.now.monotonic, job.to.via, work_.out.bytes())) {
-    reads_wait_ = true;
+  if (reads && work_.answers.are_many(node_.now.monotonic, job.to.via, work_.out.bytes()) &&
+      (job.parked_for == Placed::answers ||
+       !has_small_reply(node_, *partitions_.peek(job.partition), job.request))) {
+    paused_readers_.insert(job.to.via);
     return Placed::answers;
   }
   const bool retries_increment = job.unsure && !is_inquiry(job.request);
@@ -464,9 +469,17 @@ void Router::give_up(const std::function<bool(const Job&)>& which, std::string_v
 
 // -- Retries and timeouts
 
+bool Router::may_resume_reads() const {
+  const auto has_room = [this](NodeNumber via) {
+    return !work_.answers.are_many(node_.now.monotonic, via, work_.out.bytes());
+  };
+  return std::ranges::any_of(paused_readers_, has_room) ||
+         (replica_reads_.waits_for_replies() && has_room({}));
+}
+
 // There may be room for only some requests. The oldest requests go first, whatever their partition.
 void Router::retry_parked() {
-  reads_wait_ = false;
+  paused_readers_.clear();
   items_retried_ = 0;
   take_returned();
   unsure_.retry([this](Job& job) { return place(job); });
@@ -479,6 +492,7 @@ void Router::retry_parked() {
 void Router::tick() {
   if (!node_.own.joining)
     agreement_due_ = std::min(agreement_due_, node_.now.monotonic + kFirstAgreementWithin);
+  intake_.tick();
   unsure_.expire();
   replica_reads_.tick();
   shared_reads_.tick();

@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "crdt/base/number_map.h"
@@ -14,6 +15,7 @@
 #include "region/core/replica/held_partitions.h"
 #include "region/core/routing/forward_window.h"
 #include "region/core/routing/forwarded_scripts.h"
+#include "region/core/routing/intake.h"
 #include "region/core/routing/key_order.h"
 #include "region/core/routing/known_coordinators.h"
 #include "region/core/routing/parked_requests.h"
@@ -68,21 +70,21 @@ class Router {
   // the event loop, or for large replies that have since been sent.
   bool may_go_on() const {
     return items_retried_ >= kItemsOfTurnMax || key_order_.may_release() || work_.out.any_for_router() ||
-           ((reads_wait_ || replica_reads_.waits_for_replies()) &&
-            !work_.answers.are_many(node_.now.monotonic, work_.out.bytes()));
+           ((!paused_readers_.empty() || replica_reads_.waits_for_replies()) && may_resume_reads());
   }
 
   size_t in_work() const {
     return parked_.size() + forwarded_.size() + unsure_.size() + replica_reads_.size() +
            key_order_.waiting() + shared_reads_.keys_in_flight() + barriers_.waiting_jobs() +
-           work_.load.waiting;
+           work_.load.waiting + work_.load.deferred;
   }
   size_t room() const { return kInWorkMax - std::min(kInWorkMax, in_work()); }
+  Intake& intake() { return intake_; }
   ReadBarriers& barriers() { return barriers_; }
   SharedReads& shared_reads() { return shared_reads_; }
 
  private:
-  bool refuse_if_unacceptable(const ReplyTo& to, const Request& request) const;
+  bool refuse_if_unacceptable(const ReplyTo& to, const Request& request, size_t in_flight) const;
   void accept(const ReplyTo& to, Request&& request, const KeyPlace& place);
   void choose_way(Job&& job);
   void start(Job&& job, Way way, NodeNumber served_by);
@@ -101,6 +103,7 @@ class Router {
   Placed forward(Job& job, NodeNumber to);
   bool has_nobody_else(const Job& job, NodeNumber to) const;
   void release_held();
+  bool may_resume_reads() const;
 
   // -- Replies to forwarded requests
   // Each partition has two channels, since weak writes (`true`) may go to another node than other requests.
@@ -125,7 +128,7 @@ class Router {
   std::vector<ForwardWindow> windows_, weak_windows_;  // by partition; empty until the first use
   NumberMap<std::unique_ptr<Job>> forwarded_;          // by token
   std::map<NodeNumber, SeenTokens> seen_;              // by forwarding node
-  bool reads_wait_ = false;                            // Reads wait until large replies have been sent.
+  std::set<NodeNumber> paused_readers_;                // Reads from these nodes wait for large replies.
   size_t items_retried_ = 0;                           // arguments retried since retry_parked() began
   // Until then, requests with long names wait for the cluster's first agreement on a format.
   Instant agreement_due_ = Instant::never();
@@ -134,6 +137,7 @@ class Router {
   uint64_t next_token_;      // Starts at random, so that replies to an earlier process match no request.
   ReplicaReads replica_reads_;
   KeyOrder key_order_;
+  Intake intake_{node_, work_, partitions_, known_};
   ForwardedScripts scripts_{node_, work_};
   ReadBarriers barriers_{node_,
                          work_,

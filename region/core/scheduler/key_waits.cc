@@ -6,6 +6,7 @@
 #include "crdt/base/canary.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/member_versions.h"
+#include "region/core/operations/reply_sizes.h"
 #include "region/core/state/patience.h"
 
 namespace atolldb::region {
@@ -326,10 +327,10 @@ void KeyWaits::end_hold(Waiter& transaction) {
 
 // -- Other reasons to wait
 
-// Reads pause while many large replies are in flight. The router checks this only before a read is queued.
+// Large reads pause while many replies are in flight. The router checks this only before a read is queued.
 bool KeyWaits::waits_for_replies(const Request& request, const ReplyTo& to) const {
   return work_.answers.are_many(node_.now.monotonic, to.via, work_.out.bytes()) && reads_key(request.op) &&
-         !runs_on_draft(request.op);
+         !runs_on_draft(request.op) && !has_small_reply(node_, partition_, request);
 }
 
 bool KeyWaits::has_room_for(const Request& request) const {

@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "region/core/state/large_answers.h"
+#include "region/core/state/write_windows.h"
 #include "region/request/request_codec.h"
 
 namespace atolldb::region {
@@ -165,6 +167,12 @@ bool Outgoing::is_overtaken(const ReplyTo& to) const {
   return line->written > to.turn || (to.writes && line->read > to.turn);
 }
 
+void Outgoing::give_room_back(const ReplyTo& to, const Response& response, size_t bytes) {
+  if (answers_ == nullptr) return;
+  if (to.load.kind == LoadTicket::Kind::write) return writes_->note_answered(to.load);
+  answers_->note_reply(to, response.outcome == Outcome::done ? std::optional(bytes) : std::nullopt);
+}
+
 void Outgoing::reply(const ReplyTo& to, Response&& response) {
   if (to.job && (to.inquires || (response.outcome != Outcome::done && response.code == Errc::unavailable))) {
     for_router_.emplace_back(to.job, std::move(response));
@@ -183,7 +191,10 @@ void Outgoing::reply(const ReplyTo& to, Response&& response) {
         line->read = std::max(line->read, to.turn);
     }
     if (to.reports_answer) answered_.emplace_back(to.turn, response.node);
-    reply_bytes_ += bytes_of_values(response);
+    const size_t bytes = bytes_of_values(response);
+    if (to.load.kind != LoadTicket::Kind::none || bytes >= LargeAnswers::kLargeBytes)
+      give_room_back(to, response, bytes);
+    reply_bytes_ += bytes;
     replies_.emplace_back(to.client, std::move(response));
     return;
   }

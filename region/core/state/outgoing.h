@@ -21,6 +21,9 @@
 
 namespace atolldb::region {
 
+class LargeAnswers;
+class WriteWindows;
+
 // The process that has numbered an update (rule 72).
 struct StreamSource {
   NodeNumber node{};
@@ -80,6 +83,11 @@ class Outgoing {
   void open_gates(storage::LogPosition durable);
 
   void reply(const ReplyTo& to, Response&& response);
+  // From now on, each reply to a client gives back the room that its request has taken (rule 77).
+  void report_to(LargeAnswers& answers, WriteWindows& writes) {
+    answers_ = &answers;
+    writes_ = &writes;
+  }
   void set_tracer(slow::Observer* tracer) { tracer_ = tracer; }
   const RefusedForwards& refused_forwards() const { return refused_forwards_; }
   // The turns of the answered requests with ReplyTo::reports_answer, and the nodes that have served them.
@@ -157,6 +165,7 @@ class Outgoing {
   void end_stream(NodeNumber to);
   Bytes& open_frame(NodeNumber to);
   Bytes& frame_with_room(NodeNumber to, size_t bytes);
+  void give_room_back(const ReplyTo& to, const Response& response, size_t bytes);
   void begin_next(Frames& frames);
   void send_acks(storage::LogPosition durable);
   void send_stream_ack(storage::LogPosition durable);
@@ -174,6 +183,8 @@ class Outgoing {
   size_t head_bytes_ = 0;  // The size of the last header, which the next one usually has, too.
   RefusedForwards refused_forwards_;
   slow::Observer* tracer_ = nullptr;
+  LargeAnswers* answers_ = nullptr;
+  WriteWindows* writes_ = nullptr;
   Answered answered_;
   ForRouter for_router_;
   NumberMap<Line> lines_;

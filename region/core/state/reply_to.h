@@ -25,6 +25,14 @@ struct ClientReply {
 
 struct Job;
 
+// Says how the Intake has counted a request, so that its reply can give the room back (rule 77).
+struct LoadTicket {
+  enum class Kind : uint8_t { none, write, large_read };
+  uint64_t id = 0;  // This is a write's position in its window, or a hash of a read's key and operation.
+  uint32_t window = 0;
+  Kind kind = Kind::none;
+};
+
 // A client of this node, or through the node that forwarded the request.
 struct ReplyTo {
   Bytes client;  // the client's route; empty when forwarded
@@ -53,6 +61,7 @@ struct ReplyTo {
   bool inquires = false;
   std::shared_ptr<Job> job = {};
   slow::Trace trace = {};
+  LoadTicket load = {};
 };
 
 }  // namespace atolldb::region

@@ -23,6 +23,7 @@
 #include "region/core/state/script_turns.h"
 #include "region/core/state/session_stamps.h"
 #include "region/core/state/watches.h"
+#include "region/core/state/write_windows.h"
 
 namespace atolldb::region {
 
@@ -31,11 +32,14 @@ struct KeyBatch;
 class KeyObserver;
 
 struct Work {
-  explicit Work(uint64_t seed) : prng(seed) {}
+  explicit Work(uint64_t seed) : prng(seed) { out.report_to(answers, writes); }
+  Work(const Work&) = delete;
+  Work& operator=(const Work&) = delete;
 
   // These counts cover all partitions of the node. The code that raises a count also enforces its limit.
   struct Load {
     uint64_t waiting = 0;             // requests that wait at coordinators of this node
+    uint64_t deferred = 0;            // requests that wait in the Intake
     uint64_t uncommitted = 0;         // uncommitted updates, except those that an anti-entropy sync brought
     size_t arriving_bytes = 0;        // other regions' updates that are not yet committed here (arrivals.h)
     size_t behind_bytes = 0;          // requests that wait for other regions
@@ -63,6 +67,14 @@ struct Work {
     uint64_t rows_checked = 0;         // rows that the scrub has checked (scrub.h)
     uint64_t partitions_lost = 0;      // partitions that were reset and fetched again after a damaged row
     uint64_t bytes_taught = 0;         // bytes of rows that were sent to new replicas during ring changes
+    uint64_t elections = 0;            // elections of a partition's coordinator that this node has won
+    uint64_t overload_refusals = 0;    // requests that were refused after a long wait for admission (rule 77)
+    Instant last_overload{INT64_MIN / 2};
+
+    void note_overload(Instant now, uint64_t refused) {
+      overload_refusals += refused;
+      if (refused > 0) last_overload = now;
+    }
   };
 
   Outgoing out;     // messages to other nodes, and replies to clients
@@ -73,6 +85,7 @@ struct Work {
   Load load;
   Counted counted;
   LargeAnswers answers;
+  WriteWindows writes;
   DiskShares disk_shares;
   ScriptTurns scripts;
   Watches watches;

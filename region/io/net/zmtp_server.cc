@@ -223,7 +223,8 @@ void ZmtpServer::consume(Connection& connection, BytesView input) {
       connection.peer->seat = connection.seat;
       connection.peer->client = session.client();
     } else if (step == Step::message) {
-      arrived_.push_back({{connection.peer, session.take_message()}, std::move(connection.frame)});
+      arrived_.push_back({{connection.peer, session.take_message(), Instant{monotonic_time().ns}},
+                          std::move(connection.frame)});
     } else if (step != Step::frame_begins) {
       connection.frame = {};
       if (step == Step::heartbeat) answer_heartbeat(connection);

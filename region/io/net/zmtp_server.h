@@ -55,6 +55,7 @@ class ZmtpServer {
   struct Message {
     std::shared_ptr<const Peer> from;
     std::optional<Bytes> bytes;  // empty if the message had several parts
+    Instant arrived = {};
   };
 
   // `node` is the node's name. `log` must outlive the server. Only `security` enables authentication.

@@ -145,9 +145,13 @@ void ClientServer::take_frame(Instant now, const ZmtpServer::Message& message,
                      : Result<std::vector<Request>>(
                            Errc::corrupt, "found a message of several parts, expected one frame in one part");
   if (decoded) {
-    for (auto& request : *decoded)
+    const Duration waited = now - message.arrived;
+    watch_.note_served(now, waited, number_of_.size());
+    for (auto& request : *decoded) {
+      if (waited >= OverloadWatch::kLongWait && refuse_if_late(now, waited, client, request)) continue;
       if (access_->is_open() || admit(now, client, sender->who, request))
         accept(client, *sender, std::move(request), requests);
+    }
     return;
   }
   ++stats_.refused_frames;
@@ -168,6 +172,20 @@ void ClientServer::turn_away(const std::string& why) {
   turned_away_ = why;
   for (const auto& [id, number] : number_of_)
     if (clients_[number].in_flight == 0) refuse_frame(number, Errc::version, why);
+}
+
+// Returns true if the request was rejected, because its frame has waited too long for the event loop.
+bool ClientServer::refuse_if_late(Instant now, Duration waited, uint32_t number, const Request& request) {
+  const bool is_excess = watch_.refuses(now, waited);
+  const bool has_timed_out = request.deadline_ms != 0 && waited > Duration::millis(request.deadline_ms);
+  if (!(is_excess || has_timed_out) || !(may_be_deferred(request) || request.op == Op::command)) return false;
+  ++stats_.requests;
+  stats_.busy += is_excess ? 1 : 0;
+  overload_refusals_ += is_excess ? 1 : 0;
+  queue(number,
+        rejection_of(request.correlation, node_.number, is_excess ? Errc::busy : Errc::timeout,
+                     is_excess ? kOverloaded : "the request timed out before this node could begin it"));
+  return true;
 }
 
 // Applies the user's limits. Returns false if the request was rejected as busy.
@@ -232,6 +250,10 @@ bool ClientServer::may_begin(const node::ClientId& to) {
 std::string ClientServer::address_of(const node::ClientId& client) const {
   const InFlight::Place* place = in_flight_.find(client.route);
   return place == nullptr ? std::string() : clients_[place->client].peer->client.address;
+}
+
+uint64_t ClientServer::connection_of(const node::ClientId& client) const {
+  return uint64_t{in_flight_.find(client.route)->client} + 1 + (keys_ != nullptr ? kFirstKeyed : 0);
 }
 
 void ClientServer::reply(const node::ClientId& to, Response&& response) {

@@ -18,6 +18,7 @@
 #include <optional>
 #include <string>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "crdt/base/ids.h"
@@ -88,6 +89,10 @@ class ClientServer {
   void reply(const node::ClientId& client, Response&& response);
   // Returns the IP address from which a request in flight has come.
   std::string address_of(const node::ClientId& client) const;
+  // Returns a number above 0 that identifies the connection of a request in flight, among both ports.
+  uint64_t connection_of(const node::ClientId& client) const;
+  // Returns how many requests were refused for overload since the last call.
+  size_t take_overload_refusals() { return std::exchange(overload_refusals_, 0); }
   // Sends what is queued, one frame a client where it fits.
   void flush(Instant now);
   int fd() const { return sockets_.fd(); }
@@ -122,6 +127,7 @@ class ClientServer {
                const topology::Node& node, const ClientLimits& limits, EventLog& log);
   std::optional<Sender> sender_of(const ZmtpSession::Client& client) const;
   void take_frame(Instant now, const ZmtpServer::Message& message, std::vector<Accepted>& requests);
+  bool refuse_if_late(Instant now, Duration waited, uint32_t number, const Request& request);
   bool admit(Instant now, uint32_t number, Who who, const Request& request);
   void accept(uint32_t client, const Sender& sender, Request&& request, std::vector<Accepted>& requests);
   const char* why_busy(const Client& client) const;
@@ -140,6 +146,8 @@ class ClientServer {
   ZmtpServer sockets_;
   std::shared_ptr<const Access> access_ = std::make_shared<Access>();
   InFlight in_flight_;
+  OverloadWatch watch_;
+  size_t overload_refusals_ = 0;
   std::string turned_away_;  // why; empty: requests are taken
   std::vector<Client> clients_;
   std::unordered_map<uint64_t, uint32_t> number_of_;  // by connection id

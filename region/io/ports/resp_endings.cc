@@ -190,7 +190,7 @@ void RespServer::end_drain() {
 // A reply that has waited for other regions may carry removed data, so the node stays until it is written.
 bool RespServer::is_finishing() const {
   const auto is_half_done = [](const auto& peer) {
-    return peer && (peer->relayed || peer->connection.is_half_done() ||
+    return peer && (peer->relayed || peer->is_suspended || peer->connection.is_half_done() ||
                     (peer->connection.holds_replies() && peer->is_open() &&
                      (peer->unwritten > 0 || peer->connection.has_output())));
   };

@@ -83,6 +83,8 @@ struct RespPeer {
   bool is_deaf = false;            // Writing has failed, and replies are dropped.
   std::optional<Instant> left;     // when the server closed its sending side, after the last reply
   bool waiting_to_write = false, queued = false, paused = false, ready = false;
+  bool is_suspended = false;  // A request is deferred, and the later requests wait for it.
+  Instant ready_since;
   std::optional<Slowed::iterator> slowed;  // its entry in RespServer::slowed_
   std::unique_ptr<Relayed> relayed;        // Such a connection never had a socket.
 };

@@ -213,7 +213,7 @@ void RespServer::take(Peer& peer, BytesView bytes) {
 // that have requests, have output, or wait for a rate limit.
 void RespServer::took(Peer& peer) {
   if (peer.connection.is_waiting()) peer.connection.end_abandoned_wait(peer.asked);
-  turns_.note_requests(peer);
+  turns_.note_requests(peer, now_);
   if (peer.slowed || peer.connection.slowed_until()) note_slowed(peer);
   counted_.commands += peer.connection.commands() - peer.commands;
   peer.commands = peer.connection.commands();
@@ -238,7 +238,7 @@ void RespServer::reply(const node::ClientId& to, Response&& response) {
 void RespServer::flush(Instant now) {
   set_now(now);
   while (!to_write_.empty()) write();  // Sending frees room, so more commands may run and reply.
-  turns_.begin_round(peers_);
+  turns_.begin_round(peers_, now_);
   input_.resume(peers_, now_, [this](Peer& peer) {
     if (!watch(peer)) close(peer);
   });

@@ -63,6 +63,18 @@ class RespServer {
   // its share of requests since the last flush().
   bool take_request(ClientServer::Accepted& request) { return turns_.take(peers_, request); }
   bool has_requests() const { return !turns_.empty(); }
+  // Says whether the request that was just taken may be deferred. If so, its connection pauses until
+  // resume().
+  Deferral suspend(const node::ClientId& client);
+  void resume(const node::ClientId& client);
+  // Works like take_request() for the connection that has sent an earlier request.
+  bool take_request_of(const node::ClientId& client, ClientServer::Accepted& request);
+  // These answer waiting requests with BUSY, and return their operations. The first function does so for one
+  // connection, and the second for all that have waited too long for their turn.
+  std::vector<Op> refuse_waiting(const node::ClientId& client);
+  std::vector<Op> refuse_excess();
+  bool is_crowded() const { return turns_.is_crowded(); }
+  size_t unread_bytes() const { return output_bytes_; }
   // Returns whether the reply address belongs to a connection of this server.
   static bool is_own(const node::ClientId& to) {
     return to.route.size() == RespTurns::kRouteBytes && to.route.front() == RespTurns::kPort;
@@ -128,6 +140,7 @@ class RespServer {
   bool watch(Peer& peer);
   void take(Peer& peer, ssize_t result);
   void take(Peer& peer, BytesView bytes);
+  bool refuse_waiting(Peer& peer, std::vector<Op>& refused);
   void took(Peer& peer);
   void queue(Peer& peer);
   void write();

@@ -48,6 +48,7 @@ bool RespTurns::take(const RespPeers& peers, ClientServer::Accepted& request) {
 // Returns the next request that may go to the engine, or the end of `asked`. If the output is full, only the
 // oldest command in flight may continue, because the replies of later commands wait for its reply.
 std::vector<resp::Connection::Asked>::iterator RespTurns::next_of(RespPeer& peer) const {
+  if (peer.is_suspended) return peer.asked.end();
   const auto begin = peer.asked.begin() + static_cast<ptrdiff_t>(peer.handed);
   if (peer.unwritten + peer.connection.output_bytes() < output_bytes_max_) return begin;
   return std::find_if(begin, peer.asked.end(), [&](const resp::Connection::Asked& one) {
@@ -76,7 +77,7 @@ bool RespTurns::hand_over(RespPeer& peer, ClientServer::Accepted& request) const
 }
 
 // The connections served in the last round move to the back of the queue if they have more requests ready.
-void RespTurns::begin_round(const RespPeers& peers) {
+void RespTurns::begin_round(const RespPeers& peers, Instant now) {
   size_t passed = std::exchange(passed_, 0);
   if (passed < ready_.size())  // The round may have ended while a connection was being served.
     if (const RespPeer* peer = peers.find(ready_[passed]); peer != nullptr && peer->handed_now > 0) ++passed;
@@ -94,9 +95,25 @@ void RespTurns::begin_round(const RespPeers& peers) {
       asked.erase(asked.begin(), asked.begin() + static_cast<ptrdiff_t>(std::exchange(peer->handed, 0)));
     }
     peer->ready = next_of(*peer) != asked.end();  // Otherwise a reply or a write makes it ready again.
+    peer->ready_since = now;
     if (peer->ready) ready_.push_back(name);
   }
   ready_.erase(ready_.begin(), ready_.begin() + static_cast<ptrdiff_t>(passed));
+}
+
+void RespTurns::refuse_late(const RespPeers& peers, Instant now,
+                            const std::function<bool(RespPeer&)>& refuse) {
+  constexpr size_t kLookedAtMax = 256;  // in one iteration of the event loop
+  const size_t end = std::min(ready_.size(), passed_ + kLookedAtMax);
+  for (size_t i = passed_; i < end; ++i) {
+    RespPeer* peer = peers.find(ready_[i]);
+    if (peer == nullptr) continue;
+    watch_.note_served(now, now - peer->ready_since, ready_.size());
+    if (!watch_.refuses(now, now - peer->ready_since)) return;
+    if (!refuse(*peer)) continue;
+    const auto at = ready_.begin() + static_cast<ptrdiff_t>(i);
+    std::rotate(ready_.begin() + static_cast<ptrdiff_t>(passed_++), at, at + 1);
+  }
 }
 
 // Returns whether the connection's next command would have to wait for its user's rate limit.

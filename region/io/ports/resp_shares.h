@@ -2,6 +2,7 @@
 // Shares the node fairly among the connections of Redis clients. They submit their requests round robin, and
 // share one memory budget for their input. The lists here may name connections that no longer exist.
 
+#include <functional>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -31,18 +32,25 @@ class RespTurns {
   explicit RespTurns(size_t output_bytes_max) : output_bytes_max_(output_bytes_max) {}
 
   bool empty() const { return ready_.empty(); }
-  void note_requests(RespPeer& peer) {
-    if (!peer.asked.empty() && !std::exchange(peer.ready, true)) ready_.push_back(peer.name);
+  void note_requests(RespPeer& peer, Instant now) {
+    if (peer.asked.empty() || std::exchange(peer.ready, true)) return;
+    peer.ready_since = now;
+    ready_.push_back(peer.name);
   }
   // Takes the next request. Returns false if every connection has been served in this round.
   bool take(const RespPeers& peers, ClientServer::Accepted& request);
-  void begin_round(const RespPeers& peers);
+  bool hand_over(RespPeer& peer, ClientServer::Accepted& request) const;
+  void begin_round(const RespPeers& peers, Instant now);
+  bool is_crowded() const { return ready_.size() >= OverloadWatch::kClientsMin; }
+  // Under overload, calls `refuse` for the connections that have waited too long for their turn. A connection
+  // for which that call returns true has had its turn.
+  void refuse_late(const RespPeers& peers, Instant now, const std::function<bool(RespPeer&)>& refuse);
 
  private:
   std::vector<resp::Connection::Asked>::iterator next_of(RespPeer& peer) const;
-  bool hand_over(RespPeer& peer, ClientServer::Accepted& request) const;
 
   const size_t output_bytes_max_;
+  OverloadWatch watch_;
   std::vector<RespPeer::Name> ready_;
   size_t passed_ = 0;  // This many connections at the front of `ready_` have been served in this round.
 };

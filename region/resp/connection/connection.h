@@ -74,6 +74,11 @@ class Connection {
       pipeline_.abandon_wait();
   }
 
+  // Says what an overloaded node may do with this request. Requires: region::may_be_deferred().
+  region::Deferral deferral_of(uint32_t slot, uint32_t number) const {
+    return pipeline_.deferral_of(slot, number);
+  }
+
   bool has_output() const { return pipeline_.replies().has_output(); }
   bool takes_input() const {
     return !closing() && !pipeline_.has_input_ended() && input_.buffered().size() < input_wanted();

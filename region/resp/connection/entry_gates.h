@@ -28,6 +28,7 @@ class EntryGates {
   Ticket first() const { return first_; }
   Ticket end() const { return end_; }
   Record& operator[](Ticket ticket) { return records_[ticket & mask_]; }
+  const Record& operator[](Ticket ticket) const { return records_[ticket & mask_]; }
 
   // Returns an empty record, which the caller fills in. References to other records become invalid.
   Record& add() {

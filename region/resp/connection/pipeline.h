@@ -7,6 +7,7 @@
 #include <memory>
 #include <vector>
 
+#include "region/request/overload.h"
 #include "region/resp/cluster/redirects.h"
 #include "region/resp/connection/command_timer.h"
 #include "region/resp/connection/hang_up.h"
@@ -77,6 +78,7 @@ class Pipeline {
     return bytes >= replies_.bytes_max() || (bytes >= kUnreadBeforeSignIn && !is_known());
   }
   bool is_blocked() const;
+  region::Deferral deferral_of(uint32_t slot, uint32_t number) const;
   bool has_commands() const { return !slots_.empty() || is_in_transaction() || read_ahead_.is_waiting(); }
   bool has_work() const { return has_commands() || !replies_.held.empty(); }
   bool is_half_done() const {
@@ -120,7 +122,7 @@ class Pipeline {
     bool done = false;
     bool read = false, writes = false;
     bool of_script = false;  // its reply may be any error, and says nothing of the region
-    uint32_t items = 0;      // members and fields of its request
+    uint32_t items = 0;      // its share of ConnectionLimits::pipeline_items_max
     Hold held;               // the memory of the unanswered request
     Output reply;            // rendered before its turn
     size_t reply_bytes = 0;

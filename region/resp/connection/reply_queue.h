@@ -11,6 +11,9 @@
 
 namespace atolldb::resp {
 
+// A request with large values counts as one item for so many bytes, so a bulk load waits in its socket.
+inline constexpr size_t kBytesOfItem = 512;
+
 struct ConnectionLimits {
   ParserLimits parser;
   size_t pipeline_max = 1024;                 // commands in flight

@@ -187,6 +187,12 @@ bool RequestOrder::try_bundle(Lane& lane, std::vector<Asked>& asked) {
   return true;
 }
 
+bool RequestOrder::is_bundle(uint32_t number) const {
+  if ((number & kOrderedBit) == 0 || lanes_.empty()) return false;
+  const auto lane = lanes_.find(gates_[ticket_of(number)].group);
+  return lane != lanes_.end() && !lane->second.bundled.empty();
+}
+
 // -- Answers
 
 std::optional<uint32_t> RequestOrder::finish(uint32_t number, Response& response,

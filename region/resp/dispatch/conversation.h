@@ -197,6 +197,7 @@ class Conversation {
   // Each number is answered once.
   void answer(uint32_t number, region::Response&& response);
   bool done() const { return routine_->done(); }
+  bool is_at_first_request() const { return questions_ == 1 && asked_.size() == 1; }
   bool is_past_first_question() const { return questions_ > 1; }
   // Returns whether there are requests that take_asked() has not returned yet.
   bool has_more_to_ask() const { return sent_ < asked_.size(); }

@@ -66,6 +66,8 @@ Diagnosis diagnose(const topology::Topology& topology, Reports nodes, const std:
   add(Severity::failure, find_start_files_without_peers(nodes),
       "Replace that file with the output of `atoll topology show`.");
 
+  add(Severity::warning, find_overloaded(nodes),
+      "Spread the clients over all nodes, send less, or add nodes.");
   add(Severity::warning, find_weak_writes(nodes));
   add(Severity::warning, find_races(nodes));
 

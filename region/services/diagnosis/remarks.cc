@@ -162,6 +162,15 @@ Lines find_catching_up(const Reports& nodes) {
   return lines;
 }
 
+Lines find_overloaded(const Reports& nodes) {
+  Lines lines;
+  for (const Json& node : nodes)
+    if (node.value("overloaded", false))
+      lines.push_back(node.value("node", "") +
+                      " is overloaded, and has answered requests with BUSY in the last 30 seconds");
+  return lines;
+}
+
 Lines find_failed_waits(const Reports& nodes) {
   Lines lines;
   for (const Json& node : nodes)

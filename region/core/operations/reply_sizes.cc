@@ -1,0 +1,32 @@
+#include "region/core/operations/reply_sizes.h"
+
+#include "crdt/base/canary.h"
+#include "crdt/types/strings/plain_set.h"
+#include "region/core/state/prefetch.h"
+
+namespace atolldb::region {
+
+std::optional<size_t> measure_key(const NodeState& node, const Partition& partition, KeyView key) {
+  constexpr size_t kMeasuredRowsMax = 64;
+  const KeyPlace place = node.topology.placement.place_in(partition.id, key);
+  if (key.size() > kKeyBytesMax || prefetch_rows(node, place, storage::Detail::summaries))
+    return std::nullopt;
+  const crdt::KeyBounds bounds(place, key);
+  size_t bytes = 0, rows = 0;
+  bool is_exact = true;
+  partition.data().rows().walk_summaries(bounds.prefix(), bounds.end(), [&](BytesView, BytesView row) {
+    is_exact =
+        ++rows <= kMeasuredRowsMax && bytes < LargeAnswers::kLargeBytes && !crdt::strings::is_summary(row);
+    bytes += row.size();
+    return is_exact;
+  });
+  return is_exact ? std::optional(bytes) : std::nullopt;
+}
+
+bool has_small_reply(const NodeState& node, const Partition& partition, const Request& read) {
+  constexpr size_t kSmallKeyBytesMax = 4U << 10;
+  return info_of(read.op).site == OpSite::value && !canary("small_read_waits_for_large") &&
+         measure_key(node, partition, read.key).value_or(SIZE_MAX) < kSmallKeyBytesMax;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,205 @@
+#include "tests/sim/overload_runs.h"
+
+#include <deque>
+#include <map>
+
+#include "tests/sim/replica_stage.h"
+
+namespace atolldb::sim {
+
+namespace {
+
+// Plays the client ports of machine y, which forwards its requests to x.
+class OverloadStage : public ReplicaStage {
+ public:
+  static constexpr size_t kValueBytes = 64U << 10;
+  static constexpr uint64_t kLinkBytesASecond = 64 * kValueBytes;
+
+  struct Offer {
+    Bytes key;
+    region::Deferral deferral;
+    Instant offered;
+    std::optional<Instant> begun = {}, ended = {};
+    bool is_done = false, is_refused = false;
+  };
+
+  explicit OverloadStage(uint64_t seed) : ReplicaStage(with_large_memtables(seed)) {}
+
+  // Each call takes a millisecond.
+  void offer(region::Request asked, region::Deferral deferral = region::Deferral::refusable,
+             uint64_t connection = 0) {
+    asked.deadline_ms = region::kDeadlineDefaultMs;
+    offers.push_back({Bytes(asked.key.bytes()), deferral, world.now()});
+    if (world.engine(y).must_defer(asked))
+      world.engine(y).defer(
+          now(), {std::to_string(offers.size() - 1), std::move(asked), {}, {}, deferral, connection});
+    else
+      begin(offers.back(), std::move(asked));
+    world.run_for(Duration::millis(1));
+  }
+  region::Request next_write() const {
+    return request(Op::set, std::to_string(offers.size()), Bytes(kValueBytes, 'v'));
+  }
+  void serve_for(Duration time) {
+    for (const Instant end = world.now() + time; world.now() < end; world.run_for(Duration::millis(1)))
+      while (auto next = world.engine(y).take_deferred(now())) {
+        Offer& one = offers[std::stoul(next->route)];
+        one.is_refused = next->is_refused;
+        if (!one.is_refused) {
+          begin(one, std::move(next->request));
+          break;
+        }
+        one.ended = world.now();
+      }
+  }
+  bool is_all_done() const { return std::ranges::all_of(offers, &Offer::is_done); }
+
+  std::deque<Offer> offers;
+  size_t most_in_flight = 0;
+
+ private:
+  static WorldOptions with_large_memtables(uint64_t seed) {
+    WorldOptions out = options(seed);
+    out.disk.memtable_bytes = 64U << 20;
+    out.disk.log_segment_bytes = 8U << 20;
+    return out;
+  }
+  Now now() { return world.clock(y).now(world.now()); }
+  void begin(Offer& one, region::Request&& asked) {
+    one.begun = world.now();
+    most_in_flight = std::max(most_in_flight, ++in_flight_);
+    world.request(y, std::move(asked), [this, &one](const region::Response* response) {
+      --in_flight_;
+      one.ended = world.now();
+      one.is_done = response != nullptr && response->outcome == region::Outcome::done;
+    });
+  }
+
+  size_t in_flight_ = 0;
+};
+
+// For five seconds, clients offer four times as much as the link to the coordinator carries.
+void writes_exceed_capacity(uint64_t seed) {
+  using region::Deferral;
+  OverloadStage s(seed);
+  const uint64_t elections = s.total("elections");
+  s.world.slow_down(s.y, s.x, OverloadStage::kLinkBytesASecond);
+  for (int i = 0; i < 1250; ++i) {
+    s.offer(s.next_write(), i % 100 == 0 ? Deferral::wait : Deferral::refusable);
+    s.serve_for(Duration::millis(3));
+  }
+  expect(std::ranges::count(s.offers, true, &OverloadStage::Offer::is_done) >= 256,
+         "the throughput collapses");
+  s.serve_for(Duration::seconds(2));
+  Instant latest;
+  for (const auto& one : s.offers) {
+    expect(one.is_done || one.is_refused, "a write fails, or waits two seconds after the load");
+    expect(one.is_done || one.deferral != Deferral::wait, "a command is refused halfway");
+    expect(one.is_done || s.held(s.x, one.key).empty(), "a refused write has an effect");
+    if (one.begun)
+      expect(std::exchange(latest, *one.begun) <= *one.begun, "a write overtakes an earlier write");
+  }
+  expect(s.status(s.y)["overloaded"] == true, "the status hides the overload");
+  expect(s.total("elections") == elections, "the load causes an election");
+}
+
+// One connection keeps two seconds of work waiting.
+void bulk_load_is_slowed(uint64_t seed) {
+  OverloadStage s(seed);
+  s.world.slow_down(s.y, s.x, OverloadStage::kLinkBytesASecond);
+  for (int i = 0; i < 360; ++i) {
+    s.offer(s.next_write(), region::Deferral::timed, 1);
+    if (i >= 160) s.serve_for(Duration::millis(15));
+  }
+  s.serve_for(Duration::seconds(4));
+  expect(s.is_all_done(), "a bulk load is refused");
+}
+
+void writes_meet_failover(uint64_t seed) {
+  OverloadStage s(seed);
+  s.world.pause(s.x);
+  for (int i = 0; i < 200; ++i) s.offer(s.next_write());
+  s.serve_for(Duration::seconds(5));
+  expect(std::ranges::none_of(s.offers, &OverloadStage::Offer::is_refused), "a failover passes for overload");
+  expect(s.offers.back().is_done, "writes wait after a failover");
+}
+
+// The first writes ask for three copies, which they cannot get.
+void stuck_writes_fill_window(uint64_t seed) {
+  OverloadStage s(seed);
+  s.world.pause(s.z);
+  for (int i = 0; i < 40; ++i) {
+    region::Request write = s.next_write();
+    write.w = 3;
+    s.offer(std::move(write));
+  }
+  s.offer(ReplicaStage::request(region::Op::set, "small"));
+  expect(s.offers.back().begun.has_value(), "a small write waits for large writes");
+  s.offer(s.next_write());
+  s.serve_for(Duration::millis(1200));
+  expect(s.offers.back().is_done, "stuck writes block other writes");
+}
+
+// Only the first of the large keys has been read before.
+void large_reads_take_turns(uint64_t seed) {
+  OverloadStage s(seed);
+  for (const char* key : {"0", "1"}) s.set(s.x, key, Bytes(4U << 20, 'v'));
+  s.get(s.y, "0");
+  s.world.slow_down(s.x, s.y, 64U << 20);
+  for (int i = 0; i < 10; ++i) s.offer(ReplicaStage::request(region::Op::get, std::to_string(i % 2)));
+  expect(s.most_in_flight == 4, "more replies are built than can be delivered");
+  s.offer(ReplicaStage::request(region::Op::get, "key"));
+  expect(s.offers.back().begun.has_value(), "a small read waits for admission");
+  s.serve_for(Duration::seconds(2));
+  expect(s.is_all_done(), "a large read fails");
+}
+
+void link_is_full_of_replies(uint64_t seed) {
+  using region::Op;
+  OverloadStage s(seed);
+  s.set(s.x, "large", Bytes(OverloadStage::kValueBytes, 'v'));
+  s.world.unsent_news(s.x, s.y, 16U << 20);
+  region::Request hasty = ReplicaStage::request(Op::get, "large");
+  const auto large = s.start(s.y, hasty),
+             write = s.start(s.y, ReplicaStage::request(Op::set, "large", "new"));
+  expect(s.is_done(s.start(s.y, ReplicaStage::request(Op::get, "key"))),
+         "a small read waits for large replies");
+  expect(!s.is_done(large) && !s.is_done(write), "a large read does not wait, or is overtaken on its key");
+  s.world.unsent_news(s.x, s.y, 0);
+  s.world.run_for(Duration::millis(20));
+  expect(large->value.size() == OverloadStage::kValueBytes && s.is_done(write),
+         "a paused key does not resume");
+
+  s.set(s.x, "large", large->value);
+  s.world.unsent_news(s.x, s.y, 16U << 20);
+  hasty.deadline_ms = 50;
+  const auto late = s.start(s.y, hasty);
+  s.world.pause(s.x);
+  s.world.run_for(Duration::millis(80));
+  s.world.engine(s.x).handle_unsent(s.world.node(s.y), 0);
+  s.world.resume(s.x);
+  s.world.run_for(Duration::millis(50));
+  expect(late->outcome == region::Outcome::rejected, "a reply is built after its timeout");
+}
+
+const std::map<std::string_view, void (*)(uint64_t)>& all_overload_runs() {
+  static const std::map<std::string_view, void (*)(uint64_t)> kRuns{
+      {"overload: writes", writes_exceed_capacity},      {"overload: bulk load", bulk_load_is_slowed},
+      {"overload: failover", writes_meet_failover},      {"overload: stuck writes", stuck_writes_fill_window},
+      {"overload: large reads", large_reads_take_turns}, {"overload: full link", link_is_full_of_replies}};
+  return kRuns;
+}
+
+}  // namespace
+
+std::vector<std::string> overload_runs() {
+  std::vector<std::string> names;
+  for (const auto& run : all_overload_runs()) names.emplace_back(run.first);
+  return names;
+}
+
+std::optional<std::string> run_overload(std::string_view name, uint64_t seed) {
+  return what_fails([&] { all_overload_runs().at(name)(seed); });
+}
+
+}  // namespace atolldb::sim
