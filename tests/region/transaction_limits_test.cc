@@ -34,7 +34,7 @@ const std::vector<Row>& rows() {
        "group - + 9; DUMP hash; BITOP OR copy text new; COPY set copy; RENAME list hash"},
       {field_bytes, 3, "HMGET hash a b; HGETDEL hash FIELDS 2 a b; HGETEX hash EX 9 FIELDS 2 a b"},
       {combined_bytes, 3,
-       "SUNION set new; SINTER set set; SDIFF set new; SINTERCARD 2 set set; SUNIONSTORE copy set"},
+       "SUNION set new; SINTER set set; SDIFF set new; ZUNION 2 zset set; SUNIONSTORE copy set"},
       {stored_members, 2,
        "SUNIONSTORE copy set; SINTERSTORE copy set; SDIFFSTORE copy set; ZUNIONSTORE copy 1 zset; "
        "ZINTERSTORE copy 1 zset; ZDIFFSTORE copy 1 zset; ZRANGESTORE copy zset 0 -1"},

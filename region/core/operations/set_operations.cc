@@ -129,11 +129,14 @@ bool has_no_new_addition(BytesView version, BytesView earlier) {
 }
 
 Response contains_members(crdt::Replica& data, const Request& request) {
+  if (Status checked = crdt::check_key(request.key); !checked) return rejected(checked.error());
+  const crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
+  if (key.is_other_than(crdt::Type::set)) return rejected(crdt::wrong_type());
   Response response;
+  response.values.reserve(request.args.size());
   for (const Bytes& element : request.args) {
-    auto contained = crdt::sets::contains(data, request.key, element);
-    if (!contained) return rejected(contained.error());
-    response.values.emplace_back(*contained ? "1" : "0");
+    const std::optional<crdt::Row> row = key.get(crdt::element_row(element));
+    response.values.emplace_back(row && !row->live.empty() ? "1" : "0");
   }
   return response;
 }

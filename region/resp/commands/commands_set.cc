@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <set>
 
-#include "crdt/base/size_limits.h"
 #include "region/request/arguments.h"
 #include "region/request/request_zset.h"
+#include "region/resp/commands/combination.h"
 #include "region/resp/commands/result_store.h"
 #include "region/resp/commands/set_move.h"
 #include "region/resp/dispatch/commands.h"
@@ -42,102 +42,39 @@ Routine smembers(Conversation& c, const Node&) {
   for (const Bytes& member : members) c.reply.bulk(BytesView(member));
 }
 
-enum class Combine { intersection, difference, all };
-
-constexpr size_t kCombinedBytesMax = 64u << 20;
-// Looking up one member costs about as much as reading this many members in a page.
-constexpr size_t kReadInsteadOfLookup = 4;
-constexpr size_t kLookupsAtOnce = 1000, kLookupBytesAtOnce = 4u << 20;
-
-struct Operand {
-  BytesView key;
-  size_t size = 0;  // 0 where the size was not asked for
-};
-
-std::vector<Request> questions_for_sizes(const std::vector<Operand>& sets) {
-  std::vector<Request> out;
-  out.reserve(sets.size());
-  for (const Operand& set : sets) out.push_back(request_of(Op::scard, set.key));
-  return out;
+Combination::Query query_of_sets(const Conversation& c, SetOperation how, size_t first_key, size_t end) {
+  Combination::Query query{how};
+  for (size_t at = first_key; at < end; ++at) query.sources.push_back({c.words[at]});
+  return query;
 }
 
-// Builds a request that looks up the next batch of candidates in the set, and advances `next` past them.
-Request lookups_in(BytesView key, Members::const_iterator& next, Members::const_iterator end) {
-  Request request = request_of(Op::smismember, key);
-  for (size_t bytes = 0; next != end && request.args.size() < kLookupsAtOnce && bytes < kLookupBytesAtOnce;)
-    bytes += request.args.emplace_back(*next++).size();
-  return request;
-}
-
-// SINTER, SUNION, SDIFF; the same with STORE, whose first key is the destination; SINTERCARD.
-// An intersection begins with its smallest set, and a difference with its first. The members of that set are
-// the candidates. A much larger set is not read: the candidates are looked up in it.
-Routine combine(Conversation& c, Combine how, size_t first_key, size_t keys, bool store, int64_t limit) {
-  std::vector<Operand> sets;
-  for (size_t i = 0; i < keys; ++i) sets.push_back({c.words[first_key + i]});
-  if (how != Combine::all && keys > 1) {
-    const std::vector<Response> sizes = co_await c.ask_all(questions_for_sizes(sets));
-    if (c.any_failed(sizes)) co_return;
-    for (size_t i = 0; i < keys; ++i) sets[i].size = static_cast<size_t>(sizes[i].number);
-    if (how == Combine::intersection) std::ranges::stable_sort(sets, {}, &Operand::size);
-  }
-  Members result;
-  size_t bytes = 0;
-  for (const Operand& set : sets) {
-    const bool adds = how == Combine::all || &set == &sets.front(),
-               keeps_found = how == Combine::intersection;
-    if (!adds && result.empty()) break;
-    if (!adds && set.size > kReadInsteadOfLookup * result.size()) {
-      for (auto next = result.cbegin(); next != result.cend();) {
-        auto asked = next;
-        const Response found = co_await c.ask(lookups_in(set.key, next, result.cend()));
-        if (c.failed(found)) co_return;
-        for (size_t i = 0; i < found.values.size() && asked != next; ++i)
-          asked = (found.values[i] == "1") == keeps_found ? std::next(asked) : result.erase(asked);
-      }
-      continue;
-    }
-    Members others;
-    Request next = request_of(Op::smembers, set.key);
-    do {
-      Request page = next;
-      Response found = co_await c.ask(std::move(page));
-      for (const Bytes& member : found.values) bytes += member.size() + sizeof member;
-      if (!take_page(c, std::move(found), adds ? result : others, next)) co_return;
-      if (bytes > limit_of(SizeLimit::combined_bytes, kCombinedBytesMax)) {
-        c.reply.error(
-            Failure(ErrorCode::too_large,
-                    "the sets have more than " + std::to_string(kCombinedBytesMax) + " bytes together"));
-        co_return;
-      }
-    } while (!next.args.empty());
-    if (!adds)
-      std::erase_if(result, [&](const Bytes& member) { return others.contains(member) != keeps_found; });
-  }
+// With `store`, the command's first key is the destination.
+Routine combine(Conversation& c, Combination::Query query, bool store) {
+  const bool only_counts = query.only_counts;
+  Combination combination(c, std::move(query));
+  while (!combination.has_ended())
+    if (!combination.take(co_await c.ask_all(combination.next()))) co_return;
+  if (only_counts) co_return c.reply.integer(combination.count());
+  Combination::Scores& result = combination.result();
   if (store) {
-    const bool is_source = std::ranges::count(sets, BytesView(c.words[1]), &Operand::key) > 0;
+    const bool is_source = combination.has_source(c.words[1]);
     for (ResultStore out(c, Op::sreplace, c.words[1], is_source, result.size()); out.goes_on();) {
-      while (out.wants_member()) out.add(std::move(result.extract(result.begin()).value()));
+      while (out.wants_member()) out.add(std::move(result.extract(result.begin()).key()));
       out.answer(co_await c.ask(out.take_request()));
     }
     co_return;
   }
-  if (limit >= 0) {
-    const auto count = static_cast<int64_t>(result.size());
-    c.reply.integer(limit == 0 ? count : std::min(count, limit));
-    co_return;
-  }
   c.reply.set(result.size());
-  for (const Bytes& member : result) c.reply.bulk(BytesView(member));
+  for (const auto& [member, score] : result) c.reply.bulk(BytesView(member));
 }
 
-template <Combine how>
+template <SetOperation how>
 Routine show(Conversation& c, const Node&) {
-  return combine(c, how, 1, c.words.size() - 1, false, -1);
+  return combine(c, query_of_sets(c, how, 1, c.words.size()), false);
 }
-template <Combine how>
+template <SetOperation how>
 Routine store(Conversation& c, const Node&) {
-  return combine(c, how, 2, c.words.size() - 2, true, -1);
+  return combine(c, query_of_sets(c, how, 2, c.words.size()), true);
 }
 
 Routine say(Conversation& c, const char* error) {
@@ -150,14 +87,15 @@ Routine sintercard(Conversation& c, const Node&) {
   if (!keys || *keys <= 0) return say(c, "ERR numkeys should be greater than 0");
   const auto count = static_cast<uint64_t>(*keys);
   if (count > c.words.size() - 2) return say(c, "ERR Number of keys can't be greater than number of args");
-  int64_t limit = 0;
+  Combination::Query query = query_of_sets(c, SetOperation::intersection, 2, 2 + count);
+  query.only_counts = true;
   for (size_t i = 2 + count; i < c.words.size(); i += 2) {
     if (!equals(c.words[i], "limit") || i + 1 == c.words.size()) return say(c, kSyntax);
     const auto given = parse_number(c.words[i + 1]);
     if (!given || *given < 0) return say(c, "ERR LIMIT can't be negative");
-    limit = *given;
+    query.limit = *given;
   }
-  return combine(c, Combine::intersection, 2, count, false, limit);
+  return combine(c, std::move(query), false);
 }
 
 void spop(Call& call) {
@@ -221,15 +159,15 @@ constexpr Command kSetCommands[] = {
     {"scard", 2, kRead, one_key(kInspects), "set", "Returns how many members a set has.",
      plain<Op::scard, render_number>},
     {"sdiff", -2, kReadOnly, key_range(kReads, 1, -1), "set", "Members of the first set and of no other.",
-     nullptr, show<Combine::difference>},
+     nullptr, show<SetOperation::difference>},
     {"sdiffstore", -3, kWrite, key_at(kReplaces, 1) + key_range(kReads, 2, -1), "set",
-     "Stores the difference of sets in a key.", nullptr, store<Combine::difference>},
+     "Stores the difference of sets in a key.", nullptr, store<SetOperation::difference>},
     {"sinter", -2, kReadOnly, key_range(kReads, 1, -1), "set", "Members of all sets.", nullptr,
-     show<Combine::intersection>},
+     show<SetOperation::intersection>},
     {"sintercard", -3, kReadOnly, counted_keys(kReads, 1), "set", "Returns how many members all sets have.",
      nullptr, sintercard},
     {"sinterstore", -3, kWrite, key_at(kReplaces, 1) + key_range(kReads, 2, -1), "set",
-     "Stores the intersection of sets in a key.", nullptr, store<Combine::intersection>},
+     "Stores the intersection of sets in a key.", nullptr, store<SetOperation::intersection>},
     {"sismember", 3, kRead, one_key(kInspects), "set", "Returns whether a set has a member.",
      plain<Op::sismember, render_found>},
     {"smembers", 2, kReadOnly | kOfCelery, one_key(kReads), "set", "Returns all members of a set.", nullptr,
@@ -247,9 +185,9 @@ constexpr Command kSetCommands[] = {
     {"sscan", -3, kReadOnly | kMatches, one_key(kReads), "set", "Iterates over the members of a set.",
      nullptr, sscan},
     {"sunion", -2, kReadOnly, key_range(kReads, 1, -1), "set", "Members of any of the sets.", nullptr,
-     show<Combine::all>},
+     show<SetOperation::all>},
     {"sunionstore", -3, kWrite, key_at(kReplaces, 1) + key_range(kReads, 2, -1), "set",
-     "Stores the union of sets in a key.", nullptr, store<Combine::all>},
+     "Stores the union of sets in a key.", nullptr, store<SetOperation::all>},
 };
 
 }  // namespace

@@ -24,6 +24,11 @@ void Conversation::keep(size_t bytes, size_t values) {
   kept_ += bytes + values * kApartBytes;
 }
 
+void Conversation::release(size_t bytes, size_t values) {
+  kept_bytes_ -= bytes;
+  kept_ -= bytes + values * kApartBytes;
+}
+
 void Conversation::keep(const region::Response& answer) {
   keep(bytes_of_values(answer), answer.values.size());
 }

@@ -177,6 +177,8 @@ class Conversation {
   // for all other responses is released when that round begins.
   void keep(const region::Response& answer);
   void keep(size_t bytes, size_t values);
+  // Undoes keep() for values that the command has dropped.
+  void release(size_t bytes, size_t values);
   // The reply will not depend on the responses so far, so the next round of requests counts as the first.
   void disregard_answers() { questions_ = 0; }
   // If a request has failed, these write its error as the reply and return true.

@@ -1,0 +1,71 @@
+#pragma once
+// Computes the union, intersection or difference of sets and sorted sets for a command's coroutine:
+//
+//   while (!combination.has_ended())
+//     if (!combination.take(co_await c.ask_all(combination.next()))) co_return;
+//
+// An intersection reads only its smallest source, and looks each page of members up in the other sources, its
+// *filters*. A difference does the same with its first source, but reads the sources that are smaller. The
+// object holds the result and one page.
+
+#include <map>
+
+#include "region/resp/commands/item_pages.h"
+
+namespace atolldb::resp {
+
+enum class SetOperation : uint8_t { all, intersection, difference };
+
+class Combination {
+ public:
+  using Scores = std::map<Bytes, double>;
+  enum class Aggregate : uint8_t { sum, min, max };
+  struct Source {
+    BytesView key;
+    bool may_be_sorted = false;  // The members of a plain set have the score 1.
+    double weight = 1;
+    int64_t size = 0;  // This is 0 while the size is unknown.
+  };
+  struct Query {
+    SetOperation how = SetOperation::all;
+    std::vector<Source> sources = {};  // This must not be empty.
+    Aggregate aggregate = Aggregate::sum;
+    // An intersection may only count its members, and then stops at `limit` unless that is 0.
+    bool only_counts = false;
+    int64_t limit = 0;
+  };
+
+  Combination(Conversation& c, Query&& query);
+
+  bool has_ended() const { return read_ == query_.sources.size(); }
+  std::vector<Request> next();
+  // Takes the responses to next(). Returns false after it has replied with an error.
+  bool take(std::vector<Response>&& responses);
+
+  Scores& result() { return result_; }
+  int64_t count() const { return query_.only_counts ? counted_ : std::ssize(result_); }
+  bool has_source(BytesView key) const;
+
+ private:
+  bool take_sizes(const std::vector<Response>& sizes);
+  void plan();
+  Op first_read_of(const Source& source) const;
+  void take_page(Response& page);
+  void take_lookups(const Response& found);
+  void add_candidates();
+  void note_count(int64_t members);
+  void advance();
+
+  Conversation& c_;
+  Query query_;
+  bool needs_sizes_;
+  // These are indexes of sources: the filters lie in [1, filters_end_), and `filter_` is 0 between pages.
+  size_t read_ = 0, filter_ = 0, filters_end_ = 1;
+  std::optional<ItemPages> pages_;
+  std::vector<std::pair<Bytes, double>> candidates_;  // the members of the page that no filter has removed
+  Scores result_;
+  size_t result_bytes_ = 0;
+  int64_t counted_ = 0, examined_ = 0;
+};
+
+}  // namespace atolldb::resp
