@@ -242,7 +242,9 @@ Response sample_scored_members(crdt::Replica& data, const Request& request) {
   Prng random(read_big_endian(BytesView(request.args[0]).substr(sizeof(uint64_t))));
   auto members = zsets::sample(data, request.key, static_cast<uint64_t>(count), random, kTakenAtOnce);
   if (!members) return rejected(members.error());
-  return response_with_page(zsets::Page{std::move(*members), {}});
+  Response response = count > 1 ? count_scored_members(data, request) : Response();
+  response.values = with_scores(std::move(*members));
+  return response;
 }
 
 // -- Writes

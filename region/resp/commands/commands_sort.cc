@@ -128,6 +128,17 @@ class SortedElements {
   std::multiset<Ranked> all_;
 };
 
+// If the elements keep their order, only those within the LIMIT are read, and no offset remains.
+ItemPages take_sorted_range(const Conversation& c, Op read, SortOptions& options) {
+  constexpr int64_t kBeyondAnyKey = int64_t{1} << 48;
+  ItemPages pages(c, read, c.words[1]);
+  if (!options.keeps_order) return pages;
+  const int64_t first = std::clamp<int64_t>(std::exchange(options.offset, 0), 0, kBeyondAnyKey);
+  const int64_t last = first + (options.count < 0 ? kBeyondAnyKey : std::min(options.count, kBeyondAnyKey));
+  options.is_descending ? pages.restrict_to(-1 - last, -1 - first) : pages.restrict_to(first, last);
+  return pages;
+}
+
 // A key of another type counts as absent.
 bool lookup_failed(Conversation& c, const Response& found) {
   c.keep(found.value.size(), 1);
@@ -153,7 +164,7 @@ Routine sort_elements(Conversation& c, const Node& node) {
   // A set has no order of its own.
   if (read == Op::smembers && std::exchange(options.keeps_order, false)) options.is_alpha = true;
   SortedElements sorted(options);
-  for (ItemPages pages(c, read, c.words[1]); !pages.has_ended();) {
+  for (ItemPages pages = take_sorted_range(c, read, options); !pages.has_ended();) {
     Response page = co_await c.ask(pages.next());
     if (c.failed(page)) co_return;
     pages.advance(page);

@@ -212,12 +212,16 @@ Routine zrevrangebylex(Conversation& c, const Node&) { return show_range(c, {reg
 
 Routine zscan(Conversation& c, const Node&) { return scan_items(c, Op::zscan, redis_score); }
 
-// Draws `count` times among the pairs. Returns false if the result is too large.
-bool draw_with_repetition(std::vector<Bytes>& pairs, int64_t count, Prng& random) {
+// Draws `count` times from the sorted set of which `sample` has some members in random order. A draw repeats
+// a member as often as it would among all members. Returns false if the result is too large.
+bool draw_with_repetition(Response& sample, int64_t count, Prng& random) {
+  std::vector<Bytes>& pairs = sample.values;
+  const size_t sampled = pairs.size() / 2, all = std::max(sampled, static_cast<size_t>(sample.number));
   std::vector<Bytes> drawn;
-  size_t bytes = 0;
-  for (int64_t i = 0; i < count && pairs.size() >= 2; ++i) {
-    const size_t at = 2 * random.below(pairs.size() / 2);
+  size_t bytes = 0, distinct = 0;
+  for (int64_t i = 0; i < count && sampled > 0; ++i) {
+    const size_t member = random.below(distinct < sampled ? all : sampled);
+    const size_t at = 2 * (member < distinct ? member : distinct++);
     bytes += drawn.emplace_back(pairs[at]).size();
     drawn.push_back(pairs[at + 1]);
     if (bytes > Conversation::kAnswerBytesMax) return false;
@@ -227,7 +231,7 @@ bool draw_with_repetition(std::vector<Bytes>& pairs, int64_t count, Prng& random
 }
 
 // A negative count allows members to repeat. The members are then drawn from a sample.
-Routine zrandmember(Conversation& c, const Node&) {
+Routine zrandmember(Conversation& c, const Node& node) {
   constexpr int64_t kAmongMin = 1000, kAmongMax = 20'000, kAmongLarge = 200;
   const bool with_scores = c.words.size() == 4;
   const std::optional<int64_t> count = c.words.size() > 2 ? parse_number(c.words[2]) : 1;
@@ -238,7 +242,9 @@ Routine zrandmember(Conversation& c, const Node&) {
   if (with_scores && *count > INT64_MAX / 2) co_return c.reply.error("ERR value is out of range");
   const bool repeats = *count < -1;
   c.asks_again = repeats;
-  const int64_t among = repeats ? std::clamp(-*count, kAmongMin, kAmongMax) : std::abs(*count);
+  // Older nodes do not tell the number of members, so their sample has to stand for the whole key.
+  const int64_t among_min = c.is_in_group || node.has_format_15() ? 1 : kAmongMin;
+  const int64_t among = repeats ? std::clamp(-*count, among_min, kAmongMax) : std::abs(*count);
   Response found = co_await c.ask(random_members(Op::zsample, c.words[1], among, c.random));
   for (int64_t few = kAmongLarge;
        few > 0 && repeats && found.outcome != region::Outcome::done && found.code == Errc::too_large;
@@ -247,7 +253,7 @@ Routine zrandmember(Conversation& c, const Node&) {
   if (c.failed(found)) co_return;
   if (c.words.size() == 2)
     render_first(c.reply, std::move(found), 0);
-  else if (repeats && !draw_with_repetition(found.values, -*count, c.random))
+  else if (repeats && !draw_with_repetition(found, -*count, c.random))
     c.reply.error(Failure(ErrorCode::too_large, kTooManyAgain));
   else
     write_members(c.reply, std::move(found.values), with_scores);

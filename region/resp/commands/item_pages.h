@@ -16,6 +16,12 @@ class ItemPages {
       region::arg::PageSize::set(next_, kElementsAtOnceOnDraft);
   }
 
+  // Reads only the items between two indexes. Requires: the read is `lrange` or `zrange`.
+  void restrict_to(int64_t first, int64_t last) {
+    next_.args[next_.args.size() - 2] = std::to_string(first);
+    next_.args.back() = std::to_string(last);
+  }
+
   bool has_ended() const { return has_ended_; }
   Request next() const { return next_; }
   // Requires: `page` answers next(), and has not failed.
