@@ -109,7 +109,16 @@ void give_values_final_dot(Part& part, const Dot& first, const Dot& dot) {
 }
 
 void sort_parts(std::vector<Part>& parts) {
-  std::sort(parts.begin(), parts.end(), [](const Part& a, const Part& b) { return a.name < b.name; });
+  constexpr size_t kManyParts = 256;
+  const auto by_name = [](const Part& a, const Part& b) { return a.name < b.name; };
+  if (parts.size() >= kManyParts) {
+    // A clear lists its items in order and its header last, which is a worst case for std::sort().
+    const auto is_of_item = [](const Part& part) { return is_item(part.name.tag); };
+    std::rotate(parts.begin(), std::find_if(parts.rbegin(), parts.rend(), is_of_item).base(), parts.end());
+    std::sort(parts.begin(), std::ranges::find_if(parts, is_of_item), by_name);
+    if (std::ranges::is_sorted(parts, by_name)) return;
+  }
+  std::sort(parts.begin(), parts.end(), by_name);
 }
 
 Part* find_part(Delta& delta, const RowName& name) {

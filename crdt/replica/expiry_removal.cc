@@ -27,27 +27,6 @@ constexpr uint64_t kLookAtFieldsMs = 86'400'000;
 
 bool timer_removals_overtake() { return canary("timer_removal_overtakes"); }
 
-// A clear must list every item that holds a counter total, but an update's size is limited. Returns an update
-// that removes the first kItemsOfRemoval such items of an expired collection, or nothing if fewer are left,
-// so that one clear suffices.
-std::optional<Delta> remove_portion_of_totals(const KeyState& key, RowTag tag, const Dot& dot) {
-  const CollectionType& type = collection_type(tag);
-  Delta delta = key.begin_delta(dot);
-  const auto visit = [&](BytesView row_key, BytesView bytes) {
-    if (!holds_live(bytes) || type.is_plain(bytes)) return true;
-    const RowName name = name_in(row_key);
-    Row row = decode_stored(name, bytes);
-    if (std::ranges::none_of(row.live, &Live::is_total)) return true;
-    key.strip(name, row);
-    delta.parts.push_back(type.remove_row(key, name, row, dot, delta.parts));
-    return delta.parts.size() < kItemsOfRemoval;
-  };
-  key.walk_stored(tag, std::cref(visit));
-  if (delta.parts.size() < kItemsOfRemoval) return std::nullopt;
-  delta.contexts.push_back(key.clock());
-  return delta;
-}
-
 // Returns when to check a key again if `timer` survives a removal. A timer that has expired, or whose values
 // have not arrived, is polled, because it can go once the missing updates arrive or turn out to be lost.
 uint64_t next_look(const KeyState& key, const Timer& timer, uint64_t now_ms) {
@@ -397,7 +376,8 @@ Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot, Idl
         (has_several_lives(key.lifetimes()) ||
          !replica.counts().have_expired(replica, key.prefix(), one.tag)))
       continue;  // Some items may need journal records.
-    if (std::optional<Delta> portion = remove_portion_of_totals(key, one.tag, dot))
+    // A clear must list every counter, so portions go first until one small clear suffices.
+    if (std::optional<Delta> portion = key.remove_counters(one.tag, kItemsOfRemoval, dot))
       return {std::move(portion), replica.time() + kNextPortionMs};
   }
   Removal removal(key, dot, 0, replica.time(), idle);

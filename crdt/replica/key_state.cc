@@ -4,7 +4,12 @@
 #include <array>
 #include <utility>
 
+#include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
+#include "crdt/base/printable.h"
+#include "crdt/base/prng.h"
+#include "crdt/base/size_limits.h"
+#include "crdt/encoding/sizes.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/replica.h"
@@ -15,6 +20,16 @@ namespace atolldb::crdt {
 namespace {
 
 constexpr size_t kItemsSearchedForTtl = 16;
+// A clear repeats the earlier removals that rows without a live dot record, unless there are more such rows.
+constexpr size_t kRepeatedRemovalsMax = 300'000;
+
+// Returns the row of an item that has been incremented.
+std::optional<Row> decode_counter(const RowName& name, BytesView bytes) {
+  if (!holds_live(bytes) || collection_type(name.tag).is_plain(bytes)) return std::nullopt;
+  Row row = decode_stored(name, bytes);
+  if (std::ranges::none_of(row.live, &Live::is_total)) return std::nullopt;
+  return row;
+}
 
 // Visits the rows of the range that retain a context.
 void walk_waiting(Rows& rows, const WaitingRows& waiting, const Bytes& begin, const Bytes& end,
@@ -166,6 +181,48 @@ Delta KeyState::remove_value(const Dot& dot) const {
   return delta;
 }
 
+// A draft is left to the limits of its transaction or script.
+Status KeyState::check_counters() const {
+  if (replica_.is_copy_) return ok();
+  const size_t limit = limit_of(SizeLimit::removed_rows, kRemovedRowsMax);
+  size_t counters = 0;
+  const auto count = [&](BytesView row_key, BytesView bytes) {
+    return !decode_counter(name_in(row_key), bytes) || ++counters <= limit;
+  };
+  for (const RowTag tag : {RowTag::field, RowTag::scored})
+    if (const Bytes collection = tag_begin(prefix_, tag);
+        replica_.counts().stored_count(collection) > limit &&
+        replica_.named_items().find(collection) == nullptr)
+      walk_stored(tag, std::cref(count));
+  if (counters <= limit) return ok();
+  return {Errc::too_large, "the key \"" + printable_name(name_.bytes()) + "\" has more than " +
+                               std::to_string(kRemovedRowsMax) +
+                               " incremented items, and nothing was done; send the Redis command DEL for "
+                               "this key alone, outside a pipeline or transaction"};
+}
+
+// A removed counter keeps its row for a while. The walk begins at a pseudo-random item, so that it does not
+// pass the rows of all earlier calls.
+std::optional<Delta> KeyState::remove_counters(RowTag tag, size_t wanted, const Dot& dot) const {
+  Delta delta = begin_delta(dot);
+  const auto visit = [&](BytesView row_key, BytesView bytes) {
+    const RowName item = name_in(row_key);
+    std::optional<Row> row = decode_counter(item, bytes);
+    if (!row) return true;
+    strip(item, *row);
+    delta.parts.push_back(collection_type(tag).remove_row(*this, item, *row, dot, delta.parts));
+    return --wanted > 0;
+  };
+  Bytes middle = tag_begin(prefix_, tag);
+  atolldb::append_big_endian(middle, Prng(dot.counter).next());
+  replica_.rows().walk_live(prefix_, middle, tag_end(prefix_, tag), std::cref(visit));
+  if (wanted > 0) replica_.rows().walk_live(prefix_, tag_begin(prefix_, tag), middle, std::cref(visit));
+  if (wanted > 0) return std::nullopt;
+  delta.contexts.push_back(clock());
+  sort_parts(delta.parts);
+  return delta;
+}
+
 Delta KeyState::remove_all(const Dot& dot) const {
   Delta delta = remove_value(dot);
   clear_items(dot, delta);
@@ -201,8 +258,13 @@ void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const
     return Clearing{&collection, &collection_type(collection.tag),
                     hides(collection) || replica_.ahead_.any(clock())};
   });
+  const size_t repeated_max = limit_of(SizeLimit::removed_rows, kRepeatedRemovalsMax);
+  size_t idle_rows = 0;
+  std::vector<Part> repeated;
   const auto clear_row = [&](const Clearing& clearing, BytesView row_key, BytesView bytes) {
     if (!clearing.in_full && clearing.type->is_plain(bytes)) return true;
+    const bool is_idle = !holds_live(bytes);
+    if (is_idle && ++idle_rows > repeated_max) return true;
     const RowName item = name_in(row_key);
     Row row = decode_stored(item, bytes);
     const bool has_early_timer =
@@ -213,7 +275,7 @@ void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const
       header.extra.join(std::exchange(row.context, {}));
     Part part = clearing.type->remove_row(*this, item, row, dot, delta.parts);
     if (!row.context.empty() || !part.baselines.empty() || has_early_timer)
-      delta.parts.push_back(std::move(part));
+      (is_idle ? repeated : delta.parts).push_back(std::move(part));
     return true;
   };
 
@@ -241,6 +303,7 @@ void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const
       walk_waiting(rows, replica_.waiting_, tag_begin(prefix_, tag), tag_end(prefix_, tag), std::cref(visit));
     }
   }
+  if (idle_rows <= repeated_max) std::ranges::move(repeated, std::back_inserter(delta.parts));
 }
 
 }  // namespace atolldb::crdt

@@ -74,6 +74,10 @@ class KeyState : public KeyRows {
   Delta remove_value(const Dot& dot) const;
   // Appends the parts that remove the items of all collections.
   void clear_items(const Dot& dot, Delta& delta) const;
+  // Returns Errc::too_large if remove_all() would have to name more than kRemovedRowsMax counters.
+  Status check_removable() const { return has_item_rows_ ? check_counters() : ok(); }
+  // Returns an update that removes `wanted` incremented items, or nothing if the collection has fewer.
+  std::optional<Delta> remove_counters(RowTag tag, size_t wanted, const Dot& dot) const;
   // Returns the update that DEL is. A mutator that replaces the key adds its values to this update.
   Delta remove_all(const Dot& dot) const;
 
@@ -82,6 +86,7 @@ class KeyState : public KeyRows {
 
   void apply_time();
   void find_first_collection(RowTag from);
+  Status check_counters() const;
   void clear_item_rows(const Dot& dot, Part& header, Delta& delta) const;
 
   HeldRow header_;

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <string>
 
+#include "crdt/base/printable.h"
 #include "crdt/base/size_limits.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/list_versions.h"
@@ -66,6 +67,7 @@ class ListUpdate {
 
   void remove_from(End end, uint64_t items) {
     if (items == 0) return;
+    delta_.parts.reserve(delta_.parts.size() + items);
     walk(key_, end, [&](const Item& item) {
       remove(item);
       return --items > 0;
@@ -74,7 +76,7 @@ class ListUpdate {
 
   // A clear would also remove the items of an expired life, whose TTL may have been extended elsewhere.
   void remove_all() {
-    if (key_.lifetimes().items_ended_at() != 0 && length() <= kChangedMax)
+    if (key_.lifetimes().items_ended_at() != 0 && length() <= kRemovedRowsMax)
       remove_from(End::left, length());
     else
       key_.clear_items(by_.dot, delta_);
@@ -112,6 +114,13 @@ Result<Mutation> write_list(Replica& replica, const Writing& by, const Write& wr
 Error too_many_items(const char* verb, size_t at_most) {
   return {Errc::too_large, "one command can " + std::string(verb) + " at most " + std::to_string(at_most) +
                                " items of a list, and nothing was done; " + verb + " them in several steps"};
+}
+
+Error too_many_removed(KeyView key) {
+  return {Errc::too_large,
+          "one update can remove at most " + std::to_string(kRemovedRowsMax) + " items of the list \"" +
+              printable_name(key.bytes()) +
+              "\", and nothing was done; give LREM a count, or send LTRIM outside a pipeline or transaction"};
 }
 
 // The items around the place of an insertion, the nearest first.
@@ -243,10 +252,9 @@ Result<Mutation> remove(Replica& replica, const Writing& by, End from, uint64_t 
     walk(update.key(), from, [&](const Item& item) {
       if (item.value != value) return true;
       update.remove(item);
-      return ++removed < wanted && removed <= kChangedMax;
+      return ++removed < wanted && removed <= kRemovedRowsMax;
     });
-    if (removed > limit_of(SizeLimit::changed_list_items, kChangedMax))
-      return too_many_items("remove", kChangedMax);
+    if (removed > limit_of(SizeLimit::removed_rows, kRemovedRowsMax)) return too_many_removed(by.key);
     return Mutation{.count = static_cast<int64_t>(removed)};
   });
 }
@@ -257,8 +265,8 @@ Result<Mutation> trim(Replica& replica, const Writing& by, const Range& kept) {
     const Span span = span_of(kept, length);
     if (span.size == 0) {
       if (length > 0) update.remove_all();
-    } else if (length - span.size > limit_of(SizeLimit::changed_list_items, kChangedMax)) {
-      return too_many_items("remove", kChangedMax);
+    } else if (length - span.size > limit_of(SizeLimit::removed_rows, kRemovedRowsMax)) {
+      return too_many_removed(by.key);
     } else {
       update.remove_from(End::left, span.first);
       update.remove_from(End::right, length - span.first - span.size);

@@ -21,7 +21,7 @@ extern const PieceType& kPieces;
 
 enum class End : uint8_t { left, right };
 
-// The most items that one call pushes, or removes without returning them. Their update is made in one event.
+// The most items that one call pushes. Their update is made in one event.
 inline constexpr size_t kChangedMax = 300'000;
 // The most items that one call finds.
 inline constexpr size_t kItemsMax = 1U << 20;

@@ -36,8 +36,6 @@ constexpr const char* kReserveOnly =
 constexpr const char* kReplicasFull =
     "the key accepts only deletes now: too many of its replicas have a full disk; delete what is not needed, "
     "or give the disks more space";
-// This limits the rows of a single write's update. Scripts and transactions have a separate limit.
-constexpr size_t kPartsMax = 300'000;
 constexpr size_t kUncommittedOfKeyMax = 16'384;
 
 bool follows_expiry(const crdt::Delta& delta) {
@@ -290,9 +288,6 @@ bool WritePath::write_delta(Write& write) {
   if (term_.work.grant_observer != nullptr) grants.note_write(request, *mutation, write.stamp);
   give_deadline(partition.data(), request, write.stamp, *mutation);
   crdt::Delta& delta = mutation->update();
-  if (delta.rows() > kPartsMax)
-    return refuse({Errc::too_large, "the update changes " + std::to_string(delta.rows()) +
-                                        " rows, which is too much at once: send it in smaller parts"});
   // An election recognizes rivals by their contexts (rule 12), which an increment would otherwise lack.
   if (is_guarded(request) && delta.contexts.empty()) delta.contexts.push_back(partition.data().clock());
   const auto bytes = encode(delta);

@@ -136,10 +136,10 @@ Result<crdt::Mutation> remove_equal_items(crdt::Replica& data, const Request& re
   key.walk_stored(crdt::RowTag::item, [&](BytesView row_key, BytesView row) {
     if (const auto item = crdt::winner_in(row); item && item->value == request.value)
       equal.push_back(crdt::name_in(row_key));
-    return equal.size() <= crdt::lists::kChangedMax;
+    return equal.size() <= crdt::kRemovedRowsMax;
   });
-  if (equal.size() > crdt::lists::kChangedMax)
-    return {Errc::too_large, "the list stores more than " + std::to_string(crdt::lists::kChangedMax) +
+  if (equal.size() > crdt::kRemovedRowsMax)
+    return {Errc::too_large, "the list stores more than " + std::to_string(crdt::kRemovedRowsMax) +
                                  " such items, including expired ones, and nothing was done; give LREM a "
                                  "count, or delete the key"};
   crdt::discard_expired(key, equal, dot, *out);

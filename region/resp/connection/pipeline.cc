@@ -327,8 +327,7 @@ void Pipeline::deliver(uint32_t number, uint32_t part, Response&& response, std:
                       (!redirects_ || response.outcome == region::Outcome::done);
   const size_t before = replies_.output().size();
   if (conversation != nullptr) {
-    timer_.note_reply(slot.ticket);
-    slot.run.answer(part, std::move(response), conversation->reply);
+    resume(slot, part, std::move(response));
     if (conversation->awaits_turn) {
       ++awaiting_turn_;
       return;
