@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/size_limits.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/replica.h"
 
@@ -10,6 +11,7 @@ namespace atolldb::crdt {
 namespace {
 // An update that reaches one of these limits always makes bound_journal() check the journal's size.
 constexpr size_t kManyRecords = 32, kManyBytes = 64u << 10, kLargeValue = 1u << 20;
+constexpr size_t kRecordPartBytes = 64;  // A part is at most this much longer than its record.
 constexpr size_t kGoneAtOnceMax = 1000;  // An oversized journal of an older version shrinks in steps.
 
 // Picks one update in 32 by a hash of its counter, so that interleaved writes to other keys cause no bias.
@@ -134,6 +136,29 @@ Result<Mutation> expire_records(const Replica& replica, KeyView key, const std::
 }
 
 namespace {
+// A write that removes a large losing collection has a record for each item, which may be more than an update
+// can hold. This function keeps the latest records, and returns the number of the others.
+size_t drop_surplus_records(std::vector<Part>& parts, size_t& records, size_t& bytes) {
+  const size_t update_max = limit_of(SizeLimit::update_bytes, kDeltaBytesMax);
+  const size_t size = bytes + records * kRecordPartBytes, kept_max = update_max / 2;
+  if (size <= (records > kJournalRecordsMax ? kept_max : update_max)) return 0;
+  std::vector<BoundedRecord> own;
+  for (const Part& part : parts) {
+    if (part.name.tag != RowTag::journal || part.live.empty()) continue;
+    const JournalRecord record = decode_journal_record(part.subject).value();
+    own.push_back({record.hlc, record.loser, part.subject.size(), part.name});
+  }
+  std::ranges::stable_sort(own, is_newer);
+  std::vector<RowName> dropped;
+  for (; records > 1 && bytes + records * kRecordPartBytes > kept_max; own.pop_back()) {
+    dropped.push_back(own.back().name);
+    --records, bytes -= own.back().bytes;
+  }
+  std::ranges::sort(dropped);
+  return std::erase_if(parts,
+                       [&](const Part& part) { return std::ranges::binary_search(dropped, part.name); });
+}
+
 // Without this bound, a hot key that two regions write would keep a record of every second write.
 size_t bound_journal_of(const Replica& replica, const Delta& delta, KeyView of_key,
                         std::vector<Part>& parts) {
@@ -145,6 +170,7 @@ size_t bound_journal_of(const Replica& replica, const Delta& delta, KeyView of_k
   // A large value triggers the check, too, because it must fit into one sync frame together with its journal.
   const bool much = records >= kManyRecords || bytes >= kManyBytes || written >= kLargeValue;
   if (!much && (records == 0 || !counts_now(delta.dot()))) return 0;
+  const size_t surplus = drop_surplus_records(parts, records, bytes);
   const KeyRows key(replica, of_key);
   std::vector<BoundedRecord> stamped, others;
   const auto visit = [&](BytesView row_key, BytesView row_bytes) {
@@ -171,7 +197,7 @@ size_t bound_journal_of(const Replica& replica, const Delta& delta, KeyView of_k
     ++gone;
   }
   if (gone > 0) sort_parts(parts);
-  return gone;
+  return surplus + gone;
 }
 }  // namespace
 
