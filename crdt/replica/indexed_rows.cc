@@ -125,6 +125,18 @@ void IndexedRows::note_clear(BytesView prefix, const Delta& clear, const Section
   resize(at);
 }
 
+// The first step of a large clear has no items, so note_clear() has taken all idle rows for unsent.
+void IndexedRows::note_step(BytesView prefix, const Delta& update, const SectionView& step) {
+  const auto at = entries_.find(prefix);
+  if (at == entries_.end() || at->second.clear != update.dot()) return;
+  Bytes row;
+  for (const Part& part : step.parts)
+    if (at->second.unsent.contains(part.name) && get(row_key(prefix, part.name), row) &&
+        passes_on(update, step, part.name, decode_stored(part.name, row)))
+      at->second.unsent.erase(part.name);
+  resize(at);
+}
+
 void IndexedRows::walk_items(BytesView prefix, const Visitor& visit) {
   for (const Collection& collection : kCollections)
     walk(tag_begin(prefix, collection.tag), tag_end(prefix, collection.tag), visit);

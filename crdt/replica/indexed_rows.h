@@ -33,6 +33,7 @@ class IndexedRows : public Rows {
   void walk_live_back(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) final;
   std::optional<SinceClear> since_clear(BytesView prefix, const Actor& actor) final;
   void note_item(BytesView prefix, const RowName& name, bool was_stored, ItemState state) final;
+  void note_step(BytesView prefix, const Delta& update, const SectionView& step) override;
   void note_clear(BytesView prefix, const Delta& clear, const SectionView& section) final;
 
   size_t index_bytes() const { return bytes_; }

@@ -105,6 +105,7 @@ bool Replica::take_step(size_t rows_max, const Merged& merged) {
     in_step_ = true;
     merge_key(locate(key), delta.contexts, items, &delta.dots);
     in_step_ = false;
+    if (rows_.indexes_any()) rows_.note_step(locate(key).prefix, delta, {key, items});
     items.insert(items.begin(), std::make_move_iterator(parts.begin()), std::make_move_iterator(parts.end()));
     merged({key, items});
     rows_max -= std::clamp<size_t>(left - steps->rest.left_in(section), 1, rows_max);

@@ -62,6 +62,8 @@ class Rows {
   virtual void note_item(BytesView /*prefix*/, const RowName&, bool /*was_stored*/, ItemState) {}
   // Reports an update that clears the key, after it was merged.
   virtual void note_clear(BytesView /*prefix*/, const Delta&, const SectionView&) {}
+  // Reports further parts of an update that is merged in steps, after they were merged.
+  virtual void note_step(BytesView /*prefix*/, const Delta&, const SectionView&) {}
 };
 
 // Erases the rows `from` <= key < `to`, one by one.
