@@ -349,6 +349,10 @@ foreach name, suite : {'ThreeSites': 'cluster', 'TwoSites': 'long'}
   test('cluster stretched setup ' + name, python, args: [files('stretched_setup_test.py'), name],
     env: {'ATOLL': atoll_exe.full_path()}, depends: [atoll_exe, atolld_exe], suite: suite, timeout: 900)
 endforeach
+foreach name, suite : {'Cases': 'cluster', 'FullSize': 'long'}
+  test('cluster large removals ' + name, python, args: [files('large_removals_test.py'), name],
+    env: {'ATOLL': atoll_exe.full_path()}, depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: suite != 'long', timeout: 900)
+endforeach
 foreach name, suite : {'Joins': 'cluster', 'Faults': 'long'}
   test('cluster join ' + name, python, args: [files('join_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},
     depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: suite != 'long', timeout: 1800)

@@ -81,6 +81,18 @@ TEST_CASE("sparse keys: a script deletes the lock, each round costs the same", "
   });
 }
 
+TEST_CASE("sparse keys: each clear is merged in steps, each round costs the same", "[crdt][G2]") {
+  Site site(1);
+  require_constant_cost(site, [&](const Bytes& holder) {
+    site.hadd("lock", holder, 1);
+    Mutation clear = site.replica.del("lock", site.dot(), site.hlc()).value();
+    const auto ignore = [](const SectionView&) {};
+    site.replica.begin_steps(clear.update(), encode(clear.update()), ignore);
+    while (site.replica.is_half_merged()) site.replica.take_step(8, ignore);
+    return clear;
+  });
+}
+
 TEST_CASE("sparse keys: members keep contexts behind a cut link, each round costs the same", "[crdt][G2]") {
   Site site(1), near(2), far(3);
   near.take(far.set("other", "x"));
