@@ -69,6 +69,21 @@ void SpilledItems::splice(Blocks::const_iterator block, BytesView replaced, Byte
   store(next, entries.replace(offset, replaced.size(), entry));
 }
 
+size_t SpilledItems::filter_bit_of(BytesView name) const {
+  return std::hash<BytesView>()(name.substr(0, kSpilledNameBytes)) % filter_.size();
+}
+
+void SpilledItems::add_to_filter(BytesView name) {
+  constexpr size_t kBitsOfItemMin = 8, kBitsOfItemMax = 32;
+  if (size_ * kBitsOfItemMin > filter_.size()) {
+    filter_.assign(size_ * kBitsOfItemMax, false);
+    for (const auto& [first, block] : blocks_)
+      for (BytesView entries = block; !entries.empty();)
+        filter_[filter_bit_of(take_spilled_entry(entries))] = true;
+  }
+  filter_[filter_bit_of(name)] = true;
+}
+
 void SpilledItems::put(BytesView key, const Item& item) {
   Bytes encoded;
   Writer writer(encoded);
@@ -77,6 +92,7 @@ void SpilledItems::put(BytesView key, const Item& item) {
   if (item.row) writer.raw(*item.row);
   if (size_++ == 0) sample_ = encoded.substr(0, kSampleBytesMax);
   const BytesView name = key.substr(prefix_.size());
+  add_to_filter(name);
   Bytes entry(name);
   Writer(entry).bin(compress_like(Bytes(name) + sample_, encoded));
   const auto block = block_of(key);
@@ -85,7 +101,8 @@ void SpilledItems::put(BytesView key, const Item& item) {
 }
 
 std::optional<SpilledItems::Item> SpilledItems::find(BytesView key) const {
-  if (empty() || key.size() != prefix_.size() + kSpilledNameBytes || !key.starts_with(prefix_))
+  if (empty() || key.size() != prefix_.size() + kSpilledNameBytes || !key.starts_with(prefix_) ||
+      !filter_[filter_bit_of(key.substr(prefix_.size()))])
     return std::nullopt;
   const BytesView entry = seek_spilled_entry(block_of(key)->second, key.substr(prefix_.size()));
   return entry.empty() ? std::nullopt : std::optional(item_of(entry));

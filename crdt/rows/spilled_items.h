@@ -47,6 +47,8 @@ class SpilledItems {
   Blocks::const_iterator block_of(BytesView key) const;
   Bytes key_of(BytesView entry) const;
   Item item_of(BytesView entry) const;
+  size_t filter_bit_of(BytesView name) const;
+  void add_to_filter(BytesView name);
   void splice(Blocks::const_iterator block, BytesView replaced, BytesView entry);
   void store(Blocks::const_iterator next, BytesView entries);
 
@@ -54,6 +56,8 @@ class SpilledItems {
   Bytes sample_;  // All items are compressed like the first item that was put.
   Blocks blocks_;
   size_t size_ = 0;
+  // A write looks each new row up several times. This Bloom filter answers most of these lookups.
+  std::vector<bool> filter_;
 };
 
 }  // namespace atolldb::crdt
