@@ -170,7 +170,8 @@ class Replica {
   // vector contains the update, and all its keys are *half merged*. Meanwhile, callers must not read or
   // change those keys, scan or repair the replica, or remove baselines. A checkpoint has to keep
   // unfinished_merge().
-  using Merged = std::function<void(const SectionView&)>;  // This gets what a step has merged of one key.
+  // This gets what a step has merged of one key, and whether more of that key follows.
+  using Merged = std::function<void(const SectionView&, bool goes_on)>;
   // Whether the version vector covers all dots in the key's rows and contexts, and no sync is under way.
   bool has_only_covered_rows(KeyView key) const;
   bool may_merge_in_steps(const Delta& delta) const;
@@ -294,7 +295,8 @@ class Replica {
   struct Steps {
     Delta delta;  // the update, with only those unmerged parts that are no items
     EncodedItems rest;
-    size_t section = 0;  // All earlier sections are merged.
+    size_t section = 0;               // All earlier sections are merged.
+    std::vector<size_t> adding = {};  // These sections add items.
   };
 
   void copy_for_key(const Replica& base, const Bytes& prefix);
@@ -317,6 +319,7 @@ class Replica {
                    const std::vector<std::pair<BytesView, BytesView>>& rows, bool outvoted);
   void account(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
                const std::optional<Digest>& after);
+  void sweep_key(const Bytes& prefix, size_t rows_max);
   void strip_covered(const DotSet& covered);
   void strip_rows(const std::vector<Bytes>& row_keys);
   void merge_range(Units&& units, const std::vector<Bytes>& own);

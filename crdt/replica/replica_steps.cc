@@ -38,10 +38,13 @@ void Replica::begin_steps(const Delta& delta, BytesView encoded, const Merged& m
   ensure(may_merge_in_steps(delta), "an update is merged in steps only where that changes nothing");
   Delta rest{delta.key, delta.dots, delta.after, delta.contexts, without_items(delta.parts)};
   apply(rest);
-  merged(rest.section(0));
+  merged(rest.section(0), true);
   rest.parts.clear();
   for (const Section& section : delta.more) rest.more.push_back({section.key, without_items(section.parts)});
   steps_ = std::make_unique<Steps>(Steps{std::move(rest), EncodedItems(Bytes(encoded))});
+  const auto adds_item = [](const Part& part) { return is_item(part.name.tag) && !part.live.empty(); };
+  for (size_t i = 0; i <= delta.more.size(); ++i)
+    if (std::ranges::any_of(delta.section(i).parts, adds_item)) steps_->adding.push_back(i);
 }
 
 Replica::UnfinishedMerge Replica::unfinished_merge() const {
@@ -77,7 +80,7 @@ bool Replica::apply_in_portions(const Delta& delta, BytesView encoded, size_t ro
     const Key& key = delta.section(i).key;
     for (std::vector<Part> parts = without_items(delta.section(i).parts);; parts = rest.take(i, rows_max)) {
       merge_key(locate(key), delta.contexts, parts, &no_dots);
-      merged({key, parts});
+      merged({key, parts}, rest.left_in(i) > 0);
       if (rest.left_in(i) == 0) break;
     }
   }
@@ -101,13 +104,19 @@ bool Replica::take_step(size_t rows_max, const Merged& merged) {
       clock_ = clock;  // If the dot lies beneath a floor by now, this makes the floor one entry again.
     }
     const size_t left = steps->rest.left_in(section);
+    // The sweep could not list so many new items, so every read would have to pass the cleared rows.
+    if (parts.empty() && left > Sweeps::kLiveNamesMax && std::ranges::binary_search(steps->adding, section))
+      if (const Bytes prefix = locate(key).prefix; sweeps_.find(prefix) != nullptr) {
+        sweep_key(prefix, rows_max);
+        break;
+      }
     std::vector<Part> items = steps->rest.take(section, rows_max);
     in_step_ = true;
     merge_key(locate(key), delta.contexts, items, &delta.dots);
     in_step_ = false;
     if (rows_.indexes_any()) rows_.note_step(locate(key).prefix, delta, {key, items});
     items.insert(items.begin(), std::make_move_iterator(parts.begin()), std::make_move_iterator(parts.end()));
-    merged({key, items});
+    merged({key, items}, steps->rest.left_in(section) > 0);
     rows_max -= std::clamp<size_t>(left - steps->rest.left_in(section), 1, rows_max);
     if (steps->rest.left_in(section) == 0) ++section;
   }
@@ -120,9 +129,12 @@ bool Replica::take_step(size_t rows_max, const Merged& merged) {
 // key has one, trims the contexts that a sync has left.
 void Replica::sweep(size_t rows_max) {
   if (sweeps_.empty()) return strip_rows(waiting_.take(retained(), rows_max));
+  sweep_key(sweeps_.all().begin()->first, rows_max);
+}
+
+void Replica::sweep_key(const Bytes& prefix, size_t rows_max) {
   remembered_.reset();
-  const Bytes& prefix = sweeps_.all().begin()->first;
-  const Sweep& sweep = sweeps_.all().begin()->second;
+  const Sweep& sweep = sweeps_.all().at(prefix);
   At at{{}, prefix, 0};
   std::vector<HeldRow> cleared;
   size_t looked_at = 0;
@@ -146,10 +158,10 @@ void Replica::sweep(size_t rows_max) {
   }
   for (HeldRow& held : cleared) store(at, held);
   keep_name(at.prefix);
-  sweeps_.advance(std::move(last));
+  sweeps_.advance(prefix, std::move(last));
   if (looked_at < rows_max || canary("sweep_ends_early")) {
     counts_.drop_uncleared(prefix);
-    sweeps_.end_pass();
+    sweeps_.end_pass(prefix);
   }
 }
 

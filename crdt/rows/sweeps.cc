@@ -8,8 +8,7 @@
 namespace atolldb::crdt {
 
 namespace {
-constexpr size_t kLiveNamesMax = 4096;  // limits the total size of all Sweep::live lists of a replica
-constexpr size_t kSweepFields = 4;      // the fields of an encoded Sweep
+constexpr size_t kSweepFields = 4;  // the fields of an encoded Sweep
 }  // namespace
 
 bool Sweep::strip(const RowName& name, Row& row) const {
@@ -58,12 +57,13 @@ void Sweeps::note_item(BytesView prefix, const RowName& name, bool is_live) {
   if (live_names_ > kLiveNamesMax) forget_live(it->second);
 }
 
-void Sweeps::end_pass() {
-  Sweep& sweep = sweeps_.begin()->second;
+void Sweeps::end_pass(const Bytes& prefix) {
+  const auto at = sweeps_.find(prefix);
+  Sweep& sweep = at->second;
   sweep.cursor.clear();
   if (std::exchange(sweep.again, false)) return;
   forget_live(sweep);
-  sweeps_.erase(sweeps_.begin());
+  sweeps_.erase(at);
 }
 
 Sweeps Sweeps::of_key(const Bytes& prefix) const {

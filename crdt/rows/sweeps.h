@@ -40,6 +40,7 @@ struct Sweep {
 class Sweeps {
  public:
   using ByPrefix = std::map<Bytes, Sweep, std::less<>>;
+  static constexpr size_t kLiveNamesMax = 4096;  // This limits the total size of all Sweep::live lists.
 
   bool empty() const { return sweeps_.empty(); }
   const ByPrefix& all() const { return sweeps_; }
@@ -52,9 +53,9 @@ class Sweeps {
   void begin(const Bytes& prefix, const DotSet& seen, bool takes_all);
   // Records that an item row was stored or erased.
   void note_item(BytesView prefix, const RowName& name, bool is_live);
-  // advance() and end_pass() record the progress of the first sweep. Only that sweep runs.
-  void advance(Bytes&& cursor) { sweeps_.begin()->second.cursor = std::move(cursor); }
-  void end_pass();
+  // advance() and end_pass() record the progress of the key's sweep.
+  void advance(const Bytes& prefix, Bytes&& cursor) { sweeps_.at(prefix).cursor = std::move(cursor); }
+  void end_pass(const Bytes& prefix);
   // Returns a copy that is limited to one key.
   Sweeps of_key(const Bytes& prefix) const;
 

@@ -55,7 +55,7 @@ TEST_CASE("sections: a merge in steps, hides all keys and ends like a single mer
   s.origin.replica.apply(s.update);
   Replica& data = s.copy.replica;
   size_t merged = 0;
-  const auto count = [&merged](const SectionView& section) { merged += section.parts.size(); };
+  const auto count = [&merged](const SectionView& section, bool) { merged += section.parts.size(); };
   data.begin_steps(decode_outline(s.bytes, 0).value(), s.bytes, count);
   while (data.is_half_merged()) {
     for (const auto& section : s.update.sections()) CHECK(data.is_half_merged(section.key));
@@ -78,7 +78,7 @@ TEST_CASE("sections: a merge in portions after later removals, ends like a singl
   s.copy.take(s.origin.hdel("hash", {"f"}));
   REQUIRE_FALSE(s.copy.replica.may_merge_in_steps(s.update));
   CHECK(s.copy.replica.apply_in_portions(decode_outline(s.bytes, 0).value(), s.bytes, 1,
-                                         [](const SectionView&) {}));
+                                         [](const SectionView&, bool) {}));
   CHECK(s.copy.everything() == s.origin.everything());
 }
 

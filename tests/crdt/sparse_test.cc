@@ -86,7 +86,7 @@ TEST_CASE("sparse keys: each clear is merged in steps, each round costs the same
   require_constant_cost(site, [&](const Bytes& holder) {
     site.hadd("lock", holder, 1);
     Mutation clear = site.replica.del("lock", site.dot(), site.hlc()).value();
-    const auto ignore = [](const SectionView&) {};
+    const auto ignore = [](const SectionView&, bool) {};
     site.replica.begin_steps(clear.update(), encode(clear.update()), ignore);
     while (site.replica.is_half_merged()) site.replica.take_step(8, ignore);
     return clear;

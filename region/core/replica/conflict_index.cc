@@ -141,7 +141,9 @@ bool ConflictIndex::look_at(const KeyPlace& at, KeyView key, const crdt::RowName
 }
 
 std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::SectionView& section, bool fresh,
-                                                      storage::Batch& batch) {
+                                                      storage::Batch& batch, bool goes_on) {
+  // A look at the whole key passes its removed items, so it is left to the last step if that step looks.
+  const bool looks_later = goes_on && !fresh;
   if (may_leave_values(section)) fresh = false;
   if (canary("conflict_not_listed")) fresh = true;
   const bool journals = crdt::journals(section.parts);
@@ -153,7 +155,7 @@ std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::SectionView& s
   const auto look = [&](const crdt::RowName& place) {
     if (look_at(at, section.key, place, batch)) out.push_back(place);
   };
-  look(crdt::string_row());
+  if (!looks_later) look(crdt::string_row());
   if (journals || watched) look(crdt::journal_place());
   for (const crdt::Part& part : section.parts)
     if (crdt::is_item_with_value(part.name.tag)) look(part.name);

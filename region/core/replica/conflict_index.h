@@ -37,8 +37,9 @@ class ConflictIndex {
       : store_(store), placement_(placement), data_(data) {}
 
   // Updates the index after `section` was merged. Returns the key's rows ("places") that are newly in
-  // conflict.
-  std::vector<crdt::RowName> note_merged(const crdt::SectionView& section, bool fresh, storage::Batch& batch);
+  // conflict. `goes_on` says that a later step merges more of the key.
+  std::vector<crdt::RowName> note_merged(const crdt::SectionView& section, bool fresh, storage::Batch& batch,
+                                         bool goes_on = false);
   // Returns the number of keys and fields that have siblings.
   size_t open() const { return open_; }
   // Returns whether every update of the key has to be checked, even one that can cause no new conflict.

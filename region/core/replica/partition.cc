@@ -211,8 +211,9 @@ bool Partition::follow_epoch(const Epoch& epoch, const crdt::Delta& delta) {
 }
 
 // Only the coordinator's node counts a conflict, so each region counts it once.
-void Partition::index_merged(const crdt::SectionView& section, bool fresh, storage::Batch& batch) {
-  const std::vector<crdt::RowName> places = conflicts.note_merged(section, fresh, batch);
+void Partition::index_merged(const crdt::SectionView& section, bool fresh, storage::Batch& batch,
+                             bool goes_on) {
+  const std::vector<crdt::RowName> places = conflicts.note_merged(section, fresh, batch, goes_on);
   if (epochs.entered().node != node_.self || (places.empty() && !crdt::journals(section.parts))) return;
   const auto region_of = [this](NodeNumber node) { return node_.region_of(node); };
   // With slots, a sync's deltas can bring back an overwritten value until the next delta removes it again.

@@ -312,11 +312,12 @@ class Partition {
  private:
   bool is_fresh(const Dot& dot, const Epoch& epoch, crdt::Hlc entry_stamp) const;
   bool follow_epoch(const Epoch& epoch, const crdt::Delta& delta);
-  void index_merged(const crdt::SectionView& section, bool fresh, storage::Batch& batch);
+  void index_merged(const crdt::SectionView& section, bool fresh, storage::Batch& batch,
+                    bool goes_on = false);
   // Without the `encoded` delta, these three functions merge all rows at once.
   void merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch,
                   BytesView found_items = {});
-  void merge_in_portions(const crdt::Delta& delta, BytesView encoded, const crdt::Replica::Merged& index);
+  void merge_in_portions(const crdt::Delta& delta, BytesView encoded, bool fresh);
   storage::Batch take_merge_step();
   Status resume_merge(uint64_t section, uint64_t left);
   Status commit_replayed_merge(storage::Batch&& batch);

@@ -47,7 +47,9 @@ Result<crdt::Delta> Partition::decode(BytesView update) const {
 
 void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch,
                            BytesView found_items) {
-  const auto index = [&](const crdt::SectionView& merged) { index_merged(merged, fresh, batch); };
+  const auto index = [&](const crdt::SectionView& merged, bool goes_on) {
+    index_merged(merged, fresh, batch, goes_on);
+  };
   const bool in_steps = delta.rows() > node_.clears.merged_at_once_max && !encoded.empty() &&
                         held_.half_merged.size() < kHalfMergedMax && data_.may_merge_in_steps(delta);
   if (!in_steps && delta.omitted > 0 && !crdt::has_packed_items(encoded))
@@ -67,11 +69,11 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
     saved_merge_ = std::min(saved_merge_, SavedMerge::earlier);
     data_.begin_steps(delta, encoded, index);
   } else if (delta.omitted > 0) {
-    merge_in_portions(delta, encoded, index);
+    merge_in_portions(delta, encoded, fresh);
     if (observer != nullptr) observer->after_merge(*this, false);
   } else {
     crdt::PlainItems::apply(data_, delta, encoded, {found_items, delta.dot().actor == node_.actor()});
-    for (const auto& section : delta.sections()) index(section);
+    for (const auto& section : delta.sections()) index(section, false);
     if (observer != nullptr) observer->after_merge(*this, false);
   }
   if (changes.is_on()) changes.store_if_full(batch);
@@ -79,12 +81,11 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
 
 // The rows of each portion go to the memtable at once, where they need the least memory. No checkpoint can
 // begin before the caller has logged the update.
-void Partition::merge_in_portions(const crdt::Delta& delta, BytesView encoded,
-                                  const crdt::Replica::Merged& index) {
-  const auto store_portion = [&](const crdt::SectionView& merged) {
-    index(merged);
+void Partition::merge_in_portions(const crdt::Delta& delta, BytesView encoded, bool fresh) {
+  const auto store_portion = [&](const crdt::SectionView& merged, bool goes_on) {
     storage::Batch rows;
     rows.continues = true;
+    index_merged(merged, fresh, rows, goes_on);
     held_.rows.drain(rows);
     if (!journal_.store.commit(std::move(rows))) held_.damaged.insert(id);
   };
@@ -95,8 +96,8 @@ void Partition::merge_in_portions(const crdt::Delta& delta, BytesView encoded,
 storage::Batch Partition::take_merge_step() {
   storage::Batch batch;
   batch.continues = true;
-  const auto index = [&](const crdt::SectionView& merged) {
-    index_merged(merged, half_merged_is_fresh_, batch);
+  const auto index = [&](const crdt::SectionView& merged, bool goes_on) {
+    index_merged(merged, half_merged_is_fresh_, batch, goes_on);
   };
   if (!data_.take_step(node_.clears.merged_a_step, index)) note_dropped_items(node_, id);
   dirty_ = true;

@@ -30,6 +30,7 @@ constexpr size_t kSharedUpdateBytesMax = 4U << 20;
 constexpr uint64_t kStepsOfRequest = 1'000, kStepsOfRowRead = 100, kStepsOfRowWritten = 500;
 // A transaction stores a large result, and builds its update, in portions of this many rows.
 constexpr size_t kRowsOfPortion = 1'024;
+constexpr size_t kRowsOfLongTransaction = 100'000;
 constexpr size_t kRowsOfSmallKey = 2;  // So many rows of each further key are built with the key's write.
 
 // Returns an upper bound on the list items that the write visits to find its position.
@@ -54,6 +55,8 @@ Error too_many_keys() {
   return {Errc::too_large, "the transaction uses more than " + std::to_string(kDraftKeysMax) +
                                " keys of one group, and nothing was done to them; send smaller transactions"};
 }
+
+bool Batch::is_long() const { return metered_rows_ >= kRowsOfLongTransaction; }
 
 bool Batch::is_full() const {
   return ended_ >= kBatchedRequestsMax || weight_ >= kBatchWeightMax ||
@@ -291,6 +294,7 @@ Batch::Progress Batch::prepare_update(uint64_t& steps_left) {
 }
 
 bool Batch::count(BytesView row, bool written) {
+  ++metered_rows_;
   steps_ += (written ? kStepsOfRowWritten : kStepsOfRowRead) + row.size() / ScriptBudget::kBytesInStep;
   return true;
 }

@@ -43,6 +43,8 @@ class Batch final : KeyDraft::Meter {
   // If a transaction is sent in parts and stays open, the next request must be its next part.
   Result<Ran> run(const Request& request, uint64_t seed, uint64_t& steps_left);
   bool is_full() const;
+  // Returns whether transactions have read or written more rows than their timeout allows for.
+  bool is_long() const;
 
   GroupDraft& draft() { return draft_; }
   const GroupDraft& draft() const { return draft_; }
@@ -85,6 +87,7 @@ class Batch final : KeyDraft::Meter {
   // so far, and the members that those arguments have added.
   size_t replaced_ = 0;
   int64_t replaced_count_ = 0;
+  size_t metered_rows_ = 0;
   size_t cleared_rows_ = 0;  // The draft has changed so many rows only to clear counters.
 };
 

@@ -166,8 +166,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   if (ran->progress == Batch::Progress::paused) {
     if (!waits_.try_pause(*first)) return start_again(key, *first);
     line_up(*open);
-    first->is_long_running |=
-        open->place != nullptr || batch.draft().rows_changed() >= LargeUpdates::kRowsMin;
+    first->is_long_running |= open->place != nullptr || batch.is_long();
     if (!may_leave_queue) return pause(key, *first);
     snapshot_reads_.add(waits_.take_first(key));
     return waits_.end_turn(key);

@@ -12,8 +12,8 @@ class ItemPages {
     if (is_range()) next_.args = {"0", "-1"};
     if (read == Op::zrange)
       next_.args.insert(next_.args.begin(), region::kByRank);
-    else if (c.is_in_group && read != Op::pieces)
-      region::arg::PageSize::set(next_, kElementsAtOnceOnDraft);
+    else if ((c.is_in_group || c.is_buffered) && read != Op::pieces)
+      region::arg::PageSize::set(next_, static_cast<int64_t>(portion_size(c)));
   }
 
   // Reads only the items between two indexes. Requires: the read is `lrange` or `zrange`.

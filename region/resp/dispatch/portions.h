@@ -11,9 +11,12 @@ inline constexpr size_t kElementsAtOnce = 4096;  // some 30 ms of a turn
 
 // Inside a transaction, a portion needs no round trip, and smaller portions let other keys be served sooner.
 inline constexpr size_t kElementsAtOnceOnDraft = 256;
+// A portion for the draft of a locked key needs a round trip, but no commit.
+inline constexpr size_t kElementsAtOnceOnLockedKey = 1'024;
 
 // The size of the portions of a command that has more than kElementsAtOnce members or fields.
 inline size_t portion_size(const Conversation& conversation) {
+  if (conversation.is_buffered) return kElementsAtOnceOnLockedKey;
   return conversation.is_in_group ? kElementsAtOnceOnDraft : kElementsAtOnce;
 }
 
