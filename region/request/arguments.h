@@ -73,6 +73,7 @@ using IfAllFields = Flag<2, Op::hsetex>;
 using Descending = Flag<kDescending, Op::zrange, Op::zrank>;
 // The page has up to kWholeRangeBytes, and a larger range is refused. Older nodes ignore this flag.
 using InOnePage = Flag<2, Op::zrange>;
+using InSmallPages = Flag<4, Op::zrange>;  // A page has at most 4,096 members. Older nodes ignore this flag.
 using OntoSource = Flag<kOntoSource, Op::sreplace, Op::zreplace>;
 // The write depends on what its command has found in the key, so it leaves expired values in place, as SET NX
 // does. Nodes before version 0.6 ignore this flag and the next.

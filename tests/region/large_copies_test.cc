@@ -102,6 +102,7 @@ TEST_CASE("large copies: a result needs portions, it is stored whole or refused 
   CHECK(world.call({"GET", "copy"}) == "$3\r\nold\r\n");
   world.client.on_request = [](const region::Request& request) { CHECK(request.op != region::Op::zreplace); };
   CHECK(world.call({"ZRANGESTORE", "copy", "source", "0", "-1"}) == ":4200\r\n");
+  CHECK(world.exec(world.client, {{"ZUNIONSTORE", "other", "2", "source", "absent"}}) == "*1\r\n:4200\r\n");
   CHECK((world.call({"DUMP", "copy"}) == world.call({"DUMP", "source"})));
 }
 

@@ -19,6 +19,7 @@ namespace {
 namespace zsets = crdt::zsets;
 
 constexpr zsets::PageLimits kRangePage{kRangePageMembers, kRangePageBytes};
+constexpr zsets::PageLimits kSmallRangePage{4'096, kRangePageBytes};
 constexpr zsets::PageLimits kWholeRange{kRangePageMembers, kWholeRangeBytes};
 constexpr zsets::PageLimits kTakenAtOnce{kElementsMax, 16U << 20};  // fits a frame with room to spare
 constexpr uint64_t kScanPageMembers = 1000, kWholeScanMax = 128;
@@ -215,8 +216,8 @@ Response get_range_of_members(crdt::Replica& data, const Request& request) {
   const Result<zsets::Selection> selection = selection_in(request);
   if (!selection) return rejected(selection.error());
   const bool is_whole = arg::InOnePage::of(request);
-  auto page =
-      zsets::select(data, request.key, *selection, request.value, is_whole ? kWholeRange : kRangePage);
+  const zsets::PageLimits usual = arg::InSmallPages::of(request) ? kSmallRangePage : kRangePage;
+  auto page = zsets::select(data, request.key, *selection, request.value, is_whole ? kWholeRange : usual);
   if (is_whole && page && !page->next.empty())
     return rejected(Errc::too_large, "the members have more than " + std::to_string(kWholeRangeBytes >> 20) +
                                          " MiB together; read fewer at once");

@@ -125,6 +125,7 @@ Routine zrangestore(Conversation& c, const Node&) {
   const RangeForm form{.takes_with_scores = false};
   std::optional<RangeQuery> query = parse_range_query(c.words.from(2), form, c.reply);
   if (!query) co_return;
+  region::arg::InSmallPages::set(query->request, c.is_in_group || c.is_buffered);
   std::deque<std::pair<Bytes, Bytes>> range;
   do {
     Request next = query->request;

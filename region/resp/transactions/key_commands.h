@@ -27,6 +27,16 @@ inline std::optional<BytesView> key_of_script(const Command& command, std::span<
 }
 // Returns whether a write such as MSET names one key repeatedly and no other, and so makes several requests.
 bool repeats_its_key(const Command& command, std::span<const BytesView> words);
+// Returns whether the command can name several keys, and its effect on one key depends on the others.
+inline bool combines_keys(const Command& command) {
+  if (command.has(Command::kIsolated)) return true;
+  return may_name_several_keys(command) &&
+         !command.has(Command::kScript | Command::kAtOnce | Command::kEachKey);
+}
+// Returns whether a command that combines keys stores its result, which needs a draft if it is large.
+inline bool stores_members(const Command& command) {
+  return command.has(Command::kWrite) && (command.is_in("set") || command.is_in("sorted-set"));
+}
 
 class KeyCommands final : public region::TransactionCommands {
  public:

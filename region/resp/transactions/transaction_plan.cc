@@ -29,13 +29,6 @@ bool can_be_split(const QueuedCommand& queued) {
   return queued.command->has(Command::kEachKey) && arguments > step && arguments % step == 0;
 }
 
-// Returns whether the command can name several keys, and its effect on one key depends on the others.
-bool combines_keys(const Command& command) {
-  if (command.has(Command::kIsolated)) return true;
-  return may_name_several_keys(command) &&
-         !command.has(Command::kScript | Command::kAtOnce | Command::kEachKey);
-}
-
 bool combines_groups(const TransactionPlan& plan, uint32_t index) {
   const QueuedCommand& queued = plan.commands()[index];
   return combines_keys(*queued.command) &&
@@ -287,7 +280,8 @@ class Planner {
     const Command& command = *commands_[index].command;
     const bool is_among_others = command.has(Command::kIsolated) ||
                                  std::ranges::any_of(keys, [this](KeyView key) { return needs_hold(key); });
-    if (grouping_ != Grouping::without_holds && (is_among_others || writes_key_at(command, 1)))
+    if (grouping_ != Grouping::without_holds &&
+        (is_among_others || writes_key_at(command, 1) || stores_members(command)))
       return add_held(index, keys);
     if (is_among_others)
       refusal_ = {ErrorCode::not_offered,
@@ -301,9 +295,12 @@ class Planner {
   void add_held(uint32_t index, const std::vector<KeyView>& keys) {
     const Command& command = *commands_[index].command;
     const bool renames = command.has(Command::kMoves) && command.has(Command::kIsolated);
+    // The pages of a ZRANGESTORE could miss a member whose score changes.
+    const bool locks_all =
+        command.has(Command::kIsolated) || (command.is_in("sorted-set") && keys.size() == 2);
     std::map<KeyView, uint32_t, KeyLess> places;  // for each group to lock, its first index in `keys`
     for (uint32_t place = 0; place < keys.size(); ++place)
-      if (writes_key_at(command, place) || needs_hold(keys[place]) || command.has(Command::kIsolated))
+      if (writes_key_at(command, place) || needs_hold(keys[place]) || locks_all)
         places.try_emplace(plan_.group_of(keys[place]), place);
     const auto count = static_cast<uint32_t>(places.size());
     if (!combining_) {
