@@ -186,7 +186,9 @@ TEST_CASE("http requests: empty lines before a request, passed over") {
 }
 
 TEST_CASE("http requests: a header that is read, refused where it comes twice") {
-  for (const char* name : kCallHeaders) CHECK(refused(kPut + name + ": 1\r\n" + name + ": 2\r\n\r\n") == 400);
+  for (const char* name : kCallHeaders)
+    if (!BytesView(name).starts_with("If-"))
+      CHECK(refused(kPut + name + ": 1\r\n" + name + ": 2\r\n\r\n") == 400);
   CHECK(refused(kPut + "Sec-Fetch-Site: none\r\nSec-Fetch-Site: cross-site\r\n\r\n") == 400);
 }
 

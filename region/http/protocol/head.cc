@@ -37,6 +37,16 @@ std::optional<std::string> header(const Fields& fields, const char* name) {
   return std::string(at->value());
 }
 
+// A list of entity tags may be split over several lines (RFC 9110, 5.3).
+bool is_list_header(BytesView name) { return name == "If-Match" || name == "If-None-Match"; }
+
+std::optional<std::string> joined_header(const Fields& fields, const char* name) {
+  std::optional<std::string> all;
+  for (auto [line, end] = fields.equal_range(name); line != end; ++line)
+    (all ? all->append(", ") : all.emplace()).append(std::string_view(line->value()));
+  return all;
+}
+
 // Lines that go on in the next one (RFC 9112, 5.2). Beast joins them; others see another header.
 bool is_folded(BytesView text) {
   return text.find("\r\n ") != BytesView::npos || text.find("\r\n\t") != BytesView::npos;
@@ -69,7 +79,7 @@ void take_host_of_target(Call& call) {
 }
 
 std::optional<Answer> refuse(const Fields& fields, const Call& call) {
-  const auto twice = [&](const char* name) { return fields.count(name) > 1; };
+  const auto twice = [&](const char* name) { return fields.count(name) > 1 && !is_list_header(name); };
   for (const std::span<const char* const> names :
        std::initializer_list<std::span<const char* const>>{kSingle, kCallHeaders})
     if (const auto name = std::ranges::find_if(names, twice); name != names.end())
@@ -134,8 +144,8 @@ std::optional<Answer> parse_head(BytesView text, Head& head) {
   call.session = header(fields, "Atoll-Session");
   call.expires_in = header(fields, "Atoll-Expires-In");
   call.idempotency_key = header(fields, "Idempotency-Key");
-  call.if_match = header(fields, "If-Match");
-  call.if_none_match = header(fields, "If-None-Match");
+  call.if_match = joined_header(fields, "If-Match");
+  call.if_none_match = joined_header(fields, "If-None-Match");
   head.expects_continue =
       !call.http_1_0 && beast::iequals(header(fields, "Expect").value_or(""), "100-continue");
   if (auto refused = refuse(fields, call)) return refused;
