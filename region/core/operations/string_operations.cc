@@ -9,6 +9,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
+#include "region/request/value_condition.h"
 
 namespace atolldb::region {
 
@@ -82,6 +83,25 @@ Response read_string(crdt::Replica& data, KeyView key, Bytes* memory) {
 Result<Mutation> set_string(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
   if (has_condition(request)) return set_if(data, request, dot, stamp);
   return crdt::strings::set(data, request.key, request.value, dot, stamp);
+}
+
+Result<Mutation> compare_and_set(crdt::Replica& data, const Request& request, const Dot& dot,
+                                 crdt::Hlc stamp) {
+  if (request.condition != Condition::none) return takes_no_condition(request.op);
+  if (!has_right_arguments(request)) return wrong_arguments(request);
+  const auto condition = ValueCondition::parse(request.args[0], request.args[1]);
+  if (!condition) return {Errc::invalid, "found an unknown comparison, expected ifeq, ifne, ifdeq or ifdne"};
+  if (!condition->has_valid_operand()) return {Errc::invalid, ValueCondition::kBadDigest};
+  auto found = string_at(data, request.key);
+  if (!found) return found.error();
+  std::optional<Bytes>& old = *found;
+  Result<Mutation> out = Mutation{};
+  if (condition->holds_for(old)) out = crdt::strings::set(data, request.key, request.value, dot, stamp);
+  if (out && request.want_old && old) {
+    out->found = true;
+    out->value = std::move(*old);
+  }
+  return out;
 }
 
 Result<Mutation> add_decimal_to_counter(crdt::Replica& data, const Request& request, const Dot& dot,

@@ -4,6 +4,7 @@
 #include <unordered_set>
 
 #include "region/request/arguments.h"
+#include "region/request/value_condition.h"
 #include "region/request/write_effects.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
@@ -42,9 +43,14 @@ std::optional<std::string> read_set_options(const Words<BytesView>& words, size_
     } else if (equals(word, "get")) {
       request.want_old = true;
     } else if (!expiry.take(words, i, "keepttl")) {
-      return kSyntax;
+      Bytes name = lower(word);
+      if (++i == words.size() || request.op != Op::set || !region::ValueCondition::parse(name, {}))
+        return kSyntax;
+      request.op = Op::set_if;
+      request.args = {std::move(name), Bytes(words[i])};
     }
   }
+  if (request.op != Op::set && request.condition != Condition::none) return kSyntax;
   return expiry.read(request.expiry);
 }
 
@@ -68,14 +74,41 @@ void getset(Call& call) {
   call.ask(std::move(request), render_value);
 }
 
+Request read_to_compare(BytesView key) {
+  Request request = request_of(Op::get, key);
+  region::arg::IsInternalRead::set(request, true);
+  return request;
+}
+
 Routine delifeq(Conversation& c, const Node&) {
-  Request get = request_of(Op::get, c.words[1]);
-  region::arg::IsInternalRead::set(get, true);
-  const Response stored = co_await c.ask(std::move(get));
+  const Response stored = co_await c.ask(read_to_compare(c.words[1]));
   if (c.failed(stored)) co_return;
   if (!stored.found || stored.value != c.words[2]) co_return c.reply.integer(0);
   const Response deleted = co_await c.ask(request_of(Op::del, c.words[1]));
   if (!c.failed(deleted)) c.reply.integer(1);
+}
+
+Routine delex(Conversation& c, const Node&) {
+  if (c.words.size() != 2) {
+    if (c.words.size() != 4) co_return c.reply.error(wrong_arity(c.words[0]));
+    const auto condition = region::ValueCondition::parse(lower(c.words[2]), c.words[3]);
+    if (!condition) co_return c.reply.error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
+    if (!condition->has_valid_operand())
+      co_return c.reply.error(Failure(ErrorCode::other, region::ValueCondition::kBadDigest));
+    const Response stored = co_await c.ask(read_to_compare(c.words[1]));
+    if (stored.code == Errc::wrong_type)
+      co_return c.reply.error("ERR Key should be of string type if conditions are specified");
+    if (c.failed(stored)) co_return;
+    if (!stored.found || !condition->holds_for(stored.value)) co_return c.reply.integer(0);
+  }
+  const Response deleted = co_await c.ask(request_of(Op::del, c.words[1]));
+  if (!c.failed(deleted)) c.reply.integer(deleted.number);
+}
+
+uint64_t flags_of_delex(std::span<const BytesView> words) { return words.size() == 2 ? kClears : kNoFlags; }
+
+void render_digest(Writer& reply, Response&& response, int64_t) {
+  response.found ? reply.bulk(region::digest_of_value(response.value)) : reply.null();
 }
 
 void append(Call& call) {
@@ -194,7 +227,8 @@ std::optional<std::string> read_msetex(const Conversation& c, std::vector<Reques
   if (pairs.is_malformed) return "ERR wrong number of key-value pairs";
   Request options = request_of(Op::set, {});
   const auto fault = read_set_options(Words<BytesView>(words), pairs.end, options);
-  if (fault || options.want_old) return options.want_old ? kSyntax : *fault;
+  if (options.want_old || options.op != Op::set) return kSyntax;
+  if (fault) return *fault;
   for (size_t i = pairs.begin; i < pairs.end; i += pairs.step) {
     sets.emplace_back(options).key = Key(words[i]);
     sets.back().value = words[i + 1];
@@ -267,8 +301,12 @@ constexpr Command kStringCommands[] = {
     {"decr", 2, kFastWrite | kIncrements, one_key(kChanges), "string", "Subtracts one from a counter.", decr},
     {"decrby", 3, kFastWrite | kIncrements, one_key(kChanges), "string", "Subtracts a number from a counter.",
      decrby},
+    {"delex", -2, kFastWrite | kIsolated | kOneStep | kReadsValues | kFormat15, one_key(kRemoves), "string",
+     "Deletes a key: IFEQ, IFNE, IFDEQ, IFDNE.", nullptr, delex, kNoSubcommands, flags_of_delex},
     {"delifeq", 3, kWrite | kIsolated | kOneStep | kReadsValues | kFormat15, one_key(kDeletes), "string",
      "Deletes a key if it has this value.", nullptr, delifeq},
+    {"digest", 2, kRead | kReadsValues | kFormat15, one_key(kReads), "string", "Returns a hash of a value.",
+     plain<Op::get, render_digest>},
     {"get", 2, kRead | kReadsAhead | kReadsValues, one_key(kReads), "string", "Returns the value of a key.",
      get},
     {"getdel", 2, kFastWrite | kReadsValues | kPops, one_key(kTakes), "string",
@@ -292,7 +330,7 @@ constexpr Command kStringCommands[] = {
     {"msetnx", -3, kWrite, key_range(kCreates, 1, -1, 2), "string",
      "Sets several keys if none of them exists.", nullptr, msetnx},
     {"set", -3, kWrite | kOfCelery | kSwapsWithGet, varying_key(key_use_of_set), "string",
-     "Sets a value: NX, XX, GET, EX, PX, EXAT, PXAT, KEEPTTL.", set},
+     "Sets a value: NX, XX, IFEQ, IFNE, IFDEQ, IFDNE, GET, EX, PX, EXAT, PXAT, KEEPTTL.", set},
     {"setnx", 3, kFastWrite, one_key(kCreates), "string", "Sets a value if the key does not exist.", setnx},
     {"setrange", 4, kWrite, one_key(kUpdates), "string", "Writes into a value, and returns its length.",
      setrange},
