@@ -79,7 +79,8 @@ class Stream {
   // Moves each cursor back in front of its first unread entry, because a piece has no holes.
   void rewind_to_unread(Group& group) const;
   // Returns how many entries the group has yet to read, or nothing if only a long walk could tell.
-  std::optional<uint64_t> lag(const Group& group);
+  // As in Redis, a client can make the lag negative with ENTRIESREAD.
+  std::optional<int64_t> lag(const Group& group);
 
   std::optional<Consumer> consumer(GroupNumber group, BytesView name) const;
   std::vector<Consumer> consumers(GroupNumber group, size_t at_most = SIZE_MAX) const;

@@ -208,7 +208,10 @@ void StreamUpdate::deliver(Group group, BytesView consumer, bool stays_pending, 
   });
   if (delivered.empty()) return;
   const GroupNumber number = group_number(group.name);
-  const bool may_have_gaps = sum_of_tops().max_deleted >= delivered.front().id;
+  const Top sum = sum_of_tops();
+  // A trim may have removed entries that the group has not read, and so has not counted.
+  if (!has_several_lanes() && group.last < lanes().begin()->second) group.entries_read.reset();
+  const bool may_have_gaps = sum.max_deleted >= std::min(group.last, delivered.front().id);
   const Progress before = may_have_gaps || !group.entries_read ? progress() : Progress{};
   for (auto& [lane, cursor] : group.cursors) cursor.borrowed.clear();
   for (const FoundEntry& entry : delivered) {
@@ -216,17 +219,18 @@ void StreamUpdate::deliver(Group group, BytesView consumer, bool stays_pending, 
     pass_entry(cursor, entry);
     const bool is_counted =
         entry.id > group.last || has_several_lanes();  // A returned entry has counted before.
+    const bool has_gaps = before.has_gaps_from(std::min(group.last, entry.id));
     group.last = std::max(group.last, entry.id);
     if (is_counted)
-      group.entries_read = group.entries_read && !before.has_gaps_from(entry.id)
-                               ? *group.entries_read + 1
-                               : before.entries_up_to(entry.id);
+      group.entries_read =
+          group.entries_read && !has_gaps ? *group.entries_read + 1 : before.entries_up_to(entry.id);
     if (stays_pending) add_pending({number, entry.id, Bytes(consumer), now_ms(), 1}, entry);
   }
   for (auto& [lane, cursor] : group.cursors) limit_holes(lane, cursor);
   // Concurrent reads in several regions make the count drift, so it is corrected whenever the group catches
   // up.
-  if (has_several_lanes() && count_unread(group, 1) == 0) group.entries_read = sum_of_tops().added;
+  if (has_several_lanes() ? count_unread(group, 1) == 0 : delivered.back().id == sum.last)
+    group.entries_read = sum.added;
   follow_own_tops();
   put(Consumer{number, Bytes(consumer), now_ms()});
   put_group(std::move(group), true);

@@ -64,20 +64,26 @@ std::optional<uint64_t> Stream::Progress::entries_up_to(const Id& id) const {
 
 // Late entries, and those that have returned, lie below the last delivered id. The counters then give only an
 // estimate.
-std::optional<uint64_t> Stream::lag(const Group& group) {
-  bool is_counted = has_several_lanes();
-  walk_unread(group, [&](const FoundEntry& first) {
-    is_counted = is_counted || first.id <= group.last;
+std::optional<int64_t> Stream::lag(const Group& group) {
+  std::optional<Id> next;
+  walk_unread(group, [&next](const FoundEntry& first) {
+    next = first.id;
     return false;
   });
+  const bool is_counted = has_several_lanes() || (next && *next <= group.last);
   const uint64_t counted = is_counted ? count_unread(group, kCountedLagMax) : 0;
-  if (is_counted && counted < kCountedLagMax) return counted;
+  if (is_counted && counted < kCountedLagMax) return static_cast<int64_t>(counted);
   const Progress now = progress();
+  const uint64_t added = now.totals.added;
+  if (!next && group.last == now.totals.last && group.entries_read > added)
+    return static_cast<int64_t>(added - *group.entries_read);
+  if (!next) return 0;
+  if (group.last < now.first) return static_cast<int64_t>(now.length);  // Trimmed entries do not count.
   const std::optional<uint64_t> read = group.entries_read && !now.has_gaps_from(group.last)
                                            ? group.entries_read
                                            : now.entries_up_to(group.last);
   if (!read) return std::nullopt;
-  return std::max(counted, now.totals.added - std::min(*read, now.totals.added));
+  return static_cast<int64_t>(std::max(counted, std::min(now.length, added - std::min(*read, added))));
 }
 
 // -- Consumers

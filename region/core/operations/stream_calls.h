@@ -64,6 +64,9 @@ class Reply {
   Reply& number(std::optional<uint64_t> value) {
     return value ? line(':', std::min<uint64_t>(*value, INT64_MAX)) : null();
   }
+  Reply& signed_number(std::optional<int64_t> value) {
+    return value ? raw(":").raw(std::to_string(*value)).raw("\r\n") : null();
+  }
   Reply& null() { return raw(is_resp3_ ? "_\r\n" : "$-1\r\n"); }
   Reply& null_array() { return raw(is_resp3_ ? "_\r\n" : "*-1\r\n"); }
   Reply& entry(const FoundEntry& found);

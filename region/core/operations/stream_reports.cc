@@ -159,7 +159,7 @@ class StreamReport {
 
   void write_progress(const Group& group) {
     out_.text("last-delivered-id").id(group.last).text("entries-read").number(group.entries_read);
-    out_.text("lag").number(stream_.lag(group));
+    out_.text("lag").signed_number(stream_.lag(group));
   }
 
   void write_full_group(const Group& group, uint64_t count) {
