@@ -55,8 +55,9 @@ struct Units;
 struct Origin {
   RegionId region{};
   size_t regions = 1;
-  bool versions_lists = false;  // All nodes show only one version of a list.
-  bool records_basis = false;   // There are several regions, and all nodes read Live::basis and delete marks.
+  bool records_activity = false;  // All nodes read streams::Consumer::active_ms.
+  bool versions_lists = false;    // All nodes show only one version of a list.
+  bool records_basis = false;  // There are several regions, and all nodes read Live::basis and delete marks.
   size_t packed_from = SIZE_MAX;  // A draft of more rows packs its items, which all nodes can read.
 };
 

@@ -148,7 +148,7 @@ class OneRegion(SharedClusterTest):
         client.call("XADD", "w", "*", "f", "job")
         self.assertEqual([values(reader.read()[0][1]) for reader in readers[:3]], [["job"]] * 3)
         client.call("DEL", "w")
-        self.assertRegex(readers[3].read().args[0], "^UNBLOCKED")
+        self.assertRegex(readers[3].read().args[0], "^NOGROUP No such key")
 
     def test_blocked_readers_get_the_last_entry_of_a_stream_that_is_deleted_at_once(self):
         client, *readers = (connect(self, self.cluster, "eu-1") for _ in range(3))

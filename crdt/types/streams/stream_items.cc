@@ -79,7 +79,10 @@ struct ValueWriter {
     for (const auto& [first, id] : pairs) (*this)(first, id);
   }
 
-  // Formats 12 and 14 append these members, unless they have their defaults.
+  // Formats 12, 14 and 15 append these members, unless they have their defaults.
+  void extension(const Consumer& consumer) {
+    if (consumer.active_ms) put(consumer.active_ms);
+  }
   void extension(const Top& top) {
     if (!top.run) return;
     (*this)(top.run->series, top.run->from, top.run->to);
@@ -134,6 +137,9 @@ struct ValueReader {
     }
   }
 
+  void extension(Consumer& consumer) {
+    if (!in.done()) take(consumer.active_ms);
+  }
   void extension(Top& top) {
     if (in.done()) return;
     Run& run = top.run.emplace();
@@ -173,6 +179,7 @@ void layout(auto& io, auto& item) {
     io(pending->consumer, pending->delivered_ms, pending->deliveries, pending->awaited);
   if (auto* top = std::get_if<Top>(&item)) io.extension(*top);
   if (auto* group = std::get_if<Group>(&item)) io.extension(*group);
+  if (auto* consumer = std::get_if<Consumer>(&item)) io.extension(*consumer);
   if (auto* pending = std::get_if<Pending>(&item)) io.extension(*pending);
 }
 

@@ -139,6 +139,11 @@ struct Consumer {
   GroupNumber group = 0;
   Bytes name;
   uint64_t seen_ms = 0;
+  // local: the time of the last delivery, or 0 if there was none. Without this member, that time is
+  // `seen_ms`.
+  std::optional<uint64_t> active_ms = {};
+
+  uint64_t last_delivery_ms() const { return active_ms.value_or(seen_ms); }
 };
 
 // A delivery that has not been acknowledged. Its consumer may lack a row, and so may its group.

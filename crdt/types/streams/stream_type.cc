@@ -173,6 +173,7 @@ Bytes value_for_piece(Item&& item) {
     group->writer.reset();
     group->relies_on.reset();
   }
+  if (auto* consumer = std::get_if<Consumer>(&item)) consumer->active_ms.reset();
   return value_of(item);
 }
 

@@ -64,11 +64,12 @@ enum class Feature : uint8_t {
   sibling_basis = 15,  // A sibling names the increments or the TTL on which it builds (rules 54 and 69).
   node_streams = 15,   // Two nodes number their updates across partitions (rule 72).
   link_lanes = 15,     // Links within a region carry segments, and headers report slow disks (rules 80, 81).
-  found_items = 15,    // An Append describes the items that its update replaces.
-  packed_items = 15,   // A large update compresses its items, and a checkpoint may hold it half merged.
-  woken_moves = 15,    // The wait of a BLMOVE names its destination.
-  read_barriers = 15,  // A follower answers its own clients' reads after a barrier (rule 73).
-  race_reports = 15,   // Regions compare their pops and locks, and a node's status names the keys of races.
+  consumer_activity = 15,  // A stream's consumer records its last delivery apart from its last contact.
+  found_items = 15,        // An Append describes the items that its update replaces.
+  packed_items = 15,       // A large update compresses its items, and a checkpoint may hold it half merged.
+  woken_moves = 15,        // The wait of a BLMOVE names its destination.
+  read_barriers = 15,      // A follower answers its own clients' reads after a barrier (rule 73).
+  race_reports = 15,  // Regions compare their pops and locks, and a node's status names the keys of races.
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

@@ -67,6 +67,8 @@ std::optional<Id> take_read_position(Arguments& args, bool of_group) {
   args.require(!args.take("$"),
                "The $ ID is meaningless in the context of XREADGROUP: use > for new entries, or an id for "
                "this consumer's pending entries");
+  args.require(!args.take("+"),
+               "The + ID is meaningless in the context of XREADGROUP: use > for new entries");
   args.require(
       !args.take(">"),
       "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.");

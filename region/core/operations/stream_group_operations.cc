@@ -11,7 +11,7 @@ namespace atolldb::region {
 namespace stream_calls {
 namespace {
 
-// A consumer that asks for its pending entries, and has none, writes its time of contact at most this often.
+// A consumer that gets no entries writes its time of contact at most this often.
 constexpr uint64_t kContactEveryMs = 10'000;
 constexpr size_t kClaimedBytesMax = 24U << 20;
 
@@ -33,6 +33,15 @@ std::vector<Pending> first_pending(const Stream& stream, GroupNumber group, std:
   consumer ? stream.walk_pending_of(group, *consumer, {from}, take)
            : stream.walk_pending(group, {from}, false, take);
   return found;
+}
+
+// Creates the consumer of a command that has delivered nothing, or records that the consumer is still there.
+void note_contact(StreamUpdate& stream, Consumer consumer) {
+  const std::optional<Consumer> known = stream.consumer(consumer.group, consumer.name);
+  if (known && idle_ms(consumer.seen_ms, known->seen_ms) < kContactEveryMs) return;
+  if (stream.key().replica().origin().records_activity)
+    consumer.active_ms = known ? known->last_delivery_ms() : 0;
+  stream.put(std::move(consumer));
 }
 
 // -- XGROUP
@@ -153,8 +162,6 @@ Id read_history(Claim& claim, Id after) {
       ++seen;
     }
   }
-  const std::optional<Consumer> known = claim.stream.consumer(consumer.group, consumer.name);
-  if (!known || idle_ms(consumer.seen_ms, known->seen_ms) >= kContactEveryMs) claim.stream.put(consumer);
   return after;
 }
 
@@ -198,6 +205,7 @@ Written claim_ids(Claim& claim, const std::vector<Id>& ids, bool forces) {
                                    std::to_string(kClaimedBytesMax >> 20) +
                                    " MiB together, and nothing was done; claim fewer at once"};
   }
+  if (!claim.has_claimed) note_contact(claim.stream, claim.consumer);
   return with_values(std::move(claim.page.values));
 }
 
@@ -215,6 +223,7 @@ crdt::Mutation claim_from(Claim& claim, const Id& first, uint64_t count) {
     claim.stream.remove_pending(one);
     deleted.push_back(Reply(claim.request).id(one.id).take());
   }
+  if (!claim.has_claimed) note_contact(claim.stream, claim.consumer);
   return with_values({Reply(claim.request).id(next).take(),
                       Reply(claim.request).list(claim.page.values).take(),
                       Reply(claim.request).list(deleted).take()});
@@ -230,6 +239,7 @@ Written read_group(Claim& claim, BytesView name, Arguments& args) {
   const auto add = [&](const FoundEntry& entry) { return claim.page.add(Reply(claim.request).entry(entry)); };
   Bytes position = after ? text_of(read_history(claim, *after)) : ">";
   if (!after) claim.stream.deliver(std::move(*group), claim.consumer.name, !args.take("noack"), add);
+  if (after ? !claim.has_claimed : claim.page.values.empty()) note_contact(claim.stream, claim.consumer);
   if (claim.page.has_room() || claim.page.is_complete()) position.clear();
   crdt::Mutation read = with_values(std::move(claim.page.values));
   read.value = std::move(position);
@@ -282,7 +292,7 @@ Result<crdt::Mutation> change_group(crdt::Replica& data, const Request& request,
     const Consumer consumer{group_number(name), Bytes(args.name()), stream.now_ms()};
     if (!adds) return remove_consumer(stream, consumer);
     if (stream.consumer(consumer.group, consumer.name)) return with_count(0);
-    stream.put(consumer);
+    note_contact(stream, consumer);
     return with_count(1);
   });
 }

@@ -115,6 +115,12 @@ bool discard_expired_entries(const Writing& by, const std::vector<IdRange>& rang
          rows.size() <= entries_max;
 }
 
+// Works like take_read_position(), but also accepts the `+` with which XREAD asks for the last entry.
+std::optional<Id> take_position_in(Stream& stream, Arguments& args, bool of_group) {
+  if (of_group || !args.take("+")) return take_read_position(args, of_group);
+  return predecessor(stream.end_id(true));
+}
+
 // Two lanes can have the same explicit id. A page does not end between such entries, where no cursor can
 // point.
 Response page_of_entries(Stream& stream, const Request& request, IdRange range, uint64_t wanted) {
@@ -165,7 +171,8 @@ Response get_later_entries(crdt::Replica& data, const Request& request) {
   stream_calls::Arguments args(request);
   args.word();
   return read_stream(data, request, args, [&](stream_calls::Stream& stream) {
-    const auto first = successor(take_read_position(args, false).value_or(stream_calls::kLastId));
+    const auto first =
+        successor(stream_calls::take_position_in(stream, args, false).value_or(stream_calls::kLastId));
     const uint64_t wanted = stream_calls::all_unless_positive(args.number());
     return first ? stream_calls::page_of_entries(stream, request, {*first}, wanted) : Response();
   });
@@ -177,7 +184,7 @@ Response get_read_position(crdt::Replica& data, const Request& request) {
     const bool of_group = request.args.size() > 1;
     if (of_group && !stream.group(request.args[1]))
       return stream_calls::no_key_or_group(stream, request.args[1], true);
-    const auto id = take_read_position(args, of_group);
+    const auto id = stream_calls::take_position_in(stream, args, of_group);
     return Response{.value = id ? text_of(*id) : of_group ? ">" : text_of(stream.totals().last)};
   });
 }
@@ -260,6 +267,8 @@ Result<crdt::Mutation> set_last_id(crdt::Replica& data, const Request& request, 
   if (max_deleted == stream_calls::Id{}) max_deleted.reset();
   return write_stream({data, request, dot, stamp}, args, [&](stream_calls::StreamUpdate& stream) {
     args.require(stream.exists(), "no such key");
+    args.require(stream.totals().max_deleted <= last,
+                 "The ID specified in XSETID is smaller than current max_deleted_entry_id");
     args.require(stream.end_id(true) <= last,
                  "The ID specified in XSETID is smaller than the target stream top item");
     args.require(!added || *added >= stream.length(),

@@ -90,8 +90,11 @@ class StreamReport {
     const std::vector<Consumer> consumers = stream_.consumers(group);
     out_.array(consumers.size());
     for (const Consumer& one : consumers) {
-      out_.map(3).text("name").text(one.name).text("pending").number(counts[one.name]);
-      out_.text("idle").number(idle_ms(stream_.key().replica().real_time(), one.seen_ms));
+      const uint64_t now_ms = stream_.key().replica().real_time(), active_ms = one.last_delivery_ms();
+      out_.map(4).text("name").text(one.name).text("pending").number(counts[one.name]);
+      out_.text("idle").number(idle_ms(now_ms, one.seen_ms));
+      out_.text("inactive")
+          .signed_number(active_ms == 0 ? -1 : static_cast<int64_t>(idle_ms(now_ms, active_ms)));
     }
   }
 
@@ -184,7 +187,9 @@ class StreamReport {
       stream_.walk_pending_of(number, consumer.name, {}, [&](Pending&& one) {
         return add(own, Reply(request_).array(3).id(one.id).number(one.delivered_ms).number(one.deliveries));
       });
-      out_.map(4).text("name").text(consumer.name).text("seen-time").number(consumer.seen_ms);
+      const auto active_ms = static_cast<int64_t>(consumer.last_delivery_ms());
+      out_.map(5).text("name").text(consumer.name).text("seen-time").number(consumer.seen_ms);
+      out_.text("active-time").signed_number(active_ms == 0 ? -1 : active_ms);
       out_.text("pel-count").number(counts[consumer.name]).text("pending").list(own.values);
     }
   }

@@ -10,6 +10,7 @@ inline crdt::Origin origin_of(const NodeState& node) {
   return {
       .region = node.region,
       .regions = node.topology.regions.size(),
+      .records_activity = node.compatibility.allows(Feature::consumer_activity),
       .versions_lists = node.compatibility.allows(Feature::list_versions),
       .records_basis = node.topology.regions.size() > 1 && node.compatibility.allows(Feature::sibling_basis),
       .packed_from =

@@ -95,10 +95,12 @@ class StreamRead {
     return index;
   }
 
-  // A wait needs the id for which `$` stands. A group must not read one stream if another one would fail.
+  // A wait needs the id for which `$` or `+` stands. A group must not read one stream if another one would
+  // fail.
   std::vector<Request> position_requests() const {
     std::vector<Request> all;
-    if (of_group_ ? size() == 1 : !may_wait() || std::ranges::count(ids_, "$") == 0) return all;
+    const auto is_relative = [](BytesView id) { return id == "$" || id == "+"; };
+    if (of_group_ ? size() == 1 : !may_wait() || std::ranges::none_of(ids_, is_relative)) return all;
     for (size_t i = 0; i < size(); ++i) {
       all.emplace_back(request_of(Op::xposition, key(i))).args.push_back(ids_[i]);
       if (of_group_) all.back().args.push_back(c_.words[group_at_]);
@@ -147,9 +149,8 @@ class StreamRead {
     return next;
   }
 
-  // Returns the arguments of the wait. As in Redis, a woken read without COUNT gets at most 1,000 entries.
-  std::vector<Bytes> begin_waiting() {
-    if (count_ <= 0) count_ = 1'000;
+  // Returns the arguments of the wait.
+  std::vector<Bytes> arguments_of_wait() const {
     std::vector<Bytes> args;
     for (size_t i = 0; i < size(); ++i)
       args.insert(args.end(), {key(i), of_group_ ? region::kGroupReader + c_.words[group_at_]
@@ -182,15 +183,8 @@ class StreamRead {
 
   // Like answer(), for the one read after a wake-up. A plain read outwaits a key of another type.
   bool answer_woken(Response&& read, size_t index) {
-    const bool is_gone = read.outcome == region::Outcome::rejected &&
-                         (read.code == Errc::wrong_type || read.code == Errc::not_found);
-    if (is_gone || (read.outcome != region::Outcome::done && Failure(read).code == ErrorCode::no_group)) {
-      if (of_group_)
-        c_.reply.error(is_gone ? "UNBLOCKED the stream key no longer exists"
-                               : Failure(ErrorCode::no_group,
-                                         "the consumer group this client was blocked on no longer exists"));
-      return of_group_;
-    }
+    if (!of_group_ && read.outcome == region::Outcome::rejected && read.code == Errc::wrong_type)
+      return false;
     std::vector<Response> reads;
     reads.push_back(std::move(read));
     return answer(reads, index);
@@ -226,7 +220,10 @@ class StreamRead {
 
   const char* parse_streams(size_t at, size_t words) {
     if (words % 2 != 0)
-      return "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.";
+      return of_group_ ? "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must "
+                         "be specified."
+                       : "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be "
+                         "specified.";
     if (of_group_ && group_at_ == 0) return "ERR Missing GROUP option for XREADGROUP";
     keys_at_ = at;
     ids_.assign(c_.words.from(at + words / 2).begin(), c_.words.end());
@@ -284,7 +281,7 @@ Routine read_or_wait(Conversation& c, const Node& node, bool of_group) {
     if (read.answer(reads, 0)) co_return;
   }
   if (!read.may_wait()) co_return c.reply.null_array();
-  BlockedCommand blocked(c, node, region::Wait::For::stream, read.begin_waiting(), read.timeout_ms());
+  BlockedCommand blocked(c, node, region::Wait::For::stream, read.arguments_of_wait(), read.timeout_ms());
   while (!blocked.has_timed_out()) {
     const Response ended = co_await c.ask(blocked.begin_wait());
     if (!blocked.end_wait(ended)) co_return;
