@@ -113,6 +113,10 @@ struct Cursor {
   static constexpr uint64_t kKnowsImpliedRuns = 2;
 
   IdRanges delivered() const;
+  bool is_unread(const Id& id) const {
+    const auto above = holes.lower_bound(id);
+    return id > to || (above != holes.begin() && id <= std::prev(above)->second);
+  }
   void reopen(const Id& low, const Id& high) { add_range(holes, std::max(low, from), std::min(high, to)); }
 };
 

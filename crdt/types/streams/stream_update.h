@@ -61,6 +61,10 @@ class StreamUpdate : public Stream {
   void put_pending(Pending pending);
   // Returns false if the id is not pending.
   bool acknowledge(GroupNumber group, const Id& id);
+  // Unlike pending(), this function sees the changes of this update.
+  bool awaits_ack(GroupNumber group, const Id& id) const {
+    return check_id(id) && deliveries_of(group, id).acks_owed > 0;
+  }
   void remove_pending(const Pending& pending);
   void put(const Item& item);
   // Returns false if this update has removed the row already.

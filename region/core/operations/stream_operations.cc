@@ -115,6 +115,100 @@ bool discard_expired_entries(const Writing& by, const std::vector<IdRange>& rang
          rows.size() <= entries_max;
 }
 
+// XDELEX and XACKDEL look up at most this many pairs of an id and a group.
+constexpr size_t kReferencesMax = 2 * kElementsMax;
+
+// Runs XDELEX or XACKDEL.
+class EntryRemoval {
+ public:
+  EntryRemoval(Arguments& args, bool acknowledges)
+      : acknowledges_(acknowledges), group_name_(acknowledges ? args.name() : BytesView()) {
+    for (bool has_mode = false; args.has_more();) {
+      if (args.take("ids", 1)) {
+        take_ids(args);
+        continue;
+      }
+      drops_references_ = args.take("delref");
+      spares_referenced_ = !drops_references_ && args.take("acked");
+      args.require((sees_all_groups() || args.take("keepref")) && !std::exchange(has_mode, true),
+                   Arguments::kSyntax);
+    }
+    args.require(!ids_.empty(), "IDS option is required");
+  }
+
+  Written run(StreamUpdate& stream, const Request& request) {
+    if (acknowledges_) own_ = stream.group(group_name_);
+    if (sees_all_groups()) groups_ = stream.groups();
+    if (ids_.size() * groups_.size() > kReferencesMax)
+      return {Errc::too_large, "the ids times the stream's groups exceed " + std::to_string(kReferencesMax) +
+                                   ", and nothing was done; name fewer ids at once"};
+    crdt::Mutation out;
+    for (const IdRange& id : ids_)
+      out.values.push_back(
+          Reply(request).signed_number(stream.exists() ? remove(stream, id.first) : kNotFound).take());
+    if (removed_ == 0) out.is_change = false;
+    return out;
+  }
+
+  // Returns the ids whose entries go whatever the groups have read.
+  std::vector<IdRange> unconditional_ids() const {
+    return acknowledges_ || spares_referenced_ ? std::vector<IdRange>() : ids_;
+  }
+
+ private:
+  static constexpr int64_t kNotFound = -1, kRemoved = 1, kStillNeeded = 2;
+
+  bool sees_all_groups() const { return drops_references_ || spares_referenced_; }
+
+  void take_ids(Arguments& args) {
+    constexpr const char* kBadCount = "Number of IDs must be a positive integer";
+    const int64_t count = args.number(kBadCount);
+    args.require(count > 0, kBadCount);
+    args.require(count <= std::ssize(args.rest()),
+                 "The `numids` parameter must match the number of arguments");
+    for (ids_.clear(); args.has_more() && std::ssize(ids_) < count;) {
+      const Id id = args.id();
+      ids_.push_back({id, id});
+    }
+  }
+
+  int64_t remove(StreamUpdate& stream, const Id& id) {
+    if (acknowledges_ && !(own_ && stream.acknowledge(group_number(group_name_), id))) return kNotFound;
+    if (is_needed(stream, id)) return kStillNeeded;
+    for (const Group& group : groups_)
+      if (const GroupNumber number = group_number(group.name);
+          drops_references_ && stream.awaits_ack(number, id))
+        stream.remove_pending({.group = number, .id = id});
+    const uint64_t removed = stream.remove_entries(id);
+    removed_ += removed;
+    return acknowledges_ || removed > 0 ? kRemoved : kNotFound;
+  }
+
+  // A late entry is unread although it lies below a group's last id, so the cursor of its lane decides. If
+  // two regions have used one id, the acknowledgement of one entry must not remove the other entry.
+  bool is_needed(StreamUpdate& stream, const Id& id) const {
+    std::vector<Lane> lanes;
+    stream.walk({id, id}, false, [&lanes](const FoundEntry& entry) {
+      lanes.push_back(entry.lane());
+      return true;
+    });
+    const auto needs = [&](const Group& group) {
+      return stream.awaits_ack(group_number(group.name), id) || (lanes.empty() && id > group.last) ||
+             std::ranges::any_of(lanes, [&](Lane lane) { return group.cursor(lane).is_unread(id); });
+    };
+    if (spares_referenced_) return std::ranges::any_of(groups_, needs);
+    return own_ && (lanes.size() > 1 ? needs(*own_) : stream.awaits_ack(group_number(group_name_), id));
+  }
+
+  const bool acknowledges_;
+  const BytesView group_name_;
+  bool drops_references_ = false, spares_referenced_ = false;
+  std::vector<IdRange> ids_;
+  std::optional<Group> own_;
+  std::vector<Group> groups_;
+  uint64_t removed_ = 0;
+};
+
 // Works like take_read_position(), but also accepts the `+` with which XREAD asks for the last entry.
 std::optional<Id> take_position_in(Stream& stream, Arguments& args, bool of_group) {
   if (of_group || !args.take("+")) return take_read_position(args, of_group);
@@ -246,6 +340,18 @@ Result<crdt::Mutation> remove_entries(crdt::Replica& data, const Request& reques
   for (const Bytes& word : request.args)
     if (const auto id = crdt::streams::parse_id(word)) ids.push_back({*id, *id});
   stream_calls::discard_expired_entries(by, ids, UINT64_MAX, *written);
+  return written;
+}
+
+Result<crdt::Mutation> remove_unneeded_entries(crdt::Replica& data, const Request& request, const Dot& dot,
+                                               crdt::Hlc stamp) {
+  stream_calls::Arguments args(request);
+  stream_calls::EntryRemoval removal(args, request.op == Op::xackdel);
+  const stream_calls::Writing by{data, request, dot, stamp};
+  auto written = write_stream(
+      by, args, [&](stream_calls::StreamUpdate& stream) { return removal.run(stream, request); });
+  if (written && crdt::may_hide_extended(data))
+    stream_calls::discard_expired_entries(by, removal.unconditional_ids(), UINT64_MAX, *written);
   return written;
 }
 

@@ -313,6 +313,8 @@ constexpr uint64_t kReadsStreamPages = kReadOnly | kOneStep;
 constexpr Command kStreamCommands[] = {
     {"xack", -4, kFastWrite | kOnConsumers, one_key(kUpdates), "stream",
      "Acknowledges pending entries of a consumer group.", plain<Op::xack, render_number>},
+    {"xackdel", -6, kFastWrite | kFormat15, one_key(kRemoves), "stream",
+     "Acknowledges entries and removes them: KEEPREF, DELREF, ACKED.", plain<Op::xackdel, render_elements>},
     {"xadd", -5, kFastWrite | kEnqueues, one_key(kUpdates), "stream", "Appends an entry to a stream.",
      plain<Op::xadd, render_value>},
     {"xautoclaim", -6, kFastWrite, one_key(kRemoves), "stream", "Gives idle pending entries to a consumer.",
@@ -321,6 +323,8 @@ constexpr Command kStreamCommands[] = {
      plain<Op::xclaim, render_elements>},
     {"xdel", -3, kFastWrite, one_key(kRemoves), "stream", "Removes entries from a stream.",
      plain<Op::xdel, render_number>},
+    {"xdelex", -5, kFastWrite | kFormat15, one_key(kRemoves), "stream",
+     "Removes entries: KEEPREF, DELREF, ACKED.", plain<Op::xdelex, render_elements>},
     {"xgroup", -2, kWrite, key_at(kUpdates, 2), "stream", "Manages the consumer groups of a stream.", nullptr,
      xgroup, kOfXgroup},
     {"xinfo", -2, kReadOnly, key_at(kReads, 2), "stream",
