@@ -21,14 +21,17 @@ constexpr size_t kPageFields = 1000, kWholeFieldsMax = 256;
 constexpr size_t kPageBytes = 8u << 20;       // with one more value a frame holds it
 constexpr size_t kSiblingsBytes = 24u << 20;  // fits a frame with room to spare
 
-// A request may ask for a smaller page. As in Redis, a small map comes in one page nevertheless.
-size_t fields_of_page(crdt::Replica& data, const Request& request) {
-  const int64_t wanted = arg::PageSize::of(request);
-  if (wanted <= 0 || wanted >= static_cast<int64_t>(kPageFields)) return kPageFields;
-  if (request.args.empty())
-    if (const auto all = crdt::maps::count(data, request.key); all && *all <= kWholeFieldsMax)
-      return kPageFields;
-  return static_cast<size_t>(wanted);
+Response page_of_fields(crdt::Replica& data, const Request& request, size_t fields_max, size_t bytes_max) {
+  auto page = crdt::maps::fields(data, request.key, first_arg(request), fields_max, bytes_max);
+  if (!page) return rejected(page.error());
+  Response response;
+  response.values.reserve(2 * page->fields.size());
+  for (auto& [field, value] : page->fields) {
+    response.values.push_back(std::move(field));
+    response.values.push_back(std::move(value));
+  }
+  response.value = std::move(page->next);
+  return response;
 }
 
 Result<crdt::Mutation> set_field_if(crdt::Replica& data, const Request& request, const Dot& dot,
@@ -65,17 +68,15 @@ Response get_fields(crdt::Replica& data, const Request& request) {
 }
 
 Response get_page_of_fields(crdt::Replica& data, const Request& request) {
-  auto page =
-      crdt::maps::fields(data, request.key, first_arg(request), fields_of_page(data, request), kPageBytes);
-  if (!page) return rejected(page.error());
-  Response response;
-  response.values.reserve(2 * page->fields.size());
-  for (auto& [field, value] : page->fields) {
-    response.values.push_back(std::move(field));
-    response.values.push_back(std::move(value));
-  }
-  response.value = std::move(page->next);
-  return response;
+  const auto wanted = static_cast<size_t>(arg::PageSize::of(request));
+  if (wanted == 0 || wanted >= kPageFields) return page_of_fields(data, request, kPageFields, kPageBytes);
+  if (request.args.empty())
+    if (const auto all = crdt::maps::count(data, request.key);
+        all && *all >= wanted && *all <= kWholeFieldsMax)
+      if (Response page = page_of_fields(data, request, kPageFields, kPageFields * kCompactItemBytesMax);
+          is_whole_and_compact(page))
+        return page;
+  return page_of_fields(data, request, wanted, kPageBytes);
 }
 
 Response count_fields(crdt::Replica& data, const Request& request) {

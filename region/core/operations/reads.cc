@@ -1,5 +1,6 @@
 #include "region/core/operations/reads.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "crdt/base/canary.h"
@@ -37,6 +38,12 @@ Response response_with_count(const Result<uint64_t>& count) {
 Response response_with_value(Result<std::optional<Bytes>>&& value) {
   if (!value) return rejected(value.error());
   return {.found = value->has_value(), .value = std::move(*value).value_or(Bytes())};
+}
+
+bool is_whole_and_compact(const Response& page) {
+  return page.value.empty() && std::ranges::all_of(page.values, [](const Bytes& one) {
+           return one.size() <= kCompactItemBytesMax;
+         });
 }
 
 Response read_value(crdt::Replica& data, const Request& request) {

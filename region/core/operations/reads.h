@@ -35,6 +35,10 @@ Response read_string(crdt::Replica& data, KeyView key, Bytes* memory);
 Response response_with_count(const Result<uint64_t>& count);
 Response response_with_value(Result<std::optional<Bytes>>&& value);
 
+// As in Redis, a scan returns a collection of few items whole, unless a name or value is longer than this.
+inline constexpr size_t kCompactItemBytesMax = 64;
+bool is_whole_and_compact(const Response& page);
+
 inline BytesView first_arg(const Request& request) {
   return request.args.empty() ? BytesView() : BytesView(request.args[0]);
 }

@@ -23,14 +23,9 @@ namespace {
 constexpr size_t kPageElements = 1000, kWholeElementsMax = 512;
 constexpr size_t kSampleBytes = 16u << 20;  // fits a frame with room to spare
 
-// A request may ask for a smaller page. As in Redis, a small set comes in one page nevertheless.
-size_t elements_of_page(crdt::Replica& data, const Request& request) {
-  const int64_t wanted = arg::PageSize::of(request);
-  if (wanted <= 0 || wanted >= static_cast<int64_t>(kPageElements)) return kPageElements;
-  if (request.args.empty())
-    if (const auto all = crdt::sets::count(data, request.key); all && *all <= kWholeElementsMax)
-      return kPageElements;
-  return static_cast<size_t>(wanted);
+Response response_with_members(auto&& page) {
+  if (!page) return rejected(page.error());
+  return {.value = std::move(page->next), .values = std::move(page->elements)};
 }
 
 // At least so many members from a place in the set on, and round, or all where there are fewer: what some at
@@ -92,12 +87,16 @@ Result<std::vector<Bytes>> members_at_random(crdt::Replica& data, const Request&
 }  // namespace
 
 Response get_page_of_members(crdt::Replica& data, const Request& request) {
-  auto page = crdt::sets::members(data, request.key, first_arg(request), elements_of_page(data, request));
-  if (!page) return rejected(page.error());
-  Response response;
-  response.values = std::move(page->elements);
-  response.value = std::move(page->next);
-  return response;
+  const auto asked = static_cast<size_t>(arg::PageSize::of(request));
+  const size_t wanted = asked == 0 ? kPageElements : std::min(asked, kPageElements);
+  if (request.args.empty() && wanted <= kWholeElementsMax)
+    if (const auto all = crdt::sets::count(data, request.key);
+        all && *all >= wanted && *all <= kWholeElementsMax) {
+      Response page = response_with_members(
+          crdt::sets::members(data, request.key, {}, kPageElements, kPageElements * kCompactItemBytesMax));
+      if (is_whole_and_compact(page)) return page;
+    }
+  return response_with_members(crdt::sets::members(data, request.key, first_arg(request), wanted));
 }
 
 Response contains_member(crdt::Replica& data, const Request& request) {

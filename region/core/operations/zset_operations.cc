@@ -23,6 +23,7 @@ constexpr zsets::PageLimits kSmallRangePage{4'096, kRangePageBytes};
 constexpr zsets::PageLimits kWholeRange{kRangePageMembers, kWholeRangeBytes};
 constexpr zsets::PageLimits kTakenAtOnce{kElementsMax, 16U << 20};  // fits a frame with room to spare
 constexpr uint64_t kScanPageMembers = 1000, kWholeScanMax = 128;
+constexpr zsets::PageLimits kCompactPage{kScanPageMembers, (kScanPageMembers * kCompactItemBytesMax)};
 
 // -- Arguments
 
@@ -228,8 +229,9 @@ Response get_range_of_members(crdt::Replica& data, const Request& request) {
 Response get_page_of_scores(crdt::Replica& data, const Request& request) {
   if (request.args.empty())
     if (const auto all = crdt::maps::count(data, request.key, zsets::kTag); all && *all <= kWholeScanMax)
-      if (auto page = zsets::select(data, request.key, {}, {}, kRangePage); !page || page->next.empty())
-        return response_with_page(std::move(page));
+      if (Response page = response_with_page(zsets::select(data, request.key, {}, {}, kCompactPage));
+          is_whole_and_compact(page))
+        return page;
   const int64_t wanted = arg::PageSize::of(request);
   const uint64_t members =
       wanted > 0 ? std::min(static_cast<uint64_t>(wanted), kScanPageMembers) : kScanPageMembers;
