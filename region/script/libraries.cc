@@ -242,6 +242,19 @@ int seed_random(lua_State* lua) {
   return 0;
 }
 
+// A script must not read a clock, so os.clock() estimates the processor time from the script's steps.
+int estimate_seconds(lua_State* lua) {
+  constexpr double kStepsInSecond = 1e8;
+  lua_pushnumber(lua, static_cast<double>(run_of(lua).budget.work()) / kStepsInSecond);
+  return 1;
+}
+
+void open_os(lua_State* lua) {
+  lua_createtable(lua, 0, 1);
+  lua_pushcfunction(lua, estimate_seconds);
+  lua_setfield(lua, -2, "clock");
+}
+
 // -- tables that cannot be changed
 
 int refuse_unknown_global(lua_State* lua) {
@@ -356,16 +369,16 @@ void set_global(lua_State* lua, const char* name) {
 // Read-only tables tell people of their mistakes, as in Redis. Runs are kept apart by their heap.
 void open_libraries(lua_State* lua) {
   open_standard(lua);
-  const std::pair<const char*, void (*)(lua_State*)> libraries[] = {{"redis", open_redis},
-                                                                    {"cjson", open_json},
-                                                                    {"cmsgpack", open_msgpack},
-                                                                    {"bit", open_bit},
-                                                                    {"struct", open_struct}};
+  const std::pair<const char*, void (*)(lua_State*)> libraries[] = {
+      {"redis", open_redis}, {"cjson", open_json}, {"cmsgpack", open_msgpack},
+      {"bit", open_bit},     {"os", open_os},      {"struct", open_struct}};
   for (const auto& [name, open] : libraries) {
     open(lua);
     set_read_only(lua, -1, true);
     set_global(lua, name);
   }
+  lua_getglobal(lua, "redis");
+  set_global(lua, "server");                   // Valkey has this second name.
   for (const char* name : {"KEYS", "ARGV"}) {  // so that no run has to enlarge the table
     lua_pushboolean(lua, 0);
     set_global(lua, name);

@@ -145,7 +145,7 @@ void open_redis(lua_State* lua) {
                                                       {"REPL_REPLICA", 2},
                                                       {"REPL_SLAVE", 2},
                                                       {"REPL_ALL", kReplicatedToAll},
-                                                      {"REDIS_VERSION_NUM", 0x07000f}};
+                                                      {"REDIS_VERSION_NUM", 0x070400}};
   lua_createtable(lua, 0, std::size(kFunctions) + std::size(kNumbers) + 1);
   add_functions(lua, kFunctions);
   for (const auto& [name, number] : kNumbers) {

@@ -8,6 +8,7 @@
 #include "crdt/base/reply_head.h"
 #include "crdt/base/score.h"
 #include "crdt/base/size_limits.h"
+#include "region/resp/protocol/double_text.h"
 #include "region/script/commands.h"
 #include "region/script/libraries.h"
 
@@ -160,8 +161,7 @@ class ReplyWriter {
 
 Bytes text_of_number(lua_State* lua, double number) {
   spend(lua, kNumberSteps / 2);
-  char digits[32];
-  return {digits, std::to_chars(digits, std::end(digits), number, std::chars_format::general, 17).ptr};
+  return resp::double_text(number);
 }
 
 void push_tagged(lua_State* lua, const char* tag, BytesView text) {

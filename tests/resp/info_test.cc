@@ -125,7 +125,8 @@ TEST_CASE("RESP CLIENT INFO: the fields that clients take apart", "[resp]") {
   const Bytes line =
       "id=7 addr=10.0.0.9:4711 laddr=10.0.0.1:7001 fd=12 name=me age=3 idle=0 flags=N db=0 sub=0 psub=0 "
       "ssub=0 "
-      "multi=-1 qbuf=26 qbuf-free=0 argv-mem=10 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=36 "
+      "multi=-1 watch=0 qbuf=26 qbuf-free=0 argv-mem=10 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 "
+      "tot-mem=36 "
       "events=r "
       "cmd=client|info user=default redir=-1 resp=2 lib-name= lib-ver=\n";
   CHECK(ask({"client", "info"}) == "$" + std::to_string(line.size()) + "\r\n" + line + "\r\n");
@@ -170,7 +171,6 @@ TEST_CASE("RESP COMMAND INFO: tells of the one command whose keys stand behind t
         "*2\r\n$1\r\na\r\n$1\r\nb\r\n");
 }
 
-// As redis-server 7.0 answers.
 TEST_CASE("RESP COMMAND GETKEYS: reads no further than the words that it is asked about", "[resp]") {
   Asking ask;
   const auto keys_of = [&](std::vector<Bytes> words) {

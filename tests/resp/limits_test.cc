@@ -94,12 +94,7 @@ TEST_CASE("RESP SET and GETEX: options again and again, as Redis takes them", "[
     CHECK(refuses.asked.empty());
     CHECK(refuses.output().starts_with("-ERR"));
   }
-  // A time that cannot be matters only where there is a value.
   refuses.send({"GETEX", "missing", "EX", "0"});
-  refuses.answer(refuses.next(), {});
-  CHECK(refuses.output() == "$-1\r\n");
-  refuses.send({"GETEX", "k", "EX", "0"});
-  refuses.answer_value(refuses.next(), "v");
   CHECK(refuses.output() == "-ERR invalid expire time in 'getex' command\r\n");
 }
 

@@ -201,9 +201,10 @@ TEST_CASE("sandbox: a map has expired, a script fills its new life", "[script]")
 
 TEST_CASE("sandbox: nothing leads to files, the network, bytecode or the process", "[script]") {
   ScriptRig rig;
-  for (const Bytes name : {"io", "os", "package", "require", "module", "debug", "dofile", "loadfile", "load",
+  for (const Bytes name : {"io", "package", "require", "module", "debug", "dofile", "loadfile", "load",
                            "print", "coroutine", "newproxy", "getfenv", "setfenv"})
     CHECK_THAT(rig.run("return " + name), Contains("nonexistent global variable '" + name + "'"));
+  CHECK(rig.text("return next(os) .. tostring(next(os, 'clock'))") == "clocknil");
   CHECK(rig.text("return select(2, loadstring(string.dump(function() end)))") ==
         "found bytecode, expected script source");
   CHECK_THAT(rig.run("\x1bLuaQ"), Contains("found bytecode"));

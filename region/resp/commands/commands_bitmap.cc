@@ -116,7 +116,6 @@ void ask_about_bits(Call& call, Request&& request, const Words<BytesView>& range
 }
 
 void bitcount(Call& call) {
-  if (call.words.size() == 3) return call.reply.error(kSyntax);
   ask_about_bits(call, request_of(Op::bitcount, call.words[1]), call.words.from(2));
 }
 

@@ -36,8 +36,14 @@ size_t subscriptions_of(const Session& session, pubsub::Kind kind) {
   return session.subscriber ? session.subscriber->names(kind).size() : 0;
 }
 
-// The fields of Redis 7.0 in their order, which clients take apart by name, then those of 7.2. Only the
-// connection that asks has a known command.
+// Connections do not record their last command, but a subscription implies the command that has made it.
+const char* implied_command(const Session& session) {
+  if (subscriptions_of(session, pubsub::Kind::channel) > 0) return "subscribe";
+  if (subscriptions_of(session, pubsub::Kind::pattern) > 0) return "psubscribe";
+  return subscriptions_of(session, pubsub::Kind::shard) > 0 ? "ssubscribe" : "NULL";
+}
+
+// Returns the fields of Redis 7.4 in their order.
 std::string describe(const Call& call, const ClientState& client) {
   const Session& session = *client.session;
   const bool asks = &session == &call.session;
@@ -68,6 +74,7 @@ std::string describe(const Call& call, const ClientState& client) {
   field("psub", std::to_string(subscriptions_of(session, pubsub::Kind::pattern)));
   field("ssub", std::to_string(subscriptions_of(session, pubsub::Kind::shard)));
   field("multi", session.queued ? std::to_string(session.queued->commands().size()) : "-1");
+  field("watch", std::to_string(session.watched.tokens.size()));
   field("qbuf", std::to_string(command_bytes));
   field("qbuf-free", "0");
   field("argv-mem", std::to_string(argument_bytes));
@@ -76,7 +83,7 @@ std::string describe(const Call& call, const ClientState& client) {
   field("tot-mem", std::to_string(command_bytes + argument_bytes + client.output_bytes));
   const region::User* user = call.node.access->user_of(session.who);
   field("events", "r");
-  field("cmd", asks ? "client|" + lower(call.words[1]) : "NULL");
+  field("cmd", asks ? "client|" + lower(call.words[1]) : implied_command(session));
   field("user", user != nullptr ? user->name : region::kDefaultUser);
   field("redir", "-1");
   field("resp", std::to_string(static_cast<int>(session.protocol)));

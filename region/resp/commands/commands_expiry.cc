@@ -80,22 +80,14 @@ void set_expiring(Call& call, const char* option) {
 void setex(Call& call) { set_expiring(call, "ex"); }
 void psetex(Call& call) { set_expiring(call, "px"); }
 
-// GETEX reports an invalid expiry time only if the key has a value.
-void render_fault(Writer& reply, Response&& response, int64_t is_number) {
-  if (!response.found) return reply.null();
-  reply.error(is_number != 0 ? invalid_time("getex") : kNotANumber);
-}
-
 void getex(Call& call) {
   Request request = request_of(call.words.size() == 2 ? Op::get : Op::getex, call.words[1]);
   ExpiryOptions expiry(call.words[0]);
   for (size_t i = 2; i < call.words.size(); ++i)
     if (!expiry.take(call.words, i, "persist")) return call.reply.error(kSyntax);
-  const auto fault = expiry.read(request.expiry);
+  if (const auto fault = expiry.read(request.expiry)) return call.reply.error(*fault);
   if (expiry.keeps()) request.expiry = {};
-  if (!fault) return call.ask(std::move(request), render_value);
-  request.op = Op::get;
-  call.ask(std::move(request), render_fault, *fault != kNotANumber ? 1 : 0);
+  call.ask(std::move(request), render_value);
 }
 
 constexpr struct {

@@ -175,7 +175,8 @@ Routine run_search(Conversation& c, Result<Search> parsed) {
   if (c.any_failed(centre)) co_return;
   if (search.member && centre.back().found) {
     const std::optional<Point> point = point_at(centre.front(), 0);
-    if (!point) co_return c.reply.error("ERR could not decode requested zset member");
+    if (!point)
+      co_return c.reply.error("ERR member " + Bytes(search.member->substr(0, 128)) + " does not exist");
     search.area.centre = *point;
   }
   Hits hits(search);

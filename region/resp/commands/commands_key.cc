@@ -128,7 +128,7 @@ uint64_t share_mark(const Conversation& c, const Node& node, uint64_t cursor) {
 constexpr size_t kScanShownMax = 10'000, kScanLooksMin = 1000, kScanPartitionsMax = 1024;
 
 Routine scan(Conversation& c, const Node& node) {
-  const auto options = scan_options(c, 1, true);
+  const auto options = scan_options(c, 1, Op::keys);
   if (!options) co_return;
   const auto wanted = std::min<size_t>(options->count, kScanShownMax);
   std::vector<Bytes> shown;

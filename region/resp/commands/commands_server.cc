@@ -138,6 +138,7 @@ template <bool kWithFlags>
 void get_keys(Call& call) {
   const Words words = call.words.from(2);
   const Command* found = find_command(words[0]);
+  if (found != nullptr && !found->subcommands.empty() && words.size() == 1) return call.reply.error(kNoKeys);
   const Subcommand* sub =
       found == nullptr || found->subcommands.empty() ? nullptr : find_subcommand(*found, words[1]);
   if (found == nullptr || (sub == nullptr && !found->subcommands.empty()))
@@ -179,18 +180,30 @@ void infos(Call& call) {
 void count(Call& call) { call.reply.integer(static_cast<int64_t>(all_commands().size())); }
 
 void list(Call& call) {
-  if (call.words.size() > 2) return call.reply.error(kSyntax);
-  call.reply.array(all_commands().size());
-  for (const Command& one : all_commands()) call.reply.bulk(BytesView(one.name));
+  const bool is_filtered = call.words.size() == 5 && equals(call.words[2], "filterby");
+  const Bytes filter = is_filtered ? lower(call.words[3]) : Bytes();
+  if (call.words.size() > 2 && filter != "module" && filter != "aclcat" && filter != "pattern")
+    return call.reply.error(kSyntax);
+  const Bytes wanted = lower(call.words.back()), category = Bytes("@").append(wanted);
+  std::vector<Bytes> names;
+  for (const Command& one : all_commands()) {
+    if (filter == "module" || (filter == "aclcat" && std::ranges::count(categories_of(one), category) == 0))
+      continue;
+    names.emplace_back(one.name);
+    for (const Subcommand& sub : one.subcommands) names.push_back(Bytes(one.name) + "|" + sub.name);
+    if (!one.subcommands.empty()) names.push_back(Bytes(one.name) + "|" + kHelp.name);
+  }
+  if (filter == "pattern") std::erase_if(names, [&](const Bytes& name) { return !matches(wanted, name); });
+  call.reply.strings(names);
 }
 
 constexpr Subcommand kOfCommand[] = {
     {"count", 2, "", count},
     {"docs", -2, "[<name> ...]", docs},
-    {"getkeys", -4, "<command> <word> ...", get_keys<false>},
-    {"getkeysandflags", -4, "<command> <word> ...", get_keys<true>},
+    {"getkeys", -3, "<command> <word> ...", get_keys<false>},
+    {"getkeysandflags", -3, "<command> <word> ...", get_keys<true>},
     {"info", -2, "[<name> ...]", infos},
-    {"list", -2, "", list},
+    {"list", -2, "[FILTERBY MODULE|ACLCAT|PATTERN <value>]", list},
 };
 
 void command(Call& call) {

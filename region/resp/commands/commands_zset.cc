@@ -183,13 +183,22 @@ void count_range(Call& call, const char* kind) {
 void zcount(Call& call) { count_range(call, region::kByScore); }
 void zlexcount(Call& call) { count_range(call, region::kByLex); }
 
+void render_rank(Writer& reply, Response&& response, int64_t with_score) {
+  if (with_score == 0) return response.found ? reply.integer(response.number) : reply.null();
+  if (!response.found) return reply.null_array();
+  reply.array(2);
+  reply.integer(response.number);
+  write_score(reply, response.value);
+}
+
 void ask_for_rank(Call& call, bool descending) {
+  if (call.words.size() > 4) return call.reply.error(wrong_arity(call.words[0]));
+  const bool with_score = call.words.size() == 4;
+  if (with_score && !equals(call.words[3], "withscore")) return call.reply.error(kSyntax);
   Request request = request_of(Op::zrank, call.words[1]);
   request.args.emplace_back(call.words[2]);
   region::arg::Descending::set(request, descending);
-  call.ask(std::move(request), [](Writer& reply, Response&& response, int64_t) {
-    response.found ? reply.integer(response.number) : reply.null();
-  });
+  call.ask(std::move(request), render_rank, with_score ? 1 : 0);
 }
 void zrank(Call& call) { ask_for_rank(call, false); }
 void zrevrank(Call& call) { ask_for_rank(call, true); }
@@ -295,8 +304,8 @@ constexpr Command kSortedSetCommands[] = {
      "Returns the members in a lexical range.", nullptr, zrangebylex},
     {"zrangebyscore", -4, kReadsRange | kWalksItems, one_key(kReads), kSortedSetGroup,
      "Returns the members in a range of scores.", nullptr, zrangebyscore},
-    {"zrank", 3, kRead, one_key(kReads), kSortedSetGroup, "Returns a member's rank, counted from the lowest.",
-     zrank},
+    {"zrank", -3, kRead, one_key(kReads), kSortedSetGroup,
+     "Returns a member's rank, counted from the lowest.", zrank},
     {"zrem", -3, kFastWrite | kRepeatable | kSplitsItems, one_key(kRemoves), kSortedSetGroup,
      "Removes members from a sorted set.", plain<Op::zrem, render_number>},
     {"zremrangebylex", 4, kRemovesRange, one_key(kRemoves), kSortedSetGroup,
@@ -311,7 +320,7 @@ constexpr Command kSortedSetCommands[] = {
      "Returns a lexical range in descending order.", nullptr, zrevrangebylex},
     {"zrevrangebyscore", -4, kReadsRange | kWalksItems | kOfCelery, one_key(kReads), kSortedSetGroup,
      "Returns a range of scores in descending order.", nullptr, zrevrangebyscore},
-    {"zrevrank", 3, kRead, one_key(kReads), kSortedSetGroup,
+    {"zrevrank", -3, kRead, one_key(kReads), kSortedSetGroup,
      "Returns a member's rank, counted from the highest.", zrevrank},
     {"zscan", -3, kReadOnly | kMatches, one_key(kReads), kSortedSetGroup,
      "Iterates over the members of a sorted set.", nullptr, zscan},

@@ -10,6 +10,7 @@
 
 #include "crdt/base/decimal.h"
 #include "region/request/arguments.h"
+#include "region/resp/protocol/double_text.h"
 
 namespace atolldb::resp {
 
@@ -136,17 +137,12 @@ std::optional<RangeQuery> parse_range_query(const Words<Bytes>& words, RangeForm
 }
 
 Bytes redis_score(BytesView score) {
-  constexpr int kDigits = 17;
   constexpr size_t kExactDigitsMax = 15;  // A double holds such integers exactly, so their text stays.
   const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
   if (!score.empty() && score.size() <= kExactDigitsMax && score.front() != '0' &&
       std::ranges::all_of(score, is_digit))
     return Bytes(score);
-  std::array<char, 32> text{};
-  const double number = parse_score(score).value_or(0);
-  return {
-      text.data(),
-      std::to_chars(text.data(), text.data() + text.size(), number, std::chars_format::general, kDigits).ptr};
+  return double_text(parse_score(score).value_or(0));
 }
 
 void write_score(Writer& reply, BytesView score) { reply.real(redis_score(score)); }

@@ -247,8 +247,8 @@ bool equals(BytesView word, const char* option);  // ignores the case of `word`
 Bytes lower(BytesView word);
 // Parses an integer as Redis does: decimal, without spaces, a plus sign or leading zeros.
 std::optional<int64_t> parse_number(BytesView word);
-// The Redis version whose behaviour Atoll follows. Some client libraries check this version.
-inline constexpr const char* kRedisVersion = "7.0.15";
+// The Redis version whose data commands Atoll has. Some client libraries check this version.
+inline constexpr const char* kRedisVersion = "7.4.0";
 inline constexpr const char* kNotANumber = "ERR value is not an integer or out of range";
 inline constexpr int64_t kRepeatedMax = 1 << 20;  // the limit for random draws with repetition
 inline constexpr const char* kCountOutOfRange =

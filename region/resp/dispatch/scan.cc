@@ -31,7 +31,7 @@ std::optional<uint64_t> parse_cursor(BytesView word) {
 
 }  // namespace
 
-std::optional<ScanOptions> scan_options(Conversation& c, size_t first, bool with_type) {
+std::optional<ScanOptions> scan_options(Conversation& c, size_t first, Op op) {
   ScanOptions out;
   if (const auto cursor = parse_cursor(c.words[first])) {
     out.cursor = *cursor;
@@ -43,7 +43,7 @@ std::optional<ScanOptions> scan_options(Conversation& c, size_t first, bool with
     const bool whole = i + 1 < c.words.size();
     if (whole && equals(c.words[i], "match")) {
       out.pattern = c.words[i + 1];
-    } else if (whole && with_type && equals(c.words[i], "type")) {
+    } else if (whole && op == Op::keys && equals(c.words[i], "type")) {
       out.type = lower(c.words[i + 1]);
     } else if (whole && equals(c.words[i], "count")) {
       const auto count = parse_number(c.words[i + 1]);
@@ -53,6 +53,15 @@ std::optional<ScanOptions> scan_options(Conversation& c, size_t first, bool with
       }
       out.count = static_cast<uint64_t>(*count);
       out.page_items = *count;
+    } else if (const bool of_hash = equals(c.words[i], "novalues");
+               of_hash || equals(c.words[i], "noscores")) {
+      if (op != (of_hash ? Op::hgetall : Op::zscan)) {
+        c.reply.error(of_hash ? "ERR NOVALUES option can only be used in HSCAN"
+                              : "ERR NOSCORES option can only be used in ZSCAN");
+        return std::nullopt;
+      }
+      out.only_names = true;
+      --i;  // These options have no value.
     } else {
       c.reply.error(kSyntax);
       return std::nullopt;
@@ -62,7 +71,7 @@ std::optional<ScanOptions> scan_options(Conversation& c, size_t first, bool with
 }
 
 Routine scan_items(Conversation& c, Op op, Bytes (*show)(BytesView value)) {
-  const auto options = scan_options(c, 2, false);
+  const auto options = scan_options(c, 2, op);
   if (!options) co_return;
   Request request = request_of(op, c.words[1]);
   region::arg::PageSize::set(request, options->page_items);
@@ -74,7 +83,7 @@ Routine scan_items(Conversation& c, Op op, Bytes (*show)(BytesView value)) {
   for (size_t i = 0; i + width <= page.values.size(); i += width) {
     if (!options->takes(page.values[i])) continue;
     shown.push_back(std::move(page.values[i]));
-    if (width == 2)
+    if (width == 2 && !options->only_names)
       shown.push_back(show != nullptr ? show(page.values[i + 1]) : std::move(page.values[i + 1]));
   }
   c.reply.array(2);

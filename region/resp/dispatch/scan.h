@@ -18,12 +18,14 @@ struct ScanOptions {
   uint64_t count = 10;
   // The size of a page of members or fields. It is COUNT, if that is given.
   int64_t page_items = 100;
+  bool only_names = false;  // NOVALUES or NOSCORES is given.
 
   bool takes(BytesView name) const { return !pattern || matches(*pattern, name); }
 };
 
-// Parses `cursor [MATCH p] [COUNT n] [TYPE t]` from index `first`. On an error, replies and returns nothing.
-std::optional<ScanOptions> scan_options(Conversation& c, size_t first, bool with_type);
+// Parses the cursor at index `first`, and the options of a scan with the operation `op`. On an error, replies
+// and returns nothing.
+std::optional<ScanOptions> scan_options(Conversation& c, size_t first, Op op);
 
 // Runs SSCAN, HSCAN or ZSCAN with the operation that reads a page. `show` converts the value of each item.
 Routine scan_items(Conversation& c, Op op, Bytes (*show)(BytesView value) = nullptr);

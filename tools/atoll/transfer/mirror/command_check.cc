@@ -38,7 +38,7 @@ UsedCommand judge_command(const std::string& name, uint64_t calls) {
     const char* const why = resp::why_not_offered(command == nullptr ? first : name);
     used.support = is_for_tools ? Support::for_tools : Support::not_offered;
     used.note =
-        why != nullptr ? why : "the command belongs to a module, or to a later version than Redis 7.0";
+        why != nullptr ? why : "the command belongs to a module, or to a later version than Redis 7.4";
   } else if ((command->flags & resp::Command::kScript) != 0) {
     used.support = Support::in_part;
     used.note = "a script can access one group of keys; see docs/reference/scripts.md";

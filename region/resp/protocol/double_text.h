@@ -1,0 +1,11 @@
+#pragma once
+// Formats the doubles of replies, and the numbers that scripts pass to commands.
+
+#include "crdt/base/bytes.h"
+
+namespace atolldb::resp {
+
+// Returns the fewest digits that identify the number, in the notation that Valkey chooses for it.
+Bytes double_text(double number);
+
+}  // namespace atolldb::resp
