@@ -15,7 +15,8 @@ namespace atolldb::region {
 
 // This suffices for 100,000 commands on a large sorted set, which take about 3,000 steps each.
 inline constexpr uint64_t kScriptStepsDefault = 500'000'000;
-inline constexpr size_t kScriptBytesMax = 64u << 10;  // the limit for a script's source
+inline constexpr size_t kScriptBytesMax = 1U << 20;        // the limit for a script's source
+inline constexpr size_t kShortScriptBytesMax = 64U << 10;  // Nodes before version 0.6 have this limit.
 inline constexpr const char* kNoInterpreter = "this node runs no scripts";
 
 // Returns whether a source is so long that a reference to an earlier copy is cheaper than another copy.

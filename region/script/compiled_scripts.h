@@ -20,6 +20,8 @@ class CompiledScripts {
  public:
   static constexpr size_t kBytesMax = 16u << 20;  // of sources and images
 
+  explicit CompiledScripts(size_t bytes_max = kBytesMax) : bytes_max_(bytes_max) {}
+
   // Returns nullptr if the script is not cached. The result lasts until the next add().
   const CompiledScript* find(BytesView source) {
     const auto at = by_source_.find(source);
@@ -31,7 +33,7 @@ class CompiledScripts {
   // Requires: the script is not cached.
   const CompiledScript& add(BytesView source, CompiledScript&& compiled) {
     bytes_ += source.size() + compiled.image.size();
-    while (bytes_ > kBytesMax && !by_use_.empty()) drop_oldest();
+    while (bytes_ > bytes_max_ && !by_use_.empty()) drop_oldest();
     const auto added = by_use_.emplace(by_use_.end(), source, std::move(compiled));
     by_source_.emplace(added->first, added);
     return added->second;
@@ -51,7 +53,7 @@ class CompiledScripts {
 
   Scripts by_use_;                                    // the most recently used is last
   std::map<BytesView, Scripts::iterator> by_source_;  // the keys are views of the sources in the list
-  size_t bytes_ = 0;
+  size_t bytes_ = 0, bytes_max_;
 };
 
 }  // namespace atolldb::script

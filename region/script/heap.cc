@@ -10,7 +10,7 @@
 namespace atolldb::script {
 
 namespace {
-constexpr size_t kImageBytesMax = 4u << 20, kFirstBytes = 1u << 20;
+constexpr size_t kImageBytesMax = 32u << 20, kFirstBytes = 1u << 20;
 constexpr size_t kAlignment = alignof(double);
 constexpr uint64_t kBlockSteps = 8;
 constexpr size_t kPieceBytes = 256U << 10;

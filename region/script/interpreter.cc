@@ -21,7 +21,7 @@ struct Outcome {
 namespace {
 
 constexpr uint64_t kRunSteps = 1'000;
-constexpr size_t kIdleMachinesMax = 3;
+constexpr size_t kIdleMachinesMax = 3, kImageBytesInStep = 64;
 constexpr size_t kErrorBytesMax = 4096, kOptionShown = 64;
 
 // Takes the next word off the text.
@@ -162,7 +162,8 @@ Bytes too_complex(uint64_t steps_max) {
 // machine's heap, and is valid only at that address.
 struct LuaInterpreter::Machine {
   Sandbox sandbox;
-  CompiledScripts cache;
+  // Long scripts have their own cache, because one of them could displace all short scripts.
+  CompiledScripts cache, cache_of_long{2 * CompiledScripts::kBytesMax};
   Commands commands;
   std::unique_ptr<Fiber> fiber;
 };
@@ -198,7 +199,9 @@ class LuaInterpreter::Execution final : public Running {
     return fiber.has_returned() ? std::optional(take_result()) : std::nullopt;
   }
 
-  size_t memory_bytes() const override { return run_.budget.memory_bytes() + run_.message_bytes; }
+  size_t memory_bytes() const override {
+    return run_.budget.memory_bytes() + run_.message_bytes + 2 * image_bytes_;
+  }
 
  private:
   // Compiles the script, and hands it to the fiber if it is to run.
@@ -208,19 +211,25 @@ class LuaInterpreter::Execution final : public Running {
     outcome_.error = read_shebang(source, run_.read_only);
     const CompiledScript* code = outcome_.error ? nullptr : compile_or_find(source, steps_left);
     outcome_.ran.compiled = code != nullptr;
+    // Each run copies the image. Only a long script's image is large enough to delay other requests.
+    if (code != nullptr && source.size() > region::kShortScriptBytesMax) image_bytes_ = code->image.size();
+    steps_left -= std::min<uint64_t>(steps_left, image_bytes_ / kImageBytesInStep);
     if (code != nullptr && !region::arg::OnlyCompile::of(script_))
       machine_->fiber->set_function([this, code] { execute(*code); });
   }
 
   // Returns nullptr if the source does not compile. The compiler does not pause, and has its own budget.
   const CompiledScript* compile_or_find(BytesView source, uint64_t& steps_left) {
-    if (const CompiledScript* cached = machine_->cache.find(source)) return cached;
+    const size_t further_bytes = source.size() - std::min(source.size(), region::kShortScriptBytesMax);
+    CompiledScripts& cache = further_bytes > 0 ? machine_->cache_of_long : machine_->cache;
+    if (const CompiledScript* cached = cache.find(source)) return cached;
     region::ScriptBudget budget(
-        std::clamp(owner_.steps_max_, kCompileSteps, region::ScriptBudget::kUninterruptedStepsMax), 0);
+        std::clamp(owner_.steps_max_, kCompileSteps, region::ScriptBudget::kUninterruptedStepsMax) +
+            kCompileStepsOfByte * std::min(further_bytes, region::kScriptBytesMax),
+        0);
     std::variant<CompiledScript, Bytes> result = machine_->sandbox.compile(source, budget);
     steps_left -= std::min(steps_left, budget.steps());
-    if (auto* code = std::get_if<CompiledScript>(&result))
-      return &machine_->cache.add(source, std::move(*code));
+    if (auto* code = std::get_if<CompiledScript>(&result)) return &cache.add(source, std::move(*code));
     if (budget.is_spent()) run_.refusal = Errc::too_large;
     outcome_.error = budget.is_spent() ? too_complex(budget.steps_max())
                                        : "ERR Error compiling script (new function): " +
@@ -270,6 +279,7 @@ class LuaInterpreter::Execution final : public Running {
   Run run_;
   Slice slice_;
   Outcome outcome_;
+  size_t image_bytes_ = 0;
 };
 
 LuaInterpreter::LuaInterpreter(uint64_t steps_max, const Placement& placement)
@@ -284,7 +294,8 @@ void LuaInterpreter::set_audience(pubsub::Audience audience) { commands_->set_au
 
 size_t LuaInterpreter::state_bytes() const {
   size_t bytes = 0;
-  for (const auto& machine : idle_) bytes += machine->sandbox.state_bytes() + machine->cache.bytes();
+  for (const auto& machine : idle_)
+    bytes += machine->sandbox.state_bytes() + machine->cache.bytes() + machine->cache_of_long.bytes();
   return bytes;
 }
 

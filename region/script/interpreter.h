@@ -20,8 +20,8 @@ class Commands;
 class LuaInterpreter final : public region::Interpreter {
  public:
   // Compilation has its own budget of at least this many steps, which suffices for any ordinary source of up
-  // to region::kScriptBytesMax bytes.
-  static constexpr uint64_t kCompileSteps = 1'000'000;
+  // to region::kShortScriptBytesMax bytes. Each further byte adds kCompileStepsOfByte.
+  static constexpr uint64_t kCompileSteps = 1'000'000, kCompileStepsOfByte = 24;
 
   explicit LuaInterpreter(uint64_t steps_max = region::kScriptStepsDefault, const Placement& placement = {});
   ~LuaInterpreter() override;

@@ -116,7 +116,7 @@ class ScriptsTest(SharedClusterTest):
 
     def test_what_no_node_can_run_is_told_why_and_aborts_a_transaction(self):
         node = self.client("eu-1")
-        self.assert_error(node.call("EVAL", "-" * 70_000, 0), "^TOOLARGE found a script of 70000 bytes")
+        self.assert_error(node.call("EVAL", "-" * 1_048_577, 0), "^TOOLARGE found a script of 1048577 bytes")
         self.assert_error(node.call("EVAL", "return 1", 0, *["x" * (11 << 20)] * 2), "^TOOLARGE found 2 arguments")
         self.assert_error(node.call("EVAL", TICKET, 1, "k" * 65537), "^TOOLARGE the key has 65537 bytes")
         self.assert_error(node.call("EVAL_RO", "return 1", 1, "atoll:topology:1"), "^NOPERM")

@@ -128,6 +128,15 @@ TEST_CASE("compiling: a script of up to 64 KiB runs, and is compiled once", "[sc
   CHECK(rig.steps < testing::kFewSteps / 5);
 }
 
+TEST_CASE("compiling: a script of 1 MiB runs, and displaces no short script", "[script]") {
+  ScriptRig rig;
+  const Bytes short_script = script_of_helpers(26'000, "type(f99)");
+  CHECK(rig.text(short_script) == "function");
+  CHECK(rig.text(script_of_helpers(region::kScriptBytesMax - 300, "type(f99)")) == "function");
+  CHECK(rig.text(short_script) == "function");
+  CHECK(rig.steps < testing::kFewSteps / 5);
+}
+
 TEST_CASE("compiling: a script is cached or not, the same steps are left to its run", "[script]") {
   const Bytes script = script_of_helpers(2'000, "(function() for i = 1, ARGV[1] do end end)()");
   ScriptRig cached;

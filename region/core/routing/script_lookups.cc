@@ -6,7 +6,7 @@ namespace atolldb::region {
 
 namespace {
 constexpr size_t kDigestLetters = 40;
-constexpr size_t kTextBytesMax = 1u << 20;  // limits the script source in one reply
+constexpr size_t kTextBytesMax = KnownScripts::kBytesMax;  // limits the script source in one reply
 }  // namespace
 
 void ScriptLookups::begin(const ReplyTo& to, const Request& request) {

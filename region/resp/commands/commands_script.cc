@@ -14,11 +14,14 @@ namespace {
 
 constexpr size_t kScriptArgumentBytesMax = 20u << 20;  // This exceeds the largest value, and fits a frame.
 
-std::optional<Failure> too_long(BytesView text) {
-  if (text.size() <= region::kScriptBytesMax) return std::nullopt;
+std::optional<Failure> too_long(BytesView text, const Node* node) {
+  if (text.size() <= region::kShortScriptBytesMax) return std::nullopt;
+  const bool is_upgraded = node == nullptr || node->has_format_15();
+  const size_t limit = is_upgraded ? region::kScriptBytesMax : region::kShortScriptBytesMax;
+  if (text.size() <= limit) return std::nullopt;
   return Failure(ErrorCode::too_large, "found a script of " + std::to_string(text.size()) +
-                                           " bytes, expected at most " +
-                                           std::to_string(region::kScriptBytesMax));
+                                           " bytes, expected at most " + std::to_string(limit) +
+                                           (is_upgraded ? "" : " until every node runs version 0.6"));
 }
 
 // With slots, an empty key decides nothing, because libraries declare it in place of a key that they omit.
@@ -124,7 +127,7 @@ Routine eval(Conversation& c, const Node& node) {
 
 Routine load_script(Conversation& c, const Node& node) {
   const Bytes& text = c.words[2];
-  if (const auto fault = too_long(text)) {
+  if (const auto fault = too_long(text, &node)) {
     c.reply.error(*fault);
     co_return;
   }
@@ -220,7 +223,7 @@ std::optional<Failure> script_fault(const Command& command, const std::vector<By
       !are_in_one_group(node->placement, std::span(words).subspan(3, static_cast<size_t>(*keys)), database))
     return cross_slot("the keys of the script are not in one group");
   if (!command.has(kByDigest))
-    if (auto fault = too_long(words[1])) return fault;
+    if (auto fault = too_long(words[1], node)) return fault;
   size_t bytes = 0;
   for (size_t i = 3; i < words.size(); ++i) bytes += words[i].size();
   if (bytes <= kScriptArgumentBytesMax && words.size() <= region::kElementsMax) return std::nullopt;
