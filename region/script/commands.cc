@@ -94,6 +94,7 @@ std::optional<resp::Failure> Commands::why_not(const Run& run, const std::vector
   }
   if (!resp::takes(command->arity, words.size()))
     return "ERR Wrong number of args calling Redis command from script";
+  if (command->has(Command::kClusterPort)) return resp::kNoClusterSupport;
   if (!is_for_scripts(*command, node_.placement.by_slots))
     return resp::Failure(
         resp::ErrorCode::not_offered,

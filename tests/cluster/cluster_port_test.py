@@ -93,7 +93,7 @@ class WithSlots(PortTest):
     def test_only_the_cluster_port_reports_cluster_mode(self):
         plain, port = self.cluster.port("eu-1"), self.ports[0]
         self.assertIn(b"cluster_enabled:0", call(plain, "INFO"))
-        self.assertRegex(str(call(plain, "CLUSTER", "SLOTS")), "^NOTOFFERED .*cluster port")
+        self.assertRegex(str(call(plain, "CLUSTER", "SLOTS")), "^ERR This instance has cluster support disabled$")
         self.assertEqual(call(plain, "MGET", *KEYS), KEYS)
         self.assertIn(b"cluster_enabled:1", call(port, "INFO"))
         self.assertIn(b"cluster_state:ok", call(port, "CLUSTER", "INFO"))

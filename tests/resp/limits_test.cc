@@ -19,7 +19,7 @@ TEST_CASE("RESP connection: what Redis has and a node does not, and its own limi
   Fixture f;
   for (const char* name : {"FCALL", "MIGRATE", "PFDEBUG", "MONITOR", "SWAPDB"}) f.send({name, "a", "b"});
   f.send({"EVAL", "return 1", "2", "a", "b"});
-  f.send({"CLIENT", "PAUSE"}), f.send({"OBJECT", "FREQ", "a"}), f.send({"CONFIG", "REWRITE"});
+  f.send({"CLIENT", "PAUSE"}), f.send({"OBJECT", "IDLETIME", "a"}), f.send({"CONFIG", "REWRITE"});
   for (const Bytes& word : first_words(f.output())) CHECK(word == "-NOTOFFERED");
   f.send({"GETX", "a"}), f.send({"CLIENT", "WHAT"}), f.send({"HELLO", "4"});
   CHECK(first_words(f.output()) == std::vector<Bytes>{"-ERR", "-ERR", "-NOPROTO"});

@@ -343,6 +343,10 @@ void role(Call& call) {
   call.reply.array(0);
 }
 
+void list_modules(Call& call) { call.reply.array(0); }
+
+constexpr Subcommand kOfModule[] = {{"list", 2, "", list_modules}};
+
 // Load balancers ask without a password whether the node is ready, and learn nothing else.
 uint64_t flags_of_info(std::span<const BytesView> words) {
   return words.size() == 2 && equals(words[1], "replication") ? kAnybody : kNoFlags;
@@ -354,6 +358,8 @@ constexpr Command kServerCommands[] = {
      "Shows settings, selects keyspace notifications, or resets statistics.", nullptr, configure, kOfConfig},
     {"info", -1, kEveryUser | kReadOnly, kKeyless, "server", "Returns information about the node.", nullptr,
      info, kNoSubcommands, flags_of_info},
+    {"module", -2, kAdmin, kKeyless, "server", "Says that no module is loaded: LIST.", run_subcommand,
+     nullptr, kOfModule},
     {"role", 1, kFast, kKeyless, "server", "Says that the node accepts writes.", role},
     {"time", 1, kEveryUser | kFast | kAnywhere | kRepeatable, kKeyless, "server", "Returns the node's time.",
      time},

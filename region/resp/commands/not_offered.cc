@@ -16,12 +16,10 @@ constexpr NotOffered kNotOffered[] = {
     {"swapdb ", "a key's database decides which nodes store it, so a swap would have to move every key"},
     {"monitor ", "no node sees all commands; atoll hot shows which keys are used most"},
     {"fcall fcall_ro function ", "Redis functions are not implemented; use EVAL instead"},
-    {"module debug lolwut pfdebug pfselftest ", "these commands are specific to redis-server"},
+    {"debug lolwut pfdebug pfselftest ", "these commands are specific to redis-server"},
     {"bgrewriteaof bgsave save lastsave shutdown sync psync replconf replicaof slaveof failover ",
      "persistence, replication and failover are automatic; atoll status shows their state"},
-    {"asking cluster readonly readwrite ",
-     "this port serves every key in standalone mode; connect cluster clients to the cluster port"},
-    {"latency ", "use SLOWLOG, or the latency statistics at /metrics on the HTTP port"},
+    {"latency commandlog ", "use SLOWLOG, or the latency statistics at /metrics on the HTTP port"},
     // These are unsupported subcommands of supported commands.
     {"acl|load ", "nodes read no ACL file; use atoll access import"},
     {"acl|log ", "each node logs refused commands and failed authentications"},
@@ -37,10 +35,19 @@ constexpr NotOffered kNotOffered[] = {
     {"config|rewrite ", "change settings in the topology file or in the node's settings file"},
     {"memory|doctor memory|malloc-stats memory|purge memory|stats ",
      "memory statistics are at /metrics on the HTTP port"},
+    {"module|load module|loadex module|unload ", "modules are not implemented"},
     {"object|freq object|idletime object|refcount ",
      "Atoll never evicts keys, so it keeps no access statistics"},
     {"script|debug ", "a node cannot pause for a debugger; debug the script on a redis-server"},
 };
+
+// Libraries and tools send these commands to learn what a server has, and expect the error of a Redis server
+// without the feature. An empty text stands for the error about an unknown command.
+constexpr std::pair<BytesView, BytesView> kProbes[] = {
+    {"function latency commandlog lolwut ", ""},
+    {"debug ", "DEBUG command not allowed."},
+    {"module|load module|loadex module|unload ", "MODULE command not allowed."},
+    {"object|freq ", "An LFU maxmemory policy is not selected, access frequency not tracked."}};
 
 // A command with the flag kAdmin has every use but kMovesData, and needs no entry.
 constexpr std::pair<BytesView, int> kCommandUses[] = {
@@ -61,6 +68,13 @@ const char* why_not_offered(BytesView name) {
   for (const NotOffered& row : kNotOffered)
     if (lists_command(row.names, name)) return row.why;
   return nullptr;
+}
+
+Failure refusal_of_command(BytesView name, BytesView unknown, BytesView why) {
+  const Bytes reason = Bytes(" (not offered: ").append(why).append(")");
+  for (const auto& [names, text] : kProbes)
+    if (lists_command(names, name)) return {ErrorCode::other, Bytes(text.empty() ? unknown : text) + reason};
+  return {ErrorCode::not_offered, Bytes(unknown) + reason};
 }
 
 bool has_use(BytesView name, CommandUse use) {

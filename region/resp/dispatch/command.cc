@@ -103,15 +103,19 @@ const Command* find_command(BytesView name) {
 }
 
 Failure unknown_command(const std::vector<BytesView>& words, bool is_queued) {
+  if (const Command* known = find_command(words.front());
+      known != nullptr && known->has(Command::kClusterPort))
+    return kNoClusterSupport;
   constexpr size_t kShown = 128;
   const char* why = words.front().size() <= kShown ? why_not_offered(words.front()) : nullptr;
   std::string out =
       "unknown command '" + std::string(words.front().substr(0, kShown)) + "', with args beginning with: ";
   for (size_t i = 1; i < words.size() && out.size() < 2 * kShown; ++i)
     out += "'" + std::string(words[i].substr(0, kShown)) + "' ";
-  if (why != nullptr && is_queued) out += "- Command not allowed inside a transaction or outside ";
-  if (why != nullptr) out += std::string("(not offered: ") + why + ")";
-  return {why != nullptr ? ErrorCode::not_offered : ErrorCode::other, out};
+  if (why == nullptr) return {ErrorCode::other, out};
+  out.pop_back();
+  if (is_queued) out += " - Command not allowed inside a transaction or outside";
+  return refusal_of_command(words.front(), out, why);
 }
 
 std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words) {

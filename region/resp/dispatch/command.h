@@ -167,6 +167,10 @@ std::span<const Command> all_commands();  // sorted by name
 const Command* find_command(BytesView name);
 // Returns why Atoll does not support a Redis command, or nullptr if Redis has no such command either.
 const char* why_not_offered(BytesView name);
+// Returns the error for such a command or subcommand. `unknown` is the sentence of a server that lacks it.
+Failure refusal_of_command(BytesView name, BytesView unknown, BytesView why);
+// Tools compare this error of the standalone port letter by letter.
+inline constexpr const char* kNoClusterSupport = "ERR This instance has cluster support disabled";
 enum CommandUse : uint8_t {
   kAdministers = 1,  // Rights to keys let no user change anything with the command.
   kServesTools = 2,  // Replicas, monitoring tools and operators send it, and applications rarely do.
@@ -174,7 +178,7 @@ enum CommandUse : uint8_t {
   kMovesData = 8,    // It is unsupported and would have moved data, so a script must not go on without it.
 };
 bool has_use(BytesView name, CommandUse use);  // The command need not be supported.
-// These return the errors for an unknown command and a wrong argument count. Unsupported Redis commands avoid
+// These return the errors for an unknown command and a wrong argument count. Most unsupported commands avoid
 // the prefix ERR, because some libraries turn it into `false`, which their callers mistake for a result.
 Failure unknown_command(const std::vector<BytesView>& words, bool is_queued);
 std::string wrong_arity(BytesView name);

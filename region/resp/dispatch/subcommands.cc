@@ -35,7 +35,7 @@ std::optional<Failure> subcommand_fault(const Command& command, const std::vecto
     const Bytes name = std::string(command.name) + "|" + lower(shown);
     const char* why = why_not_offered(name);
     if (why == nullptr) return "ERR " + text;
-    return Failure(ErrorCode::not_offered, text + " (not offered: " + why + ")");
+    return refusal_of_command(name, text, why);
   }
   if (takes(found->arity, words.size())) return std::nullopt;
   return std::string("ERR wrong number of arguments for '") + command.name + "|" + found->name + "' command";
