@@ -7,6 +7,7 @@
 #include "region/io/os/clock.h"
 #include "region/io/ports/auditor.h"
 #include "region/io/ports/descriptors.h"
+#include "region/resp/protocol/script_digest.h"
 
 namespace atolldb::region {
 namespace {
@@ -21,6 +22,8 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.topology_file = options.topology_file;
   out.port = daemon.self->resp.port;
   out.pid = static_cast<uint64_t>(getpid());
+  out.run_id = resp::script_digest(std::to_string(entropy()));
+  out.statistics->lookups = daemon.interpreter->lookups();
   out.n = region.n;
   out.r = region.r;
   out.w = region.w;

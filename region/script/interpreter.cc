@@ -292,6 +292,8 @@ LuaInterpreter::~LuaInterpreter() = default;
 
 void LuaInterpreter::set_audience(pubsub::Audience audience) { commands_->set_audience(std::move(audience)); }
 
+std::shared_ptr<resp::Lookups> LuaInterpreter::lookups() const { return commands_->lookups(); }
+
 size_t LuaInterpreter::state_bytes() const {
   size_t bytes = 0;
   for (const auto& machine : idle_)
@@ -313,6 +315,7 @@ std::unique_ptr<LuaInterpreter::Machine> LuaInterpreter::take_machine() {
     idle_.back()->fiber = std::move(spare_fibers_.back());
     spare_fibers_.pop_back();
     commands.set_audience(std::cref(commands_->audience()));
+    commands.lookups() = lookups();
     commands.set_placement(commands_->placement());
   }
   std::unique_ptr<Machine> machine = std::move(idle_.back());

@@ -313,6 +313,7 @@ Routine reset_statistics(Conversation& c, const Node& node) {
     co_return c.reply.error(Failure(ErrorCode::no_permission,
                                     "this user has no permissions to run the 'config|resetstat' command"));
   node.statistics->reset();
+  node.statistics->commands_before_reset = node.figures().commands;
   c.reply.ok();
 }
 

@@ -111,6 +111,7 @@ void ReadAhead::write_reply(const Command& command, size_t keys, Writer out) con
   crdt::Reader findings(reply_.value_or(BytesView()));
   for (size_t i = 0; i < keys; ++i) {
     const region::Finding finding = region::Finding::read(findings);
+    out.lookups().count(finding.kind == region::Finding::Kind::value);
     finding.kind == region::Finding::Kind::value ? out.bulk(finding.value) : out.null();
   }
 }

@@ -19,6 +19,7 @@ void CommandRun::begin(const Command& command, Call& call, RunsOn site) {
   call.request->key.move_to(call.session.database);
   render_ = call.render;
   option_ = call.option;
+  lookup_ = command.has(Command::kReadOnly | Command::kReadsValues) ? call.request->op : Op{};
   if (comes_in_portions(command, call.words.size()) ||
       (site == RunsOn::write_buffer && may_remove_many(*call.request)))
     begin_coroutine(command, call, site);
@@ -39,6 +40,7 @@ void CommandRun::begin_coroutine(const Command& command, Call& call, RunsOn site
 void CommandRun::begin(const Command& command, const Node& node, RunsOn site) {
   Conversation& c = *conversation_;
   c.is_in_group = site == RunsOn::write_buffer;
+  c.counts_lookups = command.has(Command::kReadOnly);
   c.is_buffered = site == RunsOn::locked_keys;
   if (site != RunsOn::coordinator) return c.run(command.routine(c, node));
   c.run(c.session->write_checks.empty() ? run_at_coordinator(c, node) : run_checked(c, node));

@@ -32,6 +32,7 @@ class CommandRun {
   // A command with only one request writes its reply to `reply`.
   void answer(uint32_t number, Response&& response, Writer reply) {
     if (conversation_) return conversation_->answer(number, std::move(response));
+    if (lookup_ != Op{}) count_lookup(reply.lookups(), lookup_, response);
     render_outcome(reply, std::move(response), render_, option_);
   }
   // Ends the coroutine, and returns its reply. Requires: conversation().
@@ -43,6 +44,7 @@ class CommandRun {
   std::unique_ptr<Conversation> conversation_;
   Render render_ = nullptr;
   int64_t option_ = 0;
+  Op lookup_{};  // This is the operation of a read that counts as a hit or a miss.
 };
 
 }  // namespace atolldb::resp

@@ -105,6 +105,7 @@ class Conversation {
   region::Who who;                // the command's user, or the node itself if it acts on the user's behalf
   bool has_read = false;          // The command has requested a read.
   bool writes = false;            // The command may write what it has read.
+  bool counts_lookups = false;    // The first round of reads counts as hits or misses.
   EntryKind entry = EntryKind::none;
   WatchedKeys* watched = nullptr;  // the connection's watched keys; nullptr between MULTI and EXEC
   Session* session = nullptr;      // the connection's session; nullptr at a coordinator

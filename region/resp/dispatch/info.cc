@@ -145,6 +145,7 @@ std::string info_text(const Node& node, const region::Response& response, const 
     out.line("arch_bits", uint64_t{8 * sizeof(void*)});
     out.line("multiplexing_api", node.sockets_by);
     out.line("process_id", node.pid);
+    out.line("run_id", node.run_id);
     out.line("tcp_port", is_cluster_port ? node.cluster_port : node.port);
     out.line("uptime_in_seconds", figures.uptime_seconds);
     out.line("uptime_in_days", figures.uptime_seconds / 86'400);
@@ -177,13 +178,16 @@ std::string info_text(const Node& node, const region::Response& response, const 
   }
   if (out.section("stats", "Stats")) {
     out.line("total_connections_received", figures.connections);
-    out.line("total_commands_processed", figures.commands);
+    out.line("total_commands_processed",
+             figures.commands - std::min(figures.commands, node.statistics->commands_before_reset));
     out.line("instantaneous_ops_per_sec", figures.commands_a_second);
     out.line("total_net_input_bytes", figures.input_bytes);
     out.line("total_net_output_bytes", figures.output_bytes);
     out.line("rejected_connections", figures.refused_connections);
     out.line("expired_keys", number(status, "expired"));
     out.line("evicted_keys", uint64_t{0});
+    out.line("keyspace_hits", node.statistics->lookups->hits);
+    out.line("keyspace_misses", node.statistics->lookups->misses);
     out.line("pubsub_channels", uint64_t{node.subscriptions->topics()[pubsub::Kind::channel].size()});
     out.line("pubsub_patterns", uint64_t{node.subscriptions->topics()[pubsub::Kind::pattern].size()});
     out.line("pubsubshard_channels", uint64_t{node.subscriptions->topics()[pubsub::Kind::shard].size()});

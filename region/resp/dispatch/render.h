@@ -18,6 +18,9 @@ using Render = void (*)(Writer& reply, region::Response&& response, int64_t opti
 // can be retried. UNKNOWN means that it may have taken effect.
 void render_failure(Writer& reply, const region::Response& response);
 
+// Counts the response to a read as a hit or a miss, unless the read has failed or has no key.
+void count_lookup(Lookups& lookups, Op op, const Response& response);
+
 // Renders the response with `render`, or as an error if its request was not done.
 inline void render_outcome(Writer& reply, Response&& response, Render render, int64_t option = 0) {
   if (response.outcome != region::Outcome::done) return render_failure(reply, response);

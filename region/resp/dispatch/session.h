@@ -102,6 +102,7 @@ struct Node {
   std::shared_ptr<ShownMaps> shown_maps = std::make_shared<ShownMaps>();
   bool notifies_own_keys = false;  // Subscribers at the cluster port get only this node's keyspace events.
   uint64_t pid = 0;
+  std::string run_id;  // These 40 hexadecimal digits differ for each start of a node.
   uint32_t n = 0, r = 0, w = 0;
   Placement placement{{}, 1};
   bool strict = true;      // an acknowledged write is synced

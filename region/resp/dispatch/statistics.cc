@@ -26,6 +26,7 @@ Statistics::Statistics() : commands_(all_commands().size()) {}
 
 void Statistics::reset() {
   std::ranges::fill(commands_, OfCommand{});
+  *lookups = {};
   errors_.clear();
   errors_total_ = 0;
 }

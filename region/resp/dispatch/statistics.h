@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -16,6 +17,12 @@ namespace atolldb::resp {
 struct Routed {
   uint64_t local = 0, forwarded = 0, redirected = 0;
   bool operator==(const Routed&) const = default;
+};
+
+// Counts the reads that have found data, and those that have not.
+struct Lookups {
+  uint64_t hits = 0, misses = 0;
+  void count(bool is_hit) { ++(is_hit ? hits : misses); }
 };
 
 class Statistics {
@@ -48,7 +55,7 @@ class Statistics {
   void leave() { current_ = kNone; }
   // An error reply is written.
   void fail(BytesView text);
-  // Sets the counts of commands and errors to zero.
+  // Sets the counts of commands, lookups and errors to zero.
   void reset();
 
   // A blocking pop begins or ends its wait.
@@ -65,6 +72,9 @@ class Statistics {
   uint64_t errors_total() const { return errors_total_; }
 
   Routed routed;  // reset() keeps these counts.
+  // The port shares these counts with the node's scripts and transactions.
+  std::shared_ptr<Lookups> lookups = std::make_shared<Lookups>();
+  uint64_t commands_before_reset = 0;  // INFO subtracts this number from a total that must never fall.
 
  private:
   static constexpr uint16_t kNone = UINT16_MAX;
