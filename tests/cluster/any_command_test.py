@@ -2,6 +2,7 @@
 """Redis commands through HTTP and `atoll redis`, and the commands that describe keys and connections."""
 
 import base64
+import functools
 import http.client
 import json
 import random
@@ -13,7 +14,7 @@ import urllib.request
 
 from cluster import ATOLL, Cluster, insist, main, wait_until
 from installation import Installation
-from redis_server import RedisServer, is_newer_redis
+from redis_server import Reference
 from resp_client import Client, Error
 
 
@@ -32,13 +33,16 @@ class OneCluster(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster("eu,us", 1, partitions=4))
-        cls.server = cls.enterClassContext(RedisServer())
 
     def connect(self):
         return self.enterContext(Client(self.cluster.port("eu-1")))
 
+    @functools.cached_property
+    def redis(self):
+        return self.enterContext(Client(self.enterContext(Reference()).port))
+
     def setUp(self):
-        self.client, self.redis = self.connect(), self.enterContext(Client(self.server.port))
+        self.client = self.connect()
         insist(self.client, "FLUSHALL")
 
     def post(self, words, query="", headers=None, node="eu-1"):
@@ -146,10 +150,8 @@ class OneCluster(unittest.TestCase):
             self.assertEqual(self.client.call(*asked), self.redis.call(*asked), words)
         own, theirs = described(self.client), described(self.redis)
         differing = {name.decode() for name in own if name in theirs and own[name] != theirs[name]}
-        if is_newer_redis():  # Redis has changed these specifications since 7.0.
-            differing -= {"georadius", "georadiusbymember", "xread"}
-        self.assertLessEqual(differing, {"pfcount", "sinterstore", "sort", "sort_ro", "spublish", "ssubscribe",
-                                         "sunsubscribe", "xreadgroup"})
+        self.assertLessEqual(differing, {"pfcount", "sort", "sort_ro", "spublish", "ssubscribe",
+                                         "sunsubscribe", "xreadgroup", "hgetex", "hsetex"})
 
     def test_replies_are_left_out_as_in_redis(self):
         choices = ["CLIENT REPLY ON", "CLIENT REPLY ON", "CLIENT REPLY OFF", "CLIENT REPLY SKIP", "CLIENT REPLY X",

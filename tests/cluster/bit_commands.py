@@ -1,4 +1,4 @@
-"""Commands on bitmaps, HyperLogLogs and positions, and LCS, to which Atoll and redis-server must give equal replies."""
+"""Commands on bitmaps, HyperLogLogs and positions, and LCS, to which Atoll and Valkey must give equal replies."""
 
 import random
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Bitmaps, HyperLogLogs, GEO and LCS: their commands against redis-server, their limits, a failover, and concurrent
+"""Bitmaps, HyperLogLogs, GEO and LCS: their commands against Valkey, their limits, a failover, and concurrent
 writes over a real cut between two regions (G3, G4)."""
 
 import json
@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from backups import BackupTest
 from bit_commands import LISTED, RandomCommands
 from cluster import LONG_RUN, Cluster, SharedClusterTest, insist, long_only, main, wait_until
-from redis_server import RedisServer, agrees
+from redis_server import Reference, agrees
 from resp_client import Client
 
 ROUNDS = int(os.environ.get("ATOLL_RESP_ROUNDS", "2000" if LONG_RUN else "100"))
@@ -40,7 +40,7 @@ class OneRegion(SharedClusterTest):
         self.client.call("FLUSHALL")
 
     def compare(self, pipelines, protocol=2, database=0):
-        with RedisServer() as redis, Client(redis.port) as reference:
+        with Reference() as redis, Client(redis.port) as reference:
             for client in (reference, self.client):
                 run(client, [["HELLO", protocol], ["SELECT", database], ["FLUSHALL"]])
             differences = []
@@ -114,7 +114,7 @@ class SeveralNodes(BackupTest):
     def test_concurrent_sketches_unite_and_concurrent_bitmaps_conflict(self):
         cluster = self.enterContext(Cluster(regions="eu,us", nodes=1))
         eu, us = connect(self, cluster, "eu-1"), connect(self, cluster, "us-1")
-        reference = self.enterContext(Client(self.enterContext(RedisServer()).port))
+        reference = self.enterContext(Client(self.enterContext(Reference()).port))
         run(eu, [["PFADD", "extended", "a"], ["EXPIREAT", "extended", LATER]])
         cluster.atoll("digest", "--wait", "100")
         cluster.cut("eu", "us")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Commands, pipelines and transactions on several keys, within a group and across groups, against redis-server."""
+"""Commands, pipelines and transactions on several keys, within a group and across groups, against Valkey."""
 
 import os
 import random
@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from cluster import LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, main, wait_until
 from limited_users import Users
-from redis_server import RedisServer, agrees
+from redis_server import Reference, agrees
 from resp_client import Client
 
 ROUNDS = int(os.environ.get("ATOLL_RESP_ROUNDS", "1500" if LONG_RUN else "40"))
@@ -21,7 +21,7 @@ EXPIREAT @n 4000000000; RENAME @n @m; INCR @m; EXPIRETIME @m; EXISTS @n; SET @n 
 HINCRBY @h f 2; EXPIREAT @h 4000000000; COPY @h @m; COPY @h @m REPLACE; HINCRBY @m f 1; EXPIRETIME @m; HGET @h f
 ZADD @z -inf 3 0.1 1 1e100 2; COPY @z @m replace; TTL @m; ZRANGE @m 0 -1 WITHSCORES; RENAMENX @z @m
 COPY @h @h DB; COPY @h @h DB x; COPY @h @h DB 16; COPY @h @h DB -1; COPY @h @h DB 4294967296; COPY @h @x NOW
-RPUSH @l 3 1.5 10 "" -2 01 1; SORT @l; SORT @l DESC LIMIT 1 2; SORT_RO @l ALPHA; SORT @l LIMIT -1 -1; SORT @l LIMIT 9 1
+RPUSH @l 3 1.5 10 0 -2 01 1; SORT @l; SORT @l DESC LIMIT 1 2; SORT_RO @l ALPHA; SORT @l LIMIT -1 -1; SORT @l LIMIT 9 1
 SORT @l LIMIT 0 0; SORT @l BY x DESC LIMIT 1 3; SORT @z BY x; SORT @z BY x DESC GET # GET y; SORT @z; SORT @no; SORT @h
 SORT @l LIMIT 1; SORT @l LIMIT a 1; SORT_RO @l STORE @x; SORT @l BY; SADD @s b a c; SORT @s; SORT @s ALPHA DESC
 SORT @s BY x STORE @m; LRANGE @m 0 -1; SORT @no STORE @m; EXISTS @m; SORT @l STORE @l; LRANGE @l 0 -1
@@ -92,7 +92,7 @@ class WithSlots(SharedClusterTest):
         return client
 
     def compare(self, database, pipelines, protocol=2):
-        with RedisServer() as redis, Client(redis.port) as reference:
+        with Reference() as redis, Client(redis.port) as reference:
             atoll = self.connect(database)
             insist(atoll, "FLUSHALL")
             differences = []

@@ -1,4 +1,4 @@
-"""Commands on lists, and pops from several keys, for comparisons with redis-server. No pop waits for long."""
+"""Commands on lists, and pops from several keys, for comparisons with Valkey. No pop waits for long."""
 
 from zset_commands import RUN_ALL
 

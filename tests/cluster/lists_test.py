@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Lists and blocking pops: their commands against redis-server, workers while coordinators die, and concurrent
+"""Lists and blocking pops: their commands against Valkey, workers while coordinators die, and concurrent
 writes over a real cut between two regions (G3, G4, G7)."""
 
 import json

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""String commands that Redis 7.0 lacks work on every path that a command can take."""
+"""Commands that Redis 7.4 lacks work on every path that a command can take."""
 
 import hashlib
 from pathlib import Path
@@ -24,6 +24,28 @@ MSETEX = [
     *((f"MSETEX 1 {{k}}a 8 {options}", "ERR") for options in ("GET", "NX XX", "EX", "EX 0", "PX 9 KEEPTTL")),
     ("MGET {k}a {k}b", [b"7", b"6"]), ("MSETEX 2 {k}a 9 {k}b 9 PXAT 1", 1), ("EXISTS {k}a {k}b", 0),
     ("MSETEX 2 {k}a 1 {k}b 1 NX EX 5000", 1), ("DEL {k}a {k}b", 2)]
+HASH = "9555e8555c62dcfd"  # Redis 8 returns this digest for "hello".
+COMPARISONS = [
+    ("SET {k}a 1 IFEQ 0", None), ("DELEX {k}a IFNE 0", 0), ("DIGEST {k}a", None), ("SET {k}a 1 IFNE 0", "OK"),
+    ("INCR {k}a", 2), ("SET {k}a 3 IFEQ 2 EXAT 4000000000", "OK"), ("SET {k}a 4 IFEQ 2 GET PXAT 1", b"3"),
+    ("SET {k}a hello KEEPTTL GET IFEQ 3", b"3"), ("EXPIRETIME {k}a", 4000000000), ("DIGEST {k}a", HASH.encode()),
+    ("SET {k}a hello IFDEQ " + HASH, "OK"), ("TTL {k}a", -1), ("SET {k}a 5 IFDNE " + HASH, None),
+    *(("SET {k}a 6 " + options, "ERR") for options in ("IFEQ", "IFEQ hello XX", "IFEQ hello IFNE 1", "IFDNE 1")),
+    *(("DELEX {k}a " + options, "ERR") for options in ("IFEQ", "IF hello", "IFDNE " + "x" * 16)),
+    ("MSETEX 1 {k}a 7 IFEQ hello", "ERR"), ("DELEX {k}a IFEQ 7", 0), ("DELEX {k}a IFNE hello", 0),
+    ("DELEX {k}a IFDEQ " + HASH.upper(), 1), ("SET {k}a 8", "OK"), ("SET {k}a 9 IFEQ 8 PXAT 1", "OK"),
+    ("RPUSH {k}a 1", 1), ("SET {k}a 1 IFNE 0", "WRONGTYPE"), ("DELEX {k}a IFNE 0", "ERR"), ("DELEX {k}a", 1)]
+ENTRIES = [[b"%d-0" % n, [b"f", b"v"]] for n in range(1, 6)]
+REMOVALS = [
+    ("XDELEX {k}a IDS 1 1", [-1]), *((f"XADD {{k}}a {n} f v", b"%d-0" % n) for n in range(1, 6)),
+    ("XGROUP CREATE {k}a g 0", "OK"), ("XGROUP CREATE {k}a h 0", "OK"), ("XACKDEL {k}a g IDS 1 1", [-1]),
+    ("XREADGROUP GROUP g c STREAMS {k}a >", [[b"{k}a", ENTRIES]]),
+    ("XREADGROUP GROUP h c COUNT 3 STREAMS {k}a >", [[b"{k}a", ENTRIES[:3]]]),
+    *(("XDELEX {k}a " + rest, "ERR") for rest in ("IDS 0 1", "IDS 2 1", "IDS 2 1 x", "ACKED DELREF IDS 1 1")),
+    ("XACKDEL {k}a g ACKED IDS 3 1 1 4", [2, -1, 2]), ("XACKDEL {k}a h IDS 1 1 ACKED", [1]),
+    ("XDELEX {k}a ACKED IDS 2 1 2", [-1, 2]), ("XACKDEL {k}a g DELREF IDS 1 2", [1]), ("XACK {k}a h 2", 0),
+    ("XDELEX {k}a IDS 2 3 3", [1, -1]), ("XACKDEL {k}a g IDS 1 3", [1]), ("XDELEX {k}a DELREF IDS 1 3", [-1]),
+    ("XACK {k}a h 3", 0), ("XACKDEL {k}a other IDS 1 5", [-1]), ("XRANGE {k}a - +", ENTRIES[3:]), ("DEL {k}a", 1)]
 
 
 def codes(replies: list[Any]) -> list[Any]:
@@ -55,6 +77,22 @@ class NewerCommands(ClusterTest):
             self.assertEqual(codes(pipeline(client, "MULTI", *lines, "EXEC")[-1]), expected)
             self.assertEqual(codes([client.call("EVAL", "return redis.pcall(unpack(ARGV))", 1, "{k}a", *line.split())
                                     for line in lines]), expected)
+
+    def test_comparisons(self) -> None:
+        self.check_every_path(COMPARISONS)
+
+    def test_removals_of_entries(self) -> None:
+        self.check_every_path(REMOVALS)
+
+    def test_removals_spare_the_unread_entries_of_another_region(self) -> None:
+        eu, us, read = self.connect(), self.connect("us-1"), "XREADGROUP GROUP g c STREAMS late >"
+        self.cluster.cut("eu", "us")
+        pipeline(us, "XADD late 1 from us", "XADD late 2 from us")
+        pipeline(eu, "XADD late 2 from eu", "XGROUP CREATE late g 0", read)
+        self.cluster.heal()
+        wait_until("the entries have arrived", lambda: eu.call("XLEN", "late") == 3)
+        self.assertEqual(pipeline(eu, "XDELEX late ACKED IDS 1 1", "XACKDEL late g IDS 1 2"), [[2], [2]])
+        self.assertEqual(pipeline(eu, read, "XACKDEL late g ACKED IDS 2 1 2", "XLEN late")[1:], [[1, 1], 0])
 
     def test_delifeq(self) -> None:
         self.check_every_path(DELIFEQ)

@@ -6,7 +6,7 @@ from pathlib import Path
 from cluster import Cluster, insist, main, wait_until
 from http_node import Node
 from limited_users import HTTP_PORT_OFFSET, Users
-from redis_server import RedisServer
+from redis_server import Reference
 from resp_client import Client, Error
 from subscribers import PubsubTest
 
@@ -70,7 +70,7 @@ class OneNode(PubsubTest):
 
     def test_events_are_those_of_redis(self):
         lines = LIKE_REDIS.replace("\n", " ").split("; ")
-        ports = self.cluster.port("eu-1"), self.enterContext(RedisServer()).port
+        ports = self.cluster.port("eu-1"), self.enterContext(Reference()).port
         for line, ours, theirs in zip(lines, *(list(events_of_commands(port, 1, "KEAn", lines)) for port in ports)):
             with self.subTest(line.strip()[:50]):
                 self.assertEqual(ours, theirs)

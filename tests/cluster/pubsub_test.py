@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Pub/sub on real processes: replies beside those of redis-server, delivery between nodes and regions, scripts,
+"""Pub/sub on real processes: replies beside those of Valkey, delivery between nodes and regions, scripts,
 transactions, permissions, and subscribers that do not read. pubsub_faults_test.py has the slow cases."""
 
 
 from cluster import Cluster, main, wait_until
 from limited_users import Users
-from redis_server import RedisServer
+from redis_server import Reference
 from resp_client import Client, Error
 from subscribers import PubsubTest
 
@@ -46,7 +46,7 @@ class OneNode(PubsubTest):
         cls.cluster = cls.enterClassContext(Cluster(regions="eu", nodes=1))
 
     def test_replies_are_those_of_redis(self):
-        port = self.enterContext(RedisServer()).port
+        port = self.enterContext(Reference()).port
         for protocol in (2, 3):
             ours, theirs = dialogue(self.cluster.port("eu-1"), protocol), dialogue(port, protocol)
             self.assertEqual(ours.split(b"|"), theirs.split(b"|"))

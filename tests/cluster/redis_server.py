@@ -1,8 +1,8 @@
-"""A real Redis server on loopback, as the reference or the data source of a test."""
+"""A real Valkey or Redis server on loopback, as the reference or the data source of a test."""
 
 import contextlib
-import functools
 import os
+import re
 import shutil
 import socket
 import subprocess
@@ -10,7 +10,9 @@ import tempfile
 import unittest
 
 from cluster import wait_until
-from resp_client import Client
+from resp_client import Client, Error
+
+VALKEY = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "build-valkey", "bin", "valkey-server")
 
 
 def unused_port():
@@ -19,22 +21,22 @@ def unused_port():
         return probe.getsockname()[1]
 
 
-@functools.cache
-def is_newer_redis():
-    """Atoll imitates Redis 7.0. If the installed Redis is newer, tests leave out the details that Redis has changed."""
-    program = shutil.which("redis-server")
-    return program is not None and b" v=7.0." not in subprocess.check_output([program, "--version"])
+def common_wording(error):
+    """Atoll keeps the digest in a script's error and the advice in NOSCRIPT, as Redis does, and has no polygons."""
+    text = re.sub(r"(?<=script: )[0-9a-f]{40}, | Please use EVAL\.$", "", str(error))
+    return text.replace(", BYBOX and BYPOLYGON", " and BYBOX")
 
 
 def agrees(found, expected):
-    """Compares Atoll's reply with that of Redis. A newer Redis prints the shortest text of a double, where 7.0 prints
-    17 digits, or 17 decimal places for a coordinate."""
-    if found == expected or not is_newer_redis() or type(found) is not type(expected):
+    """Compares Atoll's reply with that of Valkey, which rarely ends a double with other digits of the same value."""
+    if found == expected or type(found) is not type(expected):
         return found == expected
     if isinstance(found, (list, tuple)):
         return len(found) == len(expected) and all(map(agrees, found, expected))
+    if isinstance(found, Error):
+        return common_wording(found) == common_wording(expected)
     with contextlib.suppress(TypeError, ValueError):
-        return found in (b"%.17g" % float(expected), (b"%.17f" % float(expected)).rstrip(b"0"))
+        return b"." in expected and len(expected) >= max(17, len(found)) and float(found) == float(expected)
     return False
 
 
@@ -79,11 +81,18 @@ class RedisServer:
         self.folder.cleanup()
 
 
+class Reference(RedisServer):
+    """The server whose replies Atoll has to give. tools/valkey installs it."""
+
+    def __init__(self):
+        super().__init__(program=os.environ.get("ATOLL_VALKEY") or VALKEY)
+
+
 def compare_with_redis(own, preparation, pipelines, normalize=lambda words, reply: reply):
-    """Sends the same commands through the client `own` and to a new Redis server. Fails if the replies to the pipelines
+    """Sends the same commands through the client `own` and to a new Reference. Fails if the replies to the pipelines
     differ."""
     differences = []
-    with RedisServer() as redis, Client(redis.port) as reference:
+    with Reference() as redis, Client(redis.port) as reference:
         for client in (reference, own):
             for words in preparation:
                 client.call(*words)
@@ -92,7 +101,7 @@ def compare_with_redis(own, preparation, pipelines, normalize=lambda words, repl
                 client.raw(b"".join(Client.encode(*words) for words in commands))
             for words in commands:
                 expected, found = (normalize(words, client.read()) for client in (reference, own))
-                if found != expected:
+                if not agrees(found, expected):
                     differences.append(f"{words!s:.600}\n  found    {found!s:.900}\n  expected {expected!s:.900}")
     assert not differences, "\n".join(differences[:12])
 

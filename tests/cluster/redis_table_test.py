@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-r"""docs/reference/redis.md names every command of Redis and says what it is here. A node and a redis-server are asked.
+r"""docs/reference/redis.md names every command of Redis and says what it is here. A node and Valkey are asked.
 
 Redis 7.0's own test program stops when a command between tests is refused. This change makes it go on:
 
   sed -i 's/^ *\[srv $level "client"\].*/if {$::cur_test eq ""} {catch {&} out; return $out}\n&/' tests/test_helper.tcl
   ./runtest --host HOST --port PORT --singledb --ignore-encoding --ignore-digest --durable --single unit/type/set
 
-The tests that fail expect settings of redis-server, COMMAND LIST with FILTERBY, or commands that are not offered. Two
+The tests that fail expect settings of redis-server, or commands that are not offered. Two
 vary: "test large number of args" (protocol) passes with --only, and "FLUSHDB ASYNC can reclaim memory in background"
 (lazyfree) fails if the node still has that memory."""
 
@@ -18,7 +18,7 @@ import subprocess
 import unittest
 
 from cluster import Cluster, ClusterTest, main
-from redis_server import RedisServer
+from redis_server import Reference
 
 DOCUMENT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "reference", "redis.md")
 OFFERED = ("same", "with differences", "in part", "cluster port")
@@ -78,15 +78,14 @@ def own_commands():
 class RedisTableTest(ClusterTest):
     @classmethod
     def setUpClass(cls):
-        cls.redis_port = str(cls.enterClassContext(RedisServer()).port)
         cls.cluster = cls.enterClassContext(Cluster(regions="eu", nodes=1))
         cls.port = str(cls.cluster.base_port + 1)
 
+    def reference_port(self):
+        return str(self.enterContext(Reference()).port)
+
     def test_every_command_of_redis_is_in_the_table(self):
-        newer = {name for name in table() if re.fullmatch("HP?(EXPIRE.*|TTL)|HPERSIST|H[GS]ETEX|HGETDEL|WAITAOF", name)}
-        newer |= {"DELIFEQ", "MSETEX"}
-        vector_sets = set(cli("-p", self.redis_port, "COMMAND", "LIST", "FILTERBY", "MODULE", "vectorset"))  # Redis 8
-        self.assertEqual((commands_of("-p", self.redis_port) - vector_sets) | newer, set(table()))
+        self.assertEqual(commands_of("-p", self.reference_port()) - set(table()), {"CLUSTERSCAN"})
 
     def test_what_the_table_offers_is_what_a_node_offers(self):
         offered = {name for name, (here, _) in table().items() if here in OFFERED}
@@ -106,16 +105,18 @@ class RedisTableTest(ClusterTest):
     def test_what_is_not_offered_is_refused(self):
         for name, note in ((name, note) for name, (here, note) in table().items() if here == "not offered"):
             answer, why = self.ask(name), re.sub(r"\[(.*?)\]\(.*?\)", r"\1", note).replace("`", "")
-            self.assertRegex(answer, "^-NOTOFFERED unknown command '{}', with args beginning with: ".format(name))
+            code = "ERR" if name in ("FUNCTION", "LATENCY", "COMMANDLOG", "LOLWUT", "DEBUG") else "NOTOFFERED"
+            self.assertRegex(answer, f"^-{code} (unknown command '{name}', with args beginning with: |DEBUG command)")
             self.assertTrue(answer.endswith("(not offered: {})\r\n".format(why)), answer)
         self.assertEqual(self.ask("GETX", "a"), "-ERR unknown command 'GETX', with args beginning with: 'a' \r\n")
 
     def test_subcommands_that_the_notes_name_are_there_and_no_others(self):
         cli("-p", self.port, "SET", "key", "value")
-        listed, refused = [line.upper() for line in cli("-p", self.redis_port, "COMMAND", "LIST")], set()
-        for container in ("ACL", "CLIENT", "CONFIG", "OBJECT", "COMMAND", "SCRIPT", "MEMORY"):
+        listed, refused = [line.upper() for line in cli("-p", self.reference_port(), "COMMAND", "LIST")], set()
+        for container in ("ACL", "CLIENT", "CONFIG", "OBJECT", "COMMAND", "SCRIPT", "MEMORY", "MODULE"):
             named = set(re.search(r"`([A-Z -]+)`", table()[container][1]).group(1).split())
             known = {line.split("|")[1] for line in listed if line.startswith(container + "|")} - {"HELP"}
+            known -= {"CAPA", "IMPORT-SOURCE", "SHOW"}  # Redis 7.4 lacks these subcommands, too.
             for subcommand in named | known:
                 arguments = ARGUMENTS.get(container + " " + subcommand, ARGUMENTS.get(subcommand, []))
                 answer = self.ask(container, subcommand, *arguments)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Within one region a command behaves, and fails, as Redis documents it for one server: the same commands go to a
-redis-server and to the nodes of a region, and every reply is compared. Then what is Atoll's own, and what bad clients
+"""Within one region a command behaves, and fails, as Redis documents it for one server: the same commands go to Valkey
+and to the nodes of a region, and every reply is compared. Then what is Atoll's own, and what bad clients
 do."""
 
 import contextlib
@@ -8,7 +8,7 @@ import os
 import random
 
 from cluster import LONG_RUN, SharedClusterTest, main, wait_until
-from redis_server import RedisServer
+from redis_server import Reference
 from resp_client import Client, Error
 
 ROUNDS = int(os.environ.get("ATOLL_RESP_ROUNDS", "1500"))
@@ -58,6 +58,7 @@ SETNX b 7
 SETNX c 7
 GETSET c 8
 GETSET c9 8
+GETEX nothing EX 0
 GETDEL c9
 GETDEL c9
 APPEND ap hello
@@ -253,6 +254,9 @@ HRANDFIELD nothing 2
 HRANDFIELD h x
 HRANDFIELD h 1 what
 HSET hone f v
+HSCAN hone 0 NOVALUES COUNT 5
+SCAN 0 NOVALUES
+HSCAN hone 0 NOSCORES
 HRANDFIELD hone
 HRANDFIELD hone 5
 HRANDFIELD hone 5 WITHVALUES
@@ -327,7 +331,10 @@ COMMAND GETKEYS CONFIG GET port
 COMMAND GETKEYS GET
 COMMAND INFO nosuch get|key
 COMMAND GETKEYS
+COMMAND GETKEYS OBJECT
 COMMAND LIST WHAT
+COMMAND LIST FILTERBY PATTERN xinfo|g*
+COMMAND LIST FILTERBY MODULE none
 COMMAND WHAT
 CLIENT WHAT
 CLIENT ID x
@@ -391,7 +398,8 @@ def random_command(prng):
         ("SINTERCARD", 2, key, other), ("HSET", key, field, number), ("HSET", key, field, item, item, 3),
         ("HGET", key, field), ("HDEL", key, field), ("HGETALL", key), ("HLEN", key), ("HMGET", key, field, item),
         ("HINCRBY", key, field, number), ("HSETNX", key, field, 1), ("HEXISTS", key, field), ("HKEYS", key),
-        ("HVALS", key), ("HSTRLEN", key, field), ("KEYS", "*"), ("DBSIZE",)])]
+        ("HVALS", key), ("HSTRLEN", key, field), ("KEYS", "*"), ("DBSIZE",), ("SET", key, item, "IFEQ", number),
+        ("SET", key, number, "IFEQ", item, "GET")])]
 
 
 class RespTest(SharedClusterTest):
@@ -411,7 +419,7 @@ class RespTest(SharedClusterTest):
         self.assertEqual(found, expected, " ".join(map(str, words)))
 
     def test_every_command_as_redis(self):
-        with RedisServer() as reference, Client(reference.port) as redis, Client(self.ports[0]) as ours:
+        with Reference() as reference, Client(reference.port) as redis, Client(self.ports[0]) as ours:
             for line in SCRIPT.strip().splitlines():
                 self.compare(redis, ours, words_of(line))
 
@@ -419,14 +427,14 @@ class RespTest(SharedClusterTest):
         seed = int(os.environ.get("ATOLL_RESP_SEED", random.randrange(1 << 32) if LONG_RUN else 1))
         print("seed", seed)
         prng = random.Random(seed)
-        with RedisServer() as reference, Client(reference.port) as redis, contextlib.ExitStack() as stack:
+        with Reference() as reference, Client(reference.port) as redis, contextlib.ExitStack() as stack:
             nodes = [stack.enter_context(Client(port)) for port in self.ports]
             for _ in range(ROUNDS):
                 self.compare(redis, prng.choice(nodes), random_command(prng))
 
     def test_pipelines_are_answered_in_order(self):
         prng = random.Random(5)
-        with RedisServer() as reference, Client(reference.port) as redis, Client(self.ports[1]) as ours:
+        with Reference() as reference, Client(reference.port) as redis, Client(self.ports[1]) as ours:
             for _ in range(20):
                 commands = [random_command(prng) for _ in range(200)]
                 data = b"".join(Client.encode(*words) for words in commands)
@@ -443,7 +451,7 @@ class RespTest(SharedClusterTest):
             self.assertTrue(client.at_end())
 
     def test_lengths_and_requests_of_another_protocol_end_the_connection(self):
-        with RedisServer() as redis:
+        with Reference() as redis:
             for data in (b"*01\r\n$4\r\nPING\r\n", b"*1\r\n$04\r\nPING\r\n", b"*-0\r\nPING\r\n"):
                 for port in (redis.port, self.ports[0]):
                     with Client(port) as client:
@@ -514,7 +522,7 @@ class RespTest(SharedClusterTest):
 
     def test_clients_find_the_fields_of_redis(self):
         """CLIENT INFO has all of them in their order, and what stands in a line of INFO is taken apart as there."""
-        with RedisServer() as reference, Client(reference.port) as redis, Client(self.ports[0]) as ours:
+        with Reference() as reference, Client(reference.port) as redis, Client(self.ports[0]) as ours:
             def fields(client):
                 return [field.split("=")[0] for field in client.call("CLIENT", "INFO").decode().split()]
 
@@ -522,14 +530,14 @@ class RespTest(SharedClusterTest):
                 return {line.split(":")[0]: [field.split("=")[0] for field in line.split(":")[1].split(",")]
                         for line in client.call("INFO", section).decode().split("\r\n") if ":" in line}
 
-            expected = [name for name in fields(redis) if name not in ("watch", "io-thread")]  # Redis 7.0 lacks these.
-            self.assertEqual(fields(ours)[:len(expected)], expected)
+            expected = [name for name in fields(redis) if name != "capa"]  # Redis 7.4 lacks this and the last fields.
+            self.assertEqual(fields(ours), expected[:expected.index("lib-ver") + 1])
             for client in redis, ours:
                 for words in (("SET", "one", 1), ("SET", "two", 2), ("SADD", "one", 1)):
                     client.call(*words)
             for section, name in (("commandstats", "cmdstat_sadd"), ("errorstats", "errorstat_WRONGTYPE")):
                 self.assertEqual(lines(ours, section)[name], lines(redis, section)[name])
-            keyspace = redis.call("INFO", "keyspace").replace(b",subexpiry=0", b"")  # Redis 7.0 lacks this field.
+            keyspace = redis.call("INFO", "keyspace").replace(b",keys_with_volatile_items=0", b"")
             wait_until("the estimate has both keys",  # it is made once a second
                        lambda: ours.call("INFO", "keyspace") == keyspace)
             self.assertEqual(ours.call("CONFIG", "GET", "timeout"), [b"timeout", b"3600"])

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Scripts on real nodes: their replies beside a redis-server's, their texts among the nodes of a region, and their
+"""Scripts on real nodes: their replies beside Valkey's, their texts among the nodes of a region, and their
 effects between regions."""
 
 import hashlib
@@ -7,7 +7,7 @@ import http.client
 import json
 
 from cluster import LONG_RUN, WAIT_SECONDS_MAX, SharedClusterTest, main, wait_until
-from redis_server import RedisServer, agrees
+from redis_server import Reference, agrees
 from resp_client import Client, Error
 from session_test import HTTP_PORTS
 
@@ -40,6 +40,7 @@ ALIKE = [
     "return {cmsgpack.unpack_limit(cmsgpack.pack(1, {2, {3}}, 4), 2)}",
     "return {bit.tohex(-1, -4), bit.rol(0x80000001, 33), bit.arshift(-8, 1), bit.rshift(-8, 1), bit.bswap(1), "
     "bit.bnot(2^32 + 5), bit.bxor(1, 2, 7)}",
+    "return {server.call('echo', 1e17), server.pcall('echo', 1e-5), server == redis, type(os.clock())}",
     "return redis.sha1hex(ARGV[1])",
     "local c, k = redis.call, KEYS[1] for i = 1, 1500 do c('rpush', k, i) end return {c('ltrim', k, -9999, 9999), "
     "c('ltrim', k, -1200, -270), c('lpop', k, 257), c('rpop', k, 9999), c('lpop', k, 300)}",
@@ -87,7 +88,7 @@ class ScriptsTest(SharedClusterTest):
                                  ["OK", "OK", 1, -5, "OK", "QUEUED", "QUEUED", [20, 6], -3])
 
     def test_replies_and_effects_are_those_of_redis(self):
-        with RedisServer() as redis, Client(redis.port) as reference:
+        with Reference() as redis, Client(redis.port) as reference:
             node = self.client("eu-1")
             for protocol in (2, 3):
                 for number, script in enumerate(ALIKE):
@@ -98,7 +99,7 @@ class ScriptsTest(SharedClusterTest):
             for words in (["EVAL", "return 1", -1], ["EVAL", "return 1", 2, "a"], ["EVAL", "return 1", "x"],
                           ["SCRIPT", "KILL"], ["SCRIPT", "FLUSH", "NOW"], ["SCRIPT", "LOAD", "return +"],
                           ["EVALSHA", "0" * 40, 0], ["COMMAND", "GETKEYS", "EVAL", "return 1", 1, "a", "b"]):
-                self.assertEqual(node.call(*words), reference.call(*words), words)
+                self.assertTrue(agrees(node.call(*words), reference.call(*words)), words)
 
     def test_a_text_is_known_at_every_node_of_its_region_until_it_is_flushed(self):
         first, second, third, far = map(self.client, ("eu-1", "eu-2", "eu-3", "us-1"))

@@ -1,10 +1,8 @@
-"""Commands on streams, for comparisons with redis-server. Their ids are explicit, and no read waits for long."""
+"""Commands on streams, for comparisons with Valkey. Their ids are explicit, and no read waits for long."""
 
 import random
 from typing import Any
 
-from redis_server import is_newer_redis
-from resp_client import Error
 from zset_commands import RUN_ALL
 
 Words = list[Any]
@@ -53,6 +51,10 @@ XTRIM x OTHER 0
 XREAD STREAMS x s 0 0
 XREAD STREAMS x y 0
 XREAD STREAMS x >
+XREAD COUNT 5 STREAMS none x + +
+XREAD BLOCK 1 STREAMS x +
+XREAD BLOCK 1 STREAMS none +
+XREADGROUP GROUP g c STREAMS x y >
 XREAD NOACK STREAMS x 0
 XREAD BLOCK -1 STREAMS x 0
 XREAD BLOCK x STREAMS x 0
@@ -63,6 +65,8 @@ XPENDING x g IDLE 5 - +
 XCLAIM x g c x 1
 XCLAIM x g c 0 1 OTHER
 XAUTOCLAIM x g c 0 - COUNT 0
+XDEL x 0-1
+XSETID x 0
 XINFO STREAM x OTHER
 XINFO GROUPS s
 OBJECT ENCODING x
@@ -79,8 +83,8 @@ def without_times(words: Words, reply: Any) -> Any:
         return 0 if isinstance(reply, int) and reply > 10**12 else reply
     if words[0] == "XPENDING":
         return [[row[0], row[1], row[3]] for row in reply] if len(words) > 3 else reply
-    return [0 if name in (b"idle", b"radix-tree-keys", b"radix-tree-nodes") else without_times(words, item)
-            for name, item in zip([None, *reply], reply)]
+    blanked = (b"idle", b"inactive", b"active-time", b"radix-tree-keys", b"radix-tree-nodes")
+    return [0 if name in blanked else without_times(words, item) for name, item in zip([None, *reply], reply)]
 
 
 def without_fields(reply: Any, names: tuple[bytes, ...]) -> Any:
@@ -90,28 +94,9 @@ def without_fields(reply: Any, names: tuple[bytes, ...]) -> Any:
             if before not in names and item not in names]
 
 
-def comparable(words: Words, reply: Any) -> Any:
-    """Leaves out the times, and what a newer Redis has changed: the wording of one error, and two new fields."""
-    reply = without_times(words, reply)
-    if not is_newer_redis():
-        return reply
-    if isinstance(reply, Error) and str(reply).startswith("ERR Unbalanced "):
-        return Error("ERR Unbalanced")
-    return without_fields(reply, (b"active-time", b"inactive")) if words[0] == "XINFO" else reply
-
-
 def comparable_after_removals(words: Words, reply: Any) -> Any:
-    """A newer Redis counts removed entries differently in the progress of a group that has not read them."""
-    changed = (b"entries-read", b"lag") if is_newer_redis() and words[0] == "XINFO" else ()
-    return without_fields(comparable(words, reply), changed)
-
-
-def with_consumer(words: Words) -> list[Words]:
-    """A newer Redis creates the consumer of a command that finds no entry, and 7.0 does not. For a newer Redis, the
-    consumer is therefore created first."""
-    if not is_newer_redis() or words[0] not in ("XREADGROUP", "XCLAIM", "XAUTOCLAIM"):
-        return [words]
-    return [*(["XGROUP", "CREATECONSUMER", key, *words[2:4]] for key in ("x1", "x2") if key in words), words]
+    """Until a group reads again, Valkey counts trimmed entries in its lag. streams_test.py checks the lag by itself."""
+    return without_fields(without_times(words, reply), (b"lag",) if words[0] == "XINFO" else ())
 
 
 class RandomCommands:
@@ -155,14 +140,13 @@ class RandomCommands:
     def next(self) -> list[Words]:
         """Returns commands that stand alone, in a transaction, or in a script, and then a report on their key."""
         key = self.dice.choice(["x1", "x1", "x2"])
-        commands = [words for _ in range(self.dice.choice([1, 2, 4, 9]))
-                    for words in with_consumer(self.on_one_key(key))]
+        commands = [self.on_one_key(key) for _ in range(self.dice.choice([1, 2, 4, 9]))]
         form = self.dice.random()
         if form < 0.2:
             commands = [["EVAL", RUN_ALL, 1, key, *(word for command in commands for word in [*command, ";"])]]
         elif self.dice.random() < 0.3:
             read, ids = self.dice.choice([("XREAD", "$ " + self.id()), ("XREADGROUP GROUP g a", "> >")])
-            commands += with_consumer([*read.split(), *self.some("BLOCK 1"), "STREAMS", "x2", "x1", *ids.split()])
+            commands.append([*read.split(), *self.some("BLOCK 1"), "STREAMS", "x2", "x1", *ids.split()])
         reports: list[Words] = [
             ["XINFO", "STREAM", key], ["XINFO", "STREAM", key, "FULL"], ["XINFO", "GROUPS", key],
             ["XINFO", "CONSUMERS", key, "g"],

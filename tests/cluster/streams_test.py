@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Streams: their commands against redis-server, consumers while coordinators die, and consumer groups over real cuts
+"""Streams: their commands against Valkey, consumers while coordinators die, and consumer groups over real cuts
 between three regions."""
 
 import json
@@ -13,7 +13,7 @@ from cluster import ATOLL, LONG_RUN, Cluster, ClusterTest, SharedClusterTest, in
 from limited_users import Users
 from redis_server import await_blocked, compare_with_redis
 from resp_client import Client
-from stream_commands import LISTED, RandomCommands, comparable, comparable_after_removals
+from stream_commands import LISTED, RandomCommands, comparable_after_removals, without_times
 from upgrade_test import released_atoll
 
 ROUNDS = int(os.environ.get("ATOLL_RESP_ROUNDS", "4000" if LONG_RUN else "200"))
@@ -38,7 +38,7 @@ def deliver(client, key, *options):
 class OneRegion(SharedClusterTest):
     regions, nodes = "eu", 1
 
-    def compare(self, protocol, database, pipelines, normalize=comparable):
+    def compare(self, protocol, database, pipelines, normalize=without_times):
         own = connect(self, self.cluster, "eu-1")
         compare_with_redis(own, [["HELLO", protocol], ["FLUSHALL"], ["SELECT", database]], pipelines, normalize)
 
@@ -50,6 +50,17 @@ class OneRegion(SharedClusterTest):
         draw = RandomCommands(random.Random(SEED))
         for protocol, database in ((2, 0), (3, 1)):
             self.compare(protocol, database, [draw.next() for _ in range(ROUNDS)], comparable_after_removals)
+
+    def test_the_lag_counts_the_entries_that_a_group_will_get(self):
+        client, dice = connect(self, self.cluster, "eu-1"), random.Random(SEED)
+        client.call("XGROUP", "CREATE", "capped", "g", 0, "MKSTREAM")
+        for _ in range(ROUNDS // 2):
+            if dice.random() < 0.7:
+                client.call("XADD", "capped", "MAXLEN", dice.choice([0, 2, 5, 5]), "*", "f", "v")
+            else:
+                deliver(client, "capped", "COUNT", dice.choice([1, 9]))
+            *_, last, _, _, _, lag = client.call("XINFO", "GROUPS", "capped")[0]
+            self.assertEqual(lag, len(client.call("XRANGE", "capped", b"(" + last, "+")))
 
     def test_a_long_stream_is_read_and_removed_in_portions(self):
         additions = [[["XADD", "x", f"{ms}-{seq}", "f", seq] for seq in range(500)] for ms in range(1, 22)]

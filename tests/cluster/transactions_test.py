@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Transactions on real nodes: their replies beside a redis-server's, clients that leave, a node that stops, libraries
+"""Transactions on real nodes: their replies beside Valkey's, clients that leave, a node that stops, libraries
 that use WATCH, and concurrent writes in another region."""
 
 import contextlib
@@ -12,7 +12,7 @@ import redis
 from beaker.cache import Cache
 from beaker.session import Session
 from cluster import SharedClusterTest, main, wait_until
-from redis_server import RedisServer
+from redis_server import Reference
 from resp_client import Client
 
 # A and B stand for keys. No reply depends on the order of members, or on time.
@@ -62,7 +62,7 @@ class TransactionsTest(SharedClusterTest):
         return replies
 
     def test_any_commands_have_the_replies_of_redis(self):
-        node, reference = self.client("eu-2"), self.enterContext(Client(self.enterContext(RedisServer()).port))
+        node, reference = self.client("eu-2"), self.enterContext(Client(self.enterContext(Reference()).port))
         self.assertEqual(node.call("FLUSHALL"), "OK")
         dice = random.Random(1)
         for _ in range(200):

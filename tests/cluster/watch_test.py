@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""A write that may change nothing aborts a watching transaction exactly if it does so on redis-server."""
+"""A write that may change nothing aborts a watching transaction exactly if it does so on Valkey."""
 
 from cluster import Cluster, ClusterTest, main, wait_until
-from redis_server import RedisServer
+from redis_server import Reference
 from resp_client import Client
 
 # The commands that prepare the watched key `k`, and the writes that are tried on it.
@@ -50,7 +50,7 @@ def aborting_writes(port):
 
 class WatchTest(ClusterTest):
     def test_the_same_writes_abort_as_on_redis(self):
-        with RedisServer() as redis, Cluster(regions="eu", nodes=1) as cluster:
+        with Reference() as redis, Cluster(regions="eu", nodes=1) as cluster:
             self.assertEqual(aborting_writes(cluster.port("eu-1")), aborting_writes(redis.port))
 
 

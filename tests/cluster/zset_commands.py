@@ -1,4 +1,4 @@
-"""Commands on sorted sets and decimal counters, for comparisons with redis-server. Random scores are multiples of a
+"""Commands on sorted sets and decimal counters, for comparisons with Valkey. Random scores are multiples of a
 quarter, so that Redis computes their sums exactly, too."""
 
 # One after another. Errors are compared to the letter.
@@ -22,7 +22,7 @@ ZADD z NX GT 1 a
 ZADD z GT LT 1 a
 ZADD z INCR 1 a 1 b
 ZADD z CH 1 a 5 a 1 a 7 d 7 d
-ZADD z 0x10 hex +5 plus .5 half 5. five 1e3 thousand 4.9e-324 tiny 1.7976931348623157e308 huge 0.1 tenth
+ZADD z +5 plus .5 half 5. five 1e3 thousand 4.9e-324 tiny 1.7976931348623157e308 huge 0.1 tenth
 ZADD z +inf top -Infinity bottom 9007199254740993 odd 1e21 long 1e-7 short 0 ""
 ZRANGE z 0 -1 WITHSCORES
 ZINCRBY z -inf top
@@ -41,6 +41,13 @@ ZADD z INCR LT -inf top
 ZADD z INCR XX 1 nobody
 ZADD z INCR NX -inf top
 ZMSCORE z a nobody huge
+ZRANK z tenth WITHSCORE
+ZREVRANK z nobody WITHSCORE
+ZRANK z a WITHSCORES
+ZRANK z a WITHSCORE WITHSCORE
+ZADD notation 1e-6 a 15e-7 b -0.001234567 c 12345.1234567 d 1234.1234567 e 4e18 f 5e18 g -9223372036854775808 h
+ZRANGE notation 0 -1 WITHSCORES
+ZSCAN notation 0 NOSCORES
 ZRANGEBYSCORE z (1 (inf
 ZRANGEBYSCORE z "" +inf
 ZRANGEBYSCORE z ( 1e400

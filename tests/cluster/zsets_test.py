@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Sorted sets and decimal increments: their commands against redis-server, large sets, and concurrent writes over a
+"""Sorted sets and decimal increments: their commands against Valkey, large sets, and concurrent writes over a
 real cut between two regions (G3, G4)."""
 
 import json
@@ -9,7 +9,7 @@ import shlex
 import tempfile
 
 from cluster import ATOLL, LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, long_only, main, wait_until
-from redis_server import RedisServer, agrees
+from redis_server import Reference, agrees
 from resp_client import Client, Error
 from upgrade_test import released_atoll
 from zset_commands import LISTED, RandomCommands
@@ -39,7 +39,7 @@ class OneRegion(SharedClusterTest):
         self.client.call("FLUSHALL")
 
     def compare(self, protocol, commands):
-        with RedisServer() as redis, Client(redis.port) as reference:
+        with Reference() as redis, Client(redis.port) as reference:
             for client in (reference, self.client):
                 client.call("HELLO", protocol)
                 client.call("FLUSHALL")
