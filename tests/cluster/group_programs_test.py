@@ -113,7 +113,6 @@ class InWholeDatabase(Programs, SharedClusterTest):
 class WithHashTag(InWholeDatabase):
     database, prefix = 0, "{app}"
     removed_by_pattern = 'removed ["CROSSSLOT"]'  # Bull's script calls SCAN.
-    test_rsmq = None  # RSMQ declares timestamps as keys, and they have no tag.
 
 
 class OnRedis(Programs, unittest.TestCase):

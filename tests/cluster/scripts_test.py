@@ -123,8 +123,8 @@ class ScriptsTest(SharedClusterTest):
         self.assert_error(node.call("EVAL_RO", "return 1", 1, "atoll:topology:1"), "^NOPERM")
         node.call("MULTI")
         node.call("SET", "aborted", 1)
-        self.assert_error(node.call("EVAL", "return 1", 2, "a", "b"), "^CROSSSLOT .* hash tag.* /1")
-        self.assert_error(node.call("EXEC"), "^EXECABORT")
+        node.call("EVAL", "return redis.call('GET', KEYS[2])", 2, "aborted", "b")
+        self.assert_error(node.call("EXEC"), "^EXECABORT .*CROSSSLOT .* hash tag.* /1")
         self.assertIsNone(node.call("GET", "aborted"))
 
     def test_a_script_on_10000_keys_reaches_the_other_region_whole(self):

@@ -47,7 +47,7 @@ TEST_CASE("script groups: keys share a tag, a script uses them all and no others
                 {"", "{t}a", "{t}b"}) == ":3\r\n");
   CHECK(at.eval("return table.concat(call('MGET', '{t}a', '{t}b', '{t}ax'))", {""}) == "$3\r\n123\r\n");
   const auto names_remedies = Catch::Matches("-CROSSSLOT .*hash tag.*/1.*\r\n");
-  CHECK_THAT(at.eval("return 1", {"a", "b"}), names_remedies);
+  CHECK_THAT(at.eval("call('DEL', KEYS[1]) call('GET', KEYS[2])", {"{t}a", "b"}), names_remedies);
   CHECK_THAT(at.eval("call('DEL', '{t}a', '{t}b') call('GET', 'other')"), names_remedies);
   CHECK_THAT(at.eval("return redis.pcall('DEL', '{t}a', 'other')", {"t"}), names_remedies);
   CHECK_THAT(at.eval("call('SELECT', 2) call('DEL', '{t}a')", {"t"}), names_remedies);
@@ -55,6 +55,21 @@ TEST_CASE("script groups: keys share a tag, a script uses them all and no others
   CHECK(at.eval("return call('EXISTS', '{t}a', '{t}b')", {"t"}) == ":2\r\n");
   CHECK_THAT(at.eval("call('SET', 'atoll:topology:{t}', 1)", {"t"}), StartsWith("-NOPERM "));
   CHECK_THAT(at.eval("call('GET', '{t}' .. string.rep('x', 70000))", {"t"}), StartsWith("-TOOLARGE "));
+}
+
+TEST_CASE("script groups: a script names several groups and uses one, it runs once and in order",
+          "[region]") {
+  ScriptGroups at("0");
+  const Words first{"EVAL", "return redis.call('INCRBY', KEYS[1], KEYS[2])", "2", "n", "4"};
+  at.client.send({"SET", "n", "1"});
+  at.client.send(first);
+  at.client.send({"EVAL", "return redis.call('INCRBY', KEYS[2], KEYS[1])", "2", "10", "n"});
+  CHECK(at.say({"INCR", "n"}) == "+OK\r\n:5\r\n:15\r\n:16\r\n");
+  CHECK(at.exec(at.client, {first}) == "*1\r\n:20\r\n");
+  CHECK(at.exec(at.client, {first, {"INCR", "4"}, {"INCR", "n"}}) == "*3\r\n:24\r\n:1\r\n:25\r\n");
+  CHECK(at.eval("return #KEYS", {"a", "b"}) == ":2\r\n");
+  at.client.node().has_format_15 = [] { return false; };
+  CHECK_THAT(at.say(first), StartsWith("-CROSSSLOT "));
 }
 
 TEST_CASE("script groups: a script has no key, it moves to its first key in the pipeline's order",

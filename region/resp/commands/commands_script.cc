@@ -24,9 +24,22 @@ std::optional<Failure> too_long(BytesView text, const Node* node) {
                                            (is_upgraded ? "" : " until every node runs version 0.6"));
 }
 
+template <typename Word>
+bool names_several_groups(const Placement& placement, const Word* first, size_t count, uint8_t database) {
+  const Word* const end = first + count;
+  while (first != end && first->empty()) ++first;
+  return first != end && std::any_of(first + 1, end, [&](BytesView key) {
+           return !key.empty() && !placement.are_in_one_group({key, database}, {BytesView(*first), database});
+         });
+}
+
 // With slots, an empty key decides nothing, because libraries declare it in place of a key that they omit.
-std::optional<BytesView> first_key_of(const Conversation& c, const Node& node) {
+// Some libraries also pass numbers as keys. If the names lie in several groups, the first key that the script
+// uses therefore decides. A transaction has planned its steps by the first name, which then has to decide.
+std::optional<BytesView> first_key_of(const Conversation& c, const Node& node, bool is_alone) {
   const auto keys = static_cast<size_t>(parse_number(c.words[2]).value_or(0));
+  if (keys > 1 && is_alone && names_several_groups(node.placement, &c.words[3], keys, c.database))
+    return std::nullopt;
   for (size_t i = 0; i < keys; ++i)
     if (!c.words[3 + i].empty() || !node.placement.by_slots) return c.words[3 + i];
   return std::nullopt;
@@ -86,6 +99,7 @@ Request lookup_of(const Node& node, const Words<Bytes>& digests) {
 // EVAL caches the source at once, because clients send EVALSHA after an EVAL without waiting for its reply.
 template <bool by_digest, bool read_only>
 Routine eval(Conversation& c, const Node& node) {
+  const bool is_alone = c.may_restart;  // No command of a transaction may restart.
   const Bytes digest = by_digest ? lower(c.words[1]) : script_digest(c.words[1]);
   region::KnownScripts::Source text = node.scripts->find(digest);
   const bool is_new = !by_digest && text == nullptr;
@@ -101,7 +115,7 @@ Routine eval(Conversation& c, const Node& node) {
   }
   if (text == nullptr)
     co_return c.reply.error(Failure(ErrorCode::no_script, "No matching script. Please use EVAL."));
-  const std::optional<BytesView> key = first_key_of(c, node);
+  const std::optional<BytesView> key = first_key_of(c, node, is_alone);
   // A script without a key runs on this node until it uses a key.
   const bool may_move = !key && node.placement.by_slots && !c.is_in_group;
   c.asks_again |= may_move;
@@ -196,13 +210,6 @@ constexpr Command kScriptCommands[] = {
      "Manages the script cache: LOAD, EXISTS, FLUSH.", nullptr, about_scripts, kOfScript},
 };
 
-bool are_in_one_group(const Placement& placement, std::span<const BytesView> keys, uint8_t database) {
-  const auto first = std::ranges::find_if_not(keys, &BytesView::empty);
-  return std::all_of(first, keys.end(), [&](BytesView key) {
-    return key.empty() || placement.are_in_one_group({key, database}, {*first, database});
-  });
-}
-
 }  // namespace
 
 std::optional<Failure> script_fault(const Command& command, const std::vector<BytesView>& words,
@@ -219,8 +226,8 @@ std::optional<Failure> script_fault(const Command& command, const std::vector<By
             " keys, expected one or none, since each key may have another coordinator: keep what belongs "
             "together in the fields of one hash, run a script for each key, or move to a cluster with "
             "placement by slots");
-  if (*keys > 1 &&
-      !are_in_one_group(node->placement, std::span(words).subspan(3, static_cast<size_t>(*keys)), database))
+  if (*keys > 1 && !node->has_format_15() &&
+      names_several_groups(node->placement, &words[3], static_cast<size_t>(*keys), database))
     return cross_slot("the keys of the script are not in one group");
   if (!command.has(kByDigest))
     if (auto fault = too_long(words[1], node)) return fault;

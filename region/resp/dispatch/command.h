@@ -188,7 +188,7 @@ std::optional<Failure> unfit_key(const Command& command, const std::vector<Bytes
                                  uint8_t database, const Node* node = nullptr);
 // Returns the keys that a command names. Key positions beyond its last argument are ignored.
 std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words);
-// Returns the error for an EVAL or similar command that no node can run, such as a script on two groups.
+// Returns the error for an EVAL or similar command that no node can run.
 std::optional<Failure> script_fault(const Command& command, const std::vector<BytesView>& words,
                                     uint8_t database, const Node* node);
 // Returns the error for keys that are not in one group. It says `what` is wrong, and names both remedies.

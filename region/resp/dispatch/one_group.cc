@@ -12,7 +12,11 @@ namespace atolldb::resp {
 std::vector<KeyView> placed_keys_of(const Command& command, std::span<const BytesView> words,
                                     uint8_t database, const Placement& placement) {
   std::vector<KeyView> keys = keys_in(database, command, words);
-  if (command.has(Command::kScript) && placement.by_slots) std::erase(keys, KeyView({}, database));
+  if (!command.has(Command::kScript) || !placement.by_slots) return keys;
+  std::erase(keys, KeyView({}, database));
+  if (keys.size() > 1)
+    std::erase_if(keys,
+                  [&, first = keys.front()](KeyView key) { return !placement.are_in_one_group(key, first); });
   return keys;
 }
 

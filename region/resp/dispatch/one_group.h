@@ -9,7 +9,7 @@
 
 namespace atolldb::resp {
 
-// Returns keys_in(), without the empty keys that libraries declare for a script in place of omitted keys.
+// Returns keys_in(). For a script, it returns only the keys in the group of the first key that is not empty.
 std::vector<KeyView> placed_keys_of(const Command& command, std::span<const BytesView> words,
                                     uint8_t database, const Placement& placement);
 // Returns the command's first key, if a coordinator can run the command on the group of that key alone.

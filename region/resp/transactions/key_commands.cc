@@ -22,10 +22,11 @@ bool is_within(const KeyScope& scope, const Command& command, std::span<const By
                uint8_t database) {
   if ((command.flags & Command::kAtOnce) != 0) return false;
   if (walks_database(command)) return scope.contains_database(database);
-  const bool is_free_script = (command.flags & Command::kScript) != 0 && scope.has_group();
-  return (is_free_script || !keys.empty()) && std::ranges::all_of(keys, [&](BytesView key) {
-           return (is_free_script && key.empty()) || scope.contains({key, database});
-         });
+  const auto is_in_scope = [&](BytesView key) { return scope.contains({key, database}); };
+  if (!command.has(Command::kScript) || !scope.has_group())
+    return !keys.empty() && std::ranges::all_of(keys, is_in_scope);
+  const auto first = std::ranges::find_if_not(keys, &BytesView::empty);
+  return first == keys.end() || is_in_scope(*first);
 }
 
 Error malformed_transaction(const std::string& found) {
@@ -120,10 +121,12 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
       unfit_key(*command, words, transaction.key.database(), &node_))
     return malformed_transaction("an unknown or malformed command");
   const KeyScope scope(node_.placement, transaction);
-  const std::vector<BytesView> keys = keys_of(*command, words);
+  std::vector<BytesView> keys = keys_of(*command, words);
   session_.database = transaction.key.database();
   if (!is_within(scope, *command, keys, session_.database))
     return malformed_transaction("a command on other keys");
+  if (command->has(Command::kScript))
+    std::erase_if(keys, [&](BytesView key) { return !scope.contains({key, session_.database}); });
   if (transaction.op == region::Op::transaction_read && (command->flags & Command::kWrite) != 0)
     return malformed_transaction("a write among reads");
   if (has_short_read_ && may_destroy_unread(*command)) return {Errc::too_large, kWriteAfterShortRead};
